@@ -16,6 +16,7 @@ import { readProcessStat } from "#process/identity.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { freePort } from "#test/support/free-port.ts";
+import { LAB_PROXY } from "#test/support/lab-edge.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { type LabNamespace, labTools, type NetworkLab } from "#test/support/network-lab.ts";
 import { aMember, aNetwork, aService, createNetworkScene, type NetworkScene } from "#test/support/network-scene.ts";
@@ -184,6 +185,7 @@ async function networkOf(size: number, parts: AsyncDisposableStack): Promise<() 
       createEdge({
         ...place,
         egressGuard: undefined,
+        proxy: LAB_PROXY,
         ownPorts: [],
         tools: labTools,
         clock: createSystemClock(),

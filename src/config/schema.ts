@@ -28,6 +28,7 @@ import {
   decimal,
   duration,
   endpoint,
+  fixedAddress,
   integer,
   path,
   pemFile,
@@ -170,14 +171,24 @@ export const configSchema = {
       "UDP port of VXLAN. WireGuard uses the next port (default: the port of `node.bind`).",
     ),
     http_listen: withDefault(
-      address,
+      fixedAddress,
       { host: "0.0.0.0", port: 80 },
-      "Address at which routes answer HTTP. It is open only while the cluster needs it.",
+      "Address at which routes answer HTTP. It is open only while the cluster needs it. Nodes on one machine need different ones.",
     ),
     https_listen: withDefault(
-      address,
+      fixedAddress,
       { host: "0.0.0.0", port: 443 },
       "Address at which routes with a certificate answer HTTPS.",
+    ),
+    proxy_max_connections: withDefault(
+      integer({ minimum: 128, maximum: 1_048_576 }),
+      16_384,
+      "Maximum number of clients' connections to this node's routes and published TCP ports. One project can use about a quarter.",
+    ),
+    proxy_max_request_rate: withDefault(
+      integer({ minimum: 10, maximum: 10_000_000 }),
+      25_000,
+      "Maximum number of requests or TCP connections per second that this node passes to one port of a service.",
     ),
     max_connections: withDefault(
       integer({ minimum: 1_024, maximum: 1_048_576 }),

@@ -184,6 +184,19 @@ export const address: ValueKind<SocketAddress> = textKind({
   show: formatSocketAddress,
 });
 
+/** For a port that clients must know, in a part of the node that has only IPv4. */
+export const fixedAddress: ValueKind<SocketAddress> = textKind({
+  type: "address:port",
+  unit: "",
+  expectation: 'expected address:port, such as "0.0.0.0:80"',
+  parse(value, refuse) {
+    const parsed = parseSocketAddress(value);
+    const isValid = parsed !== undefined && isIP(parsed.host) === 4 && parsed.port > 0;
+    return isValid ? parsed : refuse('expected an IPv4 address and a port from 1 to 65535, such as "0.0.0.0:80"');
+  },
+  show: formatSocketAddress,
+});
+
 /** Parses `host:port` or `[v6]:port`. Undefined if not valid. */
 export function parseSocketAddress(value: string): SocketAddress | undefined {
   const match = /^(?:\[([^\]]+)\]|([^:]*)):(\d{1,5})$/.exec(value);

@@ -8,6 +8,7 @@ import { tapNameOf } from "#network/guest-interface.ts";
 import type { LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { hasRoot } from "#test/support/capability.ts";
+import { LAB_PROXY } from "#test/support/lab-edge.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { ipIn, labTools } from "#test/support/network-lab.ts";
 import { aMember, aNetwork, aService, createNetworkScene, type SceneNode } from "#test/support/network-scene.ts";
@@ -31,6 +32,7 @@ test("a guest keeps its address and its connections through a move, a restart of
     createEdge({
       ...place,
       egressGuard: undefined,
+      proxy: LAB_PROXY,
       ownPorts: [],
       tools: labTools,
       clock: createSystemClock(),

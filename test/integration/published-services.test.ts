@@ -89,7 +89,6 @@ describe("a published service", { skip: skipWithoutRoot() }, () => {
     await setLink(scene.node(2), "nomaster");
     for (let round = 0; round < 10; round++) assert.equal(await ask(scene.node(1).machine.address), "web-1");
     await setLink(scene.node(2), "master lan");
-    assert.ok((await scene.count(scene.node(1), "networkPublishedConnections", "connected")) > 0);
   });
 
   test("reports a port that is taken, and gets it when it is free", async () => {
@@ -105,7 +104,7 @@ describe("a published service", { skip: skipWithoutRoot() }, () => {
     await scene.changeMember("web-1", { serviceIds: ["web", "echo", "second"] });
     await scene.change({ services: { second: at("second", "10.9.255.4") } });
     await scene.waitFor("the problem", async () =>
-      /service second does not run: cannot listen on 127.0.0.1:90\/tcp/.test(await problems()),
+      /cannot listen on 127.0.0.1:90\/tcp for service second/.test(await problems()),
     );
     await scene.change({ services: { first: undefined } });
     await answers("127.0.0.1", { from: node.machine, port: 90 });

@@ -17,6 +17,13 @@ export interface LabEdge extends Edge {
 
 export const STORE_PORTS = { protocol: "tcp", first: 7002, last: 7002, purpose: "the store" } as const;
 
+export const LAB_PROXY = {
+  http: { hostAddress: "0.0.0.0", hostPort: 80 },
+  https: { hostAddress: "0.0.0.0", hostPort: 443 },
+  maxConnections: 16_384,
+  maxRequestRate: 10_000_000,
+};
+
 type Settings = Pick<EdgeOptions, "runDir" | "etcDir" | "nodeId" | "codeVersion">;
 type Listener = Parameters<Edge["onChecks"]>[0];
 type Reply = { id: number; result?: unknown; error?: unknown } | { checks: Parameters<Listener> };
@@ -67,7 +74,15 @@ if (import.meta.main) {
   const telemetry = createMemoryTelemetry();
   const [settings, clock] = [JSON.parse(process.argv[2] ?? "") as Settings, createSystemClock()];
   const egressGuard = createEgressGuard({ ...settings, ...telemetry, tools: labTools, isRoot: true, clock });
-  const edge = createEdge({ ...settings, egressGuard, ownPorts: [STORE_PORTS], tools: labTools, clock, telemetry });
+  const edge = createEdge({
+    ...settings,
+    proxy: LAB_PROXY,
+    egressGuard,
+    ownPorts: [STORE_PORTS],
+    tools: labTools,
+    clock,
+    telemetry,
+  });
   const peers = new Map<string, NetworkPeer | undefined>();
   const floating = new Map<string, ReturnType<typeof floatingPortsOf>>();
   let followed = Promise.resolve();

@@ -28,6 +28,13 @@ export async function createNetworks(
   }
   const common = { ...environment, dataDir: resolve(config.node.dataDir), runDir: resolve(environment.runDirectory) };
   const { qemuBinary } = config.runtime;
-  const edge = createEdge({ ...common, qemuBinary, egressGuard, ownPorts: planOwnPorts(config) });
+  const { httpListen, httpsListen, proxyMaxConnections, proxyMaxRequestRate } = config.network;
+  const proxy = {
+    http: { hostAddress: httpListen.host, hostPort: httpListen.port },
+    https: { hostAddress: httpsListen.host, hostPort: httpsListen.port },
+    maxConnections: proxyMaxConnections,
+    maxRequestRate: proxyMaxRequestRate,
+  };
+  const edge = createEdge({ ...common, proxy, qemuBinary, egressGuard, ownPorts: planOwnPorts(config) });
   return createNetworkPlane({ ...common, tunnel, limits: config.network, edge });
 }

@@ -6,7 +6,14 @@
  *   update ─► journals in RUN_DIR/edge/NETWORK/PROGRAM/ ─► programs ─► control sockets ─► checks, problems, metrics
  */
 import { join } from "node:path";
-import type { NetworkMember, NetworkPeer, NetworkService, PrivateNetwork } from "#model/network/network.ts";
+import type {
+  EdgeCertificate,
+  NetworkMember,
+  NetworkPeer,
+  NetworkRoute,
+  NetworkService,
+  PrivateNetwork,
+} from "#model/network/network.ts";
 import { openUserIds } from "#process/jail/user-ids.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { createHealthChecks } from "../checks/health-checks.ts";
@@ -14,6 +21,8 @@ import { KeptLinks } from "../links/edge-links.ts";
 import type { NetworkChange, NetworkPlane, NetworkReport } from "../network-plane.ts";
 import { applyChanges, createNetworkTable } from "../plan/network-state.ts";
 import { readCodeVersion } from "../programs/start-role.ts";
+import { KeptProxy } from "../proxy/kept-proxy.ts";
+import type { ProxySettings } from "../proxy/plan-configuration.ts";
 import { type EdgeNamespace, type AttachedNetworks, createAttachedNetworks } from "./attached-networks.ts";
 import { observeEdge, readPrograms } from "./edge-metrics.ts";
 import { type NetworkEdge, type NetworkState, openNetworkEdge } from "./network-edge.ts";
@@ -34,6 +43,7 @@ export interface EdgeOptions extends Pick<
   "runDir" | "etcDir" | "tools" | "egressGuard" | "ownPorts" | "clock"
 > {
   readonly nodeId: string;
+  readonly proxy: ProxySettings;
   /** Default "qemu-system-x86_64". */
   readonly qemuBinary?: string;
   /** Tests set this. Default: a digest of the programs' code. */
@@ -47,6 +57,8 @@ export function createEdge(options: EdgeOptions): Edge {
   const networks = new Map<string, PrivateNetwork>();
   const members = createNetworkTable<NetworkMember>();
   const services = createNetworkTable<NetworkService>();
+  const routes = createNetworkTable<NetworkRoute>();
+  const certificates = new Map<string, EdgeCertificate>();
   const peers = new Map<string, NetworkPeer>();
   const running = new Set<string>();
   const listeners = new Set<Parameters<Edge["onChecks"]>[0]>();
@@ -62,6 +74,7 @@ export function createEdge(options: EdgeOptions): Edge {
     servicesOf: (networkId) => services.of(networkId).values(),
     onChecks: (vmId, results) => listeners.forEach((listener) => listener(vmId, results)),
   });
+  const proxy = new KeptProxy({ ...host, links, settings: options.proxy, onRestart: () => host.onRestart("proxy") });
   const attached: AttachedNetworks = createAttachedNetworks({
     edgeDir: join(options.runDir, "edge"),
     logger,
@@ -90,6 +103,17 @@ export function createEdge(options: EdgeOptions): Edge {
       applyChanges(peers, change.peers, isComplete);
       const changedMembers = members.apply(change.members, isComplete);
       const changedServices = services.apply(change.services, isComplete);
+      routes.apply(change.routes, isComplete);
+      applyChanges(certificates, change.certificates, isComplete);
+      proxy.update(() => ({
+        networks: [...networks].map(([id, network]) => ({
+          network,
+          members: members.of(id),
+          services: services.of(id),
+          routes: routes.of(id),
+        })),
+        certificates: certificates.values(),
+      }));
       for (const [vmId, member] of change.members) if (member === undefined) running.delete(vmId);
       checks.update(isComplete || changedServices.length > 0 ? [...running, ...checks.vmIds()] : change.members.keys());
       const whole = new Set(
@@ -123,7 +147,12 @@ export function createEdge(options: EdgeOptions): Edge {
       const report = await reportOf(attached.get(networkId));
       return {
         ...report,
-        problems: [...report.problems, ...links.problemsOf(networkId), ...checks.problemsOf(networkId)],
+        problems: [
+          ...report.problems,
+          ...links.problemsOf(networkId),
+          ...checks.problemsOf(networkId),
+          ...(await proxy.problemsOf(networkId)),
+        ],
       };
     },
     onChecks: (listener) => void listeners.add(listener),
@@ -131,6 +160,7 @@ export function createEdge(options: EdgeOptions): Edge {
       signals[Symbol.dispose]();
       await attached.releaseAll();
       await checks.stop();
+      await proxy.stop();
       await links.stop();
     },
   };

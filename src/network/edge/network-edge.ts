@@ -155,14 +155,16 @@ function publish(
   peers: NetworkState["peers"],
 ): Program[] {
   const { id: serviceId, name: serviceName, ports, floatingAddress: address } = service;
-  const proxies = ports.flatMap((port) =>
-    planListeners(port, address).map((listener) => {
-      const proxy = programs.want({ role: "proxy", serviceId, serviceName, listener });
-      const { protocol, targetPort } = port;
-      proxy.journal.set("settings", { kind: "settings", protocol, targetPort, source: nodeAddress });
-      return proxy;
-    }),
-  );
+  const proxies = ports
+    .filter(({ protocol }) => protocol === "udp")
+    .flatMap((port) =>
+      planListeners(port, address).map((listener) => {
+        const proxy = programs.want({ role: "proxy", serviceId, serviceName, listener });
+        const { protocol, targetPort } = port;
+        proxy.journal.set("settings", { kind: "settings", protocol, targetPort, source: nodeAddress });
+        return proxy;
+      }),
+    );
   if (address === undefined) return proxies;
   const floating = programs.want({ role: "floating", serviceId, serviceName, address });
   const { journal } = floating;

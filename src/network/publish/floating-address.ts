@@ -189,6 +189,7 @@ export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<Floating
 }
 
 async function proxyServes(settings: FloatingSettings): Promise<boolean> {
+  if (settings.proxyDir === "") return true;
   const signal = AbortSignal.timeout(PROXY_TIMEOUT_MS);
   return askProgram(settings.proxyDir, { kind: "reach" }, z.boolean(), signal).catch(() => false);
 }

@@ -1,0 +1,285 @@
+/**
+ * The node's one proxy for published TCP ports and routes. It is HAProxy, and runs only while it has a port.
+ *
+ *   objects ─► goal ─► check certificates ─► plan ─► check ports ─┬─► commands: members, routes, certificates
+ *               ▲                 │                               └─► a new process: ports, services, upgrades
+ *               └── goal.json ◄───┘  for a daemon that starts without its cluster
+ */
+import { chmodSync, mkdirSync, readFileSync, rmSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { messageWithHint } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
+import type { Repetition } from "#base/tasks.ts";
+import { atMost, pause } from "#base/waiting.ts";
+import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
+import type { OwnPorts } from "#model/cluster/own-ports.ts";
+import { replaceVolatileFile } from "#process/durable-file.ts";
+import { isAlive } from "#process/identity.ts";
+import type { JailUser, UserIds } from "#process/jail/user-ids.ts";
+import { readOrEmptySync } from "#process/read-file.ts";
+import { readHaproxyVersion } from "../haproxy/haproxy-program.ts";
+import type { EdgeLinks } from "../links/edge-links.ts";
+import { createCertificateCheck } from "./check-certificates.ts";
+import { checkPorts } from "./check-ports.ts";
+import type { ProcessSettings, ProxySettings } from "./plan-configuration.ts";
+import { planProxy, type ProxyPlan } from "./plan-proxy.ts";
+import { goalSchema, planGoal, type ProxyGoal, type ProxyObjects, type ProxyProblem } from "./proxy-goal.ts";
+import { frontendNameOf, type Listener } from "./proxy-names.ts";
+import type { MemberUses, ProxyProcess } from "./proxy-process.ts";
+import { ProxyProgram, type ProxyProgramOptions } from "./proxy-program.ts";
+import { proxyDirOf, proxyStatusDirOf } from "./proxy-status.ts";
+
+export interface ProxyOptions extends ProxyProgramOptions {
+  readonly settings: ProxySettings;
+  readonly links: EdgeLinks;
+  readonly users: UserIds;
+  /** The proxy never takes them. */
+  readonly ownPorts: readonly OwnPorts[];
+}
+
+type ListenerState = "open" | { readonly problem: string };
+
+/** At this interval, the node notices a new HAProxy. */
+const CHECK_INTERVAL_MS = 10_000;
+const RETRY_MS = 1_000;
+/** Changes that arrive meanwhile are applied together. */
+const REST_MS = 20;
+const SETTLE_TIMEOUT_MS = 3_000;
+/** When its last port is gone, the proxy has this long to finish its requests. */
+const LAST_REQUESTS_MS = 30_000;
+const CORES_PER_THREAD = 4;
+const MAXIMUM_THREADS = 8;
+/** For listeners and checks. */
+const SPARE_DESCRIPTORS = 512;
+const MUST_WAIT =
+  "A new port or service waits for the proxy, which has too many old processes with open connections. It follows within an hour.";
+
+export class KeptProxy {
+  readonly #options: ProxyOptions;
+  readonly #dir: string;
+  readonly #program: ProxyProgram;
+  readonly #wake: WakeSignal;
+  readonly #loop: Repetition;
+  readonly #checkCertificates = createCertificateCheck();
+  /** Set while an update is not planned. */
+  #readObjects: (() => ProxyObjects) | undefined;
+  /** Undefined: neither the cluster nor an earlier daemon has given one. */
+  #wanted: ReturnType<typeof planGoal> | undefined;
+  #stored: ProxyGoal | undefined;
+  #plan: ProxyPlan | undefined;
+  #problems: readonly ProxyProblem[] = [];
+  /** The keys are names of frontends. */
+  #listeners = new Map<string, ListenerState>();
+  #nextPass = Promise.withResolvers<void>();
+  #settled = Promise.resolve();
+  #dueMs = 0;
+  #unneededSinceMs: number | undefined;
+
+  constructor(options: ProxyOptions) {
+    const { clock, tasks } = options;
+    this.#options = options;
+    this.#dir = proxyDirOf(options.runDir);
+    this.#wake = createWakeSignal(clock);
+    this.#program = new ProxyProgram(join(this.#dir, "haproxy", "processes"), options, () => this.#applySoon());
+    this.#stored = matchJson(goalSchema, readOrEmptySync(this.#goalPath));
+    this.#wanted = this.#stored && { goal: this.#stored, problems: [] };
+    const task = { name: "proxy", warning: "cannot update the proxy; trying again", clock } as const;
+    this.#loop = tasks.repeat({ ...task, backoff: RETRY_MS, wake: this.#wake }, async (signal) => {
+      const delayMs = await this.#pass();
+      await pause(clock, REST_MS, signal);
+      return delayMs;
+    });
+    this.#loop.start();
+  }
+
+  /** Returns at once. @param readObjects returns everything. Of several quick updates, only the last one's is called */
+  update(readObjects: () => ProxyObjects): void {
+    this.#readObjects = readObjects;
+    this.#settled = this.#nextPass.promise;
+    this.#wake.wake();
+  }
+
+  /** Resolves when the last update was applied, or has failed. */
+  settled(): Promise<void> {
+    return this.#settled;
+  }
+
+  /** It waits a few seconds for the last update. */
+  async problemsOf(networkId: string): Promise<readonly string[]> {
+    await atMost(this.#options.clock, SETTLE_TIMEOUT_MS, this.#settled);
+    const all = [...(this.#wanted?.problems ?? []), ...this.#problems];
+    return [...new Set(all.filter(({ networkIds }) => networkIds.includes(networkId)).map(({ text }) => text))];
+  }
+
+  /** Undefined: the network does not need the proxy. */
+  isUpFor(networkId: string): boolean | undefined {
+    const isNeeded = this.#wanted?.goal.services.some((service) => service.networkId === networkId);
+    return isNeeded ? !this.#problems.some(({ networkIds }) => networkIds.includes(networkId)) : undefined;
+  }
+
+  /** Undefined: the port is not wanted, or was not tried yet. */
+  listenerState(listener: Listener, protocol: "tcp" | "http" | "https" = "tcp"): ListenerState | undefined {
+    return this.#listeners.get(frontendNameOf(protocol, listener));
+  }
+
+  /** The serving process, and those that still finish connections. */
+  processes(): readonly ProxyProcess[] {
+    return this.#program.processes();
+  }
+
+  /** Asks all processes, after the last update. @throws BlixardError TOOL_FAILED if one hangs */
+  async usesOf(networkId: string, vmAddress: string): Promise<MemberUses> {
+    await this.#settled;
+    const ask = (process: ProxyProcess) =>
+      process.usesOf(networkId, vmAddress).catch((error: unknown) => {
+        if (isAlive(process.identity)) throw error;
+        return [];
+      });
+    const uses = (await Promise.all(this.processes().map(ask))).flat();
+    return {
+      isMember: uses.some(({ isMember }) => isMember),
+      inProgress: uses.reduce((sum, { inProgress }) => sum + inProgress, 0),
+    };
+  }
+
+  /** The proxy goes on, if it is needed. */
+  async stop(): Promise<void> {
+    await this.#loop.stop();
+    this.#nextPass.resolve();
+    this.#planGoal();
+    await (this.#wanted !== undefined && isEmpty(this.#wanted.goal) ? this.#remove() : this.#program.release());
+  }
+
+  get #goalPath(): string {
+    return join(this.#dir, "goal.json");
+  }
+
+  #applySoon(): void {
+    this.#dueMs = 0;
+    this.#wake.wake();
+  }
+
+  #planGoal(): void {
+    if (this.#readObjects === undefined) return;
+    const wanted = planGoal(this.#readObjects());
+    if (!isDeepStrictEqual(wanted, this.#wanted)) this.#dueMs = 0;
+    this.#wanted = wanted;
+    this.#readObjects = undefined;
+  }
+
+  async #pass(): Promise<number> {
+    const { clock } = this.#options;
+    const pass = this.#nextPass;
+    this.#nextPass = Promise.withResolvers();
+    try {
+      this.#planGoal();
+      if (this.#wanted === undefined) return Infinity;
+      if (clock.monotonicMs() >= this.#dueMs) {
+        this.#dueMs = Infinity;
+        const delayMs = await this.#apply(this.#wanted.goal);
+        this.#dueMs = Math.min(this.#dueMs, clock.monotonicMs() + delayMs);
+      } else if (this.#plan !== undefined) await this.#program.tendReplaced(this.#plan);
+      return this.processes().length > 1 ? RETRY_MS : Math.max(0, this.#dueMs - clock.monotonicMs());
+    } catch (error) {
+      this.#dueMs = 0;
+      this.#problems = [this.#forAll(`The proxy is not up to date: ${messageWithHint(error)}`)];
+      throw error;
+    } finally {
+      pass.resolve();
+    }
+  }
+
+  /** Returns the time until it must be done again. */
+  async #apply(wanted: ProxyGoal): Promise<number> {
+    const { links, tools, ownPorts } = this.#options;
+    const program = this.#program;
+    if (!isEmpty(wanted)) this.#unneededSinceMs = undefined;
+    else if (!(await this.#hasLastRequests())) return this.#remove().then(() => Infinity);
+    const user = this.#prepareFolders();
+    const place = { dir: join(this.#dir, "haproxy", "check"), user, tools };
+    const { goal, problems: ofCertificates } = await this.#checkCertificates(
+      wanted,
+      this.#stored?.certificates ?? [],
+      place,
+    );
+    if (!isDeepStrictEqual(goal, this.#stored)) await replaceVolatileFile(this.#goalPath, JSON.stringify(goal));
+    this.#stored = goal;
+    const { namespacePath, namespaceId, sources } = await links.hold(
+      "proxy",
+      goal.services.map(({ networkId }) => networkId),
+    );
+    const whole = planProxy(goal, fitToHost(this.#options.settings, user), (id) => sources.get(id)?.client ?? "");
+
+    await Promise.all([program.settled(), program.endIfSilent()]);
+    const open = (await program.serving()?.readOpenFrontends()) ?? [];
+    const bound = program.processes().flatMap(({ boundFrontends }) => boundFrontends);
+    const refused = await checkPorts(whole.frontends, { open, bound, ownPorts });
+    const plan = {
+      ...whole,
+      head: `# HAProxy ${readHaproxyVersion(tools)} in ${namespaceId}\n${whole.head}`,
+      frontends: whole.frontends.filter((frontend) => !refused.has(frontend)),
+    };
+    if (this.#plan === undefined || !isDeepStrictEqual(plan, this.#plan)) this.#plan = plan;
+    const isNeeded = plan.frontends.length + bound.length > 0;
+    const waiting = isNeeded ? await program.apply({ plan: this.#plan, user, namespacePath }) : [];
+
+    const failure = program.problem();
+    const lacking = program.serving() === undefined ? plan.frontends : waiting;
+    const obstacles = new Map([...lacking.map((part) => [part, failure ?? MUST_WAIT] as const), ...refused]);
+    this.#problems = [...ofCertificates, ...[...obstacles].map(([{ networkIds }, text]) => ({ networkIds, text }))];
+    this.#listeners = new Map<string, ListenerState>([
+      ...plan.frontends.map(({ name }) => [name, "open"] as const),
+      ...[...obstacles].map(([{ name }, problem]) => [name, { problem }] as const),
+    ]);
+    return obstacles.size > 0 || isEmpty(wanted) ? RETRY_MS : CHECK_INTERVAL_MS;
+  }
+
+  async #hasLastRequests(): Promise<boolean> {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs - (this.#unneededSinceMs ??= nowMs) > LAST_REQUESTS_MS) return false;
+    const usages = await Promise.all(this.processes().map((process) => process.readUsage()));
+    return usages.some(({ projects }) => projects.length > 0);
+  }
+
+  #prepareFolders(): JailUser {
+    const statusDir = proxyStatusDirOf(this.#options.runDir);
+    mkdirSync(statusDir, { recursive: true });
+    chmodSync(statusDir, 0o755);
+    // The files in it have keys. A jail shows a program only its own folder.
+    chmodSync(this.#dir, 0o700);
+    return this.#options.users.userOf(this.#dir);
+  }
+
+  #forAll(text: string): ProxyProblem {
+    return { networkIds: this.#wanted?.goal.services.map(({ networkId }) => networkId) ?? [], text };
+  }
+
+  async #remove(): Promise<void> {
+    rmSync(this.#goalPath, { force: true });
+    await this.#program.remove();
+    await this.#options.links.release("proxy");
+    this.#stored = undefined;
+    this.#plan = undefined;
+    this.#problems = [];
+    this.#listeners.clear();
+  }
+}
+
+function isEmpty({ services, routes, certificates }: ProxyGoal): boolean {
+  return services.length + routes.length === 0 && certificates.every(({ challenge }) => challenge === undefined);
+}
+
+/** Each connection needs two descriptors, and HAProxy inherits our limit. */
+function fitToHost(settings: ProxySettings, user: JailUser): ProcessSettings {
+  const descriptorCount = Number(
+    /^Max open files +\S+ +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1] ?? Infinity,
+  );
+  return {
+    ...settings,
+    user,
+    maxConnections: Math.min(settings.maxConnections, Math.floor((descriptorCount - SPARE_DESCRIPTORS) / 2)),
+    threadCount: Math.min(Math.ceil(availableParallelism() / CORES_PER_THREAD), MAXIMUM_THREADS),
+  };
+}

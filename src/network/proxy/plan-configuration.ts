@@ -1,0 +1,233 @@
+/**
+ * The text of the proxy's configuration. Pure.
+ *
+ * No rule depends on the routes. One look-up in a map gives a request the variable `txn.route`, whose fields `plan-maps.ts`
+ * describes. Each further rule on the path of an ordinary request costs about 1 % of HAProxy's processor time.
+ */
+import type { JailUser } from "#process/jail/user-ids.ts";
+import { RUNTIME_SOCKET_LINE } from "../haproxy/haproxy-program.ts";
+import { quote, section } from "../haproxy/quote.ts";
+import type { ProxyService } from "./proxy-goal.ts";
+import {
+  type BackendName,
+  CERTIFICATE_LIST,
+  formatListener,
+  type Listener,
+  OWNERS_MAP,
+  ROUTES_MAP,
+} from "./proxy-names.ts";
+
+export interface ProxySettings {
+  readonly http: Listener;
+  readonly https: Listener;
+  /** Of all clients together. */
+  readonly maxConnections: number;
+  /** For each port of a service, per second. */
+  readonly maxRequestRate: number;
+}
+
+export interface ProcessSettings extends ProxySettings {
+  readonly user: JailUser;
+  readonly threadCount: number;
+}
+
+/** The descriptors that a process gets, after that of its runtime socket. */
+export const DESCRIPTORS = { statusSocket: 4, hostNetwork: 5 };
+export const CHALLENGE_PATH = "/.well-known/acme-challenge/";
+/** They also decide which certificates HAProxy refuses. */
+export const TLS_LINES = [
+  "ssl-default-bind-options ssl-min-ver TLSv1.2",
+  "ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20",
+  "ssl-load-extra-files none",
+];
+
+/** In the edge namespace. */
+const SUCCESSOR_ADDRESS = "127.0.0.1:80";
+const HOST = "req.fhdr(host),field(1,:/),lower,rtrim(.)";
+const AS_WILDCARD = "regsub('^[a-z0-9_-]+','*')";
+const IS_GRPC = "{ req.fhdr(content-type),field(1,+;) -m str application/grpc }";
+const routeField = (number: number): string => `var(txn.route),field(${number},|)`;
+const USE_ROUTE = [`use_backend %[${routeField(2)}] if ${IS_GRPC}`, `use_backend %[${routeField(1)}]`];
+
+/** What one project, and one client's address, may have open. */
+const shareOf = ({ maxConnections }: ProxySettings): number => Math.floor(maxConnections / 4);
+
+function answer(status: number, text: string): string {
+  return `status ${status} content-type text/plain string ${quote(text)}\\n hdr cache-control no-store`;
+}
+
+/** Returns the sections that do not depend on the cluster's objects. */
+export function planHead(settings: ProcessSettings): string {
+  const { user, threadCount, maxConnections } = settings;
+  return [
+    section("global", [
+      RUNTIME_SOCKET_LINE,
+      `stats socket fd@${DESCRIPTORS.statusSocket} level user`,
+      "stats maxconn 64",
+      `uid ${user.uid}`,
+      `gid ${user.gid}`,
+      `nbthread ${threadCount}`,
+      `maxconn ${maxConnections}`,
+      // HAProxy wants a descriptor for the check of each server, but few checks run at the same time.
+      "no strict-limits",
+      ...TLS_LINES,
+      // Clients resume with tickets. The default cache takes 4 MiB from the start.
+      "tune.ssl.cachesize 500",
+    ]),
+    section("defaults tcp", [
+      "mode tcp",
+      "balance roundrobin",
+      "option allbackups",
+      "timeout connect 1s",
+      "timeout check 1s",
+      "retries 4",
+      "option redispatch 1",
+      // As long as the routers remember a silent connection. Keep-alive packets find those whose other end has vanished.
+      ...["client", "server", "tunnel"].map((side) => `timeout ${side} 5d`),
+      "option tcpka",
+      ...["clitcpka", "srvtcpka"].flatMap((side) => [`${side}-idle 30s`, `${side}-intvl 10s`]),
+    ]),
+    section("defaults http from tcp", [
+      "mode http",
+      "timeout http-request 10s",
+      "timeout http-keep-alive 65s",
+      "timeout client 10m",
+      // A replaced process answers one more request on an idle connection. Closing it could cross that request.
+      "option idle-close-on-response",
+      "option abortonclose",
+      `http-error ${answer(502, "The application closed the connection, or its answer is not valid HTTP.")}`,
+      `http-error ${answer(503, "No VM of this service is ready and accepts connections.")}`,
+      `http-error ${answer(504, "The application did not answer within the route's timeout.")}`,
+      `http-error ${answer(429, "This project has too many requests. Try again later.")} hdr retry-after 1 hdr connection close`,
+    ]),
+    section("backend projects from tcp", ["stick-table type string len 101 size 100k expire 10s store conn_cur"]),
+    section("backend clients from tcp", ["stick-table type ip size 100k expire 10s store conn_cur"]),
+    ...planOwnAnswers(settings),
+    // A replaced process lacks the backends that are newer. It passes their requests to the process that serves.
+    section("backend successor from http", [
+      "http-request set-header blixard-route %[var(txn.route)]",
+      "http-reuse never",
+      `server serving ${SUCCESSOR_ADDRESS} proto h2 ws h1 send-proxy-v2`,
+    ]),
+    section("frontend predecessors from http", [
+      `bind ${SUCCESSOR_ADDRESS} accept-proxy`,
+      "http-request set-var(txn.route) req.fhdr(blixard-route)",
+      "http-request del-header blixard-route",
+      ...USE_ROUTE,
+    ]),
+  ].join("");
+}
+
+function planOwnAnswers({ https }: ProxySettings): readonly string[] {
+  const port = https.hostPort === 443 ? "" : `:${https.hostPort}`;
+  const isToken = `{ path -m reg ${quote(`^${CHALLENGE_PATH}[A-Za-z0-9_-]+$`)} }`;
+  const answers = {
+    no_route: [
+      `set-var(txn.host) ${HOST}`,
+      // A browser uses one connection for all names of a certificate. After this answer, it opens another.
+      `return ${answer(421, "This connection was opened for another host name.")} if { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 }`,
+      `return ${answer(404, "No route has this host name and path.")}`,
+    ],
+    no_certificate: [`return ${answer(503, "This route needs HTTPS, but its certificate is not ready.")}`],
+    redirect: [`redirect code 308 location https://%[${HOST}]${port}%[pathq]`],
+    challenge: [
+      `return status 200 content-type text/plain lf-string %[path,field(4,/)].%[${routeField(4)}] if ${isToken}`,
+      `return ${answer(404, "This is not the token of a challenge.")}`,
+    ],
+  };
+  return Object.entries(answers).map(([name, rules]) =>
+    section(
+      `backend ${name} from http`,
+      rules.map((rule) => `http-request ${rule}`),
+    ),
+  );
+}
+
+/** With `transparent`, HAProxy can bind a floating address that another node has. */
+function bind(listener: Listener): string {
+  return `bind ${formatListener(listener)} namespace host transparent`;
+}
+
+export function planHttpFrontend(
+  name: string,
+  scheme: "http" | "https",
+  listener: Listener,
+  settings: ProxySettings,
+): string {
+  const share = shareOf(settings);
+  const owner = scheme === "https" ? "concat(:,sess.project)," : "";
+  const key = `${owner}concat(,txn.path,/)`;
+  const tls = [
+    `${bind(listener)} ssl crt-list ${CERTIFICATE_LIST} strict-sni alpn h2,http/1.1`,
+    `tcp-request session set-var(sess.project) "ssl_fc_sni,lower,${AS_WILDCARD},map(${OWNERS_MAP})"`,
+    `tcp-request session set-var(sess.project) ssl_fc_sni,lower,map(${OWNERS_MAP})`,
+  ];
+  return section(`frontend ${name} from http`, [
+    // A connection without a request belongs to no project, so its address has a share. Counting begins when it matters.
+    `tcp-request connection track-sc1 src table clients if { fe_conn gt ${share >> 1} }`,
+    `tcp-request connection reject if { sc_conn_cur(1) gt ${share} }`,
+    ...(scheme === "https" ? tls : [bind(listener)]),
+    "http-request set-var(txn.path) path",
+    `http-request set-var(txn.route) ${HOST},${key},map_beg(${ROUTES_MAP})`,
+    `http-request set-var(txn.route) "${HOST},${AS_WILDCARD},${key},map_beg(${ROUTES_MAP})" unless { var(txn.route) -m found }`,
+    "http-request del-header x-forwarded- -m beg",
+    "http-request add-header x-forwarded-for %ci",
+    `http-request add-header x-forwarded-proto ${scheme}`,
+    `http-request set-header forwarded for=%ci;proto=${scheme}`,
+    "http-request del-header x-real-ip",
+    "use_backend no_route unless { var(txn.route) -m found }",
+    ...USE_ROUTE,
+    "default_backend successor",
+  ]);
+}
+
+export function planTcpFrontend(name: string, listener: Listener, backendName: string): string {
+  return section(`frontend ${name} from tcp`, [bind(listener), `default_backend ${backendName}`]);
+}
+
+/** Its servers follow it. */
+export function planBackend(
+  name: string,
+  protocol: BackendName["protocol"],
+  { project }: ProxyService,
+  settings: ProxySettings,
+): string {
+  const share = shareOf(settings);
+  const count = `track-sc0 str(${project}) table projects`;
+  const isOverLimit = `{ sc_conn_cur(0) gt ${share} } || { be_sess_rate gt ${settings.maxRequestRate} }`;
+  if (protocol === "tcp") {
+    return section(`backend ${name} from tcp`, [
+      `tcp-request content ${count}`,
+      `tcp-request content reject if ${isOverLimit}`,
+    ]);
+  }
+  return section(`backend ${name} from http`, [
+    // Counting costs a tenth of a request. Leaving out the first few also keeps a project's quiet services working.
+    `http-request ${count} if { be_conn gt ${share >> 5} }`,
+    `http-request deny deny_status 429 if ${isOverLimit}`,
+    // A stream of gRPC may be silent for long, and its client has a deadline.
+    `http-request set-timeout server ${routeField(3)}${protocol === "http2" ? ` unless ${IS_GRPC}` : ""}`,
+    "retry-on conn-failure empty-response",
+    "http-request disable-l7-retry unless { method GET HEAD OPTIONS }",
+  ]);
+}
+
+/**
+ * A VM that fails one connection is skipped until a check reaches it again. Otherwise, checks are rare, because every node
+ * runs them. Only the holder of a floating address needs fresh results.
+ */
+export function planServerOptions({ protocol, targetPort }: BackendName, service: ProxyService, source: string) {
+  const common = [
+    `source ${source}`,
+    ...(service.sendsProxyHeader ? ["send-proxy-v2"] : []),
+    ...(protocol === "http2" ? ["proto h2 ws h1"] : []),
+    // Idle connections end before the VM closes them, which could cross a request.
+    ...(protocol === "tcp" ? [] : ["pool-purge-delay 500ms"]),
+  ].join(" ");
+  // With its own `port`, a check sends no PROXY header, so the application does not notice it.
+  const check = `check port ${targetPort} inter ${service.isFloating ? "2s" : "1h"} fastinter 1s downinter 1s rise 1 fall 1`;
+  return {
+    checked: `${common} ${check} observe layer4 error-limit 1 on-error mark-down`,
+    lastResort: `${common} backup`,
+  };
+}

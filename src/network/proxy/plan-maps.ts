@@ -1,0 +1,73 @@
+/**
+ * Routes and certificates as HAProxy's maps and its list of certificates, which change while it runs. Pure.
+ *
+ * The key of a route is `HOST/PATH/`, and the longest prefix wins. With TLS it is `HOST:PROJECT/PATH/`, where the project
+ * is that of the name in the handshake. Its value is `BACKEND|BACKEND FOR GRPC|TIMEOUT|ID`.
+ */
+import { hash } from "node:crypto";
+import { CHALLENGE_PATH } from "./plan-configuration.ts";
+import type { ProxyGoal, ProxyRoute } from "./proxy-goal.ts";
+import { backendNameOf, OWNERS_MAP, ROUTES_MAP } from "./proxy-names.ts";
+
+export interface ServedCertificate {
+  /** It changes with the other fields. */
+  readonly fileName: string;
+  readonly pem: string;
+  /** The hosts of its routes. The names in the certificate do not count, because they may be another project's. */
+  readonly hosts: readonly string[];
+}
+
+export interface ProxyMaps {
+  /** The entries of each map, by its name. */
+  readonly maps: ReadonlyMap<string, ReadonlyMap<string, string>>;
+  readonly certificates: readonly ServedCertificate[];
+}
+
+/** A line of the list must fit into one command. */
+const HOSTS_PER_LINE = 50;
+
+export function planMaps(goal: ProxyGoal): ProxyMaps {
+  const [routes, owners] = [new Map<string, string>(), new Map<string, string>()];
+  const certificates = new Map(goal.certificates.map((certificate) => [certificate.id, certificate]));
+  const hostsByPem = new Map<string, Set<string>>();
+  for (const route of goal.routes) {
+    const { id, host, project, certificateId } = route;
+    const path = route.path === "/" ? "/" : `${route.path}/`;
+    const certificate = certificates.get(certificateId ?? "");
+    const pem = certificate?.project === project ? certificate.pem : undefined;
+    const toHttps = toOwnAnswer(pem === undefined ? "no_certificate" : "redirect", id);
+    routes.set(`${host}${path}`, certificateId === undefined ? toService(route) : toHttps);
+    routes.set(`${host}:${project}${path}`, toService(route));
+    if (pem === undefined) continue;
+    owners.set(host, project);
+    hostsByPem.getOrInsert(pem, new Set()).add(host);
+  }
+  for (const { hosts, thumbprint } of goal.certificates.flatMap(({ challenge }) => challenge ?? [])) {
+    for (const host of hosts) routes.set(`${host}${CHALLENGE_PATH}`, toOwnAnswer("challenge", thumbprint));
+  }
+  return {
+    maps: new Map([
+      [OWNERS_MAP, owners],
+      [ROUTES_MAP, routes],
+    ]),
+    certificates: [...hostsByPem].flatMap(([pem, all]) =>
+      [...Map.groupBy([...all].toSorted(), (_, index) => Math.floor(index / HOSTS_PER_LINE)).values()].map((hosts) => ({
+        fileName: `${hash("sha256", `${pem}${hosts.join(" ")}`)}.pem`,
+        pem,
+        hosts,
+      })),
+    ),
+  };
+}
+
+export function listLineOf({ fileName, hosts }: ServedCertificate): string {
+  return `${fileName} ${hosts.join(" ")}\n`;
+}
+
+function toService(route: ProxyRoute): string {
+  return [backendNameOf(route), backendNameOf({ ...route, protocol: "http2" }), route.timeoutMs, route.id].join("|");
+}
+
+function toOwnAnswer(backend: string, id: string): string {
+  return [backend, backend, 0, id].join("|");
+}

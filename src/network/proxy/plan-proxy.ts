@@ -1,0 +1,171 @@
+/** Turns the goal into all that a process of the proxy should have. Pure. */
+import {
+  planBackend,
+  planHead,
+  planHttpFrontend,
+  planServerOptions,
+  planTcpFrontend,
+  type ProcessSettings,
+} from "./plan-configuration.ts";
+import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
+import { listLineOf, planMaps, type ProxyMaps } from "./plan-maps.ts";
+import type { ProxyGoal, ProxyService } from "./proxy-goal.ts";
+import {
+  type BackendName,
+  backendNameOf,
+  CERTIFICATE_LIST,
+  frontendNameOf,
+  lastResortNameOf,
+  type Listener,
+} from "./proxy-names.ts";
+
+/** A section of the configuration. HAProxy cannot add or change one while it runs. */
+export interface Part {
+  readonly name: string;
+  readonly text: string;
+  /** Undefined: all projects share it. */
+  readonly project: string | undefined;
+  readonly networkIds: readonly string[];
+}
+
+export interface Frontend extends Part, Listener {
+  /** Messages name it like this: "service web". */
+  readonly title: string;
+  readonly protocol: "http" | "https" | "tcp";
+  readonly isFloating: boolean;
+}
+
+export interface Backend extends Part {
+  readonly servers: readonly Server[];
+}
+
+export interface Server {
+  readonly name: string;
+  readonly address: string;
+  /** The words after its name, in the configuration and in `add server`. */
+  readonly definition: string;
+  readonly isChecked: boolean;
+}
+
+export interface ProxyPlan extends ProxyMaps {
+  readonly head: string;
+  readonly frontends: readonly Frontend[];
+  readonly backends: readonly Backend[];
+}
+
+/** @param sourceOf returns the address from which the proxy reaches a network */
+export function planProxy(
+  goal: ProxyGoal,
+  settings: ProcessSettings,
+  sourceOf: (networkId: string) => string,
+): ProxyPlan {
+  const maps = planMaps(goal);
+  const routes = Map.groupBy(goal.routes, ({ serviceId }) => serviceId);
+  const needsHttp = goal.routes.length > 0 || goal.certificates.some(({ challenge }) => challenge !== undefined);
+  return {
+    ...maps,
+    head: planHead(settings),
+    frontends: [
+      ...(needsHttp ? planRouteFrontends("http", goal, settings) : []),
+      ...(maps.certificates.length > 0 ? planRouteFrontends("https", goal, settings) : []),
+      ...goal.services.flatMap(planServiceFrontends),
+    ],
+    backends: goal.services.flatMap((service) => {
+      const routed = routes.get(service.id) ?? [];
+      const users = [
+        ["tcp", service.listeners],
+        ["http1", routed],
+        ["http2", routed],
+      ] as const;
+      return users.flatMap(([protocol, list]) =>
+        [...new Set(list.map(({ targetPort }) => targetPort))].map((targetPort) =>
+          planServiceBackend(
+            { protocol, serviceId: service.id, targetPort },
+            service,
+            sourceOf(service.networkId),
+            settings,
+          ),
+        ),
+      );
+    }),
+  };
+}
+
+function planRouteFrontends(protocol: "http" | "https", { routes }: ProxyGoal, settings: ProcessSettings): Frontend[] {
+  const own = settings[protocol];
+  const floating =
+    own.hostAddress === ANY_ADDRESS ? [] : routes.flatMap(({ floatingAddress }) => floatingAddress ?? []);
+  return [...new Set([own.hostAddress, ...floating])].map((hostAddress) => {
+    const listener = { ...own, hostAddress };
+    const name = frontendNameOf(protocol, listener);
+    const isFloating = floating.includes(hostAddress);
+    const served = routes
+      .filter(({ floatingAddress }) => !isFloating || floatingAddress === hostAddress)
+      .filter(({ certificateId }) => protocol === "http" || certificateId !== undefined);
+    return {
+      ...{ ...listener, name, protocol, isFloating, title: "routes" },
+      text: planHttpFrontend(name, protocol, listener, settings),
+      project: isFloating ? served[0]?.project : undefined,
+      networkIds: [...new Set(served.map(({ networkId }) => networkId))],
+    };
+  });
+}
+
+function planServiceFrontends({ id: serviceId, project, networkId, ...service }: ProxyService): Frontend[] {
+  return service.listeners.map(({ targetPort, ...listener }) => {
+    const name = frontendNameOf("tcp", listener);
+    const text = planTcpFrontend(name, listener, backendNameOf({ protocol: "tcp", serviceId, targetPort }));
+    return {
+      ...listener,
+      name,
+      protocol: "tcp",
+      text,
+      title: `service ${service.name}`,
+      project,
+      networkIds: [networkId],
+    };
+  });
+}
+
+function planServiceBackend(
+  of: BackendName,
+  service: ProxyService,
+  source: string,
+  settings: ProcessSettings,
+): Backend {
+  const name = backendNameOf(of);
+  const { checked, lastResort } = planServerOptions(of, service, source);
+  return {
+    name,
+    // The options of a server cannot change either. As a comment, they make the section differ when they do.
+    text: `${planBackend(name, of.protocol, service, settings)}  # ${checked}\n`,
+    project: service.project,
+    networkIds: [service.networkId],
+    servers: service.members.flatMap(({ id, address }) => [
+      { name: id, address, definition: `${address}:${of.targetPort} ${checked}`, isChecked: true },
+      // Without it, a service's only VM would get no connection for a second after each one that failed.
+      {
+        name: lastResortNameOf(id),
+        address,
+        definition: `${address}:${of.targetPort} ${lastResort}`,
+        isChecked: false,
+      },
+    ]),
+  };
+}
+
+/** Returns what a new process reads. */
+export function planFiles({ head, frontends, backends, maps, certificates }: ProxyPlan) {
+  const withServers = ({ text, servers }: Backend): string =>
+    `${text}${servers.map(({ name, definition }) => `  server ${name} ${definition}\n`).join("")}`;
+  return {
+    configuration: [head, ...frontends.map(({ text }) => text), ...backends.map(withServers)].join(""),
+    files: new Map([
+      ...[...maps].map(
+        ([name, entries]) => [name, [...entries].map(([key, value]) => `${key} ${value}\n`).join("")] as const,
+      ),
+      [CERTIFICATE_LIST, certificates.map(listLineOf).join("")],
+      ...certificates.map(({ fileName, pem }) => [fileName, pem] as const),
+    ]),
+  };
+}

@@ -1,0 +1,43 @@
+/**
+ * Decides whether the proxy may get a new process. Pure.
+ *
+ * A replaced process stays for as long as it has a connection, and takes a few MiB. It is charged to the project whose
+ * change has replaced it. A project that has used up its share loses its own connections, or waits.
+ */
+
+export interface ReplacedProcess {
+  /** Undefined: the node itself has replaced it, for example after an upgrade. */
+  readonly payer: string | undefined;
+  /** The time since it was replaced. */
+  readonly ageMs: number;
+  /** The projects that have requests or TCP connections in it. */
+  readonly projects: readonly string[];
+}
+
+export const REPLACED_LIMITS = { perProject: 32, total: 128 };
+/** For so long, no change of another project ends a connection. */
+export const PROTECTED_MS = 3_600_000;
+
+/**
+ * Undefined: the change must wait.
+ * @param payers those who need the new process
+ * @param replaced the oldest first
+ */
+export function planReplacement<Process extends ReplacedProcess>(
+  payers: readonly (string | undefined)[],
+  replaced: readonly Process[],
+  limits = REPLACED_LIMITS,
+): { readonly payer: string | undefined; readonly toEnd: Process | undefined } | undefined {
+  const choices = payers.flatMap((payer): { payer: string | undefined; toEnd: Process | undefined }[] => {
+    const charged = replaced.filter((process) => process.payer === payer);
+    const hasShare = charged.length < limits.perProject;
+    if (hasShare && replaced.length < limits.total) return [{ payer, toEnd: undefined }];
+    const candidates = hasShare ? replaced : charged;
+    const toEnd =
+      candidates.find(({ projects }) => projects.length === 0) ??
+      candidates.find(({ projects }) => projects.every((project) => project === payer)) ??
+      candidates.find(({ ageMs }) => ageMs >= PROTECTED_MS);
+    return toEnd === undefined ? [] : [{ payer, toEnd }];
+  });
+  return choices.find(({ toEnd }) => toEnd === undefined) ?? choices[0];
+}

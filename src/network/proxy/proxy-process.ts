@@ -1,0 +1,179 @@
+/** One running process of the proxy: what it was started with, what it has now, and the commands that change that. */
+import { hash } from "node:crypto";
+import { join } from "node:path";
+import * as z from "zod/mini";
+import { matchJson } from "#base/json.ts";
+import { replaceVolatileFileSync } from "#process/durable-file.ts";
+import { type ProcessIdentity, readUptimeSeconds } from "#process/identity.ts";
+import type { ProgramProcess } from "#process/keeper/kept-program.ts";
+import { readOrEmptySync } from "#process/read-file.ts";
+import { runtimeSocketOf } from "../haproxy/haproxy-program.ts";
+import { askHaproxy, readInformation, readStatistics } from "../haproxy/runtime-socket.ts";
+import { planCommands, type ProcessState } from "./plan-commands.ts";
+import type { Part, ProxyPlan } from "./plan-proxy.ts";
+import type { ReplacedProcess } from "./plan-replacement.ts";
+import { CERTIFICATE_LIST, OWNERS_MAP, ROUTES_MAP } from "./proxy-names.ts";
+
+export interface MemberUses {
+  /** The proxy may still choose the VM. */
+  readonly isMember: boolean;
+  /** Requests and TCP connections. */
+  readonly inProgress: number;
+}
+
+const partsSchema = z.record(
+  z.string(),
+  z.object({ digest: z.string(), project: z.optional(z.string()), networkIds: z.array(z.string()) }),
+);
+const recordSchema = z.object({
+  head: z.string(),
+  frontends: partsSchema,
+  backends: partsSchema,
+  replaced: z.optional(z.object({ payer: z.optional(z.string()), uptimeSeconds: z.number() })),
+});
+
+const RECORD_NAME = "parts.json";
+/** The arguments of `show stat`. */
+const ROWS = { frontends: "-1 1 -1", backends: "-1 2 -1" };
+/** A command must fit into one of HAProxy's buffers, which have 16 KiB. */
+const MAXIMUM_COMMAND_BYTES = 15_000;
+/** Only a new process frees the memory of servers that have left, about 5 KiB each. */
+const MAXIMUM_LEFT_SERVERS = 2_000;
+
+const digestOf = (text: string): string => hash("sha256", text, "base64url");
+
+/** Records what a process is about to be started with, also for the next daemon. */
+export function recordStart(dir: string, { head, frontends, backends }: ProxyPlan): void {
+  const summarize = (parts: readonly Part[]) =>
+    Object.fromEntries(
+      parts.map(({ name, text, project, networkIds }) => [name, { digest: digestOf(text), project, networkIds }]),
+    );
+  const record = { head: digestOf(head), frontends: summarize(frontends), backends: summarize(backends) };
+  replaceVolatileFileSync(join(dir, RECORD_NAME), JSON.stringify(record));
+}
+
+/** The methods that ask the process throw BlixardError TOOL_FAILED if it does not answer. */
+export class ProxyProcess {
+  /** Differs from that of every other process since the host's boot. */
+  readonly id: string;
+  readonly dir: string;
+  readonly socketPath: string;
+  readonly identity: ProcessIdentity;
+  readonly #record: z.output<typeof recordSchema>;
+  #followed: { readonly plan: ProxyPlan; readonly isReplaced: boolean } | undefined;
+  #isWornOut = false;
+
+  constructor({ dir, identity }: ProgramProcess) {
+    this.id = `${identity.pid}-${identity.startTicks}`;
+    this.dir = dir;
+    this.socketPath = runtimeSocketOf({ dir });
+    this.identity = identity;
+    this.#record = matchJson(recordSchema, readOrEmptySync(join(dir, RECORD_NAME))) ?? {
+      head: "",
+      frontends: {},
+      backends: {},
+    };
+  }
+
+  /** The names of the frontends whose sockets it holds, even if it no longer accepts their clients. */
+  get boundFrontends(): readonly string[] {
+    return Object.keys(this.#record.frontends);
+  }
+
+  async readOpenFrontends(): Promise<readonly string[]> {
+    const rows = await readStatistics(this.socketPath, ROWS.frontends);
+    return rows.flatMap((row) => (row["status"] === "OPEN" || row["status"] === "FULL" ? (row["pxname"] ?? []) : []));
+  }
+
+  /** Returns the parts of the plan that only a new process can have. */
+  async findMissing({ head, frontends, backends }: ProxyPlan): Promise<readonly Part[]> {
+    const record = this.#record;
+    const open = new Set(await this.readOpenFrontends());
+    const whole = {
+      name: "global",
+      text: head,
+      project: undefined,
+      networkIds: backends.flatMap(({ networkIds }) => networkIds),
+    };
+    return [
+      ...(this.#isWornOut || record.head !== digestOf(head) ? [whole] : []),
+      ...frontends.filter(({ name, text }) => !open.has(name) || record.frontends[name]?.digest !== digestOf(text)),
+      ...backends.filter(({ name, text }) => record.backends[name]?.digest !== digestOf(text)),
+    ];
+  }
+
+  /** Changes all that can change while it runs. What it refuses makes `findMissing` ask for a new process. */
+  async follow(plan: ProxyPlan, isReplaced: boolean): Promise<void> {
+    if (this.#followed?.plan === plan && this.#followed.isReplaced === isReplaced) return;
+    let state = await this.#readState();
+    const commands = planCommands(state, plan, isReplaced);
+    const fits = commands.every(({ length }) => length <= MAXIMUM_COMMAND_BYTES);
+    // A certificate must stay if its successor is too long for a command.
+    const possible = fits ? commands : planCommands({ ...state, certificateFiles: undefined }, plan, isReplaced);
+    for (const command of possible) await askHaproxy(this.socketPath, command);
+    // The texts of the answers differ between versions, so the result is read back.
+    if (possible.length > 0) state = await this.#readState();
+    const left = [...state.backends.values().flatMap((servers) => servers.values())].filter(
+      ({ isEnabled }) => !isEnabled,
+    );
+    this.#isWornOut = planCommands(state, plan, isReplaced).length > 0 || left.length > MAXIMUM_LEFT_SERVERS;
+    this.#followed = { plan, isReplaced };
+  }
+
+  chargeTo(payer: string | undefined): void {
+    this.#record.replaced = { payer, uptimeSeconds: readUptimeSeconds() };
+    replaceVolatileFileSync(join(this.dir, RECORD_NAME), JSON.stringify(this.#record));
+  }
+
+  async readUsage(): Promise<ReplacedProcess> {
+    const { replaced, backends } = this.#record;
+    const busy = (await readStatistics(this.socketPath, ROWS.backends)).filter((row) => row["scur"] !== "0");
+    return {
+      payer: replaced?.payer,
+      ageMs: (readUptimeSeconds() - (replaced?.uptimeSeconds ?? 0)) * 1000,
+      // What it passes on to its successor may be any project's.
+      projects: busy.map((row) => backends[row["pxname"] ?? ""]?.project ?? ""),
+    };
+  }
+
+  async hasClients(): Promise<boolean> {
+    return (await readInformation(this.socketPath)).get("CurrConns") !== "0";
+  }
+
+  async usesOf(networkId: string, vmAddress: string): Promise<readonly MemberUses[]> {
+    const uses: MemberUses[] = [];
+    for (const [name, { networkIds }] of Object.entries(this.#record.backends)) {
+      for (const row of networkIds.includes(networkId) ? await readStatistics(this.socketPath, `${name} 4 -1`) : []) {
+        if (row["addr"]?.startsWith(`${vmAddress}:`))
+          uses.push({ isMember: row["status"] !== "MAINT", inProgress: Number(row["scur"]) });
+      }
+    }
+    return uses;
+  }
+
+  async #readState(): Promise<ProcessState> {
+    const read = async (command: string): Promise<readonly string[][]> =>
+      (await askHaproxy(this.socketPath, command))
+        .split("\n")
+        .flatMap((line) => (/^(#|$)/.test(line) ? [] : [line.split(" ")]));
+    const frontends = await this.readOpenFrontends();
+    const backends = new Map(
+      Object.keys(this.#record.backends).map((name) => [
+        name,
+        new Map<string, { address: string; isEnabled: boolean }>(),
+      ]),
+    );
+    for (const [, backend = "", , name = "", address = "", , adminState] of await read("show servers state")) {
+      backends.get(backend)?.set(name, { address, isEnabled: adminState === "0" });
+    }
+    const maps = new Map<string, ReadonlyMap<string, string>>();
+    const loaded = await askHaproxy(this.socketPath, "show map");
+    for (const name of [OWNERS_MAP, ROUTES_MAP].filter((one) => loaded.includes(`(${one})`))) {
+      maps.set(name, new Map((await read(`show map ${name}`)).map(([, key = "", value = ""]) => [key, value])));
+    }
+    const list = frontends.some((name) => name.startsWith("https:"))
+      ? await read(`show ssl crt-list ${CERTIFICATE_LIST}`)
+      : undefined;
+    return { frontends, backends, maps, certificateFiles: list?.map(([file = ""]) => file) };
+  }
+}
