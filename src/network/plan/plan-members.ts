@@ -91,7 +91,7 @@ export const setRoute = (route: string): string => `route replace ${route} proto
 export function planFixedRoutes({ network, services, neighbors, nodeId }: NetworkView): readonly [string, string][] {
   const others = [...neighbors.values()].filter(({ id }) => id !== nodeId).map(({ innerAddress }) => innerAddress);
   // A service needs a route only so that the node answers the guests' ARP requests for it.
-  const addresses = [...others, ...services.values().flatMap(({ address }) => address ?? [])];
+  const addresses = [...others, ...[...services.values()].flatMap(({ address }) => address ?? [])];
   return [
     [network.range, `unreachable ${network.range}`],
     ...addresses.map((address): [string, string] => [address, `${address} dev ${TUNNEL}`]),
