@@ -1,7 +1,7 @@
 /** Private networks: services, traffic, rules, names, and the tunnels between nodes. */
 import {
   networkAddressUtilization,
-  networkDnsQueries,
+  networkDnsAnswers,
   networkFloatingAddressHeld,
   networkPathState,
   networkProgramUp,
@@ -103,13 +103,13 @@ function traffic(): Row {
       ),
       lines(
         {
-          title: "DNS queries",
+          title: "DNS answers",
           description: "`unknown`: a guest asks for a name that does not exist.",
           unit: "ops",
           width,
         },
         queries,
-        sum(queries, rate(networkDnsQueries)),
+        sum(queries, rate(networkDnsAnswers)),
       ),
     ],
   };

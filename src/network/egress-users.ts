@@ -7,6 +7,9 @@ export const EGRESS_IDS = [
   `${idRanges.egressGroups}-${idRanges.networkPrograms + RANGE_SIZE - 1}`,
 ].join(", ");
 
+/** Those of them that the programs of networks have. */
+export const NETWORK_PROGRAM_IDS = `${sharedIds.networkPrograms}, ${idRanges.networkPrograms}-${idRanges.networkPrograms + RANGE_SIZE - 1}`;
+
 /** The group of a QEMU whose user network has egress. */
 export function egressGroupOf(guest: JailUser): number {
   return companionOf(guest, "egressGroups").gid;

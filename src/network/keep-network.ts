@@ -159,10 +159,11 @@ export class KeptNetwork {
     return { router, paths };
   }
 
-  #attachEdge({ path: namespacePath }: KeptNamespace): void {
+  #attachEdge({ path: namespacePath, id: namespaceId }: KeptNamespace): void {
     const { network, neighbors, nodeId } = this.view;
     const nodeAddress = neighbors.get(nodeId)?.innerAddress;
-    if (nodeAddress !== undefined) this.#options.edge?.attach({ networkId: network.id, namespacePath, nodeAddress });
+    if (nodeAddress !== undefined)
+      this.#options.edge?.attach({ networkId: network.id, network, namespacePath, namespaceId, nodeAddress });
   }
 
   async #pass(signal: AbortSignal, onProgress: () => void): Promise<number> {

@@ -1,5 +1,9 @@
 /** Metrics of the networks of a node. The kernel counts, so nothing is lost while the daemon restarts. */
 import {
+  networkDhcpAnswers,
+  networkDhcpRequests,
+  networkDnsAnswers,
+  networkDnsQueries,
   networkPathState,
   networkRuleHits,
   networkSynced,
@@ -10,6 +14,7 @@ import type { Observer, Telemetry } from "#telemetry/port.ts";
 import { tapNameOf } from "./guest-interface.ts";
 import type { KeptNetwork } from "./keep-network.ts";
 import { counterOf } from "./plan/plan-filter.ts";
+import type { GatewayCounter } from "./plan/plan-gateway.ts";
 import { dropsOf } from "./router/read-router.ts";
 
 export interface NetworkMetrics extends Disposable {
@@ -28,7 +33,16 @@ export function observeNetworks(
   const failures = metrics.bind(networkUpdateFailures, {});
   const group = metrics.observeGroup({
     name: "networks",
-    metrics: [vmNetworkDrops, networkRuleHits, networkPathState, networkSynced],
+    metrics: [
+      vmNetworkDrops,
+      networkRuleHits,
+      networkPathState,
+      networkSynced,
+      networkDnsQueries,
+      networkDnsAnswers,
+      networkDhcpRequests,
+      networkDhcpAnswers,
+    ],
     intervalMs,
     timeoutMs: 2 * intervalMs,
     collect(observer) {
@@ -55,6 +69,13 @@ function observeNetwork(observer: Observer, { view, open, problem, reading }: Ke
     const hits = reading.counters.get(counterOf(rule)) ?? 0;
     observer.observe(networkRuleHits, hits, { ...names, "blixard.network.rule.name": rule.name });
   }
+  if (open.router.locals.size === 0) return;
+  const countOf = (counter: GatewayCounter): number => reading.counters.get(counter) ?? 0;
+  observer.observe(networkDhcpRequests, countOf("dhcp_requests"), names);
+  observer.observe(networkDhcpAnswers, countOf("dhcp_answers"), names);
+  observer.observe(networkDnsQueries, countOf("dns_queries"), names);
+  for (const result of ["found", "unknown", "failed"] as const)
+    observer.observe(networkDnsAnswers, countOf(`dns_${result}`), { ...names, "blixard.network.dns.result": result });
   const drops = (["spoofed", "limited", "refused"] as const).map((set) => [set, dropsOf(reading, set)] as const);
   for (const { id, name, address } of open.router.locals.values()) {
     const tapName = tapNameOf(id);

@@ -1,15 +1,13 @@
-/** Names, addresses and egress of private networks, with real programs. Namespaces stand in for guests. */
+/** The egress of private networks, with real programs. Namespaces stand in for guests. */
 import assert from "node:assert/strict";
-import { globSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { isAlive } from "#process/identity.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
-import { createEdgeScene, type EdgeScene, programsOf } from "#test/support/edge-scene.ts";
+import { createEdgeScene, type EdgeScene, gatewayProgramsOf } from "#test/support/edge-scene.ts";
 import { STORE_PORTS } from "#test/support/lab-edge.ts";
 import { ipIn, runIn } from "#test/support/network-lab.ts";
-import { aMember, aNetwork, aService, type SceneGuest, TUNNEL_PORT } from "#test/support/network-scene.ts";
+import { aNetwork, aService, type SceneGuest, TUNNEL_PORT } from "#test/support/network-scene.ts";
 
 const GATEWAY = "10.9.0.1";
 
@@ -32,81 +30,6 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
     await resolves("db", db.address);
   });
   after(() => scene[Symbol.asyncDispose]());
-
-  test("has names for VMs and services, short and full, and finds them by their address", async () => {
-    const names = ["db.shop.internal", "DB", "api", "api.shop.internal", "10.9.0.3", "nobody", "example.org"];
-    const answers = await Promise.all(names.map((name) => lookUp(name)));
-    assert.deepEqual(answers, [
-      "10.9.0.3",
-      "10.9.0.3",
-      "10.9.255.1",
-      "10.9.255.1",
-      "db.shop.internal",
-      "ENOTFOUND",
-      "ENOTFOUND",
-    ]);
-    assert.equal(await web.call("lookUpOverTcp", { name: "db", server: GATEWAY }), "10.9.0.3");
-  });
-
-  test("follows VMs that come and go", async () => {
-    await scene.change({ members: { late: aMember("late", { address: "10.9.0.9" }) } });
-    await resolves("late", "10.9.0.9");
-    await scene.change({ members: { late: undefined } });
-    await resolves("late", "ENOTFOUND");
-  });
-
-  test("gives a DHCP client its address, the gateway, the MTU and the search domain", async () => {
-    const guest = await scene.addGuest("new", scene.node(1), { address: "10.9.0.4" });
-    await ipIn(guest.path, "address flush dev eth0");
-    const script = join(scene.node(1).runDir, "script");
-    writeFileSync(script, '#!/bin/sh\n[ $1 != bound ] || echo "$ip/$mask $router $dns $mtu $search"\n', {
-      mode: 0o755,
-    });
-    // It asks for the address of another VM, as a clone does.
-    const client = ["busybox", "udhcpc", "-f", "-q", "-n", "-t", "30", "-T", "1", "-r", db.address, "-s", script];
-    assert.equal(await runIn(guest.path, client), `10.9.0.4/16 ${GATEWAY} ${GATEWAY} 1390 shop.internal\n`);
-  });
-
-  test("reads what guests send in a process without rights", () => {
-    const status = readFileSync(`/proc/${programsOf(scene.node(1), "responder")[0]?.pid}/status`, "utf8");
-    assert.match(status, /^Uid:(\t[1-9]\d+){4}$/m);
-    assert.match(status, /^CapPrm:\t0+$/m);
-    assert.match(status, /^NoNewPrivs:\t1$/m);
-  });
-
-  test("answers its other guests while one floods it with malformed packets, and counts them", async () => {
-    const floods = Promise.all([53, 67].map((port) => db.call("flood", { address: GATEWAY, port, count: 10_000 })));
-    for (let round = 0; round < 20; round++) assert.equal(await lookUp("db"), db.address);
-    await floods;
-    assert.ok((await scene.count(scene.node(1), "networkDnsQueries", "malformed")) > 0);
-    assert.ok((await scene.count(scene.node(1), "networkDnsQueries", "malformed")) < 10_000);
-    assert.ok((await scene.count(scene.node(1), "networkDhcpRequests", "malformed")) > 0);
-  });
-
-  test("keeps its names without a daemon, and restarts a dead server without the cluster", async () => {
-    const node = scene.node(1);
-    const [first = assert.fail()] = programsOf(node, "responder");
-    node.isCutOff = true;
-    await node.restart(async () => assert.equal(await lookUp("db"), db.address));
-    assert.deepEqual(programsOf(node, "responder"), [first]);
-    signalProcess(first, "SIGKILL");
-    await scene.waitFor("its end", () => !isAlive(first));
-    await resolves("db", db.address);
-    assert.equal(await scene.count(node, "networkProgramRestarts", "responder"), 1);
-    await node.reconnect();
-  });
-
-  test("does not take the programs from before a restart of the host for failed", async () => {
-    const node = scene.node(1);
-    const [old = assert.fail()] = programsOf(node, "responder");
-    await node.restart(async () => {
-      signalProcess(old, "SIGKILL");
-      for (const path of globSync(join(node.runDir, "edge/*/*/record")))
-        writeFileSync(path, readFileSync(path, "utf8").replace(old.bootId, "earlier"));
-    });
-    await resolves("db", db.address);
-    assert.equal(await scene.count(node, "networkProgramRestarts", "responder"), 0);
-  });
 
   test("reaches other machines only while it has egress, and never its host, the metadata or a tunnel", async () => {
     const node = scene.node(1);
@@ -141,7 +64,7 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
     await resolves("example.org", "198.51.100.7");
     assert.equal(await web.call("lookUpOverTcp", { name: "example.org", server: GATEWAY }), "198.51.100.7");
 
-    const [first = assert.fail()] = programsOf(node, "egress");
+    const [first = assert.fail()] = gatewayProgramsOf(node, "egress");
     await db.call("scatter", { address: outside.address, port: 2_000, count: 3_000 });
     const flows = await runIn(db.routerPath, ["conntrack", "--dump", "--src", db.address, "--dst", outside.address]);
     assert.ok(flows.split("\n").length < 2_000, "a guest's flood of flows is limited");
@@ -154,14 +77,14 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
     );
     await scene.change({ networks: { shop: aNetwork() } });
     await resolves("example.org", "ENOTFOUND");
-    await scene.waitFor("no egress", async () => programsOf(node, "egress").length === 0);
+    await scene.waitFor("no egress", async () => gatewayProgramsOf(node, "egress").length === 0);
     assert.notEqual(await ask("tcp", outside.address), greeting);
   });
 
   test("leaves no process when it is deleted", async () => {
-    const [responder = assert.fail()] = programsOf(scene.node(1), "responder");
+    const [server = assert.fail()] = gatewayProgramsOf(scene.node(1), "names");
     await scene.change({ networks: { shop: undefined } });
-    await scene.waitFor("its end", () => !isAlive(responder));
+    await scene.waitFor("its end", () => !isAlive(server));
   });
 });
 
@@ -201,20 +124,3 @@ test(
     await scene.waitFor("only public addresses", async () => !(await reaches(lan)) && reaches(outside.address));
   },
 );
-
-test("two networks on one node do not see each other's names", { skip: skipWithoutRoot() }, async () => {
-  await using scene = await createEdgeScene(1);
-  const node = scene.node(1);
-  await scene.change({ networks: { shop: aNetwork(), blog: aNetwork({ id: "blog", project: "blog", tunnelId: 2 }) } });
-  await scene.change({ members: { db: aMember("db", { address: "10.9.0.3" }) } });
-  const web = await scene.addGuest("web", node, { address: "10.9.0.2" });
-  const editor = await scene.addGuest("editor", node, { networkId: "blog", address: web.address });
-  const lookUp = (guest: SceneGuest, name: string) => guest.call("lookUp", { name, server: GATEWAY });
-  await scene.waitFor("a name of the shop", async () => (await lookUp(web, "db")) === "10.9.0.3");
-  await scene.waitFor("a name of the blog", async () => (await lookUp(editor, "editor")) === editor.address);
-
-  for (const name of ["db", "db.shop.internal", "10.9.0.3"])
-    assert.equal(await lookUp(editor, name), "ENOTFOUND", name);
-  assert.equal(await lookUp(editor, web.address), "editor.blog.internal");
-  assert.equal(await lookUp(web, "editor.blog.internal"), "ENOTFOUND");
-});

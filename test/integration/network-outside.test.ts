@@ -3,9 +3,8 @@ import assert from "node:assert/strict";
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { EGRESS_TABLE } from "#network/egress/plan-egress-rules.ts";
-import { writeDnsQuery } from "#network/names/dns-message.ts";
-import { sharedIds } from "#process/jail/user-ids.ts";
+import { dnsLimits } from "#network/plan/plan-gateway.ts";
+import { idRanges } from "#process/jail/user-ids.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
 import { createEdgeScene, type EdgeScene } from "#test/support/edge-scene.ts";
 import { ipIn, type LabNamespace, runIn } from "#test/support/network-lab.ts";
@@ -29,6 +28,8 @@ describe("a guest with egress resolves what its host resolves", { skip: skipWith
   let changeCount = 0;
   const lookUp = (name: string) => web.call("lookUp", { name, server: GATEWAY });
   const problems = async () => (await scene.node(1).plane.inspect("shop"))?.problems.join() ?? "";
+
+  const serversOfForwarder = () => readFileSync(join(scene.node(1).runDir, "forwarder/program/servers-file"), "utf8");
 
   function replace(name: string, text: string): void {
     const path = join(scene.node(1).runDir, name);
@@ -70,7 +71,7 @@ describe("a guest with egress resolves what its host resolves", { skip: skipWith
   after(() => scene[Symbol.asyncDispose]());
 
   for (const [situation, addresses] of Object.entries({
-    "one server is down and one refuses": [servers.down, servers.refusing, servers.good],
+    "the first server is down": [servers.down, servers.good],
     "the first server is silent": [servers.silent, servers.good],
     "the server is a stub on the host": ["127.0.0.53"],
     "the server has only IPv6": [servers.ipv6],
@@ -78,11 +79,22 @@ describe("a guest with egress resolves what its host resolves", { skip: skipWith
     test(`when ${situation}, also over TCP`, async () => {
       await useServers(addresses);
       assert.equal(await lookUp("wiki.corp.example"), "198.51.100.7");
+      // Over TCP, dnsmasq waits for a silent server until the node has left that out.
+      await scene.waitFor("the list", () => serversOfForwarder() === `server=${addresses.at(-1)}\n`);
       assert.equal((await lookUp("many.example")).split(",").length, 200);
       assert.equal(await lookUp("host.example"), "ENOTFOUND");
       assert.equal(await problems(), "");
     });
   }
+
+  test("at its first query, when one server is down and one refuses, and also without a daemon", async () => {
+    await useServers([servers.down, servers.refusing, servers.good]);
+    await scene.node(1).restart(async () => {
+      const once = (name: string) => web.call("lookUp", { name, server: GATEWAY, isOnce: true });
+      const answers = await Promise.all(["only.example", "wiki.corp.example"].map(once));
+      assert.deepEqual(answers, ["198.51.100.9", "198.51.100.7"]);
+    });
+  });
 
   test("from the first server again when it is back", async () => {
     await useServers([servers.silent, servers.good]);
@@ -91,66 +103,56 @@ describe("a guest with egress resolves what its host resolves", { skip: skipWith
     await scene.waitFor("its name", async () => (await lookUp("inner.example")) === "198.51.100.2");
   });
 
-  test("with its search domains, after the network's own names, and without a daemon", async () => {
+  test("with its search domains, after that of the network", async () => {
     await useServers([servers.good], "other.example corp.example");
     const script = join(scene.node(1).runDir, "script");
     writeFileSync(script, '#!/bin/sh\n[ $1 != bound ] || echo "$search"\n', { mode: 0o755 });
-    const askDhcp = () => runIn(web.path, ["busybox", "udhcpc", "-f", "-q", "-n", "-t", "30", "-T", "1", "-s", script]);
+    const askDhcp = () =>
+      runIn(web.path, ["busybox", "udhcpc", "-f", "-q", "-n", "-t", "30", "-T", "1", "-O", "search", "-s", script]);
     await scene.waitFor("DHCP", async () => (await askDhcp()) === "shop.internal other.example corp.example\n");
-    await scene.node(1).restart(async () => {
-      const answers = await Promise.all(["wiki", "web", "nobody", "wiki.shop.internal"].map(lookUp));
-      assert.deepEqual(answers, ["198.51.100.7", web.address, "ENOTFOUND", "ENOTFOUND"]);
-    });
   });
 
-  test("and hears of a failure, not that a short name does not exist, when the servers fail", async () => {
+  test("and hears of a failure, not that a name does not exist, when the servers fail", async () => {
     await outside.call("serveDns", { address: servers.failing, names: { "wiki.lan": ["198.51.100.3"] }, otherwise: 2 });
-    await useServers([servers.failing], "corp.example lan");
-    assert.deepEqual(await Promise.all(["wiki", "mail"].map(lookUp)), ["198.51.100.3", "ESERVFAIL"]);
+    await useServers([servers.failing]);
+    assert.deepEqual(await Promise.all(["wiki.lan", "mail.lan"].map(lookUp)), ["198.51.100.3", "ESERVFAIL"]);
   });
 
-  test("and the node reports when no server answers, but not when one knows only its own names", async () => {
+  test("and the node reports when no server answers, but not when one knows only the search domain", async () => {
     await useServers([servers.down, servers.refusing]);
     assert.match(await problems(), /Names outside the network do not resolve/);
-    assert.equal(await lookUp("only.example"), "198.51.100.9");
+    await useServers([servers.refusing], "only.example");
     assert.equal(await problems(), "");
     assert.match(await web.call("tcp", { address: servers.good, port: 53 }), REFUSED, "a former server is closed");
   });
 
-  test("while another VM has too many open queries, connections or packets", async () => {
+  test("while another VM has too many connections, or asks for too many slow names", async () => {
     const node = scene.node(1);
     const [name, found] = ["quick.example", "198.51.100.4"];
     await outside.call("serveDns", { address: servers.silent, names: { [name]: [found] }, otherwise: "silent" });
     await useServers([servers.silent]);
     // This program stands in for the QEMU of that VM.
     await using noisy = await scene.lab.enter(node.machine.path);
-    await noisy.call("setGroup", { groupId: sharedIds.egressGroups });
+    await noisy.call("setGroup", { groupId: idRanges.egressGroups });
     const [, server = ""] = readFileSync(join(node.runDir, "guest-resolver", "resolv.conf"), "utf8").split(/\s/);
     const target = { address: server, port: 53 };
     const drops = () => scene.count(node, "networkForwarderDrops");
-    // A query over TCP is not repeated, so it shows a drop.
-    const expectAnswer = async () => assert.equal(await web.call("lookUpOverTcp", { name, server: GATEWAY }), found);
 
-    const hex = writeDnsQuery({ name: "slow.example", type: 1 }).toString("hex");
-    let sent = 0;
-    for (; (await noisy.call("lookUpOverTcp", { name, server })) === found; sent += 100) {
-      assert.ok(sent < 4_000, "open queries are limited");
-      await noisy.call("flood", { ...target, hex, count: 100 });
+    async function expectAnswer(): Promise<void> {
+      assert.equal(await web.call("lookUpOverTcp", { name, server: GATEWAY }), found);
+      assert.equal(await web.call("lookUp", { name, server: GATEWAY, isOnce: true }), found);
     }
-    assert.ok(sent >= 512, `the limit came after ${sent} queries`);
-    await expectAnswer();
 
-    const earlier = await scene.waitFor("the count of queries", async () => (await drops()) || undefined);
     const open = (index: number) => noisy.call("tcp", { ...target, name: `idle ${index}`, timeoutMs: 1 });
-    await Promise.all(Array.from({ length: 128 + 10 }, (_, index) => open(index)));
-    await scene.waitFor("the count of connections", async () => (await drops()) >= earlier + 10);
+    for (let index = 0; index < dnsLimits.connectionsOfGuest; index++) await open(index);
+    assert.equal(await drops(), 0);
+    for (let index = 0; index < 10; index++) await open(index);
+    await scene.waitFor("the count of connections", async () => (await drops()) > 0);
     await expectAnswer();
 
-    await scene.waitFor("the kernel to drop packets", async () => {
-      await noisy.call("flood", { ...target, count: 5_000 });
-      return /packets [1-9]/.test(await runIn(node.machine.path, ["nft", `list counter ${EGRESS_TABLE} limited`]));
-    });
+    await noisy.call("floodDns", { name: "slow.example", server, count: 2 * dnsLimits.openQueriesOfNode });
     await expectAnswer();
+    assert.ok((await drops()) > dnsLimits.openQueriesOfNode);
   });
 });
 

@@ -4,6 +4,7 @@ import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { CheckResult } from "#model/network/network.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
+import { findServing } from "#process/keeper/program-directory.ts";
 import { type LabEdge, startLabEdge } from "./lab-edge.ts";
 import { createNetworkScene, type NetworkScene, type SceneNode } from "./network-scene.ts";
 
@@ -40,11 +41,13 @@ export async function createEdgeScene(nodeCount: number): Promise<EdgeScene> {
   });
 }
 
+/** The processes that serve the guests of a node's networks. */
+export function gatewayProgramsOf({ runDir }: SceneNode, role: "names" | "egress"): ProcessIdentity[] {
+  return globSync(join(runDir, "gateways", "*", role)).flatMap((dir) => findServing(dir)?.identity ?? []);
+}
+
 /** The processes of a node's programs with this role. */
-export function programsOf(
-  { runDir }: SceneNode,
-  role: "responder" | "egress" | "proxy" | "floating",
-): ProcessIdentity[] {
+export function programsOf({ runDir }: SceneNode, role: "proxy" | "floating"): ProcessIdentity[] {
   return globSync(join(runDir, "edge", "*", `${role}-*`, "record")).map(
     (path) => (JSON.parse(readFileSync(path, "utf8")) as { identity: ProcessIdentity }).identity,
   );

@@ -80,23 +80,42 @@ function answerDns(query: Buffer, server: string, maximumBytes: number): Buffer 
   return Buffer.from([...header, ...query.subarray(12, end + 5), ...records]);
 }
 
+interface DnsQuestion {
+  readonly name: string;
+  readonly server: string;
+  readonly type?: "A" | "AAAA";
+  /** The query is not repeated, so a lost one shows. */
+  readonly isOnce?: boolean;
+}
+
+function writeQuery(name: string): readonly number[] {
+  const labels = [...name.split("."), ""].flatMap((label) => [label.length, ...Buffer.from(label)]);
+  return [0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...labels, 0, 1, 0, 1];
+}
+
 const actions = {
   /** An address for a name, or a name for an address. Otherwise, the code of the error. */
-  async lookUp({ name, server }: { readonly name: string; readonly server: string }): Answer {
-    const resolver = new Resolver({ timeout: 1_000, tries: 4 });
+  async lookUp({ name, server, type = "A", isOnce = false }: DnsQuestion): Answer {
+    const resolver = new Resolver(isOnce ? { timeout: DEFAULT_TIMEOUT_MS, tries: 1 } : { timeout: 1_000, tries: 4 });
     resolver.setServers([server]);
-    const found = isIPv4(name) ? resolver.reverse(name) : resolver.resolve4(name);
+    const found = isIPv4(name) ? resolver.reverse(name) : resolver.resolve(name, type);
     return found.then(String, (error: NodeJS.ErrnoException) => error.code ?? "failed");
   },
 
   /** The last four bytes of the answer, which are the address if it has one. */
   async lookUpOverTcp({ name, server }: { readonly name: string; readonly server: string }): Answer {
-    const labels = [...name.split("."), ""].flatMap((label) => [label.length, ...Buffer.from(label)]);
-    const query = [0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...labels, 0, 1, 0, 1];
+    const query = writeQuery(name);
     const socket = connect(53, server).end(Buffer.from([0, query.length, ...query]));
     return Buffer.concat(await Array.fromAsync<Buffer>(socket))
       .subarray(-4)
       .join(".");
+  },
+
+  /** Asks for `count` names below `name`, and waits for no answer. */
+  async floodDns({ name, server, count }: DnsQuestion & { readonly count: number }): Promise<void> {
+    await using socket = createSocket("udp4");
+    for (let index = 0; index < count; index++)
+      await new Promise((sent) => socket.send(Buffer.from(writeQuery(`${index}.${name}`)), 53, server, sent));
   },
 
   /** A name server over UDP and TCP. A second call changes what it does. */

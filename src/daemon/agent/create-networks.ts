@@ -27,7 +27,6 @@ export async function createNetworks(
     });
   }
   const common = { ...environment, dataDir: resolve(config.node.dataDir), runDir: resolve(environment.runDirectory) };
-  const { qemuBinary } = config.runtime;
   const { httpListen, httpsListen, proxyMaxConnections, proxyMaxRequestRate } = config.network;
   const proxy = {
     http: { hostAddress: httpListen.host, hostPort: httpListen.port },
@@ -35,6 +34,6 @@ export async function createNetworks(
     maxConnections: proxyMaxConnections,
     maxRequestRate: proxyMaxRequestRate,
   };
-  const edge = createEdge({ ...common, proxy, qemuBinary, egressGuard, ownPorts: planOwnPorts(config) });
+  const edge = createEdge({ ...common, proxy, egressGuard, ownPorts: planOwnPorts(config) });
   return createNetworkPlane({ ...common, tunnel, limits: config.network, edge });
 }

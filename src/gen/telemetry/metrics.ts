@@ -385,25 +385,39 @@ export const networkProgramRestarts = {
   },
 } as const;
 
-/** Queries that the node's DNS forwarder has dropped, because they were malformed, or their VM or network had too many open. */
+/** Packets to the DNS forwarder that the host has dropped, because their VM or network sent too many or had too many connections. */
 export const networkForwarderDrops = {
   name: "blixard.network.forwarder.drops",
   prometheusName: "blixard_network_forwarder_drops_total",
   instrument: "counter",
-  unit: "{query}",
+  unit: "{packet}",
   valueType: "int",
-  brief: "Queries that the node's DNS forwarder has dropped, because they were malformed, or their VM or network had too many open.",
+  brief: "Packets to the DNS forwarder that the host has dropped, because their VM or network sent too many or had too many connections.",
   attributes: {},
 } as const;
 
-/** DNS queries of guests. */
+/** DNS queries of guests over UDP. One gets no answer if it is malformed, or if the host's name servers are silent. */
 export const networkDnsQueries = {
   name: "blixard.network.dns.queries",
   prometheusName: "blixard_network_dns_queries_total",
   instrument: "counter",
   unit: "{query}",
   valueType: "int",
-  brief: "DNS queries of guests.",
+  brief: "DNS queries of guests over UDP. One gets no answer if it is malformed, or if the host's name servers are silent.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** DNS answers to guests over UDP. */
+export const networkDnsAnswers = {
+  name: "blixard.network.dns.answers",
+  prometheusName: "blixard_network_dns_answers_total",
+  instrument: "counter",
+  unit: "{answer}",
+  valueType: "int",
+  brief: "DNS answers to guests over UDP.",
   attributes: {
     "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.network.name": { type: "string", requirement: "required" },
@@ -422,7 +436,20 @@ export const networkDhcpRequests = {
   attributes: {
     "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.network.name": { type: "string", requirement: "required" },
-    "blixard.network.dhcp.result": { type: "string", requirement: "required", values: attributes["blixard.network.dhcp.result"].values },
+  },
+} as const;
+
+/** DHCP answers to guests. */
+export const networkDhcpAnswers = {
+  name: "blixard.network.dhcp.answers",
+  prometheusName: "blixard_network_dhcp_answers_total",
+  instrument: "counter",
+  unit: "{answer}",
+  valueType: "int",
+  brief: "DHCP answers to guests.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.name": { type: "string", requirement: "required" },
   },
 } as const;
 

@@ -2,12 +2,12 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Logger } from "#telemetry/port.ts";
+import type { GatewayRouter } from "./gateways.ts";
 import type { NetworkEdge } from "./network-edge.ts";
 import { shortDigest, removeNetworkPrograms } from "./network-programs.ts";
 
-export interface EdgeNamespace {
+export interface EdgeNamespace extends GatewayRouter {
   readonly networkId: string;
-  readonly namespacePath: string;
   /** The address of this node in the namespace. It is outside the network's range, and other nodes route it back. */
   readonly nodeAddress: string;
 }
@@ -68,13 +68,7 @@ export function createAttachedNetworks({ edgeDir, logger, open, onOpened }: Atta
     get: (networkId: string) => attached.get(networkId)?.edge,
     list: () => attached.values().map(({ edge }) => edge),
     attach,
-    detach(networkId: string, onRemoved: (programDir: string) => void): Promise<void> {
-      const programs = attached.get(networkId)?.edge.list() ?? [];
-      return close(networkId, async () => {
-        await removeNetworkPrograms(dirOf(networkId));
-        for (const { dir } of programs) onRemoved(dir);
-      });
-    },
+    detach: (networkId: string) => close(networkId, () => removeNetworkPrograms(dirOf(networkId))),
     /** Ends the programs of networks that were deleted while no daemon ran. */
     removeUnknown(networkIds: Iterable<string>): void {
       const known = new Set([...networkIds, ...attached.keys()].map(dirOf));

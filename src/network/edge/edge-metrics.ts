@@ -1,7 +1,5 @@
 /** Metrics of the programs of networks. The programs count, so nothing is lost while the daemon restarts. */
 import {
-  networkDhcpRequests,
-  networkDnsQueries,
   networkFloatingAddressHeld,
   networkProgramRestarts,
   networkProgramUp,
@@ -9,9 +7,9 @@ import {
 } from "#gen/telemetry/metrics.ts";
 import type { PrivateNetwork } from "#model/network/network.ts";
 import type { Metrics, Observer } from "#telemetry/port.ts";
-import { dhcpResults, dnsResults } from "../names/name-server.ts";
 import type { ProgramStatus } from "../programs/control-socket.ts";
 import { proxyResults } from "../publish/proxy.ts";
+import type { Gateway } from "./gateway.ts";
 import type { Program, ProgramSpec } from "./network-programs.ts";
 
 export interface EdgeMetrics extends Disposable {
@@ -24,24 +22,30 @@ interface Reading extends Program {
 
 export function observeEdge(
   metrics: Metrics,
-  list: () => readonly { readonly network: PrivateNetwork; readonly programs: readonly Program[] }[],
+  list: () => readonly {
+    readonly network: PrivateNetwork;
+    readonly programs: readonly Program[];
+    readonly gateway: Pick<Gateway, "problems"> | undefined;
+  }[],
 ): EdgeMetrics {
   const restarts = (role: ProgramSpec["role"]) =>
     metrics.bind(networkProgramRestarts, { "blixard.network.program": role });
   const group = metrics.observeGroup({
     name: "network_programs",
-    metrics: [
-      networkProgramUp,
-      networkDnsQueries,
-      networkDhcpRequests,
-      networkPublishedConnections,
-      networkFloatingAddressHeld,
-    ],
+    metrics: [networkProgramUp, networkPublishedConnections, networkFloatingAddressHeld],
     intervalMs: 5_000,
     timeoutMs: 10_000,
     async collect(observer) {
       // Counters begin at 0 when the node has such a program.
       for (const { spec } of list().flatMap(({ programs }) => programs)) restarts(spec.role);
+      for (const { network, gateway } of list()) {
+        const ofNetwork = { "blixard.project.name": network.project, "blixard.network.name": network.name };
+        for (const [role, problem] of gateway?.problems() ?? [])
+          observer.observe(networkProgramUp, Number(problem === undefined), {
+            ...ofNetwork,
+            "blixard.network.program": role,
+          });
+      }
       await Promise.all(
         list().map(async ({ network, programs }) => observeNetwork(observer, network, await readPrograms(programs))),
       );
@@ -61,19 +65,8 @@ function observeNetwork(observer: Observer, network: PrivateNetwork, readings: r
     observer.observe(networkProgramUp, Number(isUp), { ...ofNetwork, "blixard.network.program": role });
   }
   for (const { spec, status } of readings) {
-    if (status === undefined || spec.role === "egress") continue;
+    if (status === undefined) continue;
     const { counts, startTimeMs } = status;
-    if (spec.role === "responder") {
-      for (const result of dnsResults) {
-        const attributes = { ...ofNetwork, "blixard.network.dns.result": result };
-        observer.observe(networkDnsQueries, counts[`dns.${result}`] ?? 0, attributes, startTimeMs);
-      }
-      for (const result of dhcpResults) {
-        const attributes = { ...ofNetwork, "blixard.network.dhcp.result": result };
-        observer.observe(networkDhcpRequests, counts[`dhcp.${result}`] ?? 0, attributes, startTimeMs);
-      }
-      continue;
-    }
     const ofService = { ...ofNetwork, "blixard.service.name": spec.serviceName };
     if (spec.role === "floating") {
       observer.observe(networkFloatingAddressHeld, counts["held"] ?? 0, ofService);

@@ -25,6 +25,7 @@ import { KeptProxy } from "../proxy/kept-proxy.ts";
 import type { ProxySettings } from "../proxy/plan-configuration.ts";
 import { type EdgeNamespace, type AttachedNetworks, createAttachedNetworks } from "./attached-networks.ts";
 import { observeEdge, readPrograms } from "./edge-metrics.ts";
+import { createGateways } from "./gateways.ts";
 import { type NetworkEdge, type NetworkState, openNetworkEdge } from "./network-edge.ts";
 import type { ProgramHost } from "./network-programs.ts";
 
@@ -44,15 +45,13 @@ export interface EdgeOptions extends Pick<
 > {
   readonly nodeId: string;
   readonly proxy: ProxySettings;
-  /** Default "qemu-system-x86_64". */
-  readonly qemuBinary?: string;
   /** Tests set this. Default: a digest of the programs' code. */
   readonly codeVersion?: string;
   readonly telemetry: Pick<Telemetry, "logger" | "metrics" | "tasks">;
 }
 
 export function createEdge(options: EdgeOptions): Edge {
-  const { nodeId, egressGuard } = options;
+  const { nodeId } = options;
   const { logger, metrics } = options.telemetry;
   const networks = new Map<string, PrivateNetwork>();
   const members = createNetworkTable<NetworkMember>();
@@ -63,7 +62,11 @@ export function createEdge(options: EdgeOptions): Edge {
   const running = new Set<string>();
   const listeners = new Set<Parameters<Edge["onChecks"]>[0]>();
   const signals = observeEdge(metrics, () =>
-    [...networks.values()].map((network) => ({ network, programs: attached.get(network.id)?.list() ?? [] })),
+    [...networks.values()].map((network) => ({
+      network,
+      programs: attached.get(network.id)?.list() ?? [],
+      gateway: gateways.get(network.id),
+    })),
   );
   const host = programHostOf(options, signals.countRestart);
   const checkerDir = join(options.runDir, "checker");
@@ -75,6 +78,15 @@ export function createEdge(options: EdgeOptions): Edge {
     onChecks: (vmId, results) => listeners.forEach((listener) => listener(vmId, results)),
   });
   const proxy = new KeptProxy({ ...host, links, settings: options.proxy, onRestart: () => host.onRestart("proxy") });
+  const gateways = createGateways({
+    ...host,
+    nodeId,
+    metrics,
+    stateOf(id) {
+      const network = networks.get(id);
+      return network && { network, members: members.of(id), services: services.of(id) };
+    },
+  });
   const attached: AttachedNetworks = createAttachedNetworks({
     edgeDir: join(options.runDir, "edge"),
     logger,
@@ -125,17 +137,16 @@ export function createEdge(options: EdgeOptions): Edge {
       for (const { id, networkId } of changedMembers) {
         if (!whole.has(networkId)) withNetwork(networkId, (edge, state) => edge.applyMember(state, id));
       }
+      for (const id of [...whole, ...changedMembers.map(({ networkId }) => networkId)]) gateways.get(id)?.wake();
       if (isComplete) attached.removeUnknown(networks.keys());
     },
     attach(namespace) {
       links.attach(namespace.networkId, namespace.namespacePath);
+      gateways.attach(namespace);
       attached.attach(namespace);
     },
     async detach(networkId) {
-      await Promise.all([
-        links.detach(networkId),
-        attached.detach(networkId, (programDir) => egressGuard?.release(programDir)),
-      ]);
+      await Promise.all([links.detach(networkId), gateways.detach(networkId), attached.detach(networkId)]);
     },
     setRunning(vmId, isRunning) {
       if (isRunning) running.add(vmId);
@@ -149,6 +160,7 @@ export function createEdge(options: EdgeOptions): Edge {
         ...report,
         problems: [
           ...report.problems,
+          ...(await gateways.findProblems(networkId)),
           ...links.problemsOf(networkId),
           ...checks.problemsOf(networkId),
           ...(await proxy.problemsOf(networkId)),
@@ -158,6 +170,7 @@ export function createEdge(options: EdgeOptions): Edge {
     onChecks: (listener) => void listeners.add(listener),
     async stop() {
       signals[Symbol.dispose]();
+      await gateways.release();
       await attached.releaseAll();
       await checks.stop();
       await proxy.stop();
@@ -169,7 +182,6 @@ export function createEdge(options: EdgeOptions): Edge {
 function programHostOf(options: EdgeOptions, onRestart: ProgramHost["onRestart"]): ProgramHost {
   return {
     ...options,
-    qemuBinary: options.qemuBinary ?? "qemu-system-x86_64",
     codeVersion: options.codeVersion ?? readCodeVersion(),
     users: openUserIds("networkPrograms", join(options.runDir, "network-users")),
     logger: options.telemetry.logger,

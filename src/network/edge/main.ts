@@ -8,13 +8,11 @@ import { causeChain } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
 import { createStderrTasks } from "#process/stderr-tasks.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { createForwarder } from "../names/forwarder.ts";
 import { serveQuestions } from "../programs/control-socket.ts";
 import { followJournal } from "../programs/journal.ts";
 import { JOURNAL_NAME, type Role } from "../programs/role.ts";
 import { createFloatingAddress } from "../publish/floating-address.ts";
 import { createProxy } from "../publish/proxy.ts";
-import { createResponder } from "./responder.ts";
 
 /** The daemon announces its changes, but may end before it does. */
 const READ_INTERVAL_MS = 1_000;
@@ -70,7 +68,5 @@ function exitWith(error: Error): never {
 process.on("uncaughtException", exitWith);
 
 const [roleName] = process.argv.slice(2);
-if (roleName === "responder") await run(createResponder(clock, tasks));
-else if (roleName === "proxy") await run(createProxy(clock, tasks));
-else if (roleName === "forwarder") await run(createForwarder(clock, tasks));
+if (roleName === "proxy") await run(createProxy(clock, tasks));
 else await run(createFloatingAddress(clock, tasks));

@@ -7,14 +7,10 @@ import type { Tasks } from "#base/tasks.ts";
 import { type OwnPorts, requireNotReserved } from "#model/cluster/own-ports.ts";
 import { replaceVolatileFileSync } from "#process/durable-file.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
-import { readNetworkNamespace } from "#process/identity.ts";
 import type { JailRules } from "#process/jail/jail.ts";
-import { copyResolver } from "#process/jail/resolver-copy.ts";
 import type { UserIds } from "#process/jail/user-ids.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { EgressGuard } from "../egress/egress-guard.ts";
-import { removeEgressLink, startEgressLink } from "../egress/egress-link.ts";
-import { writeGuestResolver } from "../egress/keep-forwarder.ts";
 import { createNetworkTools } from "../host/network-tools.ts";
 import { type Journal, openJournal } from "../programs/journal.ts";
 import {
@@ -29,11 +25,8 @@ import { planProgramRules, startRole } from "../programs/start-role.ts";
 import type { FloatingEntry } from "../publish/floating-address.ts";
 import { type HostListener, listenOnHost } from "../publish/host-listener.ts";
 import type { ProxyEntry } from "../publish/proxy.ts";
-import type { ResponderEntry } from "./responder.ts";
 
 export type ProgramSpec =
-  | { readonly role: "responder" }
-  | { readonly role: "egress"; readonly ranges: readonly string[] }
   | {
       readonly role: "proxy";
       readonly serviceId: string;
@@ -45,7 +38,7 @@ export type ProgramSpec =
 export interface Program {
   readonly spec: ProgramSpec;
   readonly dir: string;
-  readonly journal: Journal<ResponderEntry | ProxyEntry | FloatingEntry>;
+  readonly journal: Journal<ProxyEntry | FloatingEntry>;
   /** Undefined until its journal is written. */
   kept: KeptProgram | undefined;
 }
@@ -65,7 +58,6 @@ export interface NetworkPrograms {
 
 export interface ProgramHost {
   readonly tools: FindToolOptions;
-  readonly qemuBinary: string;
   readonly runDir: string;
   /** Tests use another folder than /etc. */
   readonly etcDir?: string;
@@ -100,9 +92,8 @@ function programDirsOf(networkDir: string): string[] {
 
 /** Starts each kind of program in its jail, and removes what it leaves behind. */
 function createLauncher(networkDir: string, namespacePath: string, host: ProgramHost) {
-  const { tools, logger } = host;
+  const { tools } = host;
   const toolsIn = createNetworkTools(tools, networkDir);
-  const egressLink = { namespacePath, temporaryName: `out${shortDigest(networkDir)}`, toolsIn };
   const namespaceInode = statSync(namespacePath).ino;
 
   async function launch({ spec, dir }: Program, start: StartProcess): Promise<void> {
@@ -111,8 +102,6 @@ function createLauncher(networkDir: string, namespacePath: string, host: Program
       startRole({ role: spec.role, rules: { ...rules, ...more }, tools, descriptors }, start);
     const inNetwork = { network: { namespacePath } };
     switch (spec.role) {
-      case "responder":
-        return startWith(inNetwork);
       case "proxy":
         requireNotReserved(host.ownPorts, [{ ...spec.listener, hostPort: spec.listener.port }]);
         return listenOnHost(spec.listener, toolsIn(undefined), (descriptor) => startWith(inNetwork, descriptor));
@@ -121,39 +110,17 @@ function createLauncher(networkDir: string, namespacePath: string, host: Program
         // It asks the service's proxy.
         return startWith({ network: "host", capabilities: ["net_admin", "net_raw"], starts, reads: [networkDir] });
       }
-      case "egress": {
-        await guardEgress(dir, spec.ranges, false);
-        const resolverDir =
-          host.egressGuard === undefined ? copyResolver(host.runDir) : writeGuestResolver(host.runDir);
-        return startEgressLink(
-          { ...egressLink, dir, rules: { ...rules, resolverDir }, tools, qemuBinary: host.qemuBinary },
-          start,
-        );
-      }
     }
-  }
-
-  async function guardEgress(owner: string, ranges: readonly string[], isRunning: boolean): Promise<void> {
-    const program = { owner, groupId: host.users.userOf(owner).gid, networkNamespace: readNetworkNamespace() };
-    await host.egressGuard?.close({ ...program, ranges, isRunning });
   }
 
   function keep(program: Program): KeptProgram {
     const { spec, dir } = program;
-    const isEgress = spec.role === "egress";
-    // It may run already, and the rules may have been removed since.
-    if (isEgress && existsSync(join(dir, "record"))) {
-      guardEgress(dir, spec.ranges, true).catch((error: unknown) => {
-        logger.error("guests with egress may reach this host's own services", {}, error);
-      });
-    }
     return keepProgram({
       ...host,
       dir,
       title: titleOf(spec),
-      // An upgrade does not end the connections of egress, which runs none of our code.
-      version: `${namespaceInode} ${isEgress ? "" : host.codeVersion}`,
-      answers: !isEgress,
+      version: `${namespaceInode} ${host.codeVersion}`,
+      answers: true,
       launch: (start) => launch(program, start),
       onRestart: () => host.onRestart(spec.role),
     });
@@ -162,8 +129,6 @@ function createLauncher(networkDir: string, namespacePath: string, host: Program
   async function remove(program: Program): Promise<void> {
     await program.kept?.release();
     await removeProgram(program.dir);
-    host.egressGuard?.release(program.dir);
-    if (program.spec.role === "egress") await removeEgressLink(egressLink);
   }
 
   return { keep, remove };
@@ -220,7 +185,5 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
 }
 
 function titleOf(spec: ProgramSpec): string {
-  if (spec.role === "responder") return "the server for DNS, DHCP and health checks";
-  if (spec.role === "egress") return "the program for egress";
   return `the ${spec.role === "proxy" ? "proxy" : "holder of the floating address"} of service ${spec.serviceName}`;
 }

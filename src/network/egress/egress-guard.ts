@@ -1,10 +1,10 @@
 /**
  * Keeps guests with egress from this machine, the other nodes, the metadata service of the cloud, and private ranges.
  *
- * Guests connect through QEMU's user network. QEMU is an ordinary process of this host and could reach all that the host
- * can. So it runs in a dedicated group, whose forbidden connections nftables rejects:
+ * Guests connect through libslirp, in QEMU or in slirp4netns. That is an ordinary process of this host and could reach all
+ * that the host can. So it runs in a dedicated group, whose forbidden connections nftables rejects:
  *
- *   guest → QEMU (group of egress-users.ts) → connect() → hook "output" → rejected or allowed
+ *   guest → libslirp (group of egress-users.ts) → connect() → hook "output" → rejected or allowed
  *
  * Other programs may remove the rules (many firewall configurations contain "flush ruleset"), so they are written again
  * regularly while they are needed. A file has the cluster's addresses for a daemon that starts without a server.
@@ -16,6 +16,7 @@ import { BlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { createQueue } from "#base/slots.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
+import { networkForwarderDrops } from "#gen/telemetry/metrics.ts";
 import type { ClusterAddresses } from "#model/network/egress.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
@@ -23,10 +24,11 @@ import { readNetworkNamespace } from "#process/identity.ts";
 import { readOrEmpty, readOrEmptySync } from "#process/read-file.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
 import { readHostResolver } from "../names/host-resolver.ts";
-import { type ForwarderHost, keepForwarder } from "./keep-forwarder.ts";
+import type { ProgramHost } from "../program-host.ts";
+import { keepForwarder } from "./keep-forwarder.ts";
 import { EGRESS_TABLE, planEgressRules } from "./plan-egress-rules.ts";
 
-/** A QEMU that opens connections for guests. */
+/** A program that opens connections for guests. */
 export interface EgressProgram {
   /** The ID of a VM, or the directory of a network's program. */
   readonly owner: string;
@@ -53,10 +55,8 @@ export interface EgressGuard {
   stop(): Promise<void>;
 }
 
-export interface EgressGuardOptions extends ForwarderHost {
+export interface EgressGuardOptions extends ProgramHost {
   readonly isRoot: boolean;
-  /** Tests use another folder than /etc. */
-  readonly etcDir?: string;
   /** Interval of the checks. Default 10 s. */
   readonly intervalMs?: number;
 }
@@ -91,6 +91,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
   let allowedServers: readonly string[] = [];
   /** Until then, the daemon may not have found the programs of the one before it. */
   let hasHeardFromCluster = false;
+  let observed: Disposable | undefined;
 
   function runNft(args: readonly string[], input?: string): Promise<RunResult> {
     const command = findTool("nft", tools);
@@ -100,16 +101,12 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
 
   async function writeRules(): Promise<void> {
     const { nameServers } = readHostResolver(etcDir);
-    const groupIds = [...programs.values()].map(({ groupId }) => groupId);
     const groups = [...changedGroups];
     const ranges = new Map([...groups.map((id) => [id, []] as const), ...rangesByGroup(programs.values())]);
     const known = cluster ?? { nodeAddresses: [], tunnelPorts: [], floatingPorts: [] };
     changedGroups.clear();
     try {
-      const { code, stderr } = await runNft(
-        ["-f", "-"],
-        planEgressRules({ ...known, suffix, nameServers, groupIds, ranges }),
-      );
+      const { code, stderr } = await runNft(["-f", "-"], planEgressRules({ ...known, suffix, nameServers, ranges }));
       if (code !== 0) throw unprotected(`nftables refused the rules: ${stderr.trim().split("\n")[0] ?? ""}`);
       allowedServers = nameServers;
     } catch (error) {
@@ -145,6 +142,17 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
   function startWatching(): void {
     watch.start(intervalMs);
     names.start(RESOLVER_INTERVAL_MS);
+    observed ??= options.metrics.observeGroup({
+      name: "dns_forwarder",
+      metrics: [networkForwarderDrops],
+      intervalMs: DEFAULT_INTERVAL_MS,
+      timeoutMs: NFT_TIMEOUT_MS,
+      async collect(observer) {
+        const { stdout } = await runNft(["list", "counter", ...EGRESS_TABLE.split(" "), "limited"]);
+        const [, packets] = /packets (\d+)/.exec(stdout) ?? [];
+        if (packets !== undefined) observer.observe(networkForwarderDrops, Number(packets), {});
+      },
+    });
   }
 
   /** A node gets its VMs and the cluster's addresses at about the same time. */
@@ -192,6 +200,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
     },
     async stop() {
       stopped.abort();
+      observed?.[Symbol.dispose]();
       await forwarder.release();
       if (hasHeardFromCluster && programs.size === 0) await forwarder.remove();
     },

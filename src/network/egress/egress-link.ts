@@ -1,93 +1,127 @@
 /**
- * The way out of a network. A QEMU without a machine turns the packets of a tap interface into ordinary sockets of the
- * host, with its user network (libslirp). So the host needs no route, no forwarding and no address translation.
+ * The way out of a network. slirp4netns turns the packets of a tap interface into ordinary sockets of the host. So the
+ * host needs no route, no forwarding and no address translation.
  *
- *   guest → router, masquerade → tap `out0` → QEMU (user of egress-users.ts) → egress guard → outside
+ *   guest → router, masquerade → tap `out0` → slirp4netns (user of egress-users.ts) → egress guard → outside
+ *
+ * To enter the router, slirp4netns would need `sys_admin`, which it gives up only if it is root. So it opens a tap of its
+ * own user on the host, and the daemon moves that tap into the router.
  */
+import { hash } from "node:crypto";
+import { symlinkSync } from "node:fs";
+import { join } from "node:path";
 import { succeeds } from "#base/waiting.ts";
-import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import type { PrivateNetwork } from "#model/network/network.ts";
+import { findTool } from "#process/find-tool.ts";
+import { readNetworkNamespace, readProcessStat } from "#process/identity.ts";
 import { jailProgram, type JailRules } from "#process/jail/jail.ts";
-import type { JailUser } from "#process/jail/user-ids.ts";
-import type { StartProcess } from "../programs/kept-program.ts";
+import { copyResolver } from "#process/jail/resolver-copy.ts";
+import {
+  type KeptProgram,
+  keepProgram,
+  type ProgramProcess,
+  type ProgramVersion,
+  type StartProcess,
+} from "#process/keeper/kept-program.ts";
+import { findServing, planProgramRules } from "#process/keeper/program-directory.ts";
+import { readOrEmptySync } from "#process/read-file.ts";
 import type { ToolsIn } from "../host/network-tools.ts";
+import { egressLink } from "../plan/plan-gateway.ts";
+import type { ProgramPlace } from "../program-host.ts";
+import type { EgressGuard } from "./egress-guard.ts";
+import { writeGuestResolver } from "./keep-forwarder.ts";
 
-export interface EgressLinkOptions {
-  /** Identifies the process in `ps`. */
-  readonly dir: string;
-  readonly namespacePath: string;
-  readonly toolsIn: ToolsIn;
-  /** The tap's name for the moment that it is on the host. */
-  readonly temporaryName: string;
-  readonly rules: JailRules & { readonly user: JailUser };
-  readonly qemuBinary: string;
-  readonly tools: FindToolOptions;
+export interface Egress extends Pick<KeptProgram, "problem" | "release" | "remove"> {
+  /** A change of the ranges ends the connections to the outside. */
+  follow(network: PrivateNetwork): void;
 }
 
-/**
- * These come from the block for protocols (RFC 6890), which no network or LAN uses. libslirp derives the addresses from
- * the range.
- */
-export const egressAddresses = {
-  range: "192.0.0.0/27",
-  own: "192.0.0.15/27",
-  gateway: "192.0.0.2",
-  nameServer: "192.0.0.3",
-};
-const INTERFACE = "out0";
+export interface EgressOptions extends ProgramPlace {
+  /** Undefined: guests may connect anywhere. */
+  readonly egressGuard: EgressGuard | undefined;
+  readonly toolsIn: ToolsIn;
+}
+
 /** Linux has 28,232 ports for outgoing connections, and the host needs some itself. */
 const MAXIMUM_SOCKETS = 16_384;
+/** slirp4netns opens the tap before it has many other descriptors. */
+const FIRST_DESCRIPTORS = Array.from({ length: 32 }, (_, index) => 3 + index);
 
-/** libslirp reports a refused datagram as "network unreachable", which Linux does not pass on to a UDP socket. */
-const RULES = `table ip egress {}
-delete table ip egress
-table ip egress {
-  chain masquerading { type nat hook postrouting priority srcnat; oifname "${INTERFACE}" masquerade; }
-  chain refusals {
-    type filter hook prerouting priority raw
-    iifname "${INTERFACE}" icmp type destination-unreachable icmp code net-unreachable icmp code set admin-prohibited
+export function keepEgress(network: PrivateNetwork, options: EgressOptions): Egress {
+  const { dir, user, egressGuard } = options;
+  const guarded = { owner: dir, groupId: user.gid, networkNamespace: readNetworkNamespace() };
+  const versionOf = ({ egressRanges: ranges }: PrivateNetwork): ProgramVersion => ({
+    version: [options.namespaceId, egressGuard === undefined ? "unguarded" : "guarded", ...ranges].join(" "),
+    async launch(start, process) {
+      await egressGuard?.close({ ...guarded, ranges });
+      await startLink(options, start, process.dir);
+    },
+  });
+  // The rules may have been removed since an earlier daemon has started it.
+  if (findServing(dir) !== undefined) {
+    egressGuard?.close({ ...guarded, ranges: network.egressRanges, isRunning: true }).catch((error: unknown) => {
+      options.logger.error("guests with egress may reach this host's own services", {}, error);
+    });
   }
+  const title = `the program for the egress of network ${network.name}`;
+  const kept = keepProgram({ ...options, ...versionOf(network), title, probe: requireTap, stopGraceMs: 0 });
+  return {
+    ...kept,
+    follow: (current) => kept.update(versionOf(current)),
+    async remove() {
+      await kept.remove();
+      egressGuard?.release(dir);
+      await removeTap(options);
+    },
+  };
 }
-`;
 
-/** @throws BlixardError TOOL_MISSING, TOOL_FAILED */
-export async function startEgressLink(options: EgressLinkOptions, start: StartProcess): Promise<void> {
-  const { namespacePath, temporaryName, rules, tools } = options;
-  const host = options.toolsIn(undefined);
-  const inside = options.toolsIn(namespacePath);
-  const limits = [...(rules.limits ?? []), `--nofile=${MAXIMUM_SOCKETS}`];
-  const program = findTool(options.qemuBinary, tools);
-  const qemu = jailProgram(program, { ...rules, limits, network: "host", devices: ["net/tun"] }, tools);
-  const args = [
-    ...["-name", options.dir.replaceAll(",", ",,")],
-    ...["-machine", "none", "-nodefaults", "-no-user-config", "-display", "none"],
-    ...["-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"],
-    ...["-netdev", `tap,id=inside,ifname=${temporaryName},script=no,downscript=no`],
-    ...["-netdev", `user,id=outside,ipv6=off,net=${egressAddresses.range}`],
-    ...["inside", "outside"].flatMap((end) => ["-netdev", `hubport,id=${end}-port,hubid=0,netdev=${end}`]),
-    // Only for its greeting, which says that the tap is open. Nothing is connected to its input.
-    ...["-qmp", "stdio"],
-  ];
-  await removeEgressLink(options);
+async function startLink(options: EgressOptions, start: StartProcess, processDir: string): Promise<void> {
+  const { dir, user, namespacePath, runDir, tools, toolsIn } = options;
+  const common = planProgramRules(user, dir);
+  const rules: JailRules = {
+    ...common,
+    limits: [...common.limits, `--nofile=${MAXIMUM_SOCKETS}`],
+    network: "host",
+    resolverDir: options.egressGuard === undefined ? copyResolver(runDir) : writeGuestResolver(runDir),
+    devices: ["net/tun"],
+    ignoresSetns: true,
+  };
+  // With this path in its arguments, `ps` shows to which node and network it belongs.
+  const ownNamespace = join(processDir, "namespace");
+  symlinkSync("/proc/self/ns/net", ownNamespace);
+  const tap = nameOnHost(dir);
+  const args = [`--cidr=${egressLink.range}`, "--enable-seccomp", "--netns-type=path", ownNamespace, tap];
+  await removeTap(options);
   try {
-    await host.ip([`tuntap add dev ${temporaryName} mode tap user ${rules.user.uid}`]);
-    await start({ ...qemu, args });
-    await host.ip([`link set dev ${temporaryName} netns ${namespacePath} name ${INTERFACE}`]);
-    await inside.nft([RULES]);
-    await inside.ip([
-      `address add ${egressAddresses.own} dev ${INTERFACE}`,
-      `link set dev ${INTERFACE} up`,
-      `route replace default via ${egressAddresses.gateway}`,
+    await toolsIn(undefined).ip([`tuntap add dev ${tap} mode tap user ${user.uid}`]);
+    await start({ ...jailProgram(findTool("slirp4netns", tools), rules, tools), args });
+    await toolsIn(undefined).ip([`link set dev ${tap} netns ${namespacePath} name ${egressLink.name}`]);
+    await toolsIn(namespacePath).ip([
+      `address add ${egressLink.ownAddress} dev ${egressLink.name}`,
+      `link set dev ${egressLink.name} up`,
+      `route replace default via ${egressLink.gateway}`,
     ]);
   } catch (error) {
-    await removeEgressLink(options);
+    await removeTap(options);
     throw error;
   }
 }
 
-/** The default route goes with the interface. Idempotent. */
-export async function removeEgressLink(
-  link: Pick<EgressLinkOptions, "namespacePath" | "temporaryName" | "toolsIn">,
-): Promise<void> {
-  await succeeds(link.toolsIn(undefined).ip([`link delete dev ${link.temporaryName}`]));
-  await succeeds(link.toolsIn(link.namespacePath).ip([`link delete dev ${INTERFACE}`]));
+const nameOnHost = (dir: string): string => `out${hash("sha256", dir).slice(0, 12)}`;
+
+/** The default route goes with it. Idempotent. */
+async function removeTap({ dir, namespacePath, toolsIn }: EgressOptions): Promise<void> {
+  await Promise.all([
+    succeeds(toolsIn(undefined).ip([`link delete dev ${nameOnHost(dir)}`])),
+    succeeds(toolsIn(namespacePath).ip([`link delete dev ${egressLink.name}`])),
+  ]);
+}
+
+/** slirp4netns does not end when another program deletes its tap. */
+async function requireTap({ identity: { pid } }: ProgramProcess): Promise<void> {
+  const isTap = (descriptor: number): boolean =>
+    /^iff:\t\S/m.test(readOrEmptySync(`/proc/${pid}/fdinfo/${descriptor}`));
+  if (readProcessStat(pid)?.state === "T" || !FIRST_DESCRIPTORS.some(isTap))
+    throw new Error("it does not read its tap");
 }

@@ -1,38 +1,32 @@
 /**
- * Keeps the node's DNS forwarder running. libslirp only asks the first IPv4 server of its `resolv.conf`, at port 53. So a
- * QEMU with egress gets a file that names the forwarder:
+ * Keeps the node's DNS forwarder, a dnsmasq that looks up names for all guests with egress. libslirp only asks the first
+ * IPv4 server of its `resolv.conf`, at port 53. So it gets a file that names the forwarder:
  *
- *   guest → QEMU → a loopback address, port 53 → egress guard → the forwarder's port → the host's name servers
+ *   guest → libslirp → a loopback address, port 53 → egress guard → the forwarder's port → the host's name servers
  */
 import { hash } from "node:crypto";
-import { createSocket } from "node:dgram";
-import { once } from "node:events";
-import { createServer } from "node:net";
+import { isIPv4 } from "node:net";
 import { join } from "node:path";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { networkForwarderDrops, networkProgramRestarts } from "#gen/telemetry/metrics.ts";
-import { descriptorOf } from "#process/child-listener.ts";
-import type { FindToolOptions } from "#process/find-tool.ts";
+import { unlessAborted } from "#base/waiting.ts";
+import { createWakeSignal } from "#base/wake-signal.ts";
+import { networkProgramRestarts } from "#gen/telemetry/metrics.ts";
 import { writeResolver } from "#process/jail/resolver-copy.ts";
-import { openUserIds } from "#process/jail/user-ids.ts";
-import type { Telemetry } from "#telemetry/port.ts";
-import type { ForwarderEntry } from "../names/forwarder.ts";
-import { type HostResolver, parseHosts } from "../names/host-resolver.ts";
-import { openJournal } from "../programs/journal.ts";
-import {
-  type KeptProgram,
-  keepProgram,
-  makeProgramDirectory,
-  removeProgram,
-  type StartProcess,
-} from "../programs/kept-program.ts";
-import { JOURNAL_NAME } from "../programs/role.ts";
-import { planProgramRules, readCodeVersion, startRole } from "../programs/start-role.ts";
+import { type JailUser, openUserIds } from "#process/jail/user-ids.ts";
+import { type KeptProgram, keepProgram, type ProgramVersion } from "#process/keeper/kept-program.ts";
+import { makeProgramDirectory, planProgramRules, removeProgram } from "#process/keeper/program-directory.ts";
+import { createDnsmasqProbe, jailDnsmasq, planCommonArguments, writeDnsmasqFiles } from "../names/dnsmasq.ts";
+import { type HostResolver, parseHosts, readHostResolver } from "../names/host-resolver.ts";
+import { testNameServer } from "../names/test-name-server.ts";
+import { dnsLimits } from "../plan/plan-gateway.ts";
+import type { ProgramHost } from "../program-host.ts";
 import { FORWARDER_PORT, FORWARDER_PREFIX } from "./plan-egress-rules.ts";
 
 export interface KeptForwarder {
-  /** The first call starts the program, or takes it over. @param hosts the text of /etc/hosts @throws errors of the file system */
+  /**
+   * Call it regularly. The first call starts the program, or takes it over.
+   * @param hosts the text of /etc/hosts @throws errors of the file system
+   */
   follow(resolver: HostResolver, hosts: string): void;
   /** Call `follow` first. @throws BlixardError NETWORK_UNAVAILABLE; the reason of `signal` */
   waitUntilReady(signal: AbortSignal): Promise<void>;
@@ -42,20 +36,11 @@ export interface KeptForwarder {
   remove(): Promise<void>;
 }
 
-export interface ForwarderHost extends Pick<Telemetry, "logger" | "metrics" | "tasks"> {
-  readonly tools: FindToolOptions;
-  /** Belongs to this node alone, and lasts as long as its guests. */
-  readonly runDir: string;
-  readonly clock: Clock;
-}
-
-const POLL_MS = 20;
-/** A name has no spaces. */
-const SETTINGS_KEY = "the settings";
 /** Lists that block advertisements have many more. */
 const MAXIMUM_HOSTS = 10_000;
+const TEST_INTERVAL_MS = 5_000;
 
-/** Returns the `resolverDir` of a QEMU with guarded egress. @throws errors of the file system */
+/** Returns the `resolverDir` of a program with guarded egress. @throws errors of the file system */
 export function writeGuestResolver(runDir: string): string {
   return writeResolver(join(runDir, "guest-resolver"), `nameserver ${addressOf(runDir)}\n`);
 }
@@ -65,80 +50,104 @@ function addressOf(runDir: string): string {
   return [FORWARDER_PREFIX, ...hash("sha256", runDir, "buffer").subarray(0, 2)].join(".");
 }
 
-export function keepForwarder(host: ForwarderHost): KeptForwarder {
-  const { runDir, tools, clock, logger, metrics } = host;
-  const dir = join(runDir, "forwarder", "program");
-  const journal = openJournal<ForwarderEntry>(join(dir, JOURNAL_NAME));
+/** Asks the server that libslirp asks. */
+export async function resolvesOutside({ runDir, etcDir }: ProgramHost, isGuarded: boolean): Promise<boolean> {
+  const { nameServers, searchDomains } = readHostResolver(etcDir);
+  const server = isGuarded ? `${addressOf(runDir)}:${FORWARDER_PORT}` : nameServers.find(isIPv4);
+  return server !== undefined && (await testNameServer(server, searchDomains)) === "answers";
+}
+
+export function keepForwarder(host: ProgramHost): KeptForwarder {
+  const dir = join(host.runDir, "forwarder", "program");
+  const servers = watchServers(host);
+  let user: JailUser | undefined;
   let kept: KeptProgram | undefined;
-  let observed: Disposable | undefined;
   let knownHosts: string | undefined;
 
-  function keep(): KeptProgram {
-    const user = openUserIds("networkPrograms", join(runDir, "forwarder", "users")).userOf(dir);
-    makeProgramDirectory(dir, user.gid);
-    journal.flush();
-    const rules = { ...planProgramRules(user, dir), network: "host" } as const;
-    const launch = (start: StartProcess): Promise<void> =>
-      listenAt(addressOf(runDir), (descriptors) => startRole({ role: "forwarder", rules, tools, descriptors }, start));
-    const restarts = metrics.bind(networkProgramRestarts, { "blixard.network.program": "forwarder" });
-    observed = metrics.observeGroup({
-      name: "dns_forwarder",
-      metrics: [networkForwarderDrops],
-      intervalMs: 5_000,
-      timeoutMs: 10_000,
-      async collect(observer) {
-        const status = await kept?.readStatus();
-        if (status) observer.observe(networkForwarderDrops, status.counts["dropped"] ?? 0, {}, status.startTimeMs);
-      },
-    });
-    const program = { dir, title: "the DNS forwarder", version: readCodeVersion(), answers: true, launch };
-    return keepProgram({ ...host, ...program, onRestart: () => restarts.add(1) });
+  function keep({ gid }: JailUser, version: ProgramVersion): KeptProgram {
+    makeProgramDirectory(dir, gid);
+    const restarts = host.metrics.bind(networkProgramRestarts, { "blixard.network.program": "forwarder" });
+    const program = { dir, title: "the DNS forwarder", probe: createDnsmasqProbe(), stopGraceMs: 0 };
+    return keepProgram({ ...host, ...program, ...version, onRestart: () => restarts.add(1) });
   }
 
-  function setHosts(text: string): void {
-    const all = parseHosts(text);
-    if (all.size > MAXIMUM_HOSTS) logger.warn(`guests get only the first ${MAXIMUM_HOSTS} names of /etc/hosts`);
-    const hosts = new Map(all.entries().take(MAXIMUM_HOSTS));
-    for (const name of journal.entries.keys()) if (!hosts.has(name)) journal.set(name, undefined);
-    for (const [name, addresses] of hosts) journal.set(name, { kind: "host", addresses });
-    knownHosts = text;
+  function planHosts(text: string): readonly string[] {
+    const all = [...parseHosts(text)];
+    if (all.length > MAXIMUM_HOSTS) host.logger.warn(`guests get only the first ${MAXIMUM_HOSTS} names of /etc/hosts`);
+    return all.slice(0, MAXIMUM_HOSTS).flatMap(([name, addresses]) => addresses.map((one) => `${one} ${name}`));
   }
 
   return {
     follow(resolver, hosts) {
-      if (hosts !== knownHosts) setHosts(hosts);
-      journal.set(SETTINGS_KEY, { kind: "settings", ...resolver });
-      kept ??= keep();
-      if (journal.flush()) host.tasks.run({ name: "resolver" }, async () => kept?.readStatus());
+      user ??= openUserIds("networkPrograms", join(host.runDir, "forwarder", "users")).userOf(dir);
+      const version = planVersion(host, dir, user, resolver);
+      kept ??= keep(user, version);
+      kept.update(version);
+      const isChanged = writeDnsmasqFiles(dir, {
+        "servers-file": servers.choose(resolver).map((address) => `server=${address}`),
+        ...(hosts !== knownHosts && { "addn-hosts": planHosts(hosts) }),
+      });
+      // An earlier daemon may have ended between writing the files and the signal.
+      if (isChanged || hosts !== knownHosts) kept.signal("SIGHUP");
+      knownHosts = hosts;
     },
     async waitUntilReady(signal) {
-      // This ends, because a program that hangs is replaced, and a start that takes too long is a problem.
-      while ((await kept?.readStatus()) === undefined) {
-        const problem = kept?.problem();
-        if (problem !== undefined) throw new BlixardError("NETWORK_UNAVAILABLE", problem);
-        await clock.delay(POLL_MS, signal);
-      }
+      if (kept !== undefined && (await unlessAborted(kept.settled(), signal))) return;
+      throw new BlixardError("NETWORK_UNAVAILABLE", kept?.problem() ?? "the DNS forwarder does not run", {
+        hint: `Check that dnsmasq is 2.90 or newer, and that no program listens at port ${FORWARDER_PORT} of all addresses.`,
+      });
     },
     async release() {
-      observed?.[Symbol.dispose]();
-      await kept?.release();
+      await Promise.all([servers.stop(), kept?.release()]);
     },
-    remove: () => removeProgram(dir),
+    remove: () => removeProgram(dir, 0),
   };
 }
 
-/** Closes the sockets before the next turn of the event loop, in which Node.js would read from them. */
-async function listenAt(address: string, start: (descriptors: readonly number[]) => Promise<void>): Promise<void> {
-  const sockets = [createServer().listen(FORWARDER_PORT, address), createSocket("udp4").bind(FORWARDER_PORT, address)];
-  let started: Promise<void>;
-  try {
-    await Promise.all(sockets.map((socket) => once(socket, "listening"))).catch((cause: unknown) => {
-      const hint = `End the program that listens at port ${FORWARDER_PORT} of all addresses. The node keeps trying.`;
-      throw new BlixardError("PORT_TAKEN", `cannot listen on ${address}:${FORWARDER_PORT}`, { cause, hint });
-    });
-    started = start(sockets.map(descriptorOf));
-  } finally {
-    for (const socket of sockets) socket.close();
-  }
-  await started;
+function planVersion(
+  { runDir, tools }: ProgramHost,
+  dir: string,
+  user: JailUser,
+  resolver: HostResolver,
+): ProgramVersion {
+  const rules = { ...planProgramRules(user, dir), network: "host", capabilities: ["net_bind_service"] } as const;
+  const args = [
+    ...planCommonArguments(dir),
+    ...[`--listen-address=${addressOf(runDir)}`, `--port=${FORWARDER_PORT}`],
+    // Without this, it takes the fastest answer, and a public server would deny the names that only the first one knows.
+    // With it, dnsmasq 2.90 does not pass on that the last server has failed.
+    ...(resolver.nameServers.length > 1 ? ["--strict-order"] : []),
+    `--dns-forward-max=${dnsLimits.openQueriesOfNode}`,
+    `--max-tcp-connections=${dnsLimits.connectionsOfNode}`,
+  ];
+  return { version: args.join(" "), launch: (start) => start({ ...jailDnsmasq(rules, tools), args }) };
+}
+
+/**
+ * dnsmasq passes over a silent server only for a query that is repeated, so the daemon leaves such servers out. At the end
+ * of the list, they would get all further repetitions.
+ */
+function watchServers({ clock, tasks }: ProgramHost) {
+  const changed = createWakeSignal(clock);
+  let known: HostResolver = { nameServers: [], searchDomains: [] };
+  let silent = new Set<string>();
+  const task = { name: "resolver", subject: "the host's name servers", clock, wake: changed } as const;
+  const watch = tasks.repeat(task, async (signal) => {
+    const { nameServers, searchDomains } = known;
+    // Node.js cannot ask at an address that names an interface.
+    const tested = nameServers.length < 2 ? [] : nameServers.filter((server) => !server.includes("%"));
+    const reactions = await unlessAborted(Promise.all(tested.map((one) => testNameServer(one, searchDomains))), signal);
+    silent = new Set(tested.filter((_, index) => reactions[index] === "silent"));
+    return tested.length === 0 ? Infinity : TEST_INTERVAL_MS;
+  });
+  return {
+    choose(resolver: HostResolver): readonly string[] {
+      if (resolver.nameServers.join() !== known.nameServers.join()) changed.wake();
+      known = resolver;
+      watch.start();
+      const working = known.nameServers.filter((server) => !silent.has(server));
+      return working.length > 0 ? working : known.nameServers;
+    },
+    stop: () => watch.stop(),
+  };
 }

@@ -4,10 +4,10 @@
  * Several nodes may run on one host, also of different clusters. So each has its own chains, and a packet must pass all
  * of them. They share only the private ranges that each group may reach.
  */
-import { addressFromNumber } from "#model/address-range.ts";
 import { CLOSED_RANGES, type ClusterAddresses } from "#model/network/egress.ts";
 import { PRIVATE_RANGES } from "#model/vm/egress-ranges.ts";
-import { EGRESS_IDS } from "../egress-users.ts";
+import { EGRESS_IDS, NETWORK_PROGRAM_IDS } from "../egress-users.ts";
+import { dnsLimits } from "../plan/plan-gateway.ts";
 
 export const EGRESS_TABLE = "inet blixard_egress";
 
@@ -18,15 +18,12 @@ export const FORWARDER_PORT = 335;
 
 const DNS = "meta l4proto { tcp, udp } th dport 53";
 const FORWARDERS = `ip daddr ${FORWARDER_PREFIX}.0.0/16`;
-/** One VM or network must not keep the forwarder busy. */
-const PACKETS_TO_FORWARDER = "1000/second burst 2000 packets";
 
 const hooks: Readonly<Record<string, string>> = {
   // Before address translation, so that published ports of containers count as ports of the host.
   output: "{ type filter hook output priority mangle; policy accept; }",
   // Before the translations of other programs, of which some take all packets to port 53.
   to_forwarder: "{ type nat hook output priority -110; policy accept; }",
-  from_group: "{ type nat hook postrouting priority 90; policy accept; }",
 };
 
 export interface EgressRules extends ClusterAddresses {
@@ -34,8 +31,6 @@ export interface EgressRules extends ClusterAddresses {
   readonly suffix: string;
   /** Resolvers of the host, which guests may use too. */
   readonly nameServers: readonly string[];
-  /** The groups of all programs with egress. */
-  readonly groupIds: readonly number[];
   /** The ranges that each group may reach, by its ID. Empty: it reaches none. Other groups keep what they have. */
   readonly ranges: ReadonlyMap<number, readonly string[]>;
 }
@@ -51,20 +46,28 @@ export function planEgressRules(rules: EgressRules): string {
     nameServers.map((server) => server.replace(/%.*/, "")),
     (server) => (server.includes(":") ? "ipv6" : "ipv4"),
   );
-  // Each group gets its own loopback address, by which the forwarder limits it.
-  const sources = rules.groupIds.map((id) => `${id} : ${addressFromNumber(127 * 2 ** 24 + (id % 2 ** 24))}`);
+  const share = (packets: string, connections: number): readonly string[] => [
+    `update @rates_${suffix} { meta skgid limit rate over ${packets} } counter name limited drop`,
+    `meta l4proto tcp ct state new add @open_${suffix} { meta skgid ct count over ${connections} } counter name limited drop`,
+    "accept",
+  ];
   // A chain comes after those that it names.
   const chains = {
     refuse: ["counter name refused", "meta l4proto tcp reject with tcp reset", "reject"],
     outside: ["meta skgid vmap @granted", ...match("ip daddr", PRIVATE_RANGES, refuse)],
+    // One VM or network must not keep the forwarder busy. A network's own name server limits its open queries.
+    of_network: share(dnsLimits.packetsOfNetwork, dnsLimits.connectionsOfNetwork),
+    forwarder: [
+      `meta skgid { ${NETWORK_PROGRAM_IDS} } goto of_network_${suffix}`,
+      ...share(dnsLimits.packetsOfGuest, dnsLimits.connectionsOfGuest),
+    ],
     guests: [
       // Published ports need their replies.
       "ct direction reply accept",
       ...match(`${DNS} ip6 daddr`, ipv6, "accept"),
       `meta nfproto ipv6 ${refuse}`,
       ...match(`${DNS} ip daddr`, ipv4, "accept"),
-      `${FORWARDERS} update @rates_${suffix} { meta skgid limit rate over ${PACKETS_TO_FORWARDER} } counter name limited drop`,
-      `${FORWARDERS} ${DNS} accept`,
+      `${FORWARDERS} ${DNS} goto forwarder_${suffix}`,
       // At any machine, because a node that has just joined would accept packets with this node's address.
       ...match("udp dport", tunnelPorts, refuse),
       ...match("ip daddr", CLOSED_RANGES, refuse),
@@ -77,13 +80,13 @@ export function planEgressRules(rules: EgressRules): string {
     ],
     output: [`meta skgid { ${EGRESS_IDS} } jump guests_${suffix}`],
     to_forwarder: [`meta skgid { ${EGRESS_IDS} } ${FORWARDERS} ${DNS} dnat ip to ip daddr : ${FORWARDER_PORT}`],
-    from_group: match(`${FORWARDERS} snat ip to meta skgid map`, sources, ""),
   };
   return [
     `add table ${EGRESS_TABLE}`,
     `add counter ${EGRESS_TABLE} refused`,
     `add counter ${EGRESS_TABLE} limited`,
     `add set ${EGRESS_TABLE} rates_${suffix} { type gid; flags dynamic, timeout; timeout 1m; size 65535; }`,
+    `add set ${EGRESS_TABLE} open_${suffix} { type gid; flags dynamic; size 65535; }`,
     `add map ${EGRESS_TABLE} granted { type gid : verdict; }`,
     ...Object.entries(chains).flatMap(([name, lines]) => planChain(`${name}_${suffix}`, lines, hooks[name])),
     ...ranges.entries().flatMap(([groupId, own]) => planGrant(groupId, own)),

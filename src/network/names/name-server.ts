@@ -1,117 +1,66 @@
 /**
- * DNS and DHCP for the guests of one network. The kernel limits the packets of each guest before they arrive here. This
- * file limits what a guest can keep open: connections, and queries that wait for the upstream server.
+ * Keeps the dnsmasq of one network, which runs in its router. plan/plan-gateway.ts limits and counts what guests send.
+ *
+ *   change ─► files ─► SIGHUP ─► dnsmasq ─► its leases ─► files
  */
-import { createSocket } from "node:dgram";
-import { once } from "node:events";
-import type { Clock } from "#base/clock.ts";
-import { createShares } from "#base/shares.ts";
-import type { Tasks } from "#base/tasks.ts";
-import { succeeds } from "#base/waiting.ts";
-import { gatewayOf } from "#model/address-range.ts";
-import { answerDhcp, type DhcpResult } from "./dhcp-message.ts";
-import {
-  isAuthoritative,
-  isFinalAnswer,
-  readDnsQuery,
-  responseCodes,
-  ROOT_QUESTION,
-  writeDnsAnswer,
-  writeDnsQuery,
-} from "./dns-message.ts";
-import { askWithinTime, type Exchange, exchangeOverUdp, send, serveDns } from "./dns-transport.ts";
-import type { Zone } from "./zone.ts";
+import { hash } from "node:crypto";
+import { chownSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { PrivateNetwork } from "#model/network/network.ts";
+import { type KeptProgram, keepProgram, type ProgramVersion } from "#process/keeper/kept-program.ts";
+import { findServing, planProgramRules } from "#process/keeper/program-directory.ts";
+import { readOrEmptySync } from "#process/read-file.ts";
+import type { ProgramPlace } from "../program-host.ts";
+import { createDnsmasqProbe, type DnsmasqFiles, jailDnsmasq, writeDnsmasqFiles } from "./dnsmasq.ts";
+import { readHostResolver } from "./host-resolver.ts";
+import { type Guest, parseLeases, planAddresses, planArguments } from "./plan-name-server.ts";
 
-export const dnsResults = ["answered", "unknown", "forwarded", "failed", "limited", "malformed"] as const;
-export const dhcpResults = ["answered", "refused", "ignored", "unknown", "malformed"] as const;
-
-export interface NameServerOptions {
-  readonly zone: Zone;
-  readonly clock: Clock;
-  readonly tasks: Tasks;
-  onDns(result: (typeof dnsResults)[number]): void;
-  onDhcp(result: DhcpResult["kind"]): void;
+export interface NameServer extends Pick<KeptProgram, "problem" | "release" | "remove"> {
+  /**
+   * Call it regularly, because it also follows the leases and the host's search domains. Until the first call, dnsmasq
+   * has the files of an earlier daemon.
+   * @param names the result of `planNames`, if it may have changed
+   * @throws errors of the file system
+   */
+  follow(network: PrivateNetwork, guests: readonly Guest[], names?: DnsmasqFiles): void;
 }
 
-export interface NameServer {
-  /** Tests the way that the queries of guests take. A network without egress has nothing to test. */
-  resolvesOutside(): Promise<boolean>;
-  close(): void;
-}
+const leasesPathOf = (processDir: string): string => join(processDir, "leases");
 
-const ports = { dhcpServer: 67, dhcpClient: 68 };
-const FORWARDS_PER_GUEST = 128;
-const CONNECTIONS_PER_GUEST = 16;
-/** The node's forwarder takes no more from one network, and could not tell its guests apart. */
-const MAXIMUM_FORWARDS = 512;
-const MAXIMUM_CONNECTIONS = 1_024;
-
-/** @throws errors of the sockets */
-export async function startNameServer({ zone, clock, tasks, onDns, onDhcp }: NameServerOptions): Promise<NameServer> {
-  const forwards = createShares(MAXIMUM_FORWARDS, FORWARDS_PER_GUEST);
-  /** The last question that a name server of the host has answered. Some refuse all names but those of their site. */
-  let answered = ROOT_QUESTION;
-  let test: Promise<boolean> | undefined;
-
-  /** Undefined: the guest gets no answer. */
-  async function answerDns(message: Buffer, guest: string, exchange: Exchange): Promise<Buffer | undefined> {
-    const query = readDnsQuery(message);
-    if (query === undefined) {
-      onDns("malformed");
-      return undefined;
-    }
-    const resolution = zone.resolve(query);
-    if (resolution.kind === "found") {
-      onDns("answered");
-      return writeDnsAnswer(query, responseCodes.noError, resolution.record);
-    }
-    if (resolution.kind === "unknown") {
-      onDns("unknown");
-      return writeDnsAnswer(query, responseCodes.noSuchName);
-    }
-    using share = forwards.take(guest);
-    if (share === undefined) {
-      onDns("limited");
-      return undefined;
-    }
-    const answer = await askWithinTime(clock, (signal) => exchange(message, resolution.upstream, signal));
-    const isFinal = answer !== undefined && isFinalAnswer(answer);
-    if (isFinal && !isAuthoritative(answer)) answered = query;
-    onDns(isFinal ? "forwarded" : "failed");
-    return answer ?? writeDnsAnswer(query, responseCodes.serverFailure);
-  }
-
-  async function testUpstream(): Promise<boolean> {
-    const { upstream, searchDomains = [] } = zone.settings;
-    if (upstream === undefined) return true;
-    const questions = new Set([ROOT_QUESTION, answered, ...searchDomains.map((name) => ({ ...ROOT_QUESTION, name }))]);
-    const tests = [...questions].map(async (question) => {
-      const answer = await askWithinTime(clock, (signal) => exchangeOverUdp(writeDnsQuery(question), upstream, signal));
-      if (answer === undefined || !isFinalAnswer(answer)) throw new Error("the name does not resolve");
-      if (question.type !== ROOT_QUESTION.type && isAuthoritative(answer)) throw new Error("it is now in /etc/hosts");
-    });
-    return succeeds(Promise.any(tests));
-  }
-
-  const closeDns = await serveDns({
-    at: gatewayOf(zone.settings.range),
-    connections: createShares(MAXIMUM_CONNECTIONS, CONNECTIONS_PER_GUEST),
-    tasks,
-    answer: answerDns,
-    onLimited: () => onDns("limited"),
+export function keepNameServer(network: PrivateNetwork, place: ProgramPlace): NameServer {
+  const { dir, user, namespacePath, tools } = place;
+  const args = planArguments(network, dir);
+  const launch: ProgramVersion["launch"] = (start, process) => {
+    const leasesPath = leasesPathOf(process.dir);
+    writeFileSync(leasesPath, "");
+    chownSync(leasesPath, user.uid, user.gid);
+    // With a real `net_admin`, it could make a tunnel into any other network.
+    const rules = { ...planProgramRules(user, dir), network: { namespacePath }, nominalCapabilities: ["net_admin"] };
+    return start({ ...jailDnsmasq(rules, tools), args: [...args, `--dhcp-leasefile=${leasesPath}`] });
+  };
+  // A version goes on with the folder of the process whose leases it has forgotten.
+  const base = hash("sha256", [place.namespaceId, ...args].join(" "));
+  const running = findServing(dir)?.version;
+  const kept = keepProgram({
+    ...place,
+    title: `the name server of network ${network.name}`,
+    version: running?.startsWith(base) === true ? running : base,
+    launch,
+    probe: createDnsmasqProbe(),
+    stopGraceMs: 0,
   });
-  const dhcp = createSocket("udp4", (message) => {
-    const result = answerDhcp(message, zone);
-    onDhcp(result.kind);
-    if ("reply" in result) send(dhcp, result.reply, ports.dhcpClient, result.address);
-  });
-  await once(dhcp.bind(ports.dhcpServer), "listening");
-  dhcp.on("error", () => {});
+  // An earlier daemon may have ended between writing the files and the signal.
+  let mayBeBehind = true;
   return {
-    resolvesOutside: () => (test ??= testUpstream().finally(() => (test = undefined))),
-    close() {
-      closeDns();
-      dhcp.close();
+    ...kept,
+    follow(current, guests, names) {
+      const serving = kept.serving();
+      const leases = parseLeases(serving === undefined ? "" : readOrEmptySync(leasesPathOf(serving.dir)));
+      const { searchDomains } = readHostResolver(place.etcDir);
+      const { files, mustForgetLeases } = planAddresses(current, { guests, leases, searchDomains });
+      if (writeDnsmasqFiles(dir, { ...files, ...names }) || mayBeBehind) kept.signal("SIGHUP");
+      mayBeBehind = false;
+      if (mustForgetLeases) kept.update({ version: `${base} ${serving?.dir}`, launch });
     },
   };
 }

@@ -16,6 +16,7 @@ import type { NetworkRule, NetworkService, PortRange, Selector, ServicePort } fr
 import { CHECK_SOURCES, CLIENT_SOURCES, LINK_GROUP } from "../links/plan-links.ts";
 import type { NetworkView } from "./network-state.ts";
 import { INNER_RANGE, type Neighbor } from "./neighbors.ts";
+import { dnsLimits, gatewayTable } from "./plan-gateway.ts";
 
 export const TABLE_NAME = "blixard";
 const TABLE = `ip ${TABLE_NAME}`;
@@ -42,8 +43,6 @@ const CONNECTION_LISTS = 64;
 const MAXIMUM_EGRESS_CONNECTIONS = 2_048;
 /** That program keeps the socket of a UDP flow for 4 minutes, unless it is DNS. The kernel forgets the flow sooner. */
 const EGRESS_UDP_FLOWS = "5/second burst 1000 packets";
-/** DHCP, DNS and pings of the gateway. */
-const PACKETS_TO_NODE = "200/second burst 400 packets";
 
 const FROM_GUEST = `iifgroup ${GUEST_GROUP}`;
 const FROM_TUNNEL = `iifname "${TUNNEL}"`;
@@ -60,6 +59,7 @@ const BY_GUEST = "flags dynamic, timeout; size 65535";
 
 /** Sets that packets fill. They outlast changes. */
 const trafficSets = {
+  ...gatewayTable.trafficSets,
   allowed_flows: FLOWS,
   refused_flows: FLOWS,
   spoofed: `type ifname; ${BY_GUEST}; timeout 1h; counter`,
@@ -79,6 +79,7 @@ const trafficSets = {
 };
 
 const fixedSets = {
+  ...gatewayTable.fixedSets,
   /** Each address, and the node that may send with it. */
   homes: "type ipv4_addr . ether_addr",
   /** VMs for which this node decides. */
@@ -121,6 +122,7 @@ export interface FilterOptions {
 }
 
 const hooks: Readonly<Record<string, string>> = {
+  ...gatewayTable.hooks,
   // This runs before fragments are put together. Afterwards, a forged one would be part of another guest's packet.
   sources: "type filter hook prerouting priority -450; policy accept",
   limits: "type filter hook prerouting priority mangle; policy accept",
@@ -145,6 +147,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
     ...sourceChains(range, self, limits),
     ...hookChains(gateway, range, self),
     ...outsideChains(view),
+    ...gatewayTable.chains,
     ...linkChains(range),
     // Every node can send into every network, also one that has none of its VMs.
     from_node: [
@@ -182,7 +185,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
   return {
     chains: new Map(Object.entries(chains)),
     sets: new Map([...Object.entries(fixedSets), ...selectors.keys().map((set) => [set, "type ipv4_addr"] as const)]),
-    counters: rules.map(counterOf),
+    counters: [...gatewayTable.counters, ...rules.map(counterOf)],
     elements: [
       ...others.map(({ innerAddress, macAddress }) => ({ set: "homes", value: `${innerAddress} . ${macAddress}` })),
       ...inside.map(({ address }) => ({ set: "services", value: address })),
@@ -324,10 +327,11 @@ function hookChains(gateway: string, range: string, { innerAddress }: Neighbor):
     input: [
       'iifname "lo" accept',
       "ct state related accept",
-      "ct direction reply goto connection",
+      // A request of DHCP may look like the reply to an earlier answer, and must be limited too.
+      "ct direction reply th dport != 67 goto connection",
       `iifgroup != ${GUEST_GROUP} drop`,
       `ip daddr != { ${gateway}, 255.255.255.255 } drop`,
-      `update @request_rates { iifname limit rate over ${PACKETS_TO_NODE} } goto over_limit`,
+      `update @request_rates { iifname limit rate over ${dnsLimits.packetsOfGuest} } goto over_limit`,
       "meta l4proto . th dport { udp . 53, tcp . 53, udp . 67 } accept",
       "icmp type echo-request accept",
       `ip daddr ${gateway} ct state new tcp flags & (syn | ack) == syn goto nobody`,

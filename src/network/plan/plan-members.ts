@@ -12,6 +12,7 @@ import {
   type SetElement,
   TUNNEL,
 } from "./plan-filter.ts";
+import { planDhcpClient } from "./plan-gateway.ts";
 
 /** `waiting`: its guest gets no packets yet. `arrived`: it does, and its node has not yet heard that the move is over. */
 export type TapState = "waiting" | "arrived" | "connected";
@@ -65,7 +66,7 @@ export function planMember(member: NetworkMember, context: MemberContext): Membe
   const elements = [
     ...new Set(ports).values().map((value) => ({ set: "open_ports", value })),
     ...homes.map(({ macAddress }) => ({ set: "homes", value: `${address} . ${macAddress}` })),
-    ...(isLocal ? [{ set: "hairpins", value: `${address} . ${address}` }] : []),
+    ...(isLocal ? [{ set: "hairpins", value: `${address} . ${address}` }, planDhcpClient(member.id)] : []),
     ...sets.map((set) => ({ set, value: address })),
   ];
   return { member, route: planRoute(member, isLocal, context), elements, isLocal };

@@ -13,7 +13,7 @@ import { readLines } from "#process/line-splitter.ts";
 const questionSchema = z.union([
   /** Read the journal, and answer with the status. */
   z.object({ kind: z.literal("status") }),
-  /** Does the proxy reach one of its VMs? Does the responder get answers for names outside? */
+  /** Does the proxy reach one of its VMs? */
   z.object({ kind: z.literal("reach") }),
 ]);
 export type Question = z.output<typeof questionSchema>;

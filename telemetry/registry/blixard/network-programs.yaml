@@ -19,7 +19,7 @@ groups:
         brief: What the program does.
         type:
           members:
-            - { id: responder, value: responder, brief: "DNS, DHCP and health checks.", stability: development }
+            - { id: names, value: names, brief: "DNS and DHCP.", stability: development }
             - { id: egress, value: egress, brief: "Connections to the outside.", stability: development }
             - { id: forwarder, value: forwarder, brief: "Names outside, for all guests of the node.", stability: development }
             - { id: proxy, value: proxy, brief: "One published address of a service.", stability: development }
@@ -27,25 +27,12 @@ groups:
             - { id: checker, value: checker, brief: "Health checks, for all guests of the node.", stability: development }
       - id: blixard.network.dns.result
         stability: development
-        brief: What became of a DNS query.
+        brief: What the answer to a DNS query says.
         type:
           members:
-            - { id: answered, value: answered, brief: "The network has the name.", stability: development }
+            - { id: found, value: found, brief: "The name exists.", stability: development }
             - { id: unknown, value: unknown, brief: "The name does not exist, or the network has no egress.", stability: development }
-            - { id: forwarded, value: forwarded, brief: "The host's name server answered.", stability: development }
-            - { id: failed, value: failed, brief: "The host's name servers were silent, refused the query or failed.", stability: development }
-            - { id: limited, value: limited, brief: "The guest has too many open queries or connections.", stability: development }
-            - { id: malformed, value: malformed, brief: "It is not a valid query.", stability: development }
-      - id: blixard.network.dhcp.result
-        stability: development
-        brief: What became of a DHCP request.
-        type:
-          members:
-            - { id: answered, value: answered, brief: "The guest got its address.", stability: development }
-            - { id: refused, value: refused, brief: "The guest asked for another address than its own.", stability: development }
-            - { id: ignored, value: ignored, brief: "This type of request needs no answer.", stability: development }
-            - { id: unknown, value: unknown, brief: "No VM of the network has the MAC address.", stability: development }
-            - { id: malformed, value: malformed, brief: "It is not a valid request.", stability: development }
+            - { id: failed, value: failed, brief: "The host's name servers refused the query or failed, or too many queries are open.", stability: development }
       - id: blixard.network.check.result
         stability: development
         brief: The verdict of a health check.
@@ -95,17 +82,28 @@ groups:
     type: metric
     metric_name: blixard.network.forwarder.drops
     stability: development
-    brief: Queries that the node's DNS forwarder has dropped, because they were malformed, or their VM or network had too many open.
+    brief: Packets to the DNS forwarder that the host has dropped, because their VM or network sent too many or had too many connections.
     instrument: counter
-    unit: "{query}"
+    unit: "{packet}"
 
   - id: metric.blixard.network.dns.queries
     type: metric
     metric_name: blixard.network.dns.queries
     stability: development
-    brief: DNS queries of guests.
+    brief: DNS queries of guests over UDP. One gets no answer if it is malformed, or if the host's name servers are silent.
     instrument: counter
     unit: "{query}"
+    attributes:
+      - { ref: blixard.project.name, requirement_level: required }
+      - { ref: blixard.network.name, requirement_level: required }
+
+  - id: metric.blixard.network.dns.answers
+    type: metric
+    metric_name: blixard.network.dns.answers
+    stability: development
+    brief: DNS answers to guests over UDP.
+    instrument: counter
+    unit: "{answer}"
     attributes:
       - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.network.name, requirement_level: required }
@@ -121,7 +119,17 @@ groups:
     attributes:
       - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.network.name, requirement_level: required }
-      - { ref: blixard.network.dhcp.result, requirement_level: required }
+
+  - id: metric.blixard.network.dhcp.answers
+    type: metric
+    metric_name: blixard.network.dhcp.answers
+    stability: development
+    brief: DHCP answers to guests.
+    instrument: counter
+    unit: "{answer}"
+    attributes:
+      - { ref: blixard.project.name, requirement_level: required }
+      - { ref: blixard.network.name, requirement_level: required }
 
   - id: metric.blixard.network.checks
     type: metric
