@@ -1,17 +1,19 @@
 /** The commands that bring a running process to a plan. What is new comes first, so no request falls into a gap. Pure. */
 import { listLineOf } from "./plan-maps.ts";
 import type { ProxyPlan } from "./plan-proxy.ts";
-import { CERTIFICATE_LIST, formatListener, parseFrontendName } from "./proxy-names.ts";
+import { CERTIFICATE_LIST, parseFrontendName } from "./proxy-names.ts";
+
+export interface ServerState {
+  readonly address: string;
+  readonly isEnabled: boolean;
+}
 
 /** What a process reports about itself. */
 export interface ProcessState {
   /** The names of those that accept clients. */
   readonly frontends: readonly string[];
   /** The servers of each service's backend, both by their names. */
-  readonly backends: ReadonlyMap<
-    string,
-    ReadonlyMap<string, { readonly address: string; readonly isEnabled: boolean }>
-  >;
+  readonly backends: ReadonlyMap<string, ReadonlyMap<string, ServerState>>;
   /** It has only the maps that its frontends use. */
   readonly maps: ProxyPlan["maps"];
   /** Undefined: it accepts no clients with TLS. */
@@ -33,20 +35,12 @@ interface Changes {
   readonly removals: string[];
 }
 
-/**
- * `shutdown` makes this process stop accepting, and close each HTTP connection after its next answer. The socket goes on
- * listening. `disable` ends that, for all processes that share it.
- */
+/** A frontend that is shut down gives up its socket, and closes each HTTP connection after its next answer. */
 function planClosing(state: ProcessState, plan: ProxyPlan, isReplaced: boolean): readonly string[] {
-  const wanted = new Set(plan.frontends.map(formatListener));
-  return state.frontends.flatMap((name) => {
-    const listener = parseFrontendName(name);
-    const isUnwanted = listener !== undefined && !wanted.has(formatListener(listener));
-    return [
-      ...(isUnwanted ? [`disable frontend ${name}`] : []),
-      ...(isUnwanted || isReplaced ? [`shutdown frontend ${name}`] : []),
-    ];
-  });
+  const wanted = new Set(plan.frontends.map(({ name }) => name));
+  return state.frontends
+    .filter((name) => isReplaced || (parseFrontendName(name) !== undefined && !wanted.has(name)))
+    .map((name) => `shutdown frontend ${name}`);
 }
 
 /** A server that has left is not deleted. It finishes its requests, and keeps its counters. */

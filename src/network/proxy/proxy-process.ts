@@ -9,7 +9,7 @@ import type { ProgramProcess } from "#process/keeper/kept-program.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
 import { runtimeSocketOf } from "../haproxy/haproxy-program.ts";
 import { askHaproxy, readInformation, readStatistics } from "../haproxy/runtime-socket.ts";
-import { planCommands, type ProcessState } from "./plan-commands.ts";
+import { planCommands, type ProcessState, type ServerState } from "./plan-commands.ts";
 import type { Part, ProxyPlan } from "./plan-proxy.ts";
 import type { ReplacedProcess } from "./plan-replacement.ts";
 import { CERTIFICATE_LIST, OWNERS_MAP, ROUTES_MAP } from "./proxy-names.ts";
@@ -41,6 +41,17 @@ const MAXIMUM_COMMAND_BYTES = 15_000;
 const MAXIMUM_LEFT_SERVERS = 2_000;
 
 const digestOf = (text: string): string => hash("sha256", text, "base64url");
+
+/** A command with a payload stays alone. */
+function joinCommands(commands: readonly string[]): readonly string[] {
+  const lines: string[] = [];
+  for (const command of commands) {
+    const joined = `${lines.at(-1)};${command}`;
+    if (lines.length === 0 || joined.length > MAXIMUM_COMMAND_BYTES || joined.includes("\n")) lines.push(command);
+    else lines[lines.length - 1] = joined;
+  }
+  return lines;
+}
 
 /** Records what a process is about to be started with, also for the next daemon. */
 export function recordStart(dir: string, { head, frontends, backends }: ProxyPlan): void {
@@ -75,11 +86,6 @@ export class ProxyProcess {
     };
   }
 
-  /** The names of the frontends whose sockets it holds, even if it no longer accepts their clients. */
-  get boundFrontends(): readonly string[] {
-    return Object.keys(this.#record.frontends);
-  }
-
   async readOpenFrontends(): Promise<readonly string[]> {
     const rows = await readStatistics(this.socketPath, ROWS.frontends);
     return rows.flatMap((row) => (row["status"] === "OPEN" || row["status"] === "FULL" ? (row["pxname"] ?? []) : []));
@@ -110,7 +116,7 @@ export class ProxyProcess {
     const fits = commands.every(({ length }) => length <= MAXIMUM_COMMAND_BYTES);
     // A certificate must stay if its successor is too long for a command.
     const possible = fits ? commands : planCommands({ ...state, certificateFiles: undefined }, plan, isReplaced);
-    for (const command of possible) await askHaproxy(this.socketPath, command);
+    for (const line of joinCommands(possible)) await askHaproxy(this.socketPath, line);
     // The texts of the answers differ between versions, so the result is read back.
     if (possible.length > 0) state = await this.#readState();
     const left = [...state.backends.values().flatMap((servers) => servers.values())].filter(
@@ -156,24 +162,21 @@ export class ProxyProcess {
       (await askHaproxy(this.socketPath, command))
         .split("\n")
         .flatMap((line) => (/^(#|$)/.test(line) ? [] : [line.split(" ")]));
-    const frontends = await this.readOpenFrontends();
-    const backends = new Map(
-      Object.keys(this.#record.backends).map((name) => [
-        name,
-        new Map<string, { address: string; isEnabled: boolean }>(),
-      ]),
-    );
-    for (const [, backend = "", , name = "", address = "", , adminState] of await read("show servers state")) {
+    const has = (prefix: string, names: readonly string[] = Object.keys(this.#record.frontends)): boolean =>
+      names.some((name) => name.startsWith(prefix));
+    const readMap = async (name: string) =>
+      [name, new Map((await read(`show map ${name}`)).map(([, key = "", value = ""]) => [key, value]))] as const;
+    const [frontends, servers, list, ...maps] = await Promise.all([
+      this.readOpenFrontends(),
+      read("show servers state"),
+      has("https:") ? read(`show ssl crt-list ${CERTIFICATE_LIST}`) : [],
+      ...[...(has("https:") ? [OWNERS_MAP] : []), ...(has("http") ? [ROUTES_MAP] : [])].map(readMap),
+    ]);
+    const backends = new Map(Object.keys(this.#record.backends).map((name) => [name, new Map<string, ServerState>()]));
+    for (const [, backend = "", , name = "", address = "", , adminState] of servers) {
       backends.get(backend)?.set(name, { address, isEnabled: adminState === "0" });
     }
-    const maps = new Map<string, ReadonlyMap<string, string>>();
-    const loaded = await askHaproxy(this.socketPath, "show map");
-    for (const name of [OWNERS_MAP, ROUTES_MAP].filter((one) => loaded.includes(`(${one})`))) {
-      maps.set(name, new Map((await read(`show map ${name}`)).map(([, key = "", value = ""]) => [key, value])));
-    }
-    const list = frontends.some((name) => name.startsWith("https:"))
-      ? await read(`show ssl crt-list ${CERTIFICATE_LIST}`)
-      : undefined;
-    return { frontends, backends, maps, certificateFiles: list?.map(([file = ""]) => file) };
+    const certificateFiles = has("https:", frontends) ? list.map(([file = ""]) => file) : undefined;
+    return { frontends, backends, maps: new Map(maps), certificateFiles };
   }
 }

@@ -97,18 +97,17 @@ export class ProxyProgram {
   async apply(target: ProxyTarget): Promise<readonly Part[]> {
     const { plan } = target;
     const [old, version = "first"] = [this.serving(), this.#findServing()?.version];
-    if (old === undefined) this.#keep(version, target);
-    else {
-      const missing = plan.frontends.length === 0 ? [] : await old.findMissing(plan);
-      const isReplaced = missing.length > 0 && (await this.#makeRoom(old, missing));
-      this.#keep(isReplaced ? `after ${old.id}` : version, target);
-    }
+    const missing = old === undefined || plan.frontends.length === 0 ? [] : await old.findMissing(plan);
+    const isReplaced = old !== undefined && missing.length > 0 && (await this.#makeRoom(old, missing));
+    this.#keep(isReplaced ? `after ${old.id}` : version, target);
     await this.settled();
     const serving = this.serving();
     if (serving === undefined) return [];
     this.#announce(serving);
     await Promise.all([serving.follow(plan, false), this.tendReplaced(plan)]);
-    return serving.findMissing(plan);
+    const waiting = plan.frontends.length === 0 ? [] : await serving.findMissing(plan);
+    const hasRefusedCommands = serving === old && missing.length === 0 && waiting.length > 0;
+    return hasRefusedCommands ? this.apply(target) : waiting;
   }
 
   /** Ends a process of an earlier daemon that hangs. The keeper watches only once it has a plan. */
@@ -121,7 +120,7 @@ export class ProxyProgram {
   async tendReplaced(plan: ProxyPlan): Promise<void> {
     const tend = async (process: ProxyProcess): Promise<void> => {
       await process.follow(plan, true);
-      // Without a successor, its sockets keep the clients that wait for one.
+      // The holder of floating addresses asks it until its successor is announced.
       if (!(await process.hasClients()) && this.serving() === this.#announced) await this.#end(process);
     };
     await Promise.all(this.#replaced().map((process) => this.#unlessSilent(process, () => tend(process))));
@@ -192,10 +191,8 @@ export class ProxyProgram {
   ): Promise<unknown> {
     recordStart(dir, plan);
     const launch = {
-      ...{ ...planFiles(plan), dir, user, tools: this.#options.tools },
+      ...{ ...planFiles(plan), dir, previous, user, tools: this.#options.tools },
       rules: { network: { namespacePath }, opensHostPorts: { descriptor: DESCRIPTORS.hostNetwork } },
-      // After a crash, replaced processes still have the sockets, and the kernel would give these a part of the clients.
-      previous: previous ?? this.#replaced().at(-1),
     };
     const hostNetwork = openSync("/proc/self/ns/net", "r");
     try {
