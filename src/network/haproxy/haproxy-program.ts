@@ -20,7 +20,7 @@ export interface HaproxyLaunch {
   readonly rules: Pick<JailRules, "network" | "opensHostPorts" | "limits">;
   readonly tools: FindToolOptions;
   /** The new process shares the listening sockets of this one, so no client is refused in between. */
-  readonly previous?: ProgramProcess | undefined;
+  readonly previous?: Pick<ProgramProcess, "dir"> | undefined;
   /** They get the numbers from 4 on. */
   readonly descriptors?: readonly number[];
 }

@@ -10,6 +10,14 @@ import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
 import type { Frontend } from "./plan-proxy.ts";
 import { formatListener, type Listener, parseFrontendName } from "./proxy-names.ts";
 
+export interface PortHolders {
+  /** The names of the frontends that accept clients. */
+  readonly open: readonly string[];
+  /** The names of all frontends whose sockets a process of the proxy still has. */
+  readonly bound: readonly string[];
+  readonly ownPorts: readonly OwnPorts[];
+}
+
 /** Only a program that listens at all addresses has a port at this one. */
 const UNUSED_ADDRESS = "127.255.255.254";
 
@@ -17,19 +25,14 @@ const covers = (one: Listener, other: Listener): boolean =>
   one.hostPort === other.hostPort && (one.hostAddress === ANY_ADDRESS || one.hostAddress === other.hostAddress);
 const overlaps = (one: Listener, other: Listener): boolean => covers(one, other) || covers(other, one);
 
-/**
- * Returns the problem of each frontend that must be left out. Of two that want one port, the one that has it keeps it.
- * @param openNames the frontends that accept clients now
- */
-export async function checkPorts(
-  frontends: readonly Frontend[],
-  openNames: ReadonlySet<string>,
-  ownPorts: readonly OwnPorts[],
-): Promise<Map<Frontend, string>> {
-  const open = Map.groupBy(
-    [...openNames].flatMap((name) => parseFrontendName(name) ?? []),
-    ({ hostPort }) => hostPort,
-  );
+/** Returns the problem of each frontend that must be left out. Of two that want one port, the one that has it keeps it. */
+export async function checkPorts(frontends: readonly Frontend[], holders: PortHolders): Promise<Map<Frontend, string>> {
+  const listenersOf = (names: readonly string[]) =>
+    Map.groupBy(
+      names.flatMap((name) => parseFrontendName(name) ?? []),
+      ({ hostPort }) => hostPort,
+    );
+  const [open, bound, openNames] = [listenersOf(holders.open), listenersOf(holders.bound), new Set(holders.open)];
   const accepted = new Map<number, Frontend[]>();
   const problems = new Map<Frontend, string>();
 
@@ -43,9 +46,9 @@ export async function checkPorts(
       );
     if (rival !== undefined)
       return `the port is used for ${rival.protocol === "tcp" ? "a published service" : "routes"}`;
-    const reserved = whyReserved(ownPorts, { protocol: "tcp", hostPort });
+    const reserved = whyReserved(holders.ownPorts, { protocol: "tcp", hostPort });
     if (reserved !== undefined || open.get(hostPort)?.some((ours) => covers(ours, frontend))) return reserved;
-    const sharesPort = open.get(hostPort)?.some((ours) => overlaps(ours, frontend)) ?? false;
+    const sharesPort = bound.get(hostPort)?.some((ours) => overlaps(ours, frontend)) ?? false;
     let code = await tryPort(frontend, sharesPort);
     if (code === "EADDRNOTAVAIL" && isFloating)
       code = await tryPort({ hostAddress: UNUSED_ADDRESS, hostPort }, sharesPort);

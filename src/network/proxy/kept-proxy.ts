@@ -214,14 +214,15 @@ export class KeptProxy {
 
     await Promise.all([program.settled(), program.endIfSilent()]);
     const open = (await program.serving()?.readOpenFrontends()) ?? [];
-    const refused = await checkPorts(whole.frontends, new Set(open), ownPorts);
+    const bound = program.processes().flatMap(({ boundFrontends }) => boundFrontends);
+    const refused = await checkPorts(whole.frontends, { open, bound, ownPorts });
     const plan = {
       ...whole,
       head: `# HAProxy ${readHaproxyVersion(tools)} in ${namespaceId}\n${whole.head}`,
       frontends: whole.frontends.filter((frontend) => !refused.has(frontend)),
     };
     if (this.#plan === undefined || !isDeepStrictEqual(plan, this.#plan)) this.#plan = plan;
-    const isNeeded = plan.frontends.length + this.processes().length > 0;
+    const isNeeded = plan.frontends.length + bound.length > 0;
     const waiting = isNeeded ? await program.apply({ plan: this.#plan, user, namespacePath }) : [];
 
     const failure = program.problem();

@@ -1,7 +1,7 @@
 /** The commands that bring a running process to a plan. What is new comes first, so no request falls into a gap. Pure. */
 import { listLineOf } from "./plan-maps.ts";
 import type { ProxyPlan } from "./plan-proxy.ts";
-import { CERTIFICATE_LIST, parseFrontendName } from "./proxy-names.ts";
+import { CERTIFICATE_LIST, formatListener, parseFrontendName } from "./proxy-names.ts";
 
 export interface ServerState {
   readonly address: string;
@@ -35,12 +35,20 @@ interface Changes {
   readonly removals: string[];
 }
 
-/** A frontend that is shut down gives up its socket, and closes each HTTP connection after its next answer. */
+/**
+ * `shutdown` makes this process stop accepting, and close each HTTP connection after its next answer. HAProxy 3.0 keeps the
+ * socket open even then. `disable` makes the socket refuse clients, in all processes that share it.
+ */
 function planClosing(state: ProcessState, plan: ProxyPlan, isReplaced: boolean): readonly string[] {
-  const wanted = new Set(plan.frontends.map(({ name }) => name));
-  return state.frontends
-    .filter((name) => isReplaced || (parseFrontendName(name) !== undefined && !wanted.has(name)))
-    .map((name) => `shutdown frontend ${name}`);
+  const wanted = new Set(plan.frontends.map(formatListener));
+  return state.frontends.flatMap((name) => {
+    const listener = parseFrontendName(name);
+    const isUnwanted = listener !== undefined && !wanted.has(formatListener(listener));
+    return [
+      ...(isUnwanted ? [`disable frontend ${name}`] : []),
+      ...(isUnwanted || isReplaced ? [`shutdown frontend ${name}`] : []),
+    ];
+  });
 }
 
 /** A server that has left is not deleted. It finishes its requests, and keeps its counters. */

@@ -42,7 +42,8 @@ export const TLS_LINES = [
 ];
 
 /** In the edge namespace. */
-const SUCCESSOR_ADDRESS = "127.0.0.1:80";
+export const SUCCESSOR_PORT = 10_080;
+const SUCCESSOR_ADDRESS = `127.0.0.1:${SUCCESSOR_PORT}`;
 const HOST = "req.fhdr(host),field(1,:/),lower,rtrim(.)";
 const AS_WILDCARD = "regsub('^[a-z0-9_-]+','*')";
 const IS_GRPC = "{ req.fhdr(content-type),field(1,+;) -m str application/grpc }";

@@ -10,6 +10,7 @@ import { readOrEmptySync } from "#process/read-file.ts";
 import { runtimeSocketOf } from "../haproxy/haproxy-program.ts";
 import { askHaproxy, readInformation, readStatistics } from "../haproxy/runtime-socket.ts";
 import { planCommands, type ProcessState, type ServerState } from "./plan-commands.ts";
+import { SUCCESSOR_PORT } from "./plan-configuration.ts";
 import type { Part, ProxyPlan } from "./plan-proxy.ts";
 import type { ReplacedProcess } from "./plan-replacement.ts";
 import { CERTIFICATE_LIST, OWNERS_MAP, ROUTES_MAP } from "./proxy-names.ts";
@@ -33,6 +34,8 @@ const recordSchema = z.object({
 });
 
 const RECORD_NAME = "parts.json";
+/** How the kernel lists the socket that all processes share in the edge namespace. 0A means that it listens. */
+const SUCCESSOR_SOCKET = `:${SUCCESSOR_PORT.toString(16).toUpperCase()} 00000000:0000 0A`;
 /** The arguments of `show stat`. */
 const ROWS = { frontends: "-1 1 -1", backends: "-1 2 -1" };
 /** A command must fit into one of HAProxy's buffers, which have 16 KiB. */
@@ -84,6 +87,16 @@ export class ProxyProcess {
       frontends: {},
       backends: {},
     };
+  }
+
+  /** The names of the frontends whose sockets it may hold, even if it no longer accepts their clients. */
+  get boundFrontends(): readonly string[] {
+    return Object.keys(this.#record.frontends);
+  }
+
+  /** A replaced HAProxy 2.6 closes its listening sockets, and 3.0 does not. Ask this only while no process serves. */
+  keepsSockets(): boolean {
+    return readOrEmptySync(`/proc/${this.identity.pid}/net/tcp`).includes(SUCCESSOR_SOCKET);
   }
 
   async readOpenFrontends(): Promise<readonly string[]> {
@@ -162,8 +175,7 @@ export class ProxyProcess {
       (await askHaproxy(this.socketPath, command))
         .split("\n")
         .flatMap((line) => (/^(#|$)/.test(line) ? [] : [line.split(" ")]));
-    const has = (prefix: string, names: readonly string[] = Object.keys(this.#record.frontends)): boolean =>
-      names.some((name) => name.startsWith(prefix));
+    const has = (prefix: string, names = this.boundFrontends): boolean => names.some((name) => name.startsWith(prefix));
     const readMap = async (name: string) =>
       [name, new Map((await read(`show map ${name}`)).map(([, key = "", value = ""]) => [key, value]))] as const;
     const [frontends, servers, list, ...maps] = await Promise.all([

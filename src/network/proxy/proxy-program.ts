@@ -191,8 +191,10 @@ export class ProxyProgram {
   ): Promise<unknown> {
     recordStart(dir, plan);
     const launch = {
-      ...{ ...planFiles(plan), dir, previous, user, tools: this.#options.tools },
+      ...{ ...planFiles(plan), dir, user, tools: this.#options.tools },
       rules: { network: { namespacePath }, opensHostPorts: { descriptor: DESCRIPTORS.hostNetwork } },
+      // After a crash, new sockets beside the old ones would get only a part of the clients.
+      previous: previous ?? this.#replaced().findLast((process) => process.keepsSockets()),
     };
     const hostNetwork = openSync("/proc/self/ns/net", "r");
     try {
