@@ -22,6 +22,7 @@ const subsystems = [
   "project",
   "backup",
   "volume",
+  "certificate",
   "scheduler",
   "telemetry",
 ];

@@ -40,6 +40,7 @@ import { createImageHandler } from "./handlers/image-handler.ts";
 import { createMachineHandler } from "./handlers/machine-handler.ts";
 import { createMembershipHandler } from "./handlers/membership-handler.ts";
 import { createNodeHandler } from "./handlers/node-handler.ts";
+import { createCertificateHandler } from "./handlers/certificate-handler.ts";
 import { createObjectHandler } from "./handlers/object-handler.ts";
 import { createNodeTelemetryHandler, createTelemetryHandler } from "./handlers/telemetry-handler.ts";
 import { createTemplateHandler } from "./handlers/template-handler.ts";
@@ -67,13 +68,18 @@ function service<S extends DescService>(
   return { descriptor, onServer, onAgent };
 }
 
+/** The methods that a kind has besides those of all kinds. */
+const ownMethods: Readonly<Record<string, (ports: ServerPorts) => object>> = { certificate: createCertificateHandler };
+
 export const apiServices: readonly ApiService[] = [
   service(VmService, createVmHandler),
   service(GuestService, createGuestHandler),
   service(UsageService, createUsageHandler),
   service(ImageService, createImageHandler),
   service(TemplateService, createTemplateHandler),
-  ...allKinds.map((kind) => service(kind.service, (ports) => createObjectHandler(kind, ports))),
+  ...allKinds.map((kind) =>
+    service(kind.service, (ports) => ({ ...createObjectHandler(kind, ports), ...ownMethods[kind.name]?.(ports) })),
+  ),
   service(BackupService, createBackupHandler),
   service(ApplyService, createApplyHandler),
   service(NodeService, createNodeHandler),

@@ -3,7 +3,6 @@
  * opens those, and passes their descriptors. The worker has no path to anything else of the node.
  */
 import { chmod, chown, open, stat } from "node:fs/promises";
-import { resolve } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { TargetLocation } from "#model/backup/archive.ts";
@@ -11,7 +10,7 @@ import type { FindToolOptions } from "#process/find-tool.ts";
 import { type ForeignFolder, O_PATH } from "#process/foreign-folder.ts";
 import { jailProgram, type JailRules } from "#process/jail/jail.ts";
 import { filesOfEntry } from "#process/jail/program-files.ts";
-import { copyResolver } from "#process/jail/resolver-copy.ts";
+import { asHttpsClient, httpsClientEnvironment } from "#process/jail/https-client.ts";
 import { fixedUser, type JailUser } from "#process/jail/user-ids.ts";
 import { NODE_FLAGS } from "#process/node-flags.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
@@ -40,9 +39,6 @@ export interface WorkerParts extends AsyncDisposable {
 export const FIRST_DESCRIPTOR = 3;
 /** Guests and the daemon have priority. */
 const NICENESS = 10;
-const PASSED_ON = /^(?:NODE_EXTRA_CA_CERTS|SSL_CERT_(?:FILE|DIR)|(?:HTTPS?|NO)_PROXY)$/i;
-/** The worker does not get all of /etc/ssl, which also has private keys. */
-const AUTHORITIES = ["/etc/ssl/certs", "/etc/ssl/cert.pem", "/usr/share/ca-certificates", "/etc/pki/ca-trust"];
 
 /** Undefined: the node is not root. */
 export function workerUser(): JailUser | undefined {
@@ -127,27 +123,22 @@ export function startWorker(
   folder: ForeignFolder | undefined,
 ): Promise<ChildHandle> {
   const user = workerUser();
-  const passedOn = Object.fromEntries(Object.entries(process.env).filter(([name]) => PASSED_ON.test(name)));
   const extra = [...parts.descriptors.values()];
   const rules: JailRules = { user, niceness: NICENESS, reads: filesOfEntry(entry) };
-  const forS3 = (): JailRules => {
-    const { NODE_EXTRA_CA_CERTS, SSL_CERT_FILE, SSL_CERT_DIR = "" } = passedOn;
-    const named = [NODE_EXTRA_CA_CERTS, SSL_CERT_FILE, ...SSL_CERT_DIR.split(":")];
-    const reads = [...filesOfEntry(entry), ...AUTHORITIES, ...named.flatMap((path) => (path ? resolve(path) : []))];
-    return { ...rules, reads, network: "host", resolverDir: user && copyResolver(runDir) };
-  };
   const openFolder = folder && { descriptor: FIRST_DESCRIPTOR + extra.length, path: folder.name };
-  const program = jailProgram(process.execPath, location.kind === "s3" ? forS3() : { ...rules, openFolder }, tools);
-  for (const name of ["NODE_EXTRA_CA_CERTS", "SSL_CERT_FILE"]) passedOn[name] &&= resolve(passedOn[name]);
+  const program = jailProgram(
+    process.execPath,
+    location.kind === "s3" ? asHttpsClient(rules, runDir) : { ...rules, openFolder },
+    tools,
+  );
   return spawnProcess({
     ...program,
     args: [...NODE_FLAGS, entry],
     environment: {
       ...program.environment,
-      ...passedOn,
+      ...httpsClientEnvironment(),
       // The library for S3 looks for its settings there, and fails for a user without an account.
       HOME: "/nonexistent",
-      NODE_USE_SYSTEM_CA: "1",
       // Threads that wait for the disk must leave some for compression.
       UV_THREADPOOL_SIZE: "8",
     },

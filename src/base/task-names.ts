@@ -8,6 +8,7 @@ export type TaskName =
   | "backup_transfer"
   | "bridges"
   | "certificate"
+  | "certificate_order"
   | "control_loop"
   | "disk_copy"
   | "disk_scrub"

@@ -49,6 +49,8 @@ export const commandTable: CommandTable = {
   "backup policy resume": async () => (await import("./commands/backup/policy.ts")).backupPolicyResume,
   "backup key create": async () => (await import("./commands/backup/change.ts")).backupKeyCreate,
 
+  "certificate renew": async () => (await import("./commands/certificate.ts")).certificateRenew,
+
   "volume attach": async () => (await import("./commands/volume/attach.ts")).volumeAttach,
   "volume detach": async () => (await import("./commands/volume/attach.ts")).volumeDetach,
   "volume delete": async () => (await import("./commands/volume/delete.ts")).volumeDelete,

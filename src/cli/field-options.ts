@@ -6,6 +6,7 @@ import { BlixardError } from "#base/errors.ts";
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import type { Field } from "#kinds/kind.ts";
 import type { FieldValue } from "#kinds/spec.ts";
+import { MAXIMUM_PEM_LENGTH } from "#model/certificate/pem.ts";
 import { describeField } from "#model/vm/vm-field-kinds.ts";
 import {
   anyText,
@@ -54,26 +55,27 @@ const MAXIMUM_SECRET_BYTES = 8192;
 
 /**
  * A line of printable ASCII without its line break, as `${file:PATH}` gives it in a file for `apply`. Other content
- * becomes `base64:` and its encoding.
- * @param summary of what the file must contain
+ * becomes `base64:` and its encoding, unless the field takes PEM.
  * @throws BlixardError FILE_UNUSABLE, USAGE
  */
 export async function readSecretFile(
   { workingDirectory }: CliIo,
   name: string,
   path: string,
-  summary: string,
+  { summary, isPem = false }: Field,
 ): Promise<string> {
-  const stream = createReadStream(resolve(workingDirectory, path), { end: MAXIMUM_SECRET_BYTES });
+  const maximumBytes = isPem ? MAXIMUM_PEM_LENGTH : MAXIMUM_SECRET_BYTES;
+  const stream = createReadStream(resolve(workingDirectory, path), { end: maximumBytes });
   const content = await buffer(stream).catch((cause: unknown) => {
     const hint = `Check its path and its permissions. It must contain ${summary.charAt(0).toLowerCase()}${summary.slice(1)}.`;
     throw new BlixardError("FILE_UNUSABLE", `--${name}: ${path} cannot be read`, { cause, hint });
   });
-  if (content.length === 0 || content.length > MAXIMUM_SECRET_BYTES)
+  if (content.length === 0 || content.length > maximumBytes)
     usageError(
       `--${name}: ${path} is ${content.length === 0 ? "empty" : "too large"}`,
       "Check that it is the right file.",
     );
+  if (isPem) return content.toString("latin1");
   return /^([ -~]+)(?:\r?\n)?$/.exec(content.toString("latin1"))?.[1] ?? `base64:${content.toString("base64")}`;
 }
 

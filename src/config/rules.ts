@@ -21,6 +21,7 @@ export function checkRules(config: Config): readonly RuleViolation[] {
     ...checkCapacity(config),
     ...checkStore(config),
     ...checkOtlp(config),
+    ...checkPair("acme", { eab_key_id: config.acme.eabKeyId, eab_hmac_key: config.acme.eabHmacKey }),
   ];
 }
 

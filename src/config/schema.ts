@@ -7,6 +7,7 @@
  */
 import { DEFAULT_SCRUB_INTERVAL_MS } from "#model/vm/disk-copy.ts";
 import type { Destinations } from "./destinations.ts";
+import { acmeKeys } from "./acme-keys.ts";
 import { list } from "./collection-kinds.ts";
 import { labels } from "./label-kind.ts";
 import { observabilityKeys } from "./observability-keys.ts";
@@ -250,6 +251,10 @@ export const configSchema = {
       "Folders below which backup targets may lie. Use real paths, because no link is followed. A root that contains the data directory, or lies in it, is not used. With an empty list, only S3 can be used.",
     ),
   }),
+  acme: section(
+    "How the leader orders the certificates of routes. Give all nodes the same values, because any of them may lead.",
+    acmeKeys,
+  ),
   observability: section("Metrics, traces and logs of the node.", observabilityKeys),
 } as const;
 

@@ -1,6 +1,7 @@
 /** The table of kinds. `kind.ts` says what follows from it. */
 import { backupPolicyKind } from "./backup-policy.ts";
 import { backupTargetKind } from "./backup-target.ts";
+import { certificateKind } from "./certificate.ts";
 import type { DerivedKind, Kind } from "./kind.ts";
 import { networkKind } from "./network.ts";
 import { memberKind, nodeAddressesKind, peerKind } from "./network-members.ts";
@@ -16,6 +17,7 @@ export const allKinds: readonly Kind[] = [
   networkKind,
   ruleKind,
   serviceKind,
+  certificateKind,
   routeKind,
   volumeKind,
   backupTargetKind,

@@ -131,7 +131,6 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
   },
   required: ["url"],
   changeable: CONNECTION,
-  secret: ["key", "accessKeyId", "secretAccessKey", "sessionToken"],
   fromEnvironment: (spec, environment) =>
     spec.url.startsWith("s3:")
       ? {

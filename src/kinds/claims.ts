@@ -96,3 +96,13 @@ export function findHolders(view: Pick<KindView, "claims">, claim: Claim): reado
     return collide(claim, { ...claim, part, sharedBy: sharedBy || undefined }) ? [holder] : [];
   });
 }
+
+/** Returns the parts of the claim's value that have holders. */
+export function heldParts(view: Pick<KindView, "claims">, claim: Claim): ReadonlySet<string> {
+  return new Set(
+    view
+      .claims(entryOf(claim, "").scope)
+      .keys()
+      .map((text) => text.replace(/ .*/, "")),
+  );
+}

@@ -6,10 +6,20 @@
  *
  * A declaration is pure. Its functions see the cluster through `KindView`, and never change their arguments.
  */
-import type { DescField, DescMessage, DescMethod, DescService, Message, MessageInitShape } from "@bufbuild/protobuf";
+import {
+  type DescField,
+  type DescMessage,
+  type DescMethod,
+  type DescService,
+  getOption,
+  type Message,
+  type MessageInitShape,
+} from "@bufbuild/protobuf";
 import type { GenMessage } from "@bufbuild/protobuf/codegenv2";
+import { secret } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import type { Change, Metadata, ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import type { Power } from "#model/access/host-access.ts";
+import type { WebCertificate } from "#model/certificate/web-certificate.ts";
 import { addProjectToCommands, DEFAULT_PROJECT } from "#model/project.ts";
 import type { Holdings, Usage } from "#model/quota.ts";
 import type { Node } from "#model/cluster/node.ts";
@@ -116,6 +126,11 @@ export interface KindView {
   /** Returns the VMs in the order of their names, from the first name after `after`. */
   vmsByName(project: string, after?: string): IteratorObject<Vm>;
   readonly backups: BackupView;
+  /**
+   * Declarations also run in browsers, so they cannot import the cryptography that this needs.
+   * @throws BlixardError INVALID_ARGUMENT
+   */
+  readCertificate(chainPem: string, keyPem: string): WebCertificate;
 }
 
 /** A copy would not do, because the properties of a view may be getters. */
@@ -167,7 +182,7 @@ interface KindRules<T extends KindMessage> {
   assign?(object: ObjectOf<T>, view: KindView): InitOf<T["assigned"]>;
   claims?(object: ObjectOf<T>): readonly Claim[];
   /** Returns what a change takes away from the object's users. It is refused while one of them has such a claim. */
-  withdraws?(before: ObjectOf<T>, after: ObjectOf<T>): readonly Claim[];
+  withdraws?(before: ObjectOf<T>, after: ObjectOf<T>, view: KindView): readonly Claim[];
   /** Returns the spec without the unique values that users choose. An apply needs it to swap them between objects. */
   withoutClaims?(spec: SpecOf<T>): SpecOf<T>;
   /** Returns the usage that the object counts towards the quotas of its project. */
@@ -215,8 +230,6 @@ export interface KindDeclaration<T extends KindMessage> extends KindRules<T> {
   readonly required?: readonly FieldName<T>[];
   /** The others are decided when the object is created. */
   readonly changeable?: readonly FieldName<T>[];
-  /** They are stored and delivered to nodes, but no answer contains them. */
-  readonly secret?: readonly FieldName<T>[];
 }
 
 export interface SpecField {
@@ -226,6 +239,7 @@ export interface SpecField {
   readonly descriptor: DescField;
   readonly isRequired: boolean;
   readonly isChangeable: boolean;
+  /** It has the option `secret` in the proto file. */
   readonly isSecret: boolean;
 }
 
@@ -240,11 +254,12 @@ export interface Kind<T extends KindMessage = KindMessage> extends KindRules<T> 
 
 /** @throws Error if the proto file does not follow the conventions */
 export function defineKind<T extends KindMessage>(declaration: KindDeclaration<T>): Kind<T> {
-  const { fields, required = [], changeable = [], secret = [], ...rules } = declaration;
+  const { fields, required = [], changeable = [], ...rules } = declaration;
   const missing = (what: string): never => {
     throw new Error(`the kind ${rules.name} has no ${what}`);
   };
   const specSchema = rules.schema.fields.find(({ name }) => name === "spec")?.message ?? missing("spec");
+  const descriptorOf = (name: string): DescField => specSchema.field[name] ?? missing(`field ${name}`);
   const methodOf = (verb: Verb): DescMethod =>
     rules.service.methods.find(({ localName }) => localName.startsWith(verb)) ?? missing(`method to ${verb}`);
   return {
@@ -258,10 +273,10 @@ export function defineKind<T extends KindMessage>(declaration: KindDeclaration<T
     fields: Object.entries<Field>(fields).map(([name, field]) => ({
       name,
       field,
-      descriptor: specSchema.field[name] ?? missing(`field ${name}`),
+      descriptor: descriptorOf(name),
       isRequired: required.includes(name as FieldName<T>),
       isChangeable: changeable.includes(name as FieldName<T>),
-      isSecret: secret.includes(name as FieldName<T>),
+      isSecret: getOption(descriptorOf(name), secret),
     })),
     methods: Object.fromEntries(verbs.map((verb) => [verb, methodOf(verb)])) as Kind["methods"],
   };

@@ -100,7 +100,6 @@ export const projectKind = defineKind({
     "otlpProtocol",
     "otlpHeaders",
   ],
-  secret: ["otlpHeaders"],
   normalize(spec) {
     if (spec.otlpEndpoint === "" || URL.canParse(spec.otlpEndpoint)) return spec;
     throw invalid("spec.otlpEndpoint", "this is not a URL", "Write it like this: https://otlp.example.com:4318.");

@@ -3,6 +3,7 @@ import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type Route, RouteSchema, RouteService, type RouteSpec } from "#gen/api/blixard/v1/route_pb.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import { type Power, powerOfHost } from "#model/access/host-access.ts";
+import { covers } from "#model/certificate/web-certificate.ts";
 import { invalid } from "#model/names.ts";
 import { MAXIMUM_HOST_LENGTH, parseHostName, parseRoutePath } from "#model/network/host-name.ts";
 import type { NetworkRoute, RouteListener, ServicePort } from "#model/network/network.ts";
@@ -10,6 +11,8 @@ import { OUTSIDE } from "#model/network/network-texts.ts";
 import { planConnection, selects } from "#model/network/plan-connection.ts";
 import { whyNotServing } from "#model/network/service-members.ts";
 import { choiceField, durationField, flagField, integerField, textField } from "#model/vm/vm-field-kinds.ts";
+import { certificateKind, claimOfCoverage, namesOf } from "./certificate.ts";
+import { stateOfCertificate } from "./certificate-schedule.ts";
 import { claimOfFloatingAddress, claimOfHost, claimOfListener } from "./claims.ts";
 import { type Claim, defineKind, type Kind, type KindView, type ObjectOf } from "./kind.ts";
 import { findNetwork, objectsIn, useOfNetwork, vmsIn } from "./network.ts";
@@ -66,6 +69,14 @@ export const routeKind: Kind<Route> = defineKind({
       choices: ["http1", "http2"],
       default: "http1",
     }),
+    certificate: textField({
+      title: "Certificate",
+      summary: "Name of a certificate that covers the host. The route then answers HTTPS, and redirects HTTP",
+      placeholder: "NAME",
+      maximumLength: 63,
+      pattern: /^[a-z0-9][a-z0-9-]*$/,
+      expectation: "the name of a certificate",
+    }),
     address: floatingAddressField,
     timeout: durationField({
       title: "Timeout",
@@ -81,13 +92,16 @@ export const routeKind: Kind<Route> = defineKind({
     }),
   },
   required: ["host", "service"],
-  changeable: ["host", "path", "service", "port", "protocol", "address", "timeout", "disabled"],
+  changeable: ["host", "path", "service", "port", "protocol", "certificate", "address", "timeout", "disabled"],
   normalize: (spec) => ({
     ...spec,
     host: parseHostName(spec.host, "spec.host"),
     path: parseRoutePath(spec.path, "spec.path"),
   }),
-  uses: ({ service }) => [{ kind: serviceKind.name, name: service, field: "spec.service" }],
+  uses: ({ service, certificate }) => [
+    { kind: serviceKind.name, name: service, field: "spec.service" },
+    ...(certificate === "" ? [] : [{ kind: certificateKind.name, name: certificate, field: "spec.certificate" }]),
+  ],
   powers: ({ host, address }): readonly Power[] => [
     powerOfHost("spec.host", host),
     ...(address === ""
@@ -97,6 +111,7 @@ export const routeKind: Kind<Route> = defineKind({
   validate(route, view) {
     const { metadata, spec } = route;
     if (spec.disabled) return;
+    requireCoverage(route, view);
     const service = findService(view, route);
     requireOutsideOf(findNetwork(view, metadata.project, service.spec.network), spec.address);
     if (portOf(spec, service) !== undefined) return;
@@ -107,6 +122,7 @@ export const routeKind: Kind<Route> = defineKind({
       `Name a port of the service, not of its VMs. It has ${service.spec.ports.join(", ")}.`,
     );
   },
+  assign: (route, view) => ({ certificateId: findCertificate(view, route)?.metadata.id ?? "" }),
   claims,
   withoutClaims: (spec) => ({ ...spec, disabled: true }),
   status: statusOf,
@@ -130,7 +146,10 @@ export const routeKind: Kind<Route> = defineKind({
 });
 
 /** Returns undefined if the route serves nothing. */
-export function routeOf({ metadata, spec }: ObjectOf<Route>, service: ObjectOf<Service>): NetworkRoute | undefined {
+export function routeOf(
+  { metadata, spec, assigned }: ObjectOf<Route>,
+  service: ObjectOf<Service>,
+): NetworkRoute | undefined {
   const port = portOf(spec, service);
   if (port === undefined || spec.disabled) return undefined;
   return {
@@ -143,15 +162,15 @@ export function routeOf({ metadata, spec }: ObjectOf<Route>, service: ObjectOf<S
     serviceId: service.metadata.id,
     targetPort: port.targetPort,
     protocol: spec.protocol === "http2" ? "http2" : "http1",
-    certificateId: undefined,
+    certificateId: assigned?.certificateId || undefined,
     floatingAddress: spec.address || undefined,
     timeoutMs: spec.timeout === undefined ? DEFAULT_TIMEOUT_MS : durationMs(spec.timeout),
   };
 }
 
 /** Returns the listeners of the nodes at which the route answers. */
-export function schemesOf(_spec: RouteSpec): readonly RouteListener["scheme"][] {
-  return ["http"];
+export function schemesOf({ certificate }: RouteSpec): readonly RouteListener["scheme"][] {
+  return certificate === "" ? ["http"] : ["http", "https"];
 }
 
 /** @throws BlixardError OBJECT_NOT_FOUND */
@@ -159,6 +178,17 @@ export function findService(view: KindView, { metadata: { project }, spec }: Obj
   const service = view.object(serviceKind, project, spec.service);
   if (service !== undefined) return service;
   throw objectNotFound({ kind: serviceKind.name, project, name: spec.service }, "spec.service");
+}
+
+function findCertificate(view: KindView, { metadata, spec }: ObjectOf<Route>) {
+  return view.object(certificateKind, metadata.project, spec.certificate);
+}
+
+function requireCoverage(route: ObjectOf<Route>, view: KindView): void {
+  const certificate = findCertificate(view, route);
+  if (certificate === undefined || covers(namesOf(certificate), route.spec.host)) return;
+  const hint = `Its names are ${namesOf(certificate).join(", ")}. A star stands for exactly one label.`;
+  throw invalid("spec.certificate", `certificate ${route.spec.certificate} does not cover ${route.spec.host}`, hint);
 }
 
 function portOf(spec: RouteSpec, service: ObjectOf<Service>): ServicePort | undefined {
@@ -181,12 +211,16 @@ function claims({ metadata: { project }, spec }: ObjectOf<Route>): readonly Clai
       hint: "Choose another host name or path.",
     },
     { ...claimOfServicePort(project, spec.service, spec.port), sharedBy: project },
+    ...(spec.certificate === ""
+      ? []
+      : [{ ...claimOfCoverage(project, spec.certificate, spec.host), sharedBy: project }]),
     ...schemesOf(spec).map((scheme) => claimOfListener(scheme, spec.address || undefined)),
     ...(spec.address === "" ? [] : [claimOfFloatingAddress(project, spec.address)]),
   ];
 }
 
-function statusOf(route: ObjectOf<Route>, view: KindView) {
+function statusOf(route: ObjectOf<Route>, view: KindView, nowMs: number) {
+  const certificate = findCertificate(view, route);
   const object = findService(view, route);
   const service = serviceOf(object);
   const network = findNetwork(view, route.metadata.project, object.spec.network);
@@ -204,12 +238,19 @@ function statusOf(route: ObjectOf<Route>, view: KindView) {
     selectedCount: selected.length,
     refusingCount: selected.length - allowed.length,
     servingCount: allowed.filter((vm) => whyNotServing(service, vm) === "").length,
+    certificateState: certificate === undefined ? "" : stateOfCertificate(certificate, nowMs),
   };
 }
 
 /** VMs that do not serve are among the warnings of the service. */
 function warnings({ metadata, spec, status }: ObjectOf<Route>): readonly string[] {
   if (spec.disabled) return [`It is disabled. \`blixard route update ${metadata.name} --reset disabled\` enables it.`];
+  if (status?.certificateState === "pending" || status?.certificateState === "expired") {
+    const problem = status.certificateState === "pending" ? "is not issued yet" : "has expired";
+    return [
+      `Its certificate ${problem}, so clients cannot connect. See \`blixard explain certificate ${spec.certificate}\`.`,
+    ];
+  }
   if (status?.selectedCount === 0) return [`Service ${spec.service} selects no VM now, so clients get the status 503.`];
   if (status === undefined || status.refusingCount === 0) return [];
   const { network, refusingCount, targetPort } = status;

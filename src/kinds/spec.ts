@@ -1,6 +1,7 @@
 /** Validates, compares and shows the spec of any kind, field by field. Pure. */
-import { create, type Message } from "@bufbuild/protobuf";
+import { clearField, create, getOption, type Message } from "@bufbuild/protobuf";
 import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
+import { secret } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { invalid } from "#model/names.ts";
 import type { Kind, KindMessage, ObjectOf, SpecField, SpecOf } from "./kind.ts";
 
@@ -62,6 +63,13 @@ export function changedFields(kind: Kind, before: Message, after: Message): read
 }
 
 export function withoutSecrets<T extends KindMessage>(kind: Kind<T>, object: ObjectOf<T>): ObjectOf<T> {
-  if (!kind.fields.some(({ isSecret }) => isSecret)) return object;
-  return { ...object, spec: buildSpec(kind, (field) => (field.isSecret ? undefined : readField(object.spec, field))) };
+  const shown = { ...object };
+  if (kind.fields.some(({ isSecret }) => isSecret))
+    shown.spec = buildSpec(kind, (field) => (field.isSecret ? undefined : readField(object.spec, field)));
+  for (const field of kind.schema.fields.find(({ name }) => name === "assigned")?.message?.fields ?? []) {
+    if (shown.assigned === undefined || !getOption(field, secret)) continue;
+    shown.assigned = { ...shown.assigned };
+    clearField(shown.assigned, field);
+  }
+  return shown;
 }

@@ -27,6 +27,7 @@ import { readRecords, writePeersRecord } from "./network-records.ts";
 import type { Neighbors } from "./plan/neighbors.ts";
 import { createNetworkState, type NetworkState, type NetworkView } from "./plan/network-state.ts";
 import type { ConnectionLimits } from "./plan/plan-filter.ts";
+import { type HttpAddress, probeChallenges } from "./proxy/probe-challenges.ts";
 import { flowsOf, readTable } from "./router/read-router.ts";
 
 export interface NetworkPlaneOptions {
@@ -34,6 +35,8 @@ export interface NetworkPlaneOptions {
   /** An IPv4 address of this machine, and its UDP ports. Undefined: it has no such address. */
   readonly tunnel: { readonly address: string | undefined; readonly vxlan: number; readonly wireGuard: number };
   readonly limits: ConnectionLimits;
+  /** The proxy answers challenges here. */
+  readonly httpAddress: HttpAddress;
   /** Contains the WireGuard key. */
   readonly dataDir: string;
   /** Belongs to this node alone, and does not outlast the machine's boot. */
@@ -154,6 +157,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
     },
     probePort: async (vmId, port, signal) =>
       networkOf(vmId)?.probePort(vmId, { port, keepsTrying: false }, signal) ?? "silent",
+    probeChallenges: (challenges, signal) => probeChallenges(options.httpAddress, challenges, signal),
     async stop() {
       isStopping = true;
       for (const network of networks.values()) if (hasHeardFromCluster && isUnused(network)) remove(network);

@@ -32,6 +32,8 @@ export interface NetworkPlane {
   probePath(networkId: string, nodeId: string, signal: AbortSignal): Promise<PathReport>;
   /** Connects to a TCP port of a guest on this node. Rules do not apply. */
   probePort(vmId: string, port: number, signal: AbortSignal): Promise<PortState>;
+  /** Asks this node's proxy as an ACME server would. Returns what is wrong with the answers, if anything. */
+  probeChallenges(challenges: Challenges, signal: AbortSignal): Promise<string | undefined>;
   /** The runtime connects its guests through this. */
   readonly guests: GuestInterfaces;
   /** Stops following. Traffic goes on. */
@@ -93,6 +95,12 @@ export interface PathReport {
   readonly state: "good" | "blocked" | "small_mtu";
   /** Describes the finding, and suggests a fix. */
   readonly message: string;
+}
+
+export interface Challenges {
+  readonly hosts: readonly string[];
+  /** See `EdgeCertificate.challengeThumbprint`. */
+  readonly thumbprint: string;
 }
 
 /** `silent`: the guest neither accepts nor refuses the connection. */

@@ -52,6 +52,7 @@ function pathsByTitle(kind: Kind, object: ObjectOf): ReadonlyMap<string, string>
 function fieldText({ spec }: ObjectOf, specField: SpecField): string {
   const { field, isSecret } = specField;
   const value = readField(spec, specField);
+  if (field.isPem === true) return "";
   if (isSecret) return "not shown";
   if (typeof value === "boolean") return value ? "yes" : "no";
   if (value === undefined || !isSet(spec, specField)) return field.otherwise ?? "";

@@ -58,6 +58,14 @@ describe("the bundle", () => {
     );
   });
 
+  test("contains the library for ACME only in the worker of orders", () => {
+    const withLibrary = files.filter(({ sources }) => containing(sources, "acme-client/").length > 0);
+    assert.deepEqual(
+      withLibrary.map(({ name }) => name),
+      ["acme-worker.js"],
+    );
+  });
+
   test("contains the guardian as a program without packages or parts of the daemon", () => {
     const loaded = [...sourcesLoadedBy(files, "guardian.js")];
     assert.notDeepEqual(containing(loaded, "src/guardian/"), []);

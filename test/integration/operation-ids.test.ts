@@ -11,6 +11,7 @@ import { Code, ConnectError, createClient, type Client } from "@connectrpc/conne
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { AccessService, file_blixard_v1_access } from "#gen/api/blixard/v1/access_pb.ts";
 import { BackupService, file_blixard_v1_backup } from "#gen/api/blixard/v1/backup_pb.ts";
+import { CertificateService } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { BackupTargetService } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { ClusterService, file_blixard_v1_cluster } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { file_blixard_v1_explain } from "#gen/api/blixard/v1/explain_pb.ts";
@@ -340,6 +341,11 @@ const changes: Readonly<Record<string, Change>> = {
     meanwhile: forgetOrphan,
     other: ({ client }, operationId) => client(TrashService).purgeFromTrash({ item: ORPHAN, operationId }),
   },
+  RenewCertificate: {
+    before: ({ client }) => client(CertificateService).createCertificate({ name: "shop", spec: { hosts: ["a.test"] } }),
+    call: ({ client }, operationId) => client(CertificateService).renewCertificate({ name: "shop", operationId }),
+    other: ({ client }, operationId) => client(CertificateService).renewCertificate({ name: "blog", operationId }),
+  },
   CreateTraceRule: {
     before: createWeb,
     call: ({ client }, operationId) =>
@@ -428,7 +434,7 @@ const takesOperationId = ({ input }: DescMethod): boolean =>
     ({ name, message }) => name === "operation_id" || message?.fields.some((field) => field.name === "operation_id"),
   );
 
-for (const method of services.flatMap((service) => service.methods)) {
+for (const method of [...services.flatMap((service) => service.methods), CertificateService.method.renewCertificate]) {
   const { audited } = getOption(method, rules);
   if (!audited) {
     test(`${method.name} only reads, or is recorded in the audit log`, () => {

@@ -194,5 +194,16 @@ export const faults: Readonly<Record<string, Fault>> = {
       return { text: "the backup targets do not answer", end: () => (targets.fault = undefined) };
     },
   },
+  authority: {
+    weight: 1,
+    begin({ cluster: { authority }, random }) {
+      const limit = { state: "rate_limited", problem: "too many orders", retryAfterMs: 30_000 } as const;
+      authority.fault = random.pick(["hangs", "wrong_name", limit] as const);
+      return {
+        text: `the ACME server fails: ${JSON.stringify(authority.fault)}`,
+        end: () => (authority.fault = undefined),
+      };
+    },
+  },
   recovery: { weight: 0.5, begin: recoverStore },
 };

@@ -146,6 +146,7 @@ export const noPlane = {
   inspect: () => Promise.resolve(undefined),
   probePath: () => Promise.reject(new BlixardError("OBJECT_NOT_FOUND", "the network is not on this node")),
   probePort: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
+  probeChallenges: () => Promise.resolve("it has no proxy"),
 };
 
 export const noPeerRights = { needsChunk: () => false, sendsGuest: () => false };

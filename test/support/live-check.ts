@@ -80,6 +80,7 @@ export function unregisteredOnPage(registry: Registry, page: string): string[] {
 
 /** Finds the span in the registry: by its attributes if its name varies, otherwise by its name. */
 export function registeredSpanOf(name: string, kind: SpanKind | undefined, attributes: Values): string {
+  if ("blixard.certificate.order.step" in attributes) return "acme.step";
   if (kind === "server" && "rpc.system.name" in attributes) return "rpc.server";
   if (kind === "client" && "rpc.system.name" in attributes) return "rpc.client";
   if (kind === "client" && "db.system.name" in attributes) return "db.client";

@@ -169,6 +169,7 @@ export async function createNetworkScene(
     async function startPlane(): Promise<NetworkPlane> {
       const edge = startEdge?.(machine.path, { nodeId: id, runDir });
       const plane = createNetworkPlane({
+        httpAddress: { host: "0.0.0.0", port: 80 },
         ...{ nodeId: id, dataDir: runDir, runDir, edge, tools: labTools, isRoot: true, telemetry },
         tunnel: { address: machine.address, vxlan: TUNNEL_PORT, wireGuard: TUNNEL_PORT + 1 },
         limits: { maxConnections: 1_024, maxConnectionRate: 5_000 },

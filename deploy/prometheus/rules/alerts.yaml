@@ -320,6 +320,45 @@ groups:
           run: blixard backup target get {{ $labels.blixard_backup_target }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/backup-target-unreachable.md'
 
+  - name: blixard-certificates
+    rules:
+      # The limits are shares of the lifetime, because some certificates last a year and others six days.
+      - alert: BlixardRouteCertificateExpiring
+        expr: |
+          max by (job, blixard_project_name, blixard_certificate_name) (blixard_certificate_expiration_timestamp_seconds) - time()
+            < clamp_max(max by (job, blixard_project_name, blixard_certificate_name) (blixard_certificate_lifetime_seconds) / 6, 30 * 86400)
+            >= clamp_max(max by (job, blixard_project_name, blixard_certificate_name) (blixard_certificate_lifetime_seconds) / 30, 3 * 86400)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
+          description: 'Clients refuse the routes of a certificate that has expired.'
+          run: blixard explain certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/route-certificate-expiring.md'
+
+      - alert: BlixardRouteCertificateExpiring
+        expr: |
+          max by (job, blixard_project_name, blixard_certificate_name) (blixard_certificate_expiration_timestamp_seconds) - time()
+            < clamp_max(max by (job, blixard_project_name, blixard_certificate_name) (blixard_certificate_lifetime_seconds) / 30, 3 * 86400)
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
+          description: 'Clients refuse the routes of a certificate that has expired.'
+          run: blixard explain certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/route-certificate-expiring.md'
+
+      - alert: BlixardCertificateOrderFailing
+        expr: |
+          max by (job, blixard_project_name, blixard_certificate_name) (blixard_certificate_order_failing) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: 'Certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} cannot be ordered'
+          description: 'Its routes keep their present certificate until it expires. Without one, they do not answer HTTPS.'
+          run: blixard explain certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/certificate-order-failing.md'
+
   - name: blixard-nodes
     rules:
       # A scraped node is missing at once; with remote write, it takes five minutes (Prometheus's lookback).

@@ -10,6 +10,7 @@ import type {
 } from "#gen/api/blixard/node/v1/network_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import { pause } from "#base/waiting.ts";
+import { certificateKind, certificateOf } from "#kinds/certificate.ts";
 import { networkKind, networkOf } from "#kinds/network.ts";
 import { clusterAddressesOf, memberKind, nodeAddressesKind, peerKind } from "#kinds/network-members.ts";
 import { routeKind, routeOf } from "#kinds/route.ts";
@@ -92,7 +93,7 @@ export function createNodeNetworks({ nodeId, plane, objects, clock }: NodeNetwor
       peers: convert(changesOf(peerKind, changes), toPeer),
       services,
       routes: changedRoutes(objects, changes),
-      certificates: new Map(),
+      certificates: convert(changesOf(certificateKind, changes), certificateOf),
       members,
     };
   }

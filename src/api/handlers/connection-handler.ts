@@ -9,6 +9,7 @@ import {
 import { explainConnection } from "#control/network/explain-connection.ts";
 import { inspectNetwork } from "#control/network/inspect-network.ts";
 import { planWay } from "#control/network/plan-way.ts";
+import { parseHosts } from "#kinds/certificate.ts";
 import { networkKind } from "#kinds/network.ts";
 import { findObject } from "#kinds/plan-object.ts";
 import { describe, invalid } from "#model/names.ts";
@@ -61,6 +62,9 @@ export function createNodeNetworkHandler({ localPlane }: NodePorts): ServiceImpl
       return report === undefined ? {} : reportToMessage({ ...report, present: true });
     },
     probePath: ({ networkId, nodeId }, { signal }) => localPlane.probePath(networkId, nodeId, signal),
+    probeChallenges: async ({ hosts, thumbprint }, { signal }) => ({
+      problem: await localPlane.probeChallenges({ hosts: parseHosts(hosts, "hosts"), thumbprint }, signal),
+    }),
     probePort: async ({ vmId, port }, { signal }) => ({
       state: await localPlane.probePort(vmId, parsePort(port), signal),
     }),

@@ -232,7 +232,7 @@ async function specOf({ io }: CommandContext, kind: Kind, given: Readonly<Record
     const value = given[propertyOf(each)] as FieldValue;
     const isPath = each.field.isFromFile === true && typeof value === "string";
     const name = optionName(propertyOf(each));
-    values.set(each, isPath ? await readSecretFile(io, name, value, each.field.summary) : value);
+    values.set(each, isPath ? await readSecretFile(io, name, value, each.field) : value);
   }
   return buildSpec(kind, (field) => values.get(field));
 }

@@ -1,9 +1,10 @@
 /** Plans an apply for the objects of every declared kind. Changes nothing. */
 import { create, fromJson, isMessage, type JsonObject, type Message, toJson } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
-import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
+import { timeOf } from "#kinds/backup-view.ts";
 import { type Kind, type ObjectOf, pathOf, type SpecField } from "#kinds/kind.ts";
 import { usesOf } from "#kinds/links.ts";
 import { describeObject, titleOfObject } from "#kinds/object-errors.ts";
@@ -99,7 +100,7 @@ export function planObject(
     uses,
     held: heldByObject(kind, before),
     wanted: wantedByObject(kind, before, after),
-    withdrawn: before && kind.withdraws?.(before, after),
+    withdrawn: before && kind.withdraws?.(before, after, view),
     growth: growthBetween(pools.ofObject(kind, before), pools.ofObject(kind, after)),
   };
 }
@@ -107,11 +108,15 @@ export function planObject(
 type Input = ReturnType<typeof inputOf>["input"];
 type ObjectSteps = Pick<Transition, "step" | "borrowed" | "untilPruning" | "giveWay"> & { readonly after: ObjectOf };
 
+function changeAt({ timeMs }: Planning): Change {
+  return create(ChangeSchema, { time: timeOf(timeMs) });
+}
+
 function planCreation(planning: Planning, target: Target, kind: Kind, input: Input): ObjectSteps {
   planning.authorize(kind, "create", target.project);
   const created = { ...input, appliedFrom: planning.appliedFrom };
   // Any UUID will do, because the object gets another one when it is written.
-  const identity = { id: vmIdOf(pathOf(target)), change: create(ChangeSchema) };
+  const identity = { id: vmIdOf(pathOf(target)), change: changeAt(planning) };
   const after = checkPowers(kind, planning, planCreate(planning.planned, kind, created, identity)).after as ObjectOf;
   const details = { warnings: [...(kind.warnings?.(after) ?? [])] };
   const stepWith = (spec: Message): Step =>
@@ -136,7 +141,7 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
   const endsWait = volume?.spec.copies === 2 && user?.disk.volume.state === "released";
   const isDetached = user !== undefined && !endsWait && planning.isInApply({ ...user.vm.intent, kind: "vm" });
   const view = isDetached ? withoutVms(planning.planned) : planning.planned;
-  const { after = before } = checkPowers(kind, planning, planUpdate(view, kind, changes, create(ChangeSchema)));
+  const { after = before } = checkPowers(kind, planning, planUpdate(view, kind, changes, changeAt(planning)));
   if (after === before) return { after, step: undefined, giveWay: () => undefined };
   planning.authorize(kind, "update", target.project);
   // Without its VM, the volume seems to be on no node.

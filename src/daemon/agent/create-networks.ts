@@ -35,5 +35,5 @@ export async function createNetworks(
     maxRequestRate: proxyMaxRequestRate,
   };
   const edge = createEdge({ ...common, proxy, egressGuard, ownPorts: planOwnPorts(config) });
-  return createNetworkPlane({ ...common, tunnel, limits: config.network, edge });
+  return createNetworkPlane({ ...common, tunnel, limits: config.network, httpAddress: httpListen, edge });
 }

@@ -10,6 +10,7 @@
  */
 import { once } from "node:events";
 import { join } from "node:path";
+import { createWorkerIssuer } from "#certificate/worker-issuer.ts";
 import { loadImageCatalog } from "#config/image-catalog.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import { storeReachable } from "#gen/telemetry/metrics.ts";
@@ -122,6 +123,7 @@ async function startParts(
     trust,
     nodeStore: withMembers(environment, nodeStore, link),
     archive: createNodeArchive(environment),
+    acmeIssuer: createWorkerIssuer(config.acme, { tools: environment.tools, runDir: environment.runDirectory }),
     downloadParts: downloadPartsInto(join(config.node.dataDir, "images", "temporary")),
     listCatalog: () => loadImageCatalog(config.images.catalogFile),
   };

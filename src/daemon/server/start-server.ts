@@ -5,6 +5,7 @@
 import { createApiServices } from "#api/api-services.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import type { NodeClients, NodePorts, ServerPorts } from "#api/ports.ts";
+import type { Issuer } from "#certificate/issuer.ts";
 import { createPlacementRequests } from "#control/moves/placement-requests.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
@@ -59,6 +60,7 @@ import type { Lifecycle } from "../lifecycle.ts";
 import { observeCluster } from "./observe-cluster.ts";
 import { replicateImages } from "./replicate-images.ts";
 import { type BackupParts, type ServerBackups, startBackups } from "./start-backups.ts";
+import { createServerCertificates } from "./server-certificates.ts";
 import { startFollower } from "./start-follower.ts";
 import type { ServerAccess } from "./server-access.ts";
 import type { NodeStore } from "./start-store.ts";
@@ -69,6 +71,7 @@ export interface ServerOptions extends Pick<BackupParts, "archive" | "downloadPa
   readonly listCatalog: ServerPorts["listCatalog"];
   readonly nodeStore: ServerStore;
   readonly trust: ServerTrust;
+  readonly acmeIssuer: Issuer;
 }
 
 export interface ServerStore extends Pick<NodeStore, "store" | "electionStore" | "heartbeatStore" | "cache"> {
@@ -102,7 +105,14 @@ export async function startServer(
   const controlPlaneFor = createControlPlanes(nodeStore, requestStore, { portRoutes, objects }, clock);
   const withinQuota = createQuotaGate({ store: requestStore, cache, clock, tracing: telemetry.tracing });
   const backups = startBackups(environment, { ...options, store, cache, withinQuota, peers: link.peers }, duties);
-  const controlLoops = startControl(environment, nodeStore, [backups.reconciler, trust.replacer.reconciler], duties);
+  const certificates = createServerCertificates(environment, {
+    store,
+    cache,
+    peers: link.peers,
+    issuer: options.acmeIssuer,
+  });
+  const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler];
+  const controlLoops = startControl(environment, nodeStore, reconcilers, duties);
   duties.start("silent servers", watchSilentServers({ ...environment, nodes: createNodeRepository(store), view }));
   const figures = telemetry.tracing.run(undefined, () => observeCluster(cache, telemetry));
   duties.started("cluster metrics", () => figures[Symbol.dispose]());
@@ -119,7 +129,10 @@ export async function startServer(
     outdatedSinceMs: () => cache.outdatedSinceMs,
     renewCertificate: trust.renewCertificate,
     reportTrust: trust.reportTrust,
-    services: (local, ownAddress) => createServices(environment, parts, local, ownAddress),
+    services(local, ownAddress) {
+      certificates.connect(local.localPlane);
+      return createServices(environment, parts, local, ownAddress);
+    },
   };
 }
 

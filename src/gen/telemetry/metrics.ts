@@ -110,6 +110,61 @@ export const backupJobDuration = {
   buckets: [1,5,15,60,300,900,3600,14400],
 } as const;
 
+/** Expiry time of a certificate for routes, in seconds since 1970. Only the leader reports it. */
+export const certificateExpirationTimestamp = {
+  name: "blixard.certificate.expiration.timestamp",
+  prometheusName: "blixard_certificate_expiration_timestamp_seconds",
+  instrument: "gauge",
+  unit: "s",
+  valueType: "double",
+  brief: "Expiry time of a certificate for routes, in seconds since 1970. Only the leader reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.certificate.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Time from the issue of a certificate for routes to its expiry. Only the leader reports it. */
+export const certificateLifetime = {
+  name: "blixard.certificate.lifetime",
+  prometheusName: "blixard_certificate_lifetime_seconds",
+  instrument: "gauge",
+  unit: "s",
+  valueType: "double",
+  brief: "Time from the issue of a certificate for routes to its expiry. Only the leader reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.certificate.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** 1 if the last order of a certificate has failed or the next one cannot begin, otherwise 0. Only the leader reports it. */
+export const certificateOrderFailing = {
+  name: "blixard.certificate.order.failing",
+  prometheusName: "blixard_certificate_order_failing",
+  instrument: "gauge",
+  unit: "{certificate}",
+  valueType: "int",
+  brief: "1 if the last order of a certificate has failed or the next one cannot begin, otherwise 0. Only the leader reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.certificate.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Orders of certificates that this node has ended as the leader. */
+export const certificateOrders = {
+  name: "blixard.certificate.orders",
+  prometheusName: "blixard_certificate_orders_total",
+  instrument: "counter",
+  unit: "{order}",
+  valueType: "int",
+  brief: "Orders of certificates that this node has ended as the leader.",
+  attributes: {
+    "blixard.certificate.order.result": { type: "string", requirement: "required", values: attributes["blixard.certificate.order.result"].values },
+  },
+} as const;
+
 /** Duration of a call, from its headers to its end. */
 export const grpcServerCallDuration = {
   name: "blixard.grpc.server.call.duration",

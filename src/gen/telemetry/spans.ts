@@ -92,6 +92,33 @@ export const backupProgress = {
   },
 } as const;
 
+/** The leader tries to get a certificate by ACME. */
+export const certificateOrder = {
+  name: "certificate.order",
+  kind: "internal",
+  brief: "The leader tries to get a certificate by ACME.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.certificate.name": { type: "string", requirement: "required" },
+    "blixard.certificate.order.reason": { type: "string", requirement: "required", values: attributes["blixard.certificate.order.reason"].values },
+    "blixard.certificate.order.result": { type: "string", requirement: "recommended", values: attributes["blixard.certificate.order.result"].values },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
+/** One step of an order. The span has its name, such as `acme.validate`. */
+export const acmeStep = {
+  name: "acme.step",
+  kind: "internal",
+  brief: "One step of an order. The span has its name, such as `acme.validate`.",
+  attributes: {
+    "blixard.certificate.order.step": { type: "string", requirement: "required", values: attributes["blixard.certificate.order.step"].values },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
 /** A CLI command loads its code, reads its options and finds the node. */
 export const cliStart = {
   name: "cli.start",

@@ -33,6 +33,8 @@ export interface FieldWords {
   readonly isFromFile?: boolean;
   /** In a file, a list of one word needs no brackets. */
   readonly mayBeSingle?: boolean;
+  /** The text has many lines that people do not read. Its file is sent as it is, and tables leave it out. */
+  readonly isPem?: boolean;
 }
 
 interface FieldKind<Kind extends string, Value> extends FieldWords {

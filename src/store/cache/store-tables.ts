@@ -3,6 +3,7 @@
  * node) that is updated with each record. `watch-cache.ts` fills it.
  */
 import { addIn, deleteIn } from "#base/maps.ts";
+import { readCertificate } from "#certificate/read-certificate.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
 import { type AuthorityState, noAuthorities, withoutPrivateKeys } from "#model/access/authority.ts";
 import type { ServerPart } from "#model/cluster/consensus.ts";
@@ -86,6 +87,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     tokens: ignored,
     operations: ignored,
     "image-deletions": ignored,
+    "acme-account": ignored,
   };
 
   const view: StoreView = {
@@ -94,6 +96,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     ...cluster.view,
     ...objectIndex.view,
     backups: backupIndex.view,
+    readCertificate,
     get roomRevision() {
       // Objects take room, too: a service holds its published port.
       return vms.roomRevision() + objectIndex.changeCount();

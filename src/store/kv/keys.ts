@@ -26,6 +26,7 @@ const partCounts = {
   "image-deletions": 2,
   "trace-rules": 1,
   authorities: 0,
+  "acme-account": 0,
   tokens: 1,
   users: 1,
   "node-keys": 1,
@@ -47,6 +48,7 @@ export type RecordKind = keyof typeof partCounts;
 const toPart = (qualified: string): string => qualified.replace("/", "~");
 
 export const clusterKey = `${STORE_PREFIX}cluster`;
+export const acmeAccountKey = `${STORE_PREFIX}acme-account`;
 export const vmKey = (vmId: string): string => `${STORE_PREFIX}vms/${vmId}`;
 /** Names of VMs and images, and operation IDs, are qualified: see `qualifiedName`. */
 export const vmNameKey = (name: string): string => `${STORE_PREFIX}vm-names/${toPart(name)}`;

@@ -226,6 +226,8 @@ export const backupCodec = createMessageCodec(BackupSchema);
 export const backupJobCodec = createMessageCodec(BackupJobSchema);
 export const backupListingCodec = createMessageCodec(BackupTargetStatusSchema);
 
+export const acmeAccountCodec = createMessageCodec(records.AcmeAccountRecordSchema);
+
 export const traceRuleCodec = createRecordCodec(
   mapModel<TraceRule>().to(records.TraceRuleRecordSchema, { traceId: orUndefined() }),
 );

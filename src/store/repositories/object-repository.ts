@@ -87,7 +87,9 @@ export function planObjectWrite<T extends KindMessage>(
   const isAsSeen = (each: ObjectName) => unchanged(objectKey(each), { modRevision: view.objectRevision(each) ?? 0n });
   const compare = [isAsSeen(name), ...links.compare];
   if (before !== undefined && after !== undefined) {
-    compare.push(...(kind.withdraws?.(before, after) ?? []).map((claim) => requireUnclaimed(view, holder, claim)));
+    compare.push(
+      ...(kind.withdraws?.(before, after, view) ?? []).map((claim) => requireUnclaimed(view, holder, claim)),
+    );
     // `validate` has also read the objects that were in use before.
     if (kind.validate !== undefined)
       compare.push(...linksOf(kind, after).uses.map((used) => requireUnchanged(view, used)));

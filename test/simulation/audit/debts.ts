@@ -1,5 +1,7 @@
 /** Says what the cluster still owes its users. After the faults have ended, that must become nothing. */
 import { BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
+import { assignedOf, certificateKind } from "#kinds/certificate.ts";
+import { uncoveredHosts } from "#kinds/certificate-schedule.ts";
 import { dataOf, statusOfVolume, volumeKind } from "#kinds/volume.ts";
 import { isLive } from "#model/disks/disk-set.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
@@ -45,6 +47,13 @@ export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boo
     const isDone =
       ["empty", "attached"].includes(state) || (state === "detached" && hasAllCopies && data.diskSets.every(isLive));
     if (!isDone && !waitsForVm && user?.status.state !== "paused") owe(id, `volume ${id} is ${state}: ${message}`);
+  }
+  for (const certificate of view.objects(certificateKind)) {
+    const { id } = certificate.metadata;
+    const { order, isRenewalRequested, obstacle } = assignedOf(certificate);
+    const isDone = !order?.problem && !isRenewalRequested && uncoveredHosts(certificate).length === 0;
+    // A project that has used its share waits for an hour.
+    if (!isDone && obstacle === "") owe(id, `the order of certificate ${id} is ${order?.state ?? "missing"}`);
   }
   const isAnyJobRunning = view.backups.activeJobs.values().some(({ state }) => state !== BackupJobState.WAITING);
   for (const job of view.backups.activeJobs.values()) {

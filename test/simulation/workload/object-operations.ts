@@ -1,8 +1,10 @@
 /** Objects of every kind, images, and `apply`. */
 import type { DescMethod } from "@bufbuild/protobuf";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
+import { CertificateService } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
+import { certificateKind } from "#kinds/certificate.ts";
 import type { Kind } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/project.ts";
 import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
@@ -35,6 +37,10 @@ const randomQuota = ({ random }: Scene): object => ({
   maxDiskBytes: MEBIBYTE * BigInt(8 + random.below(32)),
 });
 
+const randomHosts = ({ random }: Scene): object => ({
+  hosts: [random.pick(["shop.example.com", "www.example.com", "blog.example.org"])],
+});
+
 /** A new kind needs an entry here. */
 const workloads: Readonly<Record<string, KindWorkload>> = {
   project: { weight: 0.5, names: ["team", "other"], create: randomQuota, update: randomQuota },
@@ -65,6 +71,7 @@ const workloads: Readonly<Record<string, KindWorkload>> = {
     create: ({ random }) => ({ host: random.pick(["shop.example.com", "*.example.com"]), service: "web" }),
     update: ({ random }) => ({ path: random.pick(["/", "/api"]), port: random.pick([80, 81]) }),
   },
+  certificate: { weight: 1, names: ["shop", "blog"], create: randomHosts, update: randomHosts },
   volume: {
     weight: 6,
     names: VOLUME_NAMES,
@@ -179,6 +186,10 @@ function planApply(scene: Scene): Plan<typeof ApplyService.method.apply> {
 
 export const objectOperations: readonly Operation[] = [
   ...allKinds.flatMap(operationsOf),
+  operation(CertificateService.method.renewCertificate, 0.5, (scene) => {
+    const metadata = pickObject(scene, certificateKind)?.metadata;
+    return metadata && { request: { name: metadata.id, project: metadata.project } };
+  }),
   operation(ImageService.method.importImage, 1, (scene) => ({
     request: importRequests(scene.random.pick(IMAGES), pickProject(scene)),
   })),

@@ -29,6 +29,7 @@ import { fingerprintOf } from "#trust/key-pair.ts";
 import type { ApiListener, Credentials } from "./api-listener.ts";
 import { createTransport } from "./api-transport.ts";
 import type { SimulatedTargets } from "./archive.ts";
+import type { SimulatedAuthority } from "./authority.ts";
 import { API_PORT, type Surroundings } from "./daemon.ts";
 import { createHistory, type History } from "./history.ts";
 import { computeCryptoInline } from "./inline-crypto.ts";
@@ -63,6 +64,7 @@ export interface SimulatedCluster {
   readonly history: History;
   readonly network: Network<ApiListener>;
   readonly targets: SimulatedTargets;
+  readonly authority: SimulatedAuthority;
   readonly machines: readonly SimulatedMachine[];
   readonly store: ClusterStore;
   /** The store has gone back to a snapshot, so it has forgotten requests that it had confirmed. */
@@ -132,6 +134,15 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
       begunWrites: 0,
       onWritten: () => undefined,
     },
+    authority: {
+      fault: undefined,
+      lifetimeMs: 300_000,
+      orders: [],
+      async validate(challenges, signal) {
+        const planes = machines.flatMap(({ daemon }) => daemon?.networks ?? []);
+        return planes.length === 0 ? "no node runs" : random.pick(planes).probeChallenges(challenges, signal);
+      },
+    },
     firstServers: serverIds.map((id) => `${id}:${API_PORT}`),
     telemetry: options.telemetry,
     identify: (credentials, view = cache.snapshot()) => identify(credentials, view, clock.now()),
@@ -164,6 +175,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
     history,
     network,
     targets: surroundings.targets,
+    authority: surroundings.authority,
     machines,
     get store() {
       return store;

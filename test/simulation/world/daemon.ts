@@ -1,6 +1,6 @@
 /**
  * Starts the parts of a daemon with the functions of the real one (`src/daemon/`). Only what they need from a machine
- * is simulated: the store, connections, the hypervisor, images and backup targets.
+ * is simulated: the store, connections, the hypervisor, images, backup targets and the ACME server.
  */
 import type { Socket } from "node:net";
 import type { ServerPorts } from "#api/ports.ts";
@@ -29,6 +29,7 @@ import type { Telemetry } from "#telemetry/port.ts";
 import type { SeededRandom } from "#test/support/seeded-random.ts";
 import { type ApiListener, createApiListener, type Credentials } from "./api-listener.ts";
 import { createSimulatedArchive, type SimulatedTargets } from "./archive.ts";
+import { createSimulatedIssuer, type SimulatedAuthority } from "./authority.ts";
 import { createSimulatedImages } from "./images.ts";
 import type { Network } from "./network.ts";
 import { createSimulatedPeers } from "./peer-connections.ts";
@@ -43,6 +44,7 @@ export interface Surroundings {
   readonly random: SeededRandom;
   readonly store: KeyValueStore;
   readonly targets: SimulatedTargets;
+  readonly authority: SimulatedAuthority;
   /** An agent learns these addresses when it joins. */
   readonly firstServers: readonly string[];
   /** It replaces the signals of every daemon, for tests that read them. */
@@ -74,7 +76,7 @@ export interface SimulatedDaemon extends StartedAgent {
 export const CLUSTER = { id: "00000000-0000-4000-8000-000000000000", name: "simulated", createTimeMs: 0 };
 export const API_PORT = 7001;
 /** Scrubs would otherwise happen only after a jump of the clock. */
-const CONFIG = '[runtime]\ndriver = "simulated"\nscrub_interval = "1h"\n';
+const CONFIG = '[runtime]\ndriver = "simulated"\nscrub_interval = "1h"\n[acme]\nagree_to_terms = true\n';
 const { config } = parseConfig({
   file: { path: "/simulated.toml", text: CONFIG },
   environment: {},
@@ -103,7 +105,9 @@ export async function startDaemon(
   const parts = { link, images, archive: createSimulatedArchive(targets, machine.host, clock) };
   if (machine.isServer) {
     const store = createRemoteStore({ ...surroundings, process });
-    await link.setServer(await startServer(environment, await connectServer(environment, store, parts), lifecycle));
+    const acmeIssuer = createSimulatedIssuer(surroundings.authority, clock);
+    const options = await connectServer(environment, store, { ...parts, acmeIssuer });
+    await link.setServer(await startServer(environment, options, lifecycle));
   }
   const networks = createSimulatedPlane(machine.id, { address: machine.ipAddress, port: 4789, wireGuard: undefined });
   const local = {
@@ -174,7 +178,7 @@ function createEnvironment(
 async function connectServer(
   environment: StartEnvironment,
   store: KeyValueStore,
-  parts: Pick<ServerOptions, "link" | "images" | "archive">,
+  parts: Pick<ServerOptions, "link" | "images" | "archive" | "acmeIssuer">,
 ): Promise<ServerOptions> {
   const { clock, random, telemetry } = environment;
   await ensureCluster(store, CLUSTER);

@@ -51,7 +51,8 @@ function fieldTexts(change: PlannedChange, fieldChange: FieldChange): readonly s
   const texts = keys.flatMap((key) => {
     const old = before?.texts.get(key) ?? "not set";
     const next = after?.texts.get(key) ?? "not set";
-    return old === next ? [] : `${key}: ${old} → ${next}`;
+    if (old === next) return [];
+    return `${old}${next}`.includes("-----BEGIN ") ? `${key}: changed` : `${key}: ${old} → ${next}`;
   });
   return texts.length === 0 ? [`${name}: changed`] : texts;
 }

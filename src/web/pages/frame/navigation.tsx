@@ -20,6 +20,7 @@ const kindGroups: Readonly<Record<string, Group>> = {
   "backup-policy": "Storage",
   network: "Networking",
   rule: "Networking",
+  certificate: "Networking",
   service: "Networking",
 };
 

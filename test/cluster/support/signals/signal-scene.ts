@@ -58,6 +58,9 @@ baggage_allowed = ["tenant"]
 baggage_attributes = ["tenant"]
 [observability.spool]
 limit = "1MiB"
+[acme]
+agree_to_terms = true
+directory_url = "https://127.0.0.1:1/directory"
 `;
 
 export async function withSignalScene(

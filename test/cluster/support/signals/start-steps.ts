@@ -12,6 +12,7 @@ import { findTool } from "#process/find-tool.ts";
 import { newTargetFolder } from "#test/support/backup-root.ts";
 import { imageTools } from "#test/support/image-files.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
+import { makeCertificate } from "#test/support/web-certificates.ts";
 import type { SignalScene, SignalStep } from "./signal-scene.ts";
 
 export const WEB_PORT = 8080;
@@ -22,6 +23,7 @@ export const startSteps: readonly SignalStep[] = [
   publishService,
   failNetworkUpdate,
   watchPeers,
+  orderCertificate,
 ];
 
 async function createVms({ cluster, watch, blixard, vmWhen }: SignalScene): Promise<void> {
@@ -95,4 +97,22 @@ function watchPeers({ watch }: SignalScene): Promise<void> {
     "attribute container.id",
     "attribute host.type",
   ]);
+}
+
+/** The order fails, because nothing listens at the address of the ACME server. */
+async function orderCertificate({ cluster, watch, blixard }: SignalScene): Promise<void> {
+  const { chainPem, keyPem } = await makeCertificate({ names: ["given.example.com"] });
+  const path = join(cluster.machine(1).node.directory, "given.pem");
+  await writeFile(path, chainPem + keyPem);
+  await blixard("certificate create given --chain-file", path, "--key-file", path);
+  await blixard("certificate create ordered --host ordered.example.com");
+  await watch.expect([
+    "metric blixard.certificate.expiration.timestamp",
+    "metric blixard.certificate.lifetime",
+    "metric blixard.certificate.order.failing",
+    "metric blixard.certificate.orders",
+    "span certificate.order",
+    "span acme.step",
+  ]);
+  await blixard("certificate delete ordered");
 }

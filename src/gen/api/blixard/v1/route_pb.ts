@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/route.proto.
  */
 export const file_blixard_v1_route: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL3JvdXRlLnByb3RvEgpibGl4YXJkLnYxIn0KBVJvdXRlEiYKCG1ldGFkYXRhGAEgASgLMhQuYmxpeGFyZC52MS5NZXRhZGF0YRIjCgRzcGVjGAIgASgLMhUuYmxpeGFyZC52MS5Sb3V0ZVNwZWMSJwoGc3RhdHVzGAQgASgLMhcuYmxpeGFyZC52MS5Sb3V0ZVN0YXR1cyKnAQoJUm91dGVTcGVjEgwKBGhvc3QYASABKAkSDAoEcGF0aBgCIAEoCRIPCgdzZXJ2aWNlGAMgASgJEgwKBHBvcnQYBCABKA0SEAoIcHJvdG9jb2wYBSABKAkSDwoHYWRkcmVzcxgGIAEoCRIqCgd0aW1lb3V0GAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhAKCGRpc2FibGVkGAggASgIInoKC1JvdXRlU3RhdHVzEg8KB25ldHdvcmsYASABKAkSEwoLdGFyZ2V0X3BvcnQYAiABKA0SFgoOc2VsZWN0ZWRfY291bnQYAyABKA0SFgoOcmVmdXNpbmdfY291bnQYBCABKA0SFQoNc2VydmluZ19jb3VudBgFIAEoDSLZAQoSQ3JlYXRlUm91dGVSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSOgoGbGFiZWxzGAQgAygLMiouYmxpeGFyZC52MS5DcmVhdGVSb3V0ZVJlcXVlc3QuTGFiZWxzRW50cnkSIwoEc3BlYxgFIAEoCzIVLmJsaXhhcmQudjEuUm91dGVTcGVjGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEimwIKElVwZGF0ZVJvdXRlUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQudjEuVXBkYXRlUm91dGVSZXF1ZXN0LkxhYmVsc0VudHJ5EiMKBHNwZWMYBSABKAsyFS5ibGl4YXJkLnYxLlJvdXRlU3BlYxIUCgxyZXNldF9maWVsZHMYBiADKAkSFgoOcmVtb3ZlZF9sYWJlbHMYByADKAkSEgoKZ2VuZXJhdGlvbhgIIAEoDRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIk8KEkxpc3RSb3V0ZXNSZXNwb25zZRIgCgVpdGVtcxgBIAMoCzIRLmJsaXhhcmQudjEuUm91dGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJImkKE1dhdGNoUm91dGVzUmVzcG9uc2USJAoHY2hhbmdlZBgBIAEoCzIRLmJsaXhhcmQudjEuUm91dGVIABIRCgdkZWxldGVkGAIgASgJSAASEAoGc3luY2VkGAMgASgISABCBwoFZXZlbnQy6QMKDFJvdXRlU2VydmljZRJKCgtDcmVhdGVSb3V0ZRIeLmJsaXhhcmQudjEuQ3JlYXRlUm91dGVSZXF1ZXN0GhEuYmxpeGFyZC52MS5Sb3V0ZSII+soYBAgDEAESQwoIR2V0Um91dGUSHC5ibGl4YXJkLnYxLkdldE9iamVjdFJlcXVlc3QaES5ibGl4YXJkLnYxLlJvdXRlIgb6yhgCCAISVAoKTGlzdFJvdXRlcxIeLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5MaXN0Um91dGVzUmVzcG9uc2UiBvrKGAIIAhJZCgtXYXRjaFJvdXRlcxIfLmJsaXhhcmQudjEuV2F0Y2hPYmplY3RzUmVxdWVzdBofLmJsaXhhcmQudjEuV2F0Y2hSb3V0ZXNSZXNwb25zZSIG+soYAggCMAESSgoLVXBkYXRlUm91dGUSHi5ibGl4YXJkLnYxLlVwZGF0ZVJvdXRlUmVxdWVzdBoRLmJsaXhhcmQudjEuUm91dGUiCPrKGAQIAxABEksKC0RlbGV0ZVJvdXRlEh8uYmxpeGFyZC52MS5EZWxldGVPYmplY3RSZXF1ZXN0GhEuYmxpeGFyZC52MS5Sb3V0ZSII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_object, file_google_protobuf_duration]);
+  fileDesc("ChZibGl4YXJkL3YxL3JvdXRlLnByb3RvEgpibGl4YXJkLnYxIqoBCgVSb3V0ZRImCghtZXRhZGF0YRgBIAEoCzIULmJsaXhhcmQudjEuTWV0YWRhdGESIwoEc3BlYxgCIAEoCzIVLmJsaXhhcmQudjEuUm91dGVTcGVjEisKCGFzc2lnbmVkGAMgASgLMhkuYmxpeGFyZC52MS5Sb3V0ZUFzc2lnbmVkEicKBnN0YXR1cxgEIAEoCzIXLmJsaXhhcmQudjEuUm91dGVTdGF0dXMivAEKCVJvdXRlU3BlYxIMCgRob3N0GAEgASgJEgwKBHBhdGgYAiABKAkSDwoHc2VydmljZRgDIAEoCRIMCgRwb3J0GAQgASgNEhAKCHByb3RvY29sGAUgASgJEg8KB2FkZHJlc3MYBiABKAkSKgoHdGltZW91dBgHIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIQCghkaXNhYmxlZBgIIAEoCBITCgtjZXJ0aWZpY2F0ZRgJIAEoCSInCg1Sb3V0ZUFzc2lnbmVkEhYKDmNlcnRpZmljYXRlX2lkGAEgASgJIpUBCgtSb3V0ZVN0YXR1cxIPCgduZXR3b3JrGAEgASgJEhMKC3RhcmdldF9wb3J0GAIgASgNEhYKDnNlbGVjdGVkX2NvdW50GAMgASgNEhYKDnJlZnVzaW5nX2NvdW50GAQgASgNEhUKDXNlcnZpbmdfY291bnQYBSABKA0SGQoRY2VydGlmaWNhdGVfc3RhdGUYBiABKAki2QEKEkNyZWF0ZVJvdXRlUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQudjEuQ3JlYXRlUm91dGVSZXF1ZXN0LkxhYmVsc0VudHJ5EiMKBHNwZWMYBSABKAsyFS5ibGl4YXJkLnYxLlJvdXRlU3BlYxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpsCChJVcGRhdGVSb3V0ZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLnYxLlVwZGF0ZVJvdXRlUmVxdWVzdC5MYWJlbHNFbnRyeRIjCgRzcGVjGAUgASgLMhUuYmxpeGFyZC52MS5Sb3V0ZVNwZWMSFAoMcmVzZXRfZmllbGRzGAYgAygJEhYKDnJlbW92ZWRfbGFiZWxzGAcgAygJEhIKCmdlbmVyYXRpb24YCCABKA0aLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJPChJMaXN0Um91dGVzUmVzcG9uc2USIAoFaXRlbXMYASADKAsyES5ibGl4YXJkLnYxLlJvdXRlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJpChNXYXRjaFJvdXRlc1Jlc3BvbnNlEiQKB2NoYW5nZWQYASABKAsyES5ibGl4YXJkLnYxLlJvdXRlSAASEQoHZGVsZXRlZBgCIAEoCUgAEhAKBnN5bmNlZBgDIAEoCEgAQgcKBWV2ZW50MukDCgxSb3V0ZVNlcnZpY2USSgoLQ3JlYXRlUm91dGUSHi5ibGl4YXJkLnYxLkNyZWF0ZVJvdXRlUmVxdWVzdBoRLmJsaXhhcmQudjEuUm91dGUiCPrKGAQIAxABEkMKCEdldFJvdXRlEhwuYmxpeGFyZC52MS5HZXRPYmplY3RSZXF1ZXN0GhEuYmxpeGFyZC52MS5Sb3V0ZSIG+soYAggCElQKCkxpc3RSb3V0ZXMSHi5ibGl4YXJkLnYxLkxpc3RPYmplY3RzUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdFJvdXRlc1Jlc3BvbnNlIgb6yhgCCAISWQoLV2F0Y2hSb3V0ZXMSHy5ibGl4YXJkLnYxLldhdGNoT2JqZWN0c1JlcXVlc3QaHy5ibGl4YXJkLnYxLldhdGNoUm91dGVzUmVzcG9uc2UiBvrKGAIIAjABEkoKC1VwZGF0ZVJvdXRlEh4uYmxpeGFyZC52MS5VcGRhdGVSb3V0ZVJlcXVlc3QaES5ibGl4YXJkLnYxLlJvdXRlIgj6yhgECAMQARJLCgtEZWxldGVSb3V0ZRIfLmJsaXhhcmQudjEuRGVsZXRlT2JqZWN0UmVxdWVzdBoRLmJsaXhhcmQudjEuUm91dGUiCPrKGAQIAxABYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_object, file_google_protobuf_duration]);
 
 /**
  * @generated from message blixard.v1.Route
@@ -30,6 +30,11 @@ export type Route = Message<"blixard.v1.Route"> & {
    * @generated from field: blixard.v1.RouteSpec spec = 2;
    */
   spec?: RouteSpec | undefined;
+
+  /**
+   * @generated from field: blixard.v1.RouteAssigned assigned = 3;
+   */
+  assigned?: RouteAssigned | undefined;
 
   /**
    * @generated from field: blixard.v1.RouteStatus status = 4;
@@ -105,6 +110,13 @@ export type RouteSpec = Message<"blixard.v1.RouteSpec"> & {
    * @generated from field: bool disabled = 8;
    */
   disabled: boolean;
+
+  /**
+   * Name of a certificate in the same project, which covers the host. The route then answers HTTPS, and redirects HTTP.
+   *
+   * @generated from field: string certificate = 9;
+   */
+  certificate: string;
 };
 
 /**
@@ -113,6 +125,23 @@ export type RouteSpec = Message<"blixard.v1.RouteSpec"> & {
  */
 export const RouteSpecSchema: GenMessage<RouteSpec> = /*@__PURE__*/
   messageDesc(file_blixard_v1_route, 1);
+
+/**
+ * @generated from message blixard.v1.RouteAssigned
+ */
+export type RouteAssigned = Message<"blixard.v1.RouteAssigned"> & {
+  /**
+   * @generated from field: string certificate_id = 1;
+   */
+  certificateId: string;
+};
+
+/**
+ * Describes the message blixard.v1.RouteAssigned.
+ * Use `create(RouteAssignedSchema)` to create a new message.
+ */
+export const RouteAssignedSchema: GenMessage<RouteAssigned> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_route, 2);
 
 /**
  * @generated from message blixard.v1.RouteStatus
@@ -152,6 +181,13 @@ export type RouteStatus = Message<"blixard.v1.RouteStatus"> & {
    * @generated from field: uint32 serving_count = 5;
    */
   servingCount: number;
+
+  /**
+   * See `CertificateStatus.state`. Empty: the route has no certificate.
+   *
+   * @generated from field: string certificate_state = 6;
+   */
+  certificateState: string;
 };
 
 /**
@@ -159,7 +195,7 @@ export type RouteStatus = Message<"blixard.v1.RouteStatus"> & {
  * Use `create(RouteStatusSchema)` to create a new message.
  */
 export const RouteStatusSchema: GenMessage<RouteStatus> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_route, 2);
+  messageDesc(file_blixard_v1_route, 3);
 
 /**
  * @generated from message blixard.v1.CreateRouteRequest
@@ -200,7 +236,7 @@ export type CreateRouteRequest = Message<"blixard.v1.CreateRouteRequest"> & {
  * Use `create(CreateRouteRequestSchema)` to create a new message.
  */
 export const CreateRouteRequestSchema: GenMessage<CreateRouteRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_route, 3);
+  messageDesc(file_blixard_v1_route, 4);
 
 /**
  * Its fields work as in UpdateProjectRequest.
@@ -254,7 +290,7 @@ export type UpdateRouteRequest = Message<"blixard.v1.UpdateRouteRequest"> & {
  * Use `create(UpdateRouteRequestSchema)` to create a new message.
  */
 export const UpdateRouteRequestSchema: GenMessage<UpdateRouteRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_route, 4);
+  messageDesc(file_blixard_v1_route, 5);
 
 /**
  * @generated from message blixard.v1.ListRoutesResponse
@@ -276,7 +312,7 @@ export type ListRoutesResponse = Message<"blixard.v1.ListRoutesResponse"> & {
  * Use `create(ListRoutesResponseSchema)` to create a new message.
  */
 export const ListRoutesResponseSchema: GenMessage<ListRoutesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_route, 5);
+  messageDesc(file_blixard_v1_route, 6);
 
 /**
  * Its events are those of WatchProjectsResponse.
@@ -313,7 +349,7 @@ export type WatchRoutesResponse = Message<"blixard.v1.WatchRoutesResponse"> & {
  * Use `create(WatchRoutesResponseSchema)` to create a new message.
  */
 export const WatchRoutesResponseSchema: GenMessage<WatchRoutesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_route, 6);
+  messageDesc(file_blixard_v1_route, 7);
 
 /**
  * A route sends the HTTP requests for a host name and a path to a service. Its name needs the right "host-names".

@@ -11,7 +11,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/network.proto.
  */
 export const file_blixard_node_v1_network: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxItECCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKhAQoLTmV0d29ya1BlZXISDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0SHQoVd2lyZV9ndWFyZF9wdWJsaWNfa2V5GAQgASgJEhcKD3dpcmVfZ3VhcmRfcG9ydBgFIAEoDRISCgppc19oZWFsdGh5GAYgASgIEhYKDmhvc3RfYWRkcmVzc2VzGAcgAygJIjgKDU5vZGVBZGRyZXNzZXMSEQoJYWRkcmVzc2VzGAEgAygJEhQKDHR1bm5lbF9wb3J0cxgCIAMoDSIoChJSZWFkTmV0d29ya1JlcXVlc3QSEgoKbmV0d29ya19pZBgBIAEoCSLJAQoTUmVhZE5ldHdvcmtSZXNwb25zZRIPCgdwcmVzZW50GAEgASgIEhAKCHByb2JsZW1zGAIgAygJEigKBWZsb3dzGAMgAygLMhkuYmxpeGFyZC5ub2RlLnYxLlNlZW5GbG93EhQKDGlzX3RydW5jYXRlZBgEIAEoCBIxCgVwYXRocxgFIAMoCzIiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZRIcChRmbG9hdGluZ19zZXJ2aWNlX2lkcxgGIAMoCSKLAQoIU2VlbkZsb3cSFgoOc291cmNlX2FkZHJlc3MYASABKAkSFgoOdGFyZ2V0X2FkZHJlc3MYAiABKAkSEAoIcHJvdG9jb2wYAyABKAkSDAoEcG9ydBgEIAEoDRIPCgd2ZXJkaWN0GAUgASgJEg8KB3BhY2tldHMYBiABKAESDQoFYnl0ZXMYByABKAEiNwoQUHJvYmVQYXRoUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkiRAoRUHJvYmVQYXRoUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRINCgVzdGF0ZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIi8KEFByb2JlUG9ydFJlcXVlc3QSDQoFdm1faWQYASABKAkSDAoEcG9ydBgCIAEoDSIiChFQcm9iZVBvcnRSZXNwb25zZRINCgVzdGF0ZRgBIAEoCTKuAgoSTm9kZU5ldHdvcmtTZXJ2aWNlEmAKC1JlYWROZXR3b3JrEiMuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5SZWFkTmV0d29ya1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQYXRoEiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVzcG9uc2UiBvrKGAIIBhJaCglQcm9iZVBvcnQSIS5ibGl4YXJkLm5vZGUudjEuUHJvYmVQb3J0UmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBvcnRSZXNwb25zZSIG+soYAggGYgZwcm90bzM", [file_blixard_v1_method_rules]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxItECCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKhAQoLTmV0d29ya1BlZXISDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0SHQoVd2lyZV9ndWFyZF9wdWJsaWNfa2V5GAQgASgJEhcKD3dpcmVfZ3VhcmRfcG9ydBgFIAEoDRISCgppc19oZWFsdGh5GAYgASgIEhYKDmhvc3RfYWRkcmVzc2VzGAcgAygJIjgKDU5vZGVBZGRyZXNzZXMSEQoJYWRkcmVzc2VzGAEgAygJEhQKDHR1bm5lbF9wb3J0cxgCIAMoDSIoChJSZWFkTmV0d29ya1JlcXVlc3QSEgoKbmV0d29ya19pZBgBIAEoCSLJAQoTUmVhZE5ldHdvcmtSZXNwb25zZRIPCgdwcmVzZW50GAEgASgIEhAKCHByb2JsZW1zGAIgAygJEigKBWZsb3dzGAMgAygLMhkuYmxpeGFyZC5ub2RlLnYxLlNlZW5GbG93EhQKDGlzX3RydW5jYXRlZBgEIAEoCBIxCgVwYXRocxgFIAMoCzIiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZRIcChRmbG9hdGluZ19zZXJ2aWNlX2lkcxgGIAMoCSKLAQoIU2VlbkZsb3cSFgoOc291cmNlX2FkZHJlc3MYASABKAkSFgoOdGFyZ2V0X2FkZHJlc3MYAiABKAkSEAoIcHJvdG9jb2wYAyABKAkSDAoEcG9ydBgEIAEoDRIPCgd2ZXJkaWN0GAUgASgJEg8KB3BhY2tldHMYBiABKAESDQoFYnl0ZXMYByABKAEiNwoQUHJvYmVQYXRoUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkiRAoRUHJvYmVQYXRoUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRINCgVzdGF0ZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIjsKFlByb2JlQ2hhbGxlbmdlc1JlcXVlc3QSDQoFaG9zdHMYASADKAkSEgoKdGh1bWJwcmludBgCIAEoCSI7ChdQcm9iZUNoYWxsZW5nZXNSZXNwb25zZRIUCgdwcm9ibGVtGAEgASgJSACIAQFCCgoIX3Byb2JsZW0iLwoQUHJvYmVQb3J0UmVxdWVzdBINCgV2bV9pZBgBIAEoCRIMCgRwb3J0GAIgASgNIiIKEVByb2JlUG9ydFJlc3BvbnNlEg0KBXN0YXRlGAEgASgJMpwDChJOb2RlTmV0d29ya1NlcnZpY2USYAoLUmVhZE5ldHdvcmsSIy5ibGl4YXJkLm5vZGUudjEuUmVhZE5ldHdvcmtSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVzcG9uc2UiBvrKGAIIBhJaCglQcm9iZVBhdGgSIS5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZSIG+soYAggGEmwKD1Byb2JlQ2hhbGxlbmdlcxInLmJsaXhhcmQubm9kZS52MS5Qcm9iZUNoYWxsZW5nZXNSZXF1ZXN0GiguYmxpeGFyZC5ub2RlLnYxLlByb2JlQ2hhbGxlbmdlc1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQb3J0EiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQb3J0UmVzcG9uc2UiBvrKGAIIBmIGcHJvdG8z", [file_blixard_v1_method_rules]);
 
 /**
  * A VM in a network. Nodes get it with the network.
@@ -334,6 +334,47 @@ export const ProbePathResponseSchema: GenMessage<ProbePathResponse> = /*@__PURE_
   messageDesc(file_blixard_node_v1_network, 7);
 
 /**
+ * @generated from message blixard.node.v1.ProbeChallengesRequest
+ */
+export type ProbeChallengesRequest = Message<"blixard.node.v1.ProbeChallengesRequest"> & {
+  /**
+   * @generated from field: repeated string hosts = 1;
+   */
+  hosts: string[];
+
+  /**
+   * @generated from field: string thumbprint = 2;
+   */
+  thumbprint: string;
+};
+
+/**
+ * Describes the message blixard.node.v1.ProbeChallengesRequest.
+ * Use `create(ProbeChallengesRequestSchema)` to create a new message.
+ */
+export const ProbeChallengesRequestSchema: GenMessage<ProbeChallengesRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 8);
+
+/**
+ * @generated from message blixard.node.v1.ProbeChallengesResponse
+ */
+export type ProbeChallengesResponse = Message<"blixard.node.v1.ProbeChallengesResponse"> & {
+  /**
+   * Absent: the node answers them.
+   *
+   * @generated from field: optional string problem = 1;
+   */
+  problem?: string | undefined;
+};
+
+/**
+ * Describes the message blixard.node.v1.ProbeChallengesResponse.
+ * Use `create(ProbeChallengesResponseSchema)` to create a new message.
+ */
+export const ProbeChallengesResponseSchema: GenMessage<ProbeChallengesResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 9);
+
+/**
  * @generated from message blixard.node.v1.ProbePortRequest
  */
 export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
@@ -353,7 +394,7 @@ export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
  * Use `create(ProbePortRequestSchema)` to create a new message.
  */
 export const ProbePortRequestSchema: GenMessage<ProbePortRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 8);
+  messageDesc(file_blixard_node_v1_network, 10);
 
 /**
  * @generated from message blixard.node.v1.ProbePortResponse
@@ -370,7 +411,7 @@ export type ProbePortResponse = Message<"blixard.node.v1.ProbePortResponse"> & {
  * Use `create(ProbePortResponseSchema)` to create a new message.
  */
 export const ProbePortResponseSchema: GenMessage<ProbePortResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 9);
+  messageDesc(file_blixard_node_v1_network, 11);
 
 /**
  * The private networks of the node that is called. src/network/network-plane.ts describes the values.
@@ -393,6 +434,14 @@ export const NodeNetworkService: GenService<{
     methodKind: "unary";
     input: typeof ProbePathRequestSchema;
     output: typeof ProbePathResponseSchema;
+  },
+  /**
+   * @generated from rpc blixard.node.v1.NodeNetworkService.ProbeChallenges
+   */
+  probeChallenges: {
+    methodKind: "unary";
+    input: typeof ProbeChallengesRequestSchema;
+    output: typeof ProbeChallengesResponseSchema;
   },
   /**
    * @generated from rpc blixard.node.v1.NodeNetworkService.ProbePort
