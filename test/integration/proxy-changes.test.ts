@@ -12,6 +12,7 @@ import { findTool } from "#process/find-tool.ts";
 import { isAlive } from "#process/identity.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { labTools } from "#test/support/network-lab.ts";
 import { createProxyScene, type ProxyScene } from "#test/support/proxy-scene.ts";
 import { get, HTTP_PORT, openHttp2, openWebSocket, send, startSteadyClients } from "#test/support/proxy-traffic.ts";
@@ -42,12 +43,14 @@ async function addPort(scene: ProxyScene, hostPort: number, networkId = "shop"):
 
 function startClients(scene: ProxyScene) {
   const [agent, tlsAgent] = [new Agent({ keepAlive: true }), new TlsAgent({ keepAlive: true })];
+  const http2 = openHttp2("https://secure.test");
   const requests = {
     "new connections": () => get("http://web.test", { method: "POST" }),
     "one connection": () => get("http://web.test", { method: "POST", agent }),
     "new TLS connections": () => get("https://secure.test"),
     "one TLS connection": () => get("https://secure.test", { agent: tlsAgent }),
-    "HTTP/2": openHttp2("https://secure.test").get,
+    "HTTP/2": http2.get,
+    "a second stream": http2.get,
     TCP: () => get("http://any:9000"),
     status: () => statusOf(scene),
   };
@@ -221,6 +224,20 @@ describe("bad input for the proxy", { skip: skipWithoutRoot() }, () => {
     assert.deepEqual([await get("http://any:9201"), await scene.problems("blog")], ["blog", ""]);
     await other[Symbol.asyncDispose]();
     await waitFor("the port", async () => (await get("http://any:9200")) === "web");
+  });
+
+  test("such as an HAProxy that cannot start leaves the old process serving, with all changes that it can follow", async () => {
+    await using scene = await startSites();
+    const folder = await createTestFolder("blixard-haproxy-");
+    cpSync(findTool("false", labTools), join(folder, "haproxy"));
+    const { logger, logs } = createMemoryTelemetry();
+    await scene.restart(undefined, { logger, tools: { ...labTools, path: `${folder}:${labTools.path}` } });
+    await Promise.all([scene.addVm("web-2", "web"), scene.setCertificate("shop", { subject: "new" })]);
+    scene.members.delete("web");
+    await scene.apply();
+    assert.partialDeepStrictEqual(await send("https://secure.test"), { subject: "shop", body: "web-2" });
+    assert.match(await scene.problems(), /cannot test certificates[^]*the proxy runs without its latest change/);
+    assert.equal(logs[0]?.message, "the proxy cannot start");
   });
 
   test("such as a chain that is too long for a command gets a new process", async () => {

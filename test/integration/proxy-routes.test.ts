@@ -148,6 +148,10 @@ describe("the proxy", { skip: skipWithoutRoot() }, () => {
     }
   });
 
+  test("answers a client with HTTP/1.1 if it offers an upgrade to HTTP/2", async () => {
+    assert.equal(await get("http://web.test", { headers: { connection: "upgrade", upgrade: "h2c" } }), "web");
+  });
+
   test("passes TCP on after the client has closed its direction, with the PROXY protocol if that is wanted", async () => {
     const echo = () => buffer(connect({ host: "127.0.0.1", port: 9000, localAddress: "127.0.0.77" }).end("hello"));
     await addPair("raw", { hostPort: 9000, targetPort: PORTS.echo });

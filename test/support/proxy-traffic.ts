@@ -72,7 +72,10 @@ export function get(...request: Parameters<typeof send>): Promise<string> {
 
 const codeOf = (error: NodeJS.ErrnoException): string => error.code ?? error.message;
 
-/** A client with HTTP/2. As browsers do, it opens a new connection when the server asks for that. */
+/**
+ * A client with HTTP/2. As browsers and gRPC do, it opens a new connection when the server asks for that, and sends there
+ * what the old one has not begun.
+ */
 export function openHttp2(origin: string) {
   const { protocol, hostname } = new URL(origin);
   const address = `${protocol}//127.0.0.1:${protocol === "https:" ? HTTPS_PORT : HTTP_PORT}`;
@@ -82,8 +85,13 @@ export function openHttp2(origin: string) {
     if (session.closed) session = open();
     const stream = session.request({ ":authority": hostname, ":path": path });
     let status: number | undefined;
-    const body = await text(stream.on("response", (headers) => (status = headers[":status"])));
-    return status === 200 ? body : String(status);
+    try {
+      const body = await text(stream.on("response", (headers) => (status = headers[":status"])));
+      return status === 200 ? body : String(status);
+    } catch (error) {
+      if (stream.rstCode !== http2.constants.NGHTTP2_REFUSED_STREAM) throw error;
+      return ask(path);
+    }
   }
   return { get: (path = "/") => ask(path).catch(codeOf), [Symbol.dispose]: () => session.destroy() };
 }

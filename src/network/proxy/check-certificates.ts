@@ -3,7 +3,8 @@
  * starting, so the one before it stays in use.
  */
 import { rmSync } from "node:fs";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, causeChain } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
 import { makeProgramDirectory } from "#process/keeper/program-directory.ts";
 import { runCommand } from "#process/run.ts";
 import { type HaproxyLaunch, prepareHaproxy, readHaproxyVersion } from "../haproxy/haproxy-program.ts";
@@ -21,14 +22,22 @@ export function createCertificateCheck() {
   const verdicts: Verdicts = new Map();
   let judgedBy = "";
 
-  /** @param earlier the certificates that were in use. @throws BlixardError TOOL_MISSING, TOOL_FAILED */
+  /** @param earlier the certificates that were in use. @throws BlixardError TOOL_MISSING */
   return async function check(goal: ProxyGoal, earlier: readonly ProxyCertificate[], place: Place) {
     const pems = new Set([...goal.certificates, ...earlier].flatMap(({ pem }) => pem ?? []));
     const version = readHaproxyVersion(place.tools);
     for (const pem of verdicts.keys()) if (version !== judgedBy || !pems.has(pem)) verdicts.delete(pem);
     judgedBy = version;
-    await judge([...pems.difference(verdicts)], verdicts, place);
-    const reasonOf = ({ pem }: ProxyCertificate) => (pem === undefined ? undefined : verdicts.get(pem));
+    // If HAProxy gives no verdict, what is in use stays so, and the next call tries again.
+    const inUse = new Set(earlier.map(({ pem }) => pem));
+    const [known, others] = [pems.intersection(inUse), pems.difference(inUse)];
+    await succeeds(judge([...known.difference(verdicts)], verdicts, place));
+    const failure = await judge([...others.difference(verdicts)], verdicts, place).then(
+      () => undefined,
+      (error: unknown) => causeChain(error).join(": "),
+    );
+    const reasonOf = ({ pem = "" }: ProxyCertificate) =>
+      others.has(pem) && !verdicts.has(pem) ? failure : verdicts.get(pem);
     const problems: ProxyProblem[] = [];
     const certificates = goal.certificates.map((certificate) => {
       const { id, name } = certificate;
@@ -38,7 +47,7 @@ export function createCertificateCheck() {
       const effect = pem === undefined ? "Its routes do not answer" : "The one before it stays in use";
       problems.push({
         networkIds: goal.routes.filter(({ certificateId }) => certificateId === id).map(({ networkId }) => networkId),
-        text: `The proxy refuses certificate ${name}: ${reason}. ${effect}. Replace its chain and its key.`,
+        text: `The proxy refuses certificate ${name}: ${reason}. ${effect}. Use a chain and a key that belong together, with ECDSA, or RSA of at least 2048 bits.`,
       });
       return { ...certificate, pem };
     });

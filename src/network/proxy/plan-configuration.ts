@@ -176,6 +176,8 @@ export function planHttpFrontend(
     `http-request add-header x-forwarded-proto ${scheme}`,
     `http-request set-header forwarded for=%ci;proto=${scheme}`,
     "http-request del-header x-real-ip",
+    // After this upgrade, the proxy would not see the connection's further requests.
+    "http-request del-header upgrade if { req.hdr(upgrade) -i -m sub h2 }",
     "use_backend no_route unless { var(txn.route) -m found }",
     ...USE_ROUTE,
     "default_backend successor",

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { planReplacement, PROTECTED_MS, type ReplacedProcess } from "./plan-replacement.ts";
+import { planReplacedLimits, planReplacement, PROTECTED_MS, type ReplacedProcess } from "./plan-replacement.ts";
 
 const limits = { perProject: 2, total: 4 };
 const old = (payer: string, projects: string[], ageMs = 0): ReplacedProcess => ({ payer, projects, ageMs });
@@ -21,6 +21,13 @@ test("its change waits rather than end newer connections of others, unless someb
   for (const payer of ["blog", undefined]) {
     assert.deepEqual(planReplacement(["shop", payer], replaced, limits), { payer, toEnd: undefined });
   }
+});
+
+test("large processes have lower limits", () => {
+  assert.deepEqual(
+    [10, 5_000, 1_000_000].map((serverCount) => planReplacedLimits(serverCount).total),
+    [128, 20, 8],
+  );
 });
 
 test("all projects together have a limit too", () => {

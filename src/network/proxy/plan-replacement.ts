@@ -1,7 +1,7 @@
 /**
  * Decides whether the proxy may get a new process. Pure.
  *
- * A replaced process stays for as long as it has a connection, and takes a few MiB. It is charged to the project whose
+ * A replaced process stays for as long as it has a connection. It is charged to the project whose
  * change has replaced it. A project that has used up its share loses its own connections, or waits.
  */
 
@@ -14,9 +14,23 @@ export interface ReplacedProcess {
   readonly projects: readonly string[];
 }
 
-export const REPLACED_LIMITS = { perProject: 32, total: 128 };
+export interface ReplacedLimits {
+  readonly perProject: number;
+  readonly total: number;
+}
+
+/** Measured with HAProxy 2.6. */
+const PROCESS_BYTES = { own: 4 * 2 ** 20, perServer: 9 * 2 ** 10 };
+const REPLACED_BYTES = 2 ** 30;
 /** For so long, no change of another project ends a connection. */
 export const PROTECTED_MS = 3_600_000;
+
+/** In a large cluster, each process is larger, so there may be fewer. */
+export function planReplacedLimits(serverCount: number): ReplacedLimits {
+  const fitting = REPLACED_BYTES / (PROCESS_BYTES.own + serverCount * PROCESS_BYTES.perServer);
+  const perProject = Math.max(2, Math.min(Math.floor(fitting / 4), 32));
+  return { perProject, total: 4 * perProject };
+}
 
 /**
  * Undefined: the change must wait.
@@ -26,7 +40,7 @@ export const PROTECTED_MS = 3_600_000;
 export function planReplacement<Process extends ReplacedProcess>(
   payers: readonly (string | undefined)[],
   replaced: readonly Process[],
-  limits = REPLACED_LIMITS,
+  limits: ReplacedLimits,
 ): { readonly payer: string | undefined; readonly toEnd: Process | undefined } | undefined {
   const choices = payers.flatMap((payer): { payer: string | undefined; toEnd: Process | undefined }[] => {
     const charged = replaced.filter((process) => process.payer === payer);

@@ -40,7 +40,7 @@ const SUCCESSOR_SOCKET = `:${SUCCESSOR_PORT.toString(16).toUpperCase()} 00000000
 const ROWS = { frontends: "-1 1 -1", backends: "-1 2 -1" };
 /** A command must fit into one of HAProxy's buffers, which have 16 KiB. */
 const MAXIMUM_COMMAND_BYTES = 15_000;
-/** Only a new process frees the memory of servers that have left, about 5 KiB each. */
+/** Only a new process frees the memory of servers that have left, about 9 KiB each. */
 const MAXIMUM_LEFT_SERVERS = 2_000;
 
 const digestOf = (text: string): string => hash("sha256", text, "base64url");
@@ -74,7 +74,7 @@ export class ProxyProcess {
   readonly socketPath: string;
   readonly identity: ProcessIdentity;
   readonly #record: z.output<typeof recordSchema>;
-  #followed: { readonly plan: ProxyPlan; readonly isReplaced: boolean } | undefined;
+  #followed: ({ readonly plan: ProxyPlan; readonly isReplaced: boolean } & Pick<ProcessState, "backends">) | undefined;
   #isWornOut = false;
 
   constructor({ dir, identity }: ProgramProcess) {
@@ -124,6 +124,7 @@ export class ProxyProcess {
   /** Changes all that can change while it runs. What it refuses makes `findMissing` ask for a new process. */
   async follow(plan: ProxyPlan, isReplaced: boolean): Promise<void> {
     if (this.#followed?.plan === plan && this.#followed.isReplaced === isReplaced) return;
+    this.#followed = undefined;
     let state = await this.#readState();
     const commands = planCommands(state, plan, isReplaced);
     const fits = commands.every(({ length }) => length <= MAXIMUM_COMMAND_BYTES);
@@ -136,7 +137,7 @@ export class ProxyProcess {
       ({ isEnabled }) => !isEnabled,
     );
     this.#isWornOut = planCommands(state, plan, isReplaced).length > 0 || left.length > MAXIMUM_LEFT_SERVERS;
-    this.#followed = { plan, isReplaced };
+    this.#followed = { plan, isReplaced, backends: state.backends };
   }
 
   chargeTo(payer: string | undefined): void {
@@ -161,8 +162,10 @@ export class ProxyProcess {
 
   async usesOf(networkId: string, vmAddress: string): Promise<readonly MemberUses[]> {
     const uses: MemberUses[] = [];
-    for (const [name, { networkIds }] of Object.entries(this.#record.backends)) {
-      for (const row of networkIds.includes(networkId) ? await readStatistics(this.socketPath, `${name} 4 -1`) : []) {
+    for (const [name, servers] of (this.#followed ?? (await this.#readState())).backends) {
+      const isOfNetwork = this.#record.backends[name]?.networkIds.includes(networkId);
+      if (!isOfNetwork || !servers.values().some(({ address }) => address === vmAddress)) continue;
+      for (const row of await readStatistics(this.socketPath, `${name} 4 -1`)) {
         if (row["addr"]?.startsWith(`${vmAddress}:`))
           uses.push({ isMember: row["status"] !== "MAINT", inProgress: Number(row["scur"]) });
       }

@@ -26,7 +26,7 @@ import type { Logger } from "#telemetry/port.ts";
 import { probeHaproxy, startHaproxy } from "../haproxy/haproxy-program.ts";
 import { DESCRIPTORS } from "./plan-configuration.ts";
 import { type Part, planFiles, type ProxyPlan } from "./plan-proxy.ts";
-import { planReplacement, type REPLACED_LIMITS } from "./plan-replacement.ts";
+import { planReplacedLimits, planReplacement, type ReplacedLimits } from "./plan-replacement.ts";
 import { ProxyProcess, recordStart } from "./proxy-process.ts";
 import { proxyStatusDirOf, STATUS_SOCKET_NAME } from "./proxy-status.ts";
 
@@ -41,7 +41,7 @@ export interface ProxyProgramOptions {
   /** The last chance to read its counters. */
   beforeEnd?(process: ProxyProcess): Promise<unknown>;
   /** Tests set these. */
-  readonly replacedLimits?: typeof REPLACED_LIMITS;
+  readonly replacedLimits?: ReplacedLimits;
 }
 
 export interface ProxyTarget {
@@ -98,7 +98,7 @@ export class ProxyProgram {
     const { plan } = target;
     const [old, version = "first"] = [this.serving(), this.#findServing()?.version];
     const missing = old === undefined || plan.frontends.length === 0 ? [] : await old.findMissing(plan);
-    const isReplaced = old !== undefined && missing.length > 0 && (await this.#makeRoom(old, missing));
+    const isReplaced = old !== undefined && missing.length > 0 && (await this.#makeRoom(old, missing, plan));
     this.#keep(isReplaced ? `after ${old.id}` : version, target);
     await this.settled();
     const serving = this.serving();
@@ -148,13 +148,15 @@ export class ProxyProgram {
     return this.processes().filter((process) => process !== serving);
   }
 
-  async #makeRoom(old: ProxyProcess, missing: readonly Part[]): Promise<boolean> {
+  async #makeRoom(old: ProxyProcess, missing: readonly Part[], { backends }: ProxyPlan): Promise<boolean> {
     const readings = await Promise.allSettled(
       this.#replaced().map(async (process) => ({ ...(await process.readUsage()), process })),
     );
     const replaced = readings.flatMap((reading) => (reading.status === "fulfilled" ? [reading.value] : []));
     const payers = [...new Set(missing.map(({ project }) => project))];
-    const choice = planReplacement(payers, replaced, this.#options.replacedLimits);
+    const limits =
+      this.#options.replacedLimits ?? planReplacedLimits(backends.flatMap(({ servers }) => servers).length);
+    const choice = planReplacement(payers, replaced, limits);
     if (choice === undefined) return false;
     if (choice.toEnd !== undefined) {
       const projects = [...new Set(choice.toEnd.projects)].join(", ");
