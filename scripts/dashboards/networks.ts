@@ -51,8 +51,8 @@ function services(): Row {
       ),
       lines(
         {
-          title: "Clients from outside",
-          description: "New connections per second. `retried`: the first VM did not answer, and another one was tried.",
+          title: "UDP clients from outside",
+          description: "`connected` counts new clients per second. The other results count what was dropped.",
           unit: "ops",
         },
         clients,
@@ -60,8 +60,8 @@ function services(): Row {
       ),
       lines(
         { title: "Nodes with a floating address", description: "Each address should have exactly one.", min: 0 },
-        SERVICE,
-        sum(SERVICE, select(networkFloatingAddressHeld)),
+        [...SERVICE, "blixard.network.floating.address"],
+        sum([...SERVICE, "blixard.network.floating.address"], select(networkFloatingAddressHeld)),
       ),
     ],
   };

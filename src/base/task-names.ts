@@ -53,6 +53,7 @@ export type TaskName =
   | "store_follower"
   | "telemetry_export"
   | "template"
+  | "udp_relay"
   | "usage"
   | "vm_events"
   | "vm_log"

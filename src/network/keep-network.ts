@@ -160,10 +160,7 @@ export class KeptNetwork {
   }
 
   #attachEdge({ path: namespacePath, id: namespaceId }: KeptNamespace): void {
-    const { network, neighbors, nodeId } = this.view;
-    const nodeAddress = neighbors.get(nodeId)?.innerAddress;
-    if (nodeAddress !== undefined)
-      this.#options.edge?.attach({ networkId: network.id, network, namespacePath, namespaceId, nodeAddress });
+    this.#options.edge?.attach({ network: this.view.network, namespacePath, namespaceId });
   }
 
   async #pass(signal: AbortSignal, onProgress: () => void): Promise<number> {

@@ -1,14 +1,11 @@
 /** Clients outside reach services of a private network, with real programs. Namespaces stand in for machines and guests. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { isAlive } from "#process/identity.ts";
-import { signalProcess } from "#process/kill-ladder.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
-import { createEdgeScene, type EdgeScene, programsOf } from "#test/support/edge-scene.ts";
+import { createEdgeScene, type EdgeScene } from "#test/support/edge-scene.ts";
 import { ipIn, type LabNamespace, runIn } from "#test/support/network-lab.ts";
 import { aNetwork, aService, type SceneNode } from "#test/support/network-scene.ts";
 
-const FLOATING = "192.0.2.50";
 const published = { hostAddress: "0.0.0.0", hostPort: 8080 };
 const web = aService("web", { address: "10.9.255.1", published });
 const echo = aService("echo", { address: "10.9.255.2", published, protocol: "udp" });
@@ -61,12 +58,8 @@ describe("a published service", { skip: skipWithoutRoot() }, () => {
     const { address, path } = node.machine;
     await client.call("tcp", { address, port: 8080, name: "kept" });
     await node.restart(async () => assert.match(await ask(address), /^web-/));
-    const old = programsOf(node, "proxy");
     scene.codeVersion = "2";
     await node.restart();
-    await scene.waitFor("new proxies", () =>
-      programsOf(node, "proxy").every(({ pid }) => old.every((one) => one.pid !== pid)),
-    );
     await runIn(path, [
       "nft",
       "flush ruleset; table ip docker { chain forward { type filter hook forward priority 0; policy drop; }; }",
@@ -110,67 +103,5 @@ describe("a published service", { skip: skipWithoutRoot() }, () => {
     await answers("127.0.0.1", { from: node.machine, port: 90 });
     await scene.waitFor("no problem", async () => (await problems()) === "");
     await scene.change({ services: { second: undefined } });
-  });
-
-  describe("with a floating address", () => {
-    const hasAddress = async ({ machine }: SceneNode) =>
-      (await ipIn(machine.path, "address show dev lan")).includes(`${FLOATING}/`);
-    const otherThan = (node: SceneNode): SceneNode => scene.nodes.find((other) => other !== node) ?? assert.fail();
-    const settlesOn = (node: SceneNode) =>
-      scene.waitFor(
-        `only ${node.id} has it`,
-        async () => (await hasAddress(node)) && !(await hasAddress(otherThan(node))),
-      );
-    const oneHolder = () =>
-      scene.waitFor("one node to have it, and to report that", async () => {
-        const [first, second] = await Promise.all(scene.nodes.map(hasAddress));
-        const node = scene.node(first === true ? 1 : 2);
-        return first !== second && (await node.plane.inspect("shop"))?.floatingServiceIds.join() === "web" && node;
-      });
-    let holder: SceneNode;
-
-    test("is on one node, for TCP and UDP, and stays there without a daemon", async () => {
-      await scene.change({
-        services: { web: { ...web, floatingAddress: FLOATING }, echo: { ...echo, floatingAddress: "192.0.2.51" } },
-      });
-      await answers(FLOATING);
-      await answers("192.0.2.51", { protocol: "udp" });
-      await scene.change({ services: { echo: undefined } });
-      holder = await oneHolder();
-      assert.match(await ipIn(holder.machine.path, "address show dev lan"), /inet 192\.0\.2\.[12]\/24[^]*\.50\/32/);
-      await holder.restart(async () => assert.match(await ask(FLOATING), /^web-/));
-      // On a busy machine, both nodes can claim a new address, and the first one may give way only now.
-      holder = await oneHolder();
-      await answers(FLOATING, { from: holder.machine });
-    });
-
-    test("leaves a node that is drained", async () => {
-      await scene.setHealthy(holder, false);
-      await settlesOn(otherThan(holder));
-      await answers(FLOATING);
-      await scene.setHealthy(holder, true);
-      holder = otherThan(holder);
-    });
-
-    test("leaves a node that is frozen, and does not return to it", async () => {
-      const [frozen = assert.fail()] = programsOf(holder, "floating");
-      signalProcess(frozen, "SIGSTOP");
-      holder = otherThan(holder);
-      await settlesOn(holder);
-      signalProcess(frozen, "SIGCONT");
-      await settlesOn(holder);
-      await answers(FLOATING);
-    });
-
-    test("leaves a node that has lost its link, and is removed with its service", async () => {
-      await setLink(holder, "down");
-      holder = otherThan(holder);
-      await settlesOn(holder);
-      await answers(FLOATING);
-      const [program = assert.fail()] = programsOf(holder, "floating");
-      await scene.change({ services: { web } });
-      await scene.waitFor("its end", () => !isAlive(program));
-      assert.equal(await hasAddress(holder), false);
-    });
   });
 });

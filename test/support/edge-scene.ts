@@ -1,8 +1,10 @@
 /** A network scene whose nodes also run the programs of their networks. A node's run directory is also its /etc. */
 import assert from "node:assert/strict";
-import { globSync, readFileSync } from "node:fs";
+import { globSync } from "node:fs";
 import { join } from "node:path";
 import type { CheckResult } from "#model/network/network.ts";
+import { ownProgramDirOf } from "#network/programs/own-program.ts";
+import { proxyDirOf } from "#network/proxy/proxy-status.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import { findServing } from "#process/keeper/program-directory.ts";
 import { type LabEdge, startLabEdge } from "./lab-edge.ts";
@@ -46,9 +48,11 @@ export function gatewayProgramsOf({ runDir }: SceneNode, role: "names" | "egress
   return globSync(join(runDir, "gateways", "*", role)).flatMap((dir) => findServing(dir)?.identity ?? []);
 }
 
-/** The processes of a node's programs with this role. */
-export function programsOf({ runDir }: SceneNode, role: "proxy" | "floating"): ProcessIdentity[] {
-  return globSync(join(runDir, "edge", "*", `${role}-*`, "record")).map(
-    (path) => (JSON.parse(readFileSync(path, "utf8")) as { identity: ProcessIdentity }).identity,
-  );
+export function ownProgramOf({ runDir }: SceneNode, role: "floating" | "udp"): ProcessIdentity | undefined {
+  return findServing(ownProgramDirOf(runDir, role))?.identity;
+}
+
+/** The process of the proxy that accepts clients. */
+export function proxyOf({ runDir }: SceneNode): ProcessIdentity | undefined {
+  return findServing(join(proxyDirOf(runDir), "haproxy", "processes"))?.identity;
 }

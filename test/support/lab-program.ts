@@ -249,6 +249,14 @@ const actions = {
     return await nextOf(socket, "message", timeoutMs);
   },
 
+  /** Returns each datagram, followed by `name` and the port that it came from. */
+  async echoUdp({ name, port }: { readonly name: string; readonly port: number }): Promise<void> {
+    const udp = createSocket("udp4", (data, from) =>
+      udp.send(`${data.toString()} ${name}:${from.port}`, from.port, from.address),
+    );
+    await once(udp.bind(port), "listening");
+  },
+
   /** Sends one datagram, if the firewall lets it. Default user: root. */
   async send({ address, port, from, hex, userId = 0 }: Target & { hex: string; userId?: number }): Promise<void> {
     await using socket = createSocket("udp4");

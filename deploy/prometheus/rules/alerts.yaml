@@ -241,7 +241,7 @@ groups:
 
       - alert: BlixardFloatingAddressLost
         expr: |
-          sum by (job, blixard_project_name, blixard_network_name, blixard_service_name) (blixard_network_floating_address_held) == 0
+          sum by (job, blixard_project_name, blixard_network_name, blixard_service_name, blixard_network_floating_address) (blixard_network_floating_address_held) == 0
         for: 2m
         labels: { severity: critical }
         annotations:

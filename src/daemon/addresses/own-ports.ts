@@ -4,6 +4,7 @@ import { copyPortsOf, tunnelPortsOf } from "#config/schema.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { RouteListener } from "#model/network/network.ts";
 import { FORWARDER_PORT } from "#network/egress/plan-egress-rules.ts";
+import { NOTICE_PORT } from "#network/floating/holder-protocol.ts";
 import { peerBindOf } from "./peer-listener.ts";
 
 /** Leaves out the ports that the kernel chooses at each start. The node has them open, so nobody else can take them. */
@@ -20,6 +21,7 @@ export function planOwnPorts(config: Config): readonly OwnPorts[] {
     { protocol: "udp", first: tunnels.vxlan, last: tunnels.wireGuard, purpose: "the tunnels of private networks" },
     one(FORWARDER_PORT, "the DNS forwarder"),
     { ...one(FORWARDER_PORT, "the DNS forwarder"), protocol: "udp" },
+    { ...one(NOTICE_PORT, "floating addresses"), protocol: "udp" },
   ];
   return all.filter(({ first }) => first !== 0);
 }

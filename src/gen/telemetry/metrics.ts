@@ -523,14 +523,14 @@ export const networkChecks = {
   },
 } as const;
 
-/** TCP connections and UDP clients at a published or floating address. */
+/** New clients and dropped datagrams at a published UDP port. */
 export const networkPublishedConnections = {
   name: "blixard.network.published.connections",
   prometheusName: "blixard_network_published_connections_total",
   instrument: "counter",
   unit: "{connection}",
   valueType: "int",
-  brief: "TCP connections and UDP clients at a published or floating address.",
+  brief: "New clients and dropped datagrams at a published UDP port.",
   attributes: {
     "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.network.name": { type: "string", requirement: "required" },
@@ -540,15 +540,16 @@ export const networkPublishedConnections = {
   },
 } as const;
 
-/** 1 if this node has the floating address of the service, otherwise 0. */
+/** 1 if this node has the floating address of the service or of one of its routes, otherwise 0. */
 export const networkFloatingAddressHeld = {
   name: "blixard.network.floating_address.held",
   prometheusName: "blixard_network_floating_address_held",
   instrument: "gauge",
   unit: "{address}",
   valueType: "int",
-  brief: "1 if this node has the floating address of the service, otherwise 0.",
+  brief: "1 if this node has the floating address of the service or of one of its routes, otherwise 0.",
   attributes: {
+    "blixard.network.floating.address": { type: "string", requirement: "required" },
     "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.network.name": { type: "string", requirement: "required" },
     "blixard.service.name": { type: "string", requirement: "required" },

@@ -2,6 +2,7 @@
 import { hash } from "node:crypto";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { networkProgramUp } from "#gen/telemetry/metrics.ts";
 import type { PrivateNetwork } from "#model/network/network.ts";
 import type { UserIds } from "#process/jail/user-ids.ts";
 import { removeProgram } from "#process/keeper/program-directory.ts";
@@ -45,6 +46,25 @@ export function createGateways(options: GatewaysOptions): Gateways {
   const dirOf = (networkId: string): string => join(options.runDir, "gateways", hash("sha256", networkId).slice(0, 12));
   /** All networks share one test. */
   let test: Promise<boolean> | undefined;
+  const signals = options.metrics.observeGroup({
+    name: "network_programs",
+    metrics: [networkProgramUp],
+    intervalMs: 5_000,
+    timeoutMs: 10_000,
+    async collect(observer) {
+      for (const [id, gateway] of gateways) {
+        const network = options.stateOf(id)?.network;
+        if (network === undefined) continue;
+        const ofNetwork = { "blixard.project.name": network.project, "blixard.network.name": network.name };
+        for (const [role, problem] of gateway.problems()) {
+          observer.observe(networkProgramUp, Number(problem === undefined), {
+            ...ofNetwork,
+            "blixard.network.program": role,
+          });
+        }
+      }
+    },
+  });
 
   return {
     attach(router) {
@@ -68,6 +88,7 @@ export function createGateways(options: GatewaysOptions): Gateways {
       return (await test) ? texts : [...texts, NO_NAMES];
     },
     async release() {
+      signals[Symbol.dispose]();
       await Promise.all(gateways.values().map((gateway) => gateway.release()));
     },
   };

@@ -1,17 +1,17 @@
-/** Declares the role that a program of a network has. `edge/main.ts` runs one role in each process. */
-import type { Question } from "./control-socket.ts";
+/** Declares the role that one of our own programs has. `main.ts` runs one role in each process. */
+import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 
-export interface Role<Value> {
-  /** An entry of the journal has changed. Undefined: it is gone. */
-  set(key: string, value: Value | undefined): void;
-  /** Called once, after the journal was read. */
-  start(): Promise<void>;
-  status(): { readonly counts: Readonly<Record<string, number>>; readonly problems: readonly string[] };
-  answer?(question: Question, signal: AbortSignal): Promise<unknown>;
-  /** A newer program takes over. Closes the ports at once, and resolves when the work in progress is done. */
-  handOver?(): Promise<void>;
-  /** The program is no longer wanted. */
+export interface Role<Settings> {
+  /** The daemon has changed the settings. */
+  apply(settings: Settings): void;
+  answer(question: string): unknown;
+  /** The program is no longer wanted, and no other process takes over. */
   remove?(): Promise<void>;
 }
 
-export const JOURNAL_NAME = "journal";
+export interface RoleHost {
+  readonly args: readonly string[];
+  readonly clock: Clock;
+  readonly tasks: Tasks;
+}

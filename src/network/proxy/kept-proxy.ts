@@ -5,7 +5,7 @@
  *               ▲                 │                               └─► a new process: ports, services, upgrades
  *               └── goal.json ◄───┘  for a daemon that starts without its cluster
  */
-import { chmodSync, mkdirSync, readFileSync, rmSync } from "node:fs";
+import { chmodSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
@@ -29,7 +29,7 @@ import { goalSchema, planGoal, type ProxyGoal, type ProxyObjects, type ProxyProb
 import { frontendNameOf, type Listener } from "./proxy-names.ts";
 import type { MemberUses, ProxyProcess } from "./proxy-process.ts";
 import { ProxyProgram, type ProxyProgramOptions } from "./proxy-program.ts";
-import { proxyDirOf, proxyStatusDirOf } from "./proxy-status.ts";
+import { makeProxyStatusDir, proxyDirOf } from "./proxy-status.ts";
 
 export interface ProxyOptions extends ProxyProgramOptions {
   readonly settings: ProxySettings;
@@ -244,9 +244,7 @@ export class KeptProxy {
   }
 
   #prepareFolders(): JailUser {
-    const statusDir = proxyStatusDirOf(this.#options.runDir);
-    mkdirSync(statusDir, { recursive: true });
-    chmodSync(statusDir, 0o755);
+    makeProxyStatusDir(this.#options.runDir);
     // The files in it have keys. A jail shows a program only its own folder.
     chmodSync(this.#dir, 0o700);
     return this.#options.users.userOf(this.#dir);

@@ -1,4 +1,5 @@
 /** Tells the holder of floating addresses whether the proxy works. It needs no daemon, and its socket only reads. */
+import { chmodSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { askHaproxy, readStatistics } from "../haproxy/runtime-socket.ts";
 import { parseBackendName } from "./proxy-names.ts";
@@ -13,6 +14,11 @@ export function proxyDirOf(runDir: string): string {
 /** It has the socket of the process that serves. It is never deleted, so a jail can keep it mounted. */
 export function proxyStatusDirOf(runDir: string): string {
   return join(proxyDirOf(runDir), "status");
+}
+
+export function makeProxyStatusDir(runDir: string): void {
+  mkdirSync(proxyStatusDirOf(runDir), { recursive: true });
+  chmodSync(proxyStatusDirOf(runDir), 0o755);
 }
 
 /**

@@ -22,8 +22,9 @@ groups:
             - { id: names, value: names, brief: "DNS and DHCP.", stability: development }
             - { id: egress, value: egress, brief: "Connections to the outside.", stability: development }
             - { id: forwarder, value: forwarder, brief: "Names outside, for all guests of the node.", stability: development }
-            - { id: proxy, value: proxy, brief: "One published address of a service.", stability: development }
-            - { id: floating, value: floating, brief: "The floating address of a service.", stability: development }
+            - { id: proxy, value: proxy, brief: "Routes and published TCP ports.", stability: development }
+            - { id: floating, value: floating, brief: "Floating addresses.", stability: development }
+            - { id: udp, value: udp, brief: "Published UDP ports.", stability: development }
             - { id: checker, value: checker, brief: "Health checks, for all guests of the node.", stability: development }
       - id: blixard.network.dns.result
         stability: development
@@ -40,6 +41,11 @@ groups:
           members:
             - { id: passed, value: passed, brief: "The guest answered as required.", stability: development }
             - { id: failed, value: failed, brief: "It did not.", stability: development }
+      - id: blixard.network.floating.address
+        type: string
+        stability: development
+        brief: The floating address.
+        examples: ["192.0.2.50"]
       - id: blixard.network.published.address
         type: string
         stability: development
@@ -47,14 +53,13 @@ groups:
         examples: ["0.0.0.0:8080"]
       - id: blixard.network.published.result
         stability: development
-        brief: What became of a client of a published service.
+        brief: What became of a client or a datagram at a published UDP port.
         type:
           members:
-            - { id: connected, value: connected, brief: "The first VM accepted it.", stability: development }
-            - { id: retried, value: retried, brief: "A VM accepted it after the first one was slow or refused.", stability: development }
-            - { id: no_member, value: no_member, brief: "The service has no healthy VM.", stability: development }
-            - { id: unreachable, value: unreachable, brief: "No VM accepted it.", stability: development }
-            - { id: limited, value: limited, brief: "The proxy has too many clients.", stability: development }
+            - { id: connected, value: connected, brief: "A client got a VM.", stability: development }
+            - { id: no_member, value: no_member, brief: "A datagram was dropped, because the service has no healthy VM.", stability: development }
+            - { id: unreachable, value: unreachable, brief: "A datagram could not be sent.", stability: development }
+            - { id: limited, value: limited, brief: "A datagram was dropped from a full queue, or an idle client had to make room.", stability: development }
 
   - id: metric.blixard.network.program.up
     type: metric
@@ -147,7 +152,7 @@ groups:
     type: metric
     metric_name: blixard.network.published.connections
     stability: development
-    brief: TCP connections and UDP clients at a published or floating address.
+    brief: New clients and dropped datagrams at a published UDP port.
     instrument: counter
     unit: "{connection}"
     attributes:
@@ -161,10 +166,11 @@ groups:
     type: metric
     metric_name: blixard.network.floating_address.held
     stability: development
-    brief: 1 if this node has the floating address of the service, otherwise 0.
+    brief: 1 if this node has the floating address of the service or of one of its routes, otherwise 0.
     instrument: gauge
     unit: "{address}"
     attributes:
+      - { ref: blixard.network.floating.address, requirement_level: required }
       - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.network.name, requirement_level: required }
       - { ref: blixard.service.name, requirement_level: required }

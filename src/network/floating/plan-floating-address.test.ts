@@ -75,5 +75,5 @@ test("a node that is drained keeps the address while no other node takes it", ()
 test("an address that another machine of the LAN uses is not taken, or is given back", () => {
   const rival = { isUnhealthyNode: false, hasLowerMacAddress: false };
   assert.equal(planFloatingAddress({ ...kinds.good, isHolding: false, rival, earlierConflicts: 0 }), "release");
-  assert.equal(planFloatingAddress({ ...kinds.good, isHolding: true, rival, earlierConflicts: 3 }), "release");
+  assert.equal(planFloatingAddress({ ...kinds.good, isHolding: true, rival, earlierConflicts: 4 }), "release");
 });

@@ -1,7 +1,10 @@
 /**
- * Decides whether this node has a floating address. The nodes exchange no messages about it: like any host that tests an
- * address (RFC 5227), each asks with ARP who has it. So the decision needs no quorum, no daemon and no open port. Pure.
+ * Decides whether this node has a floating address. Like any host that tests an address (RFC 5227), each node asks with
+ * ARP who has it. So the decision needs no quorum, no daemon and no open port. Pure.
  */
+import { hash } from "node:crypto";
+import type { FloatingPeer } from "./holder-protocol.ts";
+
 export interface FloatingObservation {
   readonly isHolding: boolean;
   /** Its link is up, its proxy runs, and the proxy reaches a VM. */
@@ -24,7 +27,7 @@ export interface FloatingObservation {
 export type FloatingStep = "claim" | "keep" | "release";
 
 /** A rival that does not give way by then is not one of our nodes. */
-const MAXIMUM_CONFLICTS = 3;
+const MAXIMUM_CONFLICTS = 4;
 
 export function planFloatingAddress({
   isHolding,
@@ -38,5 +41,14 @@ export function planFloatingAddress({
   if (rival === undefined) return isHolding ? "keep" : "claim";
   if (isHealthy && rival.isUnhealthyNode) return "claim";
   if (!isHolding || !isHealthy) return "release";
-  return rival.hasLowerMacAddress || earlierConflicts >= MAXIMUM_CONFLICTS ? "release" : "claim";
+  // One answer proves no conflict: a node has the address for a moment while it opens a UDP port at it.
+  return earlierConflicts >= (rival.hasLowerMacAddress ? 1 : MAXIMUM_CONFLICTS) ? "release" : "claim";
+}
+
+/** The place of a node in the line for an address, from 0. Healthy nodes come first, in another order for each address. */
+export function rankOf(address: string, nodeId: string, peers: readonly FloatingPeer[]): number {
+  const orderOf = ({ id, isHealthy }: FloatingPeer): string =>
+    `${isHealthy ? 0 : 1}${hash("sha256", `${address} ${id}`)}`;
+  const own = peers.find(({ id }) => id === nodeId);
+  return own === undefined ? peers.length : peers.map(orderOf).toSorted().indexOf(orderOf(own));
 }
