@@ -8,12 +8,16 @@ import {
   type NodeAddresses,
   NodeAddressesSchema,
 } from "#gen/api/blixard/node/v1/network_pb.ts";
+import { addIn } from "#base/maps.ts";
 import { healthOf } from "#model/network/service-members.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
+import type { Route } from "#gen/api/blixard/v1/route_pb.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import { addressToNumber } from "#model/address-range.ts";
-import { type ClusterAddresses, floatingPortsOf, hostAddressesOf } from "#model/network/egress.ts";
+import { type ClusterAddresses, floatingPortsOf, hostAddressesOf, type ServedPort } from "#model/network/egress.ts";
+import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
 import type { DerivedKind, KindView, ObjectOf } from "./kind.ts";
+import { routeKind, schemesOf } from "./route.ts";
 import { serviceKind, serviceOf } from "./service.ts";
 
 export const memberKind: DerivedKind<NetworkMember> = {
@@ -63,9 +67,11 @@ export const nodeAddressesKind: DerivedKind<NodeAddresses> = {
   schema: NodeAddressesSchema,
   // Any node may get a VM with egress.
   isEverywhere: true,
-  deriveFromNode({ addresses, tunnel, removed }) {
+  deriveFromNode({ addresses, tunnel, routeListeners, removed }) {
     const tunnelPorts = [tunnel?.port, tunnel?.wireGuard?.port].filter((port) => port !== undefined);
-    return removed ? undefined : create(NodeAddressesSchema, { addresses: [...addresses], tunnelPorts });
+    return removed
+      ? undefined
+      : create(NodeAddressesSchema, { addresses: [...addresses], tunnelPorts, routeListeners: [...routeListeners] });
   },
 };
 
@@ -73,15 +79,42 @@ export const nodeAddressesKind: DerivedKind<NodeAddresses> = {
 export function clusterAddressesOf(
   nodes: readonly NodeAddresses[],
   services: readonly ObjectOf<Service>[],
+  routes: readonly ObjectOf<Route>[],
 ): ClusterAddresses {
+  const nodeAddresses = nodes
+    .flatMap(({ addresses }) => addresses)
+    .filter((text) => addressToNumber(text) !== undefined);
+  // A node may have joined with the address, and then its own programs answer there.
+  const ofServices = services
+    .map(serviceOf)
+    .flatMap(floatingPortsOf)
+    .filter(({ address }) => !nodeAddresses.includes(address));
   return {
-    nodeAddresses: nodes.flatMap(({ addresses }) => addresses).filter((text) => addressToNumber(text) !== undefined),
+    nodeAddresses,
     tunnelPorts: [...new Set(nodes.flatMap(({ tunnelPorts }) => tunnelPorts))].filter((port) => port <= 65_535),
-    floatingPorts: services.map(serviceOf).flatMap(floatingPortsOf),
+    servedPorts: [...ofServices, ...routedPortsOf(nodes, routes)],
   };
+}
+
+/** While no route needs a listener, another program of the host may have its port. */
+function routedPortsOf(nodes: readonly NodeAddresses[], routes: readonly ObjectOf<Route>[]): Iterable<ServedPort> {
+  const floatingByScheme = new Map<string, Set<string>>();
+  for (const { spec } of routes)
+    for (const scheme of spec.disabled ? [] : schemesOf(spec)) addIn(floatingByScheme, scheme, spec.address);
+  const ports = new Map<string, ServedPort>();
+  for (const { addresses, routeListeners } of nodes) {
+    for (const { scheme, address: bound, port } of routeListeners) {
+      const floating = floatingByScheme.get(scheme);
+      if (floating === undefined || port > 65_535) continue;
+      const own = addresses.filter((address) => bound === ANY_ADDRESS || bound === address);
+      for (const address of hostAddressesOf([...own, ...floating]))
+        ports.set(`${address}:${port}`, { address, protocol: "tcp", port });
+    }
+  }
+  return ports.values();
 }
 
 export function clusterAddressesIn(view: KindView): ClusterAddresses {
   const nodes = view.nodes().flatMap((node) => nodeAddressesKind.deriveFromNode?.(node) ?? []);
-  return clusterAddressesOf(nodes, [...view.objects(serviceKind)]);
+  return clusterAddressesOf(nodes, [...view.objects(serviceKind)], [...view.objects(routeKind)]);
 }

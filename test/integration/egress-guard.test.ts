@@ -49,7 +49,7 @@ async function findOut(): Promise<Findings> {
   const found: Findings = { before: await reachedBy(plain.groupId) };
 
   const guard = createEgressGuard(options);
-  const cluster = { nodeAddresses: [], tunnelPorts: [], floatingPorts: [] };
+  const cluster = { nodeAddresses: [], tunnelPorts: [], servedPorts: [] };
   found["elsewhere"] = await guard
     .close({ ...plain, networkNamespace: "net:[1]" })
     .catch((error: unknown) => toBlixardError(error).code);
@@ -71,7 +71,7 @@ async function findOut(): Promise<Findings> {
     ...cluster,
     nodeAddresses: [addresses.otherNode],
     // This host has the second one.
-    floatingPorts: [addresses.floating, addresses.otherOfHost].map(
+    servedPorts: [addresses.floating, addresses.otherOfHost].map(
       (address) => ({ address, protocol: "tcp", port }) as const,
     ),
   });
@@ -80,6 +80,16 @@ async function findOut(): Promise<Findings> {
   found["services"] = [await reachedBy(plain.groupId), await reachedBy(trusted.groupId)];
   await guard.follow(withServices(ANSWER_PORT + 1));
   await until("other ports of a floating address are closed", trusted, "floating", false);
+  const withRoutes = (port: number) => ({
+    ...withServices(port),
+    servedPorts: [{ address: addresses.otherNode, protocol: "tcp", port } as const],
+  });
+  await guard.follow(withRoutes(ANSWER_PORT));
+  await until("routes answer at the address of a node", trusted, "otherNode", true);
+  await guard.follow(withRoutes(ANSWER_PORT + 1));
+  await until("its other ports stay closed", trusted, "otherNode", false);
+  await guard.follow(withServices(ANSWER_PORT + 1));
+  await until("the floating address is closed again", trusted, "floating", false);
 
   const nft = findTool("nft", testTools);
   const environment = toolEnvironment(nft, testTools);

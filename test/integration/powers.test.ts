@@ -66,6 +66,17 @@ test("nobody can publish a port that any node needs, or take a node's address", 
   await admin.run("service delete early");
 });
 
+test("a route needs a right for each new host name and address, and none for other changes", async (context) => {
+  const { admin, eve } = await startShop(context);
+  await eve.run(`service create web ${SERVICE}`);
+  const create = "route create shop --host shop.test --service web";
+  assert.match(await eve.fail(create), /needs the right host-names/);
+  await admin.run(create);
+  await eve.run("route update shop --path /api --timeout 5s");
+  assert.match(await eve.fail("route update shop --host *.shop.test"), /needs the right host-names/);
+  assert.match(await eve.fail("route update shop --address 10.0.0.50"), /needs the right host-ports/);
+});
+
 test("a change of a service needs the right for ports only if it takes another port", async (context) => {
   const { admin, eve } = await startShop(context);
   await admin.run(`service create web ${SERVICE} --publish 8080`);

@@ -141,6 +141,8 @@ const table = new Map<string, Requests | typeof DENIED>([
       { vm, host: "web", port: 80 },
       { host: "web", port: 80 },
       { vm: "own", host: "secret-vm", port: 80 },
+      { url: "https://shop.example.com" },
+      { vm: "own", url: "http://shop.example.com" },
     ],
   ],
   ["ConnectionService/InspectNetwork", ({ objects }) => [{ name: objects.get("network") }]],

@@ -1,9 +1,17 @@
 /** Routes, and the ports of services, through the commands and a server. */
 import assert from "node:assert/strict";
 import { describe, test, type TestContext } from "node:test";
+import { createNodeNetworks } from "#agent/node/node-networks.ts";
+import { followObjects } from "#agent/node/node-objects.ts";
+import { createObjectDelivery } from "#control/objects/object-delivery.ts";
+import { networkKind } from "#kinds/network.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { createNetworkState } from "#network/plan/network-state.ts";
+import { createSimulatedPlane } from "#network/simulated-plane.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
 import { startApi } from "#test/support/api-server.ts";
 import { commandsAt, prepareShop } from "#test/support/network-api.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 
 const service = (name: string, options: string) => `service create ${name} --network shop --select app=web ${options}`;
 const route = (name: string, options: string) => `route create ${name} --service web --host ${options}`;
@@ -123,6 +131,47 @@ describe("a route", () => {
     await succeed("service update web --publish 443:80");
     await succeed(route("shop", "shop.test"));
     assert.match(await fail("service update web --publish 80"), /80\/tcp is already used by route shop/);
+  });
+
+  test("is stored while two servers create many others in the same domain", async (context) => {
+    const { api, succeed } = await prepareProjects(context);
+    const other = commandsAt(await startApi(context, { store: api.store }));
+    const lines = Array.from({ length: 80 }, (_, index) => route(`r-${index}`, `h${index}.shop.test`));
+    await Promise.all(lines.map((line, index) => (index % 2 === 0 ? succeed(line) : other.succeed(line))));
+  });
+
+  test("brings its service's network to a node without VMs, and follows the service", async (context) => {
+    const { api, succeed } = await prepareProjects(context);
+    const clock = createSystemClock();
+    const delivery = createObjectDelivery({ store: api.store, cache: api.cache, clock });
+    const controlPlane = { watchObjects: (signal: AbortSignal) => delivery.watch("node-3", signal) };
+    const objects = followObjects({ controlPlane, clock, random: () => 0, tasks: api.telemetry.tasks });
+    const state = createNetworkState("node-3");
+    const plane = {
+      ...createSimulatedPlane("node-3", { address: "192.0.2.3", port: 7001, wireGuard: undefined }),
+      update: state.apply,
+    };
+    objects.start();
+    context.after(() => objects.stop());
+    void delivery.follow(context.signal);
+    void createNodeNetworks({ nodeId: "node-3", plane, objects, clock }).follow(context.signal);
+    const served = () =>
+      [...api.cache.snapshot().objects(networkKind)]
+        .flatMap(({ metadata }) => state.view(metadata.id) ?? [])
+        .map(
+          ({ network, routes }) =>
+            `${network.name}:${Array.from(routes.values(), ({ targetPort }) => targetPort).join()}`,
+        );
+    await succeed("network create store");
+    for (const [line, wanted] of [
+      [route("shop", "shop.test"), "shop:8080"],
+      ["service update web --port 82", "shop:82"],
+      ["service update web --network store", "store:82"],
+      ["route update shop --disabled", ""],
+    ] as const) {
+      await succeed(line);
+      await waitFor(`the effect of ${line}`, () => served().join() === wanted);
+    }
   });
 
   test("warns if a rule keeps its clients out", async (context) => {

@@ -97,7 +97,7 @@ if (import.meta.main) {
       const nodes = [...peers.values()].filter((peer) => peer !== undefined);
       const [nodeAddresses, tunnelPorts] = [nodes.map(({ address }) => address), nodes.map(({ port }) => port)];
       followed = followed.then(() =>
-        egressGuard.follow({ nodeAddresses, tunnelPorts, floatingPorts: [...floating.values()].flat() }),
+        egressGuard.follow({ nodeAddresses, tunnelPorts, servedPorts: [...floating.values()].flat() }),
       );
       await followed;
     },

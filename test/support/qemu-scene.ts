@@ -81,7 +81,7 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
       });
       runtimes.push(runtime);
       const capabilities = await runtime.start();
-      await egressGuard.follow({ nodeAddresses: [OTHER_NODE], tunnelPorts: [], floatingPorts: [] });
+      await egressGuard.follow({ nodeAddresses: [OTHER_NODE], tunnelPorts: [], servedPorts: [] });
       return { runtime, capabilities };
     },
     guardianState,

@@ -147,13 +147,18 @@ const metadata = (name: string) => ({ id: `id-${name}`, name, project: "default"
 const network = { metadata: metadata("shop"), spec: {}, assigned: { range: "10.9.0.0/16", encrypted: true } };
 const service = {
   metadata: metadata("web"),
-  spec: { network: "shop", select: ["app=web"], port: 80, publish: "0.0.0.0:8080" },
+  spec: { network: "shop", select: ["app=web"], ports: ["80"], publish: ["0.0.0.0:8080"] },
   assigned: { address: "10.9.0.2" },
   status: {
     selectedCount: 2,
     servingCount: 2,
     members: ["web-1", "web-2"].map((vmName) => ({ vmName, address: "10.9.0.5" })),
   },
+};
+const route = {
+  metadata: metadata("shop"),
+  spec: { host: "shop.example.com", path: "/", service: "web" },
+  status: { selectedCount: 2, servingCount: 2 },
 };
 const volume = {
   metadata: metadata("pgdata"),
@@ -295,6 +300,7 @@ export const shopScript: Script = {
   ListNetworks: () => ({ items: [network] }),
   GetNetwork: () => network,
   ListServices: () => ({ items: [service] }),
+  ListRoutes: () => ({ items: [route] }),
   GetService: () => service,
   InspectNetwork: () => ({
     nodes: [

@@ -178,7 +178,11 @@ function toPeer(message: PeerMessage): NetworkPeer {
 }
 
 export function deliveredAddresses(objects: Pick<NodeObjects, "list">): ClusterAddresses {
-  return clusterAddressesOf([...objects.list(nodeAddressesKind).values()], [...objects.list(serviceKind).values()]);
+  return clusterAddressesOf(
+    [...objects.list(nodeAddressesKind).values()],
+    [...objects.list(serviceKind).values()],
+    [...objects.list(routeKind).values()],
+  );
 }
 
 /** Tells the egress guard the addresses of the cluster, and each change. Ends when the signal is aborted. */
@@ -189,7 +193,9 @@ export async function followClusterAddresses(
 ): Promise<void> {
   let known: string | undefined;
   for await (const changes of objects.subscribe(signal)) {
-    const mayDiffer = changes.some(({ kind }) => kind === nodeAddressesKind.name || kind === serviceKind.name);
+    const mayDiffer = changes.some(({ kind }) =>
+      [nodeAddressesKind, serviceKind, routeKind].some(({ name }) => name === kind),
+    );
     if (known !== undefined && !mayDiffer) continue;
     const cluster = deliveredAddresses(objects);
     if (JSON.stringify(cluster) !== known) await guard.follow(cluster);

@@ -6,12 +6,12 @@ import {
   type ExplainConnectionRequest,
   InspectNetworkResponseSchema,
 } from "#gen/api/blixard/v1/connection_pb.ts";
-import { explainConnection } from "#control/network/explain-connection.ts";
+import { explainConnection, explainRequest } from "#control/network/explain-connection.ts";
 import { inspectNetwork } from "#control/network/inspect-network.ts";
-import { planWay } from "#control/network/plan-way.ts";
 import { parseHosts } from "#kinds/certificate.ts";
 import { networkKind } from "#kinds/network.ts";
 import { findObject } from "#kinds/plan-object.ts";
+import { addressToNumber } from "#model/address-range.ts";
 import { describe, invalid } from "#model/names.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
@@ -22,17 +22,27 @@ import type { NodePorts, ServerPorts } from "../ports.ts";
 
 type Inspection = Awaited<ReturnType<typeof inspectNetwork>>;
 
+const MAXIMUM_URL_LENGTH = 2_048;
+const MAXIMUM_ADDRESSES = 32;
+const schemes = new Map<string, "http" | "https">([
+  ["http:", "http"],
+  ["ws:", "http"],
+  ["https:", "https"],
+  ["wss:", "https"],
+]);
+
 const inspectionToMessage = mapModel<Inspection>().oneWayTo(InspectNetworkResponseSchema);
 const reportToMessage = mapModel<NetworkReport & { present: boolean }>().oneWayTo(ReadNetworkResponseSchema);
 
-export function createConnectionHandler({ cache, planes }: ServerPorts): ServiceImpl<typeof ConnectionService> {
+export function createConnectionHandler({ cache, planes, clock }: ServerPorts): ServiceImpl<typeof ConnectionService> {
   return {
     async explainConnection(request, { signal }) {
       const view = cache.snapshot();
       const { vm, project } = request;
-      const target = parseTarget(request);
-      const wanted = { project, ...target, source: vm === "" ? OUTSIDE : findVm(view, vm, project) } as const;
-      const { steps, ...answer } = await explainConnection(planes, wanted, planWay(view, wanted), signal);
+      const origin = { project, source: vm === "" ? OUTSIDE : findVm(view, vm, project) } as const;
+      const { steps, ...answer } = await (request.url === ""
+        ? explainConnection(planes, view, { ...origin, ...parseTarget(request) }, signal)
+        : explainRequest(planes, view, { ...origin, ...parseUrl(request) }, clock.now(), signal));
       return { ...answer, steps: [...steps] };
     },
     async inspectNetwork(request, { signal }) {
@@ -42,7 +52,24 @@ export function createConnectionHandler({ cache, planes }: ServerPorts): Service
   };
 }
 
-function parseTarget({ host, port, ...request }: ExplainConnectionRequest) {
+function parseUrl({ url: text, addresses }: ExplainConnectionRequest) {
+  const url = text.length <= MAXIMUM_URL_LENGTH ? URL.parse(text) : null;
+  const scheme = url === null ? undefined : schemes.get(url.protocol);
+  // The text is not quoted, because it may have a password.
+  if (url === null || scheme === undefined)
+    throw invalid("url", "this is not a URL of HTTP or WebSocket", "Write it like https://shop.example.com/cart.");
+  if (addresses.length > MAXIMUM_ADDRESSES || addresses.some((address) => addressToNumber(address) === undefined))
+    throw invalid(
+      "addresses",
+      "these are not addresses of a name",
+      `Give at most ${MAXIMUM_ADDRESSES}, such as 192.0.2.1.`,
+    );
+  const port = Number(url.port || (scheme === "https" ? 443 : 80));
+  const target = parseTarget({ host: url.hostname.replace(/\.$/, ""), port, protocol: "tcp" });
+  return { ...target, url: `${url.origin}${url.pathname}`, scheme, path: url.pathname, addresses };
+}
+
+function parseTarget({ host, port, ...request }: Pick<ExplainConnectionRequest, "host" | "port" | "protocol">) {
   if (!/^[\w.-]{1,253}$/.test(host)) {
     throw invalid("host", `${describe(host)} is neither a name nor an address`, "Write it like db or 10.9.0.5.");
   }

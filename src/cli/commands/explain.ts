@@ -1,4 +1,5 @@
 /** `blixard explain vm`, `node` and `connection` */
+import { lookup } from "node:dns/promises";
 import {
   ConnectionService,
   type ConnectionStep,
@@ -7,7 +8,7 @@ import {
 import { ExplainNodeResponseSchema, ExplainService, ExplainVmResponseSchema } from "#gen/api/blixard/v1/explain_pb.ts";
 import { OUTSIDE, readPortRange } from "#model/network/network-texts.ts";
 import { changeText } from "#view/time.ts";
-import { defineCommand } from "../command.ts";
+import { anyText, defineCommand, repeated } from "../command.ts";
 import { nodeArgument, nodeOptions, vmArgument } from "../node-options.ts";
 import { plainStyle, type StyleName } from "../output/style.ts";
 import type { TableLayout } from "../output/table.ts";
@@ -54,29 +55,47 @@ const marks: Readonly<Record<string, readonly [word: string, style: StyleName]>>
 const WORD_WIDTH = 9;
 
 export const explainConnection = defineCommand({
-  summary: "Explains why a connection in a private network works or fails.",
+  summary: "Explains why a URL, or a connection in a private network, works or fails.",
   description:
-    "Follows a new connection and stops at the first obstacle: the name, the service and its VMs, the rules, the path between the nodes, and whether a program listens. The exit code is 1 if there is an obstacle.",
+    "Follows a new connection and stops at the first obstacle: the name, for a URL the certificate, the route and the proxies, then the service and its VMs, the rules, the path between the nodes, and whether a program listens. The exit code is 1 if there is an obstacle.",
   arguments: {
     from: {
-      description: `The VM that connects, or \`${OUTSIDE}\` for a client of a published service.`,
+      description: `The VM that connects, or \`${OUTSIDE}\` for a client of a published service. A URL needs neither.`,
       complete: "vm",
     },
-    to: { description: "Name or address, and port: `db:5432`, `dns:53/udp` or `db:icmp`." },
+    to: {
+      description: "A URL, or a name or address with a port: `db:5432`, `dns:53/udp` or `db:icmp`.",
+      optional: true,
+    },
   },
-  options: nodeOptions,
+  options: {
+    ...nodeOptions,
+    resolve: repeated(
+      "ADDRESS",
+      "Use this IPv4 address for the URL's name, instead of asking this machine's resolver.",
+      anyText,
+    ),
+  },
   examples: {
     "Why does the application not reach its database?": "blixard explain connection web-1 db:5432",
     "Why do users not reach the service?": "blixard explain connection outside web:8080",
+    "Why does the site not answer?": "blixard explain connection https://shop.example.com/cart",
   },
   readOnly: true,
-  async run({ node, printer }, { from, to }) {
-    const [, host, portText = ""] = /^([^:]+):(.+)$/.exec(to) ?? [];
-    const range = readPortRange(portText);
-    if (host === undefined || range === undefined || range.first !== range.last) {
-      return usageError(`"${to}" is not a name with a port`, "Write it like db:5432, dns:53/udp or db:icmp.");
-    }
-    const request = { vm: from === OUTSIDE ? "" : from, host, port: range.first, protocol: range.protocol };
+  async run({ node, printer }, { from, to }, { resolve }) {
+    const [source, target] = to === undefined ? [OUTSIDE, from] : [from, to];
+    const isUrl = target.includes("://");
+    if (!isUrl && (to === undefined || resolve.length > 0))
+      usageError(
+        `"${target}" is not a URL`,
+        "Write it like https://shop.example.com, or name both ends without --resolve: web-1 db:5432.",
+      );
+    const request = {
+      vm: source === OUTSIDE ? "" : source,
+      ...(isUrl
+        ? { url: target, addresses: resolve.length > 0 ? [...resolve] : await addressesOf(target) }
+        : parseTarget(target)),
+    };
     const response = await node.client(ConnectionService).explainConnection(request);
     await printer.message(ExplainConnectionResponseSchema, response, (layout) => [
       (layout.style ?? plainStyle)("bold", printable(response.summary)),
@@ -86,6 +105,22 @@ export const explainConnection = defineCommand({
     return response.reachable ? undefined : 1;
   },
 });
+
+function parseTarget(text: string) {
+  const [, host, portText = ""] = /^([^:]+):(.+)$/.exec(text) ?? [];
+  const range = readPortRange(portText);
+  if (host === undefined || range === undefined || range.first !== range.last) {
+    return usageError(`"${text}" is not a name with a port`, "Write it like db:5432, dns:53/udp or db:icmp.");
+  }
+  return { host, port: range.first, protocol: range.protocol };
+}
+
+/** A name without an address is one of the findings. The server refuses what is not a URL. */
+async function addressesOf(url: string): Promise<string[]> {
+  const name = URL.parse(url)?.hostname;
+  const found = name ? await lookup(name, { all: true, family: 4 }).catch(() => []) : [];
+  return [...new Set(found.map(({ address }) => address))];
+}
 
 function stepLines(
   { stage, result, message, hint, change }: ConnectionStep,

@@ -142,17 +142,17 @@ export async function planOrder(
     const known = ordered.get(one);
     if (known !== undefined) return known;
     const conflicts = conflictsOf(one);
+    const uses = among(one.uses).filter(({ isDeleted }) => !isDeleted);
+    const waitsOfUses = uses.map(order);
     // An old service goes on serving until the VMs of its successor are ready.
-    const isDeferred =
-      planning.header.deferPruning &&
-      one.untilPruning !== undefined &&
-      conflicts.length > 0 &&
-      conflicts.every(({ holder }) => holder.isDeleted && holder.step !== undefined);
+    const awaitsPruning =
+      conflicts.length > 0 && conflicts.every(({ holder }) => holder.isDeleted && holder.step !== undefined);
+    // A route may need what the deferred change of its service brings.
+    const awaitsUsed = uses.some((used) => !ordered.has(used));
+    const isDeferred = planning.header.deferPruning && one.untilPruning !== undefined && (awaitsPruning || awaitsUsed);
     const wait = firstOf(
       attempt(one.index, () => [
-        ...among(one.uses)
-          .filter(({ isDeleted }) => !isDeleted)
-          .map(order),
+        ...waitsOfUses,
         isDeferred ? "" : makeWayFor(one),
         ...demandsOf(one).map(([pool, amount]) => take(one, pool, amount)),
       ]),

@@ -4,7 +4,7 @@ import { create } from "@bufbuild/protobuf";
 import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
-import { nameOf, type ObjectName, pathOf } from "#kinds/kind.ts";
+import { type Kind, nameOf, type ObjectName, type ObjectOf, pathOf } from "#kinds/kind.ts";
 import { describeObject, objectInUse } from "#kinds/object-errors.ts";
 import { projectKind } from "#kinds/project.ts";
 import { hasRole, type Principal } from "#model/access/principal.ts";
@@ -107,6 +107,8 @@ export function recogniseOtherSets(
 export interface StoredObject extends ObjectName {
   readonly appliedFrom: string;
   readonly vm?: Vm;
+  /** A release sets it, so that the later deletion does not take the release for the change of somebody else. */
+  releasedGeneration?: number;
 }
 
 /** Everything in a project, each before what it uses. The project itself is last. */
@@ -181,6 +183,8 @@ export function transitionOfDeletion(
   const amounts = kind ? pools.ofObject(kind, found) : pools.ofRecord(project, image ? usageOfImage(image) : noUsage);
   const isVolume = object.kind === volumeKind.name;
   const displaced = isVolume ? [] : usersOf(view, object);
+  const isNeeded = displaced.some((user) => targets.has(pathOf(user)));
+  const release = kind && found && releaseOf(object, kind, found);
   return {
     ...deleted,
     held: kind ? heldByObject(kind, found) : [],
@@ -188,8 +192,18 @@ export function transitionOfDeletion(
     growth: growthBetween(amounts, []),
     displaced,
     // A user that stays needs the object until it has the successor.
-    giveWay: () => (displaced.some((user) => targets.has(pathOf(user))) ? undefined : { step }),
+    giveWay: (need) => (isNeeded ? (release && "scope" in need ? { step: release } : undefined) : { step }),
   };
+}
+
+/** A renamed service hands its ports to its successor while a route still names it. */
+function releaseOf(object: StoredObject, kind: Kind, { metadata, spec }: ObjectOf): Step | undefined {
+  if (kind.withoutClaims === undefined) return undefined;
+  const { name, labels, generation } = metadata;
+  const changes = { name, labels, generation, spec: kind.withoutClaims(spec), replace: true };
+  return stepFor("release", object, async ({ objects }, request, signal) => {
+    object.releasedGeneration = (await objects.update(kind, { ...request, ...changes }, signal)).metadata.generation;
+  });
 }
 
 /** @throws BlixardError DELETION_PROTECTED, DISK_WOULD_BE_LOST, OBJECT_IN_USE, PERMISSION_DENIED */
@@ -215,8 +229,10 @@ export function planDeletion(planning: Planning, object: StoredObject): readonly
   const volume = kind.name === volumeKind.name ? view.object(volumeKind, object.project, object.name) : undefined;
   const lostDisks = volume === undefined || !dataOf(volume).hasData ? [] : [object.name];
   if (lostDisks.length > 0 && !header.deleteDisks) throw wouldLoseData(`${describeObject(object)} with its data`);
-  const named = { name: object.name, generation: found?.metadata.generation };
-  const write: Step["write"] = ({ objects }, request, signal) => objects.delete(kind, { ...request, ...named }, signal);
+  const write: Step["write"] = ({ objects }, request, signal) => {
+    const generation = object.releasedGeneration ?? found?.metadata.generation;
+    return objects.delete(kind, { ...request, name: object.name, generation }, signal);
+  };
   return [stepFor("delete", object, write, { lostDisks })];
 }
 

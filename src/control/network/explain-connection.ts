@@ -6,10 +6,15 @@
 import { causeChain } from "#base/errors.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import type { NodePlanes } from "#network/network-plane.ts";
+import { inspectNetwork, type NetworkOnNode } from "./inspect-network.ts";
+import { planRequest, type RequestEntrance, type WantedRequest } from "./plan-request.ts";
 import {
   blocked,
+  listed,
+  type View,
   command,
   passed,
+  planWay,
   portText,
   type Step,
   type Target,
@@ -25,13 +30,74 @@ export interface ExplainedConnection {
 
 /** Only this many VMs of a service are tested. Rules are checked for all of them. */
 const MAXIMUM_TESTED_TARGETS = 8;
+const MAXIMUM_PROBLEMS_SHOWN = 5;
 
 export async function explainConnection(
+  planes: NodePlanes,
+  view: View,
+  wanted: WantedConnection,
+  signal: AbortSignal,
+): Promise<ExplainedConnection> {
+  const way = planWay(view, wanted);
+  const target = wanted.protocol === "icmp" ? wanted.host : `${wanted.host}:${portText(wanted)}`;
+  return conclude(wanted, target, [...way.steps, ...(await testTargets(planes, wanted, way, signal))]);
+}
+
+/** It sends no request, because that could have an effect on the application. */
+export async function explainRequest(
+  planes: NodePlanes,
+  view: View,
+  wanted: WantedRequest & { readonly url: string },
+  nowMs: number,
+  signal: AbortSignal,
+): Promise<ExplainedConnection> {
+  const { entrance, ...way } = planRequest(view, wanted, nowMs);
+  if (entrance === undefined)
+    return conclude(wanted, wanted.url, [...way.steps, ...(await testTargets(planes, wanted, way, signal))]);
+  const [{ nodes }, tested] = await Promise.all([
+    inspectNetwork(planes, () => view, entrance.network, signal),
+    testTargets(planes, { ...wanted, source: OUTSIDE }, way, signal),
+  ]);
+  const proxies = judgeProxies(view, entrance, nodes);
+  const rest = tested.filter(({ message }) => !proxies.some((step) => step.message === message));
+  return conclude(wanted, wanted.url, [...way.steps, ...proxies, ...(proxies.some(isBlocked) ? [] : rest)]);
+}
+
+function judgeProxies(
+  view: View,
+  { network, nodeIds, floatingAddress }: RequestEntrance,
+  all: readonly NetworkOnNode[],
+): readonly Step[] {
+  const hint = `${command(network.metadata.project, `network check ${network.metadata.name}`)} shows the problems of all nodes.`;
+  const holders = all.filter(({ floatingAddresses }) => floatingAddresses.includes(floatingAddress ?? ""));
+  if (floatingAddress !== undefined && holders.length === 0)
+    return [blocked("proxy", `no node reports that it has the floating address ${floatingAddress}`, hint)];
+  const lostId = nodeIds.find((id) => view.node(id)?.alive === false);
+  if (lostId !== undefined)
+    return [
+      blocked(
+        "proxy",
+        `the name leads to ${lostId}, which is lost`,
+        "Remove its address from the name, or use a floating address.",
+      ),
+    ];
+  const called = all.filter((node) => holders.includes(node) || nodeIds.includes(node.nodeId));
+  const nodes = called.length > 0 ? called : all;
+  const messages = nodes.flatMap(({ nodeId, problems }) => problems.map((problem) => `on ${nodeId}, ${problem}`));
+  if (messages.length === 0)
+    return [passed("proxy", `the proxy reports no problem on ${listed(nodes.map(({ nodeId }) => nodeId))}`)];
+  return messages
+    .slice(0, MAXIMUM_PROBLEMS_SHOWN)
+    .map((message) => ({ stage: "proxy", result: "unknown", message, hint }));
+}
+
+/** Returns the steps of the target that fares worst. */
+async function testTargets(
   planes: NodePlanes,
   wanted: WantedConnection,
   way: Way,
   signal: AbortSignal,
-): Promise<ExplainedConnection> {
+): Promise<readonly Step[]> {
   const refused = way.targets.find(({ steps }) => steps.some(isBlocked));
   const tested = await Promise.all(
     (refused === undefined ? way.targets.slice(0, MAXIMUM_TESTED_TARGETS) : []).map(async (target) => [
@@ -41,16 +107,18 @@ export async function explainConnection(
   );
   const worst =
     refused?.steps ?? tested.find((own) => own.some(isBlocked)) ?? tested.find((own) => own.some(isUnknown));
-  const steps = [...way.steps, ...(worst ?? tested[0] ?? [])];
-  return { reachable: !steps.some(isBlocked), summary: summarize(wanted, steps), steps };
+  return worst ?? tested[0] ?? [];
+}
+
+function conclude(wanted: WantedConnection, target: string, steps: readonly Step[]): ExplainedConnection {
+  return { reachable: !steps.some(isBlocked), summary: summarize(wanted, target, steps), steps };
 }
 
 const isBlocked = ({ result }: Step): boolean => result === "blocked";
 const isUnknown = ({ result }: Step): boolean => result === "unknown";
 
-function summarize(wanted: WantedConnection, steps: readonly Step[]): string {
+function summarize(wanted: WantedConnection, target: string, steps: readonly Step[]): string {
   const source = wanted.source === OUTSIDE ? "a client outside" : wanted.source.intent.name;
-  const target = wanted.protocol === "icmp" ? wanted.host : `${wanted.host}:${portText(wanted)}`;
   const obstacle = steps.find(isBlocked);
   const doubt = steps.find(isUnknown);
   if (obstacle !== undefined) return `${source} cannot reach ${target}: ${obstacle.summary ?? obstacle.message}`;

@@ -34,7 +34,18 @@ export interface WantedConnection {
 }
 
 export interface Step {
-  readonly stage: "source" | "name" | "service" | "target" | "rule" | "node" | "path" | "port";
+  readonly stage:
+    | "source"
+    | "name"
+    | "tls"
+    | "route"
+    | "proxy"
+    | "service"
+    | "target"
+    | "rule"
+    | "node"
+    | "path"
+    | "port";
   readonly result: "passed" | "blocked" | "unknown";
   readonly message: string;
   /** This is a short form of a long message. */
@@ -58,7 +69,7 @@ export interface Target {
   readonly steps: readonly Step[];
 }
 
-type View = KindView & Pick<StoreView, "findVm">;
+export type View = KindView & Pick<StoreView, "findVm">;
 type Named = { readonly service: ObjectOf<Service> } | { readonly vm: Vm };
 
 const MAXIMUM_NAMED = 3;
@@ -215,16 +226,34 @@ function wayToService(
     "name",
     `${wanted.host} is service ${name}${isInside ? `, at ${address}` : ", which is published"}`,
   );
-  const stop = (message: string, hint: string): Way =>
-    end(step, { ...blocked("service", message, hint), change: object.metadata.updated });
   if (isInside && wanted.protocol === "icmp")
     return end(step, passed("service", "the node answers a ping of a service, even if no VM takes connections"));
   const ports = isInside ? service.ports : entrancesOf(service);
   const port = ports.find((each) => each.protocol === wanted.protocol && each.port === wanted.port)?.targetPort;
   if (port === undefined) {
     const own = ports.map(portText).join(" or ");
-    return stop(`service ${name} answers at port ${own}, not at ${portText(wanted)}`, `Connect to port ${own}.`);
+    const refusal = blocked(
+      "service",
+      `service ${name} answers at port ${own}, not at ${portText(wanted)}`,
+      `Connect to port ${own}.`,
+    );
+    return end(step, { ...refusal, change: object.metadata.updated });
   }
+  const rest = wayToMembers(view, network, { ...wanted, port }, object);
+  return { ...rest, steps: [step, ...rest.steps] };
+}
+
+/** @param wanted has the port of the VMs */
+export function wayToMembers(
+  view: View,
+  network: ObjectOf<Network>,
+  wanted: WantedConnection,
+  object: ObjectOf<Service>,
+): Way {
+  const service = serviceOf(object);
+  const { name } = service;
+  const stop = (message: string, hint: string): Way =>
+    end({ ...blocked("service", message, hint), change: object.metadata.updated });
   const selected = vmsIn(view, network)
     .filter(({ intent }) => selects(service.selector, intent.spec.labels))
     .toArray();
@@ -246,8 +275,8 @@ function wayToService(
     `service ${name} sends it to ${names}${problems === "" ? "" : `, but not to ${problems}`}`,
   );
   const rules = rulesOf(view, network);
-  const targets = serving.map((vm) => targetOf(rules, network, { ...wanted, port }, vm));
-  return { steps: [step, members], targets };
+  const targets = serving.map((vm) => targetOf(rules, network, wanted, vm));
+  return { steps: [members], targets };
 }
 
 function rulesOf(view: View, { metadata }: ObjectOf<Network>) {
@@ -312,7 +341,7 @@ export function portText({ protocol, port }: Pick<WantedConnection, "protocol" |
   return portRangeText({ protocol, first: port, last: port });
 }
 
-const listed = (items: readonly string[]): string => listFirst(items, MAXIMUM_NAMED);
+export const listed = (items: readonly string[]): string => listFirst(items, MAXIMUM_NAMED);
 
 export function command(project: string, words: string): string {
   return `\`blixard ${words}${projectOption(project)}\``;

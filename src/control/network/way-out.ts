@@ -34,7 +34,7 @@ export function planWayOut(
     case "node":
       return blocked(
         "guests never reach a node, not even its published ports",
-        "Put both VMs in one private network, or use a service at its floating address and port.",
+        "Put both VMs in one private network, or use a route, or a service at its floating address.",
       );
     case "closed":
       return blocked(

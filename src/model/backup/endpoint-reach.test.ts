@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { reaches, refuseEndpoint } from "./endpoint-reach.ts";
 
-const cluster = { nodeAddresses: ["192.0.2.1", "10.0.0.1"], tunnelPorts: [], floatingPorts: [] };
+const cluster = { nodeAddresses: ["192.0.2.1", "10.0.0.1"], tunnelPorts: [], servedPorts: [] };
 
 test("an S3 endpoint needs a wider reach for private addresses and nodes, and is never a metadata service", () => {
   const wanted = {

@@ -17,7 +17,7 @@ export interface EndpointBounds {
 
 /** Unspecified, mapped to IPv4, link-local, multicast, and the metadata services of Amazon and Google. */
 const CLOSED_IPV6 = /^(?:::(?!1$)|fe[89ab].:|ff..:|fd00:ec2:|fd20:ce:)/;
-const NO_CLUSTER = { nodeAddresses: [], tunnelPorts: [], floatingPorts: [] };
+const NO_CLUSTER = { nodeAddresses: [], tunnelPorts: [], servedPorts: [] };
 
 /**
  * Undefined: the node may connect. The errors do not name the address, which may be that of a node.

@@ -21,17 +21,17 @@ export interface ClusterAddresses {
   readonly nodeAddresses: readonly string[];
   /** UDP. */
   readonly tunnelPorts: readonly number[];
-  /** Services answer on these ports of their floating addresses. */
-  readonly floatingPorts: readonly FloatingPort[];
+  /** Services and routes answer here, so these ports count like those of any machine. Their addresses' others do not. */
+  readonly servedPorts: readonly ServedPort[];
 }
 
-export interface FloatingPort {
+export interface ServedPort {
   readonly address: string;
   readonly protocol: "tcp" | "udp";
   readonly port: number;
 }
 
-export function floatingPortsOf(service: NetworkService): readonly FloatingPort[] {
+export function floatingPortsOf(service: NetworkService): readonly ServedPort[] {
   return entrancesOf(service).flatMap(({ floatingAddress: address, protocol, port }) =>
     address === undefined ? [] : [{ address, protocol, port }],
   );
@@ -74,15 +74,15 @@ export function entrancesOf({
 
 /** Returns why the kernel refuses a connection, if it does. The host's resolvers answer at port 53 in any case. */
 export function findEgressObstacle(
-  { nodeAddresses, tunnelPorts, floatingPorts }: ClusterAddresses,
+  { nodeAddresses, tunnelPorts, servedPorts }: ClusterAddresses,
   ranges: readonly string[],
   { address, protocol, port }: { readonly address: string; readonly protocol: string; readonly port: number },
 ): "tunnel" | "closed" | "node" | "private" | undefined {
   const isIn = (list: readonly string[]): boolean => list.some((range) => isWithin(`${address}/32`, range));
-  const floating = floatingPorts.filter((each) => each.address === address);
+  const served = servedPorts.filter((each) => each.address === address);
   if (protocol === "udp" && tunnelPorts.includes(port)) return "tunnel";
   if (isIn(CLOSED_RANGES)) return "closed";
-  if (nodeAddresses.includes(address)) return "node";
-  if (floating.length > 0 && !floating.some((each) => each.protocol === protocol && each.port === port)) return "node";
+  const isNode = nodeAddresses.includes(address) || served.length > 0;
+  if (isNode && !served.some((each) => each.protocol === protocol && each.port === port)) return "node";
   return isIn(PRIVATE_RANGES) && !isIn(ranges) ? "private" : undefined;
 }

@@ -69,7 +69,7 @@ const RESOLVER_INTERVAL_MS = 1_000;
 const clusterSchema = z.object({
   nodeAddresses: z.array(z.string()),
   tunnelPorts: z.array(z.int()),
-  floatingPorts: z.array(z.object({ address: z.string(), protocol: z.enum(["tcp", "udp"]), port: z.int() })),
+  servedPorts: z.array(z.object({ address: z.string(), protocol: z.enum(["tcp", "udp"]), port: z.int() })),
 });
 
 export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
@@ -103,7 +103,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
     const { nameServers } = readHostResolver(etcDir);
     const groups = [...changedGroups];
     const ranges = new Map([...groups.map((id) => [id, []] as const), ...rangesByGroup(programs.values())]);
-    const known = cluster ?? { nodeAddresses: [], tunnelPorts: [], floatingPorts: [] };
+    const known = cluster ?? { nodeAddresses: [], tunnelPorts: [], servedPorts: [] };
     changedGroups.clear();
     try {
       const { code, stderr } = await runNft(["-f", "-"], planEgressRules({ ...known, suffix, nameServers, ranges }));

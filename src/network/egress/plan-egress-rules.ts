@@ -37,11 +37,10 @@ export interface EgressRules extends ClusterAddresses {
 
 /** Input for `nft -f`, which is one transaction. */
 export function planEgressRules(rules: EgressRules): string {
-  const { suffix, nameServers, nodeAddresses, tunnelPorts, floatingPorts, ranges } = rules;
+  const { suffix, nameServers, nodeAddresses, tunnelPorts, servedPorts, ranges } = rules;
   const refuse = `goto refuse_${suffix}`;
   const outside = `goto outside_${suffix}`;
-  const floating = floatingPorts.map(({ address }) => address);
-  const services = floatingPorts.map(({ address, protocol, port }) => `${address} . ${protocol} . ${port}`);
+  const served = servedPorts.map(({ address, protocol, port }) => `${address} . ${protocol} . ${port}`);
   const { ipv4 = [], ipv6 = [] } = Object.groupBy(
     nameServers.map((server) => server.replace(/%.*/, "")),
     (server) => (server.includes(":") ? "ipv6" : "ipv4"),
@@ -71,10 +70,9 @@ export function planEgressRules(rules: EgressRules): string {
       // At any machine, because a node that has just joined would accept packets with this node's address.
       ...match("udp dport", tunnelPorts, refuse),
       ...match("ip daddr", CLOSED_RANGES, refuse),
-      ...match("ip daddr", nodeAddresses, refuse),
+      ...match("ip daddr . meta l4proto . th dport", served, outside),
       // A floating address is an address of a node, whose other programs answer there too.
-      ...match("ip daddr . meta l4proto . th dport", services, outside),
-      ...match("ip daddr", floating, refuse),
+      ...match("ip daddr", [...nodeAddresses, ...servedPorts.map(({ address }) => address)], refuse),
       `fib daddr type { local, broadcast, anycast, multicast } ${refuse}`,
       outside,
     ],

@@ -22,6 +22,7 @@ const kindGroups: Readonly<Record<string, Group>> = {
   rule: "Networking",
   certificate: "Networking",
   service: "Networking",
+  route: "Networking",
 };
 
 const links: readonly Entry[] = [

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/connection.proto.
  */
 export const file_blixard_v1_connection: GenFile = /*@__PURE__*/
-  fileDesc("ChtibGl4YXJkL3YxL2Nvbm5lY3Rpb24ucHJvdG8SCmJsaXhhcmQudjEiZQoYRXhwbGFpbkNvbm5lY3Rpb25SZXF1ZXN0EgoKAnZtGAEgASgJEg8KB3Byb2plY3QYAiABKAkSDAoEaG9zdBgDIAEoCRIMCgRwb3J0GAQgASgNEhAKCHByb3RvY29sGAUgASgJImoKGUV4cGxhaW5Db25uZWN0aW9uUmVzcG9uc2USEQoJcmVhY2hhYmxlGAEgASgIEg8KB3N1bW1hcnkYAiABKAkSKQoFc3RlcHMYAyADKAsyGi5ibGl4YXJkLnYxLkNvbm5lY3Rpb25TdGVwInIKDkNvbm5lY3Rpb25TdGVwEg0KBXN0YWdlGAEgASgJEg4KBnJlc3VsdBgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEgwKBGhpbnQYBCABKAkSIgoGY2hhbmdlGAUgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2UiNgoVSW5zcGVjdE5ldHdvcmtSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCSJ2ChZJbnNwZWN0TmV0d29ya1Jlc3BvbnNlEigKBW5vZGVzGAEgAygLMhkuYmxpeGFyZC52MS5OZXR3b3JrT25Ob2RlEh8KBWZsb3dzGAIgAygLMhAuYmxpeGFyZC52MS5GbG93EhEKCXRydW5jYXRlZBgDIAEoCCJgCg1OZXR3b3JrT25Ob2RlEg8KB25vZGVfaWQYASABKAkSEAoIdm1fY291bnQYAiABKA0SEAoIcHJvYmxlbXMYAyADKAkSGgoSZmxvYXRpbmdfYWRkcmVzc2VzGAQgAygJIncKBEZsb3cSDgoGc291cmNlGAEgASgJEg4KBnRhcmdldBgCIAEoCRIQCghwcm90b2NvbBgDIAEoCRIMCgRwb3J0GAQgASgNEg8KB3JlZnVzZWQYBSABKAgSDwoHcGFja2V0cxgGIAEoBBINCgVieXRlcxgHIAEoBDLeAQoRQ29ubmVjdGlvblNlcnZpY2USaAoRRXhwbGFpbkNvbm5lY3Rpb24SJC5ibGl4YXJkLnYxLkV4cGxhaW5Db25uZWN0aW9uUmVxdWVzdBolLmJsaXhhcmQudjEuRXhwbGFpbkNvbm5lY3Rpb25SZXNwb25zZSIG+soYAggCEl8KDkluc3BlY3ROZXR3b3JrEiEuYmxpeGFyZC52MS5JbnNwZWN0TmV0d29ya1JlcXVlc3QaIi5ibGl4YXJkLnYxLkluc3BlY3ROZXR3b3JrUmVzcG9uc2UiBvrKGAIIAmIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_object]);
+  fileDesc("ChtibGl4YXJkL3YxL2Nvbm5lY3Rpb24ucHJvdG8SCmJsaXhhcmQudjEihQEKGEV4cGxhaW5Db25uZWN0aW9uUmVxdWVzdBIKCgJ2bRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEgwKBGhvc3QYAyABKAkSDAoEcG9ydBgEIAEoDRIQCghwcm90b2NvbBgFIAEoCRILCgN1cmwYBiABKAkSEQoJYWRkcmVzc2VzGAcgAygJImoKGUV4cGxhaW5Db25uZWN0aW9uUmVzcG9uc2USEQoJcmVhY2hhYmxlGAEgASgIEg8KB3N1bW1hcnkYAiABKAkSKQoFc3RlcHMYAyADKAsyGi5ibGl4YXJkLnYxLkNvbm5lY3Rpb25TdGVwInIKDkNvbm5lY3Rpb25TdGVwEg0KBXN0YWdlGAEgASgJEg4KBnJlc3VsdBgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEgwKBGhpbnQYBCABKAkSIgoGY2hhbmdlGAUgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2UiNgoVSW5zcGVjdE5ldHdvcmtSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCSJ2ChZJbnNwZWN0TmV0d29ya1Jlc3BvbnNlEigKBW5vZGVzGAEgAygLMhkuYmxpeGFyZC52MS5OZXR3b3JrT25Ob2RlEh8KBWZsb3dzGAIgAygLMhAuYmxpeGFyZC52MS5GbG93EhEKCXRydW5jYXRlZBgDIAEoCCJgCg1OZXR3b3JrT25Ob2RlEg8KB25vZGVfaWQYASABKAkSEAoIdm1fY291bnQYAiABKA0SEAoIcHJvYmxlbXMYAyADKAkSGgoSZmxvYXRpbmdfYWRkcmVzc2VzGAQgAygJIncKBEZsb3cSDgoGc291cmNlGAEgASgJEg4KBnRhcmdldBgCIAEoCRIQCghwcm90b2NvbBgDIAEoCRIMCgRwb3J0GAQgASgNEg8KB3JlZnVzZWQYBSABKAgSDwoHcGFja2V0cxgGIAEoBBINCgVieXRlcxgHIAEoBDLeAQoRQ29ubmVjdGlvblNlcnZpY2USaAoRRXhwbGFpbkNvbm5lY3Rpb24SJC5ibGl4YXJkLnYxLkV4cGxhaW5Db25uZWN0aW9uUmVxdWVzdBolLmJsaXhhcmQudjEuRXhwbGFpbkNvbm5lY3Rpb25SZXNwb25zZSIG+soYAggCEl8KDkluc3BlY3ROZXR3b3JrEiEuYmxpeGFyZC52MS5JbnNwZWN0TmV0d29ya1JlcXVlc3QaIi5ibGl4YXJkLnYxLkluc3BlY3ROZXR3b3JrUmVzcG9uc2UiBvrKGAIIAmIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_object]);
 
 /**
  * @generated from message blixard.v1.ExplainConnectionRequest
@@ -51,6 +51,20 @@ export type ExplainConnectionRequest = Message<"blixard.v1.ExplainConnectionRequ
    * @generated from field: string protocol = 5;
    */
   protocol: string;
+
+  /**
+   * Follows a request through a route. It replaces `host`, `port` and `protocol`.
+   *
+   * @generated from field: string url = 6;
+   */
+  url: string;
+
+  /**
+   * The IPv4 addresses that the caller has found for the URL's name, at most 32. The server resolves no names.
+   *
+   * @generated from field: repeated string addresses = 7;
+   */
+  addresses: string[];
 };
 
 /**
@@ -98,7 +112,7 @@ export const ExplainConnectionResponseSchema: GenMessage<ExplainConnectionRespon
  */
 export type ConnectionStep = Message<"blixard.v1.ConnectionStep"> & {
   /**
-   * "source", "name", "service", "target", "rule", "node", "path" or "port".
+   * "source", "name", "tls", "route", "proxy", "service", "target", "rule", "node", "path" or "port".
    *
    * @generated from field: string stage = 1;
    */

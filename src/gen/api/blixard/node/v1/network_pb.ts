@@ -11,7 +11,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/network.proto.
  */
 export const file_blixard_node_v1_network: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxItECCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKhAQoLTmV0d29ya1BlZXISDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0SHQoVd2lyZV9ndWFyZF9wdWJsaWNfa2V5GAQgASgJEhcKD3dpcmVfZ3VhcmRfcG9ydBgFIAEoDRISCgppc19oZWFsdGh5GAYgASgIEhYKDmhvc3RfYWRkcmVzc2VzGAcgAygJIjgKDU5vZGVBZGRyZXNzZXMSEQoJYWRkcmVzc2VzGAEgAygJEhQKDHR1bm5lbF9wb3J0cxgCIAMoDSIoChJSZWFkTmV0d29ya1JlcXVlc3QSEgoKbmV0d29ya19pZBgBIAEoCSLJAQoTUmVhZE5ldHdvcmtSZXNwb25zZRIPCgdwcmVzZW50GAEgASgIEhAKCHByb2JsZW1zGAIgAygJEigKBWZsb3dzGAMgAygLMhkuYmxpeGFyZC5ub2RlLnYxLlNlZW5GbG93EhQKDGlzX3RydW5jYXRlZBgEIAEoCBIxCgVwYXRocxgFIAMoCzIiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZRIcChRmbG9hdGluZ19zZXJ2aWNlX2lkcxgGIAMoCSKLAQoIU2VlbkZsb3cSFgoOc291cmNlX2FkZHJlc3MYASABKAkSFgoOdGFyZ2V0X2FkZHJlc3MYAiABKAkSEAoIcHJvdG9jb2wYAyABKAkSDAoEcG9ydBgEIAEoDRIPCgd2ZXJkaWN0GAUgASgJEg8KB3BhY2tldHMYBiABKAESDQoFYnl0ZXMYByABKAEiNwoQUHJvYmVQYXRoUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkiRAoRUHJvYmVQYXRoUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRINCgVzdGF0ZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIjsKFlByb2JlQ2hhbGxlbmdlc1JlcXVlc3QSDQoFaG9zdHMYASADKAkSEgoKdGh1bWJwcmludBgCIAEoCSI7ChdQcm9iZUNoYWxsZW5nZXNSZXNwb25zZRIUCgdwcm9ibGVtGAEgASgJSACIAQFCCgoIX3Byb2JsZW0iLwoQUHJvYmVQb3J0UmVxdWVzdBINCgV2bV9pZBgBIAEoCRIMCgRwb3J0GAIgASgNIiIKEVByb2JlUG9ydFJlc3BvbnNlEg0KBXN0YXRlGAEgASgJMpwDChJOb2RlTmV0d29ya1NlcnZpY2USYAoLUmVhZE5ldHdvcmsSIy5ibGl4YXJkLm5vZGUudjEuUmVhZE5ldHdvcmtSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVzcG9uc2UiBvrKGAIIBhJaCglQcm9iZVBhdGgSIS5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZSIG+soYAggGEmwKD1Byb2JlQ2hhbGxlbmdlcxInLmJsaXhhcmQubm9kZS52MS5Qcm9iZUNoYWxsZW5nZXNSZXF1ZXN0GiguYmxpeGFyZC5ub2RlLnYxLlByb2JlQ2hhbGxlbmdlc1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQb3J0EiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQb3J0UmVzcG9uc2UiBvrKGAIIBmIGcHJvdG8z", [file_blixard_v1_method_rules]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxItECCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKhAQoLTmV0d29ya1BlZXISDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0SHQoVd2lyZV9ndWFyZF9wdWJsaWNfa2V5GAQgASgJEhcKD3dpcmVfZ3VhcmRfcG9ydBgFIAEoDRISCgppc19oZWFsdGh5GAYgASgIEhYKDmhvc3RfYWRkcmVzc2VzGAcgAygJInEKDU5vZGVBZGRyZXNzZXMSEQoJYWRkcmVzc2VzGAEgAygJEhQKDHR1bm5lbF9wb3J0cxgCIAMoDRI3Cg9yb3V0ZV9saXN0ZW5lcnMYAyADKAsyHi5ibGl4YXJkLm5vZGUudjEuUm91dGVMaXN0ZW5lciI+Cg1Sb3V0ZUxpc3RlbmVyEg4KBnNjaGVtZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0iKAoSUmVhZE5ldHdvcmtSZXF1ZXN0EhIKCm5ldHdvcmtfaWQYASABKAkiyQEKE1JlYWROZXR3b3JrUmVzcG9uc2USDwoHcHJlc2VudBgBIAEoCBIQCghwcm9ibGVtcxgCIAMoCRIoCgVmbG93cxgDIAMoCzIZLmJsaXhhcmQubm9kZS52MS5TZWVuRmxvdxIUCgxpc190cnVuY2F0ZWQYBCABKAgSMQoFcGF0aHMYBSADKAsyIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVzcG9uc2USHAoUZmxvYXRpbmdfc2VydmljZV9pZHMYBiADKAkiiwEKCFNlZW5GbG93EhYKDnNvdXJjZV9hZGRyZXNzGAEgASgJEhYKDnRhcmdldF9hZGRyZXNzGAIgASgJEhAKCHByb3RvY29sGAMgASgJEgwKBHBvcnQYBCABKA0SDwoHdmVyZGljdBgFIAEoCRIPCgdwYWNrZXRzGAYgASgBEg0KBWJ5dGVzGAcgASgBIjcKEFByb2JlUGF0aFJlcXVlc3QSEgoKbmV0d29ya19pZBgBIAEoCRIPCgdub2RlX2lkGAIgASgJIkQKEVByb2JlUGF0aFJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSDQoFc3RhdGUYAiABKAkSDwoHbWVzc2FnZRgDIAEoCSI7ChZQcm9iZUNoYWxsZW5nZXNSZXF1ZXN0Eg0KBWhvc3RzGAEgAygJEhIKCnRodW1icHJpbnQYAiABKAkiOwoXUHJvYmVDaGFsbGVuZ2VzUmVzcG9uc2USFAoHcHJvYmxlbRgBIAEoCUgAiAEBQgoKCF9wcm9ibGVtIi8KEFByb2JlUG9ydFJlcXVlc3QSDQoFdm1faWQYASABKAkSDAoEcG9ydBgCIAEoDSIiChFQcm9iZVBvcnRSZXNwb25zZRINCgVzdGF0ZRgBIAEoCTKcAwoSTm9kZU5ldHdvcmtTZXJ2aWNlEmAKC1JlYWROZXR3b3JrEiMuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5SZWFkTmV0d29ya1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQYXRoEiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVzcG9uc2UiBvrKGAIIBhJsCg9Qcm9iZUNoYWxsZW5nZXMSJy5ibGl4YXJkLm5vZGUudjEuUHJvYmVDaGFsbGVuZ2VzUmVxdWVzdBooLmJsaXhhcmQubm9kZS52MS5Qcm9iZUNoYWxsZW5nZXNSZXNwb25zZSIG+soYAggGEloKCVByb2JlUG9ydBIhLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBvcnRSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlc3BvbnNlIgb6yhgCCAZiBnByb3RvMw", [file_blixard_v1_method_rules]);
 
 /**
  * A VM in a network. Nodes get it with the network.
@@ -167,6 +167,11 @@ export type NodeAddresses = Message<"blixard.node.v1.NodeAddresses"> & {
    * @generated from field: repeated uint32 tunnel_ports = 2;
    */
   tunnelPorts: number[];
+
+  /**
+   * @generated from field: repeated blixard.node.v1.RouteListener route_listeners = 3;
+   */
+  routeListeners: RouteListener[];
 };
 
 /**
@@ -175,6 +180,33 @@ export type NodeAddresses = Message<"blixard.node.v1.NodeAddresses"> & {
  */
 export const NodeAddressesSchema: GenMessage<NodeAddresses> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_network, 2);
+
+/**
+ * @generated from message blixard.node.v1.RouteListener
+ */
+export type RouteListener = Message<"blixard.node.v1.RouteListener"> & {
+  /**
+   * @generated from field: string scheme = 1;
+   */
+  scheme: string;
+
+  /**
+   * @generated from field: string address = 2;
+   */
+  address: string;
+
+  /**
+   * @generated from field: uint32 port = 3;
+   */
+  port: number;
+};
+
+/**
+ * Describes the message blixard.node.v1.RouteListener.
+ * Use `create(RouteListenerSchema)` to create a new message.
+ */
+export const RouteListenerSchema: GenMessage<RouteListener> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 3);
 
 /**
  * @generated from message blixard.node.v1.ReadNetworkRequest
@@ -191,7 +223,7 @@ export type ReadNetworkRequest = Message<"blixard.node.v1.ReadNetworkRequest"> &
  * Use `create(ReadNetworkRequestSchema)` to create a new message.
  */
 export const ReadNetworkRequestSchema: GenMessage<ReadNetworkRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 3);
+  messageDesc(file_blixard_node_v1_network, 4);
 
 /**
  * @generated from message blixard.node.v1.ReadNetworkResponse
@@ -235,7 +267,7 @@ export type ReadNetworkResponse = Message<"blixard.node.v1.ReadNetworkResponse">
  * Use `create(ReadNetworkResponseSchema)` to create a new message.
  */
 export const ReadNetworkResponseSchema: GenMessage<ReadNetworkResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 4);
+  messageDesc(file_blixard_node_v1_network, 5);
 
 /**
  * @generated from message blixard.node.v1.SeenFlow
@@ -282,7 +314,7 @@ export type SeenFlow = Message<"blixard.node.v1.SeenFlow"> & {
  * Use `create(SeenFlowSchema)` to create a new message.
  */
 export const SeenFlowSchema: GenMessage<SeenFlow> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 5);
+  messageDesc(file_blixard_node_v1_network, 6);
 
 /**
  * @generated from message blixard.node.v1.ProbePathRequest
@@ -304,7 +336,7 @@ export type ProbePathRequest = Message<"blixard.node.v1.ProbePathRequest"> & {
  * Use `create(ProbePathRequestSchema)` to create a new message.
  */
 export const ProbePathRequestSchema: GenMessage<ProbePathRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 6);
+  messageDesc(file_blixard_node_v1_network, 7);
 
 /**
  * @generated from message blixard.node.v1.ProbePathResponse
@@ -331,7 +363,7 @@ export type ProbePathResponse = Message<"blixard.node.v1.ProbePathResponse"> & {
  * Use `create(ProbePathResponseSchema)` to create a new message.
  */
 export const ProbePathResponseSchema: GenMessage<ProbePathResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 7);
+  messageDesc(file_blixard_node_v1_network, 8);
 
 /**
  * @generated from message blixard.node.v1.ProbeChallengesRequest
@@ -353,7 +385,7 @@ export type ProbeChallengesRequest = Message<"blixard.node.v1.ProbeChallengesReq
  * Use `create(ProbeChallengesRequestSchema)` to create a new message.
  */
 export const ProbeChallengesRequestSchema: GenMessage<ProbeChallengesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 8);
+  messageDesc(file_blixard_node_v1_network, 9);
 
 /**
  * @generated from message blixard.node.v1.ProbeChallengesResponse
@@ -372,7 +404,7 @@ export type ProbeChallengesResponse = Message<"blixard.node.v1.ProbeChallengesRe
  * Use `create(ProbeChallengesResponseSchema)` to create a new message.
  */
 export const ProbeChallengesResponseSchema: GenMessage<ProbeChallengesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 9);
+  messageDesc(file_blixard_node_v1_network, 10);
 
 /**
  * @generated from message blixard.node.v1.ProbePortRequest
@@ -394,7 +426,7 @@ export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
  * Use `create(ProbePortRequestSchema)` to create a new message.
  */
 export const ProbePortRequestSchema: GenMessage<ProbePortRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 10);
+  messageDesc(file_blixard_node_v1_network, 11);
 
 /**
  * @generated from message blixard.node.v1.ProbePortResponse
@@ -411,7 +443,7 @@ export type ProbePortResponse = Message<"blixard.node.v1.ProbePortResponse"> & {
  * Use `create(ProbePortResponseSchema)` to create a new message.
  */
 export const ProbePortResponseSchema: GenMessage<ProbePortResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 11);
+  messageDesc(file_blixard_node_v1_network, 12);
 
 /**
  * The private networks of the node that is called. src/network/network-plane.ts describes the values.
