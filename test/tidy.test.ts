@@ -49,7 +49,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "gen/store",
   ],
   guardian: ["telemetry/system-clock.ts", "model", "process", ...SIGNALS],
-  network: ["model", "process", "telemetry/system-clock.ts", ...SIGNALS],
+  network: ["model", "trace", "process", "telemetry/system-clock.ts", ...SIGNALS],
   runtime: ["model", "trace", "process", "nbd", "guardian", "network", ...SIGNALS],
   image: ["model", "process", ...SIGNALS],
   backup: ["model", "process", "nbd", "telemetry/system-clock.ts"],

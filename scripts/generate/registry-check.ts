@@ -19,6 +19,7 @@ const subsystems = [
   "store",
   "image",
   "network",
+  "edge",
   "project",
   "backup",
   "volume",
@@ -144,7 +145,9 @@ function checkDuplicates(named: Named, report: Report): void {
 function checkMetric(metric: RegistryMetric, perVm: ReadonlySet<string>, report: Report): void {
   checkBuckets(metric, report);
   const vmAttributes = metric.attributes.filter(({ name }) => perVm.has(name)).map(({ name }) => name);
-  if (vmAttributes.length > 0 && (!metric.perVm || metric.instrument === "histogram")) {
+  // A histogram for every VM would multiply the page. Only VMs that get requests have this one, and the edge limits it.
+  const isTooLarge = metric.instrument === "histogram" && metric.name !== "http.server.request.duration";
+  if (vmAttributes.length > 0 && (!metric.perVm || isTooLarge)) {
     report(
       "per_vm_attribute",
       metric,

@@ -12,6 +12,7 @@ export type TaskName =
   | "control_loop"
   | "disk_copy"
   | "disk_scrub"
+  | "edge_traffic"
   | "egress_rules"
   | "election"
   | "floating_address"

@@ -21,6 +21,7 @@ import { ruleKind, ruleOf } from "./rule.ts";
 import { claimOfServicePort, floatingAddressField, requireOutsideOf, serviceKind, serviceOf } from "./service.ts";
 
 const DEFAULT_TIMEOUT_MS = 60_000;
+const DEFAULT_SAMPLING = "1%";
 
 export const routeKind: Kind<Route> = defineKind({
   name: "route",
@@ -85,6 +86,15 @@ export const routeKind: Kind<Route> = defineKind({
       minimum: 1_000,
       maximum: 3_600_000,
     }),
+    sampling: textField({
+      title: "Sampling",
+      summary: "Share of its requests that begin a trace at the edge",
+      otherwise: DEFAULT_SAMPLING,
+      placeholder: "PERCENT",
+      maximumLength: 8,
+      pattern: /^(100|\d{1,2}(\.\d{1,4})?)%$/,
+      expectation: "a percentage from 0% to 100%, such as 0.5%",
+    }),
     disabled: flagField({
       title: "Disabled",
       summary: "Keep the settings, but serve nothing, and let others have the host name and the address",
@@ -92,7 +102,18 @@ export const routeKind: Kind<Route> = defineKind({
     }),
   },
   required: ["host", "service"],
-  changeable: ["host", "path", "service", "port", "protocol", "certificate", "address", "timeout", "disabled"],
+  changeable: [
+    "host",
+    "path",
+    "service",
+    "port",
+    "protocol",
+    "certificate",
+    "address",
+    "timeout",
+    "sampling",
+    "disabled",
+  ],
   normalize: (spec) => ({
     ...spec,
     host: parseHostName(spec.host, "spec.host"),
@@ -165,6 +186,7 @@ export function routeOf(
     certificateId: assigned?.certificateId || undefined,
     floatingAddress: spec.address || undefined,
     timeoutMs: spec.timeout === undefined ? DEFAULT_TIMEOUT_MS : durationMs(spec.timeout),
+    samplingRatio: Number.parseFloat(spec.sampling || DEFAULT_SAMPLING) / 100,
   };
 }
 

@@ -25,7 +25,7 @@ import {
 } from "#model/vm/vm-field-kinds.ts";
 import { fixedPortsOf, portsCollide } from "#model/vm/vm-network.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { msOf } from "./backup-view.ts";
+import { msOf, timeOf } from "./backup-view.ts";
 import { claimOfFloatingAddress, claimOfPort, WHOLE } from "./claims.ts";
 import { type Claim, defineKind, type Kind, type KindView, type ObjectOf } from "./kind.ts";
 import {
@@ -197,6 +197,7 @@ export const serviceKind: Kind<Service> = defineKind({
         address: vm.intent.networkAddress?.address ?? "",
         nodeId: vm.placement?.nodeId ?? "",
         problem: problemOf(vm),
+        check: lastCheckOf(vm, service.id),
       }))
       .toArray()
       .toSorted(
@@ -281,6 +282,11 @@ function routablePortsOf(spec: ServiceSpec): readonly number[] {
 /** Returns 0 if there is none. */
 function checkPortOf({ checkPort }: ServiceSpec, ports: readonly ServicePort[]): number {
   return checkPort || (ports.find(isTcp)?.targetPort ?? 0);
+}
+
+function lastCheckOf({ status }: Vm, serviceId: string) {
+  const check = status.checks?.find((each) => each.serviceId === serviceId);
+  return check && { ...check, passing: check.isPassing, time: timeOf(check.timeMs) };
 }
 
 function warnings({ spec, status }: ObjectOf<Service>): readonly string[] {

@@ -158,6 +158,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
     probePort: async (vmId, port, signal) =>
       networkOf(vmId)?.probePort(vmId, { port, keepsTrying: false }, signal) ?? "silent",
     probeChallenges: (challenges, signal) => probeChallenges(options.httpAddress, challenges, signal),
+    readTraffic: (serviceId, historyMs) => edge?.readTraffic(serviceId, historyMs),
     async stop() {
       isStopping = true;
       for (const network of networks.values()) if (hasHeardFromCluster && isUnused(network)) remove(network);

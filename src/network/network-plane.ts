@@ -14,6 +14,7 @@ import type {
   PrivateNetwork,
   TunnelEndpoint,
 } from "#model/network/network.ts";
+import type { ServiceTraffic } from "#model/network/traffic.ts";
 import type { GuestInterfaces } from "./guest-interface.ts";
 
 export interface NetworkPlane {
@@ -34,6 +35,8 @@ export interface NetworkPlane {
   probePort(vmId: string, port: number, signal: AbortSignal): Promise<PortState>;
   /** Asks this node's proxy as an ACME server would. Returns what is wrong with the answers, if anything. */
   probeChallenges(challenges: Challenges, signal: AbortSignal): Promise<string | undefined>;
+  /** Returns what this node's proxy has counted. Undefined: it does not have the service. */
+  readTraffic(serviceId: string, historyMs: number): ServiceTraffic | undefined;
   /** The runtime connects its guests through this. */
   readonly guests: GuestInterfaces;
   /** Stops following. Traffic goes on. */

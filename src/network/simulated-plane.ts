@@ -39,6 +39,7 @@ export function createSimulatedPlane(nodeId: string, endpoint: TunnelEndpoint): 
       );
       return hosts.every((host) => known.includes(host)) ? undefined : "it does not have the certificate yet";
     },
+    readTraffic: () => undefined,
     stop: () => Promise.resolve(),
   };
 }

@@ -21,12 +21,7 @@ export interface Pipe {
  */
 export async function makePipe(dir: string, name: string): Promise<Pipe> {
   const path = join(dir, name);
-  const child = await spawnProcess({
-    command: findTool("mkfifo", { path: process.env["PATH"] ?? "" }),
-    args: ["--mode=600", path],
-  });
-  const { code } = await child.exited;
-  if (code !== 0) throw new BlixardError("TOOL_FAILED", `cannot create a pipe: ${child.stderrTail().trim()}`);
+  await makeNamedPipe(path);
   try {
     // In this order, neither open call blocks.
     const readEnd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
@@ -34,4 +29,14 @@ export async function makePipe(dir: string, name: string): Promise<Pipe> {
   } finally {
     unlinkSync(path);
   }
+}
+
+/** @throws BlixardError TOOL_MISSING, TOOL_FAILED */
+export async function makeNamedPipe(path: string): Promise<void> {
+  const child = await spawnProcess({
+    command: findTool("mkfifo", { path: process.env["PATH"] ?? "" }),
+    args: ["--mode=600", path],
+  });
+  const { code } = await child.exited;
+  if (code !== 0) throw new BlixardError("TOOL_FAILED", `cannot create a pipe: ${child.stderrTail().trim()}`);
 }

@@ -4,8 +4,10 @@
  *
  * Times here are Unix times in ms by the guest's clock, because the node never changes the times that a guest sends.
  */
+import type { httpServer } from "#gen/telemetry/spans.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
+import type { AttributesOf } from "./port.ts";
 
 export type GuestSignal = "traces" | "metrics" | "logs";
 
@@ -17,6 +19,24 @@ export interface GuestTelemetry {
   readonly bytesPerSecond: number;
   /** Call it once for each machine. */
   open(source: GuestSource): GuestInlet;
+  /**
+   * Keeps and forwards the spans of requests that this node has passed to a VM on any node.
+   * @param vm its ID and name are empty if no VM got the requests
+   * @returns false if they were dropped, because the destinations of projects are not known yet
+   */
+  recordEdgeSpans(vm: VmIdentity, spans: readonly EdgeSpan[]): boolean;
+}
+
+/** It is the root of its trace. Its times are those of the node. */
+export interface EdgeSpan {
+  readonly context: TraceContext;
+  readonly name: string;
+  readonly startTimeMs: number;
+  readonly endTimeMs: number;
+  readonly failure: string | undefined;
+  readonly attributes: AttributesOf<typeof httpServer>;
+  /** The client claims to be this span. */
+  readonly caller: TraceContext | undefined;
 }
 
 export interface GuestSource extends VmIdentity {

@@ -71,6 +71,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["NodeUsageService", DENIED],
   ...withNames("UsageService", "GetNodeUsage ListNodeUsage", DENIED),
   ["UsageService/GetVmUsage", aboutVm()],
+  ["UsageService/GetServiceTraffic", ({ objects }) => [{ service: objects.get("service") }]],
   ["UsageService/ListVmUsage", ({ vm }) => [{}, { vmIds: [vm] }]],
   ["GuestService/RunCommand", aboutVm({ command: { arguments: ["true"] } })],
   ["GuestService/SignalCommand", aboutVm({ commandId: "1", signal: "SIGINT" })],

@@ -143,6 +143,7 @@ const noNodes: NodeClients = () => {
 };
 
 export const noPlane = {
+  readTraffic: () => undefined,
   inspect: () => Promise.resolve(undefined),
   probePath: () => Promise.reject(new BlixardError("OBJECT_NOT_FOUND", "the network is not on this node")),
   probePort: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),

@@ -51,6 +51,7 @@ export function startLabEdge(machinePath: string, settings: Settings): LabEdge {
     return Promise.race([reply.promise, ended]);
   }
   return {
+    readTraffic: () => undefined,
     update: (change) => void call("update", change),
     attach: (namespace) => void call("attach", namespace),
     setRunning: (vmId, isRunning) => void call("setRunning", vmId, isRunning),

@@ -132,6 +132,7 @@ export function aRoute(id: string, values: Partial<NetworkRoute> & { host: strin
     certificateId: undefined,
     floatingAddress: undefined,
     timeoutMs: 60_000,
+    samplingRatio: 0,
     ...values,
   };
 }

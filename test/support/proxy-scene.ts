@@ -9,6 +9,7 @@ import type { EdgeCertificate, NetworkMember, NetworkRoute, NetworkService } fro
 import { readStatistics } from "#network/haproxy/runtime-socket.ts";
 import { KeptProxy, type ProxyOptions } from "#network/proxy/kept-proxy.ts";
 import type { ProxySettings } from "#network/proxy/plan-configuration.ts";
+import { createEdgeTraffic, type EdgeTraffic, type EdgeTrafficOptions } from "#network/traffic/edge-traffic.ts";
 import { findTool } from "#process/find-tool.ts";
 import { openUserIds } from "#process/jail/user-ids.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
@@ -26,13 +27,17 @@ export const OWN_NETWORK = `/proc/${process.pid}/ns/net`;
 /** Each has a network of the same name. */
 const PROJECTS = ["shop", "blog"];
 
-export async function createProxyScene(limits: Partial<ProxySettings> = {}, more: Partial<ProxyOptions> = {}) {
+export async function createProxyScene(
+  limits: Partial<ProxySettings> = {},
+  more: Partial<ProxyOptions> = {},
+  signals: Partial<EdgeTrafficOptions> = {},
+) {
   const runDir = await createTestFolder("blixard-proxy-");
   const telemetry = createMemoryTelemetry();
   const servers = new AsyncDisposableStack();
   const sources = new Map(PROJECTS.map((id) => [id, { client: "127.0.0.2", check: "127.0.0.3" }]));
   const listenerAt = (hostPort: number) => ({ hostAddress: "127.0.0.1", hostPort });
-  const options: ProxyOptions = {
+  const options: Omit<ProxyOptions, keyof EdgeTraffic["ofProxy"]> = {
     ...{ ...telemetry, runDir, tools: labTools, clock: createSystemClock(), ownPorts: [STORE_PORTS], onRestart() {} },
     settings: { ...LAB_PROXY, http: listenerAt(HTTP_PORT), https: listenerAt(HTTPS_PORT), ...limits },
     links: { hold: async () => ({ namespacePath: OWN_NETWORK, namespaceId: "own", sources }), async release() {} },
@@ -46,8 +51,18 @@ export async function createProxyScene(limits: Partial<ProxySettings> = {}, more
   const networkOf = (serviceId: string): string => services.get(serviceId)?.networkId ?? assert.fail(serviceId);
   let vmCount = 0;
 
+  function startDaemon() {
+    const traffic = createEdgeTraffic({
+      ...{ ...options, nodeId: "node-1", telemetry, recordSpans: () => true, ...signals },
+      nameOfVm: (vmId) => members.get(vmId)?.name,
+      processes: () => proxy.processes(),
+    });
+    const proxy: KeptProxy = new KeptProxy({ ...traffic.ofProxy, ...options });
+    return { proxy, traffic };
+  }
+
   const scene = {
-    ...{ runDir, telemetry, members, services, routes, certificates, proxy: new KeptProxy(options) },
+    ...{ runDir, telemetry, members, services, routes, certificates, ...startDaemon() },
     /** Gives the proxy the present content of the tables, and waits until it has applied that. */
     apply(): Promise<void> {
       const networks = PROJECTS.map((id) => {
@@ -115,8 +130,10 @@ export async function createProxyScene(limits: Partial<ProxySettings> = {}, more
     /** As a new daemon, which has not heard from its cluster. */
     async restart(meanwhile?: () => Promise<unknown>, changes: Partial<ProxyOptions> = {}): Promise<void> {
       await scene.proxy.stop();
+      await scene.traffic.stop();
       await meanwhile?.();
-      scene.proxy = new KeptProxy(Object.assign(options, changes));
+      Object.assign(options, changes);
+      Object.assign(scene, startDaemon());
     },
     newest: () => scene.proxy.processes().at(-1) ?? assert.fail("the proxy does not run"),
     problems: async (project = "shop") => (await scene.proxy.problemsOf(project)).join("\n"),
@@ -127,6 +144,7 @@ export async function createProxyScene(limits: Partial<ProxySettings> = {}, more
     async [Symbol.asyncDispose](): Promise<void> {
       scene.proxy.update(() => ({ networks: [], certificates: [] }));
       await scene.proxy.stop();
+      await scene.traffic.stop();
       await servers.disposeAsync();
       assert.deepEqual(
         telemetry.logs.filter(({ level }) => level === "error"),

@@ -11,9 +11,10 @@ import {
 import { rpcServer } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { describePrincipal } from "#model/access/principal.ts";
+import { isServerFailure } from "#model/telemetry/grpc-status.ts";
 import type { HistogramCell, ManualSpan, Telemetry } from "#telemetry/port.ts";
 import { type Call, isStream, type ListenerKind, type RejectionReason } from "./call.ts";
-import { isServerFailure, statusNameOf } from "./errors.ts";
+import { statusNameOf } from "./errors.ts";
 import type { SpanPlace } from "./trace-headers.ts";
 
 export const OTHER_METHOD = "_OTHER";

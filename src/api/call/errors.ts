@@ -34,20 +34,6 @@ export function statusNameOf(error: ConnectError): string {
   return statusOfCode.get(error.code) ?? "UNKNOWN";
 }
 
-/** Statuses that count as server errors in OpenTelemetry's RPC conventions. */
-const serverFailures: ReadonlySet<string> = new Set([
-  "UNKNOWN",
-  "DEADLINE_EXCEEDED",
-  "UNIMPLEMENTED",
-  "INTERNAL",
-  "UNAVAILABLE",
-  "DATA_LOSS",
-]);
-
-export function isServerFailure(statusName: string): boolean {
-  return serverFailures.has(statusName);
-}
-
 // gRPC clients accept headers and trailers of 8 to 16 KiB, and base64 adds a third.
 const MAXIMUM_TEXT_LENGTH = 512;
 const MAXIMUM_CAUSES = 8;

@@ -15,6 +15,8 @@ import {
   type UsageService,
   type VmUsage as VmUsageMessage,
 } from "#gen/api/blixard/v1/usage_pb.ts";
+import { findObject } from "#kinds/plan-object.ts";
+import { serviceKind } from "#kinds/service.ts";
 import { selectProjects } from "#model/access/principal.ts";
 import { invalid, parseNodeId } from "#model/names.ts";
 import { nodeNotFound } from "#model/not-found.ts";
@@ -31,6 +33,7 @@ import {
 import { findVm } from "#store/cache/find.ts";
 import { durationToMessage, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { mapModel } from "#wire/mapping.ts";
+import { createTrafficSum, trafficToMessage } from "#wire/traffic-message.ts";
 import { principalOf } from "../call/call.ts";
 import type { NodePorts, ServerPorts } from "../ports.ts";
 import { askNodes, localClient, NODE_TIMEOUT_MS } from "./ask-nodes.ts";
@@ -52,7 +55,7 @@ const figuresByOrder: Readonly<Record<number, readonly UsageFigure[]>> = {
   [UsageOrder.WAIT]: ["cpuWait"],
 };
 
-export function createNodeUsageHandler({ usage, nodeId }: NodePorts): ServiceImpl<typeof NodeUsageService> {
+export function createNodeUsageHandler({ usage, nodeId, localPlane }: NodePorts): ServiceImpl<typeof NodeUsageService> {
   const toMessage = (vm: VmUsage) => ({ ...vm, nodeId, usage: pointToMessage(vm.usage) });
   return {
     async getVmUsage(request, { signal }) {
@@ -66,6 +69,9 @@ export function createNodeUsageHandler({ usage, nodeId }: NodePorts): ServiceImp
       const all = await usage.currentVms(new Set(vmIds), signal);
       ranking.add(all.filter((vm) => ranking.valueOf(vm) >= minimum));
       return { vms: ranking.items().map(toMessage), total: all.length };
+    },
+    async getServiceTraffic(request) {
+      return trafficToMessage(localPlane.readTraffic(request.service, parseHistoryMs(request)));
     },
     async getNodeUsage(request) {
       const node = usage.currentNode();
@@ -137,6 +143,15 @@ export function createUsageHandler(ports: ServerPorts): ServiceImpl<typeof Usage
         total += answer.total;
       });
       return { vms: ranking.items(), total, silentNodeIds };
+    },
+    async getServiceTraffic(request, { signal }) {
+      const view = cache.snapshot();
+      const { id } = findObject(view, serviceKind, { name: request.service, project: request.project }).metadata;
+      const sum = createTrafficSum(parseHistoryMs(request), clock.now());
+      const silentNodeIds = await askNodes(ports, [...view.registrations.keys()], signal, async (nodeId, options) => {
+        sum.add(await clientOf(nodeId).getServiceTraffic({ ...request, service: id }, options));
+      });
+      return { ...sum.toMessage(), silentNodeIds };
     },
     async getNodeUsage(request, { signal }) {
       parseHistoryMs(request);

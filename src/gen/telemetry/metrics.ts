@@ -165,6 +165,145 @@ export const certificateOrders = {
   },
 } as const;
 
+/** Requests to routes that have ended. The node that accepted a request counts it. */
+export const edgeRequests = {
+  name: "blixard.edge.requests",
+  prometheusName: "blixard_edge_requests_total",
+  instrument: "counter",
+  unit: "{request}",
+  valueType: "int",
+  brief: "Requests to routes that have ended. The node that accepted a request counts it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.service.name": { type: "string", requirement: "required" },
+    "blixard.edge.request.result": { type: "string", requirement: "required", values: attributes["blixard.edge.request.result"].values },
+    "blixard.vm.id": { type: "string", requirement: "conditionally_required" },
+    "blixard.vm.name": { type: "string", requirement: "conditionally_required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Requests that a VM is working on, including WebSockets and streams. */
+export const edgeRequestActive = {
+  name: "blixard.edge.request.active",
+  prometheusName: "blixard_edge_request_active",
+  instrument: "updowncounter",
+  unit: "{request}",
+  valueType: "int",
+  brief: "Requests that a VM is working on, including WebSockets and streams.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.service.name": { type: "string", requirement: "required" },
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Attempts to reach a VM that failed, after which the proxy tried it or another VM again. */
+export const edgeRetries = {
+  name: "blixard.edge.retries",
+  prometheusName: "blixard_edge_retries_total",
+  instrument: "counter",
+  unit: "{attempt}",
+  valueType: "int",
+  brief: "Attempts to reach a VM that failed, after which the proxy tried it or another VM again.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.service.name": { type: "string", requirement: "required" },
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Connections to published TCP ports, including those that failed. */
+export const edgeConnections = {
+  name: "blixard.edge.connections",
+  prometheusName: "blixard_edge_connections_total",
+  instrument: "counter",
+  unit: "{connection}",
+  valueType: "int",
+  brief: "Connections to published TCP ports, including those that failed.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.service.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Connections to published TCP ports that no VM got. */
+export const edgeConnectionFailures = {
+  name: "blixard.edge.connection.failures",
+  prometheusName: "blixard_edge_connection_failures_total",
+  instrument: "counter",
+  unit: "{connection}",
+  valueType: "int",
+  brief: "Connections to published TCP ports that no VM got.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.service.name": { type: "string", requirement: "required" },
+    "blixard.edge.connection.failure": { type: "string", requirement: "required", values: attributes["blixard.edge.connection.failure"].values },
+  },
+} as const;
+
+/** Open connections from published TCP ports to a VM. */
+export const edgeConnectionActive = {
+  name: "blixard.edge.connection.active",
+  prometheusName: "blixard_edge_connection_active",
+  instrument: "updowncounter",
+  unit: "{connection}",
+  valueType: "int",
+  brief: "Open connections from published TCP ports to a VM.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.service.name": { type: "string", requirement: "required" },
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Bytes that the proxy has received from and sent to the clients of routes and published TCP ports. */
+export const edgeIo = {
+  name: "blixard.edge.io",
+  prometheusName: "blixard_edge_io_bytes_total",
+  instrument: "counter",
+  unit: "By",
+  valueType: "int",
+  brief: "Bytes that the proxy has received from and sent to the clients of routes and published TCP ports.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.service.name": { type: "string", requirement: "required" },
+    "network.io.direction": { type: "string", requirement: "required", values: attributes["network.io.direction"].values },
+  },
+} as const;
+
+/** Requests that the proxy has answered or closed itself. */
+export const edgeUnroutedRequests = {
+  name: "blixard.edge.unrouted_requests",
+  prometheusName: "blixard_edge_unrouted_requests_total",
+  instrument: "counter",
+  unit: "{request}",
+  valueType: "int",
+  brief: "Requests that the proxy has answered or closed itself.",
+  attributes: {
+    "blixard.edge.unrouted.reason": { type: "string", requirement: "required", values: attributes["blixard.edge.unrouted.reason"].values },
+  },
+} as const;
+
+/** Requests that are missing in the metrics or spans of the edge. Their clients were not affected. */
+export const edgeRecordDrops = {
+  name: "blixard.edge.record.drops",
+  prometheusName: "blixard_edge_record_drops_total",
+  instrument: "counter",
+  unit: "{request}",
+  valueType: "int",
+  brief: "Requests that are missing in the metrics or spans of the edge. Their clients were not affected.",
+  attributes: {
+    "blixard.edge.drop.reason": { type: "string", requirement: "required", values: attributes["blixard.edge.drop.reason"].values },
+  },
+} as const;
+
 /** Duration of a call, from its headers to its end. */
 export const grpcServerCallDuration = {
   name: "blixard.grpc.server.call.duration",
@@ -2447,7 +2586,13 @@ export const httpServerRequestDuration = {
     "http.response.status_code": { type: "int", requirement: "recommended" },
     "network.protocol.version": { type: "string", requirement: "recommended" },
     "error.type": { type: "string", requirement: "conditionally_required" },
+    "rpc.status_code": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.service.name": { type: "string", requirement: "recommended" },
+    "blixard.vm.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
   },
+  seriesLimit: 50000,
   buckets: [0.005,0.01,0.025,0.05,0.075,0.1,0.25,0.5,0.75,1,2.5,5,7.5,10],
 } as const;
 

@@ -946,6 +946,33 @@ export const dbClient = {
   },
 } as const;
 
+/** A request to a route, as the edge sees it. It goes where the telemetry of the project's guests goes. */
+export const httpServer = {
+  name: "http.server",
+  kind: "server",
+  brief: "A request to a route, as the edge sees it. It goes where the telemetry of the project's guests goes.",
+  attributes: {
+    "http.request.method": { type: "string", requirement: "required", values: attributes["http.request.method"].values },
+    "url.scheme": { type: "string", requirement: "required" },
+    "url.path": { type: "string", requirement: "required" },
+    "http.route": { type: "string", requirement: "recommended" },
+    "http.response.status_code": { type: "int", requirement: "recommended" },
+    "rpc.status_code": { type: "string", requirement: "recommended" },
+    "network.protocol.version": { type: "string", requirement: "recommended" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+    "client.address": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+    "blixard.edge.request.result": { type: "string", requirement: "required", values: attributes["blixard.edge.request.result"].values },
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.service.name": { type: "string", requirement: "required" },
+    "blixard.node.id": { type: "string", requirement: "required" },
+    "blixard.route.name": { type: "string", requirement: "recommended" },
+    "blixard.vm.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+  },
+} as const;
+
 /** An incoming remote procedure call. */
 export const rpcServer = {
   name: "rpc.server",

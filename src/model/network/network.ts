@@ -126,6 +126,8 @@ export interface NetworkRoute {
   readonly floatingAddress: string | undefined;
   /** How long a VM may be silent while it has a request. */
   readonly timeoutMs: number;
+  /** This share of its requests begins a trace, from 0 to 1. */
+  readonly samplingRatio: number;
 }
 
 /** A node answers routes here, and at the same port of their floating addresses. It is open only while it is needed. */

@@ -15,6 +15,7 @@ import type {
   PrivateNetwork,
 } from "#model/network/network.ts";
 import { openUserIds } from "#process/jail/user-ids.ts";
+import type { GuestTelemetry } from "#telemetry/guest-port.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { createHealthChecks } from "../checks/health-checks.ts";
 import type { EgressGuard } from "../egress/egress-guard.ts";
@@ -27,11 +28,12 @@ import type { ProgramHost } from "../program-host.ts";
 import { readCodeVersion } from "../programs/own-program.ts";
 import { KeptProxy } from "../proxy/kept-proxy.ts";
 import type { ProxySettings } from "../proxy/plan-configuration.ts";
+import { createEdgeTraffic } from "../traffic/edge-traffic.ts";
 import { keepUdpRelay } from "../udp/keep-relay.ts";
 import { planUdpPorts } from "../udp/plan-udp-ports.ts";
 import { createGateways, type GatewayRouter } from "./gateways.ts";
 
-export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "stop"> {
+export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "readTraffic" | "stop"> {
   /** The network's namespace is ready. Takes over the programs of an earlier daemon. Idempotent. */
   attach(router: GatewayRouter): void;
   /** Ends the programs, which would keep the namespace alive. Idempotent. @throws errors of the file system */
@@ -50,7 +52,8 @@ export interface EdgeOptions extends Pick<ProgramHost, "runDir" | "etcDir" | "to
   readonly proxy: ProxySettings;
   /** Tests set this. Default: a digest of the programs' code. */
   readonly codeVersion?: string;
-  readonly telemetry: Pick<Telemetry, "logger" | "metrics" | "tasks">;
+  /** Without `guests`, the spans of requests are dropped. */
+  readonly telemetry: Pick<Telemetry, "logger" | "metrics" | "tasks"> & { readonly guests?: GuestTelemetry };
 }
 
 export function createEdge(options: EdgeOptions): Edge {
@@ -74,8 +77,20 @@ export function createEdge(options: EdgeOptions): Edge {
     servicesOf: (networkId) => services.of(networkId).values(),
     onChecks: (vmId, results) => listeners.forEach((listener) => listener(vmId, results)),
   });
+  const traffic = createEdgeTraffic({
+    ...options,
+    recordSpans: (vm, spans) => options.telemetry.guests?.recordEdgeSpans(vm, spans) ?? false,
+    nameOfVm: (vmId) => members.get(vmId)?.name,
+    processes: () => proxy.processes(),
+  });
   const proxyRestarts = metrics.bind(networkProgramRestarts, { "blixard.network.program": "proxy" });
-  const proxy = new KeptProxy({ ...host, links, settings: options.proxy, onRestart: () => proxyRestarts.add(1) });
+  const proxy: KeptProxy = new KeptProxy({
+    ...host,
+    ...traffic.ofProxy,
+    links,
+    settings: options.proxy,
+    onRestart: () => proxyRestarts.add(1),
+  });
   const gateways = createGateways({
     ...host,
     nodeId,
@@ -144,12 +159,14 @@ export function createEdge(options: EdgeOptions): Edge {
       };
     },
     onChecks: (listener) => void listeners.add(listener),
+    readTraffic: traffic.readTraffic,
     async stop() {
       await gateways.release();
       await holder.stop();
       await relay.stop();
       await checks.stop();
       await proxy.stop();
+      await traffic.stop();
       await links.stop();
     },
   };

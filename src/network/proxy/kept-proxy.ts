@@ -37,6 +37,8 @@ export interface ProxyOptions extends ProxyProgramOptions {
   readonly users: UserIds;
   /** The proxy never takes them. */
   readonly ownPorts: readonly OwnPorts[];
+  /** Called after each update, before the proxy follows it. */
+  onGoal(goal: ProxyGoal): void;
 }
 
 type ListenerState = "open" | { readonly problem: string };
@@ -167,6 +169,7 @@ export class KeptProxy {
     if (!isDeepStrictEqual(wanted, this.#wanted)) this.#dueMs = 0;
     this.#wanted = wanted;
     this.#readObjects = undefined;
+    this.#options.onGoal(wanted.goal);
   }
 
   async #pass(): Promise<number> {

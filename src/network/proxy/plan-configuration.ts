@@ -7,6 +7,7 @@
 import type { JailUser } from "#process/jail/user-ids.ts";
 import { RUNTIME_SOCKET_LINE } from "../haproxy/haproxy-program.ts";
 import { quote, section } from "../haproxy/quote.ts";
+import { GRPC_STATUS_LINE, planRecording, planTracing, SAMPLES_TABLE } from "./plan-telemetry.ts";
 import type { ProxyService } from "./proxy-goal.ts";
 import {
   type BackendName,
@@ -15,6 +16,7 @@ import {
   type Listener,
   OWNERS_MAP,
   ROUTES_MAP,
+  SUCCESSOR_BACKEND,
 } from "./proxy-names.ts";
 
 export interface ProxySettings {
@@ -32,7 +34,7 @@ export interface ProcessSettings extends ProxySettings {
 }
 
 /** The descriptors that a process gets, after that of its runtime socket. */
-export const DESCRIPTORS = { statusSocket: 4, hostNetwork: 5 };
+export const DESCRIPTORS = { statusSocket: 4, hostNetwork: 5, records: 6 };
 export const CHALLENGE_PATH = "/.well-known/acme-challenge/";
 /** They also decide which certificates HAProxy refuses. */
 export const TLS_LINES = [
@@ -85,6 +87,8 @@ export function planHead(settings: ProcessSettings): string {
       "option redispatch 1",
       // As long as the routers remember a silent connection. Keep-alive packets find those whose other end has vanished.
       ...["client", "server", "tunnel"].map((side) => `timeout ${side} 5d`),
+      // Otherwise, the bytes of a connection are counted only at its end.
+      "option contstats",
       "option tcpka",
       ...["clitcpka", "srvtcpka"].flatMap((side) => [`${side}-idle 30s`, `${side}-intvl 10s`]),
     ]),
@@ -103,9 +107,10 @@ export function planHead(settings: ProcessSettings): string {
     ]),
     section("backend projects from tcp", ["stick-table type string len 101 size 100k expire 10s store conn_cur"]),
     section("backend clients from tcp", ["stick-table type ip size 100k expire 10s store conn_cur"]),
+    section("backend samples from tcp", [SAMPLES_TABLE]),
     ...planOwnAnswers(settings),
     // A replaced process lacks the backends that are newer. It passes their requests to the process that serves.
-    section("backend successor from http", [
+    section(`backend ${SUCCESSOR_BACKEND} from http`, [
       "http-request set-header blixard-route %[var(txn.route)]",
       "http-reuse never",
       `server serving ${SUCCESSOR_ADDRESS} proto h2 ws h1 send-proxy-v2`,
@@ -114,6 +119,8 @@ export function planHead(settings: ProcessSettings): string {
       `bind ${SUCCESSOR_ADDRESS} accept-proxy`,
       "http-request set-var(txn.route) req.fhdr(blixard-route)",
       "http-request del-header blixard-route",
+      "http-request set-var(txn.scheme) req.fhdr(x-forwarded-proto)",
+      ...planRecording(DESCRIPTORS.records, "%[var(txn.scheme,http)]", routeField(4)),
       ...USE_ROUTE,
     ]),
   ].join("");
@@ -168,6 +175,7 @@ export function planHttpFrontend(
     `tcp-request connection track-sc1 src table clients if { fe_conn gt ${share >> 1} }`,
     `tcp-request connection reject if { sc_conn_cur(1) gt ${share} }`,
     ...(scheme === "https" ? tls : [bind(listener)]),
+    ...planRecording(DESCRIPTORS.records, scheme, routeField(4)),
     "http-request set-var(txn.path) path",
     `http-request set-var(txn.route) ${HOST},${key},map_beg(${ROUTES_MAP})`,
     `http-request set-var(txn.route) "${HOST},${AS_WILDCARD},${key},map_beg(${ROUTES_MAP})" unless { var(txn.route) -m found }`,
@@ -180,7 +188,7 @@ export function planHttpFrontend(
     "http-request del-header upgrade if { req.hdr(upgrade) -i -m sub h2 }",
     "use_backend no_route unless { var(txn.route) -m found }",
     ...USE_ROUTE,
-    "default_backend successor",
+    `default_backend ${SUCCESSOR_BACKEND}`,
   ]);
 }
 
@@ -212,6 +220,8 @@ export function planBackend(
     `http-request set-timeout server ${routeField(3)}${protocol === "http2" ? ` unless ${IS_GRPC}` : ""}`,
     "retry-on conn-failure empty-response",
     "http-request disable-l7-retry unless { method GET HEAD OPTIONS }",
+    ...planTracing(project, routeField(5)),
+    ...(protocol === "http2" ? [GRPC_STATUS_LINE] : []),
   ]);
 }
 

@@ -2,10 +2,11 @@
  * Routes and certificates as HAProxy's maps and its list of certificates, which change while it runs. Pure.
  *
  * The key of a route is `HOST/PATH/`, and the longest prefix wins. With TLS it is `HOST:PROJECT/PATH/`, where the project
- * is that of the name in the handshake. Its value is `BACKEND|BACKEND FOR GRPC|TIMEOUT|ID`.
+ * is that of the name in the handshake. Its value is `BACKEND|BACKEND FOR GRPC|TIMEOUT|NAME|SAMPLING`.
  */
 import { hash } from "node:crypto";
 import { CHALLENGE_PATH } from "./plan-configuration.ts";
+import { SAMPLING_SCALE } from "./plan-telemetry.ts";
 import type { ProxyGoal, ProxyRoute } from "./proxy-goal.ts";
 import { backendNameOf, OWNERS_MAP, ROUTES_MAP } from "./proxy-names.ts";
 
@@ -65,7 +66,8 @@ export function listLineOf({ fileName, hosts }: ServedCertificate): string {
 }
 
 function toService(route: ProxyRoute): string {
-  return [backendNameOf(route), backendNameOf({ ...route, protocol: "http2" }), route.timeoutMs, route.id].join("|");
+  const backends = [backendNameOf(route), backendNameOf({ ...route, protocol: "http2" })];
+  return [...backends, route.timeoutMs, route.name, Math.round(route.samplingRatio * SAMPLING_SCALE)].join("|");
 }
 
 function toOwnAnswer(backend: string, id: string): string {

@@ -32,6 +32,8 @@ const serviceSchema = z.object({
 
 const routeSchema = z.object({
   ...identity,
+  /** The records of requests have it. */
+  name: word,
   networkId: z.string(),
   host,
   path: z.string().check(z.maxLength(2_048), z.regex(/^\/[\w.~/-]*$/)),
@@ -41,6 +43,7 @@ const routeSchema = z.object({
   certificateId: z.optional(word),
   floatingAddress: z.optional(z.ipv4()),
   timeoutMs: z.int().check(z.gte(1), z.lt(2 ** 31)),
+  samplingRatio: z.number().check(z.gte(0), z.lte(1)),
 });
 
 const certificateSchema = z.object({

@@ -16,6 +16,9 @@ export const ROUTES_MAP = "routes.map";
 export const OWNERS_MAP = "owners.map";
 export const CERTIFICATE_LIST = "certificates.list";
 
+/** A replaced process passes requests to the serving one through this backend. */
+export const SUCCESSOR_BACKEND = "successor";
+
 const LAST_RESORT = ":last";
 
 export function formatListener({ hostAddress, hostPort }: Listener): string {

@@ -38,6 +38,8 @@ export interface ProxyProgramOptions {
   readonly tasks: Tasks;
   /** The serving process has ended or hung. */
   onRestart(): void;
+  /** Opens the pipe to which a new process writes a record of each request. */
+  openRecords(): Promise<{ readonly fd: number } & Disposable>;
   /** The last chance to read its counters. */
   beforeEnd?(process: ProxyProcess): Promise<unknown>;
   /** Tests set these. */
@@ -186,7 +188,7 @@ export class ProxyProgram {
     });
   }
 
-  #launch(
+  async #launch(
     start: StartProcess,
     { dir, previous }: Launch,
     { plan, user, namespacePath }: ProxyTarget,
@@ -198,10 +200,12 @@ export class ProxyProgram {
       // After a crash, new sockets beside the old ones would get only a part of the clients.
       previous: previous ?? this.#replaced().findLast((process) => process.keepsSockets()),
     };
+    using records = await this.#options.openRecords();
     const hostNetwork = openSync("/proc/self/ns/net", "r");
     try {
-      const startWith = (status: number) => startHaproxy(start, { ...launch, descriptors: [status, hostNetwork] });
-      return listenAtPath(join(dir, STATUS_SOCKET_NAME), startWith, { mode: 0o666 });
+      const startWith = (status: number) =>
+        startHaproxy(start, { ...launch, descriptors: [status, hostNetwork, records.fd] });
+      return await listenAtPath(join(dir, STATUS_SOCKET_NAME), startWith, { mode: 0o666 });
     } finally {
       closeSync(hostNetwork);
     }

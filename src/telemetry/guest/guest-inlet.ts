@@ -272,12 +272,12 @@ async function unpack(compression: keyof typeof decoders, body: Buffer): Promise
 /** Nobody may pose as Blixard. Prometheus calls a service `namespace/name`. */
 function serviceNameOf(claimed: string, node: SpanResource): string {
   const name = looseName(claimed.slice(claimed.lastIndexOf("/") + 1));
-  const isOurs = /^blixard(_cli|_guest)?$/.test(name) || name === looseName(node.attributes["service.name"]);
+  const isOurs = /^blixard(_cli|_guest|_edge)?$/.test(name) || name === looseName(node.attributes["service.name"]);
   return isOurs ? `${claimed}-in-vm` : claimed;
 }
 
 /** A project's own destination does not learn the node's paths and users. */
-function hostResourceOf({ attributes }: SpanResource): SpanResource {
+export function hostResourceOf({ attributes }: SpanResource): SpanResource {
   const shown = Object.entries(attributes).filter(([key]) => HOST_ATTRIBUTES.includes(key));
   return { attributes: { ...Object.fromEntries(shown), "service.name": attributes["service.name"] } };
 }

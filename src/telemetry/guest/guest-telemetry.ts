@@ -10,6 +10,7 @@ import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { GuestTelemetry } from "../guest-port.ts";
 import type { GuestOptions } from "../telemetry-options.ts";
 import { createRandomIds } from "../tracing/random-ids.ts";
+import { createEdgeSpans } from "./edge-spans.ts";
 import { type InletEnvironment, openGuestInlet } from "./guest-inlet.ts";
 import { createGuestRoutes, type GuestRoutes, type GuestRoutesOptions } from "./guest-routes.ts";
 import { createGuestTraces, type GuestTraces } from "./guest-traces.ts";
@@ -44,5 +45,6 @@ export function createGuestTelemetry(options: GuestTelemetryOptions): GuestTelem
     routes,
     traces,
     open: (source) => openGuestInlet(environment, source),
+    recordEdgeSpans: createEdgeSpans(environment, traces),
   };
 }

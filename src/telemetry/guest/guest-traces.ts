@@ -17,6 +17,8 @@ import { decodeSpan, readSpanHeads } from "./read-spans.ts";
 export interface GuestTraces {
   /** Call it once for each machine. The spans outlive it. */
   open(vm: VmIdentity): GuestTraceWriter;
+  /** Keeps spans about the VM apart from its own. Each owner has as much room as a VM. */
+  keepOfEdge(owner: string, vm: VmIdentity, request: EncodedRequest): void;
   /** The spans of the trace, and of those that began during its boot or command. */
   read(traceId: string, projects: TraceQuery["projects"]): Promise<GuestTrace>;
   search(query: TraceQuery, search: TraceSearch): Promise<void>;
@@ -59,6 +61,8 @@ interface Piece {
 }
 
 interface VmBuffer {
+  /** For the spans of a guest, it is the ID of the VM. */
+  readonly owner: string;
   readonly vm: VmIdentity;
   /** Oldest first. */
   readonly pieces: Piece[];
@@ -83,7 +87,7 @@ export function createGuestTraces(
     buffer.protectedPieces = index;
     buffer.bytes -= spaceOf(piece);
     totalBytes -= spaceOf(piece);
-    if (buffer.pieces.length === 0) buffers.delete(buffer.vm.vmId);
+    if (buffer.pieces.length === 0) buffers.delete(buffer.owner);
   }
 
   /** Chooses from the project that uses most: a VM that has ended, or else the one that uses most. */
@@ -93,8 +97,31 @@ export function createGuestTraces(
       ({ vm }) => vm.project,
       ({ bytes }) => bytes,
     );
-    const ended = largest.find(({ writer }) => writer === undefined);
+    const ended = largest.find(({ owner, vm, writer }) => owner === vm.vmId && writer === undefined);
     return ended ?? largest.reduce((most, buffer) => (buffer.bytes > most.bytes ? buffer : most));
+  }
+
+  function bufferOf(owner: string, vm: VmIdentity): VmBuffer {
+    return buffers.getOrInsert(owner, { owner, vm, pieces: [], protectedPieces: 0, bytes: 0, writer: undefined });
+  }
+
+  function pieceOf(bytes: Uint8Array): Piece {
+    // A small buffer may be part of a pool, which it would keep alive.
+    const piece = { bytes: Buffer.allocUnsafeSlow(bytes.length), arrivalMs: clock.now() };
+    piece.bytes.set(bytes);
+    return piece;
+  }
+
+  function insert(buffer: VmBuffer, piece: Piece, index = buffer.pieces.length): void {
+    buffer.pieces.splice(index, 0, piece);
+    buffer.bytes += spaceOf(piece);
+    totalBytes += spaceOf(piece);
+    while (buffer.bytes > limits.vmBytes) displace(buffer);
+    while (totalBytes > limits.totalBytes) displace(victim());
+  }
+
+  function keepOfEdge(owner: string, vm: VmIdentity, request: EncodedRequest): void {
+    for (const { bytes } of splitRequest("traces", request, PIECE_BYTES)) insert(bufferOf(owner, vm), pieceOf(bytes));
   }
 
   function open(vm: VmIdentity): GuestTraceWriter {
@@ -114,33 +141,20 @@ export function createGuestTraces(
     };
 
     function add(bytes: Uint8Array): void {
-      // A small buffer may be part of a pool, which it would keep alive.
-      const piece = { bytes: Buffer.allocUnsafeSlow(bytes.length), arrivalMs: clock.now() };
-      piece.bytes.set(bytes);
-      const buffer = buffers.getOrInsertComputed(vm.vmId, () => ({
-        vm,
-        pieces: [],
-        protectedPieces: 0,
-        bytes: 0,
-        writer,
-      }));
+      const piece = pieceOf(bytes);
+      const buffer = bufferOf(vm.vmId, vm);
       if (buffer.writer !== writer) Object.assign(buffer, { writer, protectedPieces: 0 });
       receivedBytes += spaceOf(piece);
-      if (receivedBytes <= limits.firstBytes) buffer.pieces.splice(buffer.protectedPieces++, 0, piece);
-      else buffer.pieces.push(piece);
-      buffer.bytes += spaceOf(piece);
-      totalBytes += spaceOf(piece);
-      while (buffer.bytes > limits.vmBytes) displace(buffer);
-      while (totalBytes > limits.totalBytes) displace(victim());
+      insert(buffer, piece, receivedBytes <= limits.firstBytes ? buffer.protectedPieces++ : buffer.pieces.length);
     }
 
     return writer;
   }
 
-  return { open, ...createReader(buffers, turns) };
+  return { open, keepOfEdge, ...createReader(buffers, turns) };
 }
 
-function createReader(buffers: ReadonlyMap<string, VmBuffer>, turns: Turns): Omit<GuestTraces, "open"> {
+function createReader(buffers: ReadonlyMap<string, VmBuffer>, turns: Turns): Pick<GuestTraces, "read" | "search"> {
   /** Most pieces are ruled out without reading their spans. @param traceIds empty: all pieces */
   async function* piecesWith(traceIds: readonly string[], buffer: VmBuffer): AsyncGenerator<Piece> {
     const ids = traceIds.map((id) => Buffer.from(id, "hex"));

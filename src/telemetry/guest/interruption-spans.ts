@@ -94,6 +94,6 @@ function childOf(parent: SpanHead, part: Part, { resource, scope, attributes, ne
   } satisfies RecordedSpan;
 }
 
-function nanoOf(timeMs: number): bigint {
+export function nanoOf(timeMs: number): bigint {
   return BigInt(Math.round(timeMs * 1000)) * 1000n;
 }

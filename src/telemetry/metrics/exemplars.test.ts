@@ -56,6 +56,14 @@ function bucketExemplars(engine: MetricsEngine): readonly (Exemplar | undefined)
 }
 
 describe("exemplars", () => {
+  test("of a histogram are found among many measurements without a span", () => {
+    const { engine } = createFixture();
+    const cell = engine.bind(rpcServerCallDuration, call);
+    const first = contextOf("a", true);
+    for (const context of [undefined, undefined, first, contextOf("b", true)]) cell.record(0.001, context);
+    assert.equal(bucketExemplars(engine)[0]?.traceId, first.traceId);
+  });
+
   test("of a counter refer to the exported span of a measurement", () => {
     const fixture = createFixture();
     fixture.active = contextOf("a", true);

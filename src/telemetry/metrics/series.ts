@@ -142,6 +142,8 @@ export class BucketSeries extends SeriesBase implements HistogramSeries, Histogr
   #lookedEpoch = 0;
   /** One bit for each bucket that was checked in this epoch. Buckets with a distance of 32 share a bit. */
   #looked = 0;
+  /** The same for the buckets whose check found a span. Where few measurements have one, the first rarely does. */
+  #offered = 0;
 
   constructor(fields: SeriesFields, keeper: ExemplarKeeper, bounds: readonly number[], isExponential: boolean) {
     super(fields);
@@ -171,7 +173,8 @@ export class BucketSeries extends SeriesBase implements HistogramSeries, Histogr
     if (this.#lookedEpoch !== this.#keeper.epoch || (this.#looked & (1 << bucket)) === 0) {
       this.#look(bucket, value, exemplar);
     } else if (exemplar !== undefined) {
-      this.#exemplars?.offerPromoted(bucket, value, exemplar);
+      if ((this.#offered & (1 << bucket)) === 0) this.#look(bucket, value, exemplar);
+      else this.#exemplars?.offerPromoted(bucket, value, exemplar);
     }
   }
 
@@ -181,11 +184,12 @@ export class BucketSeries extends SeriesBase implements HistogramSeries, Histogr
       this.#looked = -1;
       return;
     }
-    if (this.#lookedEpoch !== keeper.epoch) this.#looked = 0;
+    if (this.#lookedEpoch !== keeper.epoch) this.#looked = this.#offered = 0;
     this.#lookedEpoch = keeper.epoch;
     this.#looked |= 1 << bucket;
     const context = exemplar ?? keeper.source.active();
     if (context === undefined) return;
+    this.#offered |= 1 << bucket;
     this.#exemplars ??= new SeriesExemplars(keeper);
     this.#exemplars.offer(bucket, value, context);
   }

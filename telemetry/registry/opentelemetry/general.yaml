@@ -123,6 +123,11 @@ groups:
     display_name: URL attributes
     brief: An address.
     attributes:
+      - id: url.path
+        type: string
+        stability: stable
+        brief: Path of the URL.
+        examples: ["/cart"]
       - id: url.scheme
         type: string
         stability: stable

@@ -35,10 +35,12 @@ groups:
     metric_name: http.server.request.duration
     stability: stable
     brief: Duration of HTTP server requests.
+    note: Requests to routes have a service. The others are those of the metrics server.
     instrument: histogram
     unit: s
     annotations:
       blixard:
+        per_vm: true
         buckets: [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10]
         omits: { network.protocol.name: it is always http }
     attributes:
@@ -48,3 +50,43 @@ groups:
       - ref: http.response.status_code
       - ref: network.protocol.version
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
+      - ref: rpc.status_code
+      - ref: blixard.project.name
+      - ref: blixard.service.name
+      - ref: blixard.vm.id
+      - ref: blixard.vm.name
+
+  - id: span.http.server
+    type: span
+    span_kind: server
+    stability: stable
+    brief: A request to a route, as the edge sees it. It goes where the telemetry of the project's guests goes.
+    note: >
+      The span's name is the method and the route's path. A failed request that was not sampled has only the route's path
+      as `url.path`, and nothing about its client.
+    annotations:
+      blixard:
+        span_name: http.server
+        omits:
+          network.protocol.name: it is always http
+          http.request.method_original: the proxy does not record unknown methods
+          url.query: queries often contain secrets
+    attributes:
+      - { ref: http.request.method, requirement_level: required }
+      - { ref: url.scheme, requirement_level: required }
+      - { ref: url.path, requirement_level: required }
+      - ref: http.route
+      - ref: http.response.status_code
+      - ref: rpc.status_code
+      - ref: network.protocol.version
+      - ref: server.address
+      - ref: server.port
+      - ref: client.address
+      - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
+      - { ref: blixard.edge.request.result, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
+      - { ref: blixard.service.name, requirement_level: required }
+      - { ref: blixard.node.id, requirement_level: required }
+      - ref: blixard.route.name
+      - ref: blixard.vm.id
+      - ref: blixard.vm.name

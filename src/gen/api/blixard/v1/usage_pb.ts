@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/usage.proto.
  */
 export const file_blixard_v1_usage: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL3VzYWdlLnByb3RvEgpibGl4YXJkLnYxIt0FCgVVc2FnZRIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCgNjcHUYAiABKAFIAIgBARIVCghjcHVfd2FpdBgDIAEoAUgBiAEBEhoKDWNwdV90aHJvdHRsZWQYBCABKAFIAogBARIZCgxtZW1vcnlfYnl0ZXMYBSABKAFIA4gBARIfChJndWVzdF9tZW1vcnlfYnl0ZXMYBiABKAFIBIgBARIRCgRsb2FkGAcgASgBSAWIAQESJwoaZGlza19yZWFkX2J5dGVzX3Blcl9zZWNvbmQYCCABKAFIBogBARIoChtkaXNrX3dyaXRlX2J5dGVzX3Blcl9zZWNvbmQYCSABKAFIB4gBARInChpkaXNrX29wZXJhdGlvbnNfcGVyX3NlY29uZBgKIAEoAUgIiAEBEiEKFGRpc2tfbGF0ZW5jeV9zZWNvbmRzGAsgASgBSAmIAQESLQogbmV0d29ya19yZWNlaXZlX2J5dGVzX3Blcl9zZWNvbmQYDCABKAFICogBARIuCiFuZXR3b3JrX3RyYW5zbWl0X2J5dGVzX3Blcl9zZWNvbmQYDSABKAFIC4gBAUIGCgRfY3B1QgsKCV9jcHVfd2FpdEIQCg5fY3B1X3Rocm90dGxlZEIPCg1fbWVtb3J5X2J5dGVzQhUKE19ndWVzdF9tZW1vcnlfYnl0ZXNCBwoFX2xvYWRCHQobX2Rpc2tfcmVhZF9ieXRlc19wZXJfc2Vjb25kQh4KHF9kaXNrX3dyaXRlX2J5dGVzX3Blcl9zZWNvbmRCHQobX2Rpc2tfb3BlcmF0aW9uc19wZXJfc2Vjb25kQhcKFV9kaXNrX2xhdGVuY3lfc2Vjb25kc0IjCiFfbmV0d29ya19yZWNlaXZlX2J5dGVzX3Blcl9zZWNvbmRCJAoiX25ldHdvcmtfdHJhbnNtaXRfYnl0ZXNfcGVyX3NlY29uZCJaCgxVc2FnZUhpc3RvcnkSJwoEc3RlcBgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIhCgZwb2ludHMYAiADKAsyES5ibGl4YXJkLnYxLlVzYWdlIpUBCgdWbVVzYWdlEg0KBXZtX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHcHJvamVjdBgDIAEoCRIPCgdub2RlX2lkGAQgASgJEg0KBXZjcHVzGAUgASgNEhoKEm1lbW9yeV9saW1pdF9ieXRlcxgGIAEoARIgCgV1c2FnZRgHIAEoCzIRLmJsaXhhcmQudjEuVXNhZ2UiTgoPRmlsZVN5c3RlbVVzYWdlEhMKC21vdW50X3BvaW50GAEgASgJEhIKCnNpemVfYnl0ZXMYAiABKAESEgoKdXNlZF9ieXRlcxgDIAEoASJ9CglOb2RlVXNhZ2USDwoHbm9kZV9pZBgBIAEoCRIMCgRjcHVzGAIgASgNEhoKEm1lbW9yeV9saW1pdF9ieXRlcxgDIAEoARITCgtydW5uaW5nX3ZtcxgEIAEoDRIgCgV1c2FnZRgFIAEoCzIRLmJsaXhhcmQudjEuVXNhZ2UiXAoRR2V0Vm1Vc2FnZVJlcXVlc3QSCgoCdm0YASABKAkSKgoHaGlzdG9yeRgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIPCgdwcm9qZWN0GA8gASgJIpgBChJHZXRWbVVzYWdlUmVzcG9uc2USJAoHY3VycmVudBgBIAEoCzITLmJsaXhhcmQudjEuVm1Vc2FnZRIxCgxmaWxlX3N5c3RlbXMYAiADKAsyGy5ibGl4YXJkLnYxLkZpbGVTeXN0ZW1Vc2FnZRIpCgdoaXN0b3J5GAMgASgLMhguYmxpeGFyZC52MS5Vc2FnZUhpc3RvcnkikgEKEkxpc3RWbVVzYWdlUmVxdWVzdBIlCgVvcmRlchgBIAEoDjIWLmJsaXhhcmQudjEuVXNhZ2VPcmRlchINCgVsaW1pdBgCIAEoDRIPCgdub2RlX2lkGAMgASgJEg4KBnZtX2lkcxgEIAMoCRIUCgxhbGxfcHJvamVjdHMYDiABKAgSDwoHcHJvamVjdBgPIAEoCSJfChNMaXN0Vm1Vc2FnZVJlc3BvbnNlEiAKA3ZtcxgBIAMoCzITLmJsaXhhcmQudjEuVm1Vc2FnZRINCgV0b3RhbBgCIAEoDRIXCg9zaWxlbnRfbm9kZV9pZHMYAyADKAkiTwoTR2V0Tm9kZVVzYWdlUmVxdWVzdBIMCgRub2RlGAEgASgJEioKB2hpc3RvcnkYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iaQoUR2V0Tm9kZVVzYWdlUmVzcG9uc2USJgoHY3VycmVudBgBIAEoCzIVLmJsaXhhcmQudjEuTm9kZVVzYWdlEikKB2hpc3RvcnkYAiABKAsyGC5ibGl4YXJkLnYxLlVzYWdlSGlzdG9yeSJMChRMaXN0Tm9kZVVzYWdlUmVxdWVzdBIlCgVvcmRlchgBIAEoDjIWLmJsaXhhcmQudjEuVXNhZ2VPcmRlchINCgVsaW1pdBgCIAEoDSJlChVMaXN0Tm9kZVVzYWdlUmVzcG9uc2USJAoFbm9kZXMYASADKAsyFS5ibGl4YXJkLnYxLk5vZGVVc2FnZRINCgV0b3RhbBgCIAEoDRIXCg9zaWxlbnRfbm9kZV9pZHMYAyADKAkqmwEKClVzYWdlT3JkZXISGwoXVVNBR0VfT1JERVJfVU5TUEVDSUZJRUQQABITCg9VU0FHRV9PUkRFUl9DUFUQARIWChJVU0FHRV9PUkRFUl9NRU1PUlkQAhIUChBVU0FHRV9PUkRFUl9ESVNLEAMSFwoTVVNBR0VfT1JERVJfTkVUV09SSxAEEhQKEFVTQUdFX09SREVSX1dBSVQQBTKAAwoMVXNhZ2VTZXJ2aWNlElUKCkdldFZtVXNhZ2USHS5ibGl4YXJkLnYxLkdldFZtVXNhZ2VSZXF1ZXN0Gh4uYmxpeGFyZC52MS5HZXRWbVVzYWdlUmVzcG9uc2UiCPrKGAQIAhgBElgKC0xpc3RWbVVzYWdlEh4uYmxpeGFyZC52MS5MaXN0Vm1Vc2FnZVJlcXVlc3QaHy5ibGl4YXJkLnYxLkxpc3RWbVVzYWdlUmVzcG9uc2UiCPrKGAQIAhgBEl0KDEdldE5vZGVVc2FnZRIfLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVxdWVzdBogLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVzcG9uc2UiCvrKGAYIAhgBKAMSYAoNTGlzdE5vZGVVc2FnZRIgLmJsaXhhcmQudjEuTGlzdE5vZGVVc2FnZVJlcXVlc3QaIS5ibGl4YXJkLnYxLkxpc3ROb2RlVXNhZ2VSZXNwb25zZSIK+soYBggCGAEoA2IGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL3VzYWdlLnByb3RvEgpibGl4YXJkLnYxIt0FCgVVc2FnZRIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCgNjcHUYAiABKAFIAIgBARIVCghjcHVfd2FpdBgDIAEoAUgBiAEBEhoKDWNwdV90aHJvdHRsZWQYBCABKAFIAogBARIZCgxtZW1vcnlfYnl0ZXMYBSABKAFIA4gBARIfChJndWVzdF9tZW1vcnlfYnl0ZXMYBiABKAFIBIgBARIRCgRsb2FkGAcgASgBSAWIAQESJwoaZGlza19yZWFkX2J5dGVzX3Blcl9zZWNvbmQYCCABKAFIBogBARIoChtkaXNrX3dyaXRlX2J5dGVzX3Blcl9zZWNvbmQYCSABKAFIB4gBARInChpkaXNrX29wZXJhdGlvbnNfcGVyX3NlY29uZBgKIAEoAUgIiAEBEiEKFGRpc2tfbGF0ZW5jeV9zZWNvbmRzGAsgASgBSAmIAQESLQogbmV0d29ya19yZWNlaXZlX2J5dGVzX3Blcl9zZWNvbmQYDCABKAFICogBARIuCiFuZXR3b3JrX3RyYW5zbWl0X2J5dGVzX3Blcl9zZWNvbmQYDSABKAFIC4gBAUIGCgRfY3B1QgsKCV9jcHVfd2FpdEIQCg5fY3B1X3Rocm90dGxlZEIPCg1fbWVtb3J5X2J5dGVzQhUKE19ndWVzdF9tZW1vcnlfYnl0ZXNCBwoFX2xvYWRCHQobX2Rpc2tfcmVhZF9ieXRlc19wZXJfc2Vjb25kQh4KHF9kaXNrX3dyaXRlX2J5dGVzX3Blcl9zZWNvbmRCHQobX2Rpc2tfb3BlcmF0aW9uc19wZXJfc2Vjb25kQhcKFV9kaXNrX2xhdGVuY3lfc2Vjb25kc0IjCiFfbmV0d29ya19yZWNlaXZlX2J5dGVzX3Blcl9zZWNvbmRCJAoiX25ldHdvcmtfdHJhbnNtaXRfYnl0ZXNfcGVyX3NlY29uZCJaCgxVc2FnZUhpc3RvcnkSJwoEc3RlcBgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIhCgZwb2ludHMYAiADKAsyES5ibGl4YXJkLnYxLlVzYWdlIpUBCgdWbVVzYWdlEg0KBXZtX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHcHJvamVjdBgDIAEoCRIPCgdub2RlX2lkGAQgASgJEg0KBXZjcHVzGAUgASgNEhoKEm1lbW9yeV9saW1pdF9ieXRlcxgGIAEoARIgCgV1c2FnZRgHIAEoCzIRLmJsaXhhcmQudjEuVXNhZ2UiTgoPRmlsZVN5c3RlbVVzYWdlEhMKC21vdW50X3BvaW50GAEgASgJEhIKCnNpemVfYnl0ZXMYAiABKAESEgoKdXNlZF9ieXRlcxgDIAEoASJ9CglOb2RlVXNhZ2USDwoHbm9kZV9pZBgBIAEoCRIMCgRjcHVzGAIgASgNEhoKEm1lbW9yeV9saW1pdF9ieXRlcxgDIAEoARITCgtydW5uaW5nX3ZtcxgEIAEoDRIgCgV1c2FnZRgFIAEoCzIRLmJsaXhhcmQudjEuVXNhZ2UiXAoRR2V0Vm1Vc2FnZVJlcXVlc3QSCgoCdm0YASABKAkSKgoHaGlzdG9yeRgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIPCgdwcm9qZWN0GA8gASgJIpgBChJHZXRWbVVzYWdlUmVzcG9uc2USJAoHY3VycmVudBgBIAEoCzITLmJsaXhhcmQudjEuVm1Vc2FnZRIxCgxmaWxlX3N5c3RlbXMYAiADKAsyGy5ibGl4YXJkLnYxLkZpbGVTeXN0ZW1Vc2FnZRIpCgdoaXN0b3J5GAMgASgLMhguYmxpeGFyZC52MS5Vc2FnZUhpc3RvcnkikgEKEkxpc3RWbVVzYWdlUmVxdWVzdBIlCgVvcmRlchgBIAEoDjIWLmJsaXhhcmQudjEuVXNhZ2VPcmRlchINCgVsaW1pdBgCIAEoDRIPCgdub2RlX2lkGAMgASgJEg4KBnZtX2lkcxgEIAMoCRIUCgxhbGxfcHJvamVjdHMYDiABKAgSDwoHcHJvamVjdBgPIAEoCSJfChNMaXN0Vm1Vc2FnZVJlc3BvbnNlEiAKA3ZtcxgBIAMoCzITLmJsaXhhcmQudjEuVm1Vc2FnZRINCgV0b3RhbBgCIAEoDRIXCg9zaWxlbnRfbm9kZV9pZHMYAyADKAkiTwoTR2V0Tm9kZVVzYWdlUmVxdWVzdBIMCgRub2RlGAEgASgJEioKB2hpc3RvcnkYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iaQoUR2V0Tm9kZVVzYWdlUmVzcG9uc2USJgoHY3VycmVudBgBIAEoCzIVLmJsaXhhcmQudjEuTm9kZVVzYWdlEikKB2hpc3RvcnkYAiABKAsyGC5ibGl4YXJkLnYxLlVzYWdlSGlzdG9yeSJMChRMaXN0Tm9kZVVzYWdlUmVxdWVzdBIlCgVvcmRlchgBIAEoDjIWLmJsaXhhcmQudjEuVXNhZ2VPcmRlchINCgVsaW1pdBgCIAEoDSJlChVMaXN0Tm9kZVVzYWdlUmVzcG9uc2USJAoFbm9kZXMYASADKAsyFS5ibGl4YXJkLnYxLk5vZGVVc2FnZRINCgV0b3RhbBgCIAEoDRIXCg9zaWxlbnRfbm9kZV9pZHMYAyADKAkiaAoYR2V0U2VydmljZVRyYWZmaWNSZXF1ZXN0Eg8KB3NlcnZpY2UYASABKAkSDwoHcHJvamVjdBgCIAEoCRIqCgdoaXN0b3J5GAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIvQBChlHZXRTZXJ2aWNlVHJhZmZpY1Jlc3BvbnNlEiMKBnJlY2VudBgBIAEoCzITLmJsaXhhcmQudjEuVHJhZmZpYxIqCgdtZW1iZXJzGAIgAygLMhkuYmxpeGFyZC52MS5NZW1iZXJUcmFmZmljEiMKBnBvaW50cxgDIAMoCzITLmJsaXhhcmQudjEuVHJhZmZpYxInCgRzdGVwGAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEh8KF2R1cmF0aW9uX2JvdW5kc19zZWNvbmRzGAUgAygBEhcKD3NpbGVudF9ub2RlX2lkcxgGIAMoCSJaCg1NZW1iZXJUcmFmZmljEg8KB3ZtX25hbWUYASABKAkSIwoGcmVjZW50GAIgASgLMhMuYmxpeGFyZC52MS5UcmFmZmljEhMKC2luX3Byb2dyZXNzGAMgASgNIpUCCgdUcmFmZmljEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCGFuc3dlcmVkGAIgASgBEg4KBmZhaWxlZBgDIAEoARIPCgd0aW1lb3V0GAQgASgBEhMKC3VucmVhY2hhYmxlGAUgASgBEg4KBmJyb2tlbhgGIAEoARIRCglhYmFuZG9uZWQYByABKAESDwoHcmVmdXNlZBgIIAEoARIQCgh1bnNlcnZlZBgJIAEoARITCgtjb25uZWN0aW9ucxgKIAEoARIWCg5yZWNlaXZlZF9ieXRlcxgLIAEoARISCgpzZW50X2J5dGVzGAwgASgBEhEKCWR1cmF0aW9ucxgNIAMoASqbAQoKVXNhZ2VPcmRlchIbChdVU0FHRV9PUkRFUl9VTlNQRUNJRklFRBAAEhMKD1VTQUdFX09SREVSX0NQVRABEhYKElVTQUdFX09SREVSX01FTU9SWRACEhQKEFVTQUdFX09SREVSX0RJU0sQAxIXChNVU0FHRV9PUkRFUl9ORVRXT1JLEAQSFAoQVVNBR0VfT1JERVJfV0FJVBAFMuwDCgxVc2FnZVNlcnZpY2USVQoKR2V0Vm1Vc2FnZRIdLmJsaXhhcmQudjEuR2V0Vm1Vc2FnZVJlcXVlc3QaHi5ibGl4YXJkLnYxLkdldFZtVXNhZ2VSZXNwb25zZSII+soYBAgCGAESWAoLTGlzdFZtVXNhZ2USHi5ibGl4YXJkLnYxLkxpc3RWbVVzYWdlUmVxdWVzdBofLmJsaXhhcmQudjEuTGlzdFZtVXNhZ2VSZXNwb25zZSII+soYBAgCGAESagoRR2V0U2VydmljZVRyYWZmaWMSJC5ibGl4YXJkLnYxLkdldFNlcnZpY2VUcmFmZmljUmVxdWVzdBolLmJsaXhhcmQudjEuR2V0U2VydmljZVRyYWZmaWNSZXNwb25zZSII+soYBAgCGAESXQoMR2V0Tm9kZVVzYWdlEh8uYmxpeGFyZC52MS5HZXROb2RlVXNhZ2VSZXF1ZXN0GiAuYmxpeGFyZC52MS5HZXROb2RlVXNhZ2VSZXNwb25zZSIK+soYBggCGAEoAxJgCg1MaXN0Tm9kZVVzYWdlEiAuYmxpeGFyZC52MS5MaXN0Tm9kZVVzYWdlUmVxdWVzdBohLmJsaXhhcmQudjEuTGlzdE5vZGVVc2FnZVJlc3BvbnNlIgr6yhgGCAIYASgDYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * Averages over an interval. Figures that are not known are absent. For a node, `cpu`, `memory_bytes` and `load` are
@@ -513,6 +513,225 @@ export const ListNodeUsageResponseSchema: GenMessage<ListNodeUsageResponse> = /*
   messageDesc(file_blixard_v1_usage, 12);
 
 /**
+ * @generated from message blixard.v1.GetServiceTrafficRequest
+ */
+export type GetServiceTrafficRequest = Message<"blixard.v1.GetServiceTrafficRequest"> & {
+  /**
+   * Name or ID.
+   *
+   * @generated from field: string service = 1;
+   */
+  service: string;
+
+  /**
+   * If this is empty, the caller's default project applies.
+   *
+   * @generated from field: string project = 2;
+   */
+  project: string;
+
+  /**
+   * The points cover this time, which is at most 6 hours. Absent: the answer has no points.
+   *
+   * @generated from field: google.protobuf.Duration history = 3;
+   */
+  history?: Duration | undefined;
+};
+
+/**
+ * Describes the message blixard.v1.GetServiceTrafficRequest.
+ * Use `create(GetServiceTrafficRequestSchema)` to create a new message.
+ */
+export const GetServiceTrafficRequestSchema: GenMessage<GetServiceTrafficRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_usage, 13);
+
+/**
+ * @generated from message blixard.v1.GetServiceTrafficResponse
+ */
+export type GetServiceTrafficResponse = Message<"blixard.v1.GetServiceTrafficResponse"> & {
+  /**
+   * The last 5 minutes.
+   *
+   * @generated from field: blixard.v1.Traffic recent = 1;
+   */
+  recent?: Traffic | undefined;
+
+  /**
+   * The VMs that had traffic in the last 5 minutes, ordered by name.
+   *
+   * @generated from field: repeated blixard.v1.MemberTraffic members = 2;
+   */
+  members: MemberTraffic[];
+
+  /**
+   * One for each step, oldest first. The last step has not ended yet.
+   *
+   * @generated from field: repeated blixard.v1.Traffic points = 3;
+   */
+  points: Traffic[];
+
+  /**
+   * @generated from field: google.protobuf.Duration step = 4;
+   */
+  step?: Duration | undefined;
+
+  /**
+   * The upper bounds of `Traffic.durations`.
+   *
+   * @generated from field: repeated double duration_bounds_seconds = 5;
+   */
+  durationBoundsSeconds: number[];
+
+  /**
+   * These nodes did not answer, so their counts are missing.
+   *
+   * @generated from field: repeated string silent_node_ids = 6;
+   */
+  silentNodeIds: string[];
+};
+
+/**
+ * Describes the message blixard.v1.GetServiceTrafficResponse.
+ * Use `create(GetServiceTrafficResponseSchema)` to create a new message.
+ */
+export const GetServiceTrafficResponseSchema: GenMessage<GetServiceTrafficResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_usage, 14);
+
+/**
+ * @generated from message blixard.v1.MemberTraffic
+ */
+export type MemberTraffic = Message<"blixard.v1.MemberTraffic"> & {
+  /**
+   * @generated from field: string vm_name = 1;
+   */
+  vmName: string;
+
+  /**
+   * Its requests in the last 5 minutes. Connections and bytes are counted only for the whole service.
+   *
+   * @generated from field: blixard.v1.Traffic recent = 2;
+   */
+  recent?: Traffic | undefined;
+
+  /**
+   * Its open requests and connections, at most 5 s ago.
+   *
+   * @generated from field: uint32 in_progress = 3;
+   */
+  inProgress: number;
+};
+
+/**
+ * Describes the message blixard.v1.MemberTraffic.
+ * Use `create(MemberTrafficSchema)` to create a new message.
+ */
+export const MemberTrafficSchema: GenMessage<MemberTraffic> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_usage, 15);
+
+/**
+ * Counts of a period. Each request that has ended is in exactly one of the fields 2 to 9.
+ *
+ * @generated from message blixard.v1.Traffic
+ */
+export type Traffic = Message<"blixard.v1.Traffic"> & {
+  /**
+   * The start of the step. Only points have it.
+   *
+   * @generated from field: google.protobuf.Timestamp time = 1;
+   */
+  time?: Timestamp | undefined;
+
+  /**
+   * The VM sent a whole answer that is not a server error.
+   *
+   * @generated from field: double answered = 2;
+   */
+  answered: number;
+
+  /**
+   * The VM answered with a status of 500 or more, or with a server error of gRPC.
+   *
+   * @generated from field: double failed = 3;
+   */
+  failed: number;
+
+  /**
+   * The VM was silent for longer than the route allows.
+   *
+   * @generated from field: double timeout = 4;
+   */
+  timeout: number;
+
+  /**
+   * No VM accepted the connection.
+   *
+   * @generated from field: double unreachable = 5;
+   */
+  unreachable: number;
+
+  /**
+   * The VM closed the connection before the end of its answer, or the answer was not valid.
+   *
+   * @generated from field: double broken = 6;
+   */
+  broken: number;
+
+  /**
+   * The client left or fell silent before the end of the answer.
+   *
+   * @generated from field: double abandoned = 7;
+   */
+  abandoned: number;
+
+  /**
+   * The proxy refused the request, usually because its project uses its whole share.
+   *
+   * @generated from field: double refused = 8;
+   */
+  refused: number;
+
+  /**
+   * The service had no VM that gets requests.
+   *
+   * @generated from field: double unserved = 9;
+   */
+  unserved: number;
+
+  /**
+   * New connections to published TCP ports.
+   *
+   * @generated from field: double connections = 10;
+   */
+  connections: number;
+
+  /**
+   * Bytes from clients.
+   *
+   * @generated from field: double received_bytes = 11;
+   */
+  receivedBytes: number;
+
+  /**
+   * @generated from field: double sent_bytes = 12;
+   */
+  sentBytes: number;
+
+  /**
+   * Requests to VMs by their duration, without WebSockets: one count for each bound, and one for longer requests.
+   *
+   * @generated from field: repeated double durations = 13;
+   */
+  durations: number[];
+};
+
+/**
+ * Describes the message blixard.v1.Traffic.
+ * Use `create(TrafficSchema)` to create a new message.
+ */
+export const TrafficSchema: GenMessage<Traffic> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_usage, 16);
+
+/**
  * @generated from enum blixard.v1.UsageOrder
  */
 export const UsageOrder = {
@@ -589,6 +808,16 @@ export const UsageService: GenService<{
     methodKind: "unary";
     input: typeof ListVmUsageRequestSchema;
     output: typeof ListVmUsageResponseSchema;
+  },
+  /**
+   * What came to a service through its routes and published TCP ports, on all nodes together.
+   *
+   * @generated from rpc blixard.v1.UsageService.GetServiceTraffic
+   */
+  getServiceTraffic: {
+    methodKind: "unary";
+    input: typeof GetServiceTrafficRequestSchema;
+    output: typeof GetServiceTrafficResponseSchema;
   },
   /**
    * @generated from rpc blixard.v1.UsageService.GetNodeUsage

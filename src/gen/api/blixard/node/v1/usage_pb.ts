@@ -5,7 +5,7 @@
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import { file_blixard_v1_method_rules } from "../../v1/method_rules_pb.ts";
-import type { GetNodeUsageRequestSchema, GetNodeUsageResponseSchema, GetVmUsageRequestSchema, GetVmUsageResponseSchema, UsageOrder, VmUsage } from "../../v1/usage_pb.ts";
+import type { GetNodeUsageRequestSchema, GetNodeUsageResponseSchema, GetServiceTrafficRequestSchema, GetServiceTrafficResponseSchema, GetVmUsageRequestSchema, GetVmUsageResponseSchema, UsageOrder, VmUsage } from "../../v1/usage_pb.ts";
 import { file_blixard_v1_usage } from "../../v1/usage_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/usage.proto.
  */
 export const file_blixard_node_v1_usage: GenFile = /*@__PURE__*/
-  fileDesc("ChtibGl4YXJkL25vZGUvdjEvdXNhZ2UucHJvdG8SD2JsaXhhcmQubm9kZS52MSJnCg5SYW5rVm1zUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSJQoFb3JkZXIYAiABKA4yFi5ibGl4YXJkLnYxLlVzYWdlT3JkZXISDQoFbGltaXQYAyABKA0SDwoHbWluaW11bRgEIAEoASJCCg9SYW5rVm1zUmVzcG9uc2USIAoDdm1zGAEgAygLMhMuYmxpeGFyZC52MS5WbVVzYWdlEg0KBXRvdGFsGAIgASgNMp4CChBOb2RlVXNhZ2VTZXJ2aWNlElUKCkdldFZtVXNhZ2USHS5ibGl4YXJkLnYxLkdldFZtVXNhZ2VSZXF1ZXN0Gh4uYmxpeGFyZC52MS5HZXRWbVVzYWdlUmVzcG9uc2UiCPrKGAQIBhgBElYKB1JhbmtWbXMSHy5ibGl4YXJkLm5vZGUudjEuUmFua1Ztc1JlcXVlc3QaIC5ibGl4YXJkLm5vZGUudjEuUmFua1Ztc1Jlc3BvbnNlIgj6yhgECAYYARJbCgxHZXROb2RlVXNhZ2USHy5ibGl4YXJkLnYxLkdldE5vZGVVc2FnZVJlcXVlc3QaIC5ibGl4YXJkLnYxLkdldE5vZGVVc2FnZVJlc3BvbnNlIgj6yhgECAYYAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_usage]);
+  fileDesc("ChtibGl4YXJkL25vZGUvdjEvdXNhZ2UucHJvdG8SD2JsaXhhcmQubm9kZS52MSJnCg5SYW5rVm1zUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSJQoFb3JkZXIYAiABKA4yFi5ibGl4YXJkLnYxLlVzYWdlT3JkZXISDQoFbGltaXQYAyABKA0SDwoHbWluaW11bRgEIAEoASJCCg9SYW5rVm1zUmVzcG9uc2USIAoDdm1zGAEgAygLMhMuYmxpeGFyZC52MS5WbVVzYWdlEg0KBXRvdGFsGAIgASgNMooDChBOb2RlVXNhZ2VTZXJ2aWNlElUKCkdldFZtVXNhZ2USHS5ibGl4YXJkLnYxLkdldFZtVXNhZ2VSZXF1ZXN0Gh4uYmxpeGFyZC52MS5HZXRWbVVzYWdlUmVzcG9uc2UiCPrKGAQIBhgBElYKB1JhbmtWbXMSHy5ibGl4YXJkLm5vZGUudjEuUmFua1Ztc1JlcXVlc3QaIC5ibGl4YXJkLm5vZGUudjEuUmFua1Ztc1Jlc3BvbnNlIgj6yhgECAYYARJqChFHZXRTZXJ2aWNlVHJhZmZpYxIkLmJsaXhhcmQudjEuR2V0U2VydmljZVRyYWZmaWNSZXF1ZXN0GiUuYmxpeGFyZC52MS5HZXRTZXJ2aWNlVHJhZmZpY1Jlc3BvbnNlIgj6yhgECAYYARJbCgxHZXROb2RlVXNhZ2USHy5ibGl4YXJkLnYxLkdldE5vZGVVc2FnZVJlcXVlc3QaIC5ibGl4YXJkLnYxLkdldE5vZGVVc2FnZVJlc3BvbnNlIgj6yhgECAYYAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_usage]);
 
 /**
  * @generated from message blixard.node.v1.RankVmsRequest
@@ -98,6 +98,16 @@ export const NodeUsageService: GenService<{
     methodKind: "unary";
     input: typeof RankVmsRequestSchema;
     output: typeof RankVmsResponseSchema;
+  },
+  /**
+   * The request names the service by its ID. The answer leaves out the steps without traffic.
+   *
+   * @generated from rpc blixard.node.v1.NodeUsageService.GetServiceTraffic
+   */
+  getServiceTraffic: {
+    methodKind: "unary";
+    input: typeof GetServiceTrafficRequestSchema;
+    output: typeof GetServiceTrafficResponseSchema;
   },
   /**
    * @generated from rpc blixard.node.v1.NodeUsageService.GetNodeUsage

@@ -1,0 +1,153 @@
+/**
+ * The line that the proxy writes when a request has ended: its format, and its meaning. Pure.
+ *
+ *   END_TIME DURATION SAMPLE BACKEND SERVER ROUTE SCHEME METHOD STATUS GRPC_STATUS TERMINATION
+ *                            └───────────────────────── its kind ────────────────────────────┘
+ *
+ * Most requests are of a few kinds, so the reader parses each kind only once. A value that is missing is `-`.
+ */
+import { httpServerRequestDuration } from "#gen/telemetry/metrics.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import type { RequestResult } from "#model/network/traffic.ts";
+import { grpcStatusNames, isServerFailure } from "#model/telemetry/grpc-status.ts";
+import { parseTraceparent } from "#trace/w3c-trace-context.ts";
+
+const methods = httpServerRequestDuration.attributes["http.request.method"].values;
+
+export interface RequestKind {
+  readonly backend: string;
+  /** Undefined: the proxy chose no VM. */
+  readonly server: string | undefined;
+  readonly routeName: string;
+  readonly scheme: string;
+  readonly method: (typeof methods)[number];
+  /** Undefined: the client left before it got one. */
+  readonly status: number | undefined;
+  /** HAProxy does not read trailers, so it sees only the status of a call that fails before its answer begins. */
+  readonly grpcStatus: string | undefined;
+  readonly result: RequestResult;
+}
+
+/** The proxy records this only for sampled requests. */
+export interface RequestSample {
+  readonly context: TraceContext;
+  readonly caller: TraceContext | undefined;
+  readonly startTimeMs: number;
+  readonly clientAddress: string;
+  readonly serverPort: number;
+  readonly version: string;
+  readonly host: string;
+  readonly path: string;
+}
+
+export const SWITCHING_PROTOCOLS = 101;
+
+/** @param route an expression for the name of the route */
+export function planRecordFormat(scheme: string, route: string): string {
+  // When a request has ended, `method` no longer knows PATCH. With `%HM`, a client could make the line long.
+  const method = "capture.req.method,bytes(0,8)";
+  return `%[date(0,us)] %Ta %[var(txn.sample)] %b %s %[${route}] ${scheme} %[${method}] %ST %[var(txn.grpc_status)] %ts`;
+}
+
+/** A connection that fails without a request has the reason in place of a backend. */
+export const ERROR_FORMAT = "0 0 - %[ssl_fc_err,iif(handshake,invalid)] - - http - 0 - CR";
+
+/** Its 16 hex digits come from `uuid`, because `rand` has only 32 bits. */
+const RANDOM = "%[uuid,xxh3,hex,lower]";
+const ofStranger = (expression: string, bytes: number): string => `%[${expression},bytes(0,${bytes}),base64]`;
+
+/** Its first field is the header `traceparent` that the VM gets. */
+export const SAMPLE_FORMAT = [
+  `00-${RANDOM}${RANDOM}-${RANDOM}-01`,
+  "%[date(0,us)]",
+  "%[src]",
+  "%[dst_port]",
+  "%[req.ver]",
+  ofStranger("req.fhdr(traceparent)", 56),
+  ofStranger("req.hdr(host),field(1,:)", 253),
+  ofStranger("path", 256),
+].join("|");
+
+const KIND = /^(\S+) (\S+) (\S+) (https?) (\S+) (-?\d+) (\S+) (\S)(\S)$/;
+
+/** Undefined: the text is not a kind. */
+export function parseKind(text: string): RequestKind | undefined {
+  const [, backend, chosen = "", routeName = "", scheme = "", word, code, grpc, cause = "", phase = ""] =
+    KIND.exec(text) ?? [];
+  if (backend === undefined) return undefined;
+  const server = chosen.startsWith("<") ? undefined : chosen;
+  const grpcStatus = grpc === "-" ? undefined : (grpcStatusNames[Number(grpc)] ?? "UNKNOWN");
+  // HAProxy records a status even if nobody was there to get it.
+  const status = Number(code) < 100 || (cause === "C" && !"DL".includes(phase)) ? undefined : Number(code);
+  const method = methods.find((each) => each === word) ?? "_OTHER";
+  const facts = { backend, server, routeName, scheme, method, status, grpcStatus };
+  return { ...facts, result: resultOf(facts, cause, phase) };
+}
+
+/** HAProxy's manual explains the letters, in the section on the state at disconnection. */
+function resultOf(
+  { server, status = 0, grpcStatus = "" }: Omit<RequestKind, "result">,
+  cause: string,
+  phase: string,
+): RequestResult {
+  // A WebSocket may end in any way.
+  if (status === SWITCHING_PROTOCOLS) return "answered";
+  const hasAnswer = "-DL".includes(phase);
+  if (hasAnswer && (status >= 500 || isServerFailure(grpcStatus))) return "failed";
+  if (cause === "-") return "answered";
+  if (cause === "C" || cause === "c") return "abandoned";
+  if (server === undefined) return cause === "S" ? "unserved" : "refused";
+  // A client must not be able to make a VM look bad with a body that is not valid.
+  if (cause === "R" || cause === "I" || phase === "Q" || (cause === "P" && status === 400)) return "refused";
+  if (phase === "C") return "unreachable";
+  return cause === "s" ? "timeout" : "broken";
+}
+
+/** OpenTelemetry's `error.type`. */
+export function errorTypeOf({ result, status = 0, grpcStatus }: RequestKind): string | undefined {
+  if (result === "failed") return status >= 500 ? String(status) : grpcStatus;
+  return result === "answered" ? undefined : result;
+}
+
+/** Undefined: the text is not a sample. */
+export function parseSample(text: string): RequestSample | undefined {
+  const [own = "", startTimeUs, clientAddress = "", port, version = "", ...encoded] = text.split("|");
+  const [claimed = "", host = "", path = ""] = encoded.map((each) => Buffer.from(each, "base64").toString());
+  const context = parseTraceparent(own);
+  if (context === undefined || !Number.isSafeInteger(Number(startTimeUs))) return undefined;
+  return {
+    context,
+    caller: parseTraceparent(claimed),
+    startTimeMs: Number(startTimeUs) / 1000,
+    clientAddress,
+    serverPort: Number(port),
+    version: version === "2.0" ? "2" : version,
+    host,
+    path,
+  };
+}
+
+/** It runs for every request, so it creates no objects. A damaged record has an empty kind. */
+export function forEachRecord(
+  lines: string,
+  onRecord: (kind: string, endTimeMs: number, durationMs: number, sample: string) => void,
+): void {
+  let at = 0;
+
+  /** Passes the space after the number. */
+  function readNumber(): number {
+    let value = 0;
+    for (let digit; (digit = lines.charCodeAt(at) - 48) >= 0 && digit <= 9; at++) value = value * 10 + digit;
+    return lines[at++] === " " ? value : Number.NaN;
+  }
+
+  for (let end; (end = lines.indexOf("\n", at)) >= 0; at = end + 1) {
+    // HAProxy also reports here that it has paused or stopped a frontend.
+    if (lines.charAt(at) > "9") continue;
+    const endTimeUs = readNumber();
+    const durationMs = readNumber();
+    const sampleEnd = Number.isSafeInteger(endTimeUs + durationMs) ? lines.indexOf(" ", at) : -1;
+    if (sampleEnd < 0) onRecord("", 0, 0, "-");
+    else onRecord(lines.slice(sampleEnd + 1, end), endTimeUs / 1000, durationMs, lines.slice(at, sampleEnd));
+  }
+}

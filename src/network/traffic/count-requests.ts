@@ -1,0 +1,88 @@
+/** Turns the proxy's records of requests into metrics, histories and spans. */
+import { type edgeRecordDrops, edgeRequests, edgeUnroutedRequests } from "#gen/telemetry/metrics.ts";
+import { trafficFigures } from "#model/network/traffic.ts";
+import type { AttributesOf, Metrics } from "#telemetry/port.ts";
+import { parseBackendName, SUCCESSOR_BACKEND, vmIdOfServer } from "../proxy/proxy-names.ts";
+import {
+  forEachRecord,
+  parseKind,
+  parseSample,
+  type RequestKind,
+  SWITCHING_PROTOCOLS,
+} from "../proxy/request-record.ts";
+import type { RequestSpans } from "./request-spans.ts";
+import type { CountedService, ServiceTallies } from "./service-tallies.ts";
+import { columnOfDuration } from "./traffic-ring.ts";
+
+export type DropReason = AttributesOf<typeof edgeRecordDrops>["blixard.edge.drop.reason"];
+
+export interface RequestCounterOptions {
+  readonly metrics: Metrics;
+  readonly tallies: ServiceTallies;
+  readonly spans: RequestSpans;
+  readonly onDropped: (reason: DropReason, count: number) => void;
+}
+
+/** Counts one request of its kind. */
+type Count = (endTimeMs: number, durationMs: number, sample: string) => void;
+
+const MAXIMUM_KINDS = 4096;
+const unroutedReasons = edgeUnroutedRequests.attributes["blixard.edge.unrouted.reason"].values;
+
+export function createRequestCounter({ metrics, tallies, spans, onDropped }: RequestCounterOptions) {
+  const known = new Map<string, Count>();
+
+  function prepare(kind: RequestKind | undefined): Count {
+    if (kind === undefined) return () => onDropped("malformed", 1);
+    // The process to which it was passed records it too.
+    if (kind.backend === SUCCESSOR_BACKEND) return () => undefined;
+    const backend = parseBackendName(kind.backend);
+    if (backend === undefined) {
+      const reason = unroutedReasons.find((each) => each === kind.backend) ?? "invalid";
+      const cell = metrics.bind(edgeUnroutedRequests, { "blixard.edge.unrouted.reason": reason });
+      return () => cell.add(1);
+    }
+    const counted = tallies.services.get(backend.serviceId);
+    return counted === undefined ? () => onDropped("unknown_service", 1) : prepareRouted(kind, counted);
+  }
+
+  function prepareRouted(kind: RequestKind, counted: CountedService): Count {
+    const member = kind.server === undefined ? undefined : tallies.memberOf(counted, vmIdOfServer(kind.server));
+    const source = { kind, counted, tally: member ?? counted.tally };
+    const counter = source.tally.counter(edgeRequests, { "blixard.edge.request.result": kind.result });
+    const histogram = source.tally.histogram(kind);
+    const rings = [...counted.tally.rings, ...(member?.rings ?? [])];
+    const column = trafficFigures.indexOf(kind.result);
+    const showsSpeed = kind.server !== undefined && kind.status !== SWITCHING_PROTOCOLS;
+    return (endTimeMs, durationMs, sample) => {
+      const span = spans.offer(source, endTimeMs, durationMs, sample === "-" ? undefined : parseSample(copyOf(sample)));
+      counter.add(1);
+      histogram.record(durationMs / 1000, span);
+      for (const ring of rings) {
+        ring.add(endTimeMs, column, 1);
+        if (showsSpeed) ring.add(endTimeMs, columnOfDuration(durationMs), 1);
+      }
+    };
+  }
+
+  function learn(slice: string): Count {
+    if (known.size >= MAXIMUM_KINDS) known.clear();
+    const text = copyOf(slice);
+    return known.getOrInsert(text, prepare(parseKind(text)));
+  }
+
+  function onRecord(kind: string, endTimeMs: number, durationMs: number, sample: string): void {
+    (known.get(kind) ?? learn(kind))(endTimeMs, durationMs, sample);
+  }
+
+  return {
+    count: (lines: string) => forEachRecord(lines, onRecord),
+    /** Call it when tallies have come or gone. */
+    forgetKinds: () => known.clear(),
+  };
+}
+
+/** A slice that is kept, as a key or in an exemplar, would keep all the lines in memory that it was read with. */
+function copyOf(slice: string): string {
+  return Buffer.from(slice, "latin1").toString("latin1");
+}

@@ -1,0 +1,112 @@
+/** Makes the spans of sampled requests and of some failed ones, and hands them on in one batch for each VM. */
+import { randomBytes } from "node:crypto";
+import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
+import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import type { RequestResult } from "#model/network/traffic.ts";
+import type { EdgeSpan, GuestTelemetry } from "#telemetry/guest-port.ts";
+import { errorTypeOf, type RequestKind, type RequestSample } from "../proxy/request-record.ts";
+import type { CountedService } from "./service-tallies.ts";
+import type { Tally } from "./tally.ts";
+
+export interface SpanSource {
+  readonly kind: RequestKind;
+  readonly counted: CountedService;
+  /** That of the VM, or else that of the service. */
+  readonly tally: Tally;
+}
+
+export interface RequestSpansOptions {
+  readonly nodeId: string;
+  readonly clock: Clock;
+  readonly tasks: Tasks;
+  readonly recordSpans: GuestTelemetry["recordEdgeSpans"];
+  readonly onDropped: (count: number) => void;
+}
+
+export type RequestSpans = ReturnType<typeof createRequestSpans>;
+
+/** Each service gets so many spans of failed requests that were not sampled. */
+export const failureSpanLimit = { burst: 20, perSecond: 1 } as const;
+const BATCH_MS = 1000;
+const BATCH_SPANS = 512;
+
+/** What clients can cause by themselves is no failure of the span, and gets no span without sampling. */
+const failureTexts: Partial<Record<RequestResult, string>> = {
+  failed: "the VM answered with a server error",
+  timeout: "the VM was silent for longer than the route allows",
+  unreachable: "no VM accepted the connection",
+  broken: "the answer of the VM was cut off or not valid",
+  unserved: "no VM of the service gets requests",
+};
+
+export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDropped }: RequestSpansOptions) {
+  const allowances = new WeakMap<CountedService, TokenBucket>();
+  const waiting: { readonly tally: Tally; readonly span: EdgeSpan }[] = [];
+
+  function flush(): void {
+    for (const [{ subject }, batch] of Map.groupBy(waiting.splice(0), ({ tally }) => tally)) {
+      const { "blixard.project.name": project, "blixard.vm.id": vmId = "", "blixard.vm.name": vmName = "" } = subject;
+      const spans = batch.map(({ span }) => span);
+      if (!recordSpans({ project, vmId, vmName }, spans)) onDropped(spans.length);
+    }
+  }
+
+  function admitsFailure({ kind, counted }: SpanSource): boolean {
+    if (failureTexts[kind.result] === undefined) return false;
+    const { burst, perSecond } = failureSpanLimit;
+    return allowances
+      .getOrInsertComputed(counted, () => createTokenBucket(burst, perSecond, () => clock.monotonicMs()))
+      .take();
+  }
+
+  /** Returns the span that the request got, if it got one. */
+  function offer(
+    source: SpanSource,
+    endTimeMs: number,
+    durationMs: number,
+    sample: RequestSample | undefined,
+  ): TraceContext | undefined {
+    if (sample === undefined && !admitsFailure(source)) return undefined;
+    const { kind, counted, tally } = source;
+    const route = counted.service.routes.find(({ name }) => name === kind.routeName);
+    const context = sample?.context ?? {
+      traceId: randomBytes(16).toString("hex"),
+      spanId: randomBytes(8).toString("hex"),
+      sampled: true,
+    };
+    const startTimeMs = sample?.startTimeMs ?? endTimeMs - durationMs;
+    const span: EdgeSpan = {
+      context,
+      name: `${kind.method === "_OTHER" ? "HTTP" : kind.method} ${route?.path ?? ""}`.trim(),
+      startTimeMs,
+      endTimeMs: Math.max(startTimeMs, endTimeMs),
+      failure: failureTexts[kind.result],
+      caller: sample?.caller,
+      attributes: {
+        "http.request.method": kind.method,
+        "http.route": route?.path,
+        "http.response.status_code": kind.status,
+        "rpc.status_code": kind.grpcStatus,
+        "error.type": errorTypeOf(kind),
+        "url.scheme": kind.scheme,
+        "url.path": sample?.path ?? route?.path ?? "/",
+        "server.address": sample?.host ?? route?.host,
+        "server.port": sample?.serverPort,
+        "client.address": sample?.clientAddress,
+        "network.protocol.version": sample?.version,
+        "blixard.edge.request.result": kind.result,
+        "blixard.route.name": kind.routeName,
+        "blixard.node.id": nodeId,
+        ...tally.subject,
+      },
+    };
+    const count = waiting.push({ tally, span });
+    if (count === 1) tasks.run({ name: "edge_traffic" }, () => clock.delay(BATCH_MS).then(flush));
+    if (count === BATCH_SPANS) flush();
+    return context;
+  }
+
+  return { offer, flush };
+}
