@@ -59,6 +59,7 @@ export const commandTable: CommandTable = {
   "network revoke": async () => (await import("./commands/network.ts")).networkRevoke,
   "network flows": async () => (await import("./commands/network.ts")).networkFlows,
   "network check": async () => (await import("./commands/network.ts")).networkCheck,
+  "service get": async () => (await import("./commands/service.ts")).serviceGet,
 
   "explain vm": async () => (await import("./commands/explain.ts")).explainVm,
   "explain node": async () => (await import("./commands/explain.ts")).explainNode,

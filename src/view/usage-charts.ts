@@ -2,10 +2,10 @@
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { Usage } from "#gen/api/blixard/v1/usage_pb.ts";
 import { timestampMs } from "./time.ts";
-import { bytesText, cpuText, latencyText, loadText, rateText } from "./usage-texts.ts";
+import { bytesText, cpuText, latencyText, loadText, perSecondText, rateText } from "./usage-texts.ts";
 
 type Figure = Exclude<keyof Usage, "time" | `$${string}`>;
-export type ChartUnit = "cpus" | "bytes" | "bytesPerSecond" | "seconds" | "plain";
+export type ChartUnit = "cpus" | "bytes" | "bytesPerSecond" | "perSecond" | "seconds" | "plain";
 
 export interface Chart {
   readonly title: string;
@@ -41,7 +41,7 @@ const layouts: readonly (readonly [title: string, unit: ChartUnit, labels: Parti
 ];
 const figures = layouts.flatMap(([, , labels]) => Object.keys(labels) as Figure[]);
 
-const SHORTEST_AXIS_MS = 2 * 60_000;
+export const SHORTEST_AXIS_MS = 2 * 60_000;
 /** So many marks fit side by side in a narrow chart. */
 const MARKS_PER_AXIS = 12;
 
@@ -82,6 +82,7 @@ export const figureTexts: Readonly<Record<ChartUnit, (value: number) => string>>
   cpus: cpuText,
   bytes: bytesText,
   bytesPerSecond: rateText,
+  perSecond: perSecondText,
   seconds: latencyText,
   plain: loadText,
 };

@@ -15,8 +15,13 @@ export function rateText(bytesPerSecond: number | undefined): string {
   return bytesPerSecond === undefined ? "" : `${approximateSize(bytesPerSecond)}/s`;
 }
 
+export function perSecondText(rate: number): string {
+  return `${rate.toLocaleString("en", { maximumSignificantDigits: rate < 10 ? 2 : 3 })}/s`;
+}
+
 export function latencyText(seconds: number | undefined): string {
-  return seconds === undefined ? "" : `${Number((seconds * 1000).toPrecision(2))} ms`;
+  if (seconds === undefined) return "";
+  return seconds < 1 ? `${Number((seconds * 1000).toPrecision(2))} ms` : `${Number(seconds.toPrecision(2))} s`;
 }
 
 export function loadText(load: number | undefined): string {

@@ -53,6 +53,14 @@ for (const path of ["/vms/db", "/nodes/node-1"]) {
   });
 }
 
+test("the page of a service has charts, and its VMs with their checks and figures", async () => {
+  const { page } = console;
+  await console.open("/services/web");
+  const failures = page.getByRole("slider", { name: "Failures over time" });
+  assert.match((await failures.getAttribute("aria-valuetext")) ?? "", /: 4\/s server errors, 1\/s timed out/);
+  assert.match(await page.getByRole("row", { name: /web-1/ }).innerText(), /serving\s+its check passes.*\s470\s+50\s/s);
+});
+
 test("a guest that has written nothing has an empty log, not one that loads for ever", async () => {
   await console.open("/vms/reports");
   await console.page.getByRole("log").getByText("The guest has not written anything yet.").waitFor();

@@ -152,7 +152,12 @@ const service = {
   status: {
     selectedCount: 2,
     servingCount: 2,
-    members: ["web-1", "web-2"].map((vmName) => ({ vmName, address: "10.9.0.5" })),
+    members: ["web-1", "web-2"].map((vmName) => ({
+      vmName,
+      address: "10.9.0.5",
+      nodeId: "node-1",
+      check: { passing: true, time: ago(9) },
+    })),
   },
 };
 const route = {
@@ -160,6 +165,15 @@ const route = {
   spec: { host: "shop.example.com", path: "/", service: "web" },
   status: { selectedCount: 2, servingCount: 2 },
 };
+/** A VM began to fail and to hang 20 steps ago. */
+const trafficAt = (steps: number) => ({
+  time: ago(steps / 6),
+  answered: 400 + 30 * (steps % 7),
+  ...(steps < 20 && { failed: 40, timeout: 10, abandoned: 20 }),
+  receivedBytes: 0.2 * MIB,
+  sentBytes: (4 + (steps % 3)) * MIB,
+  durations: [0, 20, 200, 150, 30, 0, 0, 0, steps < 20 ? 70 : 0],
+});
 const volume = {
   metadata: metadata("pgdata"),
   spec: { sizeBytes: BigInt(10 * GIB), copies: 2 },
@@ -302,6 +316,12 @@ export const shopScript: Script = {
   ListServices: () => ({ items: [service] }),
   ListRoutes: () => ({ items: [route] }),
   GetService: () => service,
+  GetServiceTraffic: () => ({
+    recent: trafficAt(0),
+    members: ["web-1", "web-2"].map((vmName, index) => ({ vmName, recent: trafficAt(21 * index), inProgress: 3 })),
+    points: Array.from({ length: 90 }, (_, index) => trafficAt(89 - index)),
+    step: { seconds: 10n },
+  }),
   InspectNetwork: () => ({
     nodes: [
       { nodeId: "node-1", vmCount: 5 },

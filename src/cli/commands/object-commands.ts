@@ -197,7 +197,7 @@ export function explainCommand(kind: Kind): Command {
   });
 }
 
-function connect({ node }: CommandContext, kind: Kind): ObjectCalls {
+export function connect({ node }: CommandContext, kind: Kind): ObjectCalls {
   return callsOf(kind, node.client(kind.service));
 }
 
@@ -206,7 +206,7 @@ async function report({ printer }: CommandContext, kind: Kind, object: ObjectOf,
   await printer.warn(...(kind.warnings?.(object) ?? []));
 }
 
-function nameArgument(kind: Kind) {
+export function nameArgument(kind: Kind) {
   return { description: `Name or ID of the ${nounOf(kind.name)}.`, complete: { kind: kind.name } } as const;
 }
 

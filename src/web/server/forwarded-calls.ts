@@ -65,6 +65,7 @@ const unaryMethods: readonly DescMethodUnary[] = [
   TemplateService.method.listTemplates,
   TemplateService.method.createTemplate,
   UsageService.method.getVmUsage,
+  UsageService.method.getServiceTraffic,
   UsageService.method.listVmUsage,
   UsageService.method.getNodeUsage,
   UsageService.method.listNodeUsage,

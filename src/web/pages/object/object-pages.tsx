@@ -2,6 +2,7 @@
 import { isMessage } from "@bufbuild/protobuf";
 import type { ComponentChildren } from "preact";
 import { BackupPolicySchema } from "#gen/api/blixard/v1/backup_policy_pb.ts";
+import { ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
 import { type Kind, nounOf, type ObjectOf } from "#kinds/kind.ts";
 import { countText } from "#view/counts.ts";
 import { labelsText } from "#view/labels-text.ts";
@@ -10,6 +11,7 @@ import { objectPath } from "#view/paths.ts";
 import { commandInProject, navigate } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
+import { ServiceDetails } from "../network/service-details.tsx";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import { Link } from "../parts/link.tsx";
 import {
@@ -88,6 +90,11 @@ function NameCell({ kind, object }: { readonly kind: Kind; readonly object: Obje
   );
 }
 
+/** The details of a service are its VMs, which its page shows in a table. */
+function withoutDetails(kind: Kind): Kind {
+  return { ...kind, details: () => [] };
+}
+
 interface ObjectPageProps {
   readonly kind: Kind;
   readonly name: string;
@@ -135,8 +142,9 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
           <>
             <Warnings of={kind.warnings?.(known) ?? []} isFailure={kind.isFailing?.(known) === true} />
             {details}
+            {isMessage(known, ServiceSchema) && <ServiceDetails service={known} />}
             <Section title={`Settings of the ${noun}`}>
-              <Properties of={objectProperties(kind, known)} />
+              <Properties of={objectProperties(isMessage(known, ServiceSchema) ? withoutDetails(kind) : kind, known)} />
             </Section>
           </>
         )}

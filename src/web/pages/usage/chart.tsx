@@ -11,6 +11,7 @@ const leastTops: Readonly<Record<ChartUnit, number>> = {
   cpus: 0.1,
   bytes: 1024 ** 2,
   bytesPerSecond: 1024,
+  perSecond: 1,
   seconds: 0.001,
   plain: 1,
 };

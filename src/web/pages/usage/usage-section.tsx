@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { UsageHistory } from "#gen/api/blixard/v1/usage_pb.ts";
-import { planCharts } from "#view/usage-charts.ts";
+import { type Charts, planCharts } from "#view/usage-charts.ts";
 import { parameterOf, setParameters } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import type { NodeCalls } from "../data/node-calls.ts";
@@ -27,28 +27,34 @@ interface UsageSectionProps<T> {
   readonly children: (usage: T) => ComponentChildren;
 }
 
-export function UsageSection<T extends { readonly history?: UsageHistory | undefined }>(props: UsageSectionProps<T>) {
+/** Loads figures again and again, for the range of time that the address names. `choices` changes that range. */
+export function useHistory<T>(load: UsageSectionProps<T>["load"]) {
   const [seconds] = ranges.find(([known]) => String(known) === parameterOf("range")) ?? ranges[0];
   const setSeconds = (chosen: number): void => setParameters({ range: String(chosen) });
-  const usage = usePolled((calls, call) => props.load(calls, { seconds: BigInt(seconds) }, call), {
+  const loading = usePolled((calls, call) => load(calls, { seconds: BigInt(seconds) }, call), {
     revision: String(seconds),
     intervalMs: USAGE_INTERVAL_MS,
   });
+  const choices = <Choices label="Time range" choices={ranges} chosen={seconds} onChoose={setSeconds} />;
+  return { loading, rangeMs: seconds * 1000, choices };
+}
+
+export function UsageSection<T extends { readonly history?: UsageHistory | undefined }>(props: UsageSectionProps<T>) {
+  const { entries, note = "" } = props;
+  const { loading, rangeMs, choices } = useHistory(props.load);
+  const history = loading.value?.history;
+  const all = useMemo(() => planCharts(history?.points ?? [], entries ?? [], rangeMs), [history, entries, rangeMs]);
   return (
-    <Section
-      title="Usage"
-      aside={<Choices label="Time range" choices={ranges} chosen={seconds} onChoose={setSeconds} />}
-    >
-      <Loaded of={usage}>
+    <Section title="Usage" aside={choices}>
+      <Loaded of={loading}>
         {(value) => (
           <>
             <div class="bars">{props.children(value)}</div>
-            <ChartGrid
-              history={value.history}
-              entries={props.entries}
-              rangeMs={seconds * 1000}
-              note={props.note ?? ""}
-            />
+            {all.charts.length === 0 ? (
+              <p class="muted">Nothing was measured in this time. Nodes measure running guests every 10 seconds.</p>
+            ) : (
+              <ChartGrid all={all} note={`100% is one CPU. ${note}`} />
+            )}
           </>
         )}
       </Loaded>
@@ -56,18 +62,8 @@ export function UsageSection<T extends { readonly history?: UsageHistory | undef
   );
 }
 
-interface ChartGridProps {
-  readonly history: UsageHistory | undefined;
-  readonly entries: readonly TimelineEntry[] | undefined;
-  readonly rangeMs: number;
-  readonly note: string;
-}
-
-function ChartGrid({ history, entries, rangeMs, note }: ChartGridProps) {
-  const all = useMemo(() => planCharts(history?.points ?? [], entries ?? [], rangeMs), [history, entries, rangeMs]);
+export function ChartGrid({ all, note }: { readonly all: Charts; readonly note: string }) {
   const [cursor, setCursor] = useState<number>();
-  if (all.charts.length === 0)
-    return <p class="muted">Nothing was measured in this time. Nodes measure running guests every 10 seconds.</p>;
   return (
     <>
       <div class="charts">
@@ -76,7 +72,7 @@ function ChartGrid({ history, entries, rangeMs, note }: ChartGridProps) {
         ))}
       </div>
       <p class="muted small">
-        Figures of {clockTime(all.timesMs.at(cursor ?? -1) ?? all.endMs)}. 100% is one CPU. {note}
+        Figures of {clockTime(all.timesMs.at(cursor ?? -1) ?? all.endMs)}. {note}
       </p>
       {all.marks.length === 0 ? null : (
         <ol class="marks" aria-label="Events on the charts">
