@@ -2,6 +2,7 @@
 import type { GeneratedFiles } from "../generate/output.ts";
 import { consensusDashboard } from "./consensus.ts";
 import { buildDashboard } from "./dashboard.ts";
+import { edgeDashboard } from "./edge.ts";
 import { fleetDashboard } from "./fleet.ts";
 import { networksDashboard } from "./networks.ts";
 import { nodeDashboard } from "./node.ts";
@@ -21,6 +22,7 @@ export function generateDashboards(): GeneratedFiles {
     rpcDashboard(),
     peersDashboard(),
     networksDashboard(),
+    edgeDashboard(),
     telemetryDashboard(),
   ];
   return new Map(

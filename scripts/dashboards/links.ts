@@ -10,6 +10,7 @@ export const uids = {
   rpc: "blixard-rpc",
   peers: "blixard-peers",
   networks: "blixard-networks",
+  edge: "blixard-edge",
   telemetry: "blixard-telemetry",
 } as const;
 

@@ -187,6 +187,8 @@ function load(): Row {
 
 function others(): Row {
   const by = ["http.route", "http.response.status_code"] as const;
+  // Requests to routes have a project.
+  const own = { "blixard.project.name": "" };
   return {
     question: "Who else sends requests? (metrics page and health checks over HTTP)",
     panels: [
@@ -196,7 +198,7 @@ function others(): Row {
           "Requests to the metrics listener, by route and status. 401: wrong credentials. 503: too many concurrent scrapes.",
         unit: "reqps",
         width: 12,
-        queries: [{ expr: sum(by, rate(httpServerRequestDuration)), legend: legend(...by) }],
+        queries: [{ expr: sum(by, rate(httpServerRequestDuration, own)), legend: legend(...by) }],
         emptyUntil: ["the metrics page is scraped", "nobody scrapes"],
       }),
       timeSeries({
@@ -204,7 +206,9 @@ function others(): Row {
         description: "Duration of requests. Near the scrape timeout, metrics are lost.",
         unit: "s",
         width: 12,
-        queries: [{ expr: quantile(0.95, httpServerRequestDuration, ["http.route"]), legend: legend("http.route") }],
+        queries: [
+          { expr: quantile(0.95, httpServerRequestDuration, ["http.route"], own), legend: legend("http.route") },
+        ],
         emptyUntil: ["the metrics page is scraped", "nobody scrapes"],
       }),
     ],

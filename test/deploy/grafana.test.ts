@@ -235,7 +235,7 @@ describe("with a real node and a real guest", () => {
   ];
   /** This node has neither a private network nor backups. */
   const isEmptyHere = (name: string): boolean =>
-    emptyHere.includes(name) || name.startsWith("blixard-networks: ") || name.startsWith("blixard-fleet: Backups, ");
+    emptyHere.includes(name) || /^blixard-(networks|edge): /.test(name) || name.startsWith("blixard-fleet: Backups, ");
 
   /** Long enough that two servers with all rules do not keep a processor busy. */
   const intervalSeconds = 5;
