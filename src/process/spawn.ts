@@ -10,6 +10,7 @@
  * Only the jail has a fork. Its handle has the identity of the program too, and hides the processes that wait for it.
  */
 import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
+import type { EventEmitter } from "node:events";
 import { accessSync, constants } from "node:fs";
 import { constants as system } from "node:os";
 import { Duplex, PassThrough, pipeline, type Readable, type Writable } from "node:stream";
@@ -31,6 +32,8 @@ export interface Jail {
   /** bubblewrap's arguments up to the program, and a seccomp filter in base64. */
   readonly sandbox?: { readonly args: readonly string[]; readonly filter?: string | undefined } | undefined;
 }
+
+export type ChildChannel = EventEmitter & Pick<ChildProcess, "send" | "connected" | "disconnect">;
 
 export interface SpawnOptions {
   /** Absolute path. */
@@ -64,8 +67,8 @@ export interface SpawnOptions {
    * process is killed before. The program then has no `stdin`.
    */
   readonly beforeStart?: (launcher: ProcessIdentity) => void;
-  /** This works only for a Node.js program. Called with each socket that it hands over with `process.send`. */
-  readonly onHandle?: (handle: unknown) => void;
+  /** This works only for a Node.js program. Gets the other end of its `process.send`, which can also carry sockets. */
+  readonly onChannel?: (channel: ChildChannel) => void;
 }
 
 export interface ExitStatus {
@@ -114,7 +117,7 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
     options.stderr === undefined || options.stderr === "tail" ? "pipe" : options.stderr,
     ...(options.extra ?? []),
     ...(options.jail?.sandbox === undefined ? [] : (["pipe", "pipe"] as const)),
-    ...(options.onHandle === undefined ? [] : ["ipc" as const]),
+    ...(options.onChannel === undefined ? [] : ["ipc" as const]),
   ];
   // Node.js cannot close a descriptor for one child, so a closed pipe takes its place.
   const inherited = options.jail?.sandbox === undefined ? [] : listInheritedDescriptors();
@@ -129,7 +132,7 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
     }),
   );
   if (child.pid !== undefined) for (const descriptor of covered) ownEnd(child, descriptor)?.destroy();
-  if (options.onHandle !== undefined) child.on("message", (_, sent) => options.onHandle?.(sent));
+  options.onChannel?.(child);
   // Read synchronously: a child that has already ended still exists as a zombie.
   const identity = child.pid === undefined ? undefined : readIdentity(child.pid);
   const handle = identity && toHandle(child, identity, options);

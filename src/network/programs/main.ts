@@ -1,5 +1,5 @@
 /**
- * Entry point of our own programs at the edge: `main.ts ROLE DIRECTORY [ARGUMENT…]`. It reads its settings again on
+ * Entry point of our own programs at the edge: `main.ts ROLE DIRECTORY`. It reads its settings again on
  * SIGHUP. It ends on SIGTERM, and when its settings are deleted.
  *
  * It runs in the jail, and its directory is its working directory. That argument only identifies it in `ps`.
@@ -16,7 +16,7 @@ import type { Role, RoleHost } from "./role.ts";
 /** The daemon announces its changes, but may end before it does. */
 const READ_INTERVAL_MS = 1_000;
 
-const [roleName, , ...args] = process.argv.slice(2);
+const [roleName] = process.argv.slice(2);
 const clock = createSystemClock({ keepsAlive: true });
 const tasks = createStderrTasks();
 
@@ -24,7 +24,7 @@ async function run<Settings>(start: (settings: Settings, host: RoleHost) => Prom
   let text = readFileSync(SETTINGS_NAME, "utf8");
   // Only the daemon can write the file, so its content is trusted.
   const parse = (): Settings => JSON.parse(text) as Settings;
-  const role = await start(parse(), { args, clock, tasks });
+  const role = await start(parse(), { clock, tasks });
 
   async function stop(): Promise<void> {
     if (!existsSync(SETTINGS_NAME)) await role.remove?.();

@@ -22,6 +22,7 @@ import {
 } from "#process/keeper/program-directory.ts";
 import { COMPILER_GUARD } from "#process/node-flags.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
+import type { SpawnOptions } from "#process/spawn.ts";
 import type { ProgramHost } from "../program-host.ts";
 import { askProgram, SERVING_NAME, SETTINGS_NAME, SOCKET_NAME } from "./questions.ts";
 
@@ -33,11 +34,9 @@ export interface OwnProgramHost extends ProgramHost {
   readonly codeVersion: string;
 }
 
-/** Passes the descriptors on, from the number 4, before it waits for anything. */
 type StartRole = (
   rules: Omit<JailRules, "user" | "folder">,
-  args?: readonly string[],
-  descriptors?: readonly number[],
+  more?: Pick<SpawnOptions, "onChannel">,
 ) => Promise<unknown>;
 
 export interface OwnProgram<Settings> {
@@ -103,12 +102,12 @@ export function openOwnProgram<Settings>(role: RoleName, title: string, host: Ow
   }
 
   function starterOf(...[start, launch]: Parameters<ProgramVersion["launch"]>): StartRole {
-    return (more, roleArgs = [], descriptors = []) => {
-      const reads = [...filesOfEntry(ENTRY_PATH), ...(more.reads ?? [])];
-      const rules = { ...planProgramRules(host.users.userOf(dir), dir), ...more, reads };
+    return (own, more) => {
+      const reads = [...filesOfEntry(ENTRY_PATH), ...(own.reads ?? [])];
+      const rules = { ...planProgramRules(host.users.userOf(dir), dir), ...own, reads };
       const program = jailProgram(process.execPath, rules, host.tools);
-      const args = [COMPILER_GUARD, "--max-semi-space-size=2", ENTRY_PATH, role, dir, ...roleArgs];
-      const startWith = (questions: number) => start({ ...program, args, extra: [questions, ...descriptors] });
+      const args = [COMPILER_GUARD, "--max-semi-space-size=2", ENTRY_PATH, role, dir];
+      const startWith = (questions: number) => start({ ...program, ...more, args, extra: [questions] });
       // Only the daemon and these programs can reach the folder.
       return listenAtPath(join(launch.dir, SOCKET_NAME), startWith, { mode: 0o666 });
     };

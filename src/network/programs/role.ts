@@ -11,7 +11,6 @@ export interface Role<Settings> {
 }
 
 export interface RoleHost {
-  readonly args: readonly string[];
   readonly clock: Clock;
   readonly tasks: Tasks;
 }

@@ -111,7 +111,7 @@ async function openSocketIn(namespacePath: string, search: FindToolOptions): Pro
     command: findTool("nsenter", search),
     args: [`--net=${namespacePath}`, "--", process.execPath, "--eval", OPEN_SOCKET],
     parentDeathSignal: "KILL",
-    onHandle: received.resolve,
+    onChannel: (channel) => channel.on("message", (_, sent) => received.resolve(sent)),
   });
   const socket = await Promise.race([received.promise, child.exited]);
   if (socket instanceof Socket) return socket;

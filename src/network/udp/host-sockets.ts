@@ -1,14 +1,15 @@
 /** Opens UDP ports of the host for the relay. */
-import { createSocket, type Socket } from "node:dgram";
+import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { systemCodeOf } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
-import { descriptorOf } from "#process/child-listener.ts";
+import type { ChildChannel } from "#process/spawn.ts";
 import type { NetworkTools } from "../host/network-tools.ts";
 import { keyOf, type UdpPort } from "./plan-udp-ports.ts";
+import { NO_MORE_PORTS } from "./relay-protocol.ts";
 
-/** Datagrams wait here while the relay is replaced. The kernel limits it to `net.core.rmem_max`. */
+/** Datagrams wait here while the relay is busy. The kernel limits it to `net.core.rmem_max`. */
 const RECEIVE_BUFFER_BYTES = 4 * 2 ** 20;
 /** Like a floating address that the host lacks, it collides only with a program that listens at every address. */
 const STAND_IN_ADDRESS = "127.255.255.254";
@@ -36,32 +37,41 @@ export async function findObstacle(wanted: UdpPort, ownKeys: ReadonlySet<string>
 }
 
 /**
- * @param start must pass the descriptors to a child before it waits for anything
+ * Starts a relay, and gives it a socket each time that it asks. Each socket takes the datagrams away from the old relay,
+ * so it is opened only when the new one runs.
  * @throws BlixardError TOOL_FAILED; errors of sockets and of `start`
  */
 export async function listenOnHost(
   ports: readonly UdpPort[],
   tools: NetworkTools,
-  start: (descriptors: readonly number[]) => Promise<unknown>,
+  start: (onChannel: (channel: ChildChannel) => void) => Promise<unknown>,
 ): Promise<void> {
+  const asking = Promise.withResolvers<ChildChannel>();
+  const started = start((channel) => channel.once("message", () => asking.resolve(channel)));
+  await Promise.race([asking.promise, started]);
+  const channel = await asking.promise;
   // Node.js cannot bind an address that the host lacks, but a socket keeps its address when the host loses it.
   const borrowed = [...new Set(ports.flatMap(({ address, isFloating }) => (isFloating ? `${address}/32 dev lo` : [])))];
-  await tools.ip(borrowed.map((each) => `address replace ${each} scope host valid_lft 5 preferred_lft 5`));
-  const sockets = ports.map(bind);
-  let started: Promise<unknown>;
   try {
-    await Promise.all(sockets.map((socket) => once(socket, "listening")));
-    started = start(sockets.map(descriptorOf));
-    // It is awaited below.
-    started.catch(() => {});
+    await tools.ip(borrowed.map((each) => `address replace ${each} scope host valid_lft 5 preferred_lft 5`));
+    for (const port of ports) {
+      await passSocket(port, channel);
+      await Promise.race([once(channel, "message"), started]);
+    }
+    channel.send(NO_MORE_PORTS);
   } finally {
-    // In the next turn of the event loop, Node.js would read from them.
-    for (const socket of sockets) socket.close();
     await succeeds(tools.ip(borrowed.map((each) => `address delete ${each}`)));
   }
   await started;
 }
 
-function bind({ address, port }: UdpPort): Socket {
-  return createSocket({ type: "udp4", reuseAddr: true, recvBufferSize: RECEIVE_BUFFER_BYTES }).bind(port, address);
+async function passSocket(port: UdpPort, channel: ChildChannel): Promise<void> {
+  const socket = createSocket({ type: "udp4", reuseAddr: true, recvBufferSize: RECEIVE_BUFFER_BYTES });
+  try {
+    await once(socket.bind(port.port, port.address), "listening");
+    await new Promise((sent) => channel.send(keyOf(port), socket, sent));
+  } finally {
+    // In the next turn of the event loop, Node.js would read from it.
+    socket.close();
+  }
 }

@@ -80,7 +80,7 @@ export function keepUdpRelay(options: UdpRelayOptions): UdpRelay {
     program.writeSettings(ports.map((port) => ({ ...port, source: sources.get(port.networkId)?.client ?? "" })));
     const keys = ports.map(keyOf);
     const kept = program.run([namespaceId, ...keys.toSorted()].join(" "), (start) =>
-      listenOnHost(ports, hostTools, (descriptors) => start({ network: { namespacePath } }, keys, descriptors)),
+      listenOnHost(ports, hostTools, (onChannel) => start({ network: { namespacePath } }, { onChannel })),
     );
     return kept.settled();
   }

@@ -7,6 +7,9 @@ export interface RelayedPort extends UdpPort {
   readonly source: string;
 }
 
+/** A relay that starts gets the key of each port with its socket, and then this message. */
+export const NO_MORE_PORTS = "end";
+
 export const udpResults = ["connected", "no_member", "unreachable", "limited"] as const;
 export type UdpResult = (typeof udpResults)[number];
 

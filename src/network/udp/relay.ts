@@ -1,13 +1,13 @@
 /**
- * Carries the datagrams of all published UDP ports. It runs in the edge namespace, and inherits the sockets of the host.
+ * Carries the datagrams of all published UDP ports. It runs in the edge namespace, with sockets of the host.
  * Each client has a flow: a socket towards one VM, which it keeps until it is idle or the VM leaves the service.
  *
- * A running process cannot be given another socket, so a new port needs a new process. That one continues the flows of
- * the old one from the same source ports. Of two sockets with SO_REUSEADDR, Linux gives all datagrams to the newer one.
- * So those of clients wait in the kernel during the start, and the old process begins no more flows.
+ * Node.js can pass a socket only to its own child, so a new port needs a new process. That one continues the flows of the
+ * old one from the same source ports. Of two sockets with SO_REUSEADDR, Linux gives all datagrams to the newer one. So
+ * the old process begins no more flows when the new one asks for them.
  */
 import { randomInt } from "node:crypto";
-import { createSocket, type RemoteInfo, type Socket } from "node:dgram";
+import { createSocket, type RemoteInfo, Socket } from "node:dgram";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
 import { withDeadline } from "#base/waiting.ts";
@@ -15,7 +15,13 @@ import { askProgram, SERVING_NAME } from "../programs/questions.ts";
 import type { Role, RoleHost } from "../programs/role.ts";
 import { FlowTable } from "./flow-table.ts";
 import { keyOf } from "./plan-udp-ports.ts";
-import { type RelayedPort, type RelayStatus, relayStatusSchema, type UdpResult } from "./relay-protocol.ts";
+import {
+  NO_MORE_PORTS,
+  type RelayedPort,
+  type RelayStatus,
+  relayStatusSchema,
+  type UdpResult,
+} from "./relay-protocol.ts";
 
 /** A port, for as long as it belongs to the same service. */
 interface Entrance {
@@ -45,23 +51,25 @@ interface Flow extends FlowState {
   formerMember?: string;
 }
 
-const FIRST_LISTENER_DESCRIPTOR = 4;
+/** Each port keeps so much until the flows have arrived. A datagram counts as at least 1 KiB. */
+const MAXIMUM_EARLY_BYTES = 2 ** 20;
 const MAXIMUM_FLOWS = 16_384;
 const MAXIMUM_QUEUED_DATAGRAMS = 64;
 const IDLE_MS = 60_000;
 const SWEEP_INTERVAL_MS = 5_000;
 const HAND_OVER_TIMEOUT_MS = 5_000;
 
-/** @param host its arguments are the keys of the ports whose sockets the process has */
 export async function startRelay(
   ports: readonly RelayedPort[],
-  { args, clock, tasks }: RoleHost,
+  { clock, tasks }: RoleHost,
 ): Promise<Role<readonly RelayedPort[]>> {
+  const relay = new Relay(clock);
+  await receiveSockets((key, socket) => relay.addListener(key, socket));
   const ask = (signal: AbortSignal) => askProgram(SERVING_NAME, "flows", handOverSchema, signal);
   const earlier = await withDeadline(clock, HAND_OVER_TIMEOUT_MS, undefined, ask).catch(() => undefined);
-  const relay = new Relay(args, clock);
   relay.apply(ports);
   if (earlier !== undefined) relay.takeOver(earlier);
+  relay.begin();
   const sweeps = tasks.repeat({ name: "udp_relay", clock }, async () => {
     relay.endIdleFlows(SWEEP_INTERVAL_MS);
     return SWEEP_INTERVAL_MS;
@@ -70,19 +78,52 @@ export async function startRelay(
   return relay;
 }
 
+/** The other end of `listenOnHost`. */
+async function receiveSockets(onSocket: (key: string, socket: Socket) => void): Promise<void> {
+  await new Promise<void>((resolve, reject) => {
+    process.once("disconnect", () => reject(new Error("the daemon has ended during the start")));
+    process.on("message", (key, socket) => {
+      if (key === NO_MORE_PORTS) return resolve();
+      if (socket instanceof Socket) onSocket(String(key), socket);
+      process.send?.("next");
+    });
+    process.send?.("next");
+  });
+  if (process.connected) process.disconnect?.();
+}
+
 class Relay implements Role<readonly RelayedPort[]> {
   readonly #clock: Clock;
   readonly #listeners = new Map<string, Socket>();
   readonly #flows = new FlowTable<Flow>(MAXIMUM_FLOWS);
   readonly #sourcePorts = new Set<number>();
   #entrances = new Map<string, Entrance>();
+  readonly #beginnings: (() => void)[] = [];
 
-  constructor(keys: readonly string[], clock: Clock) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    for (const [index, key] of keys.entries()) {
-      const listener = createSocket("udp4", (message, client) => this.#forward(key, message, client));
-      this.#listeners.set(key, listener.bind({ fd: FIRST_LISTENER_DESCRIPTOR + index }));
+  }
+
+  /** Its datagrams wait for `begin`. */
+  addListener(key: string, listener: Socket): void {
+    const early: [Buffer, RemoteInfo][] = [];
+    let [earlyBytes, dropped] = [0, 0];
+    function keep(message: Buffer, client: RemoteInfo): void {
+      earlyBytes += Math.max(1_024, message.length);
+      if (earlyBytes > MAXIMUM_EARLY_BYTES) dropped += 1;
+      else early.push([message, client]);
     }
+    this.#listeners.set(key, listener.on("message", keep));
+    this.#beginnings.push(() => {
+      listener.off("message", keep).on("message", (message, client) => this.#forward(key, message, client));
+      for (const [message, client] of early.splice(0)) this.#forward(key, message, client);
+      const entrance = this.#entrances.get(key);
+      if (entrance !== undefined) count(entrance, "limited", dropped);
+    });
+  }
+
+  begin(): void {
+    for (const begin of this.#beginnings.splice(0)) begin();
   }
 
   apply(ports: readonly RelayedPort[]): void {
@@ -190,6 +231,6 @@ function send(flow: Flow, socket: Socket, message: Buffer, port: number, address
   else socket.send(message, port, address, (error) => error && count(flow.entrance, "unreachable"));
 }
 
-function count({ status: { counts } }: Entrance, result: UdpResult): void {
-  counts[result] = (counts[result] ?? 0) + 1;
+function count({ status: { counts } }: Entrance, result: UdpResult, times = 1): void {
+  counts[result] = (counts[result] ?? 0) + times;
 }
