@@ -240,6 +240,6 @@ async function inspect({ view, open, problem }: KeptNetwork, edge: Edge | undefi
     ],
     ...(open === undefined ? { flows: [], isTruncated: false } : flowsOf(await readTable(open.router.namespace))),
     paths: [...(open?.paths.reports.values() ?? [])],
-    floatingServiceIds: ofEdge?.floatingServiceIds ?? [],
+    floatingAddresses: ofEdge?.floatingAddresses ?? [],
   };
 }

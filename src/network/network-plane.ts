@@ -77,8 +77,8 @@ export interface NetworkReport {
   readonly isTruncated: boolean;
   /** Result of the last regular probe of each node that has VMs of the network. */
   readonly paths: readonly PathReport[];
-  /** Services whose floating address this node has. */
-  readonly floatingServiceIds: readonly string[];
+  /** The floating addresses of the network's services and routes that this node has. */
+  readonly floatingAddresses: readonly string[];
 }
 
 export interface NetworkFlow {

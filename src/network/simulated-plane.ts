@@ -10,7 +10,7 @@ export function createSimulatedPlane(nodeId: string, endpoint: TunnelEndpoint): 
   const state = createNetworkState(nodeId);
   const certificates = new Map<string, EdgeCertificate>();
   const refuse = (): Promise<never> => Promise.reject(new BlixardError("NETWORK_UNAVAILABLE", SIMULATED));
-  const report = { problems: [SIMULATED], flows: [], isTruncated: false, paths: [], floatingServiceIds: [] };
+  const report = { problems: [SIMULATED], flows: [], isTruncated: false, paths: [], floatingAddresses: [] };
   return {
     start: () => Promise.resolve({ kind: "supported", endpoint }),
     update(change) {

@@ -59,7 +59,7 @@ describe("a floating address", { skip: skipWithoutRoot() }, () => {
     await scene.waitFor("its removal", async () => !(await has(ofRoute, OF_ROUTE)));
     await answers();
     holder = await findHolder(FLOATING);
-    assert.deepEqual((await holder.plane.inspect("shop"))?.floatingServiceIds, ["web"]);
+    assert.deepEqual((await holder.plane.inspect("shop"))?.floatingAddresses, [FLOATING]);
     assert.match(await ipIn(holder.machine.path, "address show dev lan"), /inet 192\.0\.2\.[12]\/24[^]*\.50\/32/);
     await answers("tcp", holder.machine);
   });
@@ -73,7 +73,7 @@ describe("a floating address", { skip: skipWithoutRoot() }, () => {
     scene.codeVersion = "2";
     await holder.restart(async () => void (await answers()));
     await scene.waitFor("the end of the old processes", () => !old.some(isAlive));
-    assert.equal((await holder.plane.inspect("shop"))?.floatingServiceIds.length, 3);
+    assert.deepEqual((await holder.plane.inspect("shop"))?.floatingAddresses, [FLOATING]);
     assert.equal(await countNotices(), notices);
   });
 

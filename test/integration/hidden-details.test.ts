@@ -45,7 +45,7 @@ function fail(): never {
 
 /** Each object of the project shop is named `web`, apart from the template. */
 async function startShop(context: TestContext) {
-  const report = { problems: [TROUBLE], flows: [], isTruncated: false, paths: [], floatingServiceIds: [] };
+  const report = { problems: [TROUBLE], flows: [], isTruncated: false, paths: [], floatingAddresses: [] };
   const scene = await startProjects(context, {
     planes: { inspect: async () => report, probePath: async () => fail(), probePort: async () => fail() },
     machines: { ...noMachines, readLog: fail, listSnapshots: async () => fail(), saveGuest: async () => fail() },

@@ -19,7 +19,7 @@ export const quietNode: NetworkReport = {
   flows: [],
   isTruncated: false,
   paths: [],
-  floatingServiceIds: [],
+  floatingAddresses: [],
 };
 const workingPlanes: NodePlanes = {
   inspect: async () => quietNode,

@@ -69,9 +69,7 @@ export async function inspectNetwork(
         ...answer.problems,
         ...answer.paths.filter(({ state }) => state !== "good").map(({ message }) => message),
       ],
-      floatingAddresses: services
-        .filter(({ metadata }) => answer.floatingServiceIds.includes(metadata.id))
-        .map(({ spec }) => spec.address),
+      floatingAddresses: [...answer.floatingAddresses],
     });
   });
   signal.throwIfAborted();

@@ -40,7 +40,7 @@ export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "readTr
   detach(networkId: string): Promise<void>;
   /** Records whether the guest runs on this node. Only then is it checked. */
   setRunning(vmId: string, isRunning: boolean): void;
-  report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingServiceIds">>;
+  report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingAddresses">>;
 }
 
 export interface EdgeOptions extends Pick<ProgramHost, "runDir" | "etcDir" | "tools" | "clock"> {

@@ -16,7 +16,7 @@ import { type AddressUse, planWantedAddresses } from "./plan-wanted-addresses.ts
 export interface KeptHolder {
   /** Until the first call, the holder keeps what an earlier daemon has told it. */
   update(read: () => { readonly uses: readonly AddressUse[]; readonly peers: ReadonlyMap<string, NetworkPeer> }): void;
-  report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingServiceIds">>;
+  report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingAddresses">>;
   /** The holder goes on. */
   stop(): Promise<void>;
 }
@@ -105,8 +105,8 @@ export function keepHolder(options: KeepHolderOptions): KeptHolder {
       const own = uses.filter(({ network }) => network.id === networkId);
       const status = own.length === 0 ? {} : await readStatus();
       const problems = own.flatMap(({ address }) => program.problem() ?? status[address]?.problem ?? []);
-      const held = own.filter(({ address }) => status[address]?.isHeld === true).map(({ service }) => service.id);
-      return { problems: [...new Set(problems)], floatingServiceIds: [...new Set(held)] };
+      const held = own.map(({ address }) => address).filter((address) => status[address]?.isHeld === true);
+      return { problems: [...new Set(problems)], floatingAddresses: [...new Set(held)] };
     },
     async stop() {
       signals[Symbol.dispose]();

@@ -84,7 +84,7 @@ async function receiveSockets(onSocket: (key: string, socket: Socket) => void): 
     process.once("disconnect", () => reject(new Error("the daemon has ended during the start")));
     process.on("message", (key, socket) => {
       if (key === NO_MORE_PORTS) return resolve();
-      if (socket instanceof Socket) onSocket(String(key), socket);
+      if (typeof key === "string" && socket instanceof Socket) onSocket(key, socket);
       process.send?.("next");
     });
     process.send?.("next");
