@@ -29,7 +29,7 @@ import { goalSchema, planGoal, type ProxyGoal, type ProxyObjects, type ProxyProb
 import { frontendNameOf, type Listener } from "./proxy-names.ts";
 import type { MemberUses, ProxyProcess } from "./proxy-process.ts";
 import { ProxyProgram, type ProxyProgramOptions } from "./proxy-program.ts";
-import { makeProxyStatusDir, proxyDirOf } from "./proxy-status.ts";
+import { makeProxyStatusDir, proxyDirOf, proxyProgramDirOf } from "./proxy-status.ts";
 
 export interface ProxyOptions extends ProxyProgramOptions {
   readonly settings: ProxySettings;
@@ -84,7 +84,7 @@ export class KeptProxy {
     this.#options = options;
     this.#dir = proxyDirOf(options.runDir);
     this.#wake = createWakeSignal(clock);
-    this.#program = new ProxyProgram(join(this.#dir, "haproxy", "processes"), options, () => this.#applySoon());
+    this.#program = new ProxyProgram(proxyProgramDirOf(options.runDir), options, () => this.#applySoon());
     this.#stored = matchJson(goalSchema, readOrEmptySync(this.#goalPath));
     this.#wanted = this.#stored && { goal: this.#stored, problems: [] };
     const task = { name: "proxy", warning: "cannot update the proxy; trying again", clock } as const;

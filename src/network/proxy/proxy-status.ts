@@ -11,6 +11,11 @@ export function proxyDirOf(runDir: string): string {
   return join(runDir, "proxy");
 }
 
+/** The keeper lets everybody pass the parent of its directory, so that is a further folder. */
+export function proxyProgramDirOf(runDir: string): string {
+  return join(proxyDirOf(runDir), "haproxy", "processes");
+}
+
 /** It has the socket of the process that serves. It is never deleted, so a jail can keep it mounted. */
 export function proxyStatusDirOf(runDir: string): string {
   return join(proxyDirOf(runDir), "status");

@@ -1,0 +1,36 @@
+/**
+ * A steady client of routes and published ports, which runs on a machine of a test cluster. It verifies certificates, and
+ * never repeats a request. It prints one line for each answer: the URL, and the demo guest's name or the failure.
+ */
+import { once } from "node:events";
+import * as http from "node:http";
+import * as https from "node:https";
+import { text } from "node:stream/consumers";
+import { setTimeout as delay } from "node:timers/promises";
+
+export interface EdgeClientOptions {
+  /** Their hosts are addresses. */
+  readonly urls: readonly string[];
+  readonly host: string;
+  readonly authorityPem: string;
+}
+
+/** An emulated guest needs a good part of a second for its page. */
+const PACE_MS = 200;
+const { urls, host, authorityPem } = JSON.parse(process.argv[2] ?? "") as EdgeClientOptions;
+
+async function ask(url: string): Promise<string> {
+  const options = { headers: { host }, servername: host, ca: authorityPem };
+  const request = (url.startsWith("https:") ? https : http).get(url, options);
+  const [response] = (await once(request, "response")) as [http.IncomingMessage];
+  const body = await text(response);
+  return /<h1>(.+?)</.exec(body)?.[1] ?? `status ${response.statusCode}`;
+}
+
+process.stdin.resume().on("end", () => process.exit());
+for (;;) {
+  for (const url of urls) {
+    process.stdout.write(`${url} ${await ask(url).catch((error: unknown) => String(error).trim())}\n`);
+    await delay(PACE_MS);
+  }
+}
