@@ -64,7 +64,7 @@ export async function createProxyScene(
   const scene = {
     ...{ runDir, telemetry, members, services, routes, certificates, ...startDaemon() },
     /** Gives the proxy the present content of the tables, and waits until it has applied that. */
-    apply(): Promise<void> {
+    async apply(): Promise<void> {
       const networks = PROJECTS.map((id) => {
         const own = <Value extends { networkId: string }>(all: Map<string, Value>) =>
           new Map([...all].filter(([, { networkId }]) => networkId === id));
@@ -76,7 +76,8 @@ export async function createProxyScene(
         };
       });
       scene.proxy.update(() => ({ networks, certificates: certificates.values() }));
-      return scene.proxy.settled();
+      await scene.proxy.settled();
+      assert.ifError(telemetry.logs.find(({ level }) => level === "error")?.error);
     },
     /** With `hostPort`, it is published. */
     setService(
@@ -146,10 +147,6 @@ export async function createProxyScene(
       await scene.proxy.stop();
       await scene.traffic.stop();
       await servers.disposeAsync();
-      assert.deepEqual(
-        telemetry.logs.filter(({ level }) => level === "error"),
-        [],
-      );
     },
   };
   return scene;
