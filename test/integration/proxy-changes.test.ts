@@ -7,6 +7,7 @@ import { Agent as TlsAgent } from "node:https";
 import { connect, createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { describe, test } from "node:test";
+import { networkProgramUp } from "#gen/telemetry/metrics.ts";
 import { askProxyStatus, proxyStatusDirOf } from "#network/proxy/proxy-status.ts";
 import { findTool } from "#process/find-tool.ts";
 import { isAlive } from "#process/identity.ts";
@@ -222,6 +223,11 @@ describe("bad input for the proxy", { skip: skipWithoutRoot() }, () => {
     assert.ok(!JSON.stringify([problems, scene.telemetry.logs]).includes(good.issued.keyPem.split("\n")[2] ?? ""));
     assert.partialDeepStrictEqual(await send("https://secure.test"), { subject: "shop", body: "web" });
     assert.deepEqual([await get("http://any:9201"), await scene.problems("blog")], ["blog", ""]);
+    await scene.telemetry.collect();
+    const up = scene.telemetry
+      .series(networkProgramUp)
+      .map(({ attributes, value }) => [attributes["blixard.network.name"], value]);
+    assert.deepEqual(Object.fromEntries(up), { shop: 0, blog: 1 });
     await other[Symbol.asyncDispose]();
     await waitFor("the port", async () => (await get("http://any:9200")) === "web");
   });

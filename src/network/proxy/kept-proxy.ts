@@ -14,11 +14,13 @@ import { matchJson } from "#base/json.ts";
 import type { Repetition } from "#base/tasks.ts";
 import { atMost, pause } from "#base/waiting.ts";
 import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
+import { networkProgramUp } from "#gen/telemetry/metrics.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import { isAlive } from "#process/identity.ts";
 import type { JailUser, UserIds } from "#process/jail/user-ids.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
+import type { Metrics, Observer } from "#telemetry/port.ts";
 import { readHaproxyVersion } from "../haproxy/haproxy-program.ts";
 import type { EdgeLinks } from "../links/edge-links.ts";
 import { createCertificateCheck } from "./check-certificates.ts";
@@ -33,6 +35,7 @@ import { makeProxyStatusDir, proxyDirOf, proxyProgramDirOf } from "./proxy-statu
 
 export interface ProxyOptions extends ProxyProgramOptions {
   readonly settings: ProxySettings;
+  readonly metrics: Metrics;
   readonly links: EdgeLinks;
   readonly users: UserIds;
   /** The proxy never takes them. */
@@ -64,6 +67,7 @@ export class KeptProxy {
   readonly #program: ProxyProgram;
   readonly #wake: WakeSignal;
   readonly #loop: Repetition;
+  readonly #signals: Disposable;
   readonly #checkCertificates = createCertificateCheck();
   /** Set while an update is not planned. */
   #readObjects: (() => ProxyObjects) | undefined;
@@ -93,6 +97,13 @@ export class KeptProxy {
       await pause(clock, REST_MS, signal);
       return delayMs;
     });
+    this.#signals = options.metrics.observeGroup({
+      name: "proxy",
+      metrics: [networkProgramUp],
+      intervalMs: 5_000,
+      timeoutMs: 10_000,
+      collect: async (observer) => this.#observe(observer),
+    });
     this.#loop.start();
   }
 
@@ -113,12 +124,6 @@ export class KeptProxy {
     await atMost(this.#options.clock, SETTLE_TIMEOUT_MS, this.#settled);
     const all = [...(this.#wanted?.problems ?? []), ...this.#problems];
     return [...new Set(all.filter(({ networkIds }) => networkIds.includes(networkId)).map(({ text }) => text))];
-  }
-
-  /** Undefined: the network does not need the proxy. */
-  isUpFor(networkId: string): boolean | undefined {
-    const isNeeded = this.#wanted?.goal.services.some((service) => service.networkId === networkId);
-    return isNeeded ? !this.#problems.some(({ networkIds }) => networkIds.includes(networkId)) : undefined;
   }
 
   /** Undefined: the port is not wanted, or was not tried yet. */
@@ -148,6 +153,7 @@ export class KeptProxy {
 
   /** The proxy goes on, if it is needed. */
   async stop(): Promise<void> {
+    this.#signals[Symbol.dispose]();
     await this.#loop.stop();
     this.#nextPass.resolve();
     this.#planGoal();
@@ -156,6 +162,18 @@ export class KeptProxy {
 
   get #goalPath(): string {
     return join(this.#dir, "goal.json");
+  }
+
+  #observe(observer: Observer): void {
+    const troubled = new Set(this.#problems.flatMap(({ networkIds }) => networkIds));
+    const served = new Map(this.#wanted?.goal.services.map((service) => [service.networkId, service]));
+    for (const [id, { project, networkName }] of served) {
+      const ofNetwork = { "blixard.project.name": project, "blixard.network.name": networkName };
+      observer.observe(networkProgramUp, Number(!troubled.has(id)), {
+        ...ofNetwork,
+        "blixard.network.program": "proxy",
+      });
+    }
   }
 
   #applySoon(): void {

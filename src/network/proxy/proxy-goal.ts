@@ -23,6 +23,7 @@ const identity = { id: word, project: word, name: z.string() };
 const serviceSchema = z.object({
   ...identity,
   networkId: z.string(),
+  networkName: z.string(),
   sendsProxyHeader: z.boolean(),
   /** It, or one of its routes, has a floating address. */
   isFloating: z.boolean(),
@@ -105,6 +106,7 @@ export function planGoal(objects: ProxyObjects): { goal: ProxyGoal; problems: re
       const used = {
         ...service,
         project: network.project,
+        networkName: network.name,
         isFloating: [service, ...itsRoutes].some(({ floatingAddress }) => floatingAddress !== undefined),
         listeners,
         members: [...members.values().filter(({ serviceIds }) => serviceIds.includes(service.id))],
