@@ -207,6 +207,25 @@ describe("under systemd", { skip: skipWithoutRoot() }, () => {
     await blixard("network", "delete", "shop");
   });
 
+  test("the proxy answers for a route, and goes on while the node is stopped", async () => {
+    await blixard("network", "create", "site");
+    await blixard("service", "create", "site", "--network", "site", "--select", "app=site", "--port", "80");
+    await blixard("route", "create", "site", "--host", "site.example.com", "--service", "site");
+    await blixard("vm", "create", "site", "--image", "demo", "--network", "site", "--label", "app=site", "--wait");
+    const curl = ["--silent", "--max-time", "60", "--header", "host: site.example.com", "http://127.0.0.1/"];
+    const answers = async () => (await machine.tryRun("curl", ...curl)).stdout.includes("<h1>site<");
+    await waitFor("the route", answers);
+    await machine.run("systemctl", "stop", NODE);
+    assert.ok(await answers());
+    await machine.run("systemctl", "start", NODE);
+    // The new process gets the port of the one that the earlier daemon has started.
+    await blixard("service", "update", "site", "--publish", "127.0.0.1:81");
+    await waitUntilAnswering(81);
+    assert.ok(await answers());
+    await blixard("vm", "delete", "site", "--force", "--wait");
+    for (const kind of ["route", "service", "network"]) await blixard(kind, "delete", "site");
+  });
+
   test("compressed disks and container images can be imported, and run", async () => {
     const directory = machine.path("/srv/images");
     await mkdir(directory);

@@ -8,6 +8,8 @@ export interface Row {
   readonly words: readonly string[];
   readonly user: string;
   readonly capabilities: readonly string[];
+  /** It has its capabilities only while it is root. Afterwards, they remain in sets that allow nothing. */
+  readonly dropsCapabilities: boolean;
   readonly hasNetwork: boolean;
 }
 
@@ -37,9 +39,12 @@ const CAPABILITIES: Readonly<Record<string, number>> = {
   dac_override: 1,
   fowner: 3,
   fsetid: 4,
+  setgid: 6,
+  setuid: 7,
   net_bind_service: 10,
   net_admin: 12,
   net_raw: 13,
+  sys_admin: 21,
   mknod: 27,
   setfcap: 31,
 };
@@ -51,7 +56,12 @@ export function readRows(): readonly Row[] {
   return section.split("\n").flatMap((line) => {
     const [, programs = "", user = "", capabilities = "", network = ""] = line.split("|").map((cell) => cell.trim());
     if (user !== "root" && !Object.hasOwn(FIRST_IDS, user)) return [];
-    const rest = { user, capabilities: quoted(capabilities), hasNetwork: network !== "none" };
+    const rest = {
+      user,
+      capabilities: quoted(capabilities),
+      dropsCapabilities: capabilities.startsWith("none once"),
+      hasNetwork: network !== "none",
+    };
     return quoted(programs).map((program) => ({ words: program.split(" "), ...rest }));
   });
 }
@@ -108,6 +118,7 @@ export function findExcess(seen: SeenProcess, row: Row): readonly string[] {
   return [
     ...sets.filter(([, , mask]) => (BigInt(`0x${mask}`) & ~allowed) !== 0n).map(([line]) => line),
     ...(seen.status.match(/^(?:NoNewPrivs:\t0|Seccomp:\t0|[UG]id:.*\b0\b.*|Groups:.*\b0\b.*)$/gm) ?? []),
+    ...(row.dropsCapabilities ? (seen.status.match(/^Cap(?:Prm|Eff|Amb):\t0*[1-9a-f].*$/gm) ?? []) : []),
     ...seen.sharedNamespaces.map((kind) => `the node's ${kind} namespace`),
     ...(row.hasNetwork || !seen.interfaces.includes("eth0") ? [] : ["the node's network"]),
     ...seen.visible.map((path) => `a path to ${path}`),
