@@ -78,7 +78,7 @@ async function findRefusal(pems: readonly string[], place: Place): Promise<strin
       timeoutMs: CHECK_TIMEOUT_MS,
     });
     if (code === 0) return undefined;
-    const alert = /^\[ALERT\].*: (.+?)\.?$/m.exec(stderr.replaceAll(/\s*\n +/g, " "))?.[1];
+    const alert = /^\[ALERT\].* : (.+?)\.?$/m.exec(stderr.replaceAll(/\s*\n +/g, " "))?.[1];
     if (alert === undefined)
       throw new BlixardError("TOOL_FAILED", `HAProxy cannot test certificates: ${stderr.trim()}`);
     return alert.replaceAll(/ '\d+\.pem[.\w]*'/g, "");
