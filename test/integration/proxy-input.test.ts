@@ -15,10 +15,12 @@ const path = fc.array(segment, { maxLength: 2 }).map((segments) => `/${segments.
 const route = fc.record({
   host: fc.oneof(host, fc.constantFrom("*.test", "*.a.test")),
   path,
-  name: oddText,
   serviceId: fc.constantFrom("one", "two", "three"),
 });
-const damage = fc.tuple(fc.constantFrom("id", "host", "path", "project", "certificateId", "floatingAddress"), oddText);
+const damage = fc.tuple(
+  fc.constantFrom("id", "name", "host", "path", "project", "certificateId", "floatingAddress"),
+  oddText,
+);
 
 describe("any text in routes, services and certificates", { skip: skipWithoutRoot() }, () => {
   test("is refused or has no meaning, in commands and in a configuration, and requests follow the model", async () => {
@@ -40,7 +42,7 @@ describe("any text in routes, services and certificates", { skip: skipWithoutRoo
       scene.routes.clear();
       for (const [index, one] of routes.entries()) scene.setRoute(`good-${index}`, one.serviceId, one);
       for (const [index, [field, odd]] of damages.entries()) {
-        scene.setRoute(`odd-${index}`, "one", { [field]: `${field === "path" ? "/" : "a"}${odd}` });
+        scene.setRoute(`odd-${index}`, "one", { [field]: `${field === "path" ? "/" : ""}odd-${index}${odd}` });
       }
       const secure = `${++hostPort}.example`;
       scene.setRoute("secure", "two", { host: secure, certificateId: "shop" });
@@ -50,11 +52,9 @@ describe("any text in routes, services and certificates", { skip: skipWithoutRoo
       if (needsProcess) scene.setService("one", { name: text, hostPort });
       await scene.apply();
 
-      const ignored = (await scene.proxy.problemsOf("shop")).map(
-        (problem) => /ignores route (.+),/.exec(problem)?.[1] ?? problem,
-      );
+      const problems = await scene.proxy.problemsOf("shop");
       assert.deepEqual(
-        ignored,
+        problems.map((problem) => /ignores route (odd-\d+)/.exec(problem)?.[1] ?? problem),
         damages.map((_, index) => `odd-${index}`),
       );
       assert.equal(await get(`https://${secure}`), "two");

@@ -325,7 +325,15 @@ async function install(machine: SystemdMachine): Promise<void> {
   await cp(nodePackage, join(modules, `node-linux-${process.arch}`), { recursive: true });
   await symlink("../local/lib/node_modules/blixard/bin/blixard", machine.path("/usr/bin/blixard"));
   const debian = join(findCacheDir(process.env), "root/usr");
-  for (const tool of ["bin/etcd", "bin/umoci", "sbin/nft", "sbin/conntrack"])
+  for (const tool of [
+    "bin/etcd",
+    "bin/umoci",
+    "sbin/nft",
+    "sbin/conntrack",
+    "sbin/haproxy",
+    "sbin/dnsmasq",
+    "bin/slirp4netns",
+  ])
     await copyFile(join(debian, tool), machine.path(`/usr/local/${tool}`));
   for (const libraries of globSync("lib/*-linux-gnu", { cwd: debian }))
     await cp(join(debian, libraries), machine.path(`/usr/${libraries}`), { recursive: true, verbatimSymlinks: true });
