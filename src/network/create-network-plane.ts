@@ -51,17 +51,19 @@ export interface NetworkPlaneOptions {
   readonly telemetry: Telemetry;
   /** The namespace that has the tunnel's address. Default: that of this process. */
   readonly hostNamespacePath?: string;
-  /** The node looks for damage at this interval. Default 10 s. */
+  /** The node looks for damage at this interval, unless it has many networks. Default 10 s. */
   readonly checkIntervalMs?: number;
 }
 
 const DEFAULT_CHECK_INTERVAL_MS = 10_000;
+/** A check starts two programs, which is nearly all that a network costs at rest. */
+const CHECKS_PER_INTERVAL = 10;
 
 export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   const { nodeId, edge, tools, clock, telemetry, checkIntervalMs = DEFAULT_CHECK_INTERVAL_MS } = options;
   const { logger, tasks } = telemetry;
   const directory = join(options.runDir, "networks");
-  const host = { ...options, directory, toolsIn: createNetworkTools(tools, directory), checkIntervalMs, logger, tasks };
+  const host = { ...options, directory, toolsIn: createNetworkTools(tools, directory), logger, tasks };
   const state = createNetworkState(nodeId);
   const networks = new Map<string, KeptNetwork>();
   /** Networks that are being removed. They still need their tunnels. */
@@ -86,6 +88,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
     const network = new KeptNetwork(view, {
       ...host,
       tunnels: carrier.tunnels,
+      nextCheckDelayMs: () => planCheckDelayMs(checkIntervalMs, networks.size, options.random()),
       whenFree: Promise.all(inTheWay.map(([, removal]) => removal)),
       onApplied() {
         updated.resolve();
@@ -172,6 +175,11 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       await Promise.all([carrier?.tunnels.letGo(), edge?.stop()]);
     },
   };
+}
+
+/** Many networks take turns. Their delays differ, so that those that began together do not stay together. */
+function planCheckDelayMs(intervalMs: number, networkCount: number, random: number): number {
+  return intervalMs * (1 + Math.max(0, networkCount / CHECKS_PER_INTERVAL - 1) * (0.5 + random));
 }
 
 /** Keeps the tunnels that the networks need, and records the nodes for the next daemon. */

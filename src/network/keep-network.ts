@@ -33,7 +33,8 @@ interface OpenNetwork {
 
 export interface KeptNetworkOptions extends NetworkHost, Pick<RouterOptions, "tunnels" | "limits" | "random"> {
   readonly edge: Edge | undefined;
-  readonly checkIntervalMs: number;
+  /** Returns the time until the next look for damage. */
+  readonly nextCheckDelayMs: () => number;
   /** Resolves when the namespace may be created. */
   readonly whenFree: Promise<unknown>;
   readonly onApplied: () => void;
@@ -183,10 +184,10 @@ export class KeptNetwork {
   }
 
   async #checkIfDue(): Promise<void> {
-    const { clock, checkIntervalMs } = this.#options;
-    this.#nextCheckMs ??= clock.monotonicMs() + checkIntervalMs;
+    const { clock, nextCheckDelayMs } = this.#options;
+    this.#nextCheckMs ??= clock.monotonicMs() + nextCheckDelayMs();
     if (this.open === undefined || clock.monotonicMs() < this.#nextCheckMs) return;
-    this.#nextCheckMs = clock.monotonicMs() + checkIntervalMs;
+    this.#nextCheckMs = clock.monotonicMs() + nextCheckDelayMs();
     this.#checkCount++;
     const { router } = this.open;
     await router.namespace.keep();
