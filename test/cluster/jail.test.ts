@@ -22,7 +22,9 @@ const LOOKS_PER_FULL_CHECK = 40;
 /** These run long enough to be seen on any machine. Shorter programs are checked when they are seen. */
 const MUST_BE_SEEN = [
   "qemu-system-x86_64 VM",
-  "qemu-system-x86_64 network",
+  "slirp4netns network",
+  "dnsmasq --dhcp-authoritative network",
+  "dnsmasq --port=335 network",
   "qemu-nbd VM",
   "copy-relay.js relay",
   "network-program.js udp network",

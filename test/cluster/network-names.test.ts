@@ -112,7 +112,7 @@ test("guests with egress resolve what their host resolves, and reach their own p
   assert.match(await exec("sealed", "nslookup wiki.example"), /refused/);
   await setResolver("nameserver ::1\nsearch new.example\n");
   for (const vm of guests)
-    await waitFor(`a new name in ${vm}`, async () => (await lookUp(vm, "mail")).includes("198.51.100.8"));
+    await waitFor(`a new name in ${vm}`, async () => (await lookUp(vm, "mail.new.example")).includes("198.51.100.8"));
   assert.equal((await node.cli(["network", "check", "shop"])).exitCode, 0);
   for (const address of ["192.0.2.50", machine.address]) {
     assert.match(await exec("web", `wget -S -O /dev/null http://${address}:88/`), /200 OK/);

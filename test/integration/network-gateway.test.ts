@@ -3,8 +3,10 @@ import assert from "node:assert/strict";
 import { readFileSync, readlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { succeeds } from "#base/waiting.ts";
 import { networkDhcpAnswers, networkDnsAnswers, vmNetworkDrops } from "#gen/telemetry/metrics.ts";
 import { guestMacAddress } from "#network/guest-interface.ts";
+import { createDnsmasqProbe } from "#network/names/dnsmasq.ts";
 import { dnsLimits, egressLink } from "#network/plan/plan-gateway.ts";
 import { isAlive } from "#process/identity.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
@@ -121,6 +123,16 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
     const floods = Promise.all([53, 67].map((port) => db.call("flood", { address: GATEWAY, port, count: 10_000 })));
     for (let round = 0; round < 20; round++) assert.equal(await lookUp("db"), db.address);
     await floods;
+  });
+
+  test("tells a frozen server from one that works", async () => {
+    const [[identity = assert.fail()], probe] = [servers(), createDnsmasqProbe()];
+    const works = () => succeeds(probe({ identity, dir: "", version: "" }));
+    await scene.waitFor("a server that works", works);
+    signalProcess(identity, "SIGSTOP");
+    await scene.waitFor("a frozen server", async () => !(await works()));
+    signalProcess(identity, "SIGCONT");
+    await scene.waitFor("a server that works again", works);
   });
 
   test("counts answers and drops", async () => {

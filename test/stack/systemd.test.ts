@@ -198,7 +198,8 @@ describe("under systemd", { skip: skipWithoutRoot() }, () => {
   test("a private network has egress and templates although the devices are closed", async () => {
     await blixard("network", "create", "shop", "--egress");
     await blixard("vm", "create", "member", "--image", "demo", "--network", "shop", "--vcpus", "2", "--wait");
-    await waitFor("the program for egress", () => pidOf(machine, NODE, /^\S*qemu-system.*egress-/));
+    await waitFor("the program for egress", () => pidOf(machine, NODE, /^\S*slirp4netns /));
+    assert.match(await blixard("vm", "exec", "member", "--", "nslookup", "member.shop.internal"), /^Name:/m);
     await blixard("template", "create", "member-ready", "--vm", "member");
     assert.doesNotMatch(await blixard("network", "get", "shop"), /does not run/);
     assert.equal(await machine.run("stat", "--format=%a", "/dev/net/tun"), "600\n");

@@ -15,7 +15,13 @@ import { writeResolver } from "#process/jail/resolver-copy.ts";
 import { type JailUser, openUserIds } from "#process/jail/user-ids.ts";
 import { type KeptProgram, keepProgram, type ProgramVersion } from "#process/keeper/kept-program.ts";
 import { makeProgramDirectory, planProgramRules, removeProgram } from "#process/keeper/program-directory.ts";
-import { createDnsmasqProbe, jailDnsmasq, planCommonArguments, writeDnsmasqFiles } from "../names/dnsmasq.ts";
+import {
+  createDnsmasqProbe,
+  jailDnsmasq,
+  planCommonArguments,
+  readDnsmasqVersion,
+  writeDnsmasqFiles,
+} from "../names/dnsmasq.ts";
 import { type HostResolver, parseHosts, readHostResolver } from "../names/host-resolver.ts";
 import { testNameServer } from "../names/test-name-server.ts";
 import { dnsLimits } from "../plan/plan-gateway.ts";
@@ -120,7 +126,7 @@ function planVersion(
     `--dns-forward-max=${dnsLimits.openQueriesOfNode}`,
     `--max-tcp-connections=${dnsLimits.connectionsOfNode}`,
   ];
-  return { version: args.join(" "), launch: (start) => start({ ...jailDnsmasq(rules, tools), args }) };
+  return { version: readDnsmasqVersion(args, tools), launch: (start) => start({ ...jailDnsmasq(rules, tools), args }) };
 }
 
 /**

@@ -10,8 +10,10 @@ import { runCommand } from "#process/run.ts";
 
 export type HostSupport = { readonly hasWireGuard: boolean } | { readonly reason: string };
 
-const TOOLS = ["ip", "bridge", "nft", "conntrack", "nsenter", "setpriv", "bwrap", "sh"];
+const TOOLS = ["ip", "bridge", "nft", "conntrack", "nsenter", "setpriv", "bwrap", "sh", "dnsmasq"];
 const TIMEOUT_MS = 30_000;
+const NO_USER_NAMESPACES =
+  "it cannot create the user namespace in which a name server runs. Set the sysctl user.max_user_namespaces above 0, and restart the node.";
 
 /** Tries the devices in a namespace that ends at once. */
 export async function testHost(search: FindToolOptions, isRoot: boolean): Promise<HostSupport> {
@@ -24,7 +26,10 @@ export async function testHost(search: FindToolOptions, isRoot: boolean): Promis
       input: "link add test-vxlan type vxlan id 1 dstport 4789\nlink add test-wireguard type wireguard\nlink show\n",
       timeoutMs: TIMEOUT_MS,
     });
-    if (stdout.includes("test-vxlan")) return { hasWireGuard: stdout.includes("test-wireguard") && hasWg(search) };
+    if (stdout.includes("test-vxlan")) {
+      if (!(await hasUserNamespaces(search))) return { reason: NO_USER_NAMESPACES };
+      return { hasWireGuard: stdout.includes("test-wireguard") && hasWg(search) };
+    }
     if (stdout !== "")
       return { reason: "its kernel has no VXLAN. Load it with `modprobe vxlan`, and restart the node." };
     const words = stderr.trim().split("\n")[0] ?? "";
@@ -33,6 +38,11 @@ export async function testHost(search: FindToolOptions, isRoot: boolean): Promis
     const { message, hint = "" } = toBlixardError(error);
     return { reason: `${message}. ${hint}`.trim() };
   }
+}
+
+async function hasUserNamespaces(search: FindToolOptions): Promise<boolean> {
+  const args = ["--user", "--", findTool("sh", search), "-c", ":"];
+  return (await runCommand({ command: findTool("unshare", search), args, timeoutMs: TIMEOUT_MS })).code === 0;
 }
 
 function hasWg(search: FindToolOptions): boolean {

@@ -1,6 +1,8 @@
 /** What the name server of a network and the DNS forwarder of a node have in common: both are dnsmasq 2.90 or newer. */
-import { readFile } from "node:fs/promises";
+import { hash } from "node:crypto";
+import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { unlessThrown } from "#base/errors.ts";
 import { replaceVolatileFileSync } from "#process/durable-file.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { jailProgram, type JailRules } from "#process/jail/jail.ts";
@@ -39,6 +41,11 @@ export function jailDnsmasq(rules: JailRules, tools: FindToolOptions) {
   return jailProgram(findTool("dnsmasq", tools), { ...rules, limits }, tools);
 }
 
+/** It also changes with the installed program, so that a security update takes effect. */
+export function readDnsmasqVersion(settings: readonly string[], tools: FindToolOptions): string {
+  return hash("sha256", [unlessThrown(() => statSync(findTool("dnsmasq", tools)).mtimeMs), ...settings].join(" "));
+}
+
 /** Returns whether a file has changed. @throws errors of the file system */
 export function writeDnsmasqFiles(dir: string, files: DnsmasqFiles): boolean {
   const changed = Object.entries(files)
@@ -55,7 +62,7 @@ export function writeDnsmasqFiles(dir: string, files: DnsmasqFiles): boolean {
 export function createDnsmasqProbe(): (process: ProgramProcess) => Promise<void> {
   let lastSleep: { readonly pid: number; readonly count: string | undefined } | undefined;
   return async ({ identity: { pid } }) => {
-    const status = await readFile(`/proc/${pid}/status`, "utf8");
+    const status = readFileSync(`/proc/${pid}/status`, "utf8");
     const count = /^voluntary_ctxt_switches:\t(\d+)/m.exec(status)?.[1];
     const sleeps = /^Name:\tdnsmasq$/m.test(status) && /^State:\tS/m.test(status);
     if (!sleeps && (lastSleep?.pid !== pid || lastSleep.count === count))

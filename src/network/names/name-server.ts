@@ -3,7 +3,6 @@
  *
  *   change ─► files ─► SIGHUP ─► dnsmasq ─► its leases ─► files
  */
-import { hash } from "node:crypto";
 import { chownSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { PrivateNetwork } from "#model/network/network.ts";
@@ -11,7 +10,13 @@ import { type KeptProgram, keepProgram, type ProgramVersion } from "#process/kee
 import { findServing, planProgramRules } from "#process/keeper/program-directory.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
 import type { ProgramPlace } from "../program-host.ts";
-import { createDnsmasqProbe, type DnsmasqFiles, jailDnsmasq, writeDnsmasqFiles } from "./dnsmasq.ts";
+import {
+  createDnsmasqProbe,
+  type DnsmasqFiles,
+  jailDnsmasq,
+  readDnsmasqVersion,
+  writeDnsmasqFiles,
+} from "./dnsmasq.ts";
 import { readHostResolver } from "./host-resolver.ts";
 import { type Guest, parseLeases, planAddresses, planArguments } from "./plan-name-server.ts";
 
@@ -38,8 +43,8 @@ export function keepNameServer(network: PrivateNetwork, place: ProgramPlace): Na
     const rules = { ...planProgramRules(user, dir), network: { namespacePath }, nominalCapabilities: ["net_admin"] };
     return start({ ...jailDnsmasq(rules, tools), args: [...args, `--dhcp-leasefile=${leasesPath}`] });
   };
-  // A version goes on with the folder of the process whose leases it has forgotten.
-  const base = hash("sha256", [place.namespaceId, ...args].join(" "));
+  // To forget the leases, `follow` appends something to the version. A new daemon must take that process over too.
+  const base = readDnsmasqVersion([place.namespaceId, ...args], tools);
   const running = findServing(dir)?.version;
   const kept = keepProgram({
     ...place,

@@ -18,6 +18,8 @@ export interface SeenProcess {
   readonly status: string;
   /** The kinds of namespaces that it shares with the process that it is compared with. */
   readonly sharedNamespaces: readonly string[];
+  /** It has a user namespace of its own, so its capabilities do not apply to the others, which root has made. */
+  readonly hasOwnUsers: boolean;
   readonly interfaces: readonly string[];
   /** Which of the asked files it has a path to. */
   readonly visible: readonly string[];
@@ -70,14 +72,15 @@ export function readRows(): readonly Row[] {
 export function readProcess(pid: number, comparedPid: number, files: readonly string[]): SeenProcess | undefined {
   const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, "utf8");
   const find = (path: string) => statSync(`/proc/${pid}/${path}`, { throwIfNoEntry: false });
+  const shares = (kind: string) =>
+    readlinkSync(`/proc/${pid}/ns/${kind}`) === readlinkSync(`/proc/${comparedPid}/ns/${kind}`);
   try {
     const commandLine = read("cmdline");
     const seen = {
       argv: commandLine.split("\0").slice(0, -1),
       status: read("status"),
-      sharedNamespaces: ["pid", "mnt", "ipc", "uts"].filter(
-        (kind) => readlinkSync(`/proc/${pid}/ns/${kind}`) === readlinkSync(`/proc/${comparedPid}/ns/${kind}`),
-      ),
+      sharedNamespaces: ["pid", "mnt", "ipc", "uts"].filter(shares),
+      hasOwnUsers: !shares("user"),
       interfaces: [...read("net/dev").matchAll(/^ *(\S+):/gm)].map(([, name = ""]) => name),
       visible: files.filter((path) => find(`root${path}`) !== undefined),
       openFolders: readdirSync(`/proc/${pid}/fd`)
@@ -104,7 +107,7 @@ export function findRows({ argv, status }: SeenProcess, rows: readonly Row[]): r
   return rows.filter(({ words: [first, ...others], user }) => {
     if (first !== name || !others.every((word) => args.includes(word))) return false;
     // The programs that make the jail change their user just before they become another program.
-    if (user === "root") return uid === 0 || name === "setpriv";
+    if (user === "root") return uid === 0 || name === "setpriv" || (name === "unshare" && args[0] === "--user");
     const firstId = FIRST_IDS[user] ?? Number.NaN;
     return uid >= firstId && uid < firstId + RANGE_SIZE;
   });
@@ -114,7 +117,7 @@ export function findRows({ argv, status }: SeenProcess, rows: readonly Row[]): r
 export function findExcess(seen: SeenProcess, row: Row): readonly string[] {
   if (row.user === "root") return [];
   const allowed = row.capabilities.reduce((mask, name) => mask | (1n << BigInt(CAPABILITIES[name] ?? 63)), 0n);
-  const sets = [...seen.status.matchAll(/^(Cap\w+):\s*(\w+)$/gm)];
+  const sets = seen.hasOwnUsers ? [] : [...seen.status.matchAll(/^(Cap\w+):\s*(\w+)$/gm)];
   return [
     ...sets.filter(([, , mask]) => (BigInt(`0x${mask}`) & ~allowed) !== 0n).map(([line]) => line),
     ...(seen.status.match(/^(?:NoNewPrivs:\t0|Seccomp:\t0|[UG]id:.*\b0\b.*|Groups:.*\b0\b.*)$/gm) ?? []),
