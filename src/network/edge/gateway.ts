@@ -44,7 +44,7 @@ interface GatewayOptions extends Omit<EgressOptions, "user" | "onRestart"> {
 const FOLLOW_INTERVAL_MS = 5_000;
 const RETRY_MS = 1_000;
 /** Each change makes dnsmasq read all names again, so a large network collects its changes for a moment. */
-const PAUSE_PER_NAME_MS = 0.02;
+const PAUSE_PER_NAME_MS = 0.1;
 
 export function keepGateway(options: GatewayOptions): Gateway {
   const { nodeId, clock } = options;
