@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { writeFile } from "node:fs/promises";
+import { appendFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { readProcessStat } from "#process/identity.ts";
@@ -13,11 +13,12 @@ import { importDemoImage } from "#test/support/demo-image.ts";
 import { aRawDisk } from "#test/support/image-files.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { findExcess, findRows, readProcess, readRows } from "./support/jail-table.ts";
-import { type TestCluster, withCluster } from "./support/test-cluster.ts";
+import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
 
 const LOOK_MS = 25;
 /** The other looks check only new programs. */
 const LOOKS_PER_FULL_CHECK = 40;
+const ACME_SERVER_DOWN = '[acme]\nagree_to_terms = true\ndirectory_url = "https://127.0.0.1:1/directory"\n';
 
 /** These run long enough to be seen on any machine. Shorter programs are checked when they are seen. */
 const MUST_BE_SEEN = [
@@ -30,6 +31,7 @@ const MUST_BE_SEEN = [
   "network-program.js udp network",
   "network-program.js floating network",
   "backup-worker.js fixed",
+  "acme-worker.js fixed",
   "etcd fixed",
   "umoci import",
   "xz import",
@@ -39,7 +41,8 @@ test("every process of a busy node is in the table of the security page, and has
   // Everything that the test starts inherits this limit, which has no effect on ordinary processes.
   const mark = randomInt(2 ** 30, 2 ** 31);
   execFileSync("prlimit", [`--pid=${process.pid}`, `--rttime=${mark}:`]);
-  return withCluster(context, { nodes: 2, driver: "qemu" }, async (cluster) => {
+  const prepare = ({ node }: ClusterMachine) => appendFile(node.configFile, ACME_SERVER_DOWN);
+  return withCluster(context, { nodes: 2, driver: "qemu", prepare }, async (cluster) => {
     const { directory } = cluster.machine(1).node;
     await writeContainerImage(directory);
     await writeFile(join(directory, "disk.raw"), aRawDisk(64 * 2 ** 20));
@@ -66,6 +69,7 @@ async function keepBusy(cluster: TestCluster): Promise<void> {
   for (const line of [
     `image import app oci:${node.directory}/layers:app`,
     `image import packed ${node.directory}/disk.raw.xz`,
+    "certificate create shop --host shop.example.com",
     "network create shop --egress",
     "service create web --network shop --select app=web --port 80 --check http:/ --publish 0.0.0.0:8080",
     "service create echo --network shop --select app=web --port 7/udp --address 10.77.0.100",

@@ -44,12 +44,13 @@ export function beginOrder(
   { thumbprint, traceId }: { readonly thumbprint: string; readonly traceId: string },
   nowMs: number,
 ): CertificateAssigned {
-  const { attempts = 0, problem = "" } = certificate.assigned?.order ?? {};
+  const { attempts = 0, refusals = 0, problem = "" } = certificate.assigned?.order ?? {};
   const times = { time: timeOf(nowMs), pause: durationFromMs(backoffMs(attempts, OUTAGE)) };
   const order = create(CertificateOrderSchema, {
     state: "running",
     ...times,
     attempts: attempts + 1,
+    refusals,
     problem,
     traceId,
   });
@@ -67,11 +68,12 @@ export function endOrder(
   const ended = { ...assigned.order, state: outcome.state, time: timeOf(nowMs) };
   if (outcome.state === "issued") {
     // The pause keeps an authority whose certificates last only a moment from getting orders without end.
-    const order = { ...ended, attempts: 0, problem: "", pause: durationFromMs(OUTAGE.initialMs) };
+    const order = { ...ended, attempts: 0, refusals: 0, problem: "", pause: durationFromMs(OUTAGE.initialMs) };
     return { ...assigned, ...serve(outcome.certificate, nowMs), order, isRenewalRequested: false };
   }
   const pause = durationFromMs(Math.ceil(pauseMsAfter(outcome, assigned, nowMs)));
-  return { ...assigned, order: { ...ended, problem: toClause(outcome.problem), pause } };
+  const refusals = ended.refusals + Number(isRefusal(outcome));
+  return { ...assigned, order: { ...ended, refusals, problem: toClause(outcome.problem), pause } };
 }
 
 /** The text comes from the authority, and may quote any web server. */
@@ -82,14 +84,18 @@ export function toClause(problem: string): string {
     .replace(/[. ]+$/, "");
 }
 
-function pauseMsAfter(
-  { state, retryAfterMs }: OrderFailure,
-  { order, served }: CertificateAssigned,
-  nowMs: number,
-): number {
-  const isRefusal = state === "refused" || (state === "rate_limited" && retryAfterMs === undefined);
-  const ownMs = backoffMs((order?.attempts ?? 1) - 1, isRefusal ? REFUSAL : OUTAGE);
+function isRefusal({ state, retryAfterMs }: OrderFailure): boolean {
+  return state === "refused" || (state === "rate_limited" && retryAfterMs === undefined);
+}
+
+function pauseMsAfter(failure: OrderFailure, { order, served }: CertificateAssigned, nowMs: number): number {
+  const { attempts = 1, refusals = 0 } = order ?? {};
+  const ownMs = isRefusal(failure) ? backoffMs(refusals, REFUSAL) : backoffMs(attempts - refusals - 1, OUTAGE);
   const isServing = served?.receiveTime !== undefined && msOf(served.expiryTime) > nowMs;
   const limitMs = isServing ? lifetimeMs(served, nowMs) * MAXIMUM_PAUSE_SHARE : Infinity;
-  return Math.max(OUTAGE.initialMs, Math.min(ownMs, limitMs), Math.min(retryAfterMs ?? 0, MAXIMUM_RETRY_AFTER_MS));
+  return Math.max(
+    OUTAGE.initialMs,
+    Math.min(ownMs, limitMs),
+    Math.min(failure.retryAfterMs ?? 0, MAXIMUM_RETRY_AFTER_MS),
+  );
 }

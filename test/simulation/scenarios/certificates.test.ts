@@ -1,5 +1,6 @@
 /** The leader orders and renews certificates, while the authority and the nodes have faults. */
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { inspect } from "node:util";
 import { CertificateService } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
@@ -99,12 +100,14 @@ scenario("the old certificate serves while its successors are bad or do not come
   assert.deepEqual([await state(), scene.telemetry.value(certificateOrderFailing, SHOP)], ["valid", 0]);
 });
 
-scenario("the pauses after refusals double, and a user can end one", ONE, async (scene) => {
+scenario("the pauses after outages and after refusals double apart, and a user can end one", ONE, async (scene) => {
   const { authority, client, create, state, secondsBetweenOrders } = stepsIn(scene);
-  authority.fault = { state: "refused", problem: "the name has no address" };
+  authority.fault = { state: "unavailable", problem: "it is down" };
   await create();
+  await scene.until("three orders", () => authority.orders.length === 3);
+  authority.fault = { state: "refused", problem: "the name has no address" };
   await scene.pass(8 * MINUTE_MS);
-  assert.deepEqual(secondsBetweenOrders(), [62, 122, 242]);
+  assert.deepEqual(secondsBetweenOrders(), [7, 12, 22, 62, 122, 242]);
   authority.fault = undefined;
   await scene.settle(client.renewCertificate({ name: "shop" }));
   assert.equal(await state(), "valid");
@@ -143,6 +146,22 @@ scenario("the authority is asked only when a slow node can answer it", { nodes: 
   await scene.pass();
   assert.deepEqual([authority.orders.length, await state()], [1, "valid"]);
 });
+
+scenario(
+  "the authority is not asked while no node answers, and one good node is enough",
+  { nodes: 2 },
+  async (scene) => {
+    const { authority, create, untilOrder } = stepsIn(scene);
+    const broken = scene.machines.map(({ daemon }) =>
+      mock.method(daemon?.networks ?? assert.fail(), "probeChallenges", async () => "another program has the port"),
+    );
+    await create();
+    await untilOrder("unanswered");
+    assert.equal(authority.orders.length, 0);
+    broken[0]?.mock.restore();
+    await scene.until("an order", () => authority.orders.length > 0);
+  },
+);
 
 scenario("a project with many orders uses only its own share", ONE, async (scene) => {
   const { authority, create, stored } = stepsIn(scene);
