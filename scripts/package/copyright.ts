@@ -8,6 +8,8 @@ const repositoryDir = join(import.meta.dirname, "..", "..");
 const APACHE = "The Apache License, Version 2.0, is in /usr/share/common-licenses/Apache-2.0.";
 /** Debian refers to common licences instead of repeating them. */
 const APACHE_TEXT = /Apache License\s+Version 2\.0, January 2004.*?END OF TERMS AND CONDITIONS/gs;
+const MIT_TEXT = /\(The MIT License\).*?DEALINGS IN THE SOFTWARE\./s;
+const BSD_TEXT = /New BSD License \(3-clause\).*?SUCH DAMAGE\./s;
 
 const INTRODUCTION = `Blixard
 Copyright the Blixard authors. Licensed under the Apache License, Version 2.0.
@@ -67,14 +69,25 @@ function readNpmPart(folder: string): Part {
   const { name, version, license } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8")) as Readonly<
     Record<"name" | "version" | "license", string>
   >;
-  const texts = globSync("{LICEN[CS]E,licen[cs]e,NOTICE,CopyrightNotice}*", { cwd: folder })
+  const texts = globSync("{LICEN[CS]E,[Ll]icen[cs]e,NOTICE,CopyrightNotice}*", { cwd: folder })
     .toSorted()
     .map((file) => readFileSync(join(folder, file), "utf8"));
-  if (texts.length === 0 && !license.includes("Apache-2.0")) throw new Error(`${name} has no file with its licence`);
-  if (texts.length === 0) texts.push(APACHE);
+  if (texts.length === 0)
+    texts.push(
+      license.includes("Apache-2.0") ? APACHE : cutOut(readFileSync(join(folder, "README.md"), "utf8"), MIT_TEXT, name),
+    );
+  // This package offers a choice of two licences, and Blixard takes the first.
+  if (name === "node-forge")
+    return { title: `npm package ${name} ${version}: BSD-3-Clause`, licence: cutOut(texts.join(""), BSD_TEXT, name) };
   // This package has no file with its licences, and only this source has the text of the second one.
   if (name === "@bufbuild/protobuf") texts.push(readLeadingComment(join(folder, "dist/esm/wire/varint.js")));
   return { title: `npm package ${name} ${version}: ${license}`, licence: texts.join("\n") };
+}
+
+function cutOut(text: string, licence: RegExp, name: string): string {
+  const [found] = licence.exec(text) ?? [];
+  if (found === undefined) throw new Error(`${name} has no file with its licence`);
+  return found;
 }
 
 function readLeadingComment(file: string): string {

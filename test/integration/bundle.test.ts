@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { buildBundle, type BundleFile, sourcesLoadedBy } from "../../scripts/build.ts";
+import { renderBundledLicences } from "../../scripts/package/copyright.ts";
 
 const repositoryDir = join(import.meta.dirname, "..", "..");
 const workDir = realpathSync(mkdtempSync(join(tmpdir(), "blixard-bundle-")));
@@ -64,6 +65,12 @@ describe("the bundle", () => {
       withLibrary.map(({ name }) => name),
       ["acme-worker.js"],
     );
+  });
+
+  test("contains only packages whose licences the Debian package can quote", () => {
+    const text = renderBundledLicences(files.flatMap(({ sources }) => sources));
+    assert.match(text, /npm package acme-client/);
+    assert.doesNotMatch(text, /GENERAL PUBLIC LICENSE/);
   });
 
   test("contains the guardian as a program without packages or parts of the daemon", () => {
