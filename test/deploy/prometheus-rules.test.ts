@@ -299,6 +299,7 @@ describe("the runbooks", () => {
         .replaceAll(/\{\{ if .*? end \}\}/g, "")
         .replaceAll("{{ $labels.blixard_vm_name }}", "VM")
         .replaceAll("{{ $labels.blixard_backup_target }}", "TARGET")
+        .replaceAll("{{ $labels.blixard_certificate_name }}", "NAME")
         .replaceAll("{{ $labels.blixard_network_name }}", "NETWORK")
         .replaceAll("{{ $labels.blixard_service_name }}", "SERVICE")
         .replaceAll("{{ $labels.blixard_project_name }}", "PROJECT");
