@@ -24,7 +24,9 @@ export interface Holder {
 /** Nodes ask at different intervals, so that they seldom take the address at the same time. */
 const INTERVAL_PER_RANK_MS = 500;
 /** After a notice, each node gives those before it this long to take the address. */
-const TURN_MS = 150;
+const TURN_MS = 300;
+/** Each question starts a process. With this pause for each address, a node asks at most 20 times a second. */
+const REST_PER_ADDRESS_MS = 50;
 const MAXIMUM_INTERVAL_MS = 30_000;
 /** An announcement can be lost. */
 const ANNOUNCEMENTS = 3;
@@ -99,9 +101,19 @@ export class FloatingAddress {
   async onNotice({ kind, nodeId: senderId }: Notice, senderAddress: string): Promise<void> {
     const lan = await this.#holder.findLan(this.#address);
     if (!lan.contains(senderAddress)) return;
-    if (this.isHeld) return kind === "free" ? this.#notify("taken") : undefined;
+    if (this.isHeld) return kind === "free" ? this.#notify("taken") : this.#settleTie(senderId, lan);
     if (kind === "taken") this.#handOvers += 1;
     else if (!this.#isAwaitingTurn) await this.#succeed(senderId, lan);
+  }
+
+  /** A busy node can miss its turn, so that two take the address. The one that comes later in the line gives way. */
+  async #settleTie(rivalId: string, lan: Lan): Promise<void> {
+    const { nodeId, peers, tools } = this.#holder.settings;
+    const isNewHere = this.#announcementsLeft > 0;
+    if (!isNewHere) return;
+    const comesFirst = rankOf(this.#address, nodeId, peers) < rankOf(this.#address, rivalId, peers);
+    this.#handOvers += 1;
+    await (comesFirst ? announce(this.#address, lan, tools) : this.#holder.leases.drop(this.#address));
   }
 
   async #succeed(predecessorId: string, lan: Lan): Promise<void> {
@@ -118,7 +130,7 @@ export class FloatingAddress {
     this.#announcementsLeft = ANNOUNCEMENTS;
     this.problem = undefined;
     await Promise.all([this.#notify("taken"), leases.take(this.#address, lan.interfaceName)]);
-    await announce(this.#address, lan, settings.tools);
+    if (this.isHeld) await announce(this.#address, lan, settings.tools);
   }
 
   async #runRound(): Promise<void> {
@@ -148,7 +160,7 @@ export class FloatingAddress {
     await leases.take(address, lan.interfaceName);
     if (step === "claim") this.#announcementsLeft = ANNOUNCEMENTS;
     if (!isHolding) await this.#notify("taken");
-    if (this.#announcementsLeft-- > 0) await announce(address, lan, settings.tools);
+    if (this.#announcementsLeft-- > 0 && this.isHeld) await announce(address, lan, settings.tools);
   }
 
   async #findObstacle(): Promise<string | undefined> {
@@ -190,8 +202,9 @@ export class FloatingAddress {
   }
 
   #intervalMs(): number {
-    if (this.isHeld) return 0;
-    const { nodeId, peers } = this.#holder.settings;
-    return Math.min(MAXIMUM_INTERVAL_MS, (rankOf(this.#address, nodeId, peers) + 1) * INTERVAL_PER_RANK_MS);
+    const { nodeId, peers, addresses } = this.#holder.settings;
+    const restMs = addresses.length * REST_PER_ADDRESS_MS;
+    if (this.isHeld) return this.#announcementsLeft > 0 ? 0 : restMs;
+    return restMs + Math.min(MAXIMUM_INTERVAL_MS, (rankOf(this.#address, nodeId, peers) + 1) * INTERVAL_PER_RANK_MS);
   }
 }
