@@ -24,7 +24,7 @@ export function readCertificate(chainText: string, keyText: string): WebCertific
   const own = findOwner(chain, key);
   checkOrder(chain, own);
   chain.forEach(checkStrength);
-  if (own.keyUsage?.includes(SERVER_PURPOSE) === false)
+  if (own.keyUsage !== undefined && !own.keyUsage.includes(SERVER_PURPOSE))
     throw invalid(CHAIN, "the certificate is not meant for servers", "Get one with the extended key usage serverAuth.");
   const chainPem = chain.map((each) => each.toString()).join("");
   const keyPem = key.export({ format: "pem", type: "pkcs8" });
