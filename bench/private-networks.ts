@@ -8,20 +8,14 @@ import { readdirSync, readFileSync } from "node:fs";
 import { addressFromNumber, readRange } from "#model/address-range.ts";
 import { createEdge } from "#network/edge/edge.ts";
 import { testHost } from "#network/host/test-host.ts";
-import { createPeerConnections } from "#peer/peer-connections.ts";
-import { createPortForwarder } from "#peer/port-forwarder.ts";
-import { createPortTarget } from "#peer/port-target.ts";
 import { findTool } from "#process/find-tool.ts";
 import { readProcessStat } from "#process/identity.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { freePort } from "#test/support/free-port.ts";
 import { LAB_PROXY } from "#test/support/lab-edge.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
-import { type LabNamespace, labTools, type NetworkLab } from "#test/support/network-lab.ts";
+import { type LabNamespace, labTools } from "#test/support/network-lab.ts";
 import { aMember, aNetwork, aService, createNetworkScene, type NetworkScene } from "#test/support/network-scene.ts";
-import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
-import { startTunnelPort } from "#test/support/tunnel-port.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, type Budget, median } from "./statistics.ts";
@@ -59,35 +53,29 @@ interface Way {
   readonly server: LabNamespace;
   readonly address: string;
   readonly port: number;
-  /** Of one transfer. Default 1 GiB. */
-  readonly bytes?: number;
 }
 
 async function benchTransfers(): Promise<BenchmarkRow[]> {
   await using scene = await createNetworkScene(2, WITHOUT_CHECKS);
-  await using parts = new AsyncDisposableStack();
   const [client, server] = [await scene.lab.addMachine(11), await scene.lab.addMachine(12)];
   await server.call("pour", { address: server.address, port: PORT });
   const host = await testHost(labTools, true);
   const hasWireGuard = "hasWireGuard" in host && host.hasWireGuard;
   const ways = [
     { client, server, address: server.address, port: PORT },
-    await throughPublishedPort(scene.lab, parts),
     await throughNetwork(scene, false),
     ...(hasWireGuard ? [await throughNetwork(scene, true)] : []),
   ];
-  const [bridge = [], published = [], plain = [], encrypted] = await alternate(ways.map((way) => () => transfer(way)));
+  const [bridge = [], plain = [], encrypted] = await alternate(ways.map((way) => () => transfer(way)));
   return [
     rowOf("CPU per GiB: plain bridge", "s", bridge),
-    rowOf("CPU per GiB: published port on another node", "s", published),
     rowOf("CPU per GiB: private network on two nodes, with a rule", "s", plain),
     rowOf("  over a plain bridge", "×", ratios(plain, bridge), { atMost: 1.6 }),
-    rowOf("  over a published port", "×", ratios(plain, published), { atMost: 1 / 8 }),
     ...(encrypted === undefined ? [] : [rowOf("CPU per GiB: the same with WireGuard", "s", encrypted)]),
   ];
 }
 
-async function transfer({ client, server, address, port, bytes = GIB }: Way): Promise<number> {
+async function transfer({ client, server, address, port }: Way): Promise<number> {
   const pids = [
     process.pid,
     client.pid,
@@ -95,9 +83,9 @@ async function transfer({ client, server, address, port, bytes = GIB }: Way): Pr
     ...allPids().filter((pid) => readProcessStat(pid)?.parentPid === 2),
   ];
   const before = pids.map(cpuSecondsOf);
-  await client.call("drain", { address, port, bytes });
+  await client.call("drain", { address, port, bytes: GIB });
   const used = pids.map((pid, index) => Math.max(0, cpuSecondsOf(pid) - (before[index] ?? 0)));
-  return (used.reduce((sum, seconds) => sum + seconds) * GIB) / bytes;
+  return used.reduce((sum, seconds) => sum + seconds);
 }
 
 async function throughNetwork(scene: NetworkScene, isEncrypted: boolean): Promise<Way> {
@@ -113,55 +101,6 @@ async function throughNetwork(scene: NetworkScene, isEncrypted: boolean): Promis
   if (client === undefined || server === undefined) throw new Error("the scene needs two nodes");
   await server.call("pour", { address: server.address, port: PORT });
   return { client, server, address: server.address, port: PORT };
-}
-
-/** The parts of two daemons that carry a published port, in this process. The hypervisor's user network is left out. */
-async function throughPublishedPort(lab: NetworkLab, parts: AsyncDisposableStack): Promise<Way> {
-  const [client, server] = [
-    await lab.enter(`/proc/${process.pid}/ns/net`),
-    await lab.enter(`/proc/${process.pid}/ns/net`),
-  ];
-  const [clusterId, telemetry, clock] = [crypto.randomUUID(), createMemoryTelemetry(), createSystemClock()];
-  const cluster = await createTrustedCluster(clusterId);
-  const [near, far] = [await cluster.node("near"), await cluster.node("far")];
-  const port = await freePort();
-  const published = { hostAddress: "127.0.0.2", hostPort: port, guestPort: 80, protocol: "tcp" } as const;
-  await server.call("pour", { address: published.hostAddress, port });
-  const tunnel = createPortTarget({ publishedPorts: () => [published], telemetry });
-  const { address } = parts.use(await startTunnelPort({ clusterId, material: far, tunnel }));
-  const peers = parts.adopt(
-    createPeerConnections({ clusterId, trust: () => near, now: () => clock.now(), telemetry }),
-    (each) => each.close(),
-  );
-  const forwarder = createPortForwarder({
-    ...{
-      nodeId: "near",
-      peers,
-      clock,
-      telemetry,
-      reservedPorts: [],
-      ownPorts: () => [],
-      isSameMachine: () => false,
-    },
-    async *watchRoutes(signal) {
-      yield [
-        {
-          vmId: "vm",
-          vmName: "vm",
-          epoch: 1,
-          nodeId: "far",
-          nodeAddress: address,
-          hostAddress: "127.0.0.1",
-          hostPort: port,
-        },
-      ];
-      await onceEvent(signal, "abort");
-    },
-  });
-  parts.defer(() => forwarder.stop());
-  forwarder.start();
-  await waitFor("the port", async () => (await client.call("tcp", { address: "127.0.0.1", port })) !== "ECONNREFUSED");
-  return { client, server, address: "127.0.0.1", port, bytes: GIB / 8 };
 }
 
 // --- One new VM

@@ -83,11 +83,7 @@ export async function startRemoteNodes(store: KeyValueStore, address: string, co
       await controlPlane.heartbeat(leaseId);
       confirmedMs.set(nodeId, startMs);
     }
-    const work = Promise.allSettled([
-      sendHeartbeats(beat, clock, signal),
-      runGuests(controlPlane, nodeId, signal),
-      followPortRoutes(controlPlane, signal),
-    ]);
+    const work = Promise.allSettled([sendHeartbeats(beat, clock, signal), runGuests(controlPlane, nodeId, signal)]);
     return {
       nodeId,
       leaseId,
@@ -200,8 +196,4 @@ async function sendHeartbeats(beat: () => Promise<unknown>, clock: Clock, signal
     await pause(untilNextIntervalMs(clock, startMs, HEARTBEAT_INTERVAL_MS), undefined, { signal });
     await beat().catch(() => undefined);
   }
-}
-
-async function followPortRoutes(controlPlane: ControlPlane, signal: AbortSignal): Promise<void> {
-  for await (const _routes of controlPlane.watchPortRoutes(signal));
 }

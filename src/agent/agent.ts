@@ -56,8 +56,6 @@ export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint"> {
   readonly telemetry: Telemetry;
   /** Called after each confirmed heartbeat with the servers of the cluster and this node's role. */
   readonly onGrant?: (grant: LeaseGrant) => void;
-  /** Called before a guest starts, with the ports that it will listen on, because this node may still forward them. */
-  readonly freePorts?: VmEnvironment["freePorts"] | undefined;
   readonly earlierUsage?: UsageHistories | undefined;
   readonly peerNodes: PeerNodes;
   /** Serves `VOLUME_CHANNEL`. */
@@ -142,7 +140,6 @@ export function createAgent(options: AgentOptions): Agent {
     newInstanceId: options.newInstanceId,
     scrubIntervalMs: options.scrubIntervalMs ?? DEFAULT_SCRUB_INTERVAL_MS,
     launches,
-    freePorts: options.freePorts ?? (() => Promise.resolve()),
     vmTelemetry: createVmTelemetry(telemetry, nodeId),
   };
   const vms = createAssignedVms(environment);

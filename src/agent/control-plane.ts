@@ -7,7 +7,6 @@ import type { ConfirmedHeartbeat } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { ImageManifest, ImageReference } from "#model/image/image.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
-import type { PortRoute } from "#model/vm/port-route.ts";
 import type { ConnectChannel } from "#runtime/other-hosts.ts";
 import type { GuestState } from "#runtime/runtime.ts";
 import type { LogDestination, LogPart, LogPiece } from "#model/vm/vm-log.ts";
@@ -74,8 +73,6 @@ export interface ControlPlane {
   listImageDeletions(): Promise<readonly ImageReference[]>;
   /** The objects that this node needs: a snapshot, then every change. */
   watchObjects(signal: AbortSignal): AsyncIterable<ObjectUpdate>;
-  /** Destinations of published ports on all nodes: all of them at once, and again after each change. */
-  watchPortRoutes(signal: AbortSignal): AsyncIterable<readonly PortRoute[]>;
 }
 
 /** Other nodes, which receive guests of this one and copies of their disks. */

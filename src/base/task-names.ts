@@ -16,7 +16,6 @@ export type TaskName =
   | "egress_rules"
   | "election"
   | "floating_address"
-  | "forwarded_ports"
   | "guardian"
   | "guest_agent"
   | "guest_journal"

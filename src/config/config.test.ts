@@ -143,7 +143,7 @@ driver = "xen"
 });
 
 test("a text without quotes, the most common mistake in TOML, has its own message", () => {
-  for (const line of ["id = node-1", "bind = 127.0.0.1:7001", "data_dir = /srv/blixard", "forward_ports = True"])
+  for (const line of ["id = node-1", "bind = 127.0.0.1:7001", "data_dir = /srv/blixard", "allow_insecure_bind = True"])
     assert.match(problemsOf(`[node]\n${line}\n`)[0] ?? "", /:2:\d+: not TOML: a value needs quotes, unless/, line);
 });
 

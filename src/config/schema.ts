@@ -93,7 +93,6 @@ export const configSchema = {
       "Number of virtual CPUs to place per CPU of the machine.",
     ),
     max_vms: withDefault(integer({ minimum: 1, maximum: 100_000 }), 1_000, "Maximum number of VMs on this node."),
-    forward_ports: withDefault(boolean, true, "Answer here on the published ports of VMs that run on other nodes."),
     labels: withDefault(
       labels,
       {},

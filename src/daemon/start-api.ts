@@ -5,7 +5,6 @@ import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
 import type { Config } from "#config/config.ts";
 import { isServer } from "#control/access/node-rights.ts";
 import { createGuestTarget } from "#peer/guest-tunnel.ts";
-import { createPortTarget } from "#peer/port-target.ts";
 import { createStoreTarget } from "#peer/store-tunnel.ts";
 import { CLIENT_SOCKET_NAME } from "#store/etcd/member/etcd-arguments.ts";
 import { planApiAddress } from "./addresses/advertised-address.ts";
@@ -60,7 +59,7 @@ export async function startApi(
   return addresses;
 }
 
-/** Connections of other nodes that carry no calls: to published ports, to moving guests and copies, and to the store. */
+/** Connections of other nodes that carry no calls: to moving guests and copies, and to the store. */
 function acceptTunnels(
   environment: StartEnvironment,
   { agent, link }: ApiParts,
@@ -71,11 +70,7 @@ function acceptTunnels(
     memberSocketPath: join(environment.runDirectory, CLIENT_SOCKET_NAME),
     isServer: (nodeId) => link.server !== undefined && isServer(link.server.view(), nodeId, environment.clock.now()),
   });
-  const ports = createPortTarget({
-    publishedPorts: (vmId) => agent.vms.find((vm) => vm.vmId === vmId)?.machine?.publishedPorts ?? [],
-    telemetry: environment.telemetry,
-  });
-  const all = [ports, guests, store];
+  const all = [guests, store];
   for (const { protocol, stop } of all) lifecycle.started(`tunnels of ${protocol}`, stop);
   return all;
 }

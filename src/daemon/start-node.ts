@@ -40,7 +40,6 @@ import { bindWhereClusterReaches } from "./addresses/reachable-bind.ts";
 import { inspectHost } from "./agent/inspect-host.ts";
 import { keepUsage } from "./agent/keep-usage.ts";
 import { type AgentParts, startAgent, type StartedAgent } from "./agent/start-agent.ts";
-import { preparePortForwarding } from "./agent/start-port-forwarding.ts";
 import { startObservability, type Observability } from "./telemetry/start-observability.ts";
 import { startImages } from "./agent/start-images.ts";
 import { type ClusterLink, linkToCluster } from "./cluster/cluster-link.ts";
@@ -216,22 +215,17 @@ async function startParts(
   return { addresses, facts: { ...describeRuntime(nodeRuntime), ...describeStore(config, link) }, endpointsFile };
 }
 
-/** Starts the agent on this machine, with the parts beside it that need files and ports. */
+/** Starts the agent on this machine, with the parts beside it that need files. */
 async function startGuests(
   environment: StartEnvironment,
   parts: Omit<AgentParts, "host" | "archive">,
   lifecycle: Lifecycle,
   signal: AbortSignal,
 ): Promise<StartedAgent> {
-  let vms = (): StartedAgent["agent"]["vms"] => [];
-  const ports = await preparePortForwarding(environment, parts.link, () => vms());
   const host = await inspectHost(environment);
   const archive = createNodeArchive(environment);
-  const agentParts = { ...parts, host, archive, freePorts: ports?.makeWay };
-  const started = await startAgent(environment, agentParts, lifecycle, signal);
-  vms = () => started.agent.vms;
+  const started = await startAgent(environment, { ...parts, host, archive }, lifecycle, signal);
   keepUsage(environment, started.agent.usage.histories, lifecycle);
-  if (ports !== undefined) lifecycle.start("forwarded ports", ports);
   return started;
 }
 

@@ -7,6 +7,7 @@ import { networkKind } from "./network.ts";
 import { memberKind, nodeAddressesKind, peerKind } from "./network-members.ts";
 import { projectKind } from "./project.ts";
 import { routeKind } from "./route.ts";
+import { publicationKind } from "./publication.ts";
 import { ruleKind } from "./rule.ts";
 import { serviceKind } from "./service.ts";
 import { volumeKind } from "./volume.ts";
@@ -24,7 +25,7 @@ export const allKinds: readonly Kind[] = [
   backupPolicyKind,
 ];
 
-export const derivedKinds: readonly DerivedKind[] = [memberKind, peerKind, nodeAddressesKind];
+export const derivedKinds: readonly DerivedKind[] = [memberKind, publicationKind, peerKind, nodeAddressesKind];
 
 export function kindNamed(name: string): Kind | undefined {
   return allKinds.find((kind) => kind.name === name);

@@ -2,7 +2,7 @@
 import type { ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import type { HostPort } from "#model/cluster/own-ports.ts";
 import type { RouteListener } from "#model/network/network.ts";
-import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
+import { ANY_ADDRESS, isOnEveryMachine } from "#model/vm/vm-network.ts";
 import type { Claim, KindView } from "./kind.ts";
 
 /** This part overlaps with all others. */
@@ -14,8 +14,13 @@ const ON_NODES = "nodes";
 /** A port at 0.0.0.0 is taken at all addresses, also at floating ones. */
 export function claimOfPort(field: string, port: HostPort & { readonly hostAddress: string }): Claim {
   const value = `${port.hostPort}/${port.protocol}`;
-  const part = port.hostAddress === ANY_ADDRESS ? WHOLE : port.hostAddress;
-  return { scope: PORT, value, part, field, description: `the port ${value}` };
+  return { scope: PORT, value, part: partOf(port.hostAddress), field, description: `the port ${value}` };
+}
+
+/** All of loopback counts as one address, because `ownTunnelIdOf` relies on the port's number alone. */
+function partOf(address: string): string {
+  if (address === ANY_ADDRESS) return WHOLE;
+  return isOnEveryMachine(address) ? "127.0.0.1" : address;
 }
 
 /** The first label is the part, so a wildcard collides with all the names that it stands for. */
@@ -51,7 +56,7 @@ export function rivalsOf(view: Pick<KindView, "nodes">, claim: Claim): readonly 
         ...claim,
         scope: LISTENER,
         value: scheme,
-        part: address === ANY_ADDRESS || address === part ? WHOLE : part,
+        part: address === ANY_ADDRESS || partOf(address) === part ? WHOLE : part,
         hint,
       }));
     return [claim, ...routed];

@@ -118,8 +118,6 @@ export interface KindView {
   /** Returns the usage that counts towards the quotas of the project. */
   usageOf(project: string): Usage;
   holdingOf(project: string, holding: keyof Holdings): number;
-  /** IDs of placed VMs with published ports whose numbers are fixed. */
-  readonly publishingVmIds: ReadonlySet<string>;
   node(nodeId: string): Node | undefined;
   nodes(): readonly Node[];
   allocation(nodeId: string): { readonly diskBytes: number };
@@ -282,12 +280,19 @@ export function defineKind<T extends KindMessage>(declaration: KindDeclaration<T
   };
 }
 
+interface DerivedFact<T> {
+  readonly group: ObjectName;
+  readonly message: T;
+  /** If true, every node needs the whole group. */
+  readonly isEverywhere?: boolean;
+}
+
 /** Facts about VMs or nodes that nodes get like objects, but that are not stored. Each has the ID of its VM or node. */
 export interface DerivedKind<T extends Message = Message> {
   readonly name: string;
   readonly schema: GenMessage<T>;
   /** Called when the VM, its node or what it uses changes. Undefined: there is nothing to deliver about this VM. */
-  derive?(vm: Vm, view: KindView): { readonly group: ObjectName; readonly message: T } | undefined;
+  derive?(vm: Vm, view: KindView): DerivedFact<T> | undefined;
   /** Replaces `derive`, and is called when the node changes. Every node that needs any group gets the result. */
   deriveFromNode?(node: Node): T | undefined;
   /** Every node gets the results of `deriveFromNode`, even if it needs no group. */

@@ -15,24 +15,33 @@ import type { Route } from "#gen/api/blixard/v1/route_pb.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import { addressToNumber } from "#model/address-range.ts";
 import { type ClusterAddresses, floatingPortsOf, hostAddressesOf, type ServedPort } from "#model/network/egress.ts";
-import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
+import { PUBLISHER_LABEL } from "#model/network/publication.ts";
+import { ANY_ADDRESS, publishedPortsOf } from "#model/vm/vm-network.ts";
 import type { DerivedKind, KindView, ObjectOf } from "./kind.ts";
+import { findPlaceInNetwork } from "./publication.ts";
 import { routeKind, schemesOf } from "./route.ts";
 import { serviceKind, serviceOf } from "./service.ts";
 
 export const memberKind: DerivedKind<NetworkMember> = {
   name: "network-member",
   schema: NetworkMemberSchema,
-  derive(vm) {
+  derive(vm, view) {
+    const place = findPlaceInNetwork(vm, view);
+    if (place === undefined) return undefined;
+    const { group, networkId, address, ownNetwork } = place;
     const { intent, placement } = vm;
-    const { id: vmId, name, project, spec, networkAddress } = intent;
-    if (networkAddress === undefined || spec.network.kind !== "private") return undefined;
+    const { id: vmId, name, spec } = intent;
     const { passingServiceIds, failingServiceIds, ...health } = healthOf(vm);
     const message = create(NetworkMemberSchema, {
       vmId,
       name,
-      labels: spec.labels,
-      ...networkAddress,
+      labels: {
+        // Every node gets a VM's own network, in which nothing selects by the user's labels.
+        ...(ownNetwork === undefined && spec.labels),
+        ...(publishedPortsOf(spec.network).length > 0 && { [PUBLISHER_LABEL]: vmId }),
+      },
+      networkId,
+      address,
       nodeId: placement?.nodeId ?? "",
       epoch: BigInt(placement?.epoch ?? 0),
       nextNodeId: currentMigration(placement)?.toNodeId ?? "",
@@ -40,7 +49,7 @@ export const memberKind: DerivedKind<NetworkMember> = {
       passingServiceIds: [...passingServiceIds],
       failingServiceIds: [...failingServiceIds],
     });
-    return { group: { kind: "network", project, name: spec.network.network }, message };
+    return { group, message };
   },
 };
 

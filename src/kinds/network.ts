@@ -10,11 +10,12 @@ import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";
 import { addressCountOf, chooseAddress, chooseRange, isInRange, parseRange } from "#model/network/plan-address.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { choiceField, flagField, textField, wordsField } from "#model/vm/vm-field-kinds.ts";
+import { FIRST_OWN_TUNNEL_ID } from "#model/network/publication.ts";
 import { type Claim, defineKind, type Kind, type KindMessage, type KindView, nameOf, type ObjectOf } from "./kind.ts";
 import { objectNotFound } from "./object-errors.ts";
 
 const TUNNEL_SCOPE = "tunnel-id";
-const HIGHEST_TUNNEL_ID = 2 ** 24 - 1;
+const HIGHEST_TUNNEL_ID = FIRST_OWN_TUNNEL_ID - 1;
 /** Each rule and service adds to the work for every new connection. */
 export const MAXIMUM_PER_NETWORK = 256;
 

@@ -23,7 +23,6 @@ import {
   type TextField,
   wordsField,
 } from "#model/vm/vm-field-kinds.ts";
-import { fixedPortsOf, portsCollide } from "#model/vm/vm-network.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { msOf, timeOf } from "./backup-view.ts";
 import { claimOfFloatingAddress, claimOfPort, WHOLE } from "./claims.ts";
@@ -40,7 +39,6 @@ import {
   useOfNetwork,
   vmsIn,
 } from "./network.ts";
-import { valueTaken } from "./object-errors.ts";
 
 const MAXIMUM_MEMBERS_SHOWN = 100;
 const DEFAULT_DRAIN_TIMEOUT_MS = 30_000;
@@ -160,7 +158,6 @@ export const serviceKind: Kind<Service> = defineKind({
   uses: ({ network }) => [useOfNetwork(network)],
   powers,
   validate(service, view) {
-    requireFreePorts(service, view);
     requireOutsideOf(findNetwork(view, service.metadata.project, service.spec.network), service.spec.address);
   },
   assign({ metadata, spec, assigned }, view) {
@@ -358,16 +355,6 @@ function powers(spec: ServiceSpec): readonly Power[] {
     ...powerOfPort(port.field, port),
     floatingAddress: port.hostAddress === spec.address ? spec.address : undefined,
   }));
-}
-
-/** VMs get their ports from the scheduler, which in turn keeps them away from those of services. */
-function requireFreePorts({ metadata, spec }: ObjectOf<Service>, view: KindView): void {
-  for (const port of hostPortsOf(spec)) {
-    for (const { intent } of [...view.publishingVmIds].flatMap((id) => view.vm(id) ?? [])) {
-      if (fixedPortsOf(intent.spec.network).some((other) => portsCollide(other, port)))
-        throw valueTaken(claimOfPort(port.field, port), { ...intent, kind: "vm" }, metadata.project);
-    }
-  }
 }
 
 function publishedText(spec: ServiceSpec): string {

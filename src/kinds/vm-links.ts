@@ -1,10 +1,11 @@
-/** Finds the links of a VM to objects: its project, its volumes, its network, and its address in it. Pure. */
+/** Finds the links of a VM to objects: its project, its volumes, its network, its address in it, and its ports. Pure. */
 import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
 import { whyNotUsable } from "#model/network/plan-address.ts";
-import { fixedAddressOf, type VmNetwork } from "#model/vm/vm-network.ts";
+import { fixedAddressOf, fixedPortsOf, portsFieldOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
+import { claimOfPort, findHolders, rivalsOf } from "./claims.ts";
 import type { Claim, KindView, ObjectOf } from "./kind.ts";
 import { type Links, noLinks, useOfProject } from "./links.ts";
 import { claimOfAddress, findNetwork, networkOf, planAddress, reservationOf, useOfNetwork } from "./network.ts";
@@ -26,6 +27,10 @@ export function claimOfVolume(project: string, name: string): Claim {
   return { scope: `volume of ${project}`, value: name, description: `volume ${name}` };
 }
 
+function claimsOfPorts(network: VmNetwork): readonly Claim[] {
+  return fixedPortsOf(network).map((port) => claimOfPort(portsFieldOf(network), port));
+}
+
 /** The network of pending settings counts too, so that it still exists when the VM starts in it. */
 export function linksOfVm(intent: LinkedVm | undefined): Links {
   if (intent === undefined) return noLinks;
@@ -45,6 +50,8 @@ export function linksOfVm(intent: LinkedVm | undefined): Links {
       ...[networkAddress, pendingAddress].flatMap((held) =>
         held ? [claimOfAddress(held.networkId, held.address)] : [],
       ),
+      ...claimsOfPorts(spec.network),
+      ...(pending === undefined ? [] : claimsOfPorts(pending.spec.network)),
       ...volumes.map((name) => claimOfVolume(project, name)),
     ],
   };
@@ -88,6 +95,15 @@ export function refusalOfAddress(view: KindView, project: string, network: VmNet
   const claim = claimOfAddress(found.metadata.id, network.address);
   const holder = view.claims(claim.scope).get(claim.value);
   return holder === undefined ? refusalOfRange(found, network.address) : valueTaken(claim, holder, project);
+}
+
+/** Returns why a new VM cannot publish its ports, or undefined. */
+export function refusalOfPorts(view: KindView, project: string, network: VmNetwork): BlixardError | undefined {
+  for (const rival of claimsOfPorts(network).flatMap((claim) => rivalsOf(view, claim))) {
+    const [holder] = findHolders(view, rival);
+    if (holder !== undefined) return valueTaken(rival, holder, project);
+  }
+  return undefined;
 }
 
 function refusalOfRange(network: ObjectOf<Network>, address: string): BlixardError | undefined {

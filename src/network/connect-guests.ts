@@ -5,6 +5,7 @@ import { atMost, unlessAborted } from "#base/waiting.ts";
 import { gatewayOf, netmaskOf } from "#model/address-range.ts";
 import { domainOf, type NetworkMember } from "#model/network/network.ts";
 import { type GuestInterfaces, tapNameOf } from "./guest-interface.ts";
+import type { GuestPorts } from "./guest-ports.ts";
 import type { KeptNetwork } from "./keep-network.ts";
 import type { Edge } from "./edge/edge.ts";
 import { readHostResolver } from "./names/host-resolver.ts";
@@ -12,7 +13,7 @@ import { parseHandOver } from "./plan/plan-connections.ts";
 import { changeConnections } from "./router/move-connections.ts";
 import { connectTap, prepareTap, removeTap, saveConnections } from "./router/router.ts";
 
-export interface ConnectGuestsOptions {
+export interface ConnectGuestsOptions extends Pick<GuestInterfaces, "offersOwnNetworks"> {
   /** The keys are IDs. */
   readonly networks: ReadonlyMap<string, KeptNetwork>;
   /** Returns the cluster's record of the VM as a member of its network. */
@@ -22,6 +23,7 @@ export interface ConnectGuestsOptions {
   /** Returns why this node cannot have networks, or undefined. */
   readonly unsupported: () => string | undefined;
   readonly edge: Edge | undefined;
+  readonly ports: GuestPorts;
   readonly clock: Clock;
 }
 
@@ -29,7 +31,7 @@ export interface ConnectGuestsOptions {
 const MEMBER_TIMEOUT_MS = 30_000;
 
 export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
-  const { networks, memberOf, edge, clock } = options;
+  const { networks, memberOf, edge, ports, clock } = options;
   const networkOf = (vmId: string): KeptNetwork | undefined => networks.get(memberOf(vmId)?.networkId ?? "");
   const localOf = (vmId: string): NetworkMember | undefined => networkOf(vmId)?.open?.router.locals.get(vmId);
 
@@ -49,6 +51,7 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
 
   async function remove(vmId: string): Promise<void> {
     const name = tapNameOf(vmId);
+    ports.forget(vmId);
     // The VM may belong to another network by now, or to none.
     for (const network of [...networks.values()]) {
       const { taps, lostTaps } = network.open?.router ?? {};
@@ -90,6 +93,13 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
       // After a failure, the network tries again by itself, and the guest needs its health checks then.
       await connecting.finally(() => edge?.setRunning(vmId, true));
     },
+    async publish(vmId, published, signal) {
+      await ports.publish(vmId, published, signal);
+      // The router lets the proxy through only to published ports.
+      if (published.length > 0) await unlessAborted(require(vmId).network.settled(), signal);
+    },
+    waitUntilClosed: ports.waitUntilClosed,
+    offersOwnNetworks: options.offersOwnNetworks,
     async saveConnections(vmId) {
       const { network, member } = require(vmId);
       // It only reads, so the halted guest need not wait for a turn.

@@ -12,10 +12,12 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import { entrancesOf } from "#model/network/egress.ts";
+import { offersOwnNetworks } from "#model/network/publication.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { connectGuests } from "./connect-guests.ts";
 import { tapNameOf } from "./guest-interface.ts";
+import { createGuestPorts } from "./guest-ports.ts";
 import { createNetworkTools, type NetworkHost } from "./host/network-tools.ts";
 import { ensureWireGuardKeys, testHost } from "./host/test-host.ts";
 import { createTunnels, type TunnelsOptions } from "./host/tunnels.ts";
@@ -128,6 +130,11 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
     if (touched.some(({ vmIds }) => vmIds === "all")) carrier?.wake();
   }
 
+  const ports = createGuestPorts({
+    edge,
+    clock,
+    apply: (change) => telemetry.tracing.run(undefined, () => update(change)),
+  });
   return {
     async start() {
       ({ support, privateKey } = await findSupport(options));
@@ -138,12 +145,14 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       carrier?.wake();
       return support;
     },
-    update: (change) => telemetry.tracing.run(undefined, () => update(change)),
+    update: ports.update,
     guests: connectGuests({
       networks,
       memberOf: state.member,
       edge,
       clock,
+      ports,
+      offersOwnNetworks: () => support?.kind === "supported" && offersOwnNetworks(support.endpoint),
       nextUpdate: () => updated.promise,
       unsupported: () => (support?.kind === "unsupported" ? support.reason : undefined),
     }),

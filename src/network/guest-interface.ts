@@ -1,10 +1,11 @@
 /** The network interface of a guest: its names, and how a runtime connects it to a private network. */
+import type { PublishedPort } from "#model/vm/vm-network.ts";
 import { vmDigest } from "#process/vm-digest.ts";
 
 /**
  * The runtime creates the interface, and the plane routes to it:
  *
- *   prepare ─► the runtime creates the interface ─► connect ─► … ─► remove
+ *   prepare ─► the runtime creates the interface ─► connect ─► publish ─► … ─► remove
  */
 export interface GuestInterfaces {
   /**
@@ -18,6 +19,16 @@ export interface GuestInterfaces {
    * @throws BlixardError NETWORK_UNAVAILABLE, TOOL_FAILED
    */
   connect(vmId: string, connections?: string): Promise<void>;
+  /**
+   * Resolves when this node accepts clients at the guest's ports.
+   * @param ports with the numbers that this node has chosen
+   * @throws BlixardError PORT_TAKEN, NETWORK_UNAVAILABLE; the signal's reason
+   */
+  publish(vmId: string, ports: readonly PublishedPort[], signal: AbortSignal): Promise<void>;
+  /** A service may have had these ports until a moment ago. It waits only briefly for them. */
+  waitUntilClosed(ports: readonly PublishedPort[], signal?: AbortSignal): Promise<void>;
+  /** Returns whether VMs with the user network get a private one for their ports: see `model/network/publication.ts`. */
+  offersOwnNetworks(): boolean;
   /** Returns the state that another node needs to continue the connections of a halted guest. Changes nothing. */
   saveConnections(vmId: string): Promise<string>;
   /**

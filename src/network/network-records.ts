@@ -24,6 +24,7 @@ const networkSchema = z.object({
     egress: z.boolean(),
     egressRanges: z.array(text),
     isEncrypted: z.boolean(),
+    isUserNetwork: z.optional(z.boolean()),
   }),
   members: z.array(z.object({ id: text, name: text, address: text, nodeId: optionalText, nextNodeId: optionalText })),
 });

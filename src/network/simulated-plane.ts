@@ -24,6 +24,9 @@ export function createSimulatedPlane(nodeId: string, endpoint: TunnelEndpoint): 
     guests: {
       prepare: refuse,
       connect: refuse,
+      publish: refuse,
+      waitUntilClosed: refuse,
+      offersOwnNetworks: () => false,
       saveConnections: refuse,
       forgetConnections: refuse,
       isListening: refuse,

@@ -114,8 +114,6 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     findLogDestination: (vmId) => controlPlaneOf(servers.current).findLogDestination(vmId),
     watchObjects: (signal) =>
       controlPlaneOf(servers.current).watchObjects(AbortSignal.any([signal, servers.whileCurrent])),
-    watchPortRoutes: (signal) =>
-      controlPlaneOf(servers.current).watchPortRoutes(AbortSignal.any([signal, servers.whileCurrent])),
   };
 }
 

@@ -1,6 +1,6 @@
 /**
  * Carries the memory of a guest that moves to another node, and the requests that fill copies of disks and volumes. Each
- * connection of the hypervisor has its own TLS connection to the API's port there, as with published ports:
+ * connection of the hypervisor has its own TLS connection to the API's port there:
  *
  *   hypervisor ─► socket of the runtime ═══ TLS ═══► the agent ─► the waiting hypervisor, or a copy of a disk
  */
@@ -14,7 +14,7 @@ import { type PeerConnections, peerTiming } from "./peer-connections.ts";
 import { acceptTunnels, formatGreeting, localEnd, readGreeting, type TunnelListener } from "./tunnel.ts";
 import { logPartMapping, logPieceMapping } from "./log-messages.ts";
 
-const GUEST_TUNNEL_PROTOCOL = "blixard-guest";
+export const GUEST_TUNNEL_PROTOCOL = "blixard-guest";
 
 /** The other node may first have to download the image. */
 const PREPARATION_TIMEOUT_MS = 30 * 60_000;

@@ -59,7 +59,7 @@ test("a tunnel to a node with an invalid address closes like one to a node that 
   const material = await (await createTrustedCluster("c")).node("node-1");
   const telemetry = createMemoryTelemetry();
   const peers = createPeerConnections({ clusterId: "c", trust: () => material, now: () => Date.now(), telemetry });
-  const { encrypted } = peers.openTunnel({ id: "node-2", address: "[fe80::1%eth0]:7001" }, "blixard-port");
+  const { encrypted } = peers.openTunnel({ id: "node-2", address: "[fe80::1%eth0]:7001" }, "blixard-guest");
   encrypted.write("a greeting");
   await new Promise((resolve) => encrypted.once("close", resolve));
 });
@@ -175,7 +175,7 @@ test("a stream that a peer refuses before it is read fails that read, and not th
 test("tunnels to a node end when the authority of its certificate is dropped", async (context) => {
   const [old, next] = [await createTrustedCluster("c"), await createTrustedCluster("c")];
   const open = new Set<TLSSocket>();
-  const options = { ...identityOptions(await old.node("node-1")), ALPNProtocols: ["h2", "blixard-port"] };
+  const options = { ...identityOptions(await old.node("node-1")), ALPNProtocols: ["h2", "blixard-guest"] };
   const server = createServer(options, (socket) => {
     open.add(socket.on("error", () => undefined).resume());
     socket.once("close", () => open.delete(socket));
@@ -189,7 +189,7 @@ test("tunnels to a node end when the authority of its certificate is dropped", a
   const telemetry = createMemoryTelemetry();
   const peers = createPeerConnections({ clusterId: "c", trust: () => material, watch, now: Date.now, telemetry });
   context.after(() => peers.close());
-  const { encrypted } = peers.openTunnel({ id: "node-1", address }, "blixard-port");
+  const { encrypted } = peers.openTunnel({ id: "node-1", address }, "blixard-guest");
   await once(encrypted, "secureConnect");
 
   material = { ...after, authoritiesPem: before.authoritiesPem + after.authoritiesPem };
@@ -197,7 +197,7 @@ test("tunnels to a node end when the authority of its certificate is dropped", a
   await new Promise(setImmediate);
   assert.ok(!encrypted.destroyed, "a new authority ends nothing");
   // Its handshake is still under way when the authority is dropped.
-  const late = peers.openTunnel({ id: "node-1", address }, "blixard-port").encrypted;
+  const late = peers.openTunnel({ id: "node-1", address }, "blixard-guest").encrypted;
   material = after;
   recheck();
   await waitFor("all connections to end", () => encrypted.destroyed && late.destroyed && open.size === 0);

@@ -18,7 +18,7 @@ import { translateRpcErrors } from "#wire/rpc-error.ts";
 import type { DeliveredObject, ObjectUpdate } from "#kinds/delivered-object.ts";
 import { assignmentMapping } from "#wire/vm-codec.ts";
 import { deletedImageMapping, imageMapping } from "#wire/image-codec.ts";
-import { leaseGrantMapping, portRouteMapping, registrationMapping } from "#wire/node-codec.ts";
+import { leaseGrantMapping, registrationMapping } from "#wire/node-codec.ts";
 import { readPart } from "#wire/mapping.ts";
 import { vmStatusMapping } from "#wire/vm-status-codec.ts";
 import { streamRequests } from "./request-stream.ts";
@@ -76,11 +76,6 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
     listImageDeletions: async () => (await client.listImageDeletions({})).images.map(deletedImageMapping.fromWire),
     listImages: () => Array.fromAsync(client.listImages({}), ({ image }) => readPart(imageMapping, image)),
     watchObjects: (signal) => toUpdates(watch(client.watchObjects, signal)),
-    async *watchPortRoutes(signal) {
-      for await (const { routes } of watch(client.watchPortRoutes, signal)) {
-        yield routes.map(portRouteMapping.fromWire);
-      }
-    },
   };
 }
 

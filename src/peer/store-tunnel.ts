@@ -1,7 +1,6 @@
 /**
  * Connects the store client of one server to the consensus member of another, for as long as its own member does not
- * serve. Like connections to published ports, each one is a separate TLS connection to the API's port, with its own
- * protocol (ALPN):
+ * serve. Each connection is a separate TLS connection to the API's port, with its own protocol (ALPN):
  *
  *   store client ─► socket of the relay ═══ TLS ═══► target ─► client socket of that server's member
  */

@@ -5,14 +5,14 @@
  */
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { BlixardError, type ErrorCode, toBlixardError } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
 
 /** The first line of a tunnel. */
 export interface TunnelTarget {
   /** On the channel of volumes, it is the ID of a volume. */
   readonly vmId: string;
-  /** The published port, or the number of the connection to a guest that arrives. */
+  /** The number of the connection to a guest that arrives. */
   readonly channel: number;
 }
 
@@ -55,9 +55,8 @@ export function readGreeting(socket: Socket): Promise<TunnelTarget | undefined> 
   });
 }
 
-/** Copies data in both directions until both have ended. @param onClosed called once, when both are closed */
-export function joinEnds(left: TunnelEnd, right: TunnelEnd, onClosed?: () => void): void {
-  let open = 2;
+/** Copies data in both directions until both have ended. */
+export function joinEnds(left: TunnelEnd, right: TunnelEnd): void {
   for (const [from, to] of [
     [left, right],
     [right, left],
@@ -66,7 +65,6 @@ export function joinEnds(left: TunnelEnd, right: TunnelEnd, onClosed?: () => voi
     from.socket.on("error", () => undefined);
     const onClose = (hadError = false): void => {
       if (hadError || !from.socket.readableEnded || !from.socket.writableFinished) to.reset();
-      if (--open === 0) onClosed?.();
     };
     // It may have closed while the other one was being opened.
     if (from.socket.closed) onClose();
@@ -82,7 +80,9 @@ export function tunnelEnd(socket: Socket, raw: Socket = socket): TunnelEnd {
   return {
     socket,
     reset() {
-      if (!raw.destroyed) raw.resetAndDestroy();
+      // The other side then has all data, and a connection that is sending its end cannot be reset.
+      const hasSentAll = socket.writableEnded && socket.writableLength === 0;
+      if (!raw.destroyed && !hasSentAll) raw.resetAndDestroy();
       socket.destroy();
     },
   };
@@ -107,11 +107,10 @@ export interface TunnelListenerOptions {
   readonly maximumConnections: number;
   /** Connects to where the tunnel leads. @throws BlixardError to refuse it */
   readonly open: (encrypted: Socket, nodeId: string) => Promise<TunnelEnd>;
-  readonly onRefused?: (code: ErrorCode) => void;
 }
 
 export function acceptTunnels(options: TunnelListenerOptions): TunnelListener {
-  const { protocol, maximumConnections, open, onRefused } = options;
+  const { protocol, maximumConnections, open } = options;
   const resets = new Set<() => void>();
 
   async function carry(far: TunnelEnd, encrypted: Socket, nodeId: string): Promise<void> {
@@ -128,10 +127,7 @@ export function acceptTunnels(options: TunnelListenerOptions): TunnelListener {
     accept(encrypted, raw, nodeId) {
       const far = tunnelEnd(encrypted, raw);
       encrypted.on("error", () => undefined);
-      carry(far, encrypted, nodeId).catch((error: unknown) => {
-        onRefused?.(toBlixardError(error).code);
-        far.reset();
-      });
+      carry(far, encrypted, nodeId).catch(far.reset);
     },
     stop() {
       for (const reset of resets) reset();

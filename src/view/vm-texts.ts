@@ -12,7 +12,6 @@ import {
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { bootTimeoutOf, stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
-import { answersOnEveryNode } from "#model/vm/port-route.ts";
 import { approximateSize, formatDuration } from "#base/quantity.ts";
 import { quoteForShell } from "#base/shell-words.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
@@ -138,7 +137,7 @@ export function vmProperties(vm: Vm, nowMs: number, settings: readonly Property[
     ["Address", vm.address],
     ["Checks", checksText(vm)],
     ["Ports", portsText(portsOf(vm))],
-    ["Only on its node", portsText(portsOfNodeOnly(vm))],
+    ["Ports answer", portPlacesText(vm)],
     ["Moved", moveText(vm)],
     ["Not moved", migrationText(vm)],
     ["Disk copy", diskCopyText(vm)],
@@ -296,20 +295,22 @@ export function boundPorts({ status }: Vm): readonly PublishedPort[] {
 
 /** The ports in use. While the VM does not run, the requested ones. */
 export function portsOf(vm: Vm): readonly PublishedPort[] {
-  if (boundPorts(vm).length > 0) return boundPorts(vm);
-  const network = vm.spec?.network?.kind;
-  return network?.case === "user" ? network.value.ports : [];
+  return boundPorts(vm).length > 0 ? boundPorts(vm) : requestedPorts(vm.spec);
 }
 
-/** Other nodes do not forward these: UDP, ports that the node chose, and ports at the address of one machine. */
-export function portsOfNodeOnly(vm: Vm): readonly PublishedPort[] {
-  const network = vm.spec === undefined ? undefined : vmSpecFromMessage(vm.spec).network;
-  if (network?.kind !== "user") return [];
-  const forwarded = network.ports.filter(answersOnEveryNode);
-  return portsOf(vm).filter(
-    ({ hostPort, guestPort, protocol }) =>
-      protocol === "udp" || !forwarded.some((port) => port.hostPort === hostPort && port.guestPort === guestPort),
-  );
+export function requestedPorts(spec: Vm["spec"]): readonly PublishedPort[] {
+  const network = spec?.network?.kind;
+  return network?.case === "user" || network?.case === "private" ? network.value.ports : [];
+}
+
+/** Says where the ports of a running guest answer. */
+function portPlacesText(vm: Vm): string {
+  const ports = boundPorts(vm);
+  if (ports.length === 0) return "";
+  const local = ports.filter(({ isOnEveryNode }) => isOnEveryNode !== true);
+  if (local.length === 0) return "on every node";
+  const only = `only on ${vm.status?.nodeId}`;
+  return local.length === ports.length ? only : `on every node, but ${portsText(local)} ${only}`;
 }
 
 /** Consecutive ports are shown as a range. */

@@ -1,5 +1,5 @@
-/** Maps what a node registers, and the lease and routes that it gets, to their messages. */
-import { LeaseGrantSchema, PortRouteSchema } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
+/** Maps what a node registers, and the lease that it gets, to their messages. */
+import { LeaseGrantSchema } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import {
   MetricsEndpointSchema,
   NodeResourcesSchema,
@@ -18,7 +18,6 @@ import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { MetricsEndpoint, NodeRegistration, NodeResources } from "#model/cluster/node.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { Processor } from "#model/cluster/processor.ts";
-import type { PortRoute } from "#model/vm/port-route.ts";
 import type { RouteListener, TunnelEndpoint } from "#model/network/network.ts";
 import { ifKnown, omitEmpty, oneOf, orElse, orFail, orUndefined, required, unchanged } from "./field-rules.ts";
 import { mapModel } from "./mapping.ts";
@@ -69,5 +68,3 @@ export const leaseGrantMapping = mapModel<LeaseGrant>().to(LeaseGrantSchema, {
   serverPart: orUndefined(serverPartMapping),
   accessRevision: unchanged<bigint>(),
 });
-
-export const portRouteMapping = mapModel<PortRoute>().to(PortRouteSchema);

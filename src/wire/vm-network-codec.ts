@@ -31,7 +31,9 @@ const userMapping = mapModel<Settings<"user">>().to(UserNetworkSchema, {
   egressRanges: omitEmpty(),
 });
 const bridgeMapping = mapModel<Settings<"bridge">>().to(BridgeNetworkSchema, { macAddress: orUndefined() });
-const privateMapping = mapModel<Settings<"private">>().to(PrivateNetworkSchema);
+const privateMapping = mapModel<Settings<"private">>().to(PrivateNetworkSchema, {
+  ports: omitEmpty(publishedPortMapping),
+});
 
 export function networkFromMessage(message: NetworkMessage = create(VmNetworkSchema)): VmNetwork {
   return keepUnknown(kindFromMessage(message.kind), message);
@@ -73,6 +75,8 @@ function kindToMessage(network: VmNetwork): NetworkMessage["kind"] {
 export function networkInputFromMessage(message: NetworkMessage | undefined): VmNetworkInput | undefined {
   const kind = message?.kind;
   if (kind?.case === undefined) return undefined;
+  if (kind.case === "private" && kind.value.ports.length > 0)
+    return { kind: "private", ...privateMapping.fromWire(kind.value), ports: kind.value.ports.map(portInput) };
   if (kind.case !== "user") return kindFromMessage(kind);
   return { kind: "user", ...userMapping.fromWire(kind.value), ports: kind.value.ports.map(portInput) };
 }

@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
 import { after, before, describe, test } from "node:test";
@@ -21,8 +20,7 @@ import { hasPrivateKey } from "#model/access/authority.ts";
 import { version } from "#cli/version.ts";
 import { joinCluster, type JoinedCluster } from "#peer/join-cluster.ts";
 import { createPeerConnections, type PeerConnections } from "#peer/peer-connections.ts";
-import { PORT_TUNNEL_PROTOCOL } from "#peer/port-target.ts";
-import { formatGreeting } from "#peer/tunnel.ts";
+import { GUEST_TUNNEL_PROTOCOL } from "#peer/guest-tunnel.ts";
 import { readAuthorities } from "#test/cluster/support/thief.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
@@ -44,7 +42,6 @@ let serverAddress: string;
 let agentAddress: string;
 let clusterId: string;
 let vmId: string;
-let publishedPort: number;
 
 before(async () => {
   const port = await freePort();
@@ -54,13 +51,8 @@ before(async () => {
   await server.importDisk("demo");
   await agent.startDaemon(["--join", await server.invite()]);
   ({ clusterId } = await joinAs("node-0"));
-  publishedPort = await freePort();
-  const options = ["--constraint", "machine=node-2", "--publish", `127.0.0.3:${publishedPort}:80`, "--wait"];
+  const options = ["--constraint", "machine=node-2", "--wait"];
   vmId = (await server.json<{ vm: { id: string } }>(["vm", "create", "web", "--image", "demo", ...options])).vm.id;
-  // Simulated guests do not listen.
-  const guest = createServer((socket) => socket.on("error", () => undefined).pipe(socket));
-  await once(guest.listen(publishedPort, "127.0.0.3"), "listening");
-  resources.defer(() => void guest.close());
 });
 
 after(() => resources.disposeAsync());
@@ -109,15 +101,14 @@ function ping(peers: PeerConnections): Promise<unknown> {
   return peers.client(MachineService, agentAddress).ping({});
 }
 
-/** Undefined if the connection is closed before the guest has answered. */
-function connectToGuest(peers: PeerConnections): Promise<Socket | undefined> {
-  const { encrypted } = peers.openTunnel({ id: "node-2", address: agentAddress }, PORT_TUNNEL_PROTOCOL);
+/** The tunnel names no VM. So the agent resets it after a while if it admits the caller, and otherwise just closes it. */
+function isTunnelAdmitted(peers: PeerConnections): Promise<boolean> {
+  const { encrypted } = peers.openTunnel({ id: "node-2", address: agentAddress }, GUEST_TUNNEL_PROTOCOL);
   resources.defer(() => void encrypted.destroy());
-  encrypted.on("error", () => undefined).write(`${formatGreeting({ vmId, channel: publishedPort })}hello`);
-  return new Promise((resolve) => {
-    encrypted.once("data", () => resolve(encrypted)).once("close", () => resolve(undefined));
-    encrypted.once("end", () => resolve(undefined));
-  });
+  return once(encrypted.resume(), "end").then(
+    () => false,
+    (error: unknown) => String(error).includes("ECONNRESET"),
+  );
 }
 
 /** Makes a call that needs a role and never ends by itself. */
@@ -136,7 +127,6 @@ describe("a node that was removed", () => {
   let known: PeerConnections;
   let unknown: PeerConnections;
   let streamOutcome: string | undefined;
-  let tunnel: Socket;
 
   before(async () => {
     known = connectWith(await joinAs("node-3"));
@@ -149,7 +139,6 @@ describe("a node that was removed", () => {
     const opened = Promise.withResolvers<void>();
     void answerTo(() => holdStream(known, opened.resolve)).then((outcome) => (streamOutcome = outcome));
     await opened.promise;
-    tunnel = await waitFor("a connection to the guest", () => connectToGuest(known));
     await server.json(["node", "remove", "node-3"]);
   });
 
@@ -157,14 +146,10 @@ describe("a node that was removed", () => {
     assert.equal(await waitFor("the end of the call", () => streamOutcome), "CERTIFICATE_INVALID");
   });
 
-  test("loses its open tunnels", async () => {
-    await waitFor("the end of the tunnel", () => tunnel.closed);
-  });
-
   test("cannot use guests, with any of its keys", async () => {
     for (const peers of [known, unknown]) {
       assert.equal(await answerTo(() => ping(peers)), "CERTIFICATE_INVALID");
-      assert.equal(await connectToGuest(peers), undefined);
+      assert.equal(await isTunnelAdmitted(peers), false);
     }
   });
 
@@ -197,7 +182,7 @@ test("a user has the current role on an agent, and no access after a revocation"
   await waitFor("the revocation", async () => (await outcomeOf(getLogLevel({}))) === "CERTIFICATE_INVALID");
 });
 
-test("open calls and tunnels end when their certificate expires, on a server and on an agent", async () => {
+test("open calls end, and tunnels are refused, when their certificate expires, on a server and on an agent", async () => {
   const user = await logInAsAdmin("bob");
   const node = await joinAs("node-8");
   const admin = connectWith(user);
@@ -205,7 +190,7 @@ test("open calls and tunnels end when their certificate expires, on a server and
   const authority = nodes.find(hasPrivateKey) ?? assert.fail();
   // The agent checks the keys now, so that this takes nothing from the short lifetime.
   assert.equal(await answerTo(() => admin.client(TelemetryService, agentAddress).getLogLevel({})), "ok");
-  await waitFor("a connection to the guest", () => connectToGuest(connectWith(node)));
+  assert.equal(await answerTo(() => ping(connectWith(node))), "ok");
 
   // The cluster issues no short certificates, so the test signs them for keys that are on record.
   const nowMs = now();
@@ -225,24 +210,18 @@ test("open calls and tunnels end when their certificate expires, on a server and
     const call = answerTo(() => holdStream(asUser, () => openCalls++, address));
     void call.then((outcome) => ends.push({ outcome, timeMs: now() }));
   }
-  const tunnel = await waitFor("a connection to the guest", () => connectToGuest(asNode));
-  tunnel.once("close", () => ends.push({ outcome: "closed", timeMs: now() }));
 
-  await waitFor("the end of both calls and of the tunnel", () => ends.length === 3);
+  await waitFor("the end of both calls", () => ends.length === 2);
   assert.equal(openCalls, 2);
-  assert.deepEqual(ends.map(({ outcome }) => outcome).toSorted(), [
-    "CERTIFICATE_INVALID",
-    "CERTIFICATE_INVALID",
-    "closed",
-  ]);
+  assert.deepEqual(ends.map(({ outcome }) => outcome).toSorted(), ["CERTIFICATE_INVALID", "CERTIFICATE_INVALID"]);
   // Certificates have whole seconds.
   for (const { timeMs } of ends) assert.ok(timeMs > nowMs + lifetimeMs - 1_000, "nothing ends before its time");
-  assert.equal(await connectToGuest(asNode), undefined);
+  assert.equal(await isTunnelAdmitted(asNode), false);
 });
 
-test("another agent reaches the published ports of a VM, and nothing else of it", async () => {
+test("another agent reaches nothing of a VM", async () => {
   const peers = connectWith(await joinAs("node-6"));
-  await waitFor("a connection to the guest", () => connectToGuest(peers));
+  assert.equal(await answerTo(() => ping(peers)), "ok");
   const { listSnapshots, receiveGuest, readChunk } = peers.client(MachineService, agentAddress);
   assert.equal(await answerTo(() => listSnapshots({ vmId })), "PERMISSION_DENIED");
   assert.equal(await answerTo(() => readChunk({ sha256: "0".repeat(64) })), "PERMISSION_DENIED");
@@ -263,12 +242,11 @@ test("while no server answers, known nodes keep their access, and others get non
   const known = connectWith(await joinAs("node-4"));
   const unknown = connectWith(await joinAs("node-5"));
   assert.equal(await answerTo(() => ping(known)), "ok");
-  await waitFor("a connection to the guest", () => connectToGuest(known));
   await server.endDaemon();
 
   assert.equal(await answerTo(() => ping(known)), "ok");
-  await waitFor("a connection to the guest", () => connectToGuest(known));
-  assert.equal(await connectToGuest(unknown), undefined);
+  await waitFor("a tunnel", () => isTunnelAdmitted(known));
+  assert.equal(await isTunnelAdmitted(unknown), false);
   assert.equal(await outcomeOf(ping(unknown)), "NODE_UNREACHABLE");
 
   await server.startDaemon();

@@ -20,7 +20,6 @@ import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
 import { defaultQuotas } from "#model/quota.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import { traceRuleLimits } from "#model/telemetry/trace-rule.ts";
-import { forwardedPortLimits } from "#peer/port-forwarder.ts";
 import { streamLimits } from "#runtime/qemu/channel/agent-port.ts";
 import { writeLimits } from "#store/writes/quota-gate.ts";
 import { guestTraceLimits } from "#telemetry/guest/guest-traces.ts";
@@ -81,7 +80,6 @@ const figures: Readonly<Record<string, readonly (number | string)[]>> = {
   "running tests": slots(jobLimits.tests),
   "running checks": slots(jobLimits.upkeep),
   scrapes: [metricsServerLimits.maximumScrapes, metricsServerLimits.maximumScrapesPerClient],
-  "connections to published ports": [forwardedPortLimits.connections, forwardedPortLimits.connectionsPerPort],
 };
 
 const figuresOf = (cells: readonly string[]): readonly string[] =>

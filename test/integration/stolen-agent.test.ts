@@ -46,7 +46,6 @@ const OPEN_METHODS = {
     "ListImageDeletions",
     "ListImages",
     "WatchObjects",
-    "WatchPortRoutes",
   ],
   MachineService: ["Ping", "AppendLog", "ReceiveGuest", "ReadChunk"],
 };

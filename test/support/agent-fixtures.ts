@@ -116,7 +116,6 @@ export function createFakeControlPlane(image: ImageManifest = anImage()): FakeCo
     listImageDeletions: async () => [],
     listImages: async () => [image],
     async *watchObjects() {},
-    async *watchPortRoutes() {},
     async resolveImage() {
       check("resolveImage");
       return image;

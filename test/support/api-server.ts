@@ -23,7 +23,6 @@ import { createObjectAdmission } from "#control/objects/object-admission.ts";
 import { createObjectRepository } from "#store/repositories/object-repository.ts";
 import { createServerAdmission } from "#control/cluster/server-admission.ts";
 import { createNodeGateway } from "#control/cluster/node-gateway.ts";
-import { createPortRoutes } from "#control/cluster/port-routes.ts";
 import { createTraceRules } from "#control/trace-rules.ts";
 import { followAccess } from "#daemon/server/follow-access.ts";
 import type { ImageStore } from "#image/image-store.ts";
@@ -368,7 +367,6 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
         volumes: createVolumeRepository(store),
         clock,
         objects: parts.delivery,
-        portRoutes: createPortRoutes({ cache, clock }),
         cache,
       }),
     contact: { clusterId: CLUSTER_ID, clusterName: "test", ownAddress, serverAddresses: () => [ownAddress()] },

@@ -252,14 +252,14 @@ function testTransactions(bench: Bench): void {
       }));
     const refuses = (code: ErrorCode, success: readonly StoreOperation[]): Promise<void> =>
       assert.rejects(bench.store.transact({ compare: [], success }), hasCode(code));
-    await refuses("INVALID_ARGUMENT", puts(129));
+    await refuses("INVALID_ARGUMENT", puts(257));
     await refuses("REQUEST_TOO_LARGE", puts(2, 1024 * 1024));
     await refuses("INVALID_ARGUMENT", [...puts(1), ...puts(1)]);
     await refuses("INVALID_ARGUMENT", [...puts(1), { kind: "deletePrefix", prefix }]);
     await refuses("INVALID_ARGUMENT", [{ kind: "put", key: "", value: bytes("x") }]);
     assert.deepEqual((await bench.store.range(prefix)).entries, []);
-    await bench.store.transact({ compare: [], success: puts(128) });
-    assert.equal((await bench.store.range(prefix)).entries.length, 128);
+    await bench.store.transact({ compare: [], success: puts(256) });
+    assert.equal((await bench.store.range(prefix)).entries.length, 256);
   });
 }
 

@@ -56,6 +56,7 @@ export function startLabEdge(machinePath: string, settings: Settings): LabEdge {
     attach: (namespace) => void call("attach", namespace),
     setRunning: (vmId, isRunning) => void call("setRunning", vmId, isRunning),
     detach: (networkId) => call("detach", networkId),
+    listenerState: (port) => call("listenerState", port),
     report: (networkId) => call("report", networkId),
     series: (metric) => call("series", metric),
     onChecks(listener) {

@@ -13,6 +13,8 @@ import { createMemoryTelemetry } from "./memory-telemetry.ts";
 export interface TunnelPort extends AsyncDisposable {
   /** `host:port` */
   readonly address: string;
+  /** All callers lose their access. */
+  refuseAll(): void;
 }
 
 export interface TunnelPortOptions {
@@ -20,17 +22,17 @@ export interface TunnelPortOptions {
   /** Of the node. */
   readonly material: TrustMaterial;
   readonly tunnel: TunnelListener;
-  readonly host?: string;
 }
 
 export async function startTunnelPort(options: TunnelPortOptions): Promise<TunnelPort> {
-  const { clusterId, material, tunnel, host = "127.0.0.1" } = options;
+  const { clusterId, material, tunnel } = options;
   const directory = await mkdtemp(join(tmpdir(), "blixard-tunnel-"));
   const clock = createSystemClock();
+  let isRefusing = false;
   const api = createApiServer({
     socketPath: join(directory, "api.sock"),
     tcp: {
-      host,
+      host: "127.0.0.1",
       port: 0,
       tokenFile: join(directory, "token"),
       tls: {
@@ -38,7 +40,12 @@ export async function startTunnelPort(options: TunnelPortOptions): Promise<Tunne
         identify(certificate) {
           const policy = { clusterId, authoritiesPem: material.authoritiesPem, nowMs: clock.now() };
           const peer = identifyPeer(new X509Certificate(certificate), policy);
-          return { principal: () => (peer.kind === "node" ? peer : { ...peer, role: "admin" }) };
+          return {
+            principal() {
+              if (isRefusing) throw new Error("the caller has lost its access");
+              return peer.kind === "node" ? peer : { ...peer, role: "admin" };
+            },
+          };
         },
       },
       tunnels: [tunnel],
@@ -50,6 +57,10 @@ export async function startTunnelPort(options: TunnelPortOptions): Promise<Tunne
   const { tcp: address = "" } = await api.start();
   return {
     address,
+    refuseAll() {
+      isRefusing = true;
+      api.recheckCallers();
+    },
     async [Symbol.asyncDispose]() {
       tunnel.stop();
       await api.stop({ timeoutMs: 1000 });

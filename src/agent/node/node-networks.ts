@@ -7,6 +7,7 @@ import type { Message } from "@bufbuild/protobuf";
 import type {
   NetworkMember as MemberMessage,
   NetworkPeer as PeerMessage,
+  Publication,
 } from "#gen/api/blixard/node/v1/network_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import { pause } from "#base/waiting.ts";
@@ -14,6 +15,7 @@ import { certificateKind, certificateOf } from "#kinds/certificate.ts";
 import { networkKind, networkOf } from "#kinds/network.ts";
 import { clusterAddressesOf, memberKind, nodeAddressesKind, peerKind } from "#kinds/network-members.ts";
 import { routeKind, routeOf } from "#kinds/route.ts";
+import { ownNetworkOf, publicationKind, serviceOfPublication } from "#kinds/publication.ts";
 import { ruleKind, ruleOf } from "#kinds/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
 import type { ClusterAddresses } from "#model/network/egress.ts";
@@ -74,9 +76,16 @@ export function createNodeNetworks({ nodeId, plane, objects, clock }: NodeNetwor
   });
 
   function translate(changes: readonly ObjectChange[], isComplete: boolean): NetworkChange {
-    const services = convert(changesOf(serviceKind, changes), serviceOf);
+    const self = objects.list(peerKind).get(nodeId);
+    const ofVm = (publication: Publication) => self && serviceOfPublication(publication, self);
+    const publications = changesOf(publicationKind, changes);
+    const services = new Map([...convert(changesOf(serviceKind, changes), serviceOf), ...convert(publications, ofVm)]);
+    if (changesOf(peerKind, changes).some(({ id }) => id === nodeId))
+      for (const [id, publication] of objects.list(publicationKind)) services.set(id, ofVm(publication));
     if (services.size > 0) {
-      servicesByNetwork = Map.groupBy(objects.list(serviceKind).values().map(serviceOf), ({ networkId }) => networkId);
+      const ofVms = [...objects.list(publicationKind).values()].flatMap((publication) => ofVm(publication) ?? []);
+      const all = [...objects.list(serviceKind).values().map(serviceOf), ...ofVms];
+      servicesByNetwork = Map.groupBy(all, ({ networkId }) => networkId);
     }
     const memberOf = (message: MemberMessage): NetworkMember =>
       toMember(message, servicesByNetwork.get(message.networkId));
@@ -88,7 +97,10 @@ export function createNodeNetworks({ nodeId, plane, objects, clock }: NodeNetwor
     for (const [vmId, member] of members) noteServices(vmId, member);
     return {
       isComplete,
-      networks: convert(changesOf(networkKind, changes), networkOf),
+      networks: new Map([
+        ...convert(changesOf(networkKind, changes), networkOf),
+        ...convert(publications, ownNetworkOf),
+      ]),
       rules: convert(changesOf(ruleKind, changes), ruleOf),
       peers: convert(changesOf(peerKind, changes), toPeer),
       services,

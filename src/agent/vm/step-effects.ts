@@ -19,7 +19,6 @@ import { isSender } from "#model/vm/vm-migration.ts";
 import { outgoingCopyOf } from "#model/vm/disk-copy.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmState } from "#model/vm/vm.ts";
-import { fixedPortsOf, opensPortsAtLaunch } from "#model/vm/vm-network.ts";
 import type { GuestState, LaunchRequest, Machine } from "#runtime/runtime.ts";
 import { stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
@@ -42,7 +41,7 @@ export async function launchMachine(
   { boot, arriving }: { readonly boot: TraceContext; readonly arriving?: GuestState },
   signal: AbortSignal,
 ): Promise<Machine> {
-  const { clock, freePorts, launches, newInstanceId, runtime, vmTelemetry } = environment;
+  const { clock, launches, newInstanceId, runtime, vmTelemetry } = environment;
   const { tracing } = vmTelemetry.telemetry;
   const { vmId, project, vmName, rootResetTimeMs } = assignment;
   const spec = guestSpecOf(assignment.spec);
@@ -51,9 +50,6 @@ export async function launchMachine(
     const wait = planWaitSpan({ ...queued, endTimeMs: clock.now() });
     if (wait !== undefined) tracing.recordSpan(vmWait, wait);
     const files = await image.materialize(assignment, trace, both);
-    // The ports of an arriving guest still lead to the other node.
-    const { network } = spec;
-    if (arriving === undefined || opensPortsAtLaunch(network)) await freePorts(fixedPortsOf(network));
     const instanceId = newInstanceId();
     const forgetsMemory = assignment.operationKind === "restart";
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
@@ -99,9 +95,8 @@ export async function continueMachine(environment: VmEnvironment, order: StepOrd
 }
 
 /** Connections to the ports of a guest that has arrived went to its old node until now. */
-export async function publishPorts({ freePorts, vmTelemetry }: VmEnvironment, machine: Machine): Promise<void> {
+export async function publishPorts({ vmTelemetry }: VmEnvironment, machine: Machine): Promise<void> {
   try {
-    await freePorts(machine.publishedPorts);
     await machine.migration.publishPorts();
   } catch (error) {
     const { logger } = vmTelemetry.telemetry;

@@ -1,7 +1,6 @@
 /** Ports and values that all VMs of a node share. */
 import type { Clock } from "#base/clock.ts";
 import type { Accelerator, RuntimeDriver } from "#model/vm/vm.ts";
-import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import type { ControlPlane, PeerNodes } from "../control-plane.ts";
 import type { GuestSignalsEnvironment } from "../guest/guest-signals.ts";
@@ -31,7 +30,5 @@ export interface VmEnvironment extends Pick<GuestSignalsEnvironment, "openGuestE
   /** A VM's disks are compared with their copy at this interval. */
   readonly scrubIntervalMs: number;
   readonly launches: LaunchGate;
-  /** Resolves when this node no longer forwards the ports that a guest will listen on. */
-  readonly freePorts: (ports: readonly PublishedPort[]) => Promise<void>;
   readonly vmTelemetry: VmTelemetry;
 }

@@ -22,7 +22,7 @@ import { requireValidTunnel } from "#model/network/tunnel-endpoint.ts";
 import type { DeliveredObject } from "#kinds/delivered-object.ts";
 import { assignmentMapping } from "#wire/vm-codec.ts";
 import { deletedImageMapping, imageMapping } from "#wire/image-codec.ts";
-import { leaseGrantMapping, portRouteMapping, registrationMapping } from "#wire/node-codec.ts";
+import { leaseGrantMapping, registrationMapping } from "#wire/node-codec.ts";
 import { vmStatusMapping } from "#wire/vm-status-codec.ts";
 import { callingNode, callKey, isCalledByServer } from "../call/call.ts";
 import { toConnectError } from "../call/errors.ts";
@@ -114,11 +114,6 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
     },
     async *watchObjects(_request, context) {
       for await (const { objects } of portOf(context).watchObjects(context.signal)) yield* toParts(objects);
-    },
-    async *watchPortRoutes(_request, context) {
-      for await (const routes of portOf(context).watchPortRoutes(context.signal)) {
-        yield { routes: routes.map(portRouteMapping.toWire) };
-      }
     },
   };
 }

@@ -1,7 +1,7 @@
 /** Admits the tunnels of other nodes, and resets them when their node loses access. */
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import type { TunnelListener } from "#peer/tunnel.ts";
+import { tunnelEnd, type TunnelListener } from "#peer/tunnel.ts";
 import type { CertificateHolder } from "#trust/certificate-holder.ts";
 
 /** Connections from other nodes that do not carry calls. */
@@ -29,8 +29,7 @@ export function createTunnelGate(kinds: readonly NodeTunnels[]): TunnelGate {
     const recheck = (): void => {
       if (nodeIdOf(holder, false) !== undefined) return;
       // After a normal end, the other side could mistake partial data for complete data.
-      if (!raw.destroyed) raw.resetAndDestroy();
-      encrypted.destroy();
+      tunnelEnd(encrypted, raw).reset();
     };
     rechecks.add(recheck);
     encrypted.once("close", () => rechecks.delete(recheck));

@@ -45,7 +45,7 @@ test("config show -o json has plain JSON values", async () => {
   const shown = JSON.parse(io.output) as Record<string, { readonly value: unknown }>;
   assert.equal(shown["node.bind"]?.value, "127.0.0.1:7001");
   assert.equal(shown["node.max_vms"]?.value, 1000);
-  assert.equal(shown["node.forward_ports"]?.value, true);
+  assert.equal(shown["node.allow_insecure_bind"]?.value, false);
   assert.deepEqual(shown["node.labels"]?.value, { zone: "a" });
   assert.doesNotMatch(io.output, /secret/);
 });

@@ -151,7 +151,7 @@ function networkValuesOf(network: VmNetwork): TableValues {
     case "bridge":
       return { network: `bridge=${network.bridge}`, mac_address: network.macAddress };
     case "private":
-      return { network: network.network, address: network.address };
+      return { network: network.network, address: network.address, publish: network.ports?.map(formatPublishedPort) };
   }
 }
 

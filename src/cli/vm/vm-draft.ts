@@ -58,13 +58,12 @@ export function mergeNetworks(options: NetworkDraft, before: NetworkDraft): VmNe
   if (address !== "auto" && kind !== "private")
     usageError("a fixed address needs a private network", "Name the network, too: --network NAME.");
   if (kind === undefined) return undefined;
-  if (kind === "private" && ports.length > 0)
-    usageError("a VM in a private network has no published ports", "Use `blixard service create --publish`.");
   if (kind === "private" && egress)
     usageError("egress is a setting of the private network", `Run \`blixard network update ${network} --egress\`.`);
-  if (kind === "private") return { kind, network, ...(address !== "auto" && { address }) };
+  if (kind === "private")
+    return { kind, network, ...(address !== "auto" && { address }), ...(ports.length > 0 && { ports }) };
   if (kind !== "user" && (ports.length > 0 || egress))
-    usageError(`published ports and egress need the network user, not ${kind}`);
+    usageError(`published ports and egress need the network user or a private one, not ${kind}`);
   if (kind === "bridge") {
     if (bridge === undefined)
       return usageError("the network bridge needs the name of a bridge", "Write --network bridge=br0.");

@@ -1,18 +1,13 @@
 /**
- * Lists all that only one object can have in one form, wherever the cluster records it: the claims in the store, the
- * ports that the scheduler gives out, and the volumes that have not left their VMs yet. Changes nothing.
+ * Lists all that only one object can have in one form, wherever the cluster records it: the claims in the store, and
+ * the volumes that have not left their VMs yet. Changes nothing.
  */
-import { claimOfPort, collide, findHolders, isSameClaim } from "#kinds/claims.ts";
-import type { Claim, Kind, KindView, ObjectName, ObjectOf } from "#kinds/kind.ts";
+import { collide, isSameClaim } from "#kinds/claims.ts";
+import type { Claim, Kind, ObjectOf } from "#kinds/kind.ts";
 import { linksOf } from "#kinds/links.ts";
 import { claimOfVolume, linksOfVm } from "#kinds/vm-links.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
-import { fixedPortsOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import { isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
-
-function portsOfVm(network: VmNetwork): readonly Claim[] {
-  return fixedPortsOf(network).map((port) => claimOfPort("spec.network.user.ports", port));
-}
 
 export function heldByObject(kind: Kind, object: ObjectOf | undefined): readonly Claim[] {
   return linksOf(kind, object).claims;
@@ -30,7 +25,7 @@ export function heldByVm(vm: Vm): readonly Claim[] {
 }
 
 export function wantedByVm(intent: Pick<VmIntent, "project" | "spec" | "networkAddress">): readonly Claim[] {
-  return [...portsOfVm(intent.spec.network), ...linksOfVm(intent).claims];
+  return linksOfVm(intent).claims;
 }
 
 /** Finds the holders of a claim among those that were added. */
@@ -44,12 +39,4 @@ export function createClaimIndex<Holder>() {
     find: (wanted: Claim): readonly Holder[] =>
       (entries.get(keyOf(wanted)) ?? []).filter(({ claim }) => collide(claim, wanted)).map(({ holder }) => holder),
   };
-}
-
-/** Returns a function that finds the holders of a claim in the whole cluster. */
-export function indexStoredClaims(view: KindView): (claim: Claim) => readonly ObjectName[] {
-  const ports = createClaimIndex<ObjectName>();
-  for (const { intent } of [...view.publishingVmIds].flatMap((id) => view.vm(id) ?? []))
-    ports.add({ kind: "vm", project: intent.project, name: intent.name }, portsOfVm(intent.spec.network));
-  return (claim) => [...ports.find(claim), ...findHolders(view, claim)];
 }

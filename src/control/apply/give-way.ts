@@ -9,6 +9,7 @@ import { splitVolume } from "#model/vm/vm-disk.ts";
 import { isStopped, isSuspended, wantedSettings } from "#model/vm/vm-intent.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import { hasArrived, volumesOf } from "#model/vm/vm-volumes.ts";
+import { publishedPortsOf } from "#model/vm/vm-network.ts";
 import { planSettings } from "../vm/plan-vm-update.ts";
 import { type Need, type Planning, stepFor, type Target, type Transition, type Way } from "./steps.ts";
 
@@ -115,7 +116,7 @@ function keptSpec(before: VmSpec, next: VmSpec): VmSpec {
   };
   if (!differingFields(before, next).includes("network")) return spec;
   if (before.network.kind !== "user") return { ...spec, readyPort: 0, network: { kind: "none" } };
-  const wanted = next.network.kind === "user" ? next.network.ports : [];
+  const wanted = publishedPortsOf(next.network);
   const ports = before.network.ports.filter(({ hostAddress, hostPort, protocol }) =>
     wanted.some((port) => port.hostAddress === hostAddress && port.hostPort === hostPort && port.protocol === protocol),
   );

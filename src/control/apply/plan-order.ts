@@ -8,10 +8,10 @@
  * waiting, and a later plan finds it free.
  */
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
-import { collide, isSameClaim, rivalsOf } from "#kinds/claims.ts";
+import { collide, findHolders, isSameClaim, rivalsOf } from "#kinds/claims.ts";
 import { type Claim, type ObjectName, pathOf } from "#kinds/kind.ts";
 import { titleOfObject, valueTaken } from "#kinds/object-errors.ts";
-import { createClaimIndex, indexStoredClaims } from "./claims.ts";
+import { createClaimIndex } from "./claims.ts";
 import type { Pool } from "./pools.ts";
 import type { Attempt, Need, Planning, Step, Transition } from "./steps.ts";
 
@@ -23,12 +23,11 @@ export interface Order {
 
 /** Reports each claim that two objects would have in the end. */
 export function checkClaims({ view, isInApply }: Planning, transitions: readonly Transition[], attempt: Attempt): void {
-  const findStored = indexStoredClaims(view);
   const final = createClaimIndex<Transition>();
   const has = ({ held }: Transition, claim: Claim): boolean => held.some((each) => isSameClaim(each, claim));
   const claims = transitions.flatMap((one) => one.wanted.map((claim) => ({ one, claim, isKept: has(one, claim) })));
   function requireFree(one: Transition, claim: Claim): void {
-    const outsiders = one.step === undefined ? [] : findStored(claim).filter((holder) => !isInApply(holder));
+    const outsiders = one.step === undefined ? [] : findHolders(view, claim).filter((holder) => !isInApply(holder));
     const holder = final.find(claim).find((other) => other !== one) ?? outsiders[0];
     if (holder === undefined) return;
     attempt(one.index, () => {

@@ -28,7 +28,6 @@ export function createPlannedView(
       return new Map(kept.map((object) => [object.metadata.id, object]));
     }) as Map<string, ObjectOf<T>>;
   const claims = new Map<string, ReadonlyMap<string, ObjectReference>>();
-  const publishers = [...stored.publishingVmIds].flatMap((id) => stored.vm(id)?.intent ?? []);
   const view = overrideView(stored, {
     reservedAddresses,
     object: <T extends KindMessage>(kind: Kind<T>, project: string, name: string) =>
@@ -50,9 +49,6 @@ export function createPlannedView(
               .filter(([, holder]) => !isInApply(holder)),
           ),
       ),
-    publishingVmIds: new Set(
-      publishers.filter(({ project, name }) => !isInApply({ kind: "vm", project, name })).map(({ id }) => id),
-    ),
   });
   return {
     view,

@@ -9,7 +9,7 @@ import type { StoredBackup } from "#backup/archive.ts";
 import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { networkKind, objectsIn } from "#kinds/network.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
-import { refusalOfAddress } from "#kinds/vm-links.ts";
+import { refusalOfAddress, refusalOfPorts } from "#kinds/vm-links.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { allRights, type Principal } from "#model/access/principal.ts";
 import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
@@ -118,9 +118,9 @@ function adapt(spec: VmSpecValues, restore: BackupRestore): VmSpecInput {
 /** The node chooses other ports, and the VM's ID gives it other addresses. */
 function withoutAddresses({ network }: VmSpecValues): VmNetworkInput {
   if (network.kind === "bridge") return { ...network, macAddress: undefined };
-  if (network.kind === "private") return { ...network, address: undefined };
-  if (network.kind !== "user") return network;
-  return { ...network, ports: network.ports.map((port) => ({ ...port, hostPort: 0 })) };
+  if (network.kind === "none") return network;
+  const ports = network.ports?.map((port) => ({ ...port, hostPort: 0 }));
+  return network.kind === "private" ? { ...network, address: undefined, ports } : { ...network, ports };
 }
 
 /**
@@ -170,6 +170,7 @@ export function checkRestore(view: StoreView, job: RestoreJob, settings: Setting
   requireHostAccess({ principal: principalOf(job), view }, spec);
   if (spec.network.kind === "private") checkNetwork(view, job, spec.network.network, spec.labels);
   checkAddress(view, project, spec);
+  checkPorts(view, project, spec);
   const imageDiskBytes = Math.max(Number(settings.image.diskBytes), spec.diskSizeBytes);
   const usage = usageOfVm({ spec: decideVmSpec(spec, { imageHasDisk: imageDiskBytes > 0 }), imageDiskBytes });
   const diskBytes = settings.volumes.reduce(
@@ -177,6 +178,13 @@ export function checkRestore(view: StoreView, job: RestoreJob, settings: Setting
     usage.diskBytes,
   );
   checkQuota(view, { project, title: `VM ${restore.name}`, usage: { ...usage, diskBytes } });
+}
+
+function checkPorts(view: StoreView, project: string, { network }: VmSpecValues): void {
+  const refusal = refusalOfPorts(view, project, network);
+  if (refusal === undefined) return;
+  const hint = "The VM had this port. To restore it without its ports, name its network with --network.";
+  throw new BlixardError(refusal.code, refusal.message, { field: "network", hint });
 }
 
 function checkAddress(view: StoreView, project: string, { network }: VmSpecValues): void {

@@ -4,7 +4,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
-import { egressRangesOf, type VmNetwork } from "#model/vm/vm-network.ts";
+import { egressRangesOf, publishedPortsOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planImage, planSpec, type RestoreJob, type Settings } from "./plan-restore.ts";
 
@@ -39,19 +39,20 @@ export function requireShownGrants(view: StoreView, job: RestoreJob, settings: S
 }
 
 function grantsOfNetwork(network: VmNetwork): readonly string[] {
+  const ports = publishedPortsOf(network).map(
+    ({ hostAddress, hostPort, guestPort, protocol }) =>
+      `the host's port ${hostAddress}:${hostPort || "any"}/${protocol} for its port ${guestPort}`,
+  );
   switch (network.kind) {
     case "none":
       return [];
     case "private":
-      return [`a place in the network ${network.network}`];
+      return [`a place in the network ${network.network}`, ...ports];
     case "bridge":
       return [`the host's bridge ${network.bridge}${network.macAddress ? ` as ${network.macAddress}` : ""}`];
     case "user":
       return [
-        ...network.ports.map(
-          ({ hostAddress, hostPort, guestPort, protocol }) =>
-            `the host's port ${hostAddress}:${hostPort || "any"}/${protocol} for its port ${guestPort}`,
-        ),
+        ...ports,
         ...(network.egress ? ["egress"] : []),
         ...egressRangesOf(network).map((range) => `egress to the private range ${range}`),
       ];

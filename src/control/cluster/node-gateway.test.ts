@@ -21,7 +21,6 @@ import { aRegistration, aReportOrder, aSpec, aStatus } from "#test/support/store
 import { waitFor } from "#test/support/wait-for.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createNodeGateway } from "./node-gateway.ts";
-import { createPortRoutes } from "./port-routes.ts";
 import { createObjectDelivery } from "../objects/object-delivery.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 import { newRecords, toPlacementWrite } from "#store/writes/placement-write.ts";
@@ -60,7 +59,6 @@ async function aStore(context: TestContext, arrival?: Promise<void>) {
       volumes: createVolumeRepository(store),
       clock,
       objects: createObjectDelivery({ store, cache, clock }),
-      portRoutes: createPortRoutes({ cache, clock }),
       cache,
     });
   return { store, cache, gateway };

@@ -30,7 +30,6 @@ import { wantedTrust } from "#trust/authority-replacement.ts";
 import { awaitsTrustReport } from "../access/replacement-progress.ts";
 import { imagesOfAssignment, imagesOfNode, isServer } from "../access/node-rights.ts";
 import { planLogDestination } from "./plan-log-destination.ts";
-import type { PortRoutes } from "./port-routes.ts";
 import type { ObjectDelivery } from "../objects/object-delivery.ts";
 import { nameOf } from "#kinds/kind.ts";
 import { userOf, volumeKind } from "#kinds/volume.ts";
@@ -46,7 +45,6 @@ export interface NodeGatewayOptions {
   readonly placements: Pick<PlacementRepository, "change" | "assignmentsOf">;
   readonly volumes: Pick<VolumeRepository, "change">;
   readonly objects: Pick<ObjectDelivery, "watch">;
-  readonly portRoutes: Pick<PortRoutes, "watch">;
   readonly clock: Pick<Clock, "now">;
   /** All nodes share these turns: after a restart of this server, they ask for their VMs at the same time. */
   readonly turns: Turns;
@@ -189,7 +187,6 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       return isServer(cache.snapshot(), nodeId, clock.now()) ? all : all.map(withoutContent);
     },
     watchObjects: (signal) => options.objects.watch(nodeId, signal),
-    watchPortRoutes: (signal) => options.portRoutes.watch(signal),
   };
 }
 

@@ -1,7 +1,7 @@
 /** Decides how an item of the trash comes back. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { objectNameTaken } from "#kinds/object-errors.ts";
-import { refusalOfAddress } from "#kinds/vm-links.ts";
+import { refusalOfAddress, refusalOfPorts } from "#kinds/vm-links.ts";
 import { checkVolumeRestore, continueVolumeFrom } from "#kinds/volume-changes.ts";
 import { dataOf, statusOfVolume, userOf, volumeKind, withData } from "#kinds/volume.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
@@ -130,6 +130,7 @@ function pendingSettingsOf(
 ): VmSettings | undefined {
   if (pending?.imageDigest !== deleted.imageDigest || pending.rootResetTimeMs !== deleted.rootResetTimeMs)
     return undefined;
+  if (refusalOfPorts(view, restored.project, pending.spec.network) !== undefined) return undefined;
   const { image, volumes } = restored.spec;
   const network = withPossibleAddress(view, restored.project, pending.spec.network);
   return { ...pending, isImageShared: restored.isImageShared, spec: { ...pending.spec, image, volumes, network } };
@@ -138,7 +139,8 @@ function pendingSettingsOf(
 /** The VM's successor may have its fixed address by now. That must not keep a user from the old data. */
 function withPossibleAddress(view: StoreView, project: string, network: VmNetwork): VmNetwork {
   if (network.kind !== "private" || refusalOfAddress(view, project, network) === undefined) return network;
-  return { kind: "private", network: network.network };
+  const { address: _taken, ...others } = network;
+  return others;
 }
 
 function findDroppedAddress(before: Pick<VmIntent, "spec">, after: VmIntent): { readonly droppedAddress?: string } {

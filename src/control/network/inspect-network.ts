@@ -4,6 +4,7 @@ import { forEachConcurrently } from "#base/concurrency.ts";
 import { causeChain } from "#base/errors.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { addressScope, networkOf, objectsIn, vmsIn } from "#kinds/network.ts";
+import { publicationKind } from "#kinds/publication.ts";
 import { routeKind } from "#kinds/route.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { gatewayOf } from "#model/address-range.ts";
@@ -43,10 +44,11 @@ export async function inspectNetwork(
   const services = objectsIn(view(), serviceKind, network.metadata);
   const routes = view().objects(routeKind, { project: network.metadata.project });
   const routedNames = new Set(routes.filter(({ spec }) => !spec.disabled).map(({ spec }) => spec.service));
-  const isEverywhere = services.some(
-    (service) => serviceKind.delivery?.isEverywhere?.(service) || routedNames.has(service.metadata.name),
-  );
-  const vmsByNode = Map.groupBy(vmsIn(view(), network), ({ placement }) => placement?.nodeId);
+  const vms = [...vmsIn(view(), network)];
+  const isEverywhere =
+    vms.some((vm) => publicationKind.derive?.(vm, view())?.isEverywhere) ||
+    services.some((service) => serviceKind.delivery?.isEverywhere?.(service) || routedNames.has(service.metadata.name));
+  const vmsByNode = Map.groupBy(vms, ({ placement }) => placement?.nodeId);
   const asked = view()
     .nodes()
     .filter(({ id, removed }) => vmsByNode.has(id) || (isEverywhere && !removed));

@@ -23,6 +23,7 @@ import { projectOption } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
+import { ANY_ADDRESS, fixedPortsOf } from "#model/vm/vm-network.ts";
 import { planWayOut } from "./way-out.ts";
 
 export interface WantedConnection {
@@ -142,7 +143,10 @@ function wayToEntrance(view: View, network: ObjectOf<Network>, wanted: WantedCon
       return hasAddress && port === wanted.port && protocol === wanted.protocol;
     }),
   );
-  if (found === undefined) return undefined;
+  if (found === undefined) {
+    const vms = isNode && egress ? [...vmsIn(view, network)] : [];
+    return vms.map((vm) => wayToPublishedPort(view, wanted, vm, ANY_ADDRESS)).find((way) => way !== undefined);
+  }
   if (egress) return wayToService(view, network, { ...wanted, source: OUTSIDE }, found);
   const hint = `Connect to ${found.metadata.name}:${serviceOf(found).ports.map(portText).join(" or ")}, or allow it with ${command(project, `network update ${name} --egress`)}.`;
   return end(blocked("name", `${host} is outside of network ${name}, which has no egress`, hint));
@@ -192,7 +196,10 @@ function wayFromOutside(view: View, wanted: WantedConnection): Way {
   const service = view.object(serviceKind, project, host);
   const network = view.objectById(networkKind, service?.assigned?.networkId ?? "");
   if (service === undefined || network === undefined) {
-    const hint = `Clients outside reach only published services. ${command(project, "service list")} shows them.`;
+    const vm = view.findVm(host, project);
+    const way = vm && wayToPublishedPort(view, wanted, vm);
+    if (way !== undefined) return way;
+    const hint = `Clients outside reach only published services and ports. ${command(project, "service list")} shows them.`;
     return end(blocked("name", `there is no service named ${host}`, hint));
   }
   if (service.spec.publish.length === 0 && service.spec.address === "") {
@@ -200,6 +207,21 @@ function wayFromOutside(view: View, wanted: WantedConnection): Way {
     return end(blocked("service", `service ${host} is not published`, hint));
   }
   return wayToService(view, network, wanted, service);
+}
+
+/** Undefined: the VM does not publish the wanted port of the hosts into a private network. */
+function wayToPublishedPort(view: View, wanted: WantedConnection, vm: Vm, address?: string): Way | undefined {
+  const { name, spec, networkAddress } = vm.intent;
+  const network = view.objectById(networkKind, networkAddress?.networkId ?? "");
+  const port = [...fixedPortsOf(spec.network), ...vm.status.publishedPorts].find(
+    ({ hostAddress, hostPort, protocol }) =>
+      hostPort === wanted.port && protocol === wanted.protocol && hostAddress === (address ?? hostAddress),
+  );
+  if (network === undefined || port === undefined) return undefined;
+  const step = passed("service", `VM ${name} publishes its port ${port.guestPort} at port ${portText(wanted)}`);
+  if (!isUp(vm)) return end(step, notUp("target", vm));
+  const connection = { ...wanted, source: OUTSIDE, port: port.guestPort } as const;
+  return { steps: [step], targets: [targetOf(rulesOf(view, network), network, connection, vm)] };
 }
 
 function wayToVm(view: View, network: ObjectOf<Network>, wanted: WantedConnection, vm: Vm): Way {

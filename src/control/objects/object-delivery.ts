@@ -77,7 +77,8 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
     for (const { name, schema, derive } of kinds.derived) {
       if (derive === undefined) continue;
       const fact = vm && derive(vm, view);
-      const item = fact && { group: pathOf(fact.group), isEverywhere: false, value: toBinary(schema, fact.message) };
+      const isEverywhere = fact?.isEverywhere === true;
+      const item = fact && { group: pathOf(fact.group), isEverywhere, value: toBinary(schema, fact.message) };
       queues.setItem(name, vmId, item);
     }
   }

@@ -2,7 +2,7 @@
 import type { Node, NodeResources } from "#model/cluster/node.ts";
 import type { Processor } from "#model/cluster/processor.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
-import type { PortPublisher } from "./port-claims.ts";
+import type { PublishedPort } from "#model/vm/vm-network.ts";
 
 /** Maximum number of stopped VMs to name in a refusal. */
 export const MAXIMUM_NAMED_VMS = 3;
@@ -31,7 +31,12 @@ export interface StoppedVms extends NodeResources {
   vmNames(project: string): readonly string[];
 }
 
-export interface PendingVm extends PortPublisher {
+export interface PendingVm {
+  readonly vmId: string;
+  readonly project: string;
+  readonly vmName: string;
+  /** Ports with a fixed number. */
+  readonly ports: readonly PublishedPort[];
   readonly vcpus: number;
   readonly memoryBytes: number;
   readonly diskBytes: number;

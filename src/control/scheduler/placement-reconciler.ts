@@ -104,8 +104,8 @@ export function createPlacementReconciler(options: ReconcilerOptions): Reconcile
 
   return {
     name: "placement",
-    // A VM may wait for the port of a service, or for the space of a volume.
-    kinds: ["service", "volume"],
+    // A VM may wait for the space of a volume.
+    kinds: ["volume"],
     termEnded() {
       termStartMs = undefined;
       examined = undefined;

@@ -1,7 +1,6 @@
 /** Creates the scheduler's input from the store's view. Pure. */
 import { completeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
 import { networkKind } from "#kinds/network.ts";
-import { serviceKind } from "#kinds/service.ts";
 import { hasStopped } from "#model/cluster/node.ts";
 import { keepsFoundDisks } from "#model/vm/vm-disk-sets.ts";
 import { fixedPortsOf, requiredAddressesOf } from "#model/vm/vm-network.ts";
@@ -11,7 +10,6 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { neighbourOf } from "#store/cache/vm-index.ts";
 import { MAXIMUM_NAMED_VMS, type PendingVm, type SchedulableNode } from "./nodes-and-vms.ts";
 import type { PlacementSnapshot } from "./plan-placements.ts";
-import { type PortPublisher, publisherOfService } from "./port-claims.ts";
 import { completeFilesOf, dataOf, detachedVolumeBytes, volumeKind } from "#kinds/volume.ts";
 import { volumesOf } from "#model/vm/vm-volumes.ts";
 
@@ -25,7 +23,6 @@ export function placementSnapshot(
     nodes: nodesOf(view),
     placed: view.neighbours,
     leaving: leaving.flatMap(({ id }) => neighbourOf(view.vm(id)) ?? []),
-    publishers: publishersOf(view),
     maximumVmsPerNode,
   };
 }
@@ -84,7 +81,10 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
     nodeId !== reservedNodeId && (nodeId === placement?.nodeId || !view.hasRemoved(nodeId, intent.id));
   const leavingNodeIds = isFirst ? [] : view.nodeIdsHolding(intent.id).filter(isLeaving);
   return {
-    ...publisherOf(intent),
+    vmId: intent.id,
+    project: intent.project,
+    vmName: intent.name,
+    ports: fixedPortsOf(intent.spec.network),
     ...resourcesOfVm({ intent, placement }),
     createTimeMs: intent.createTimeMs,
     rules: intent.spec,
@@ -104,16 +104,4 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
 function privateNetworkOf(view: StoreView, { project, spec: { network } }: VmIntent): PendingVm["network"] {
   if (network.kind !== "private") return undefined;
   return { isEncrypted: view.object(networkKind, project, network.network)?.assigned?.encrypted === true };
-}
-
-function publisherOf({ id, project, name, spec }: VmIntent): PortPublisher {
-  return { vmId: id, project, vmName: name, ports: fixedPortsOf(spec.network) };
-}
-
-function* publishersOf(view: StoreView): Generator<PortPublisher> {
-  for (const vmId of view.publishingVmIds) {
-    const intent = view.intents.get(vmId)?.value;
-    if (intent !== undefined) yield publisherOf(intent);
-  }
-  yield* view.objects(serviceKind).map(publisherOfService);
 }

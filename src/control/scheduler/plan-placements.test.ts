@@ -37,7 +37,7 @@ const vm = (vmId: string, overrides: Partial<PendingVm> = {}): PendingVm => ({
   leavingNodeIds: [],
   ...overrides,
 });
-const emptyCluster = { placed: createNeighbourIndex(), leaving: [], publishers: [] };
+const emptyCluster = { placed: createNeighbourIndex(), leaving: [] };
 const plan = (nodes: readonly SchedulableNode[], pending: readonly PendingVm[], maximumVmsPerNode = 100) =>
   planPlacements({ ...emptyCluster, nodes, maximumVmsPerNode }, pending).toArray();
 
@@ -98,38 +98,12 @@ describe("placements", () => {
   });
 
   test("do not name the VMs of another project in their reasons", () => {
-    const ports = [{ hostAddress: "0.0.0.0", hostPort: 8080, guestPort: 80, protocol: "tcp" as const }];
-    const [, taken] = plan([node("a")], [vm("1", { ports, project: "blog" }), vm("2", { ports })]);
-    assert.match(taken?.refusals[0]?.message ?? "", /port 8080\/tcp is taken,/);
-
     const vmNames = (project: string) => (project === "blog" ? ["diary"] : []);
     const held = { vcpus: 1, memoryBytes: 1024 * MEBIBYTE, diskBytes: 0 };
     const full = node("a", { allocated: held, vmCount: 1, stopped: { ...held, vmCount: 1, vmNames } });
     const reasonFor = (project: string) => plan([full], [vm("1", { project })])[0]?.refusals[0]?.message ?? "";
     assert.match(reasonFor("blog"), /diary/);
     assert.doesNotMatch(reasonFor("shop"), /diary|^$/);
-  });
-
-  test("give a port to one VM of the cluster, and name its owner to others", () => {
-    const publish = (hostAddress: string) => ({
-      ports: [{ hostAddress, hostPort: 8080, guestPort: 80, protocol: "tcp" as const }],
-    });
-    const all = vm("1", publish("0.0.0.0"));
-    const [first, second, third] = plan([node("a"), node("b")], [all, vm("2", publish("127.0.0.1")), vm("3")]);
-    assert.equal(first?.nodeId, "a");
-    assert.deepEqual(
-      second?.refusals.map(({ reason, message }) => [reason, message]),
-      [["port_taken", "port 8080/tcp is published by VM vm-1, and a port belongs to one VM of the cluster"]],
-    );
-    assert.equal(third?.nodeId, "b");
-    const nodes = [node("a"), node("b")];
-    const snapshot = { ...emptyCluster, nodes, publishers: [all], maximumVmsPerNode: 9 };
-    assert.equal(planPlacements(snapshot, [all]).toArray()[0]?.nodeId, "a", "a VM that moves keeps its ports");
-    const onMachines = plan(nodes, [vm("1", publish("10.0.0.1")), vm("2", publish("10.0.0.2"))]);
-    assert.ok(
-      onMachines.every(({ nodeId }) => nodeId !== undefined),
-      "addresses of machines do not collide",
-    );
   });
 
   test("say which constraint a node does not meet", () => {

@@ -15,7 +15,6 @@ import { compareStrings } from "#store/cache/sorted-set.ts";
 import type { Neighbour, NeighbourIndex } from "#store/cache/neighbour-index.ts";
 import { createNeighbours } from "./neighbours.ts";
 import type { PendingVm, PlacementRules, SchedulableNode } from "./nodes-and-vms.ts";
-import { createPortClaims, type PortPublisher } from "./port-claims.ts";
 import { explainRefusals, nameRefusals } from "./refusals.ts";
 import { createRooms, type Fit, type Room } from "./rooms.ts";
 
@@ -25,8 +24,6 @@ export interface PlacementSnapshot {
   readonly placed: Pick<NeighbourIndex, "of">;
   /** These placed VMs will move. */
   readonly leaving: Iterable<Neighbour>;
-  /** Placed VMs with published ports whose numbers are fixed, including those that will move. */
-  readonly publishers: Iterable<PortPublisher>;
   readonly maximumVmsPerNode: number;
 }
 
@@ -62,7 +59,6 @@ export function planPlacements(
 
 export function createPlacementPlanner(snapshot: PlacementSnapshot): PlacementPlanner {
   const neighbours = createNeighbours(snapshot.placed, snapshot.leaving);
-  const ports = createPortClaims(snapshot.publishers);
   const { rooms, fitOf, take } = createRooms(snapshot.nodes, snapshot.maximumVmsPerNode, neighbours);
   const candidateCount = rooms.length;
 
@@ -72,8 +68,6 @@ export function createPlacementPlanner(snapshot: PlacementSnapshot): PlacementPl
 
   return {
     place(vm) {
-      const takenPort = ports.findTaken(vm);
-      if (takenPort !== undefined) return refuse(vm, [{ nodeId: "", reason: "port_taken", message: takenPort }]);
       const fit = fitOf(vm);
       const { best: usual, choiceCount } = chooseRoom(rooms, fit, vm.rules.placement);
       const best = findPreferred(rooms, fit, vm) ?? usual;
@@ -83,7 +77,6 @@ export function createPlacementPlanner(snapshot: PlacementSnapshot): PlacementPl
         choiceCount === candidateCount ? [] : nameRefusals(rooms, fit.refusals, vm, vmHistoryLimits.refusals);
       const { labels, antiAffinity } = vm.rules;
       neighbours.add({ nodeId: room.id, project: vm.project, labels, antiAffinity });
-      ports.add(vm);
       take(best, vm);
       return { vmId: vm.vmId, nodeId: room.id, refusals: [], candidateCount, choiceCount, passedOver };
     },

@@ -225,10 +225,9 @@ function wouldLoseSnapshots({ intent: { name }, status: { snapshots } }: Vm): Bl
  */
 export type RoomCheck = (vm: Vm, next: VmIntent, nodeId: string, gone?: readonly Vm[]) => string | undefined;
 
-/** It reads all nodes, volumes and ports once, so an apply uses one check for all its VMs. */
+/** It reads all nodes and volumes once, so an apply uses one check for all its VMs. */
 export function createRoomCheck(view: StoreView): RoomCheck {
   const snapshot = placementSnapshot(view, [], Number.POSITIVE_INFINITY);
-  const publishers = [...snapshot.publishers];
   return (vm, next, nodeId, gone = []) => {
     const leaving = [vm, ...gone].flatMap((each) => neighbourOf(each) ?? []);
     const freed = gone
@@ -241,7 +240,7 @@ export function createRoomCheck(view: StoreView): RoomCheck {
     const pending = pendingOf(view, next);
     const diskBytes = pending.diskBytes - presentBytesOn(view, next, nodeId);
     const wanted = { ...pending, diskBytes, leavingNodeIds: [], reservedNodeId: undefined };
-    const { refusals } = createPlacementPlanner({ ...snapshot, nodes, leaving, publishers }).place(wanted);
+    const { refusals } = createPlacementPlanner({ ...snapshot, nodes, leaving }).place(wanted);
     return refusals.length === 0 ? undefined : summarizeRefusals(refusals).join("; ");
   };
 }

@@ -256,8 +256,7 @@ describe("an update of a VM", () => {
     const { admission, nodes, report } = await createBench(t);
     await nodes.register({ registration: aRegistration(), instanceId: "i", leaseTtlMs: 15_000 });
     const web = { ...demo, vcpus: 4, labels: { app: "web" }, antiAffinity: ["app=web"] };
-    const published = { kind: "user", ports: [{ hostPort: 8080, guestPort: 80 }] } as const;
-    for (const [name, spec] of Object.entries({ web, proxy: { ...demo, vcpus: 3, network: published } })) {
+    for (const [name, spec] of Object.entries({ web, proxy: { ...demo, vcpus: 3 } })) {
       const { intent } = await admission.createVm({ name, spec, stopped: true });
       await report(intent.id, "stopped");
     }
@@ -267,7 +266,6 @@ describe("an update of a VM", () => {
       update({ vcpus: 6 }),
       /node-1 has 5 of 8 vCPUs free, 6 are needed; 1 stopped VM holds 3 \(proxy\)/,
     );
-    await assert.rejects(update({ network: published }), /port 8080\/tcp is published by VM proxy/);
     await assert.rejects(update({ image: "other" }), { code: "IMAGE_NOT_FOUND", field: "spec.image" });
     await assert.rejects(update({}), { code: "INVALID_ARGUMENT", field: "spec" });
   });

@@ -108,14 +108,6 @@ export function parseDefaultInterface(routes: string): string | undefined {
   return defaults[0]?.[0];
 }
 
-/** Returns whether two nodes, given as `host:port` of their APIs, share a machine. Loopback addresses always do. */
-export function isSameMachine(left: string, right: string): boolean {
-  const [leftHost, rightHost] = [left, right].map((address) => address.slice(0, address.lastIndexOf(":")));
-  return (
-    leftHost === rightHost || [leftHost, rightHost].every((host) => /^(?:127\.|localhost$|\[::1\]$)/.test(host ?? ""))
-  );
-}
-
 /** `host:port` of the API for other machines. @param listening the actual address; undefined: the configured one */
 export async function planApiAddress({ node }: Config, listening?: string): Promise<string> {
   const port = Number(listening?.slice(listening.lastIndexOf(":") + 1) ?? node.bind.port);

@@ -34,7 +34,7 @@ import { followDelivered } from "./follow-delivered.ts";
 import { receiveGuestTelemetry } from "./receive-guest-telemetry.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
 
-export interface AgentParts extends NodeRuntime, Pick<AgentOptions, "freePorts"> {
+export interface AgentParts extends NodeRuntime {
   readonly link: ServerLink;
   readonly host: NodeHost;
   readonly images: ImageStore;
@@ -83,7 +83,6 @@ export async function startAgent(
     earlierUsage: host.earlierUsage,
     peerNodes: createPeerNodes(link.peers),
     scrubIntervalMs: environment.config.runtime.scrubIntervalMs,
-    freePorts: parts.freePorts,
     readUptimeMs: host.readUptimeMs,
     readHostTotals: host.readTotals,
     newInstanceId: environment.newId,

@@ -19,7 +19,6 @@ import { createNodeGateway, type NodeGatewayOptions } from "#control/cluster/nod
 import { createObjectAdmission } from "#control/objects/object-admission.ts";
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
 import { createObjectRepository } from "#store/repositories/object-repository.ts";
-import { createPortRoutes } from "#control/cluster/port-routes.ts";
 import { restoreImages } from "#control/restore-images.ts";
 import { watchSilentServers } from "#control/cluster/silent-servers.ts";
 import { createServerAdmission } from "#control/cluster/server-admission.ts";
@@ -98,11 +97,10 @@ export async function startServer(
   await restoreImages({ kept: await images.keptManifests(), repository, newOperationId, logger });
 
   const view = (): StoreView => cache.snapshot();
-  const portRoutes = createPortRoutes({ cache, clock });
   const objects = createObjectDelivery({ store, cache, clock });
   // Users' requests and nodes' reports can arrive by the thousand.
   const requestStore = joinTransactions(store, telemetry.tracing);
-  const controlPlaneFor = createControlPlanes(nodeStore, requestStore, { portRoutes, objects }, clock);
+  const controlPlaneFor = createControlPlanes(nodeStore, requestStore, objects, clock);
   const withinQuota = createQuotaGate({ store: requestStore, cache, clock, tracing: telemetry.tracing });
   const backups = startBackups(environment, { ...options, store, cache, withinQuota, peers: link.peers }, duties);
   const certificates = createServerCertificates(environment, {
@@ -118,7 +116,6 @@ export async function startServer(
   duties.started("cluster metrics", () => figures[Symbol.dispose]());
   startFollower(environment, duties, "servers", (until) => followServers(cache, nodeId, link, until));
   startFollower(environment, duties, "trace rules", (until) => followTraceRules(cache, telemetry.recorder, until));
-  startFollower(environment, duties, "published ports", (until) => portRoutes.follow(until));
   startFollower(environment, duties, "objects", (until) => objects.follow(until));
   startFollower(environment, duties, "images", (until) => replicateImages({ ...environment, cache, images }, until));
 
@@ -152,7 +149,7 @@ async function followServers(cache: WatchCache, nodeId: string, link: ServerLink
 function createControlPlanes(
   { store, heartbeatStore, cache }: ServerStore,
   requestStore: KeyValueStore,
-  streams: Pick<NodeGatewayOptions, "portRoutes" | "objects">,
+  objects: NodeGatewayOptions["objects"],
   clock: Clock,
 ): (nodeId: string, instanceId: string) => ControlPlane {
   const repositories = {
@@ -162,7 +159,7 @@ function createControlPlanes(
     placements: createPlacementRepository(store),
     volumes: createVolumeRepository(store),
   };
-  const shared = { ...repositories, ...streams, clock, cache, turns: createTurns(clock) };
+  const shared = { ...repositories, objects, clock, cache, turns: createTurns(clock) };
   return (nodeId, instanceId) => createNodeGateway({ ...shared, nodeId, instanceId });
 }
 

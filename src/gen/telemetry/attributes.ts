@@ -63,7 +63,6 @@ export const attributes = {
   "blixard.object.verb": { type: "string", brief: "What the request does to the object.", values: ["create","update","delete"] },
   "blixard.peer.state": { type: "string", brief: "State of the connection to another node.", values: ["connected","connecting","suspect","down"] },
   "blixard.peer.node_id": { type: "string", brief: "ID of the other node." },
-  "blixard.peer.port.state": { type: "string", brief: "Whether a published port of a VM on another node answers on this node.", values: ["listening","unavailable"] },
   "blixard.project.resource": { type: "string", brief: "What a quota limits.", values: ["vms","vcpus","memory","disk","kept","backups","objects","records"] },
   "blixard.raft.index_type": { type: "string", brief: "Type of the log position.", values: ["committed","applied"] },
   "blixard.raft.member_role": { type: "string", brief: "Role of a member.", values: ["voter","learner"] },

@@ -1034,54 +1034,6 @@ export const peerClockOffset = {
   },
 } as const;
 
-/** Published ports of VMs on other nodes that this node forwards. */
-export const peerPortCount = {
-  name: "blixard.peer.port.count",
-  prometheusName: "blixard_peer_port_count",
-  instrument: "updowncounter",
-  unit: "{port}",
-  valueType: "int",
-  brief: "Published ports of VMs on other nodes that this node forwards.",
-  attributes: {
-    "blixard.peer.port.state": { type: "string", requirement: "required", values: attributes["blixard.peer.port.state"].values },
-  },
-} as const;
-
-/** Connections to published ports that this node forwards now. */
-export const peerPortConnectionActive = {
-  name: "blixard.peer.port.connection.active",
-  prometheusName: "blixard_peer_port_connection_active",
-  instrument: "updowncounter",
-  unit: "{connection}",
-  valueType: "int",
-  brief: "Connections to published ports that this node forwards now.",
-  attributes: {},
-} as const;
-
-/** Forwarded connections that were refused or could not be established. `TOO_MANY_REQUESTS` is a limit on connections. */
-export const peerPortConnectionFailures = {
-  name: "blixard.peer.port.connection.failures",
-  prometheusName: "blixard_peer_port_connection_failures_total",
-  instrument: "counter",
-  unit: "{connection}",
-  valueType: "int",
-  brief: "Forwarded connections that were refused or could not be established. `TOO_MANY_REQUESTS` is a limit on connections.",
-  attributes: {
-    "error.type": { type: "string", requirement: "required" },
-  },
-} as const;
-
-/** Bytes that this node has forwarded for published ports, in both directions. */
-export const peerPortIo = {
-  name: "blixard.peer.port.io",
-  prometheusName: "blixard_peer_port_io_bytes_total",
-  instrument: "counter",
-  unit: "By",
-  valueType: "int",
-  brief: "Bytes that this node has forwarded for published ports, in both directions.",
-  attributes: {},
-} as const;
-
 /** VMs of the project, also stopped ones. Every server reports it. */
 export const projectVmUsage = {
   name: "blixard.project.vm.usage",

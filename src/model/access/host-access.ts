@@ -8,7 +8,7 @@ import { nestingFeaturesOf } from "../cluster/processor.ts";
 import { invalid } from "../names.ts";
 import { isWithin } from "../vm/egress-ranges.ts";
 import type { VmSpec } from "../vm/vm.ts";
-import { egressRangesOf } from "../vm/vm-network.ts";
+import { egressRangesOf, portsFieldOf, publishedPortsOf } from "../vm/vm-network.ts";
 import { type Principal, requireRight, type Right } from "./principal.ts";
 
 export interface Power {
@@ -70,9 +70,8 @@ export function powersOfVm({ network, cpu }: HostSettings): readonly Power[] {
     const value = `${network.bridge} ${network.macAddress ?? ""}`.trim();
     return [{ right: "host-bridges", field: "spec.network.bridge", value }, ...nesting];
   }
-  if (network.kind !== "user") return nesting;
   return [
-    ...network.ports.map((port) => powerOfPort("spec.network.user.ports", port)),
+    ...publishedPortsOf(network).map((port) => powerOfPort(portsFieldOf(network), port)),
     ...powersOfRanges("spec.network.user.egressRanges", egressRangesOf(network)),
     ...nesting,
   ];

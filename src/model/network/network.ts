@@ -20,8 +20,10 @@ export interface PrivateNetwork {
   readonly egress: boolean;
   /** Private ranges that egress reaches, too. */
   readonly egressRanges: readonly string[];
-  /** Traffic between nodes goes through WireGuard. It never changes. */
+  /** Traffic between nodes goes through WireGuard. */
   readonly isEncrypted: boolean;
+  /** It belongs to one VM, and also answers at the addresses of the user network: see `publication.ts`. */
+  readonly isUserNetwork?: boolean | undefined;
 }
 
 /** A VM in a network. It has its address from its creation until it is deleted. */

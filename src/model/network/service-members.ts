@@ -3,11 +3,14 @@ import type { Vm } from "../vm/vm.ts";
 import { GUEST_ARRIVED } from "../vm/vm-migration.ts";
 import type { NetworkService } from "./network.ts";
 import { selects } from "./plan-connection.ts";
+import { PUBLISHER_LABEL } from "./publication.ts";
 
 export const NOT_CHECKED_YET = "its check has not run yet";
 
 export interface MemberHealth {
   readonly isReady: boolean;
+  /** Nobody has asked it to stop. Its guest may still boot. */
+  readonly staysUp: boolean;
   readonly passingServiceIds: readonly string[];
   readonly failingServiceIds: readonly string[];
   /** It passed its checks on its previous node, or it will fail them here in a moment. */
@@ -22,6 +25,7 @@ export function healthOf({ intent, placement, status }: Vm): MemberHealth {
   const isMoving = status.state === "migrating";
   return {
     isReady: staysUp && placement?.nodeId !== undefined && (status.state === "running" || isMoving),
+    staysUp,
     passingServiceIds: checks.filter(({ isPassing }) => isPassing).map(({ serviceId }) => serviceId),
     failingServiceIds: checks.filter(({ isPassing }) => !isPassing).map(({ serviceId }) => serviceId),
     hasMoved: isMoving || status.reason === GUEST_ARRIVED,
@@ -32,6 +36,8 @@ export function serves(
   { id, selector, check }: Pick<NetworkService, "id" | "selector" | "check">,
   member: MemberHealth & { readonly labels: Readonly<Record<string, string>> },
 ): boolean {
+  // The VM's own ports answer while it boots. They may be the only way into a guest that never becomes ready.
+  if (member.labels[PUBLISHER_LABEL] === id) return member.staysUp;
   if (!member.isReady || !selects(selector, member.labels)) return false;
   if (check === undefined || member.passingServiceIds.includes(id)) return true;
   return member.hasMoved && !member.failingServiceIds.includes(id);

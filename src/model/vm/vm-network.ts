@@ -1,4 +1,4 @@
-/** Network of a VM: none, the hypervisor's user network with published ports, a bridge, or a private network. */
+/** Network of a VM: none, the hypervisor's user network, a bridge, or a private network. Two of them publish ports. */
 import { describe, invalid, parseNetworkName } from "../names.ts";
 import { parseEgressRanges } from "./egress-ranges.ts";
 
@@ -12,8 +12,15 @@ export type VmNetwork =
       readonly egressRanges?: readonly string[];
     }
   | { readonly kind: "bridge"; readonly bridge: string; readonly macAddress: string | undefined }
-  /** @param network a name in the VM's project. @param address absent: the cluster chooses one */
-  | { readonly kind: "private"; readonly network: string; readonly address?: string };
+  | {
+      readonly kind: "private";
+      /** A name in the VM's project. */
+      readonly network: string;
+      /** Absent: the cluster chooses one. */
+      readonly address?: string;
+      /** Absent: none. */
+      readonly ports?: readonly PublishedPort[];
+    };
 
 export interface PublishedPort {
   readonly hostAddress: string;
@@ -21,6 +28,8 @@ export interface PublishedPort {
   readonly hostPort: number;
   readonly guestPort: number;
   readonly protocol: "tcp" | "udp";
+  /** Only the ports of a running guest have it. Absent: the port answers only on the VM's node. */
+  readonly isOnEveryNode?: boolean;
 }
 
 export type VmNetworkInput =
@@ -36,7 +45,12 @@ export type VmNetworkInput =
       readonly bridge?: string | undefined;
       readonly macAddress?: string | undefined;
     }
-  | { readonly kind: "private"; readonly network?: string | undefined; readonly address?: string | undefined };
+  | {
+      readonly kind: "private";
+      readonly network?: string | undefined;
+      readonly address?: string | undefined;
+      readonly ports?: readonly PublishedPortInput[] | undefined;
+    };
 
 export interface PublishedPortInput {
   /** Default 127.0.0.1. */
@@ -51,6 +65,14 @@ export interface PublishedPortInput {
 export const MAXIMUM_PUBLISHED_PORTS = 64;
 /** All addresses of the machine. */
 export const ANY_ADDRESS = "0.0.0.0";
+
+/** The user network gives every guest these addresses. They are QEMU's. */
+export const userNetworkAddresses = {
+  range: "10.0.2.0/24",
+  guest: "10.0.2.15",
+  gateway: "10.0.2.2",
+  nameServer: "10.0.2.3",
+};
 
 const KINDS_HINT = "Choose none, user, bridge or private.";
 const IPV4_ADDRESS = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.(?!$)|$)){4}$/;
@@ -80,12 +102,15 @@ export function parseVmNetwork(value: unknown, field: string): VmNetwork {
         bridge: parseBridge(network["bridge"], `${field}.bridge.bridge`),
         macAddress: parseMacAddress(network["macAddress"], `${field}.bridge.macAddress`),
       };
-    case "private":
+    case "private": {
+      const ports = parsePorts(network["ports"], `${field}.private.ports`);
       return {
         kind: "private",
         network: parseNetworkName(network["network"], `${field}.private.network`),
         ...parseAddress(network["address"], `${field}.private.address`),
+        ...(ports.length > 0 && { ports }),
       };
+    }
     default:
       throw invalid(field, `${describe(network["kind"])} is not a kind of network`, KINDS_HINT);
   }
@@ -110,15 +135,23 @@ function parsePorts(value: unknown, field: string): readonly PublishedPort[] {
   return ports;
 }
 
+export function publishedPortsOf(network: VmNetwork): readonly PublishedPort[] {
+  return network.kind === "user" || network.kind === "private" ? (network.ports ?? []) : [];
+}
+
+/** Errors about the network's ports name this field. */
+export function portsFieldOf({ kind }: Pick<VmNetwork, "kind">): string {
+  return `spec.network.${kind}.ports`;
+}
+
 /** Finds the published port that forwards to this TCP port of the guest. */
 export function publishedPortOf(network: VmNetwork, guestPort: number): PublishedPort | undefined {
-  if (network.kind !== "user") return undefined;
-  return network.ports.find((port) => port.protocol === "tcp" && port.guestPort === guestPort);
+  return publishedPortsOf(network).find((port) => port.protocol === "tcp" && port.guestPort === guestPort);
 }
 
 /** Ports whose number the user chose. */
 export function fixedPortsOf(network: VmNetwork): readonly PublishedPort[] {
-  return network.kind === "user" ? network.ports.filter(({ hostPort }) => hostPort !== 0) : [];
+  return publishedPortsOf(network).filter(({ hostPort }) => hostPort !== 0);
 }
 
 /** Returns the address in a private network that the user chose. */
@@ -135,10 +168,16 @@ export function isOnEveryMachine(hostAddress: string): boolean {
   return hostAddress === ANY_ADDRESS || hostAddress.startsWith("127.");
 }
 
+/** A port that one node has chosen may be taken on the next one, and most addresses belong to one machine. */
+export function suitsEveryNode({ hostAddress, hostPort }: PublishedPort): boolean {
+  return hostPort !== 0 && isOnEveryMachine(hostAddress);
+}
+
 /** Addresses that the VM's node must have, because ports are published at them. */
 export function requiredAddressesOf(network: VmNetwork): readonly string[] {
-  if (network.kind !== "user") return [];
-  return network.ports.map(({ hostAddress }) => hostAddress).filter((address) => !isOnEveryMachine(address));
+  return publishedPortsOf(network)
+    .map(({ hostAddress }) => hostAddress)
+    .filter((address) => !isOnEveryMachine(address));
 }
 
 /** Returns whether the two ports cannot both be used on one machine. */
@@ -213,9 +252,4 @@ function parseMacAddress(value: unknown, field: string): string | undefined {
     `${describe(value)} is not a unicast MAC address`,
     'Use e.g. "52:54:00:12:34:56", or leave it out.',
   );
-}
-
-/** With egress, the ports of an arriving guest cannot be opened later. */
-export function opensPortsAtLaunch(network: VmNetwork): boolean {
-  return network.kind === "user" && network.egress;
 }

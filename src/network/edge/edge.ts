@@ -17,6 +17,7 @@ import type {
 import { openUserIds } from "#process/jail/user-ids.ts";
 import type { GuestTelemetry } from "#telemetry/guest-port.ts";
 import type { Telemetry } from "#telemetry/port.ts";
+import type { PublishedPort } from "#model/vm/vm-network.ts";
 import { createHealthChecks } from "../checks/health-checks.ts";
 import type { EgressGuard } from "../egress/egress-guard.ts";
 import { keepHolder } from "../floating/keep-holder.ts";
@@ -41,6 +42,8 @@ export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "readTr
   /** Records whether the guest runs on this node. Only then is it checked. */
   setRunning(vmId: string, isRunning: boolean): void;
   report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingAddresses">>;
+  /** Returns whether this node accepts clients at a published port. Undefined: it is not wanted, or was not tried yet. */
+  listenerState(port: Omit<PublishedPort, "guestPort">): Promise<"open" | { readonly problem: string } | undefined>;
 }
 
 export interface EdgeOptions extends Pick<ProgramHost, "runDir" | "etcDir" | "tools" | "clock"> {
@@ -157,6 +160,11 @@ export function createEdge(options: EdgeOptions): Edge {
           ...(await proxy.problemsOf(networkId)),
         ],
       };
+    },
+    async listenerState(port) {
+      if (port.protocol === "udp") return relay.listenerState(port);
+      await proxy.settled();
+      return proxy.listenerState(port);
     },
     onChecks: (listener) => void listeners.add(listener),
     readTraffic: traffic.readTraffic,

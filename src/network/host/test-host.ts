@@ -5,6 +5,7 @@ import { toBlixardError, unlessThrown } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import { readDeviceState } from "#process/jail/own-devices.ts";
 import { readOrEmpty } from "#process/read-file.ts";
 import { runCommand } from "#process/run.ts";
 
@@ -18,6 +19,8 @@ const NO_USER_NAMESPACES =
 /** Tries the devices in a namespace that ends at once. */
 export async function testHost(search: FindToolOptions, isRoot: boolean): Promise<HostSupport> {
   if (!isRoot) return { reason: "the node does not run as root. Private networks need root." };
+  const tun = readDeviceState("net/tun");
+  if (tun !== "usable") return { reason: `/dev/net/tun is ${tun}. \`blixard node doctor\` shows the fix.` };
   try {
     for (const tool of TOOLS) findTool(tool, search);
     const { stdout, stderr } = await runCommand({

@@ -7,6 +7,7 @@ import {
   type NetworkService,
   type PrivateNetwork,
 } from "#model/network/network.ts";
+import { userNetworkAddresses } from "#model/vm/vm-network.ts";
 import { guestMacAddress, TAP_PREFIX } from "../guest-interface.ts";
 import { dnsLimits, egressLink } from "../plan/plan-gateway.ts";
 import { type DnsmasqFiles, fileOption, planCommonArguments } from "./dnsmasq.ts";
@@ -24,9 +25,14 @@ const LEASE_TIME = "30d";
 const MAXIMUM_LEASES = 16_384;
 /** dnsmasq writes all leases for each request, and keeps those of deleted VMs until they expire. */
 const MAXIMUM_STALE_LEASES = 4_096;
+/** With them, a lease stays valid if its guest continues in QEMU's user network. */
+const USER_NETWORK_OPTIONS = [
+  `--dhcp-option=option:router,${userNetworkAddresses.gateway}`,
+  `--dhcp-option=option:dns-server,${userNetworkAddresses.nameServer}`,
+];
 
 /** They never change for a network, so no change needs a new process. */
-export function planArguments({ name, range }: PrivateNetwork, dir: string): readonly string[] {
+export function planArguments({ name, range, isUserNetwork }: PrivateNetwork, dir: string): readonly string[] {
   const gateway = gatewayOf(range);
   return [
     ...planCommonArguments(dir),
@@ -51,6 +57,7 @@ export function planArguments({ name, range }: PrivateNetwork, dir: string): rea
     ...["--dhcp-ignore-clid", "--dhcp-ignore-names", "--dhcp-ignore=tag:!known"],
     `--dhcp-option-force=option:domain-name,${domainOf(name)}`,
     `--dhcp-option-force=option:mtu,${GUEST_MTU_BYTES}`,
+    ...(isUserNetwork === true ? USER_NETWORK_OPTIONS : []),
     fileOption(dir, "dhcp-hostsfile"),
     fileOption(dir, "dhcp-optsfile"),
   ];

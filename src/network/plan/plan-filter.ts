@@ -17,6 +17,7 @@ import { CHECK_SOURCES, CLIENT_SOURCES, LINK_GROUP } from "../links/plan-links.t
 import type { NetworkView } from "./network-state.ts";
 import { INNER_RANGE, type Neighbor } from "./neighbors.ts";
 import { dnsLimits, gatewayTable } from "./plan-gateway.ts";
+import { gatewayAliasesOf } from "./plan-user-network.ts";
 
 export const TABLE_NAME = "blixard";
 const TABLE = `ip ${TABLE_NAME}`;
@@ -141,6 +142,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
   const gateway = gatewayOf(range);
   const rules = [...view.rules.values()];
   const services = [...view.services.values()];
+  const aliases = gatewayAliasesOf(view.network);
   const inside = services.filter((one): one is NetworkService & { address: string } => one.address !== undefined);
   const selectors = selectorsOf(view);
   const chains = {
@@ -176,6 +178,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
           (one) => `ip daddr ${service.address} ${one.protocol} dport ${one.port} goto ${chainOf(service, one)}`,
         ),
       ),
+      ...aliases.map((address) => `ip daddr ${address} dnat to ${gateway}`),
       `icmp type echo-request dnat to ${gateway}`,
     ],
     ...Object.fromEntries(services.flatMap((service) => Object.entries(serviceChains(service, targetsOf(service))))),
@@ -188,6 +191,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
     counters: [...gatewayTable.counters, ...rules.map(counterOf)],
     elements: [
       ...others.map(({ innerAddress, macAddress }) => ({ set: "homes", value: `${innerAddress} . ${macAddress}` })),
+      ...aliases.map((value) => ({ set: "services", value })),
       ...inside.map(({ address }) => ({ set: "services", value: address })),
       ...hosts.values().map((value) => ({ set: "hosts", value })),
     ],

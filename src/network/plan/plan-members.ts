@@ -13,6 +13,7 @@ import {
   TUNNEL,
 } from "./plan-filter.ts";
 import { planDhcpClient } from "./plan-gateway.ts";
+import { gatewayAliasesOf, USER_GATEWAY_MAC_ADDRESS } from "./plan-user-network.ts";
 
 /** `waiting`: its guest gets no packets yet. `arrived`: it does, and its node has not yet heard that the move is over. */
 export type TapState = "waiting" | "arrived" | "connected";
@@ -91,8 +92,12 @@ export const setRoute = (route: string): string => `route replace ${route} proto
 /** The routes that belong to no member, by destination. */
 export function planFixedRoutes({ network, services, neighbors, nodeId }: NetworkView): readonly [string, string][] {
   const others = [...neighbors.values()].filter(({ id }) => id !== nodeId).map(({ innerAddress }) => innerAddress);
-  // A service needs a route only so that the node answers the guests' ARP requests for it.
-  const addresses = [...others, ...[...services.values()].flatMap(({ address }) => address ?? [])];
+  // A service or an alias needs a route only so that the node answers the guests' ARP requests for it.
+  const addresses = [
+    ...others,
+    ...[...services.values()].flatMap(({ address }) => address ?? []),
+    ...gatewayAliasesOf(network),
+  ];
   return [
     [network.range, `unreachable ${network.range}`],
     ...addresses.map((address): [string, string] => [address, `${address} dev ${TUNNEL}`]),
@@ -100,10 +105,12 @@ export function planFixedRoutes({ network, services, neighbors, nodeId }: Networ
 }
 
 /** Input for `ip -batch`. The interface loses its route when it is down. */
-export function planTap({ id, address }: NetworkMember): readonly string[] {
+export function planTap({ id, networkId, address }: NetworkMember): readonly string[] {
+  // A network that belongs to one VM has its ID.
+  const macAddress = networkId === id ? USER_GATEWAY_MAC_ADDRESS : TAP_ADDRESS;
   const name = tapNameOf(id);
   return [
-    `link set dev ${name} address ${TAP_ADDRESS} mtu ${GUEST_MTU_BYTES} group ${GUEST_GROUP}`,
+    `link set dev ${name} address ${macAddress} mtu ${GUEST_MTU_BYTES} group ${GUEST_GROUP}`,
     `ntable change name arp_cache dev ${name} proxy_delay 0`,
     `link set dev ${name} up`,
     `neighbor replace ${address} lladdr ${guestMacAddress(id)} dev ${name} nud permanent`,

@@ -2,6 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
 import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
+import { publishedPortsOf, suitsEveryNode } from "#model/vm/vm-network.ts";
 import { createMachineEvents } from "../machine-events.ts";
 import type { Machine, MachineEvent } from "../runtime.ts";
 import { createDiskCopy } from "./disk-mirror.ts";
@@ -26,7 +27,7 @@ export function createMachine(daemon: Daemon, guest: Guest, idle: () => Promise<
   const { vmId, instanceId, spec } = guest.request;
   const stream = createMachineEvents();
   const channel = createSimulatedChannel(clock, spec.memoryBytes, guest.lifetime);
-  const ports = spec.network.kind === "user" ? spec.network.ports : [];
+  const ports = publishedPortsOf(spec.network);
   guest.observe({ report: stream.push, connectTelemetry: channel.connectTelemetry });
 
   async function* readEvents(): AsyncGenerator<MachineEvent> {
@@ -58,6 +59,7 @@ export function createMachine(daemon: Daemon, guest: Guest, idle: () => Promise<
     pid: undefined,
     publishedPorts: ports.map((port) => ({
       ...port,
+      ...(suitsEveryNode(port) && { isOnEveryNode: true }),
       hostPort: port.hostPort === 0 ? FIRST_PORT + (guest.number % PORT_COUNT) : port.hostPort,
     })),
     mustReport: guest.request.image.guestAgent && !guest.isSilent,

@@ -98,7 +98,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     backups: backupIndex.view,
     readCertificate,
     get roomRevision() {
-      // Objects take room, too: a service holds its published port.
+      // Objects take room, too: a volume takes disk space.
       return vms.roomRevision() + objectIndex.changeCount();
     },
     get revision() {

@@ -69,8 +69,6 @@ export interface StoreView extends KindView {
   readonly roomRevision: number;
   /** IDs of VMs that have a node and were requested to run there, but do not run yet. */
   readonly startingVmIds: ReadonlySet<string>;
-  /** IDs of placed VMs with published ports whose numbers are fixed. */
-  readonly publishingVmIds: ReadonlySet<string>;
   /** IDs of VMs that are placed on the node. */
   vmIdsOnNode(nodeId: string): ReadonlySet<string>;
   /** Intent and placement, with the status from the placement's node. */

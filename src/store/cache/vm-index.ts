@@ -4,7 +4,6 @@ import { addCount, addIn, deleteIn, setOrDelete } from "#base/maps.ts";
 import type { Node, NodeAllocation, NodeResources, VmShare } from "#model/cluster/node.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
-import { fixedPortsOf } from "#model/vm/vm-network.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
 import type { Vm, VmIntent, VmState, VmStatus } from "#model/vm/vm.ts";
@@ -128,12 +127,10 @@ function createPlaceIndex() {
   const idsByNode = new Map<string, Set<string>>();
   const unplaced = createSortedSet(compareAges);
   const starting = new Set<string>();
-  const publishing = new Set<string>();
   return {
     view: {
       unplacedVms: unplaced,
       startingVmIds: starting,
-      publishingVmIds: publishing,
       vmIdsOnNode: (nodeId: string) => idsByNode.get(nodeId) ?? noVms,
     },
     add(vm: Vm): void {
@@ -142,14 +139,12 @@ function createPlaceIndex() {
       if (nodeId === undefined) return unplaced.add(vm.intent);
       addIn(idsByNode, nodeId, id);
       if (startingStates.has(vm.status.state)) starting.add(id);
-      if (fixedPortsOf(vm.intent.spec.network).length > 0) publishing.add(id);
     },
     remove(vm: Vm): void {
       const { id } = vm.intent;
       const nodeId = vm.placement?.nodeId;
       if (nodeId === undefined) return unplaced.delete(vm.intent);
       starting.delete(id);
-      publishing.delete(id);
       deleteIn(idsByNode, nodeId, id);
     },
   };
@@ -213,7 +208,7 @@ function targetsOf(vm: Vm | undefined): string {
 /** An update has changed what the VM takes from its node, or what others need next to them. */
 function hasOtherNeeds(before: Vm | undefined, after: Vm | undefined): boolean {
   if (before === undefined || after === undefined || effectiveSpecOf(before) === effectiveSpecOf(after)) return false;
-  const needsOf = (vm: Vm) => [resourcesOfVm(vm), fixedPortsOf(vm.intent.spec.network), vm.intent.spec.labels];
+  const needsOf = (vm: Vm) => [resourcesOfVm(vm), vm.intent.spec.labels];
   return !isDeepStrictEqual(needsOf(before), needsOf(after));
 }
 

@@ -2,7 +2,8 @@
 import { BlixardError } from "#base/errors.ts";
 import { type Compare, keyOrPrefixOf, type StoreOperation, type Transaction } from "./key-value-store.ts";
 
-export const MAXIMUM_OPERATIONS = 128;
+/** Twice the default of etcd, because an update of a VM may replace the claims of 64 ports. */
+export const MAXIMUM_OPERATIONS = 256;
 export const MAXIMUM_TRANSACTION_BYTES = 1.5 * 1024 * 1024;
 export const MAXIMUM_KEY_LENGTH = 1024;
 /** The limits for a transaction that combines several writes. It may need a few more comparisons. */

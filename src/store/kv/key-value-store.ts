@@ -86,7 +86,7 @@ export interface KeyValueStore {
    */
   pages(prefixes: readonly string[], options?: CallOptions): AsyncIterable<RangeResult>;
   /**
-   * A transaction has at most 128 operations and 1.5 MiB. Never retried after an unknown outcome.
+   * A transaction has at most 256 operations and 1.5 MiB. Never retried after an unknown outcome.
    * @throws BlixardError STORE_OUTCOME_UNKNOWN if the transaction may have happened; STORE_UNAVAILABLE if it certainly
    * did not; STORE_FULL; INVALID_ARGUMENT
    */

@@ -18,16 +18,6 @@ groups:
         stability: development
         brief: ID of the other node.
         examples: ["node-2"]
-      - id: blixard.peer.port.state
-        stability: development
-        brief: Whether a published port of a VM on another node answers on this node.
-        type:
-          members:
-            - { id: listening, value: listening, brief: It answers., stability: development }
-            - id: unavailable
-              value: unavailable
-              brief: Another program uses it, or the node may not listen on it.
-              stability: development
 
   - id: metric.blixard.peer.count
     type: metric
@@ -58,39 +48,3 @@ groups:
     unit: s
     attributes:
       - { ref: blixard.peer.node_id, requirement_level: required }
-
-  - id: metric.blixard.peer.port.count
-    type: metric
-    metric_name: blixard.peer.port.count
-    stability: development
-    brief: Published ports of VMs on other nodes that this node forwards.
-    instrument: updowncounter
-    unit: "{port}"
-    attributes:
-      - { ref: blixard.peer.port.state, requirement_level: required }
-
-  - id: metric.blixard.peer.port.connection.active
-    type: metric
-    metric_name: blixard.peer.port.connection.active
-    stability: development
-    brief: Connections to published ports that this node forwards now.
-    instrument: updowncounter
-    unit: "{connection}"
-
-  - id: metric.blixard.peer.port.connection.failures
-    type: metric
-    metric_name: blixard.peer.port.connection.failures
-    stability: development
-    brief: Forwarded connections that were refused or could not be established. `TOO_MANY_REQUESTS` is a limit on connections.
-    instrument: counter
-    unit: "{connection}"
-    attributes:
-      - { ref: error.type, requirement_level: required }
-
-  - id: metric.blixard.peer.port.io
-    type: metric
-    metric_name: blixard.peer.port.io
-    stability: development
-    brief: Bytes that this node has forwarded for published ports, in both directions.
-    instrument: counter
-    unit: By

@@ -10,7 +10,6 @@ import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
-import { fixedPortsOf } from "#model/vm/vm-network.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 
 export interface Debt {
@@ -91,11 +90,10 @@ function debtOfVm(cluster: SimulatedCluster, vm: Vm, isHurt: boolean): string | 
   if (status.state !== intent.desiredState && !hasEndedByItself && status.state !== "failed")
     return is(`should be ${intent.desiredState}`);
   if (status.state !== "running") return undefined;
-  const hasNoPlaceForCopy =
-    cluster
-      .view()
-      .vms()
-      .some((other) => other.intent.spec.antiAffinity.length > 0) || fixedPortsOf(intent.spec.network).length > 0;
+  const hasNoPlaceForCopy = cluster
+    .view()
+    .vms()
+    .some((other) => other.intent.spec.antiAffinity.length > 0);
   if ((hasNoPlaceForCopy || hasFoundDisksOnAllOthers(cluster, vm)) && placement?.diskCopy?.toNodeId === "")
     return undefined;
   if (effectiveSpecOf(vm).diskCopies > 1 && completeDiskCopy(placement) === undefined)
@@ -122,5 +120,5 @@ function hangsUnseen({ machines }: SimulatedCluster, { intent, placement, status
 /** Its own settings rule every node out. */
 export function hasNoPlace({ placement }: Vm): boolean {
   const refusals = placement?.refusals.filter(({ reason }) => reason !== "not_alive") ?? [];
-  return refusals.length > 0 && refusals.every(({ reason }) => reason === "anti_affinity" || reason === "port_taken");
+  return refusals.length > 0 && refusals.every(({ reason }) => reason === "anti_affinity");
 }

@@ -63,7 +63,11 @@ export function randomSpec(scene: Scene, project: string): Spec {
     ...((disks.length > 0 || image !== "small") && protection),
     ...(random.chance(0.15) && { network: { kind: { case: "user", value: { ports } } } }),
     ...(network &&
-      random.chance(0.5) && { network: { kind: { case: "private", value: { network: network.metadata.name } } } }),
+      random.chance(0.5) && {
+        network: {
+          kind: { case: "private", value: { network: network.metadata.name, ports: random.chance(0.15) ? ports : [] } },
+        },
+      }),
     ...(random.chance(0.1) && { antiAffinity: ["app=web"] }),
     labels: { app: random.pick(["web", "db"]) },
     restartPolicy: random.pick([

@@ -13,6 +13,7 @@ import { parseOperationId, parseVmName } from "#model/names.ts";
 import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { requestedPorts } from "#view/vm-texts.ts";
 import { defineCommand, flag, option, textOption } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../usage-error.ts";
@@ -192,7 +193,7 @@ async function createMany(context: CommandContext, many: CreateMany): Promise<vo
 /** @throws BlixardError USAGE if a value can belong to one VM only. Without this check, the other VMs would not start. */
 function refuseSharedValues({ spec }: CreateVmRequest): void {
   const network = spec?.network?.kind;
-  const port = network?.case === "user" ? network.value.ports.find(({ hostPort }) => hostPort !== 0) : undefined;
+  const port = requestedPorts(spec).find(({ hostPort }) => hostPort !== 0);
   if (port !== undefined) {
     usageError(
       `host port ${port.hostPort} can belong to one VM only, but --count creates several`,

@@ -15,14 +15,14 @@ test("vm get says which ports are only available on the VM's node", () => {
   ];
   const spec = vmSpecToMessage(parseVmSpec({ image: "demo", network: { kind: "user", ports } }));
   const bound = [
-    { ...published, hostPort: 8080, protocol: "tcp" },
+    { ...published, hostPort: 8080, protocol: "tcp", isOnEveryNode: true },
     { ...published, hostPort: 40123, guestPort: 81, protocol: "tcp" },
-    { ...published, hostPort: 5353, guestPort: 53, protocol: "udp" },
+    { ...published, hostPort: 5353, guestPort: 53, protocol: "udp", isOnEveryNode: true },
   ];
-  const vm = create(VmSchema, { name: "web", spec, status: { publishedPorts: bound } });
+  const vm = create(VmSchema, { name: "web", spec, status: { nodeId: "node-2", publishedPorts: bound } });
   const text = vmDetails(vm, 0, { width: undefined }).join("\n");
   assert.match(text, /^Ports +0\.0\.0\.0:8080->80 0\.0\.0\.0:40123->81 0\.0\.0\.0:5353->53\/udp$/m);
-  assert.match(text, /^Only on its node +0\.0\.0\.0:40123->81 0\.0\.0\.0:5353->53\/udp$/m);
+  assert.match(text, /^Ports answer +on every node, but 0\.0\.0\.0:40123->81 only on node-2$/m);
 });
 
 test("vm get shows consecutive ports as a range", () => {

@@ -1,8 +1,8 @@
 /** Gives a guest from a template its own identity, in place of the one that all guests of that template share. */
 import { randomBytes } from "node:crypto";
 import { vmDigest } from "#process/vm-digest.ts";
+import { userNetworkAddresses } from "#model/vm/vm-network.ts";
 import type { GuestBoot } from "../../runtime.ts";
-import { userNetworkAddresses } from "../network/vm-network.ts";
 import type { InstanceMachine } from "../plan/instance-note.ts";
 import type { QemuPlan } from "../plan/qemu-plan.ts";
 

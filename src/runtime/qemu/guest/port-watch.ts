@@ -6,11 +6,10 @@
  */
 import { connect } from "node:net";
 import type { Clock } from "#base/clock.ts";
-import { ANY_ADDRESS, type PublishedPort } from "#model/vm/vm-network.ts";
+import { ANY_ADDRESS, type PublishedPort, userNetworkAddresses } from "#model/vm/vm-network.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
-import { userNetworkAddresses } from "../network/vm-network.ts";
 
 export interface PortWatchOptions {
   readonly port: PublishedPort;

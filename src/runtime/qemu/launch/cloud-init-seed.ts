@@ -4,11 +4,11 @@
  */
 import { gunzipSync } from "node:zlib";
 import { isCompressed, MAXIMUM_UNPACKED_USER_DATA_BYTES, parsePlainUserData } from "#model/vm/cloud-init.ts";
+import { userNetworkAddresses } from "#model/vm/vm-network.ts";
 import { agentServiceScript } from "../seed/guest-agent-service.ts";
 import { SETTINGS_SCRIPT, settingsScript } from "../seed/guest-settings-service.ts";
 import type { QemuNetwork } from "../plan/qemu-plan.ts";
 import { buildSeedVolume } from "../seed/seed-volume.ts";
-import { userNetworkAddresses } from "../network/vm-network.ts";
 
 export interface SeedOptions {
   readonly vmId: string;

@@ -22,7 +22,7 @@ import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { descriptionOf, readLastDescription, writeVmDescription } from "../disks/vm-description.ts";
 import { bootsFromFreshRoot, discardRootDisk, onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
-import { hasEgress, type Launch, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
+import { hasHypervisorEgress, type Launch, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
 import { findResumeSource } from "../saved/resume-source.ts";
 import { planStartError } from "./start-error.ts";
@@ -187,7 +187,7 @@ async function makeNetwork(
   const user = confinement.userOf(vmId);
   const isArriving = request.arriving !== undefined;
   const ensure = async (): Promise<VmNetworkPlan> => {
-    if (hasEgress(request) && egressGuard !== undefined) {
+    if (hasHypervisorEgress(request, host) && egressGuard !== undefined) {
       const { networkNamespace } = (await host.client()).hello;
       const ranges = egressRangesOf(spec.network);
       await egressGuard.close({ owner: vmId, groupId: confinement.egressGroupOf(vmId), ranges, networkNamespace });

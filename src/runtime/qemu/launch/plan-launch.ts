@@ -34,7 +34,7 @@ import {
 import type { ResumeSource } from "../saved/resume-source.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
-import type { VmNetworkPlan } from "../network/vm-network.ts";
+import { hasOwnNetwork, type VmNetworkPlan } from "../network/vm-network.ts";
 import { hideNesting } from "#model/cluster/processor.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
 
@@ -149,8 +149,8 @@ function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): In
     basePath: request.image.disk?.path,
     tapName: network.tapName,
     bridge: spec.network.kind === "bridge" ? spec.network.bridge : undefined,
-    isInPrivateNetwork: spec.network.kind === "private",
-    isEgressGuarded: hasEgress(request) && host.egressGuard !== undefined,
+    isInPrivateNetwork: network.networkNamespace !== undefined,
+    isEgressGuarded: hasHypervisorEgress(request, host) && host.egressGuard !== undefined,
     egressRanges: egressRangesOf(spec.network),
     groupLimits: planGroupLimits(plan, { cpuLimit: spec.cpuLimit, reservedMemoryBytes: host.reservedMemoryBytes }),
     machine: {
@@ -212,8 +212,9 @@ export function needsUefi({ kernelPath, disk }: MaterializedImage): boolean {
   return kernelPath === undefined && disk?.firmware === "uefi";
 }
 
-export function hasEgress({ spec: { network } }: LaunchRequest): boolean {
-  return network.kind === "user" && network.egress;
+/** QEMU itself opens the guest's connections to the outside. */
+export function hasHypervisorEgress({ spec: { network } }: LaunchRequest, host: OfferingHost): boolean {
+  return network.kind === "user" && network.egress && !hasOwnNetwork(network, host.privateNetworks);
 }
 
 /** A guest with a disk may run cloud-init. Other guests get a seed only if the user gave data for it. */

@@ -204,6 +204,7 @@ function createTransfers(parts: MachineParts): Pick<QemuMachine, "snapshots" | "
   const migration = createGuestMigration({
     ...shared,
     connections: network && createConnectionTransfer({ ...parts, network }),
+    privateNetworks: parts.privateNetworks,
     holdPort: agent.hold,
     readiness: readinessOf(parts.state),
     begin: () => beginMachine(parts),

@@ -7,14 +7,9 @@ import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { type OwnPorts, requireNotReserved } from "#model/cluster/own-ports.ts";
 import { GUEST_MTU_BYTES } from "#model/network/network.ts";
-import type { PublishedPort, VmNetwork } from "#model/vm/vm-network.ts";
-import {
-  type GuestInterfaces,
-  guestMacAddress,
-  type PreparedInterface,
-  TAP_ADDRESS,
-  tapNameOf,
-} from "#network/guest-interface.ts";
+import { findPortForOwnNetwork } from "#model/network/publication.ts";
+import { type PublishedPort, publishedPortsOf, suitsEveryNode, type VmNetwork } from "#model/vm/vm-network.ts";
+import { type GuestInterfaces, guestMacAddress, TAP_ADDRESS, tapNameOf } from "#network/guest-interface.ts";
 import { readHostResolver } from "#network/names/host-resolver.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { readDeviceState } from "#process/jail/own-devices.ts";
@@ -54,8 +49,6 @@ export interface EnsureNetworkOptions {
   readonly signal?: AbortSignal;
 }
 
-// QEMU's user network gives every guest these addresses.
-export const userNetworkAddresses = { guest: "10.0.2.15", gateway: "10.0.2.2", nameServer: "10.0.2.3" };
 const IP_TIMEOUT_MS = 10_000;
 
 const none = { tapName: undefined, publishedPorts: [] };
@@ -69,20 +62,19 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
     case "none":
       return { ...none, network: undefined, needsHostNetwork: false };
     case "user": {
-      requireNotReserved(options.ownPorts, spec.ports);
-      const publishedPorts =
-        options.isArriving === true ? await chooseFreePorts(spec.ports) : await choosePorts(spec.ports);
-      // The kernel may have chosen one. The launch then tries again.
-      requireNotReserved(options.ownPorts, publishedPorts);
-      const forwards = options.isArriving === true ? [] : publishedPorts;
       const names = spec.egress && { searchDomains: readHostResolver().searchDomains };
-      const network = { kind: "user", macAddress, forwards, egress: spec.egress, ...names } as const;
+      const user = { kind: "user", macAddress, forwards: [], egress: spec.egress, ...names } as const;
+      if (hasOwnNetwork(spec, options.privateNetworks)) {
+        const { plan } = await joinPrivateNetwork(tap.interfaceName, options);
+        return { ...plan, network: { ...user, interfaceName: tap.interfaceName } };
+      }
+      const publishedPorts = await chooseForwardedPorts(spec.ports, options);
+      const network = { ...user, forwards: options.isArriving === true ? [] : publishedPorts };
       return { ...none, network, publishedPorts, needsHostNetwork: spec.egress || publishedPorts.length > 0 };
     }
     case "private": {
-      const { namespacePath, lease } = await ensurePrivateTap(tap.interfaceName, options);
-      const network = { ...tap, mtuBytes: GUEST_MTU_BYTES, lease };
-      return { ...none, network, networkNamespace: namespacePath, needsHostNetwork: false };
+      const { plan, lease } = await joinPrivateNetwork(tap.interfaceName, options);
+      return { ...plan, network: { ...tap, mtuBytes: GUEST_MTU_BYTES, lease } };
     }
     case "bridge": {
       await ensureTap(tap.interfaceName, spec.bridge, options);
@@ -90,6 +82,24 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
       return { ...none, network, tapName: tap.interfaceName, needsHostNetwork: true };
     }
   }
+}
+
+/** A private network of the VM's own replaces QEMU's user network, so that its ports answer on every node. */
+export function hasOwnNetwork(spec: VmNetwork, networks: GuestInterfaces | undefined): boolean {
+  return findPortForOwnNetwork(spec) !== undefined && networks?.offersOwnNetworks() === true;
+}
+
+/** QEMU opens these ports itself. */
+async function chooseForwardedPorts(
+  wanted: readonly PublishedPort[],
+  { ownPorts, isArriving, privateNetworks, signal }: EnsureNetworkOptions,
+): Promise<readonly PublishedPort[]> {
+  requireNotReserved(ownPorts, wanted);
+  if (isArriving !== true) await privateNetworks?.waitUntilClosed(wanted, signal);
+  const ports = isArriving === true ? await chooseFreePorts(wanted) : await choosePorts(wanted);
+  // The kernel may have chosen one. The launch then tries again.
+  requireNotReserved(ownPorts, ports);
+  return ports;
 }
 
 /** Replaces 0 by free ports, and checks that all ports are free. */
@@ -167,21 +177,28 @@ async function ensureTap(name: string, bridge: string, options: EnsureNetworkOpt
 }
 
 /** A guest that arrives is connected when it belongs to this node. */
-async function ensurePrivateTap(name: string, options: EnsureNetworkOptions): Promise<PreparedInterface> {
+async function joinPrivateNetwork(name: string, options: EnsureNetworkOptions) {
   const { vmId, privateNetworks, tools, signal = new AbortController().signal } = options;
   if (privateNetworks === undefined) throw new BlixardError("NETWORK_UNAVAILABLE", "this node has no private networks");
   requireTunDevice();
-  const prepared = await privateNetworks.prepare(vmId, signal);
+  const { namespacePath, lease } = await privateNetworks.prepare(vmId, signal);
   try {
     await runCommandOrThrow({
       command: findTool("nsenter", tools),
-      args: [`--net=${prepared.namespacePath}`, "--", findTool("ip", tools), "-batch", "-"],
+      args: [`--net=${namespacePath}`, "--", findTool("ip", tools), "-batch", "-"],
       input: `${commandForTap(name, options)}\n`,
       timeoutMs: IP_TIMEOUT_MS,
     });
     if (options.isBooting === true) await privateNetworks.forgetConnections(vmId);
-    if (options.isArriving !== true) await privateNetworks.connect(vmId);
-    return prepared;
+    const publishedPorts = await chooseFreePorts(
+      publishedPortsOf(options.spec).map((port) => (suitsEveryNode(port) ? { ...port, isOnEveryNode: true } : port)),
+    );
+    requireNotReserved(options.ownPorts, publishedPorts);
+    if (options.isArriving !== true) {
+      await privateNetworks.connect(vmId);
+      await privateNetworks.publish(vmId, publishedPorts, signal);
+    }
+    return { lease, plan: { ...none, publishedPorts, networkNamespace: namespacePath, needsHostNetwork: false } };
   } catch (error) {
     await succeeds(privateNetworks.remove(vmId));
     throw error;

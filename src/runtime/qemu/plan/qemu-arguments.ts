@@ -138,6 +138,12 @@ function networkArguments(plan: QemuPlan): string[] {
   const device = ["-device", `virtio-net-pci,netdev=net0,mac=${network.macAddress}${mtu},romfile=${tap.device}`];
   switch (network.kind) {
     case "user": {
+      if (network.interfaceName !== undefined) {
+        // A saved guest must continue with or without a tap. Headers would give its device more features, and its state
+        // has a section for QEMU's user network, which is connected to nothing here.
+        const unused = ["-netdev", "user,id=unused,restrict=on,ipv6=off"];
+        return ["-netdev", `${tapOf(network.interfaceName)},vnet_hdr=off`, ...unused, ...device];
+      }
       const forwards = network.forwards.map(
         ({ protocol, hostAddress, hostPort, guestPort }) =>
           `,hostfwd=${protocol}:${hostAddress}:${hostPort}-:${guestPort}`,
@@ -148,9 +154,11 @@ function networkArguments(plan: QemuPlan): string[] {
       return ["-netdev", `user,id=net0,restrict=${restrict},ipv6=off${[...search, ...forwards].join("")}`, ...device];
     }
     case "tap":
-      return ["-netdev", `tap,id=net0,ifname=${network.interfaceName},script=no,downscript=no${tap.netdev}`, ...device];
+      return ["-netdev", `${tapOf(network.interfaceName)}${tap.netdev}`, ...device];
   }
 }
+
+const tapOf = (name: string): string => `tap,id=net0,ifname=${name},script=no,downscript=no`;
 
 function guestChannelArguments(plan: QemuPlan): string[] {
   const socket = (id: string): string => `socket,id=${id},fd=${FIRST_DESCRIPTOR + planChannels(plan).indexOf(id)}`;

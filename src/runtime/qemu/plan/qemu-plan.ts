@@ -85,6 +85,8 @@ export type QemuNetwork =
       readonly egress?: boolean;
       /** A guest with egress gets those of the host. */
       readonly searchDomains?: readonly string[];
+      /** This tap leads to a network of the VM's own, which does the work instead of QEMU. */
+      readonly interfaceName?: string;
     }
   | {
       readonly kind: "tap";
@@ -137,6 +139,6 @@ export function descriptorOf(plan: QemuPlan, file: OpenedFile): number {
 /** The devices of the host that QEMU opens. */
 export function planHostDevices(plan: Pick<QemuPlan, "accelerator"> & Partial<QemuPlan>): Device[] {
   const devices: Device[] = plan.accelerator === "kvm" ? ["kvm"] : [];
-  if (plan.network?.kind !== "tap") return devices;
+  if (plan.network?.interfaceName === undefined) return devices;
   return plan.devices?.vhost === true ? [...devices, "net/tun", "vhost-net"] : [...devices, "net/tun"];
 }

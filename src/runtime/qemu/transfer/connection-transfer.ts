@@ -17,8 +17,8 @@ import { type ConnectChannel, CONNECTIONS_CHANNEL } from "../../other-hosts.ts";
 export interface ConnectionTransfer {
   /** Opens the channel early, so that the halted guest does not wait for that. */
   open(connect: ConnectChannel): Disposable & { send(): Promise<void> };
-  /** The other end of `open`. Undefined: this is another channel. */
-  receive(channel: number): Duplex | undefined;
+  /** The other end of `open`. */
+  receive(): Duplex;
   /** Connects the guest to its network. After a failure, the network tries again by itself. */
   arrive(): Promise<void>;
 }
@@ -55,16 +55,7 @@ export function createConnectionTransfer(options: ConnectionTransferOptions): Co
         },
       };
     },
-    receive(wanted) {
-      if (wanted !== CONNECTIONS_CHANNEL) return undefined;
-      const [far, near] = duplexPair();
-      readLines(near, MAXIMUM_BYTES, (line) => {
-        received = line;
-        near.end("\n");
-      });
-      near.on("error", () => undefined);
-      return far;
-    },
+    receive: () => receiveConnections((line) => (received = line)),
     async arrive() {
       await network.connect(vmId, received).catch((error: unknown) => {
         warn("a guest that has arrived could not be connected to its network", error);
@@ -72,4 +63,15 @@ export function createConnectionTransfer(options: ConnectionTransferOptions): Co
       received = undefined;
     },
   };
+}
+
+/** Returns the channel on which the sender writes the connections, and confirms them. */
+export function receiveConnections(onReceived: (line: string) => void): Duplex {
+  const [far, near] = duplexPair();
+  readLines(near, MAXIMUM_BYTES, (line) => {
+    onReceived(line);
+    near.end("\n");
+  });
+  near.on("error", () => undefined);
+  return far;
 }

@@ -2,12 +2,14 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause as wait, succeeds } from "#base/waiting.ts";
+import type { GuestInterfaces } from "#network/guest-interface.ts";
+import { CONNECTIONS_CHANNEL } from "../../other-hosts.ts";
 import type { MachineMigration } from "../../runtime.ts";
 import type { GuestPause } from "../guest/guest-pause.ts";
 import type { QemuDirectory } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import type { ConnectionTransfer } from "./connection-transfer.ts";
+import { type ConnectionTransfer, receiveConnections } from "./connection-transfer.ts";
 import { finishArrival, openArrival } from "./receive-guest.ts";
 import { sendGuest } from "./send-guest.ts";
 import { query } from "../monitor/qmp-query.ts";
@@ -20,6 +22,7 @@ export interface GuestMigrationOptions {
   readonly readiness: { readonly isReady: boolean; readonly bootMs: number };
   /** Only a guest in a private network takes its connections along. */
   readonly connections: ConnectionTransfer | undefined;
+  readonly privateNetworks: GuestInterfaces | undefined;
   /** See `SendGuestOptions`. */
   readonly holdPort: () => Promise<void>;
   /** Starts the virtual CPUs. */
@@ -36,7 +39,7 @@ const EXIT_REPORT_MS = 2_000;
 const ANNOUNCEMENTS = { initial: 50, max: 550, rounds: 5, step: 100 };
 
 export function createGuestMigration(options: GuestMigrationOptions): MachineMigration {
-  const { note, place, execute, pause, readiness, clock, lifetime, warn, connections } = options;
+  const { note, place, execute, pause, readiness, clock, lifetime, warn, connections, privateNetworks } = options;
   const { machine, publishedPorts } = note;
   return {
     get state() {
@@ -66,7 +69,11 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
         throw new BlixardError("HYPERVISOR_FAILED", "the connection to the hypervisor ended during the transfer");
       }
     },
-    openArrival: async (channel) => connections?.receive(channel) ?? openArrival(place.directory),
+    async openArrival(channel) {
+      if (channel !== CONNECTIONS_CHANNEL) return openArrival(place.directory);
+      // The guest may have had a network of its own on the other node, and has none here.
+      return connections?.receive() ?? receiveConnections(() => undefined);
+    },
     async arrive() {
       await Promise.all([finishArrival(place.directory), connections?.arrive()]);
       await options.begin();
@@ -77,7 +84,7 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
       });
     },
     async publishPorts() {
-      if (machine.plan.network?.kind !== "user") return;
+      if (note.isInPrivateNetwork) return privateNetworks?.publish(machine.plan.vmId, publishedPorts, lifetime);
       for (const { protocol, hostAddress, hostPort, guestPort } of publishedPorts) {
         const rule = `hostfwd_add net0 ${protocol}:${hostAddress}:${hostPort}-:${guestPort}`;
         const answer = await execute("human-monitor-command", { "command-line": rule });

@@ -9,6 +9,7 @@ import { formatSocketAddress } from "#base/url-parts.ts";
 import type { PeerMember } from "#model/cluster/consensus.ts";
 import { electionTimers } from "#model/cluster/lease-timing.ts";
 import type { EtcdVersion } from "#model/cluster/etcd-version.ts";
+import { MAXIMUM_OPERATIONS } from "../../kv/key-value-limits.ts";
 import { type PeerListener, peerUrlOf } from "./peer-listener.ts";
 
 export const CLIENT_SOCKET_NAME = "localhost:2379";
@@ -60,6 +61,7 @@ export function planEtcdArguments(options: EtcdArgumentsOptions): string[] {
     "--snapshot-count=10000",
     // Above the client's own limit of 1.5 MiB, so that users see the client's error.
     "--max-request-bytes=2097152",
+    `--max-txn-ops=${MAXIMUM_OPERATIONS}`,
     // Lets our clients detect dead connections sooner.
     "--grpc-keepalive-min-time=1s",
     "--log-outputs=stderr",

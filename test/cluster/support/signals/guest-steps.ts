@@ -7,15 +7,8 @@ import { writeContainerImage } from "#test/support/container-image.ts";
 import { imageTools } from "#test/support/image-files.ts";
 import type { SignalScene, SignalStep } from "./signal-scene.ts";
 import { APPLICATION_SCOPE } from "./signal-watch.ts";
-import { WEB_PORT } from "./start-steps.ts";
 
-export const guestSteps: readonly SignalStep[] = [
-  runContainers,
-  measureGuests,
-  sendFromApplication,
-  usePortOfOtherNode,
-  outliveLifetime,
-];
+export const guestSteps: readonly SignalStep[] = [runContainers, measureGuests, sendFromApplication, outliveLifetime];
 
 async function runContainers({ cluster, watch, blixard }: SignalScene): Promise<void> {
   const { directory } = cluster.machine(1).node;
@@ -81,28 +74,6 @@ async function sendFromApplication({ watch, blixard, inDb }: SignalScene): Promi
     await post(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ scope, spans }] }] }));
     await post("{");
   });
-}
-
-async function usePortOfOtherNode({ cluster, watch }: SignalScene): Promise<void> {
-  const request = () =>
-    cluster
-      .machine(1)
-      .fetch(`http://127.0.0.1:${WEB_PORT}/`)
-      .catch(() => "");
-  const nft = (rules: string) => cluster.network.run(3, findTool("nft", imageTools.tools), rules);
-  await nft(
-    `table inet port { chain output { type filter hook output priority 0; tcp dport ${WEB_PORT} reject with tcp reset; }; }`,
-  );
-  await watch.expect(
-    [
-      "metric blixard.peer.port.count",
-      "metric blixard.peer.port.connection.active",
-      "metric blixard.peer.port.connection.failures",
-      "metric blixard.peer.port.io",
-    ],
-    request,
-  );
-  await nft("delete table inet port");
 }
 
 async function outliveLifetime({ watch, blixard }: SignalScene): Promise<void> {

@@ -15,8 +15,6 @@ import { importDemoImage } from "#test/support/demo-image.ts";
 import { makeCertificate } from "#test/support/web-certificates.ts";
 import type { SignalScene, SignalStep } from "./signal-scene.ts";
 
-export const WEB_PORT = 8080;
-
 export const startSteps: readonly SignalStep[] = [
   createVms,
   scheduleBackups,
@@ -31,7 +29,7 @@ async function createVms({ cluster, watch, blixard, vmWhen }: SignalScene): Prom
   await blixard("network create shop");
   const small = "--image demo --memory 128MiB";
   await blixard("node cordon node-1");
-  await blixard(`vm create web ${small} --publish ${WEB_PORT}:80 --label app=web --constraint machine!=node-2`);
+  await blixard(`vm create web ${small} --publish 8080:80 --label app=web --constraint machine!=node-2`);
   await vmWhen("web", "to be placed", ({ status }) => status?.nodeId === "node-3");
   await blixard("node cordon node-3");
   const disk = "--disk name=data,size=16MiB,persistent --disk-copies 2";

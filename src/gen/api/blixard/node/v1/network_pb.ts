@@ -5,13 +5,15 @@
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import { file_blixard_v1_method_rules } from "../../v1/method_rules_pb.ts";
+import type { PublishedPort } from "../../v1/vm_pb.ts";
+import { file_blixard_v1_vm } from "../../v1/vm_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file blixard/node/v1/network.proto.
  */
 export const file_blixard_node_v1_network: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxItECCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKhAQoLTmV0d29ya1BlZXISDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0SHQoVd2lyZV9ndWFyZF9wdWJsaWNfa2V5GAQgASgJEhcKD3dpcmVfZ3VhcmRfcG9ydBgFIAEoDRISCgppc19oZWFsdGh5GAYgASgIEhYKDmhvc3RfYWRkcmVzc2VzGAcgAygJInEKDU5vZGVBZGRyZXNzZXMSEQoJYWRkcmVzc2VzGAEgAygJEhQKDHR1bm5lbF9wb3J0cxgCIAMoDRI3Cg9yb3V0ZV9saXN0ZW5lcnMYAyADKAsyHi5ibGl4YXJkLm5vZGUudjEuUm91dGVMaXN0ZW5lciI+Cg1Sb3V0ZUxpc3RlbmVyEg4KBnNjaGVtZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0iKAoSUmVhZE5ldHdvcmtSZXF1ZXN0EhIKCm5ldHdvcmtfaWQYASABKAkixwEKE1JlYWROZXR3b3JrUmVzcG9uc2USDwoHcHJlc2VudBgBIAEoCBIQCghwcm9ibGVtcxgCIAMoCRIoCgVmbG93cxgDIAMoCzIZLmJsaXhhcmQubm9kZS52MS5TZWVuRmxvdxIUCgxpc190cnVuY2F0ZWQYBCABKAgSMQoFcGF0aHMYBSADKAsyIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVzcG9uc2USGgoSZmxvYXRpbmdfYWRkcmVzc2VzGAYgAygJIosBCghTZWVuRmxvdxIWCg5zb3VyY2VfYWRkcmVzcxgBIAEoCRIWCg50YXJnZXRfYWRkcmVzcxgCIAEoCRIQCghwcm90b2NvbBgDIAEoCRIMCgRwb3J0GAQgASgNEg8KB3ZlcmRpY3QYBSABKAkSDwoHcGFja2V0cxgGIAEoARINCgVieXRlcxgHIAEoASI3ChBQcm9iZVBhdGhSZXF1ZXN0EhIKCm5ldHdvcmtfaWQYASABKAkSDwoHbm9kZV9pZBgCIAEoCSJEChFQcm9iZVBhdGhSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEg0KBXN0YXRlGAIgASgJEg8KB21lc3NhZ2UYAyABKAkiOwoWUHJvYmVDaGFsbGVuZ2VzUmVxdWVzdBINCgVob3N0cxgBIAMoCRISCgp0aHVtYnByaW50GAIgASgJIjsKF1Byb2JlQ2hhbGxlbmdlc1Jlc3BvbnNlEhQKB3Byb2JsZW0YASABKAlIAIgBAUIKCghfcHJvYmxlbSIvChBQcm9iZVBvcnRSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEgwKBHBvcnQYAiABKA0iIgoRUHJvYmVQb3J0UmVzcG9uc2USDQoFc3RhdGUYASABKAkynAMKEk5vZGVOZXR3b3JrU2VydmljZRJgCgtSZWFkTmV0d29yaxIjLmJsaXhhcmQubm9kZS52MS5SZWFkTmV0d29ya1JlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuUmVhZE5ldHdvcmtSZXNwb25zZSIG+soYAggGEloKCVByb2JlUGF0aBIhLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlc3BvbnNlIgb6yhgCCAYSbAoPUHJvYmVDaGFsbGVuZ2VzEicuYmxpeGFyZC5ub2RlLnYxLlByb2JlQ2hhbGxlbmdlc1JlcXVlc3QaKC5ibGl4YXJkLm5vZGUudjEuUHJvYmVDaGFsbGVuZ2VzUmVzcG9uc2UiBvrKGAIIBhJaCglQcm9iZVBvcnQSIS5ibGl4YXJkLm5vZGUudjEuUHJvYmVQb3J0UmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBvcnRSZXNwb25zZSIG+soYAggGYgZwcm90bzM", [file_blixard_v1_method_rules]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIuMCCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgSEAoIc3RheXNfdXAYDSABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLVAQoLUHVibGljYXRpb24SDQoFdm1faWQYASABKAkSDwoHdm1fbmFtZRgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEhIKCm5ldHdvcmtfaWQYBCABKAkSDwoHbm9kZV9pZBgFIAEoCRIUCgxub2RlX2FkZHJlc3MYBiABKAkSKAoFcG9ydHMYByADKAsyGS5ibGl4YXJkLnYxLlB1Ymxpc2hlZFBvcnQSMAoLb3duX25ldHdvcmsYCCABKAsyGy5ibGl4YXJkLm5vZGUudjEuT3duTmV0d29yayJcCgpPd25OZXR3b3JrEhEKCXR1bm5lbF9pZBgBIAEoDRIOCgZlZ3Jlc3MYAiABKAgSFQoNZWdyZXNzX3JhbmdlcxgDIAMoCRIUCgxpc19lbmNyeXB0ZWQYBCABKAgioQEKC05ldHdvcmtQZWVyEg8KB25vZGVfaWQYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgRwb3J0GAMgASgNEh0KFXdpcmVfZ3VhcmRfcHVibGljX2tleRgEIAEoCRIXCg93aXJlX2d1YXJkX3BvcnQYBSABKA0SEgoKaXNfaGVhbHRoeRgGIAEoCBIWCg5ob3N0X2FkZHJlc3NlcxgHIAMoCSJxCg1Ob2RlQWRkcmVzc2VzEhEKCWFkZHJlc3NlcxgBIAMoCRIUCgx0dW5uZWxfcG9ydHMYAiADKA0SNwoPcm91dGVfbGlzdGVuZXJzGAMgAygLMh4uYmxpeGFyZC5ub2RlLnYxLlJvdXRlTGlzdGVuZXIiPgoNUm91dGVMaXN0ZW5lchIOCgZzY2hlbWUYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgRwb3J0GAMgASgNIigKElJlYWROZXR3b3JrUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJIscBChNSZWFkTmV0d29ya1Jlc3BvbnNlEg8KB3ByZXNlbnQYASABKAgSEAoIcHJvYmxlbXMYAiADKAkSKAoFZmxvd3MYAyADKAsyGS5ibGl4YXJkLm5vZGUudjEuU2VlbkZsb3cSFAoMaXNfdHJ1bmNhdGVkGAQgASgIEjEKBXBhdGhzGAUgAygLMiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlc3BvbnNlEhoKEmZsb2F0aW5nX2FkZHJlc3NlcxgGIAMoCSKLAQoIU2VlbkZsb3cSFgoOc291cmNlX2FkZHJlc3MYASABKAkSFgoOdGFyZ2V0X2FkZHJlc3MYAiABKAkSEAoIcHJvdG9jb2wYAyABKAkSDAoEcG9ydBgEIAEoDRIPCgd2ZXJkaWN0GAUgASgJEg8KB3BhY2tldHMYBiABKAESDQoFYnl0ZXMYByABKAEiNwoQUHJvYmVQYXRoUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkiRAoRUHJvYmVQYXRoUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRINCgVzdGF0ZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIjsKFlByb2JlQ2hhbGxlbmdlc1JlcXVlc3QSDQoFaG9zdHMYASADKAkSEgoKdGh1bWJwcmludBgCIAEoCSI7ChdQcm9iZUNoYWxsZW5nZXNSZXNwb25zZRIUCgdwcm9ibGVtGAEgASgJSACIAQFCCgoIX3Byb2JsZW0iLwoQUHJvYmVQb3J0UmVxdWVzdBINCgV2bV9pZBgBIAEoCRIMCgRwb3J0GAIgASgNIiIKEVByb2JlUG9ydFJlc3BvbnNlEg0KBXN0YXRlGAEgASgJMpwDChJOb2RlTmV0d29ya1NlcnZpY2USYAoLUmVhZE5ldHdvcmsSIy5ibGl4YXJkLm5vZGUudjEuUmVhZE5ldHdvcmtSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVzcG9uc2UiBvrKGAIIBhJaCglQcm9iZVBhdGgSIS5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZSIG+soYAggGEmwKD1Byb2JlQ2hhbGxlbmdlcxInLmJsaXhhcmQubm9kZS52MS5Qcm9iZUNoYWxsZW5nZXNSZXF1ZXN0GiguYmxpeGFyZC5ub2RlLnYxLlByb2JlQ2hhbGxlbmdlc1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQb3J0EiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQb3J0UmVzcG9uc2UiBvrKGAIIBmIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
 
 /**
  * A VM in a network. Nodes get it with the network.
@@ -88,6 +90,13 @@ export type NetworkMember = Message<"blixard.node.v1.NetworkMember"> & {
    * @generated from field: bool has_moved = 12;
    */
   hasMoved: boolean;
+
+  /**
+   * Nobody has asked it to stop. Its guest may still boot.
+   *
+   * @generated from field: bool stays_up = 13;
+   */
+  staysUp: boolean;
 };
 
 /**
@@ -96,6 +105,100 @@ export type NetworkMember = Message<"blixard.node.v1.NetworkMember"> & {
  */
 export const NetworkMemberSchema: GenMessage<NetworkMember> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_network, 0);
+
+/**
+ * The published ports of a VM. Nodes make a service of them, whose only member is the VM.
+ *
+ * @generated from message blixard.node.v1.Publication
+ */
+export type Publication = Message<"blixard.node.v1.Publication"> & {
+  /**
+   * @generated from field: string vm_id = 1;
+   */
+  vmId: string;
+
+  /**
+   * @generated from field: string vm_name = 2;
+   */
+  vmName: string;
+
+  /**
+   * @generated from field: string project = 3;
+   */
+  project: string;
+
+  /**
+   * @generated from field: string network_id = 4;
+   */
+  networkId: string;
+
+  /**
+   * The VM's node, and the address of its tunnel.
+   *
+   * @generated from field: string node_id = 5;
+   */
+  nodeId: string;
+
+  /**
+   * @generated from field: string node_address = 6;
+   */
+  nodeAddress: string;
+
+  /**
+   * The host port is 0 until the node has chosen it.
+   *
+   * @generated from field: repeated blixard.v1.PublishedPort ports = 7;
+   */
+  ports: PublishedPort[];
+
+  /**
+   * Absent: the VM is in a private network.
+   *
+   * @generated from field: blixard.node.v1.OwnNetwork own_network = 8;
+   */
+  ownNetwork?: OwnNetwork | undefined;
+};
+
+/**
+ * Describes the message blixard.node.v1.Publication.
+ * Use `create(PublicationSchema)` to create a new message.
+ */
+export const PublicationSchema: GenMessage<Publication> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 1);
+
+/**
+ * The network of a VM that has asked for the user network. It has the VM's ID.
+ *
+ * @generated from message blixard.node.v1.OwnNetwork
+ */
+export type OwnNetwork = Message<"blixard.node.v1.OwnNetwork"> & {
+  /**
+   * @generated from field: uint32 tunnel_id = 1;
+   */
+  tunnelId: number;
+
+  /**
+   * @generated from field: bool egress = 2;
+   */
+  egress: boolean;
+
+  /**
+   * @generated from field: repeated string egress_ranges = 3;
+   */
+  egressRanges: string[];
+
+  /**
+   * @generated from field: bool is_encrypted = 4;
+   */
+  isEncrypted: boolean;
+};
+
+/**
+ * Describes the message blixard.node.v1.OwnNetwork.
+ * Use `create(OwnNetworkSchema)` to create a new message.
+ */
+export const OwnNetworkSchema: GenMessage<OwnNetwork> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 2);
 
 /**
  * A node that can take part in networks. Every node with a network gets it.
@@ -148,7 +251,7 @@ export type NetworkPeer = Message<"blixard.node.v1.NetworkPeer"> & {
  * Use `create(NetworkPeerSchema)` to create a new message.
  */
 export const NetworkPeerSchema: GenMessage<NetworkPeer> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 1);
+  messageDesc(file_blixard_node_v1_network, 3);
 
 /**
  * Guests with egress must not reach these addresses and ports of a node. Every node gets them.
@@ -179,7 +282,7 @@ export type NodeAddresses = Message<"blixard.node.v1.NodeAddresses"> & {
  * Use `create(NodeAddressesSchema)` to create a new message.
  */
 export const NodeAddressesSchema: GenMessage<NodeAddresses> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 2);
+  messageDesc(file_blixard_node_v1_network, 4);
 
 /**
  * @generated from message blixard.node.v1.RouteListener
@@ -206,7 +309,7 @@ export type RouteListener = Message<"blixard.node.v1.RouteListener"> & {
  * Use `create(RouteListenerSchema)` to create a new message.
  */
 export const RouteListenerSchema: GenMessage<RouteListener> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 3);
+  messageDesc(file_blixard_node_v1_network, 5);
 
 /**
  * @generated from message blixard.node.v1.ReadNetworkRequest
@@ -223,7 +326,7 @@ export type ReadNetworkRequest = Message<"blixard.node.v1.ReadNetworkRequest"> &
  * Use `create(ReadNetworkRequestSchema)` to create a new message.
  */
 export const ReadNetworkRequestSchema: GenMessage<ReadNetworkRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 4);
+  messageDesc(file_blixard_node_v1_network, 6);
 
 /**
  * @generated from message blixard.node.v1.ReadNetworkResponse
@@ -267,7 +370,7 @@ export type ReadNetworkResponse = Message<"blixard.node.v1.ReadNetworkResponse">
  * Use `create(ReadNetworkResponseSchema)` to create a new message.
  */
 export const ReadNetworkResponseSchema: GenMessage<ReadNetworkResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 5);
+  messageDesc(file_blixard_node_v1_network, 7);
 
 /**
  * @generated from message blixard.node.v1.SeenFlow
@@ -314,7 +417,7 @@ export type SeenFlow = Message<"blixard.node.v1.SeenFlow"> & {
  * Use `create(SeenFlowSchema)` to create a new message.
  */
 export const SeenFlowSchema: GenMessage<SeenFlow> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 6);
+  messageDesc(file_blixard_node_v1_network, 8);
 
 /**
  * @generated from message blixard.node.v1.ProbePathRequest
@@ -336,7 +439,7 @@ export type ProbePathRequest = Message<"blixard.node.v1.ProbePathRequest"> & {
  * Use `create(ProbePathRequestSchema)` to create a new message.
  */
 export const ProbePathRequestSchema: GenMessage<ProbePathRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 7);
+  messageDesc(file_blixard_node_v1_network, 9);
 
 /**
  * @generated from message blixard.node.v1.ProbePathResponse
@@ -363,7 +466,7 @@ export type ProbePathResponse = Message<"blixard.node.v1.ProbePathResponse"> & {
  * Use `create(ProbePathResponseSchema)` to create a new message.
  */
 export const ProbePathResponseSchema: GenMessage<ProbePathResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 8);
+  messageDesc(file_blixard_node_v1_network, 10);
 
 /**
  * @generated from message blixard.node.v1.ProbeChallengesRequest
@@ -385,7 +488,7 @@ export type ProbeChallengesRequest = Message<"blixard.node.v1.ProbeChallengesReq
  * Use `create(ProbeChallengesRequestSchema)` to create a new message.
  */
 export const ProbeChallengesRequestSchema: GenMessage<ProbeChallengesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 9);
+  messageDesc(file_blixard_node_v1_network, 11);
 
 /**
  * @generated from message blixard.node.v1.ProbeChallengesResponse
@@ -404,7 +507,7 @@ export type ProbeChallengesResponse = Message<"blixard.node.v1.ProbeChallengesRe
  * Use `create(ProbeChallengesResponseSchema)` to create a new message.
  */
 export const ProbeChallengesResponseSchema: GenMessage<ProbeChallengesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 10);
+  messageDesc(file_blixard_node_v1_network, 12);
 
 /**
  * @generated from message blixard.node.v1.ProbePortRequest
@@ -426,7 +529,7 @@ export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
  * Use `create(ProbePortRequestSchema)` to create a new message.
  */
 export const ProbePortRequestSchema: GenMessage<ProbePortRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 11);
+  messageDesc(file_blixard_node_v1_network, 13);
 
 /**
  * @generated from message blixard.node.v1.ProbePortResponse
@@ -443,7 +546,7 @@ export type ProbePortResponse = Message<"blixard.node.v1.ProbePortResponse"> & {
  * Use `create(ProbePortResponseSchema)` to create a new message.
  */
 export const ProbePortResponseSchema: GenMessage<ProbePortResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 12);
+  messageDesc(file_blixard_node_v1_network, 14);
 
 /**
  * The private networks of the node that is called. src/network/network-plane.ts describes the values.

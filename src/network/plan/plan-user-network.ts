@@ -1,0 +1,14 @@
+/**
+ * Makes a router look like QEMU's user network. Guests have that one's addresses in their settings, and a saved guest may
+ * continue in either. Pure.
+ */
+import type { PrivateNetwork } from "#model/network/network.ts";
+import { userNetworkAddresses } from "#model/vm/vm-network.ts";
+
+/** QEMU's gateway has it. So the ARP cache of a guest that comes from there stays valid. */
+export const USER_GATEWAY_MAC_ADDRESS = "52:55:0a:00:02:02";
+
+/** Returns the other addresses at which the network's gateway answers. */
+export function gatewayAliasesOf({ isUserNetwork }: PrivateNetwork): readonly string[] {
+  return isUserNetwork === true ? [userNetworkAddresses.gateway, userNetworkAddresses.nameServer] : [];
+}
