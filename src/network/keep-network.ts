@@ -154,8 +154,7 @@ export class KeptNetwork {
       this.#wake.wake();
     };
     const paths = watchPaths({ ...options, namespacePath: namespace.path, onChange });
-    const blockedNodeIds = (): ReadonlySet<string> =>
-      new Set(paths.reports.values().flatMap(({ nodeId, state }) => (state === "blocked" ? [nodeId] : [])));
+    const { blockedNodeIds } = paths;
     const router = await openRouter({ ...options, namespace, blockedNodeIds, warn: this.#warn }, isAdopted);
     return { router, paths };
   }
@@ -166,6 +165,7 @@ export class KeptNetwork {
 
   async #pass(signal: AbortSignal, onProgress: () => void): Promise<number> {
     await this.#options.whenFree;
+    if (this.open !== undefined) this.#options.edge?.setBlocked(this.view.network.id, this.open.paths.blockedNodeIds());
     const servedCount = this.#waiting.length;
     try {
       await this.#inOrder(() => this.#checkIfDue().then(() => this.#applyPending()), signal);

@@ -10,6 +10,7 @@ export interface PathWatch {
   start(): void;
   /** The keys are the IDs of nodes. */
   readonly reports: ReadonlyMap<string, PathReport>;
+  blockedNodeIds(): ReadonlySet<string>;
   /** @throws BlixardError NETWORK_UNAVAILABLE, TOOL_FAILED; the signal's reason */
   probe(nodeId: string, signal: AbortSignal): Promise<PathReport>;
   stop(): Promise<void>;
@@ -61,6 +62,8 @@ export function watchPaths({ namespacePath, view, tools, clock, tasks, onChange 
     get reports() {
       return reports;
     },
+    blockedNodeIds: () =>
+      new Set(reports.values().flatMap(({ nodeId, state }) => (state === "blocked" ? [nodeId] : []))),
     async probe(nodeId, signal) {
       const { neighbors, network } = view();
       const target = neighbors.get(nodeId);

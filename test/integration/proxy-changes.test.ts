@@ -255,7 +255,7 @@ describe("bad input for the proxy", { skip: skipWithoutRoot() }, () => {
   });
 
   test("such as a flood of slow requests or idle connections is a counted refusal", async () => {
-    await using scene = await startSites({ maxConnections: 128 });
+    await using scene = await startSites({ maxConnections: 128, threadCount: 1 });
     using flooder = openHttp2("http://web.test");
     const answers: string[] = [];
     const slow = Array.from({ length: 200 }, async (_, index) => {

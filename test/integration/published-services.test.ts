@@ -1,6 +1,9 @@
 /** Clients outside reach services of a private network, with real programs. Namespaces stand in for machines and guests. */
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { readStatistics } from "#network/haproxy/runtime-socket.ts";
+import { proxyStatusDirOf, STATUS_SOCKET_NAME } from "#network/proxy/proxy-status.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
 import { createEdgeScene, type EdgeScene } from "#test/support/edge-scene.ts";
 import { ipIn, type LabNamespace, runIn } from "#test/support/network-lab.ts";
@@ -78,10 +81,17 @@ describe("a published service", { skip: skipWithoutRoot() }, () => {
     await scene.change({ rules: { in: undefined } });
   });
 
-  test("loses no new connection when the node of one of its VMs is silent", async () => {
+  test("loses no new connection when the node of one of its VMs is silent, and leaves that VM out", async () => {
     await setLink(scene.node(2), "nomaster");
     for (let round = 0; round < 10; round++) assert.equal(await ask(scene.node(1).machine.address), "web-1");
+    const socketPath = join(proxyStatusDirOf(scene.node(1).runDir), STATUS_SOCKET_NAME);
+    const becomes = (wanted: string) =>
+      scene.waitFor(`the proxy to call web-2 ${wanted}`, async () =>
+        (await readStatistics(socketPath)).some(({ svname, status }) => svname === "web-2" && status === wanted),
+      );
+    await becomes("MAINT");
     await setLink(scene.node(2), "master lan");
+    await becomes("UP");
   });
 
   test("reports a port that is taken, and gets it when it is free", async () => {

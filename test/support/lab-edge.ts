@@ -55,6 +55,7 @@ export function startLabEdge(machinePath: string, settings: Settings): LabEdge {
     update: (change) => void call("update", change),
     attach: (namespace) => void call("attach", namespace),
     setRunning: (vmId, isRunning) => void call("setRunning", vmId, isRunning),
+    setBlocked: (networkId, nodeIds) => void call("setBlocked", networkId, nodeIds),
     detach: (networkId) => call("detach", networkId),
     listenerState: (port) => call("listenerState", port),
     report: (networkId) => call("report", networkId),

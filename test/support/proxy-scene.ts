@@ -39,7 +39,7 @@ export async function createProxyScene(
   const listenerAt = (hostPort: number) => ({ hostAddress: "127.0.0.1", hostPort });
   const options: Omit<ProxyOptions, keyof EdgeTraffic["ofProxy"]> = {
     ...{ ...telemetry, runDir, tools: labTools, clock: createSystemClock(), ownPorts: [STORE_PORTS], onRestart() {} },
-    settings: { ...LAB_PROXY, http: listenerAt(HTTP_PORT), https: listenerAt(HTTPS_PORT), ...limits },
+    settings: { ...LAB_PROXY, http: listenerAt(HTTP_PORT), https: listenerAt(HTTPS_PORT), threadCount: 2, ...limits },
     links: { hold: async () => ({ namespacePath: OWN_NETWORK, namespaceId: "own", sources }), async release() {} },
     users: openUserIds("networkPrograms", join(runDir, "users")),
     ...more,

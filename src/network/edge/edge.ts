@@ -41,6 +41,8 @@ export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "readTr
   detach(networkId: string): Promise<void>;
   /** Records whether the guest runs on this node. Only then is it checked. */
   setRunning(vmId: string, isRunning: boolean): void;
+  /** No packet of the network reaches these nodes. Idempotent. */
+  setBlocked(networkId: string, nodeIds: ReadonlySet<string>): void;
   report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingAddresses">>;
   /** Returns whether this node accepts clients at a published port. Undefined: it is not wanted, or was not tried yet. */
   listenerState(port: Omit<PublishedPort, "guestPort">): Promise<"open" | { readonly problem: string } | undefined>;
@@ -68,6 +70,7 @@ export function createEdge(options: EdgeOptions): Edge {
   const routes = createNetworkTable<NetworkRoute>();
   const certificates = new Map<string, EdgeCertificate>();
   const peers = new Map<string, NetworkPeer>();
+  const blocked = new Map<string, ReadonlySet<string>>();
   const running = new Set<string>();
   const listeners = new Set<Parameters<Edge["onChecks"]>[0]>();
   const users = openUserIds("networkPrograms", join(options.runDir, "network-users"));
@@ -115,7 +118,9 @@ export function createEdge(options: EdgeOptions): Edge {
       members: members.of(id),
       services: services.of(id),
       routes: routes.of(id),
+      blockedNodeIds: blocked.get(id),
     }));
+  const updateProxy = () => proxy.update(() => ({ networks: listNetworks(), certificates: certificates.values() }));
 
   return {
     update(change: NetworkChange) {
@@ -127,7 +132,7 @@ export function createEdge(options: EdgeOptions): Edge {
       routes.apply(change.routes, isComplete);
       applyChanges(certificates, change.certificates, isComplete);
       holder.update(() => ({ uses: listNetworks().flatMap((each) => planAddressUses(each, options.proxy)), peers }));
-      proxy.update(() => ({ networks: listNetworks(), certificates: certificates.values() }));
+      updateProxy();
       relay.update(() => listNetworks().flatMap(planUdpPorts));
       for (const [vmId, member] of change.members) if (member === undefined) running.delete(vmId);
       checks.update(isComplete || changedServices.length > 0 ? [...running, ...checks.vmIds()] : change.members.keys());
@@ -139,6 +144,7 @@ export function createEdge(options: EdgeOptions): Edge {
       gateways.attach(router);
     },
     async detach(networkId) {
+      blocked.delete(networkId);
       await Promise.all([links.detach(networkId), gateways.detach(networkId)]);
     },
     setRunning(vmId, isRunning) {
@@ -146,6 +152,11 @@ export function createEdge(options: EdgeOptions): Edge {
       else running.delete(vmId);
       // A new daemon learns of its guests before it hears from the cluster. Their checks go on meanwhile.
       if (!isRunning || members.get(vmId) !== undefined) checks.update([vmId]);
+    },
+    setBlocked(networkId, nodeIds) {
+      if (nodeIds.symmetricDifference(blocked.get(networkId) ?? new Set()).size === 0) return;
+      blocked.set(networkId, nodeIds);
+      if (networks.has(networkId)) updateProxy();
     },
     async report(networkId) {
       const report = await holder.report(networkId);

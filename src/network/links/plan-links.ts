@@ -116,4 +116,6 @@ export const edgeSettings: Readonly<Record<string, number | string>> = {
   // Each connection to one port of a VM needs a port here, and would keep it for a minute after its end.
   "ipv4/ip_local_port_range": "1024 65535",
   "ipv4/tcp_tw_reuse": 1,
+  // A connection to the VM of a dead node fails after 25 s instead of 15 minutes, so the proxy can repeat its request.
+  "ipv4/tcp_retries2": 6,
 };

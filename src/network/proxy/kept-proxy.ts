@@ -299,6 +299,7 @@ function fitToHost(settings: ProxySettings, user: JailUser): ProcessSettings {
     ...settings,
     user,
     maxConnections: Math.min(settings.maxConnections, Math.floor((descriptorCount - SPARE_DESCRIPTORS) / 2)),
-    threadCount: Math.min(Math.ceil(availableParallelism() / CORES_PER_THREAD), MAXIMUM_THREADS),
+    threadCount:
+      settings.threadCount ?? Math.min(Math.ceil(availableParallelism() / CORES_PER_THREAD), MAXIMUM_THREADS),
   };
 }

@@ -26,6 +26,8 @@ export interface ProxySettings {
   readonly maxConnections: number;
   /** For each port of a service, per second. */
   readonly maxRequestRate: number;
+  /** Tests set this. By default, it depends on the number of cores. */
+  readonly threadCount?: number;
 }
 
 export interface ProcessSettings extends ProxySettings {

@@ -77,6 +77,7 @@ export interface ProxyObjects {
     readonly members: ReadonlyMap<string, NetworkMember>;
     readonly services: ReadonlyMap<string, NetworkService>;
     readonly routes: ReadonlyMap<string, NetworkRoute>;
+    readonly blockedNodeIds?: ReadonlySet<string> | undefined;
   }>;
   readonly certificates: Iterable<EdgeCertificate>;
 }
@@ -94,7 +95,7 @@ export function planGoal(objects: ProxyObjects): { goal: ProxyGoal; problems: re
     return [];
   }
 
-  for (const { network, members, services, routes } of objects.networks) {
+  for (const { network, members, services, routes, blockedNodeIds } of objects.networks) {
     const accepted = [...routes.values()].flatMap((route) =>
       accept(routeSchema, route, `route ${route.name}`, network.id),
     );
@@ -103,13 +104,16 @@ export function planGoal(objects: ProxyObjects): { goal: ProxyGoal; problems: re
     for (const service of services.values()) {
       const [listeners, itsRoutes = []] = [listenersOf(service), routesByService.get(service.id)];
       if (listeners.length + itsRoutes.length === 0) continue;
+      const ready = [...members.values().filter(({ serviceIds }) => serviceIds.includes(service.id))];
+      // HAProxy notices a dead node only when it connects, and would go on using the connections that it has.
+      const reachable = ready.filter(({ nodeId = "" }) => !blockedNodeIds?.has(nodeId));
       const used = {
         ...service,
         project: network.project,
         networkName: network.name,
         isFloating: [service, ...itsRoutes].some(({ floatingAddress }) => floatingAddress !== undefined),
         listeners,
-        members: [...members.values().filter(({ serviceIds }) => serviceIds.includes(service.id))],
+        members: reachable.length > 0 ? reachable : ready,
       };
       goal.services.push(...accept(serviceSchema, used, `service ${service.name}`, network.id));
     }
