@@ -23,6 +23,7 @@ const ACME_SERVER_DOWN = '[acme]\nagree_to_terms = true\ndirectory_url = "https:
 /** These run long enough to be seen on any machine. Shorter programs are checked when they are seen. */
 const MUST_BE_SEEN = [
   "qemu-system-x86_64 VM",
+  "haproxy network",
   "slirp4netns network",
   "dnsmasq --dhcp-authoritative network",
   "dnsmasq --port=335 network",
@@ -54,6 +55,10 @@ test("every process of a busy node is in the table of the security page, and has
       (await cluster.machine(1).vms()).some(({ diskCopy }) => diskCopy?.state === "complete"),
     );
     await waitFor("the relay of the copy", () => watch.seen.has("copy-relay.js relay") || watch.faults.size > 0);
+    // The table allows HAProxy more while it starts, which one look cannot tell from later.
+    await waitFor("every HAProxy to give up its rights", () =>
+      watch.statusesOf("haproxy").every((status) => /^Uid:(\t[1-9]\d+){4}$[^]*^CapPrm:\t0+$/m.test(status)),
+    );
     assert.deepEqual([...watch.faults], []);
     assert.deepEqual(
       MUST_BE_SEEN.filter((program) => !watch.seen.has(program)),
@@ -73,6 +78,7 @@ async function keepBusy(cluster: TestCluster): Promise<void> {
     "network create shop --egress",
     "service create web --network shop --select app=web --port 80 --check http:/ --publish 0.0.0.0:8080",
     "service create echo --network shop --select app=web --port 7/udp --address 10.77.0.100",
+    "route create web --host web.example.com --service web",
     "volume create data --size 64MiB --copies 2",
     "vm create web --image demo --memory 128MiB --network shop --label app=web --volume data --wait",
     `backup target create nas ${newTargetFolder()} --no-encryption`,
@@ -126,8 +132,13 @@ function watchProcesses(cluster: TestCluster, mark: number) {
     return isMarked(parentPid) ? isOfNode(parentPid) : readProcessStat(parentPid) !== undefined;
   }
 
+  const statusesOf = (name: string): readonly string[] =>
+    readdirSync("/proc")
+      .filter((pid) => readOf(pid, "comm") === `${name}\n` && isOfNode(Number(pid)))
+      .map((pid) => readOf(pid, "status"));
+
   const timer = setInterval(look, LOOK_MS);
-  return { seen, faults, [Symbol.dispose]: () => clearInterval(timer) };
+  return { seen, faults, statusesOf, [Symbol.dispose]: () => clearInterval(timer) };
 }
 
 /** Empty if the process has ended. */
