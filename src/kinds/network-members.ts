@@ -8,7 +8,6 @@ import {
   type NodeAddresses,
   NodeAddressesSchema,
 } from "#gen/api/blixard/node/v1/network_pb.ts";
-import { addIn } from "#base/maps.ts";
 import { healthOf } from "#model/network/service-members.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { Route } from "#gen/api/blixard/v1/route_pb.ts";
@@ -17,6 +16,7 @@ import { addressToNumber } from "#model/address-range.ts";
 import { type ClusterAddresses, floatingPortsOf, hostAddressesOf, type ServedPort } from "#model/network/egress.ts";
 import { PUBLISHER_LABEL } from "#model/network/publication.ts";
 import { ANY_ADDRESS, publishedPortsOf } from "#model/vm/vm-network.ts";
+import type { RouteListener } from "#model/network/network.ts";
 import type { DerivedKind, KindView, ObjectOf } from "./kind.ts";
 import { findPlaceInNetwork } from "./publication.ts";
 import { routeKind, schemesOf } from "./route.ts";
@@ -107,14 +107,20 @@ export function clusterAddressesOf(
 
 /** While no route needs a listener, another program of the host may have its port. */
 function routedPortsOf(nodes: readonly NodeAddresses[], routes: readonly ObjectOf<Route>[]): Iterable<ServedPort> {
-  const floatingByScheme = new Map<string, Set<string>>();
-  for (const { spec } of routes)
-    for (const scheme of spec.disabled ? [] : schemesOf(spec)) addIn(floatingByScheme, scheme, spec.address);
+  const floatingOf = (scheme: RouteListener["scheme"]) =>
+    new Set(
+      routes.filter(({ spec }) => !spec.disabled && schemesOf(spec).includes(scheme)).map(({ spec }) => spec.address),
+    );
+  // A route without a floating address adds an empty text, so only a scheme without routes has an empty set.
+  const floatingByScheme = new Map([
+    ["http", floatingOf("http")],
+    ["https", floatingOf("https")],
+  ]);
   const ports = new Map<string, ServedPort>();
   for (const { addresses, routeListeners } of nodes) {
     for (const { scheme, address: bound, port } of routeListeners) {
       const floating = floatingByScheme.get(scheme);
-      if (floating === undefined || port > 65_535) continue;
+      if (!floating?.size || port > 65_535) continue;
       const own = addresses.filter((address) => bound === ANY_ADDRESS || bound === address);
       for (const address of hostAddressesOf([...own, ...floating]))
         ports.set(`${address}:${port}`, { address, protocol: "tcp", port });

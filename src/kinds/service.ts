@@ -89,7 +89,7 @@ export const serviceKind: Kind<Service> = defineKind({
       ...portLimits,
       title: "Target port",
       summary: "Port of the VMs, if the service has one port",
-      otherwise: "the same",
+      otherwise: "as its ports say",
     }),
     protocol: choiceField({
       title: "Protocol",

@@ -217,20 +217,6 @@ function testTransactions(bench: Bench): void {
     assert.equal(await isEmpty(), true);
   });
 
-  test("a prefix is newer than a revision if any of its keys is", async () => {
-    const prefix = `${freshPrefix()}users/`;
-    const compareWith = (than: bigint) =>
-      bench.store.transact({ compare: [{ kind: "prefixNotNewer", prefix, than }], success: [] });
-    assert.equal((await compareWith(0n)).succeeded, true);
-    await put(`${prefix}a`);
-    const { succeeded, revision } = await compareWith(0n);
-    assert.equal(succeeded, false);
-    await put(prefix.slice(0, -1));
-    assert.equal((await compareWith(revision)).succeeded, true);
-    await put(`${prefix}b`);
-    assert.equal((await compareWith(revision)).succeeded, false);
-  });
-
   test("deleting a prefix deletes exactly the keys below it", async () => {
     const prefix = freshPrefix();
     for (const key of ["a/1", "a/2", "a", "a0", "b/1"]) await put(`${prefix}${key}`);

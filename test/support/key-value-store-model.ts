@@ -107,6 +107,13 @@ function compareCommand(): fc.Arbitrary<(prefix: string, model: StoreModel) => C
       kind: "prefixEmpty",
       prefix: prefix + name,
     })),
+    fc
+      .tuple(fc.constantFrom(...prefixNames), fc.constantFrom(...names))
+      .map(([name, other]) => (prefix: string, model: StoreModel): Compare => ({
+        kind: "prefixNotNewer",
+        prefix: prefix + name,
+        than: model.get(prefix + other)?.modRevision ?? 0n,
+      })),
   );
 }
 

@@ -48,7 +48,7 @@ function networkOptions(describe: Describe) {
       portsOf,
       { short: "p" },
     ),
-    egress: flag("Allow outgoing connections to public addresses. The nodes stay unreachable."),
+    egress: flag("Allow outgoing connections to public addresses. Of the nodes, only routes are reachable."),
     egressRange: repeated(
       "CIDR",
       "Allow egress, also to this private range, or with none to no private range. A range needs the right private-ranges.",

@@ -88,7 +88,7 @@ function judgeProxies(
     return [passed("proxy", `the proxy reports no problem on ${listed(nodes.map(({ nodeId }) => nodeId))}`)];
   return messages
     .slice(0, MAXIMUM_PROBLEMS_SHOWN)
-    .map((message) => ({ stage: "proxy", result: "unknown", message, hint }));
+    .map((message) => ({ stage: "node", result: "unknown", message, hint }));
 }
 
 /** Returns the steps of the target that fares worst. */

@@ -29,7 +29,7 @@ export function planWayOut(
     case "private":
       return blocked(
         "the address is private, and not in an egress range",
-        `With the right private-ranges, allow it: ${commandWith("--egress-range CIDR")}. Nodes stay unreachable.`,
+        `With the right private-ranges, allow it: ${commandWith("--egress-range CIDR")}. Of a node, it opens only the routes.`,
       );
     case "node":
       return blocked(

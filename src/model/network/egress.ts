@@ -21,7 +21,7 @@ export interface ClusterAddresses {
   readonly nodeAddresses: readonly string[];
   /** UDP. */
   readonly tunnelPorts: readonly number[];
-  /** Services and routes answer here, so these ports count like those of any machine. Their addresses' others do not. */
+  /** Services and routes answer here, so these ports count like those of any machine. Other ports there are closed. */
   readonly servedPorts: readonly ServedPort[];
 }
 

@@ -100,3 +100,17 @@ test("only independent transactions are joined, in their order and within the st
     }),
   );
 });
+
+test("a transaction that compares a prefix is not grouped with an earlier write under it", () => {
+  const claim = (prefix: string, holder: string) =>
+    ({
+      transaction: {
+        compare: [{ kind: "prefixNotNewer", prefix, than: 0n }],
+        success: [{ kind: "put", key: `${prefix}${holder}`, value: new Uint8Array() }],
+      },
+    }) as const;
+  assert.deepEqual(
+    planGroups([claim("80/", "a"), claim("81/", "b"), claim("80/", "c")]).map(({ length }) => length),
+    [2, 1],
+  );
+});

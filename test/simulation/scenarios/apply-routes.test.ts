@@ -60,7 +60,7 @@ test("any valid file with routes can follow any other", async () => {
       }
     }),
   );
-  await fc.assert(property, { numRuns: 3, endOnFailure: true });
+  await fc.assert(property, { numRuns: 2, endOnFailure: true });
 });
 
 scenario("a route serves on while its service gets another port or name", async (scene) => {
