@@ -134,7 +134,7 @@ export function createAgent(options: AgentOptions): Agent {
     peerNodes: options.peerNodes,
     openGuestEndpoint: options.openGuestEndpoint,
     logs,
-    services: options.services ?? { checksOf: () => undefined, leave: () => Promise.resolve() },
+    services: options.services ?? { checksOf: () => undefined, drainOf: () => Promise.resolve(undefined) },
     reporter,
     clock,
     newInstanceId: options.newInstanceId,

@@ -45,7 +45,10 @@ import type { LogLevel, Telemetry } from "#telemetry/port.ts";
 export interface NodePorts extends MachinePorts {
   readonly guests: Guests;
   readonly usage: UsageReader;
-  readonly localPlane: Pick<NetworkPlane, "inspect" | "probePath" | "probePort" | "probeChallenges" | "readTraffic">;
+  readonly localPlane: Pick<
+    NetworkPlane,
+    "inspect" | "probePath" | "probePort" | "probeChallenges" | "readTraffic" | "usesOf"
+  >;
   readonly localBackups: NodeBackups;
   readonly logLevel: { logLevel(): LogLevel; setLogLevel(level: LogLevel): void };
   /** Yields each result, and a summary at the end. @throws BlixardError TOO_MANY_REQUESTS while another diagnosis runs */

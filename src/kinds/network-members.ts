@@ -56,7 +56,7 @@ export const memberKind: DerivedKind<NetworkMember> = {
 export const peerKind: DerivedKind<NetworkPeer> = {
   name: "network-peer",
   schema: NetworkPeerSchema,
-  deriveFromNode({ id: nodeId, addresses, tunnel, alive, draining, removed }) {
+  deriveFromNode({ id: nodeId, addresses, apiAddress, tunnel, alive, draining, removed }) {
     if (tunnel === undefined || removed) return undefined;
     const { address, port, wireGuard } = tunnel;
     return create(NetworkPeerSchema, {
@@ -65,6 +65,7 @@ export const peerKind: DerivedKind<NetworkPeer> = {
       port,
       wireGuardPublicKey: wireGuard?.publicKey ?? "",
       wireGuardPort: wireGuard?.port ?? 0,
+      apiAddress: alive ? (apiAddress ?? "") : "",
       isHealthy: alive && !draining,
       hostAddresses: hostAddressesOf(addresses),
     });

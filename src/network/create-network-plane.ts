@@ -171,6 +171,13 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       networkOf(vmId)?.probePort(vmId, { port, keepsTrying: false }, signal) ?? "silent",
     probeChallenges: (challenges, signal) => probeChallenges(options.httpAddress, challenges, signal),
     readTraffic: (serviceId, historyMs) => edge?.readTraffic(serviceId, historyMs),
+    async usesOf(vmId, homeId) {
+      // The kernel and the proxy go on with what an earlier daemon has told them.
+      if (!hasHeardFromCluster || isStopping) throw new BlixardError("NETWORK_UNAVAILABLE", `${nodeId} is restarting`);
+      const [member, network] = [state.member(vmId), networkOf(vmId)];
+      const isOfCaller = member !== undefined && [member.nodeId, member.nextNodeId].includes(homeId);
+      return isOfCaller && network !== undefined ? network.usesOf(member) : { isMember: false, inProgress: 0 };
+    },
     async stop() {
       isStopping = true;
       for (const network of networks.values()) if (hasHeardFromCluster && isUnused(network)) remove(network);

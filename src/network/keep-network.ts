@@ -8,6 +8,8 @@ import { BlixardError, messageWithHint } from "#base/errors.ts";
 import { createQueue } from "#base/slots.ts";
 import type { Repetition } from "#base/tasks.ts";
 import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
+import type { NetworkMember } from "#model/network/network.ts";
+import { drainTimeoutOf } from "#model/network/service-members.ts";
 import { type PortProbe, probePort } from "./checks/probe-port.ts";
 import { tapNameOf } from "./guest-interface.ts";
 import {
@@ -18,12 +20,13 @@ import {
 } from "./host/kept-namespace.ts";
 import type { Edge } from "./edge/edge.ts";
 import type { NetworkHost } from "./host/network-tools.ts";
-import type { PathReport, PortState } from "./network-plane.ts";
+import type { MemberUses, PathReport, PortState } from "./network-plane.ts";
 import { pathOfNetwork, removeNetworkRecord, writeNetworkRecord } from "./network-records.ts";
 import type { NetworkView } from "./plan/network-state.ts";
 import { TUNNEL } from "./plan/plan-filter.ts";
 import { readLinks, readRouter, type RouterReading } from "./router/read-router.ts";
 import { findDamage, openRouter, type Router, type RouterOptions, syncRouter, updateRouter } from "./router/router.ts";
+import { countServiceConnections } from "./router/service-connections.ts";
 import { type PathWatch, watchPaths } from "./watch-paths.ts";
 
 interface OpenNetwork {
@@ -129,6 +132,16 @@ export class KeptNetwork {
     return probePort(router.namespace.path, { ...probe, address }, this.#options.tools, both);
   }
 
+  /** @throws BlixardError NETWORK_UNAVAILABLE, TOOL_FAILED */
+  async usesOf(member: NetworkMember): Promise<MemberUses> {
+    if (member.serviceIds.length > 0) return { isMember: true, inProgress: 0 };
+    const [ofProxy, ofGuests] = await Promise.all([
+      this.#options.edge?.usesOf(member.networkId, member.address),
+      this.settled().then(() => this.#countConnectionsTo(member)),
+    ]);
+    return { isMember: ofProxy?.isMember ?? false, inProgress: (ofProxy?.inProgress ?? 0) + ofGuests };
+  }
+
   /** The namespace stays, and its traffic goes on. */
   async letGo(): Promise<void> {
     await this.#stop();
@@ -145,6 +158,17 @@ export class KeptNetwork {
 
   readonly #say = (message: string): string => `network ${this.view.network.name}: ${message}`;
   readonly #warn = (message: string, error?: unknown): void => this.#options.logger.warn(this.#say(message), {}, error);
+
+  async #countConnectionsTo(member: NetworkMember): Promise<number> {
+    const { open, problem, view } = this;
+    if (open === undefined || open.router.taps.size === 0) return 0;
+    if (problem !== undefined) throw new BlixardError("NETWORK_UNAVAILABLE", this.#say(problem));
+    return countServiceConnections(
+      open.router.namespace,
+      member.address,
+      drainTimeoutOf(view.services.values(), member),
+    );
+  }
 
   async #openIn(namespace: KeptNamespace, isAdopted: boolean): Promise<OpenNetwork> {
     const options = { ...this.#options, view: () => this.view };

@@ -37,6 +37,12 @@ export interface NetworkPlane {
   probeChallenges(challenges: Challenges, signal: AbortSignal): Promise<string | undefined>;
   /** Returns what this node's proxy has counted. Undefined: it does not have the service. */
   readTraffic(serviceId: string, historyMs: number): ServiceTraffic | undefined;
+  /**
+   * Tells what this node still sends to a VM of any node. Waits for earlier changes.
+   * @param homeId the node that asks. It learns nothing about the VMs of others
+   * @throws BlixardError NETWORK_UNAVAILABLE or TOOL_FAILED if this node cannot tell
+   */
+  usesOf(vmId: string, homeId: string): Promise<MemberUses>;
   /** The runtime connects its guests through this. */
   readonly guests: GuestInterfaces;
   /** Stops following. Traffic goes on. */
@@ -104,6 +110,13 @@ export interface Challenges {
   readonly hosts: readonly string[];
   /** See `EdgeCertificate.challengeThumbprint`. */
   readonly thumbprint: string;
+}
+
+export interface MemberUses {
+  /** The VM may still get new requests or connections of a service. */
+  readonly isMember: boolean;
+  /** The number of requests and TCP connections that it has got through services, and that have not ended. */
+  readonly inProgress: number;
 }
 
 /** `silent`: the guest neither accepts nor refuses the connection. */

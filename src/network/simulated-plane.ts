@@ -43,6 +43,10 @@ export function createSimulatedPlane(nodeId: string, endpoint: TunnelEndpoint): 
       return hosts.every((host) => known.includes(host)) ? undefined : "it does not have the certificate yet";
     },
     readTraffic: () => undefined,
+    async usesOf(vmId, homeId) {
+      const member = state.member(vmId);
+      return { isMember: member?.nodeId === homeId && member.serviceIds.length > 0, inProgress: 0 };
+    },
     stop: () => Promise.resolve(),
   };
 }

@@ -1,7 +1,8 @@
 /** The data planes of all nodes: this node's own, or a call to another node. */
 import type { Client } from "@connectrpc/connect";
-import type { NodeNetworkService, ProbePathResponse } from "#gen/api/blixard/node/v1/network_pb.ts";
-import type { NetworkFlow, NetworkPlane, NodePlanes, PathReport } from "#network/network-plane.ts";
+import { NodeNetworkService, type ProbePathResponse } from "#gen/api/blixard/node/v1/network_pb.ts";
+import type { MemberUses, NetworkFlow, NetworkPlane, NodePlanes, PathReport } from "#network/network-plane.ts";
+import type { PeerConnections } from "./peer-connections.ts";
 
 /** A probe that gets no answer takes a few seconds. */
 const timeoutMs = 8_000;
@@ -33,6 +34,12 @@ export function createClusterNetworks(
       return state === "listening" || state === "refused" ? state : "silent";
     },
   };
+}
+
+/** Asks other nodes what they still send to a VM of this one. */
+export function createUsesReader(peers: PeerConnections) {
+  return (address: string, vmId: string, signal: AbortSignal): Promise<MemberUses> =>
+    peers.client(NodeNetworkService, address).readMemberUses({ vmId }, { signal, timeoutMs });
 }
 
 function pathFromMessage({ nodeId, state, message }: ProbePathResponse): PathReport {

@@ -154,7 +154,9 @@ describe("a route", () => {
     objects.start();
     context.after(() => objects.stop());
     void delivery.follow(context.signal);
-    void createNodeNetworks({ nodeId: "node-3", plane, objects, clock }).follow(context.signal);
+    void createNodeNetworks({ askPeer: () => assert.fail(), nodeId: "node-3", plane, objects, clock }).follow(
+      context.signal,
+    );
     const served = () =>
       [...api.cache.snapshot().objects(networkKind)]
         .flatMap(({ metadata }) => state.view(metadata.id) ?? [])

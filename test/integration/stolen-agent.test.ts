@@ -47,6 +47,7 @@ const OPEN_METHODS = {
     "ListImages",
     "WatchObjects",
   ],
+  NodeNetworkService: ["ReadMemberUses"],
   MachineService: ["Ping", "AppendLog", "ReceiveGuest", "ReadChunk"],
 };
 

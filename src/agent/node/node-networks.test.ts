@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
-import { setImmediate } from "node:timers/promises";
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { NetworkMemberSchema } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { ServiceSchema, type ServiceSpecSchema } from "#gen/api/blixard/v1/service_pb.ts";
@@ -34,8 +33,12 @@ function prepare(context: TestContext) {
   const { tasks } = createMemoryTelemetry();
   const objects = followObjects({ controlPlane: { watchObjects: () => readable }, clock, random: () => 0, tasks });
   let next = Promise.withResolvers<NetworkChange>();
-  const plane = { update: (change: NetworkChange) => next.resolve(change), onChecks: () => new DisposableStack() };
-  const networks = createNodeNetworks({ nodeId: "node-1", plane, objects, clock });
+  const plane = {
+    update: (change: NetworkChange) => next.resolve(change),
+    onChecks: () => new DisposableStack(),
+    usesOf: () => assert.fail(),
+  };
+  const networks = createNodeNetworks({ nodeId: "node-1", plane, objects, clock, askPeer: () => assert.fail() });
   objects.start();
   void networks.follow(context.signal);
   context.after(() => Promise.all([objects.stop(), writer.close()]));
@@ -45,7 +48,7 @@ function prepare(context: TestContext) {
     await writer.write({ isSnapshot: false, objects: delivered });
     return Object.fromEntries([...(await next.promise).members].map(([id, each]) => [id, each?.serviceIds.join()]));
   }
-  return { clock, networks, deliver };
+  return { deliver };
 }
 
 test("when a service changes, the plane hears of exactly the VMs that join or leave it", async (context) => {
@@ -63,20 +66,4 @@ test("a VM that has moved stays in its service until its check fails on the new 
     a: "web",
   });
   assert.deepEqual(await deliver(member("a", { hasMoved: true, failingServiceIds: ["web"] })), { a: "" });
-});
-
-test("a guest is stopped a second after it has left its services, and at once if it had none", async (context) => {
-  const { clock, networks, deliver } = prepare(context);
-  await deliver(service({ select: ["app=web"] }), member("a"), member("cut-off"), member("db", { labels: {} }));
-  await networks.leave("db");
-  const leftAtMs = new Map<string, number>();
-  const startMs = clock.monotonicMs();
-  for (const id of ["a", "cut-off"])
-    void networks.leave(id).then(() => leftAtMs.set(id, clock.monotonicMs() - startMs));
-  for (let elapsedMs = 0; leftAtMs.size < 2; elapsedMs += 50) {
-    if (elapsedMs === 500) await deliver(member("a", { isReady: false }));
-    await clock.advance(50);
-    await setImmediate();
-  }
-  assert.deepEqual(Object.fromEntries(leftAtMs), { a: 1_500, "cut-off": 3_000 });
 });

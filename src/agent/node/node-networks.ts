@@ -10,7 +10,6 @@ import type {
   Publication,
 } from "#gen/api/blixard/node/v1/network_pb.ts";
 import type { Clock } from "#base/clock.ts";
-import { pause } from "#base/waiting.ts";
 import { certificateKind, certificateOf } from "#kinds/certificate.ts";
 import { networkKind, networkOf } from "#kinds/network.ts";
 import { clusterAddressesOf, memberKind, nodeAddressesKind, peerKind } from "#kinds/network-members.ts";
@@ -23,19 +22,15 @@ import type { NetworkMember, NetworkPeer, NetworkRoute, NetworkService } from "#
 import { serves } from "#model/network/service-members.ts";
 import { qualifiedName } from "#model/project.ts";
 import type { VmCheck } from "#model/vm/vm.ts";
-import type { Changed, NetworkChange, NetworkPlane } from "#network/network-plane.ts";
+import type { Changed, MemberUses, NetworkChange, NetworkPlane } from "#network/network-plane.ts";
+import { createMemberDrains, type MemberDrains } from "./drain-members.ts";
 import { changesOf, type NodeObjects, type ObjectChange } from "./node-objects.ts";
 
 /** The part that the VMs of this node have in services. */
-export interface NodeServices {
+export interface NodeServices extends Pick<MemberDrains, "drainOf"> {
   /** Undefined: no check has reported since the daemon started. */
   checksOf(vmId: string): readonly VmCheck[] | undefined;
   onChecks(listener: (vmId: string, checks: readonly VmCheck[]) => void): void;
-  /**
-   * Resolves when a guest that is about to stop gets no new connections, and has had a moment to answer the last ones.
-   * It does not wait long for a cluster that does not answer.
-   */
-  leave(vmId: string, signal?: AbortSignal): Promise<void>;
 }
 
 export interface NodeNetworks extends NodeServices {
@@ -45,24 +40,28 @@ export interface NodeNetworks extends NodeServices {
 
 export interface NodeNetworksOptions {
   readonly nodeId: string;
-  readonly plane: Pick<NetworkPlane, "update" | "onChecks">;
+  readonly plane: Pick<NetworkPlane, "update" | "onChecks" | "usesOf">;
   readonly objects: Pick<NodeObjects, "list" | "subscribe">;
   readonly clock: Clock;
+  /** Calls `usesOf` of the plane of another node. */
+  askPeer(apiAddress: string, vmId: string, signal: AbortSignal): Promise<MemberUses>;
 }
 
-/** Other nodes hear of a change at about the same time as this one, and requests that they have sent are on their way. */
-const LEAVING_GRACE_MS = 1_000;
-const MAXIMUM_LEAVING_MS = 3_000;
-const POLL_MS = 50;
-
-export function createNodeNetworks({ nodeId, plane, objects, clock }: NodeNetworksOptions): NodeNetworks {
+export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: NodeNetworksOptions): NodeNetworks {
   let servicesByNetwork = new Map<string, NetworkService[]>();
   /** The services of each member, as the plane has them. Members without any have no entry. */
   const servedIds = new Map<string, string>();
-  /** Records when each VM of this node left its last service. */
-  const leftAtMs = new Map<string, number>();
   const checks = new Map<string, readonly VmCheck[]>();
   const listeners = new Set<Parameters<NodeServices["onChecks"]>[0]>();
+  const drains = createMemberDrains({
+    nodeId,
+    clock,
+    async askNode(id, vmId, signal) {
+      if (id === nodeId) return plane.usesOf(vmId, nodeId);
+      const { apiAddress = "" } = objects.list(peerKind).get(id) ?? {};
+      return apiAddress === "" ? undefined : askPeer(apiAddress, vmId, signal);
+    },
+  });
 
   plane.onChecks((vmId, results) => {
     const known = objects.list(serviceKind);
@@ -111,28 +110,23 @@ export function createNodeNetworks({ nodeId, plane, objects, clock }: NodeNetwor
   }
 
   function noteServices(vmId: string, member: NetworkMember | undefined): void {
-    const isHere = member?.nodeId === nodeId;
     if (member !== undefined && member.serviceIds.length > 0) servedIds.set(vmId, member.serviceIds.join());
-    else if (servedIds.delete(vmId) && isHere) leftAtMs.set(vmId, clock.monotonicMs());
-    if (!isHere) leftAtMs.delete(vmId);
+    else servedIds.delete(vmId);
   }
 
   return {
     async follow(signal) {
       let isComplete = true;
       for await (const changes of objects.subscribe(signal)) {
-        plane.update(translate(changes, isComplete));
+        const change = translate(changes, isComplete);
+        plane.update(change);
+        drains.update(change);
         isComplete = false;
       }
     },
     checksOf: (vmId) => checks.get(vmId),
     onChecks: (listener) => void listeners.add(listener),
-    async leave(vmId, signal) {
-      const untilMs = clock.monotonicMs() + MAXIMUM_LEAVING_MS;
-      while (servedIds.has(vmId) && clock.monotonicMs() < untilMs) if (!(await pause(clock, POLL_MS, signal))) return;
-      const restMs = (leftAtMs.get(vmId) ?? -Infinity) + LEAVING_GRACE_MS - clock.monotonicMs();
-      if (restMs > 0) await pause(clock, restMs, signal);
-    },
+    drainOf: drains.drainOf,
   };
 }
 

@@ -342,6 +342,14 @@ describe("a VM's plan", () => {
     assert.equal(supersedes(goal({ desiredState: "deleted" }), stop), false);
     assert.equal(supersedes(goal({ desiredState: "running", force: true }), stop), false);
     assert.equal(supersedes({ kind: "orphaned" }, stop), false);
-    assert.equal(supersedes(goal({ desiredState: "deleted", force: true }), { kind: "pause" }), false);
+    assert.equal(supersedes(goal({ desiredState: "deleted", force: true }), { kind: "resume" }), false);
+    for (const [kind, desiredState] of [
+      ["pause", "paused"],
+      ["suspend", "stopped"],
+    ] as const) {
+      assert.equal(supersedes(goal({ desiredState }), { kind }), false);
+      assert.equal(supersedes(goal({ desiredState: "running" }), { kind }), true);
+      assert.equal(supersedes(goal({ desiredState: "stopped", force: true }), { kind }), true);
+    }
   });
 });

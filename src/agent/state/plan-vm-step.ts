@@ -84,7 +84,8 @@ export function planVmStep(goal: VmGoal, observed: VmObservation, nowMs: number)
 
 /**
  * Returns whether a new goal interrupts the current step. A launch is cancelled if the VM should no longer run. A user
- * can force a graceful stop. Waiting for a volume gives way to any request. All other steps are completed first.
+ * can force a graceful stop. Waiting for a volume gives way to any request. A pause or a suspension can be called off
+ * while its guest is drained. All other steps are completed first.
  */
 export function supersedes(goal: VmGoal, underWay: VmAction): boolean {
   const wantsMachine = goal.kind === "assigned" && wantsGuest(goal.assignment);
@@ -93,7 +94,11 @@ export function supersedes(goal: VmGoal, underWay: VmAction): boolean {
   if (underWay.kind === "migrate") return !wantsMachine || !isSender(goal.assignment);
   if (underWay.kind === "receive") return goal.kind === "orphaned" || goal.assignment.role !== "receiver";
   if (underWay.kind === "keep_copy") return goal.kind === "orphaned" || !keepsCopy(goal.assignment);
-  return underWay.kind === "stop" && goal.kind === "assigned" && goal.assignment.force && !wantsMachine;
+  if (goal.kind === "orphaned") return false;
+  const { desiredState, force } = goal.assignment;
+  if (underWay.kind === "pause") return desiredState !== "paused";
+  if (underWay.kind === "suspend") return wantsMachine || force;
+  return underWay.kind === "stop" && force && !wantsMachine;
 }
 
 function wantsGuest({ role, desiredState }: VmAssignment): boolean {

@@ -8,7 +8,7 @@ import { defaultRestartLimits } from "#model/vm/restart-policy.ts";
 import { isOutdated } from "#model/vm/vm-placement.ts";
 import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
-import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
+import { DRAINING, type VmAssignment, type VmState, type VmStatus } from "#model/vm/vm.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { endedAt, guestEnded } from "./guest-end.ts";
 import {
@@ -70,8 +70,9 @@ function fromStatus(status: VmStatus, assignment: VmAssignment, now: Moment): Vm
   return {
     ...newObservation(status.stateTimeMs),
     state: status.state === "pending" || status.state === "lost" ? "scheduled" : status.state,
-    reason: status.reason,
-    message: status.message,
+    // The request for which it was drained may have been withdrawn since.
+    reason: status.reason === DRAINING ? "adopted" : status.reason,
+    message: status.reason === DRAINING ? "found running after a restart of the node" : status.message,
     observedGeneration: status.observedGeneration,
     observedRestartGeneration: status.observedRestartGeneration,
     settledGeneration: settled ? status.observedGeneration : Math.max(0, status.observedGeneration - 1),

@@ -31,6 +31,7 @@ import { copyUnusable } from "../state/copy-observation.ts";
 import { areDisksMade, markDisksAsMade, markDisksAsRun } from "./claim-disks.ts";
 import { chooseDisks, followDiskSets, keepCopy, removeVm, useOwnDisks } from "./disk-steps.ts";
 import { awaitsVolume, volumeReportsOf, WAITING_FOR_VOLUME, withMachineVolumes } from "../state/volume-observation.ts";
+import { drainGuest } from "./drain-step.ts";
 import { followVolumes } from "./volume-steps.ts";
 
 /** @param superseded aborted when the VM should do something else */
@@ -49,9 +50,9 @@ export async function executeStep(
     case "give_up":
       return giveUp(context);
     case "pause":
-      return pause(context, order);
+      return pause(context, order, superseded);
     case "suspend":
-      return suspend(context, order);
+      return suspend(context, order, superseded);
     case "resume":
       return resume(context, order);
     case "keep_copy":
@@ -135,13 +136,15 @@ function launchFailed({ vm, environment }: StepContext, assignment: VmAssignment
 }
 
 async function stop(
-  { vm, environment }: StepContext,
+  context: StepContext,
   order: StepOrder,
   step: Extract<VmAction, { kind: "stop" }>,
   superseded: AbortSignal,
 ): Promise<void> {
+  const { vm, environment } = context;
   const target = machineOf(vm);
   vm.observe(stopBegan(vm.life.observed, order.assignment, step.purpose, environment.clock.now()));
+  if (!step.force && !(await drainGuest(context, order, superseded))) return;
   vm.machineEnded(target, await unlessStopped(vm, stopMachine(environment, order, target, step, superseded)));
 }
 
@@ -154,17 +157,22 @@ async function giveUp({ vm, environment }: StepContext): Promise<void> {
   vm.onMachineEvent(target, { kind: "ready", source, boot: undefined, timeMs: environment.clock.now() });
 }
 
-async function pause({ vm, environment }: StepContext, order: StepOrder): Promise<void> {
+async function pause(context: StepContext, order: StepOrder, superseded: AbortSignal): Promise<void> {
+  const { vm, environment } = context;
   vm.observe(acknowledge(vm.life.observed, order.assignment));
+  if (!(await drainGuest(context, order, superseded))) return;
   await unlessStopped(vm, pauseMachine(environment, order, machineOf(vm)));
   vm.observe(machinePaused(vm.life.observed, environment.clock.now()));
 }
 
-async function suspend({ vm, environment, signals }: StepContext, order: StepOrder): Promise<void> {
+async function suspend(context: StepContext, order: StepOrder, superseded: AbortSignal): Promise<void> {
+  const { vm, environment, signals } = context;
   const { clock } = environment;
   const { assignment } = order;
   const target = machineOf(vm);
   vm.observe(acknowledge(vm.life.observed, assignment));
+  // A guest whose memory is saved already is halted, and its step only has to be completed.
+  if (vm.life.observed.state !== "stopping" && !(await drainGuest(context, order, superseded))) return;
   const reason = "the VM was suspended";
   const saving = vm.copier.without(reason, () => {
     signals.guest.halted(reason, assignment.cause, clock.now());

@@ -126,7 +126,6 @@ export async function stopMachine(
       "blixard.vm.state_reason": `${purpose}_requested`,
     });
     if (!force) hurry.addEventListener("abort", kill, { once: true });
-    if (!force) await environment.services.leave(vmId, hurry);
     const { forced, exit } = await machine.shutdown({ timeoutMs, force });
     span.setAttributes({ "blixard.vm.stop_forced": forced || hurry.aborted, "blixard.vm.exit_cause": exit.cause });
     return exit;
@@ -135,19 +134,13 @@ export async function stopMachine(
 
 export async function pauseMachine(environment: VmEnvironment, order: StepOrder, machine: Machine): Promise<void> {
   const { tracing } = environment.vmTelemetry.telemetry;
-  await tracing.span(vmPause, spanOf(environment, order), async () => {
-    await environment.services.leave(machine.vmId);
-    await machine.pause();
-  });
+  await tracing.span(vmPause, spanOf(environment, order), () => machine.pause());
 }
 
 /** The guest is halted after that. */
 export async function suspendMachine(environment: VmEnvironment, order: StepOrder, machine: Machine): Promise<void> {
   const { tracing } = environment.vmTelemetry.telemetry;
-  await tracing.span(vmSuspend, spanOf(environment, order), async () => {
-    await environment.services.leave(machine.vmId);
-    await environment.runtime.suspend(machine.vmId);
-  });
+  await tracing.span(vmSuspend, spanOf(environment, order), () => environment.runtime.suspend(machine.vmId));
 }
 
 export async function resumeMachine(environment: VmEnvironment, order: StepOrder, machine: Machine): Promise<void> {
@@ -187,7 +180,7 @@ function migrationSpanOf(environment: VmEnvironment, order: StepOrder) {
   return { ...span, parent: (migration ?? arrival?.migration)?.trace ?? parent };
 }
 
-function spanOf({ vmTelemetry }: VmEnvironment, { assignment, trace }: StepOrder) {
+export function spanOf({ vmTelemetry }: VmEnvironment, { assignment, trace }: StepOrder) {
   const { operationId, parent, links } = trace;
   return {
     attributes: {

@@ -22,7 +22,7 @@ export interface VmEnvironment extends Pick<GuestSignalsEnvironment, "openGuestE
   readonly changeVolume: ControlPlane["changeVolume"];
   readonly peerNodes: PeerNodes;
   readonly logs: Pick<LogCourier, "leave">;
-  readonly services: Pick<NodeServices, "checksOf" | "leave">;
+  readonly services: Pick<NodeServices, "checksOf" | "drainOf">;
   readonly reporter: StatusReporter;
   readonly clock: Clock;
   /** A new ID for each run of a guest. */

@@ -18,6 +18,7 @@ import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import type { NetworkReport } from "#network/network-plane.ts";
 import { findVm } from "#store/cache/find.ts";
 import { mapModel } from "#wire/mapping.ts";
+import { callingNode } from "../call/call.ts";
 import type { NodePorts, ServerPorts } from "../ports.ts";
 
 type Inspection = Awaited<ReturnType<typeof inspectNetwork>>;
@@ -92,6 +93,7 @@ export function createNodeNetworkHandler({ localPlane }: NodePorts): ServiceImpl
     probeChallenges: async ({ hosts, thumbprint }, { signal }) => ({
       problem: await localPlane.probeChallenges({ hosts: parseHosts(hosts, "hosts"), thumbprint }, signal),
     }),
+    readMemberUses: ({ vmId }, { values }) => localPlane.usesOf(vmId, callingNode(values)),
     probePort: async ({ vmId, port }, { signal }) => ({
       state: await localPlane.probePort(vmId, parsePort(port), signal),
     }),

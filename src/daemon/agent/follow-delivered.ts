@@ -6,6 +6,7 @@ import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { createVolumeSender, followVolumeFiles, reportFoundFiles } from "#agent/node/node-volumes.ts";
 import type { Task } from "#base/tasks.ts";
+import { createUsesReader } from "#peer/cluster-networks.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
 
@@ -17,7 +18,7 @@ export function followDelivered(
   lifecycle: Lifecycle,
 ) {
   const objects = followObjects({ controlPlane, clock, random, tasks });
-  const networks = createNodeNetworks({ nodeId, plane, objects, clock });
+  const networks = createNodeNetworks({ nodeId, plane, objects, clock, askPeer: createUsesReader(peers) });
   const volumes = { nodeId, objects, files: runtime.volumes, controlPlane, clock, tasks };
 
   function follow(task: Task, work: (signal: AbortSignal) => Promise<void>): void {

@@ -124,6 +124,7 @@ export const attributes = {
   "blixard.vm.instance_id": { type: "string", brief: "ID of one run of the guest. Every start has a new ID." },
   "blixard.vm.state": { type: "string", brief: "State of the VM.", values: ["pending","scheduled","preparing","starting","running","stopping","stopped","paused","migrating","failed","lost"] },
   "blixard.vm.previous_state": { type: "string", brief: "State of the VM before the change.", values: ["pending","scheduled","preparing","starting","running","stopping","stopped","paused","migrating","failed","lost"] },
+  "blixard.vm.drain.result": { type: "string", brief: "How the wait for the requests of a VM has ended.", values: ["finished","timeout","cancelled"] },
   "blixard.vm.state_reason": { type: "string", brief: "Machine-readable reason for the state, from a fixed list." },
   "blixard.vm.operation": { type: "string", brief: "Operation that a user requested or that the node started by itself.", values: ["create","adopt","start","stop","restart","pause","resume","suspend","update","migrate","delete","recover","reboot"] },
   "blixard.snapshot.name": { type: "string", brief: "Name of a snapshot of a VM's disks." },

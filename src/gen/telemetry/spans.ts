@@ -549,6 +549,22 @@ export const vmRestart = {
   },
 } as const;
 
+/** A VM leaves its services on every node, and finishes its requests, before it is stopped, suspended or paused. */
+export const vmDrain = {
+  name: "vm.drain",
+  kind: "internal",
+  brief: "A VM leaves its services on every node, and finishes its requests, before it is stopped, suspended or paused.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "blixard.vm.drain.result": { type: "string", requirement: "recommended", values: attributes["blixard.vm.drain.result"].values },
+  },
+} as const;
+
 /** The agent pauses a VM. */
 export const vmPause = {
   name: "vm.pause",

@@ -1,7 +1,7 @@
 /** Decides which VMs get the new connections of a service. Servers and nodes use the same rule. Pure. */
 import type { Vm } from "../vm/vm.ts";
 import { GUEST_ARRIVED } from "../vm/vm-migration.ts";
-import type { NetworkService } from "./network.ts";
+import type { NetworkMember, NetworkService } from "./network.ts";
 import { selects } from "./plan-connection.ts";
 import { PUBLISHER_LABEL } from "./publication.ts";
 
@@ -20,7 +20,9 @@ export interface MemberHealth {
 /** A VM is not ready from the moment at which someone asks it to stop. So it leaves its services before it stops. */
 export function healthOf({ intent, placement, status }: Vm): MemberHealth {
   const { checks = [] } = status;
-  const staysUp = intent.desiredState === "running" && status.observedRestartGeneration >= intent.restartGeneration;
+  const isEnding = placement?.isLeaving === true || status.state === "stopping";
+  const staysUp =
+    !isEnding && intent.desiredState === "running" && status.observedRestartGeneration >= intent.restartGeneration;
   // Between two nodes, the guest is halted for a moment. Connections wait for it, and need not be refused.
   const isMoving = status.state === "migrating";
   return {
@@ -41,6 +43,14 @@ export function serves(
   if (!member.isReady || !selects(selector, member.labels)) return false;
   if (check === undefined || member.passingServiceIds.includes(id)) return true;
   return member.hasMoved && !member.failingServiceIds.includes(id);
+}
+
+/** Returns how long a VM may finish its requests. It may have some even of a service whose check it fails by now. */
+export function drainTimeoutOf(services: Iterable<NetworkService>, { labels }: NetworkMember): number {
+  return Math.max(
+    0,
+    ...[...services].filter(({ selector }) => selects(selector, labels)).map((one) => one.drainTimeoutMs),
+  );
 }
 
 /** Returns why a VM that the service selects gets no new connections, or an empty text if it gets them. */

@@ -58,7 +58,6 @@ export function planCheckerConfiguration(): string {
   return [
     section("global", [
       RUNTIME_SOCKET_LINE,
-      "quiet",
       "nbthread 1",
       `maxconn ${CHECKER_DESCRIPTORS / 2 - 64}`,
       "max-spread-checks 20ms",

@@ -23,7 +23,7 @@ import type { EgressGuard } from "../egress/egress-guard.ts";
 import { keepHolder } from "../floating/keep-holder.ts";
 import { planAddressUses } from "../floating/plan-wanted-addresses.ts";
 import { KeptLinks } from "../links/edge-links.ts";
-import type { NetworkChange, NetworkPlane, NetworkReport } from "../network-plane.ts";
+import type { MemberUses, NetworkChange, NetworkPlane, NetworkReport } from "../network-plane.ts";
 import { applyChanges, createNetworkTable } from "../plan/network-state.ts";
 import type { ProgramHost } from "../program-host.ts";
 import { readCodeVersion } from "../programs/own-program.ts";
@@ -43,6 +43,8 @@ export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "readTr
   setRunning(vmId: string, isRunning: boolean): void;
   /** No packet of the network reaches these nodes. Idempotent. */
   setBlocked(networkId: string, nodeIds: ReadonlySet<string>): void;
+  /** Tells what the proxy still sends to a VM. Waits for earlier changes. @throws BlixardError TOOL_FAILED */
+  usesOf(networkId: string, vmAddress: string): Promise<MemberUses>;
   report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingAddresses">>;
   /** Returns whether this node accepts clients at a published port. Undefined: it is not wanted, or was not tried yet. */
   listenerState(port: Omit<PublishedPort, "guestPort">): Promise<"open" | { readonly problem: string } | undefined>;
@@ -177,6 +179,7 @@ export function createEdge(options: EdgeOptions): Edge {
       await proxy.settled();
       return proxy.listenerState(port);
     },
+    usesOf: (networkId, vmAddress) => proxy.usesOf(networkId, vmAddress),
     onChecks: (listener) => void listeners.add(listener),
     readTraffic: traffic.readTraffic,
     async stop() {

@@ -44,6 +44,9 @@ export function planLinks({ network, neighbors }: NetworkView, self: Neighbor) {
   };
 }
 
+/** A router forgets an open TCP connection after this much silence. */
+export const OPEN_CONNECTION_SECONDS = 5 * 86_400;
+
 /** Below /proc/sys/net. A new namespace inherits some settings of the host, so all that matter are set. */
 export const routerSettings: Readonly<Record<string, number>> = {
   ...Object.fromEntries(
@@ -66,6 +69,7 @@ export const routerSettings: Readonly<Record<string, number>> = {
   "ipv4/icmp_ratelimit": 0,
   // An entry that was copied from another node does not know the connection's windows.
   "netfilter/nf_conntrack_tcp_be_liberal": 1,
+  "netfilter/nf_conntrack_tcp_timeout_established": OPEN_CONNECTION_SECONDS,
   // Without its entry, a connection cannot even close. The kernel takes a repeated FIN for that of the other end, so one
   // that seems to have ended may be half open. A halted guest leaves the last FIN unanswered, and TCP waits up to 120 s.
   "netfilter/nf_conntrack_tcp_timeout_close_wait": 3_600,

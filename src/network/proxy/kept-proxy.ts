@@ -23,13 +23,14 @@ import { readOrEmptySync } from "#process/read-file.ts";
 import type { Metrics, Observer } from "#telemetry/port.ts";
 import { readHaproxyVersion } from "../haproxy/haproxy-program.ts";
 import type { EdgeLinks } from "../links/edge-links.ts";
+import type { MemberUses } from "../network-plane.ts";
 import { createCertificateCheck } from "./check-certificates.ts";
 import { checkPorts } from "./check-ports.ts";
 import type { ProcessSettings, ProxySettings } from "./plan-configuration.ts";
 import { planProxy, type ProxyPlan } from "./plan-proxy.ts";
 import { goalSchema, planGoal, type ProxyGoal, type ProxyObjects, type ProxyProblem } from "./proxy-goal.ts";
 import { frontendNameOf, type Listener } from "./proxy-names.ts";
-import type { MemberUses, ProxyProcess } from "./proxy-process.ts";
+import type { ProxyProcess } from "./proxy-process.ts";
 import { ProxyProgram, type ProxyProgramOptions } from "./proxy-program.ts";
 import { makeProxyStatusDir, proxyDirOf, proxyProgramDirOf } from "./proxy-status.ts";
 

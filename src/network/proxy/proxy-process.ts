@@ -9,18 +9,12 @@ import type { ProgramProcess } from "#process/keeper/kept-program.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
 import { runtimeSocketOf } from "../haproxy/haproxy-program.ts";
 import { askHaproxy, readInformation, readStatistics } from "../haproxy/runtime-socket.ts";
+import type { MemberUses } from "../network-plane.ts";
 import { planCommands, type ProcessState, type ServerState } from "./plan-commands.ts";
 import { SUCCESSOR_PORT } from "./plan-configuration.ts";
 import type { Part, ProxyPlan } from "./plan-proxy.ts";
 import type { ReplacedProcess } from "./plan-replacement.ts";
 import { CERTIFICATE_LIST, OWNERS_MAP, ROUTES_MAP } from "./proxy-names.ts";
-
-export interface MemberUses {
-  /** The proxy may still choose the VM. */
-  readonly isMember: boolean;
-  /** Requests and TCP connections. */
-  readonly inProgress: number;
-}
 
 const partsSchema = z.record(
   z.string(),

@@ -116,6 +116,22 @@ groups:
       - ref: blixard.vm.stop_forced
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
 
+  - id: span.blixard.vm.drain
+    type: span
+    span_kind: internal
+    stability: development
+    brief: A VM leaves its services on every node, and finishes its requests, before it is stopped, suspended or paused.
+    annotations:
+      blixard: { span_name: vm.drain }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.operation.id
+      - ref: blixard.node.id
+      - ref: blixard.vm.generation
+      - ref: blixard.vm.drain.result
+
   - id: span.blixard.vm.pause
     type: span
     span_kind: internal

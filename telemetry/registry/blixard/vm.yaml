@@ -57,6 +57,14 @@ groups:
             - { id: migrating, value: migrating, brief: On its way to another node., stability: development }
             - { id: failed, value: failed, brief: The VM should run but does not., stability: development }
             - { id: lost, value: lost, brief: Its node is gone., stability: development }
+      - id: blixard.vm.drain.result
+        stability: development
+        brief: How the wait for the requests of a VM has ended.
+        type:
+          members:
+            - { id: finished, value: finished, brief: "No node had anything in progress.", stability: development }
+            - { id: timeout, value: timeout, brief: "The drain time was over, so requests may be lost.", stability: development }
+            - { id: cancelled, value: cancelled, brief: "A newer request came, or the guest or the daemon ended.", stability: development }
       - id: blixard.vm.state_reason
         type: string
         stability: development

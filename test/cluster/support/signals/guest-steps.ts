@@ -69,6 +69,7 @@ async function sendFromApplication({ watch, blixard, inDb }: SignalScene): Promi
   ];
   const startNano = await guestTime();
   for (const verb of ["pause", "resume"]) await blixard(`vm ${verb} db --wait`);
+  await watch.expect(["span vm.drain"]);
   await watch.expect(signals, async () => {
     const spans = [spanOf("1", startNano, await guestTime()), spanOf("2", 2n * startNano, 2n * startNano)];
     await post(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ scope, spans }] }] }));

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/network.proto.
  */
 export const file_blixard_node_v1_network: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIuMCCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgSEAoIc3RheXNfdXAYDSABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLVAQoLUHVibGljYXRpb24SDQoFdm1faWQYASABKAkSDwoHdm1fbmFtZRgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEhIKCm5ldHdvcmtfaWQYBCABKAkSDwoHbm9kZV9pZBgFIAEoCRIUCgxub2RlX2FkZHJlc3MYBiABKAkSKAoFcG9ydHMYByADKAsyGS5ibGl4YXJkLnYxLlB1Ymxpc2hlZFBvcnQSMAoLb3duX25ldHdvcmsYCCABKAsyGy5ibGl4YXJkLm5vZGUudjEuT3duTmV0d29yayJcCgpPd25OZXR3b3JrEhEKCXR1bm5lbF9pZBgBIAEoDRIOCgZlZ3Jlc3MYAiABKAgSFQoNZWdyZXNzX3JhbmdlcxgDIAMoCRIUCgxpc19lbmNyeXB0ZWQYBCABKAgioQEKC05ldHdvcmtQZWVyEg8KB25vZGVfaWQYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgRwb3J0GAMgASgNEh0KFXdpcmVfZ3VhcmRfcHVibGljX2tleRgEIAEoCRIXCg93aXJlX2d1YXJkX3BvcnQYBSABKA0SEgoKaXNfaGVhbHRoeRgGIAEoCBIWCg5ob3N0X2FkZHJlc3NlcxgHIAMoCSJxCg1Ob2RlQWRkcmVzc2VzEhEKCWFkZHJlc3NlcxgBIAMoCRIUCgx0dW5uZWxfcG9ydHMYAiADKA0SNwoPcm91dGVfbGlzdGVuZXJzGAMgAygLMh4uYmxpeGFyZC5ub2RlLnYxLlJvdXRlTGlzdGVuZXIiPgoNUm91dGVMaXN0ZW5lchIOCgZzY2hlbWUYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgRwb3J0GAMgASgNIigKElJlYWROZXR3b3JrUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJIscBChNSZWFkTmV0d29ya1Jlc3BvbnNlEg8KB3ByZXNlbnQYASABKAgSEAoIcHJvYmxlbXMYAiADKAkSKAoFZmxvd3MYAyADKAsyGS5ibGl4YXJkLm5vZGUudjEuU2VlbkZsb3cSFAoMaXNfdHJ1bmNhdGVkGAQgASgIEjEKBXBhdGhzGAUgAygLMiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlc3BvbnNlEhoKEmZsb2F0aW5nX2FkZHJlc3NlcxgGIAMoCSKLAQoIU2VlbkZsb3cSFgoOc291cmNlX2FkZHJlc3MYASABKAkSFgoOdGFyZ2V0X2FkZHJlc3MYAiABKAkSEAoIcHJvdG9jb2wYAyABKAkSDAoEcG9ydBgEIAEoDRIPCgd2ZXJkaWN0GAUgASgJEg8KB3BhY2tldHMYBiABKAESDQoFYnl0ZXMYByABKAEiNwoQUHJvYmVQYXRoUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkiRAoRUHJvYmVQYXRoUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRINCgVzdGF0ZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIjsKFlByb2JlQ2hhbGxlbmdlc1JlcXVlc3QSDQoFaG9zdHMYASADKAkSEgoKdGh1bWJwcmludBgCIAEoCSI7ChdQcm9iZUNoYWxsZW5nZXNSZXNwb25zZRIUCgdwcm9ibGVtGAEgASgJSACIAQFCCgoIX3Byb2JsZW0iLwoQUHJvYmVQb3J0UmVxdWVzdBINCgV2bV9pZBgBIAEoCRIMCgRwb3J0GAIgASgNIiIKEVByb2JlUG9ydFJlc3BvbnNlEg0KBXN0YXRlGAEgASgJMpwDChJOb2RlTmV0d29ya1NlcnZpY2USYAoLUmVhZE5ldHdvcmsSIy5ibGl4YXJkLm5vZGUudjEuUmVhZE5ldHdvcmtSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVzcG9uc2UiBvrKGAIIBhJaCglQcm9iZVBhdGgSIS5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZSIG+soYAggGEmwKD1Byb2JlQ2hhbGxlbmdlcxInLmJsaXhhcmQubm9kZS52MS5Qcm9iZUNoYWxsZW5nZXNSZXF1ZXN0GiguYmxpeGFyZC5ub2RlLnYxLlByb2JlQ2hhbGxlbmdlc1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQb3J0EiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQb3J0UmVzcG9uc2UiBvrKGAIIBmIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIuMCCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgSEAoIc3RheXNfdXAYDSABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLVAQoLUHVibGljYXRpb24SDQoFdm1faWQYASABKAkSDwoHdm1fbmFtZRgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEhIKCm5ldHdvcmtfaWQYBCABKAkSDwoHbm9kZV9pZBgFIAEoCRIUCgxub2RlX2FkZHJlc3MYBiABKAkSKAoFcG9ydHMYByADKAsyGS5ibGl4YXJkLnYxLlB1Ymxpc2hlZFBvcnQSMAoLb3duX25ldHdvcmsYCCABKAsyGy5ibGl4YXJkLm5vZGUudjEuT3duTmV0d29yayJcCgpPd25OZXR3b3JrEhEKCXR1bm5lbF9pZBgBIAEoDRIOCgZlZ3Jlc3MYAiABKAgSFQoNZWdyZXNzX3JhbmdlcxgDIAMoCRIUCgxpc19lbmNyeXB0ZWQYBCABKAgitgEKC05ldHdvcmtQZWVyEg8KB25vZGVfaWQYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgRwb3J0GAMgASgNEh0KFXdpcmVfZ3VhcmRfcHVibGljX2tleRgEIAEoCRIXCg93aXJlX2d1YXJkX3BvcnQYBSABKA0SEgoKaXNfaGVhbHRoeRgGIAEoCBIWCg5ob3N0X2FkZHJlc3NlcxgHIAMoCRITCgthcGlfYWRkcmVzcxgIIAEoCSJxCg1Ob2RlQWRkcmVzc2VzEhEKCWFkZHJlc3NlcxgBIAMoCRIUCgx0dW5uZWxfcG9ydHMYAiADKA0SNwoPcm91dGVfbGlzdGVuZXJzGAMgAygLMh4uYmxpeGFyZC5ub2RlLnYxLlJvdXRlTGlzdGVuZXIiPgoNUm91dGVMaXN0ZW5lchIOCgZzY2hlbWUYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgRwb3J0GAMgASgNIigKElJlYWROZXR3b3JrUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJIscBChNSZWFkTmV0d29ya1Jlc3BvbnNlEg8KB3ByZXNlbnQYASABKAgSEAoIcHJvYmxlbXMYAiADKAkSKAoFZmxvd3MYAyADKAsyGS5ibGl4YXJkLm5vZGUudjEuU2VlbkZsb3cSFAoMaXNfdHJ1bmNhdGVkGAQgASgIEjEKBXBhdGhzGAUgAygLMiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlc3BvbnNlEhoKEmZsb2F0aW5nX2FkZHJlc3NlcxgGIAMoCSKLAQoIU2VlbkZsb3cSFgoOc291cmNlX2FkZHJlc3MYASABKAkSFgoOdGFyZ2V0X2FkZHJlc3MYAiABKAkSEAoIcHJvdG9jb2wYAyABKAkSDAoEcG9ydBgEIAEoDRIPCgd2ZXJkaWN0GAUgASgJEg8KB3BhY2tldHMYBiABKAESDQoFYnl0ZXMYByABKAEiNwoQUHJvYmVQYXRoUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkiRAoRUHJvYmVQYXRoUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRINCgVzdGF0ZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIjsKFlByb2JlQ2hhbGxlbmdlc1JlcXVlc3QSDQoFaG9zdHMYASADKAkSEgoKdGh1bWJwcmludBgCIAEoCSI7ChdQcm9iZUNoYWxsZW5nZXNSZXNwb25zZRIUCgdwcm9ibGVtGAEgASgJSACIAQFCCgoIX3Byb2JsZW0iJgoVUmVhZE1lbWJlclVzZXNSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJIkAKFlJlYWRNZW1iZXJVc2VzUmVzcG9uc2USEQoJaXNfbWVtYmVyGAEgASgIEhMKC2luX3Byb2dyZXNzGAIgASgNIi8KEFByb2JlUG9ydFJlcXVlc3QSDQoFdm1faWQYASABKAkSDAoEcG9ydBgCIAEoDSIiChFQcm9iZVBvcnRSZXNwb25zZRINCgVzdGF0ZRgBIAEoCTKJBAoSTm9kZU5ldHdvcmtTZXJ2aWNlEmAKC1JlYWROZXR3b3JrEiMuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5SZWFkTmV0d29ya1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQYXRoEiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVzcG9uc2UiBvrKGAIIBhJsCg9Qcm9iZUNoYWxsZW5nZXMSJy5ibGl4YXJkLm5vZGUudjEuUHJvYmVDaGFsbGVuZ2VzUmVxdWVzdBooLmJsaXhhcmQubm9kZS52MS5Qcm9iZUNoYWxsZW5nZXNSZXNwb25zZSIG+soYAggGEloKCVByb2JlUG9ydBIhLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBvcnRSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlc3BvbnNlIgb6yhgCCAYSawoOUmVhZE1lbWJlclVzZXMSJi5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlclVzZXNSZXF1ZXN0GicuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJVc2VzUmVzcG9uc2UiCPrKGAQIBRgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
 
 /**
  * A VM in a network. Nodes get it with the network.
@@ -244,6 +244,13 @@ export type NetworkPeer = Message<"blixard.node.v1.NetworkPeer"> & {
    * @generated from field: repeated string host_addresses = 7;
    */
   hostAddresses: string[];
+
+  /**
+   * Empty: the cluster has lost the node.
+   *
+   * @generated from field: string api_address = 8;
+   */
+  apiAddress: string;
 };
 
 /**
@@ -510,6 +517,45 @@ export const ProbeChallengesResponseSchema: GenMessage<ProbeChallengesResponse> 
   messageDesc(file_blixard_node_v1_network, 12);
 
 /**
+ * @generated from message blixard.node.v1.ReadMemberUsesRequest
+ */
+export type ReadMemberUsesRequest = Message<"blixard.node.v1.ReadMemberUsesRequest"> & {
+  /**
+   * @generated from field: string vm_id = 1;
+   */
+  vmId: string;
+};
+
+/**
+ * Describes the message blixard.node.v1.ReadMemberUsesRequest.
+ * Use `create(ReadMemberUsesRequestSchema)` to create a new message.
+ */
+export const ReadMemberUsesRequestSchema: GenMessage<ReadMemberUsesRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 13);
+
+/**
+ * @generated from message blixard.node.v1.ReadMemberUsesResponse
+ */
+export type ReadMemberUsesResponse = Message<"blixard.node.v1.ReadMemberUsesResponse"> & {
+  /**
+   * @generated from field: bool is_member = 1;
+   */
+  isMember: boolean;
+
+  /**
+   * @generated from field: uint32 in_progress = 2;
+   */
+  inProgress: number;
+};
+
+/**
+ * Describes the message blixard.node.v1.ReadMemberUsesResponse.
+ * Use `create(ReadMemberUsesResponseSchema)` to create a new message.
+ */
+export const ReadMemberUsesResponseSchema: GenMessage<ReadMemberUsesResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 14);
+
+/**
  * @generated from message blixard.node.v1.ProbePortRequest
  */
 export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
@@ -529,7 +575,7 @@ export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
  * Use `create(ProbePortRequestSchema)` to create a new message.
  */
 export const ProbePortRequestSchema: GenMessage<ProbePortRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 13);
+  messageDesc(file_blixard_node_v1_network, 15);
 
 /**
  * @generated from message blixard.node.v1.ProbePortResponse
@@ -546,7 +592,7 @@ export type ProbePortResponse = Message<"blixard.node.v1.ProbePortResponse"> & {
  * Use `create(ProbePortResponseSchema)` to create a new message.
  */
 export const ProbePortResponseSchema: GenMessage<ProbePortResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 14);
+  messageDesc(file_blixard_node_v1_network, 16);
 
 /**
  * The private networks of the node that is called. src/network/network-plane.ts describes the values.
@@ -585,6 +631,16 @@ export const NodeNetworkService: GenService<{
     methodKind: "unary";
     input: typeof ProbePortRequestSchema;
     output: typeof ProbePortResponseSchema;
+  },
+  /**
+   * Tells what the node still sends to a VM of the caller, which repeats this until the VM can stop.
+   *
+   * @generated from rpc blixard.node.v1.NodeNetworkService.ReadMemberUses
+   */
+  readMemberUses: {
+    methodKind: "unary";
+    input: typeof ReadMemberUsesRequestSchema;
+    output: typeof ReadMemberUsesResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_node_v1_network, 0);
