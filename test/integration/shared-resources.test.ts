@@ -20,6 +20,7 @@ import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
 import { defaultQuotas } from "#model/quota.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import { traceRuleLimits } from "#model/telemetry/trace-rule.ts";
+import { MAXIMUM_FLOWS } from "#network/udp/relay.ts";
 import { streamLimits } from "#runtime/qemu/channel/agent-port.ts";
 import { writeLimits } from "#store/writes/quota-gate.ts";
 import { guestTraceLimits } from "#telemetry/guest/guest-traces.ts";
@@ -65,6 +66,7 @@ const figures: Readonly<Record<string, readonly (number | string)[]>> = {
     metricsServerLimits.maximumConnections,
     metricsServerLimits.maximumConnectionsPerClient,
   ],
+  "clients of published UDP": [MAXIMUM_FLOWS],
   imports: slots(DEFAULT_MAXIMUM_IMPORTS),
   launches: slots(MAXIMUM_CONCURRENT_LAUNCHES),
   backups: slots(jobLimits.backupsOnNode),

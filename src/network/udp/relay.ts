@@ -53,7 +53,7 @@ interface Flow extends FlowState {
 
 /** Each port keeps so much until the flows have arrived. A datagram counts as at least 1 KiB. */
 const MAXIMUM_EARLY_BYTES = 2 ** 20;
-const MAXIMUM_FLOWS = 16_384;
+export const MAXIMUM_FLOWS = 16_384;
 const MAXIMUM_QUEUED_DATAGRAMS = 64;
 const IDLE_MS = 60_000;
 const SWEEP_INTERVAL_MS = 5_000;
