@@ -18,7 +18,7 @@ import {
   suitsEveryNode,
   userNetworkAddresses,
 } from "#model/vm/vm-network.ts";
-import type { DerivedKind, KindView } from "./kind.ts";
+import type { DerivedKind, KindView, ObjectName } from "./kind.ts";
 
 /** No other VM takes over, so an idle connection such as one of SSH must not delay a stop for long. */
 const DRAIN_TIMEOUT_MS = 3_000;
@@ -28,10 +28,10 @@ export const publicationKind: DerivedKind<Publication> = {
   schema: PublicationSchema,
   derive(vm, view) {
     const { id: vmId, name: vmName, project, spec } = vm.intent;
-    const wanted = publishedPortsOf(spec.network);
-    const place = wanted.length > 0 && needsPorts(vm) ? findPlaceInNetwork(vm, view) : undefined;
+    const place = publishedPortsOf(spec.network).length > 0 ? findPlaceInNetwork(vm, view) : undefined;
     if (place === undefined) return undefined;
     const { group, networkId, ownNetwork } = place;
+    const wanted = needsPorts(vm) ? publishedPortsOf(spec.network) : [];
     const nodeId = vm.placement?.nodeId ?? "";
     const message = create(PublicationSchema, {
       vmId,
@@ -51,9 +51,11 @@ export const publicationKind: DerivedKind<Publication> = {
   },
 };
 
-/** The ports of a stopped VM are closed, and cost the nodes nothing. */
-function needsPorts({ intent: { desiredState }, placement, status }: Vm): boolean {
-  const wantsGuest = desiredState === "running" || desiredState === "paused";
+/** The ports of a stopped VM are closed, and cost other nodes nothing. */
+function needsPorts({ intent: { desiredState, generation }, placement, status }: Vm): boolean {
+  const isDown = status.state === "stopped" || status.state === "failed";
+  const staysDown = isDown && status.nextRestartTimeMs === undefined && status.observedGeneration >= generation;
+  const wantsGuest = (desiredState === "running" || desiredState === "paused") && !staysDown;
   return status.publishedPorts.length > 0 || (wantsGuest && placement?.nodeId !== undefined);
 }
 
@@ -71,14 +73,19 @@ export function findPlaceInNetwork(vm: Vm, view: KindView) {
     return networkAddress && { ...networkAddress, group, ownNetwork: undefined };
   }
   const ownNetwork = planOwnNetwork(vm, view);
-  const group = { kind: "network", project, name: `vm/${id}` };
-  return ownNetwork && { networkId: id, address: userNetworkAddresses.guest, group, ownNetwork };
+  return ownNetwork && { networkId: id, address: userNetworkAddresses.guest, group: ownGroupOf(vm.intent), ownNetwork };
 }
 
+/** The nodes of a VM need this group for its own network. */
+export function ownGroupOf({ id, project }: Vm["intent"]): ObjectName {
+  return { kind: "network", project, name: `vm/${id}` };
+}
+
+/** A stopped VM keeps it. Otherwise, a node could hear of its end after the next guest has started in it. */
 function planOwnNetwork(vm: Vm, view: KindView) {
   const { network } = vm.intent.spec;
   const port = findPortForOwnNetwork(network);
-  if (network.kind !== "user" || port === undefined || !needsPorts(vm)) return undefined;
+  if (network.kind !== "user" || port === undefined) return undefined;
   const nodeIds = [vm.placement?.nodeId, currentMigration(vm.placement)?.toNodeId];
   const [present, next] = nodeIds.map((id) => view.node(id ?? "")?.tunnel);
   // A guest keeps what it has started with, even if its node has changed since.

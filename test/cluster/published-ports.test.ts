@@ -1,7 +1,9 @@
 /** The published ports of real guests answer on every machine, without any daemon. */
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import { appendFile } from "node:fs/promises";
-import { test } from "node:test";
+import { createInterface } from "node:readline";
+import { test, type TestContext } from "node:test";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { createNetworkLab } from "#test/support/network-lab.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -19,6 +21,21 @@ function waitForName(machine: ClusterMachine, port: number | string, name: strin
     `${name ?? "nobody"} at port ${port} of ${machine.id}`,
     async () => (await nameAt(machine, port)) === name,
   );
+}
+
+/** Connects to a port that echoes. Returns a function that checks whether the connection still works. */
+async function holdConnection(context: TestContext, { network }: TestCluster, machine: number, port: string) {
+  const script = `exec 3<>/dev/tcp/127.0.0.1/${port}; while read line && echo $line >&3 && read -t 120 line <&3; do echo $line; done`;
+  const [program, ...args] = [...network.prefix(machine), "bash", "-c", script];
+  const client = spawn(program, args);
+  context.after(() => client.kill());
+  const lines = createInterface(client.stdout)[Symbol.asyncIterator]();
+  async function use(): Promise<void> {
+    client.stdin.write("hello\n");
+    assert.equal((await lines.next()).value, "hello", `the connection to port ${port} of machine ${machine}`);
+  }
+  await use();
+  return use;
 }
 
 async function prepare(cluster: TestCluster) {
@@ -48,9 +65,10 @@ test("ports answer on every node, with and without a private network, after a mo
       { name: "inside", port: 8080, options: "--network shop" },
       { name: "alone", port: 8081, options: "--ready-port 80" },
     ];
+    const connections: (() => Promise<void>)[] = [];
     for (const { name, port, options } of vms) {
       await run(
-        `vm create ${name} ${GUEST} ${options} --publish ${port}:80 --publish ${port}:9/udp --publish 80 --wait`,
+        `vm create ${name} ${GUEST} ${options} --publish ${port}:80 --publish ${port}:9/udp --publish 1${port}:7 --publish 80 --wait`,
       );
       const home = await homeOf(name);
       const other = home === first ? second : first;
@@ -72,6 +90,12 @@ test("ports answer on every node, with and without a private network, after a mo
         return (await readUnheard()) !== before;
       });
 
+      await exec(
+        name,
+        "setsid nc -ll -p 7 -e cat </dev/null >/dev/null 2>&1 & until netstat -ltn | grep -q ':7 '; do :; done",
+      );
+      for (const { number } of cluster.machines)
+        connections.push(await holdConnection(context, cluster, number, `1${port}`));
       await run(`vm migrate ${name} --wait`);
       for (const machine of cluster.machines) await waitForName(machine, port, name);
       await waitForName(other, await lastPortOf(name), name);
@@ -86,6 +110,7 @@ test("ports answer on every node, with and without a private network, after a mo
     await assertAllAnswer();
     for (const machine of [first, second]) await machine.start();
     await assertAllAnswer();
+    for (const use of connections) await use();
 
     await run("vm update inside --publish 8090:80");
     await run("vm restart inside --wait");

@@ -76,7 +76,9 @@ test("other machines open only the ports that suit every node, and send clients 
   await succeed("vm stop web");
   assert.equal(isServing("web"), false);
   await run("web", "node-1", { state: "stopped" });
-  assert.equal(publicationOf("web"), undefined);
+  assert.deepEqual([portsAt("node-1"), publicationOf("web")?.isEverywhere], [undefined, false]);
+  await run("db", "node-1", { state: "stopped" });
+  assert.equal(serviceAt("node-1", "db"), undefined, "its guest has ended by itself");
 });
 
 test("a VM with the user network gets a network of its own where other machines can use it", async (context) => {
@@ -95,6 +97,8 @@ test("a VM with the user network gets a network of its own where other machines 
   assert.equal(memberOf("web").labels["team"], undefined);
   assert.doesNotMatch(await succeed("network list"), /web/);
 
+  await succeed("vm stop dns");
+  assert.deepEqual(await networkOn("dns", "node-1", { state: "stopped" }), dns);
   assert.equal(await networkOn("any", "node-1"), undefined);
   for (const nodeId of ["loopback", "without-root"]) assert.equal(await networkOn("web", nodeId), undefined);
   assert.equal(await networkOn("web", "node-1", { publishedPorts: [WEB] }), undefined, "QEMU has the port already");

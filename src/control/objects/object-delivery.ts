@@ -13,6 +13,8 @@ import { unlessAborted } from "#base/waiting.ts";
 import { allKinds, derivedKinds } from "#kinds/all-kinds.ts";
 import type { ObjectUpdate } from "#kinds/delivered-object.ts";
 import { type DerivedKind, type Kind, nameOf, pathOf } from "#kinds/kind.ts";
+import { ownGroupOf } from "#kinds/publication.ts";
+import { findPortForOwnNetwork } from "#model/network/publication.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { type CachedStore, catchUp } from "#store/cache/read-back.ts";
 import type { StoreChange, StoreView } from "#store/cache/store-view.ts";
@@ -154,7 +156,10 @@ function createNodeNeeds(cache: Pick<WatchCache, "snapshot">, stored: readonly K
   const needs = new Map<string, { readonly nodeIds: readonly string[]; readonly text: string }>();
 
   function groupsOfVm(vmId: string): readonly string[] {
-    return [...cache.snapshot().pathsUsedBy(vmId)].filter(isUsable);
+    const view = cache.snapshot();
+    const used = [...view.pathsUsedBy(vmId)].filter(isUsable);
+    const intent = view.intents.get(vmId)?.value;
+    return intent && findPortForOwnNetwork(intent.spec.network) ? [...used, pathOf(ownGroupOf(intent))] : used;
   }
 
   function groupsOf(nodeId: string): ReadonlySet<string> {
@@ -184,5 +189,6 @@ function createNodeNeeds(cache: Pick<WatchCache, "snapshot">, stored: readonly K
 /** A guest that leaves keeps its network until it has ended. The removal of an orphan names none (`planRecall`). */
 function needsObjects(assignment: Versioned<VmAssignment> | undefined): boolean {
   if (assignment === undefined) return false;
-  return assignment.value.role !== "former" || assignment.value.spec.network.kind === "private";
+  const { role, spec } = assignment.value;
+  return role !== "former" || spec.network.kind === "private" || findPortForOwnNetwork(spec.network) !== undefined;
 }
