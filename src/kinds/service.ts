@@ -26,7 +26,7 @@ import {
 import type { Vm } from "#model/vm/vm.ts";
 import { msOf, timeOf } from "./backup-view.ts";
 import { claimOfFloatingAddress, claimOfPort, WHOLE } from "./claims.ts";
-import { type Claim, defineKind, type Kind, type KindView, type ObjectOf } from "./kind.ts";
+import { type Claim, defineKind, type Kind, type ObjectOf } from "./kind.ts";
 import {
   claimOfAddress,
   findNetwork,

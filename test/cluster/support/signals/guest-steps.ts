@@ -2,9 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { findTool } from "#process/find-tool.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
-import { imageTools } from "#test/support/image-files.ts";
 import type { SignalScene, SignalStep } from "./signal-scene.ts";
 import { APPLICATION_SCOPE } from "./signal-watch.ts";
 
