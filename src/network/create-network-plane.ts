@@ -28,6 +28,7 @@ import type { NetworkChange, NetworkPlane, NetworkReport, NetworkSupport } from 
 import { readRecords, writePeersRecord } from "./network-records.ts";
 import type { Neighbors } from "./plan/neighbors.ts";
 import { createNetworkState, type NetworkState, type NetworkView } from "./plan/network-state.ts";
+import { planMemberDrain } from "./plan/plan-member-drain.ts";
 import type { ConnectionLimits } from "./plan/plan-filter.ts";
 import { type HttpAddress, probeChallenges } from "./proxy/probe-challenges.ts";
 import { flowsOf, readTable } from "./router/read-router.ts";
@@ -171,6 +172,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       networkOf(vmId)?.probePort(vmId, { port, keepsTrying: false }, signal) ?? "silent",
     probeChallenges: (challenges, signal) => probeChallenges(options.httpAddress, challenges, signal),
     readTraffic: (serviceId, historyMs) => edge?.readTraffic(serviceId, historyMs),
+    planDrain: (vmId) => planMemberDrain(state, vmId),
     async usesOf(vmId, homeId) {
       // The kernel and the proxy go on with what an earlier daemon has told them.
       if (!hasHeardFromCluster || isStopping) throw new BlixardError("NETWORK_UNAVAILABLE", `${nodeId} is restarting`);

@@ -37,6 +37,8 @@ export interface NetworkPlane {
   probeChallenges(challenges: Challenges, signal: AbortSignal): Promise<string | undefined>;
   /** Returns what this node's proxy has counted. Undefined: it does not have the service. */
   readTraffic(serviceId: string, historyMs: number): ServiceTraffic | undefined;
+  /** Undefined: the VM is not on this node, or no service gives it time for its requests. */
+  planDrain(vmId: string): DrainPlan | undefined;
   /**
    * Tells what this node still sends to a VM of any node. Waits for earlier changes.
    * @param homeId the node that asks. It learns nothing about the VMs of others
@@ -110,6 +112,12 @@ export interface Challenges {
   readonly hosts: readonly string[];
   /** See `EdgeCertificate.challengeThumbprint`. */
   readonly thumbprint: string;
+}
+
+export interface DrainPlan {
+  readonly timeoutMs: number;
+  /** These nodes may carry clients to the VM. */
+  readonly nodeIds: ReadonlySet<string>;
 }
 
 export interface MemberUses {

@@ -3,6 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { EdgeCertificate, TunnelEndpoint } from "#model/network/network.ts";
 import type { NetworkPlane } from "./network-plane.ts";
 import { createNetworkState } from "./plan/network-state.ts";
+import { planMemberDrain } from "./plan/plan-member-drain.ts";
 
 const SIMULATED = "The node's guests are simulated, and so is the network. It carries no packets.";
 
@@ -43,6 +44,7 @@ export function createSimulatedPlane(nodeId: string, endpoint: TunnelEndpoint): 
       return hosts.every((host) => known.includes(host)) ? undefined : "it does not have the certificate yet";
     },
     readTraffic: () => undefined,
+    planDrain: (vmId) => planMemberDrain(state, vmId),
     async usesOf(vmId, homeId) {
       const member = state.member(vmId);
       return { isMember: member?.nodeId === homeId && member.serviceIds.length > 0, inProgress: 0 };

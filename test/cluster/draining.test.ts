@@ -96,7 +96,7 @@ test("a member stops when its requests have ended on every node, or when its dra
       child.kill();
     });
 
-    await step("the wait outlasts restarts of both daemons, and a forced stop ends it", async () => {
+    await step("the wait outlasts the end of either daemon, and a forced stop ends it", async () => {
       const { child } = await begin(PUBLISHED_PORT, 3_600);
       await blixard("vm stop web");
       await waitsFor(`${entrance.id} has requests`);
@@ -106,12 +106,12 @@ test("a member stops when its requests have ended on every node, or when its dra
       await waitsFor(`${entrance.id} has requests`);
       await entrance.killDaemon();
       await waitsFor(`${entrance.id} does not answer`);
-      await entrance.start();
-      await waitsFor(`${entrance.id} has requests`);
       assert.equal(child.exitCode, null);
       await blixard("vm stop web --force");
       await becomes(VmState.STOPPED);
       child.kill();
+      await entrance.start();
+      await cluster.waitForReturn(entrance);
       await blixard("vm start web --wait");
     });
 

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { createServer as createHttpServer, type RequestListener } from "node:http";
 import { createServer as createHttpsServer } from "node:https";
 import { createServer, type Socket } from "node:net";
-import type { TLSSocket } from "node:tls";
+import { TLSSocket } from "node:tls";
 import { promisify } from "node:util";
 import { type handleUnaryCall, Server, ServerCredentials, status } from "@grpc/grpc-js";
 
@@ -26,7 +26,7 @@ const PROXY_SIGNATURE = "\r\n\r\n\0\r\nQUIT\n";
 
 /** It passes only with the right names. */
 const answerHttp: RequestListener = ({ url, headers, socket }, response) => {
-  const { servername = CHECKED_HOST } = socket as TLSSocket;
+  const servername = socket instanceof TLSSocket ? socket.servername : CHECKED_HOST;
   const isRight = url === CHECKED_PATH && headers.host === CHECKED_HOST && servername === CHECKED_HOST;
   response.writeHead(isRight ? 204 : 404, 'a "reason", of its own').end();
 };

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import type { NetworkService } from "#model/network/network.ts";
 import type { MemberUses } from "#network/network-plane.ts";
+import { createSimulatedPlane } from "#network/simulated-plane.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { aMember, aNetwork, aService } from "#test/support/network-scene.ts";
 import { createMemberDrains } from "./drain-members.ts";
@@ -19,10 +20,18 @@ async function drainWith(
   const clock = createManualClock();
   const startMs = clock.monotonicMs();
   const elapsedMs = (): number => clock.monotonicMs() - startMs;
-  const drains = createMemberDrains({ nodeId: "one", clock, askNode: async (nodeId) => answer(nodeId, elapsedMs()) });
+  const plane = createSimulatedPlane("one", { address: "", port: 0, wireGuard: undefined });
+  const updated = Promise.withResolvers<void>();
+  const drains = createMemberDrains({
+    plane,
+    whenUpdated: updated.promise,
+    clock,
+    askNode: async (nodeId) => answer(nodeId, elapsedMs()),
+  });
   // A new daemon may get the request before it knows its networks.
   const planned = drains.drainOf("web");
-  drains.update({
+  await setImmediate();
+  plane.update({
     ...{ isComplete: true, networks: byId(aNetwork()), rules: new Map(), routes: new Map(), certificates: new Map() },
     members: byId(
       aMember("web", { address: "10.9.0.2", nodeId: "one" }),
@@ -33,6 +42,7 @@ async function drainWith(
       ...["one", "two", "three"].map((id) => ({ id, address: "", port: 0, wireGuard: undefined, isHealthy: true })),
     ),
   });
+  updated.resolve();
   const obstacles = new Set<string>();
   const running = (await planned)?.run(new AbortController().signal, (text) => obstacles.add(text));
   while ((await Promise.race([running, setImmediate("waits")])) === "waits") await clock.advance(100);

@@ -5,10 +5,7 @@
 import type { Clock } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { atMost, backoffMs, pause, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
-import { entrancesOf } from "#model/network/egress.ts";
-import { drainTimeoutOf } from "#model/network/service-members.ts";
-import type { MemberUses, NetworkChange } from "#network/network-plane.ts";
-import { createNetworkState, type NetworkView } from "#network/plan/network-state.ts";
+import type { MemberUses, NetworkPlane } from "#network/network-plane.ts";
 
 /** `finished`: nothing was in progress any more. `cancelled`: the caller has ended the wait. */
 export type DrainResult = "finished" | "timeout" | "cancelled";
@@ -20,13 +17,14 @@ export interface Drain {
 }
 
 export interface MemberDrains {
-  update(change: NetworkChange): void;
   /** Undefined: no service gives the VM time for its requests. */
   drainOf(vmId: string): Promise<Drain | undefined>;
 }
 
 export interface MemberDrainsOptions {
-  readonly nodeId: string;
+  readonly plane: Pick<NetworkPlane, "planDrain">;
+  /** Resolves when the plane has heard from the cluster. */
+  readonly whenUpdated: Promise<void>;
   readonly clock: Clock;
   /** Undefined: the cluster has lost the node. It rejects if the node does not answer. */
   askNode(nodeId: string, vmId: string, signal: AbortSignal): Promise<MemberUses | undefined>;
@@ -38,40 +36,23 @@ const ROUND_PAUSE = { initialMs: 10, maximumMs: 500 };
 const CONCURRENT_CALLS = 16;
 
 export function createMemberDrains(options: MemberDrainsOptions): MemberDrains {
-  const { clock } = options;
-  const state = createNetworkState(options.nodeId);
-  const updated = Promise.withResolvers<void>();
-
+  const { clock, plane, whenUpdated } = options;
   return {
-    update(change) {
-      state.apply(change);
-      updated.resolve();
-    },
     async drainOf(vmId) {
-      await atMost(clock, FIRST_UPDATE_TIMEOUT_MS, updated.promise);
-      const member = state.member(vmId);
-      const view = member && state.view(member.networkId);
-      if (view === undefined || member?.nodeId !== options.nodeId) return undefined;
-      const timeoutMs = drainTimeoutOf(view.services.values(), member);
-      if (timeoutMs === 0) return undefined;
+      await atMost(clock, FIRST_UPDATE_TIMEOUT_MS, whenUpdated);
+      const plan = plane.planDrain(vmId);
+      if (plan === undefined) return undefined;
+      const { timeoutMs, nodeIds } = plan;
       return {
         timeoutMs,
         async run(signal, onWaiting) {
-          const wait = (late: AbortSignal) => waitForNodes(options, vmId, sendersOf(view), late, onWaiting);
+          const wait = (late: AbortSignal) => waitForNodes(options, vmId, nodeIds, late, onWaiting);
           if (await withDeadline(clock, timeoutMs, signal, wait)) return "finished";
           return signal.aborted ? "cancelled" : "timeout";
         },
       };
     },
   };
-}
-
-/** Returns the nodes that may carry clients to the network's VMs. */
-function sendersOf({ services, routes, members, neighbors }: NetworkView): Iterable<string> {
-  const isEverywhere = routes.size > 0 || services.values().some((service) => entrancesOf(service).length > 0);
-  return isEverywhere
-    ? neighbors.keys()
-    : members.values().flatMap(({ nodeId }) => (nodeId === undefined ? [] : [nodeId]));
 }
 
 /** Returns false if the signal has ended the wait. */

@@ -36,6 +36,7 @@ function prepare(context: TestContext) {
   const plane = {
     update: (change: NetworkChange) => next.resolve(change),
     onChecks: () => new DisposableStack(),
+    planDrain: () => assert.fail(),
     usesOf: () => assert.fail(),
   };
   const networks = createNodeNetworks({ nodeId: "node-1", plane, objects, clock, askPeer: () => assert.fail() });

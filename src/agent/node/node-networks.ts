@@ -40,7 +40,7 @@ export interface NodeNetworks extends NodeServices {
 
 export interface NodeNetworksOptions {
   readonly nodeId: string;
-  readonly plane: Pick<NetworkPlane, "update" | "onChecks" | "usesOf">;
+  readonly plane: Pick<NetworkPlane, "update" | "onChecks" | "planDrain" | "usesOf">;
   readonly objects: Pick<NodeObjects, "list" | "subscribe">;
   readonly clock: Clock;
   /** Calls `usesOf` of the plane of another node. */
@@ -53,8 +53,10 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
   const servedIds = new Map<string, string>();
   const checks = new Map<string, readonly VmCheck[]>();
   const listeners = new Set<Parameters<NodeServices["onChecks"]>[0]>();
+  const updated = Promise.withResolvers<void>();
   const drains = createMemberDrains({
-    nodeId,
+    plane,
+    whenUpdated: updated.promise,
     clock,
     async askNode(id, vmId, signal) {
       if (id === nodeId) return plane.usesOf(vmId, nodeId);
@@ -118,9 +120,8 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
     async follow(signal) {
       let isComplete = true;
       for await (const changes of objects.subscribe(signal)) {
-        const change = translate(changes, isComplete);
-        plane.update(change);
-        drains.update(change);
+        plane.update(translate(changes, isComplete));
+        updated.resolve();
         isComplete = false;
       }
     },

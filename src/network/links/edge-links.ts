@@ -22,7 +22,7 @@ import {
 } from "../host/kept-namespace.ts";
 import { createNetworkTools, type NetworkHost } from "../host/network-tools.ts";
 import { hasItsRules, prepareEdge, readEdge, writeLink } from "./edge-namespace.ts";
-import { isIntact, type LinkSources, nextLink, planUnlink, sourcesOf } from "./plan-links.ts";
+import { isIntact, type LinkSources, nextLink, planUnlink, sourcesOf } from "../plan/plan-edge-links.ts";
 
 export type LinkUser = "proxy" | "udp" | "checker";
 

@@ -4,7 +4,7 @@ import { parseJson } from "#base/json.ts";
 import { applySettings, type NetworkTools, refuseOutputOf } from "../host/network-tools.ts";
 import { TABLE_NAME } from "../plan/plan-filter.ts";
 import { readLinks, readTable } from "../router/read-router.ts";
-import { type EdgeReading, edgeSettings, linkNameOf, planEdgeRules, planLink } from "./plan-links.ts";
+import { type EdgeReading, edgeSettings, linkNameOf, planEdgeRules, planLink } from "../plan/plan-edge-links.ts";
 
 const text = z.string();
 const interfacesSchema = z.array(

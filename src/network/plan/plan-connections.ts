@@ -8,7 +8,7 @@ import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
 import { type AddressRange, rangeContains } from "#model/address-range.ts";
 import { isInRange } from "#model/network/plan-address.ts";
-import { CHECK_SOURCES } from "../links/plan-links.ts";
+import { CHECK_SOURCES } from "./plan-edge-links.ts";
 
 const endSchema = z.object({ address: z.ipv4(), port: z.int().check(z.gte(0), z.lte(65_535)) });
 const word = z.string().check(z.regex(/^[A-Z][A-Z0-9_,]{0,63}$/));

@@ -13,7 +13,7 @@ import { createHash } from "node:crypto";
 import { gatewayOf } from "#model/address-range.ts";
 import { entrancesOf } from "#model/network/egress.ts";
 import type { NetworkRule, NetworkService, PortRange, Selector, ServicePort } from "#model/network/network.ts";
-import { CHECK_SOURCES, CLIENT_SOURCES, LINK_GROUP } from "../links/plan-links.ts";
+import { CHECK_SOURCES, CLIENT_SOURCES, LINK_GROUP } from "./plan-edge-links.ts";
 import type { NetworkView } from "./network-state.ts";
 import { INNER_RANGE, type Neighbor } from "./neighbors.ts";
 import { dnsLimits, gatewayTable } from "./plan-gateway.ts";
@@ -287,7 +287,7 @@ function outsideChains(view: NetworkView): Chains {
   };
 }
 
-/** The link to the edge namespace: see links/plan-links.ts. Checks are neither judged nor recorded as flows. */
+/** The link to the edge namespace: see plan-edge-links.ts. Checks are neither judged nor recorded as flows. */
 function linkChains(range: string): Chains {
   return {
     from_link: [
