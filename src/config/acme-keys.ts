@@ -2,6 +2,8 @@
 import { optional, withDefault } from "./schema-types.ts";
 import { boolean, duration, integer, pemFile, secretText, text } from "./value-kinds.ts";
 
+export const DEFAULT_ORDERS_PER_HOUR = 20;
+
 export const acmeKeys = {
   agree_to_terms: withDefault(
     boolean,
@@ -30,7 +32,7 @@ export const acmeKeys = {
   ),
   orders_per_hour: withDefault(
     integer({ minimum: 1, maximum: 10_000 }),
-    20,
+    DEFAULT_ORDERS_PER_HOUR,
     "Each project may begin this many orders in an hour, because all projects share the authority's limits. Regular renewals do not count.",
   ),
 } as const;

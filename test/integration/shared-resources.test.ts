@@ -13,7 +13,9 @@ import { RESETS_PER_SECOND } from "#api/transport/http-front.ts";
 import { MAXIMUM_SHORT_CALLS } from "#backup/worker-archive.ts";
 import { approximateSize as size } from "#base/quantity.ts";
 import { createShares } from "#base/shares.ts";
+import { DEFAULT_ORDERS_PER_HOUR } from "#config/acme-keys.ts";
 import { jobLimits } from "#control/backup/plan-jobs.ts";
+import { MAXIMUM_RUNNING_ORDERS } from "#control/certificate/plan-orders.ts";
 import { MAXIMUM_OPERATION_BYTES } from "#control/loop/operation-reconciler.ts";
 import { serialLogLimits } from "#guardian/serial-log.ts";
 import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
@@ -81,6 +83,8 @@ const figures: Readonly<Record<string, readonly (number | string)[]>> = {
   "running restores": slots(jobLimits.restores),
   "running tests": slots(jobLimits.tests),
   "running checks": slots(jobLimits.upkeep),
+  "running orders": [MAXIMUM_RUNNING_ORDERS],
+  "orders of certificates": [DEFAULT_ORDERS_PER_HOUR],
   scrapes: [metricsServerLimits.maximumScrapes, metricsServerLimits.maximumScrapesPerClient],
 };
 

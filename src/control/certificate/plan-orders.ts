@@ -5,7 +5,7 @@ import { nextOrderOf, type OrderReason } from "#kinds/certificate-schedule.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 
 /** Each order is a process. A project has one at a time. */
-const MAXIMUM_RUNNING_ORDERS = 3;
+export const MAXIMUM_RUNNING_ORDERS = 3;
 
 export interface OrderPolicy {
   readonly agreeToTerms: boolean;
