@@ -132,7 +132,7 @@ export interface KindView {
 }
 
 /** A copy would not do, because the properties of a view may be getters. */
-export function overrideView<View extends KindView>(view: View, own: Partial<KindView>): View {
+export function overrideView<View extends KindView>(view: View, own: Partial<NoInfer<View>>): View {
   return Object.create(view, Object.getOwnPropertyDescriptors(own)) as View;
 }
 

@@ -6,7 +6,7 @@ import type { Clock } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createTurns } from "#base/turns.ts";
-import { pathOf } from "#kinds/kind.ts";
+import { type ObjectOf, pathOf } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/project.ts";
 import { describePrincipal, hasRole } from "#model/access/principal.ts";
 import { callerWithFile } from "#model/applied.ts";
@@ -14,6 +14,8 @@ import { isProjectName } from "#model/project.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
+import type { ObjectRequest } from "../objects/object-admission.ts";
+import type { Request } from "../request.ts";
 import { type ApplyInput, type Plan, planApply, problemOf } from "./plan-apply.ts";
 import { checkHeader } from "./plan-prune.ts";
 import { reserveAddresses } from "./reserve-addresses.ts";
@@ -50,25 +52,66 @@ export function createApplier({ writers, locks, cache, clock }: ApplierOptions):
     const { principal, header, declarations } = input;
     const problems: ApplyProblem[] = [];
     const reservedAddresses = reserveAddresses(input);
+    /** A later step must not take the release of its object for the change of somebody else. */
+    const generations = new Map<string, number>();
+
+    function requestOf({ change: { declaration, project } }: Step): Request {
+      const caller = callerWithFile(describePrincipal(principal), declarations[declaration ?? -1]?.file || header.name);
+      return { principal, caller, project, reservedAddresses };
+    }
+
+    function complete(step: Step, { input: own, ...request }: ObjectRequest): ObjectRequest {
+      const generation = generations.get(pathOf(step.change)) ?? own.generation;
+      return { ...request, input: { ...requestOf(step), ...own, generation } };
+    }
+
+    function finish({ change }: Step, object?: ObjectOf): void {
+      if (object !== undefined) generations.set(pathOf(change), object.metadata.generation);
+      change.done = true;
+    }
+
+    function asRefusal(error: unknown): BlixardError {
+      signal.throwIfAborted();
+      if (error instanceof BlixardError && error.fault === "user") return error;
+      throw error;
+    }
+
+    async function writeOne(step: Step): Promise<void> {
+      const { change, write: how } = step;
+      if (problems.length > 0) return;
+      try {
+        if (typeof how === "object")
+          return finish(step, await writers.objects[how.verb](how.kind, complete(step, how).input, signal));
+        await how?.(writers, requestOf(step), signal);
+        finish(step);
+      } catch (error) {
+        const refusal = asRefusal(error);
+        // A VM is still being deleted, or has not restarted yet.
+        const waits =
+          change.action === "delete" &&
+          change.reason === "" &&
+          (refusal.code === "IMAGE_IN_USE" || refusal.code === "OBJECT_IN_USE");
+        if (!waits) problems.push(problemOf(refusal, change.declaration));
+      }
+    }
+
+    async function writeTogether(group: readonly Step[]): Promise<void> {
+      const requests = group.flatMap((step) => (typeof step.write === "object" ? complete(step, step.write) : []));
+      try {
+        const objects = await writers.objects.together(requests, signal);
+        for (const [index, step] of group.entries()) finish(step, objects[index]);
+      } catch (error) {
+        const refusal = asRefusal(error);
+        // One by one, they fit into transactions, and a deletion frees its quota first.
+        if (refusal.code === "REQUEST_TOO_LARGE" || refusal.code === "QUOTA_EXCEEDED")
+          for (const step of group) await writeOne(step);
+        else problems.push(problemOf(refusal, undefined));
+      }
+    }
+
     for (const group of inGroups(steps)) {
-      await forEachConcurrently(group, CONCURRENT_VMS, async ({ change, write: run }) => {
-        if (problems.length > 0) return;
-        const file = declarations[change.declaration ?? -1]?.file || header.name;
-        const caller = callerWithFile(describePrincipal(principal), file);
-        try {
-          await run?.(writers, { principal, caller, project: change.project, reservedAddresses }, signal);
-          change.done = true;
-        } catch (error) {
-          signal.throwIfAborted();
-          if (!(error instanceof BlixardError) || error.fault !== "user") throw error;
-          // A VM is still being deleted, or has not restarted yet.
-          const waits =
-            change.action === "delete" &&
-            change.reason === "" &&
-            (error.code === "IMAGE_IN_USE" || error.code === "OBJECT_IN_USE");
-          if (!waits) problems.push(problemOf(error, change.declaration));
-        }
-      });
+      if (problems.length > 0) break;
+      await (group[1]?.joinsPrevious ? writeTogether(group) : forEachConcurrently(group, CONCURRENT_VMS, writeOne));
     }
     return problems;
   }
@@ -108,20 +151,19 @@ function lockedProjects({ declarations, project = "", principal }: ApplyInput): 
   return [...new Set(named)].filter((name) => isProjectName(name) && hasRole(principal, "operator", name));
 }
 
-/** VMs in a row are written together, unless one needs what another frees. */
+/** A group is a handover, or VMs in a row of which none needs what another frees. */
 function inGroups(steps: readonly Step[]): readonly (readonly Step[])[] {
   const groups: Step[][] = [];
   for (const step of steps) {
     const last = groups.at(-1);
     const { kind, action } = step.change;
     const first = last?.[0]?.change;
-    if (
+    const isInRow =
       !step.isHandover &&
       kind === "vm" &&
       first?.kind === "vm" &&
-      (first.action === "delete") === (action === "delete")
-    )
-      last?.push(step);
+      (first.action === "delete") === (action === "delete");
+    if (isInRow || step.joinsPrevious) last?.push(step);
     else groups.push([step]);
   }
   return groups;

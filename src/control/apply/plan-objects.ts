@@ -20,6 +20,7 @@ import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import { heldByObject, wantedByObject } from "./claims.ts";
 import { hasGuest } from "./give-way.ts";
+import { servesClients } from "./handovers.ts";
 import { withoutVms } from "./planned-view.ts";
 import { growthBetween } from "./pools.ts";
 import { type Attempt, LEAVES_SET, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
@@ -120,12 +121,7 @@ function planCreation(planning: Planning, target: Target, kind: Kind, input: Inp
   const after = checkPowers(kind, planning, planCreate(planning.planned, kind, created, identity)).after as ObjectOf;
   const details = { warnings: [...(kind.warnings?.(after) ?? [])] };
   const stepWith = (spec: Message): Step =>
-    stepFor(
-      "create",
-      target,
-      ({ objects }, request, signal) => objects.create(kind, { ...request, ...created, spec }, signal),
-      details,
-    );
+    stepFor("create", target, { verb: "create", kind, input: { ...created, spec } }, details);
   const untilPruning = kind.withoutClaims && { step: stepWith(kind.withoutClaims(after.spec)) };
   return { after, step: stepWith(input.spec), untilPruning, giveWay: () => undefined };
 }
@@ -150,12 +146,8 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
   const difference = differenceOf(kind, before, after);
   const isChanged = (field: string): boolean => difference.fields.some(({ name }) => name === field);
   if (isChanged("network")) requireMovingGuests(planning, target, kind, before);
-  let { generation } = before.metadata;
-  const writing =
-    (spec: Message): Step["write"] =>
-    async ({ objects }, request, signal) => {
-      ({ generation } = (await objects.update(kind, { ...request, ...changes, spec, generation }, signal)).metadata);
-    };
+  const { generation } = before.metadata;
+  const writing = (spec: Message): Step["write"] => ({ verb: "update", kind, input: { ...changes, spec, generation } });
   const release = kind.withoutClaims && stepFor("release", target, writing(kind.withoutClaims(before.spec)));
   return {
     after,
@@ -167,7 +159,7 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
       isDetached && isChanged("copies")
         ? [{ ...claimOfVolume(target.project, target.name), description: "another number of copies" }]
         : [],
-    untilPruning: release && { step: undefined },
+    untilPruning: servesClients(target) ? { step: undefined } : undefined,
     giveWay: (need, isWritten) => (isWritten ? {} : "scope" in need ? { step: release } : undefined),
   };
 }

@@ -12,6 +12,7 @@ import { collide, findHolders, isSameClaim, rivalsOf } from "#kinds/claims.ts";
 import { type Claim, type ObjectName, pathOf } from "#kinds/kind.ts";
 import { titleOfObject, valueTaken } from "#kinds/object-errors.ts";
 import { createClaimIndex } from "./claims.ts";
+import { planHandovers } from "./handovers.ts";
 import type { Pool } from "./pools.ts";
 import type { Attempt, Need, Planning, Step, Transition } from "./steps.ts";
 
@@ -64,15 +65,19 @@ export async function planOrder(
       ...(one.withdrawn ?? []),
     ]).filter(({ holder, need }) => !holder.wanted.some((kept) => collide(kept, need))),
   ];
+  const handovers = planHandovers(transitions, (one) => conflictsOf(one).map(({ holder }) => holder));
+  const isDeferred = (one: Transition): boolean => planning.header.deferPruning && handovers.awaitsPruning(one);
   const steps = new Set<Step>();
   const waits = new Set<string>();
   /** These transitions have their place in the order. The value says what they wait for. */
   const ordered = new Map<Transition, string>();
+  /** These come before all handovers. */
+  const early = new Set<Transition>();
   const yielded = new Set<Transition>();
   const accounts = new Map<Pool, Account>();
   const accountOf = (pool: Pool) => accounts.getOrInsertComputed(pool, () => ({ free: pool.free, late: 0, wait: "" }));
   const demandsOf = ({ growth }: Transition) => [...growth].filter(([, amount]) => amount > 0);
-  const isWritten = (one: Transition): boolean => one.step !== undefined && ordered.get(one) === "";
+  const isWritten = (one: Transition): boolean => one.step !== undefined && ordered.get(one) === "" && !isDeferred(one);
 
   function append(step: Step | undefined, wait: string): void {
     if (wait !== "") waits.add(wait);
@@ -130,6 +135,7 @@ export async function planOrder(
       if (giver === undefined) throw pool.refuse(one, amount + Math.max(0, pool.free - account.free));
       const freed = -(giver.growth.get(pool) ?? 0);
       const wait = makeWay(giver, pool, `${titleOfObject(one)} needs ${pool.description}`);
+      for (const each of [giver, ...among(giver.displaced)]) handovers.tie(one, each);
       account.free += freed;
       if (wait !== "") Object.assign(account, { late: account.late + freed, wait });
     }
@@ -140,25 +146,18 @@ export async function planOrder(
   function order(one: Transition): string {
     const known = ordered.get(one);
     if (known !== undefined) return known;
-    const conflicts = conflictsOf(one);
     const uses = among(one.uses).filter(({ isDeleted }) => !isDeleted);
     const waitsOfUses = uses.map(order);
-    // An old service goes on serving until the VMs of its successor are ready.
-    const awaitsPruning =
-      conflicts.length > 0 && conflicts.every(({ holder }) => holder.isDeleted && holder.step !== undefined);
-    // A route may need what the deferred change of its service brings.
-    const awaitsUsed = uses.some((used) => !ordered.has(used));
-    const isDeferred = planning.header.deferPruning && one.untilPruning !== undefined && (awaitsPruning || awaitsUsed);
+    for (const used of uses) if (!early.has(used)) handovers.tie(one, used);
     const wait = firstOf(
       attempt(one.index, () => [
         ...waitsOfUses,
-        isDeferred ? "" : makeWayFor(one),
+        isDeferred(one) ? "" : makeWayFor(one),
         ...demandsOf(one).map(([pool, amount]) => take(one, pool, amount)),
       ]),
     );
-    // A deferred change has not given up what the object holds.
-    if (!isDeferred) ordered.set(one, wait);
-    append(isDeferred ? one.untilPruning?.step : one.step, wait);
+    ordered.set(one, wait);
+    append(isDeferred(one) ? one.untilPruning?.step : one.step, wait);
     return wait;
   }
 
@@ -185,11 +184,14 @@ export async function planOrder(
 
   const staying = transitions.filter(({ isDeleted }) => !isDeleted);
   const blocked = await flatMapInTurns(staying, turns, (one) => {
-    if (!isFree(one)) return [one];
+    if (!isFree(one) || handovers.hasPartner(one)) return [one];
+    early.add(one);
     order(one);
     return [];
   });
   const freeCount = steps.size;
+  // A holder that can give way by its own change needs no release.
+  await flatMapInTurns(blocked, turns, (one) => (isFree(one) ? [order(one)] : []));
   await flatMapInTurns(blocked, turns, (one) => [order(one)]);
   const handover = firstOf([...waits]);
   const sorted = [...steps]
@@ -198,7 +200,7 @@ export async function planOrder(
   for (const one of transitions)
     if (one.isDeleted && one.step !== undefined && !steps.has(one.step)) deleteLast(one, one.step, handover);
   const last = [...steps].slice(sorted.length).map((step) => ({ ...step, isDeferred: planning.header.deferPruning }));
-  return { steps: [...sorted, ...last], waits: [...waits] };
+  return { steps: [...handovers.join(sorted), ...last], waits: [...waits] };
 }
 
 interface Account {

@@ -107,8 +107,6 @@ export function recogniseOtherSets(
 export interface StoredObject extends ObjectName {
   readonly appliedFrom: string;
   readonly vm?: Vm;
-  /** A release sets it, so that the later deletion does not take the release for the change of somebody else. */
-  releasedGeneration?: number;
 }
 
 /** Everything in a project, each before what it uses. The project itself is last. */
@@ -200,10 +198,8 @@ export function transitionOfDeletion(
 function releaseOf(object: StoredObject, kind: Kind, { metadata, spec }: ObjectOf): Step | undefined {
   if (kind.withoutClaims === undefined) return undefined;
   const { name, labels, generation } = metadata;
-  const changes = { name, labels, generation, spec: kind.withoutClaims(spec), replace: true };
-  return stepFor("release", object, async ({ objects }, request, signal) => {
-    object.releasedGeneration = (await objects.update(kind, { ...request, ...changes }, signal)).metadata.generation;
-  });
+  const input = { name, labels, generation, spec: kind.withoutClaims(spec), replace: true };
+  return stepFor("release", object, { verb: "update", kind, input });
 }
 
 /** @throws BlixardError DELETION_PROTECTED, DISK_WOULD_BE_LOST, OBJECT_IN_USE, PERMISSION_DENIED */
@@ -229,11 +225,8 @@ export function planDeletion(planning: Planning, object: StoredObject): readonly
   const volume = kind.name === volumeKind.name ? view.object(volumeKind, object.project, object.name) : undefined;
   const lostDisks = volume === undefined || !dataOf(volume).hasData ? [] : [object.name];
   if (lostDisks.length > 0 && !header.deleteDisks) throw wouldLoseData(`${describeObject(object)} with its data`);
-  const write: Step["write"] = ({ objects }, request, signal) => {
-    const generation = object.releasedGeneration ?? found?.metadata.generation;
-    return objects.delete(kind, { ...request, name: object.name, generation }, signal);
-  };
-  return [stepFor("delete", object, write, { lostDisks })];
+  const input = { name: object.name, generation: found?.metadata.generation };
+  return [stepFor("delete", object, { verb: "delete", kind, input }, { lostDisks })];
 }
 
 function planVmDeletion({ view, header }: Planning, object: ObjectName, { intent }: Vm): readonly Step[] {

@@ -12,7 +12,7 @@ import type { Principal } from "#model/access/principal.ts";
 import type { ProjectObject } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import type { ObjectAdmission } from "../objects/object-admission.ts";
+import type { ObjectAdmission, ObjectRequest } from "../objects/object-admission.ts";
 import type { Request } from "../request.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
 import type { Pool, Pools } from "./pools.ts";
@@ -34,11 +34,16 @@ export interface Writers {
 export interface Step {
   readonly change: PlannedChange;
   /** It is undefined if the caller has to provide the object. */
-  readonly write: ((writers: Writers, request: Request, signal: AbortSignal) => Promise<unknown>) | undefined;
+  readonly write:
+    | ObjectRequest
+    | ((writers: Writers, request: Request, signal: AbortSignal) => Promise<unknown>)
+    | undefined;
   /** These objects must exist before the caller can provide this one. */
   readonly needs?: readonly ObjectName[];
   /** It must not begin before all earlier steps are written. */
   readonly isHandover?: boolean;
+  /** It is stored in one transaction with the step before it. */
+  readonly joinsPrevious?: boolean;
   /** It is left to a call without `deferPruning`. */
   readonly isDeferred?: boolean;
 }

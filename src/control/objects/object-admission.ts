@@ -39,6 +39,12 @@ export interface ObjectAdmission {
   readonly create: Accept<ObjectInput>;
   readonly update: Accept<ObjectChanges>;
   readonly delete: Accept<ObjectTarget>;
+  /**
+   * Stores all or none. They are in one project, and their kinds have no usage and no check. Only the first request about
+   * an object is compared with its generation.
+   * @throws BlixardError as the others; REQUEST_TOO_LARGE
+   */
+  together(requests: readonly ObjectRequest[], signal: AbortSignal): Promise<readonly ObjectOf[]>;
   /** A request that only this kind has. It changes the name or what the server has assigned, and counts as an update. */
   act<T extends KindMessage>(
     kind: Kind<T>,
@@ -55,6 +61,12 @@ interface ObjectAction<T extends KindMessage> {
 }
 
 export type ObjectVerb = "create" | "update" | "delete";
+
+export interface ObjectRequest {
+  readonly verb: ObjectVerb;
+  readonly kind: Kind;
+  readonly input: ObjectChanges & Request;
+}
 
 export type ObjectCheck = (
   spec: Message,
@@ -91,12 +103,7 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
       action: `${verb} ${kind.name}`,
       content: { project, name, labels, spec, resetFields, removedLabels, replace, generation, action },
       span: objectAdmit,
-      attributes: () => ({
-        "blixard.project.name": project,
-        "blixard.object.kind": kind.name,
-        "blixard.object.name": name,
-        "blixard.object.verb": verb,
-      }),
+      attributes: () => attributesOf(verb, kind, name, project),
       write(operation) {
         const write: ObjectWrite<T> = {
           what: `${verb} ${describeObject({ kind: kind.name, project, name })}`,
@@ -113,25 +120,63 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
     });
   }
 
+  function plannerOf<T extends KindMessage>(verb: ObjectVerb, kind: Kind<T>, input: ObjectChanges & Request) {
+    const id = verb === "create" ? options.newObjectId() : "";
+    return (stored: StoreView, change: Change): ObjectPlan<T> => {
+      const view = overrideView(stored, { reservedAddresses: input.reservedAddresses });
+      if (verb === "create") return planCreate(view, kind, input, { id, change });
+      return verb === "update" ? planUpdate(view, kind, input, change) : planDelete(view, kind, input, change);
+    };
+  }
+
+  async function together(requests: readonly ObjectRequest[], signal: AbortSignal): Promise<readonly ObjectOf[]> {
+    const last = requests.at(-1);
+    if (last === undefined) return [];
+    const project = projectOf(last.kind, last.input);
+    const titles = requests.map(({ kind, input }) => `${kind.name} ${input.name}`);
+    return admit(options, last.input, signal, {
+      action: "change objects",
+      content: { titles },
+      span: objectAdmit,
+      attributes: () => attributesOf(last.verb, last.kind, last.input.name, project),
+      write(operation) {
+        const parts = requests.map(({ verb, kind, input }, index) => {
+          const isFirst = titles.indexOf(`${kind.name} ${input.name}`) === index;
+          const planner = plannerOf(verb, kind, isFirst ? input : { ...input, generation: undefined });
+          function plan(view: StoreView, stored: StoreView): ObjectPlan<KindMessage> {
+            const planned = planner(view, changeOf({ ...operation, caller: input.caller ?? "" }));
+            // What an object gives up and takes back needs no right.
+            const before = stored.object(kind, project, input.name);
+            checkPowers(kind, { principal: input.principal, view }, before ? { ...planned, before } : planned);
+            return planned;
+          }
+          return { kind, plan };
+        });
+        return options.repository.writeTogether(operation, parts, signal);
+      },
+    });
+  }
+
   return {
-    create(kind, input, signal) {
-      const id = options.newObjectId();
-      return accept("create", kind, input, signal, (view, change) =>
-        planCreate(overrideView(view, { reservedAddresses: input.reservedAddresses }), kind, input, { id, change }),
-      );
-    },
-    update: (kind, input, signal) =>
-      accept("update", kind, input, signal, (view, change) =>
-        planUpdate(overrideView(view, { reservedAddresses: input.reservedAddresses }), kind, input, change),
-      ),
-    delete: (kind, input, signal) =>
-      accept("delete", kind, input, signal, (view, change) => planDelete(view, kind, input, change)),
+    create: (kind, input, signal) => accept("create", kind, input, signal, plannerOf("create", kind, input)),
+    update: (kind, input, signal) => accept("update", kind, input, signal, plannerOf("update", kind, input)),
+    delete: (kind, input, signal) => accept("delete", kind, input, signal, plannerOf("delete", kind, input)),
+    together,
     act: (kind, input, signal) =>
       accept("update", kind, input, signal, (view, change) => {
         const before = findObject(view, kind, input);
         const after = input.plan(view, before);
         return { before, after: { ...after, metadata: { ...after.metadata, updated: change } } };
       }),
+  };
+}
+
+function attributesOf(verb: ObjectVerb, kind: Kind, name: string, project: string) {
+  return {
+    "blixard.project.name": project,
+    "blixard.object.kind": kind.name,
+    "blixard.object.name": name,
+    "blixard.object.verb": verb,
   };
 }
 

@@ -6,6 +6,7 @@
  *        └─ the cache catches up ◄┘
  */
 import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
 import { type Kind, type KindMessage, nameOf, type ObjectName, type ObjectOf, pathOf, TRASH } from "#kinds/kind.ts";
 import { linksOf } from "#kinds/links.ts";
@@ -15,7 +16,9 @@ import { type CachedStore, decideOnView, readBack } from "../cache/read-back.ts"
 import type { StoreView } from "../cache/store-view.ts";
 import { objectKey, usePrefix } from "../kv/keys.ts";
 import type { KeyValueStore, Transaction, TransactionResult } from "../kv/key-value-store.ts";
-import { objectCodec } from "../records/codecs.ts";
+import { MAXIMUM_OPERATIONS } from "../kv/key-value-limits.ts";
+import { emptyAnswerCodec, objectCodec } from "../records/codecs.ts";
+import { joinInSequence, viewAfter } from "../writes/joined-objects.ts";
 import { planLinks, requireUnchanged, requireUnclaimed } from "../writes/link-writes.ts";
 import { type Answered, type Once, type Operation, settleOnce } from "../writes/operations.ts";
 import { deleteKey, putRecord, unchanged } from "../writes/transaction-parts.ts";
@@ -30,6 +33,12 @@ export interface ObjectWrite<T extends KindMessage> {
   plan(view: StoreView): ObjectPlan<T>;
   /** Called with a plan that has passed all rules, before it is stored. May take a while, and throw to refuse. */
   readonly check?: ((plan: ObjectPlan<T>) => Promise<void>) | undefined;
+}
+
+interface ObjectPart {
+  readonly kind: Kind;
+  /** @param view it has the results of the earlier parts, which `stored` lacks */
+  readonly plan: (view: StoreView, stored: StoreView) => ObjectPlan<KindMessage>;
 }
 
 export type ObjectRepository = ReturnType<typeof createObjectRepository>;
@@ -71,7 +80,41 @@ export function createObjectRepository(
     );
   }
 
-  return { write };
+  /** The answer has the object of each part. @throws BlixardError as `write`; REQUEST_TOO_LARGE */
+  async function writeTogether(
+    operation: Operation & { readonly project: string },
+    parts: readonly ObjectPart[],
+    signal: AbortSignal,
+  ): Promise<Answered<readonly ObjectOf[]>> {
+    const growth = { project: operation.project, title: "the change", usage: noUsage, addsRecords: true };
+    const request = { what: "change several objects", operation, codec: emptyAnswerCodec, options: { signal } };
+    let answer: readonly ObjectOf[] = [];
+    const written = await settleOnce(store, request, async (once) => {
+      const planned = await decideOnView({ store, cache, clock }, signal, (view) => planParts(view, parts));
+      answer = planned.objects;
+      const result = await withinQuota(growth, once({}, planned.transaction), { signal });
+      await readBack(cache, clock, result.revision, signal);
+      return result;
+    });
+    return { ...written, answer };
+  }
+
+  return { write, writeTogether };
+}
+
+function planParts(stored: StoreView, parts: readonly ObjectPart[]) {
+  let view = stored;
+  let transaction: Transaction = { compare: [], success: [] };
+  const objects = parts.map(({ kind, plan }) => {
+    const planned = plan(view, stored);
+    transaction = joinInSequence([transaction, planObjectWrite(view, kind, planned)], stored.revision);
+    // The record of the operation needs one more.
+    if (Math.max(transaction.compare.length, transaction.success.length) >= MAXIMUM_OPERATIONS)
+      throw new BlixardError("REQUEST_TOO_LARGE", "these changes do not fit into one transaction");
+    view = viewAfter(view, kind, planned);
+    return withoutSecrets(kind, (planned.after ?? planned.before) as ObjectOf);
+  });
+  return { objects, transaction };
 }
 
 /** An object that goes to the trash, or comes back from it, gets another key. @throws as `planLinks` */

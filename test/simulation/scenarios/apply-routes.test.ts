@@ -1,9 +1,11 @@
 /** An apply leads from any valid set of services and routes to any other. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { mock, test } from "node:test";
 import fc from "fast-check";
+import { routeKind } from "#kinds/route.ts";
+import { serviceKind } from "#kinds/service.ts";
 import { filesIn, subjectsOf, table } from "./apply-steps.ts";
-import { play, scenario } from "./scene.ts";
+import { play, type Scene, scenario } from "./scene.ts";
 
 const NETWORK = table("network", "shop");
 const service = (name: string, values: object) =>
@@ -44,7 +46,32 @@ const anyFile = fc
     ].join(""),
   );
 
-test("any valid file with routes can follow any other", async () => {
+/** Returns the URLs and published ports that exist before and after the work, but not all the time. */
+async function findGaps({ cluster }: Scene, work: () => Promise<unknown>): Promise<readonly string[]> {
+  const list = () =>
+    new Set([
+      ...cluster
+        .view()
+        .objects(routeKind)
+        .flatMap(({ spec }) => (spec.disabled ? [] : [spec.host + spec.path])),
+      ...cluster
+        .view()
+        .objects(serviceKind)
+        .flatMap(({ spec }) => spec.publish),
+    ]);
+  const before = list();
+  let always = before;
+  const transact = cluster.store.transact.bind(cluster.store);
+  const spy = mock.method(cluster.store, "transact", (...call: Parameters<typeof transact>) => {
+    always = always.intersection(list());
+    return transact(...call);
+  });
+  await work();
+  spy.mock.restore();
+  return [...before.intersection(list()).difference(always)];
+}
+
+test("any valid file with routes can follow any other, without a gap", async () => {
   const anyApplies = fc.array(fc.record({ text: anyFile, deferPruning: fc.boolean() }), {
     minLength: 40,
     maxLength: 40,
@@ -54,9 +81,11 @@ test("any valid file with routes can follow any other", async () => {
       const { call, apply } = filesIn(scene);
       for (const [index, { text, deferPruning }] of applies.entries()) {
         const story = `from\n${applies[index - 1]?.text}to\n${text}with deferPruning ${deferPruning}`;
-        await apply(text, { deferPruning }).catch((cause: unknown) => Promise.reject(new Error(story, { cause })));
+        const gaps = await findGaps(scene, () =>
+          apply(text, { deferPruning }).catch((cause: unknown) => Promise.reject(new Error(story, { cause }))),
+        );
         const { changes, problems } = await call("diff", text);
-        assert.deepEqual([...subjectsOf(changes), ...problems], [], story);
+        assert.deepEqual([...subjectsOf(changes), ...problems, ...gaps], [], story);
       }
     }),
   );
@@ -69,6 +98,17 @@ scenario("a route serves on while its service gets another port or name", async 
   await apply(file("web", 80));
   assert.deepEqual(await apply(file("web", ["81:8080", "53/udp"])), ["update service web"]);
   assert.deepEqual(await apply(file("app", 80)), ["create service app", "update route shop", "delete service web"]);
+});
+
+scenario("many handovers have no gap, and one that is too large for that still succeeds", async (scene) => {
+  const { apply } = filesIn(scene);
+  const file = (prefix: string, port: number) =>
+    NETWORK +
+    service("web", { port }) +
+    Array.from({ length: 60 }, (_, n) => route(`${prefix}-${n}`, { path: `/${n}`, port })).join("");
+  await apply(file("old", 80));
+  assert.deepEqual(await findGaps(scene, () => apply(file("new", 80))), []);
+  assert.equal((await findGaps(scene, () => apply(file("new", 81)))).length, 60);
 });
 
 scenario("a diff finds the conflicts of routes before anything is written", async (scene) => {
