@@ -17,6 +17,8 @@ interface AddressedObject extends DeliveredObject {
 interface Watcher {
   readonly nodeId: string;
   groups: ReadonlySet<string>;
+  /** These wait for `flush`. Until then, an object that moves to a group which the node lacks seems to be gone. */
+  readonly unfinished: Map<string, DeliveredObject>;
   readonly pending: Map<string, DeliveredObject>;
   readonly wake: WakeSignal;
 }
@@ -64,7 +66,13 @@ export function createDeliveryQueues(clock: Clock) {
   }
 
   async function* watch(nodeId: string, groupsOf: (nodeId: string) => Groups, signal: AbortSignal) {
-    const watcher: Watcher = { nodeId, groups: new Set(), pending: new Map(), wake: createWakeSignal(clock) };
+    const watcher: Watcher = {
+      nodeId,
+      groups: new Set(),
+      unfinished: new Map(),
+      pending: new Map(),
+      wake: createWakeSignal(clock),
+    };
     const take = (isSnapshot: boolean): ObjectUpdate => {
       const objects = [...watcher.pending.values()];
       watcher.pending.clear();
@@ -74,6 +82,7 @@ export function createDeliveryQueues(clock: Clock) {
       watchers.add(watcher);
       setGroups(watcher, groupsOf(nodeId));
       for (const object of addressed.values()) if (object.nodeIds.includes(nodeId)) queue(watcher, object, true);
+      finish(watcher);
       yield take(true);
       while (!signal.aborted) {
         await watcher.wake.wait(signal);
@@ -97,6 +106,7 @@ export function createDeliveryQueues(clock: Clock) {
       for (const watcher of watchers) {
         const groups = newGroupsOf(watcher.nodeId);
         if (groups !== undefined) setGroups(watcher, groups);
+        finish(watcher);
         if (watcher.pending.size > 0) watcher.wake.wake();
       }
     },
@@ -116,6 +126,11 @@ function setAddressed(all: Map<string, AddressedObject>, watchers: Iterable<Watc
   }
 }
 
-function queue({ pending }: Watcher, { kind, id, value }: DeliveredObject, isNeeded: boolean): void {
-  pending.set(keyOf({ kind, id }), { kind, id, value: isNeeded ? value : undefined });
+function finish({ unfinished, pending }: Watcher): void {
+  for (const [key, object] of unfinished) pending.set(key, object);
+  unfinished.clear();
+}
+
+function queue({ unfinished }: Watcher, { kind, id, value }: DeliveredObject, isNeeded: boolean): void {
+  unfinished.set(keyOf({ kind, id }), { kind, id, value: isNeeded ? value : undefined });
 }
