@@ -46,7 +46,19 @@ function renewalTimeMs(served: ServedCertificate, nowMs: number): number {
   return Math.round(msOf(served.expiryTime) - lifetimeMs(served, nowMs) * (1 - RENEWAL_SHARE));
 }
 
-export function stateOfCertificate({ assigned }: ObjectOf<Certificate>, nowMs: number) {
+/** A certificate that only stands in for the ordered one does not make it valid. */
+export function stateOfCertificate(certificate: ObjectOf<Certificate>, nowMs: number) {
+  const state = stateOfServed(certificate, nowMs);
+  const standsIn = certificate.spec.chain === "" && certificate.assigned?.served?.receiveTime === undefined;
+  return state === "valid" && standsIn ? "pending" : state;
+}
+
+/** Returns the state as the clients of this host see it. */
+export function stateForHost(certificate: ObjectOf<Certificate>, host: string, nowMs: number) {
+  return covers(certificate.assigned?.served?.names ?? [], host) ? stateOfServed(certificate, nowMs) : "pending";
+}
+
+function stateOfServed({ assigned }: ObjectOf<Certificate>, nowMs: number) {
   if (assigned?.served === undefined) return "pending";
   const leftMs = msOf(assigned.served.expiryTime) - nowMs;
   if (leftMs <= 0) return "expired";

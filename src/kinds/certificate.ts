@@ -18,7 +18,7 @@ import type { EdgeCertificate } from "#model/network/network.ts";
 import { type TextField, wordsField } from "#model/vm/vm-field-kinds.ts";
 import { minuteText, msOf, timeOf } from "./backup-view.ts";
 import { nextOrderOf, stateOfCertificate, uncoveredHosts } from "./certificate-schedule.ts";
-import { claimOfHost, claimOfListener, heldParts } from "./claims.ts";
+import { claimOfHost, claimOfListener, heldParts, WHOLE } from "./claims.ts";
 import { type Claim, defineKind, type Kind, type KindView, nameOf, type ObjectOf } from "./kind.ts";
 
 /** Each name is a claim, and one transaction must be able to replace all of them. */
@@ -86,7 +86,7 @@ export const certificateKind: Kind<Certificate> = defineKind({
   },
   explain,
   warnings,
-  isFailing: ({ status }) => status?.state === "pending" || status?.state === "expired",
+  isFailing: ({ assigned, status }) => assigned?.served === undefined || status?.state === "expired",
   delivery: {
     group: ({ metadata }) => ({ kind: "certificate", name: metadata.name }),
     isEverywhere: () => true,
@@ -193,8 +193,22 @@ function assignGiven({ metadata, spec, assigned }: ObjectOf<Certificate>, view: 
 /** What is served stays until the leader has a successor. The failures of other names no longer count. */
 function assignOrdered(certificate: ObjectOf<Certificate>, view: KindView): CertificateAssigned {
   const before = view.objectById(certificateKind, certificate.metadata.id);
-  const hasSameHosts = before?.spec.hosts.join() === certificate.spec.hosts.join();
+  if (before === undefined) return borrowServed(certificate, view);
+  const hasSameHosts = before.spec.hosts.join() === certificate.spec.hosts.join();
   return hasSameHosts ? assignedOf(certificate) : { ...assignedOf(certificate), order: undefined };
+}
+
+/** It begins with what routes show for its names now, so that they can change to it before it is issued. */
+function borrowServed({ metadata, spec }: ObjectOf<Certificate>, view: KindView): CertificateAssigned {
+  const { project, updated } = metadata;
+  const lenders = view.objects(certificateKind, { project }).flatMap((other) => {
+    const { served, servedKey } = assignedOf(other);
+    if (served === undefined || msOf(served.expiryTime) <= msOf(updated?.time)) return [];
+    const routed = heldParts(view, claimOfCoverage(project, other.metadata.name, WHOLE));
+    const count = spec.hosts.filter((host) => routed.has(host) && covers(served.names, host)).length;
+    return count === 0 ? [] : [{ count, part: { served: { ...served, receiveTime: undefined }, servedKey } }];
+  });
+  return create(CertificateAssignedSchema, [...lenders].toSorted((a, b) => b.count - a.count)[0]?.part);
 }
 
 function withdraws(before: ObjectOf<Certificate>, after: ObjectOf<Certificate>, view: KindView): readonly Claim[] {

@@ -12,7 +12,7 @@ import { planConnection, selects } from "#model/network/plan-connection.ts";
 import { whyNotServing } from "#model/network/service-members.ts";
 import { choiceField, durationField, flagField, integerField, textField } from "#model/vm/vm-field-kinds.ts";
 import { certificateKind, claimOfCoverage, namesOf } from "./certificate.ts";
-import { stateOfCertificate } from "./certificate-schedule.ts";
+import { stateForHost } from "./certificate-schedule.ts";
 import { claimOfFloatingAddress, claimOfHost, claimOfListener } from "./claims.ts";
 import { type Claim, defineKind, type Kind, type KindView, type ObjectOf } from "./kind.ts";
 import { findNetwork, objectsIn, useOfNetwork, vmsIn } from "./network.ts";
@@ -260,7 +260,7 @@ function statusOf(route: ObjectOf<Route>, view: KindView, nowMs: number) {
     selectedCount: selected.length,
     refusingCount: selected.length - allowed.length,
     servingCount: allowed.filter((vm) => whyNotServing(service, vm) === "").length,
-    certificateState: certificate === undefined ? "" : stateOfCertificate(certificate, nowMs),
+    certificateState: certificate === undefined ? "" : stateForHost(certificate, route.spec.host, nowMs),
   };
 }
 
@@ -268,7 +268,7 @@ function statusOf(route: ObjectOf<Route>, view: KindView, nowMs: number) {
 function warnings({ metadata, spec, status }: ObjectOf<Route>): readonly string[] {
   if (spec.disabled) return [`It is disabled. \`blixard route update ${metadata.name} --reset disabled\` enables it.`];
   if (status?.certificateState === "pending" || status?.certificateState === "expired") {
-    const problem = status.certificateState === "pending" ? "is not issued yet" : "has expired";
+    const problem = status.certificateState === "pending" ? "is not issued for its host yet" : "has expired";
     return [
       `Its certificate ${problem}, so clients cannot connect. See \`blixard explain certificate ${spec.certificate}\`.`,
     ];

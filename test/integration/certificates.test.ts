@@ -118,3 +118,18 @@ test("one apply moves a route and its certificate to another name", async (conte
   }
   assert.match(await succeed("certificate list"), /^shop +new.example.com +ACME +pending +shop/m);
 });
+
+test("an ordered certificate serves the one that it replaces until it is issued", async (context) => {
+  const { apply, succeed, issue, served } = await prepare(context);
+  const route = (name: string) =>
+    `[[route]]\nname = "shop"\nhost = "shop.example.com"\nservice = "web"\ncertificate = "${name}"\n`;
+  const { keyPem } = await issue();
+  await apply(FILE.replace("shop", "old") + route("old"));
+  const ordered = '[[certificate]]\nname = "shop"\nhosts = ["shop.example.com", "www.example.com"]\n';
+  assert.match((await apply(ordered + route("shop"), "--prune")).output, /certificate old/);
+  assert.equal(served()?.keyPem, keyPem);
+  assert.match(await succeed("certificate list"), /ACME +pending/);
+  assert.doesNotMatch(await succeed("route get shop"), /not\s+issued/);
+  await succeed("route create www --host www.example.com --service web --certificate shop");
+  assert.match(await succeed("route get www"), /not\s+issued/);
+});

@@ -44,6 +44,8 @@ ok       rule     no rule names web-1 as its target, so it accepts everything
 ok       port     a program in web-1 accepts connections at port 8080
 `,
   );
+  await succeed("route create plain --host shop.test --service web");
+  assert.match(await succeed(explain("https://shop.test/")), /certificate shop covers[^]*route plain sends/);
   assert.match(await succeed(explain("http://shop.test/api")), /redirects the client to HTTPS/);
   const wanted = {
     project: "default",

@@ -70,10 +70,14 @@ export function planRequest(
   const called = nodes.filter((node) => node.addresses.some((address) => addresses.includes(address)));
   const members = wayToMembers(view, network, { ...wanted, source: OUTSIDE, port: targetPort }, service);
   const message = `route ${route.name} sends ${route.host}${route.path} to service ${service.metadata.name}`;
+  // The handshake knows no path, so the certificate of any route of the host will do.
+  const handshakes = [route, ...(wanted.scheme === "https" ? served : [])].map((each) =>
+    certificateSteps(view, wanted, each.object, nowMs),
+  );
   const steps = [
     nameStep(wanted, called, route.floatingAddress),
     ...listenerSteps(wanted, called, nodes, floatingAddress !== undefined),
-    ...certificateSteps(view, wanted, object, nowMs),
+    ...(handshakes.find((each) => each.every(({ result }) => result !== "blocked")) ?? handshakes[0] ?? []),
     ...(source === OUTSIDE ? [] : [egressStep(view, wanted, source)]),
     { ...passed("route", message), change: object.metadata.updated },
     ...members.steps,

@@ -177,7 +177,7 @@ export type ServedCertificate = Message<"blixard.v1.ServedCertificate"> & {
   expiryTime?: Timestamp | undefined;
 
   /**
-   * The cluster has received it by ACME at this time. Absent: a user has given it.
+   * The cluster has received it by ACME at this time. Absent: a user has given it, or it stands in for the first order.
    *
    * @generated from field: google.protobuf.Timestamp receive_time = 7;
    */
@@ -256,7 +256,7 @@ export const CertificateOrderSchema: GenMessage<CertificateOrder> = /*@__PURE__*
  */
 export type CertificateStatus = Message<"blixard.v1.CertificateStatus"> & {
   /**
-   * "pending" (nothing is served yet), "valid", "expiring" or "expired".
+   * "pending" (no order has succeeded yet), "valid", "expiring" or "expired".
    *
    * @generated from field: string state = 1;
    */

@@ -190,7 +190,7 @@ export type RouteStatus = Message<"blixard.v1.RouteStatus"> & {
   servingCount: number;
 
   /**
-   * See `CertificateStatus.state`. Empty: the route has no certificate.
+   * Like `CertificateStatus.state`, for what the clients of its host get. Empty: the route has no certificate.
    *
    * @generated from field: string certificate_state = 6;
    */
