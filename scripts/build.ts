@@ -62,7 +62,7 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
   const files = [
     ...(await bundleProgram(partialDir)),
     ...(await bundleAlone("src/guardian/main.ts", join(partialDir, "guardian.js"))),
-    ...(await bundleAlone("src/network/programs/main.ts", join(partialDir, "network-program.js"))),
+    ...(await bundleAlone("src/network/edge/main.ts", join(partialDir, "network-program.js"))),
     ...(await bundleAlone("src/backup/main.ts", join(partialDir, "backup-worker.js"))),
     ...(await bundleAlone("src/certificate/main.ts", join(partialDir, "acme-worker.js"))),
     ...(await bundleAlone("src/runtime/qemu/copy/relay-main.ts", join(partialDir, "copy-relay.js"))),

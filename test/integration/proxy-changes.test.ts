@@ -102,7 +102,7 @@ describe("a change of the proxy", { skip: skipWithoutRoot() }, () => {
     cpSync(installed, upgraded);
     symlinkSync(join(installed, "../../lib"), join(upgraded, "../../lib"));
     await scene.restart(undefined, {
-      tools: { cacheDir, path: `${dirname(upgraded)}:${labTools.path}:${labTools.cacheDir}/root/usr/bin` },
+      tools: { cacheDir, path: `${dirname(upgraded)}:${labTools.path}:${dirname(findTool("slirp4netns", labTools))}` },
     });
     await scene.apply();
     assert.equal(readlinkSync(`/proc/${scene.newest().identity.pid}/exe`), upgraded);

@@ -1,6 +1,6 @@
 /**
- * The daemon's side of `main.ts`. The program's settings are in a file, so it needs neither the daemon nor the store. A
- * new process starts beside the old one, and takes over its work.
+ * The daemon's side of `edge/main.ts`. The program's settings are in a file, so it needs neither the daemon nor the
+ * store. A new process starts beside the old one, and takes over its work.
  */
 import { hash } from "node:crypto";
 import { readFileSync, renameSync, rmSync, symlinkSync } from "node:fs";
@@ -58,7 +58,7 @@ export interface OwnProgram<Settings> {
 /** In a bundle, it is beside the entry point. */
 const ENTRY_PATH = join(
   import.meta.dirname,
-  import.meta.filename.endsWith(".ts") ? "main.ts" : "../network-program.js",
+  import.meta.filename.endsWith(".ts") ? "../edge/main.ts" : "../network-program.js",
 );
 const OVERLAP = { finishSignal: "SIGTERM", finishTimeoutMs: 5_000, maximumFinishing: 2 } as const;
 const STATUS_TIMEOUT_MS = 5_000;

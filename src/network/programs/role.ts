@@ -1,4 +1,4 @@
-/** Declares the role that one of our own programs has. `main.ts` runs one role in each process. */
+/** Declares the role that one of our own programs has. `edge/main.ts` runs one role in each process. */
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
 

@@ -10,8 +10,8 @@ import { createStderrTasks } from "#process/stderr-tasks.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { startHolder } from "../floating/holder.ts";
 import { startRelay } from "../udp/relay.ts";
-import { serveQuestions, SETTINGS_NAME } from "./questions.ts";
-import type { Role, RoleHost } from "./role.ts";
+import { serveQuestions, SETTINGS_NAME } from "../programs/questions.ts";
+import type { Role, RoleHost } from "../programs/role.ts";
 
 /** The daemon announces its changes, but may end before it does. */
 const READ_INTERVAL_MS = 1_000;
