@@ -34,7 +34,7 @@ const TOPICS: Readonly<Record<string, string>> = {
     "logrotate journalctl graylog",
   Networks:
     "ip ipset iptables ebtables nft nftables tc netplan network debinterface dhcp dhcpd dhcppython dns dnslib dnsmasq " +
-    "wireguard netflow proxy",
+    "wireguard netflow proxy haproxy",
 };
 
 export function generateFindingsIndex(root: string): GeneratedFiles {

@@ -122,7 +122,11 @@ export function createEdge(options: EdgeOptions): Edge {
       routes: routes.of(id),
       blockedNodeIds: blocked.get(id),
     }));
-  const updateProxy = () => proxy.update(() => ({ networks: listNetworks(), certificates: certificates.values() }));
+
+  function updateCarriers(): void {
+    proxy.update(() => ({ networks: listNetworks(), certificates: certificates.values() }));
+    relay.update(() => listNetworks().flatMap(planUdpPorts));
+  }
 
   return {
     update(change: NetworkChange) {
@@ -134,8 +138,7 @@ export function createEdge(options: EdgeOptions): Edge {
       routes.apply(change.routes, isComplete);
       applyChanges(certificates, change.certificates, isComplete);
       holder.update(() => ({ uses: listNetworks().flatMap((each) => planAddressUses(each, options.proxy)), peers }));
-      updateProxy();
-      relay.update(() => listNetworks().flatMap(planUdpPorts));
+      updateCarriers();
       for (const [vmId, member] of change.members) if (member === undefined) running.delete(vmId);
       checks.update(isComplete || changedServices.length > 0 ? [...running, ...checks.vmIds()] : change.members.keys());
       const changedIds = [...changedServices, ...changedMembers].map(({ networkId }) => networkId);
@@ -158,7 +161,7 @@ export function createEdge(options: EdgeOptions): Edge {
     setBlocked(networkId, nodeIds) {
       if (nodeIds.symmetricDifference(blocked.get(networkId) ?? new Set()).size === 0) return;
       blocked.set(networkId, nodeIds);
-      if (networks.has(networkId)) updateProxy();
+      if (networks.has(networkId)) updateCarriers();
     },
     async report(networkId) {
       const report = await holder.report(networkId);

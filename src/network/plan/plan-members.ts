@@ -165,12 +165,21 @@ function without(elements: readonly SetElement[], others: readonly SetElement[])
   return elements.filter((element) => !keys.has(keyOf(element)));
 }
 
+/** Leaves out the VMs of the nodes that no packet reaches, unless there are no others. */
+export function preferReachable(
+  members: Iterable<NetworkMember>,
+  blockedNodeIds: ReadonlySet<string> | undefined,
+): readonly NetworkMember[] {
+  const all = [...members];
+  const reachable = all.filter(({ nodeId = "" }) => !blockedNodeIds?.has(nodeId));
+  return reachable.length > 0 ? reachable : all;
+}
+
 /** A change of a service rewrites its whole list, so each node uses at most this many of its VMs. */
 const MAXIMUM_TARGETS = 256;
 
 /**
  * The addresses that get new connections of a service from this node.
- * @param blockedNodeIds their VMs are left out, unless the service has no others
  * @param offset any number that differs between nodes, so that they do not all choose the same VMs
  */
 export function planTargets(
@@ -178,9 +187,7 @@ export function planTargets(
   blockedNodeIds: ReadonlySet<string>,
   offset: number,
 ): readonly string[] {
-  const all = [...members];
-  const reachable = all.filter(({ nodeId }) => !blockedNodeIds.has(nodeId ?? ""));
-  const chosen = reachable.length > 0 ? reachable : all;
+  const chosen = preferReachable(members, blockedNodeIds);
   const start = chosen.length > MAXIMUM_TARGETS ? offset % chosen.length : 0;
   const rotated = [...chosen.slice(start), ...chosen.slice(0, start)];
   return rotated.slice(0, MAXIMUM_TARGETS).map(({ address }) => address);

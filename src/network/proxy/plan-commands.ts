@@ -1,6 +1,6 @@
 /** The commands that bring a running process to a plan. What is new comes first, so no request falls into a gap. Pure. */
 import { listLineOf } from "./plan-maps.ts";
-import type { ProxyPlan } from "./plan-proxy.ts";
+import type { Part, ProxyPlan } from "./plan-proxy.ts";
 import { CERTIFICATE_LIST, formatListener, parseFrontendName } from "./proxy-names.ts";
 
 export interface ServerState {
@@ -10,8 +10,8 @@ export interface ServerState {
 
 /** What a process reports about itself. */
 export interface ProcessState {
-  /** The names of those that accept clients. */
-  readonly frontends: readonly string[];
+  /** Those that accept clients. */
+  readonly frontends: readonly Pick<Part, "name" | "project">[];
   /** The servers of each service's backend, both by their names. */
   readonly backends: ReadonlyMap<string, ReadonlyMap<string, ServerState>>;
   /** It has only the maps that its frontends use. */
@@ -40,10 +40,13 @@ interface Changes {
  * socket open even then. `disable` makes the socket refuse clients, in all processes that share it.
  */
 function planClosing(state: ProcessState, plan: ProxyPlan, isReplaced: boolean): readonly string[] {
-  const wanted = new Set(plan.frontends.map(formatListener));
-  return state.frontends.flatMap((name) => {
+  const wanted = new Map(plan.frontends.map((frontend) => [formatListener(frontend), frontend]));
+  return state.frontends.flatMap(({ name, project }) => {
     const listener = parseFrontendName(name);
-    const isUnwanted = listener !== undefined && !wanted.has(formatListener(listener));
+    const planned = listener && wanted.get(formatListener(listener));
+    // While a port's new project waits for a process, its clients must not reach the VMs of the old one.
+    const misleads = !isReplaced && name.startsWith("tcp:") && planned?.project !== project;
+    const isUnwanted = listener !== undefined && (planned === undefined || misleads);
     return [
       ...(isUnwanted ? [`disable frontend ${name}`] : []),
       ...(isUnwanted || isReplaced ? [`shutdown frontend ${name}`] : []),

@@ -53,6 +53,15 @@ const AS_WILDCARD = "regsub('^[a-z0-9_-]+','*')";
 const IS_GRPC = "{ req.fhdr(content-type),field(1,+;) -m str application/grpc }";
 const routeField = (number: number): string => `var(txn.route),field(${number},|)`;
 const USE_ROUTE = [`use_backend %[${routeField(2)}] if ${IS_GRPC}`, `use_backend %[${routeField(1)}]`];
+/** On the way to HTTP/2, HAProxy takes `Connection: upgrade` alone for a tunnel, and the request fails. */
+const NO_LONE_UPGRADE = "http-request del-header connection unless { req.fhdr(upgrade) -m found }";
+const POOL_OPTIONS = [
+  // This is the default. But HAProxy 2.6 gives 0 to a server that is added while it runs, and connects for each request.
+  "pool-max-conn -1",
+  // Half of the idle connections end at this interval. So even thousands end before the VM closes them, which could cross
+  // a request. Gunicorn does that after 2 s.
+  "pool-purge-delay 100ms",
+];
 
 /** What one project, and one client's address, may have open. */
 const shareOf = ({ maxConnections }: ProxySettings): number => Math.floor(maxConnections / 4);
@@ -114,6 +123,7 @@ export function planHead(settings: ProcessSettings): string {
     // A replaced process lacks the backends that are newer. It passes their requests to the process that serves.
     section(`backend ${SUCCESSOR_BACKEND} from http`, [
       "http-request set-header blixard-route %[var(txn.route)]",
+      NO_LONE_UPGRADE,
       "http-reuse never",
       `server serving ${SUCCESSOR_ADDRESS} proto h2 ws h1 send-proxy-v2`,
     ]),
@@ -194,8 +204,19 @@ export function planHttpFrontend(
   ]);
 }
 
-export function planTcpFrontend(name: string, listener: Listener, backendName: string): string {
-  return section(`frontend ${name} from tcp`, [bind(listener), `default_backend ${backendName}`]);
+export function planTcpFrontend(
+  name: string,
+  listener: Listener,
+  backendName: string,
+  settings: ProxySettings,
+): string {
+  return section(`frontend ${name} from tcp`, [
+    // Otherwise, one address could fill the whole proxy through the ports of four projects.
+    "tcp-request connection track-sc1 src table clients",
+    `tcp-request connection reject if { sc_conn_cur(1) gt ${shareOf(settings)} }`,
+    bind(listener),
+    `default_backend ${backendName}`,
+  ]);
 }
 
 /** Its servers follow it. */
@@ -222,6 +243,7 @@ export function planBackend(
     `http-request set-timeout server ${routeField(3)}${protocol === "http2" ? ` unless ${IS_GRPC}` : ""}`,
     "retry-on conn-failure empty-response",
     "http-request disable-l7-retry unless { method GET HEAD OPTIONS }",
+    ...(protocol === "http2" ? [NO_LONE_UPGRADE] : []),
     ...planTracing(project, routeField(5)),
     ...(protocol === "http2" ? [GRPC_STATUS_LINE] : []),
   ]);
@@ -236,8 +258,7 @@ export function planServerOptions({ protocol, targetPort }: BackendName, service
     `source ${source}`,
     ...(service.sendsProxyHeader ? ["send-proxy-v2"] : []),
     ...(protocol === "http2" ? ["proto h2 ws h1"] : []),
-    // Idle connections end before the VM closes them, which could cross a request.
-    ...(protocol === "tcp" ? [] : ["pool-purge-delay 500ms"]),
+    ...(protocol === "tcp" ? [] : POOL_OPTIONS),
   ].join(" ");
   // With its own `port`, a check sends no PROXY header, so the application does not notice it.
   const check = `check port ${targetPort} inter ${service.isFloating ? "2s" : "1h"} fastinter 1s downinter 1s rise 1 fall 1`;

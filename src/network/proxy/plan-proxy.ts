@@ -68,7 +68,7 @@ export function planProxy(
     frontends: [
       ...(needsHttp ? planRouteFrontends("http", goal, settings) : []),
       ...(maps.certificates.length > 0 ? planRouteFrontends("https", goal, settings) : []),
-      ...goal.services.flatMap(planServiceFrontends),
+      ...goal.services.flatMap((service) => planServiceFrontends(service, settings)),
     ],
     backends: goal.services.flatMap((service) => {
       const routed = routes.get(service.id) ?? [];
@@ -111,10 +111,13 @@ function planRouteFrontends(protocol: "http" | "https", { routes }: ProxyGoal, s
   });
 }
 
-function planServiceFrontends({ id: serviceId, project, networkId, ...service }: ProxyService): Frontend[] {
+function planServiceFrontends(
+  { id: serviceId, project, networkId, ...service }: ProxyService,
+  settings: ProcessSettings,
+): Frontend[] {
   return service.listeners.map(({ targetPort, ...listener }) => {
     const name = frontendNameOf("tcp", listener);
-    const text = planTcpFrontend(name, listener, backendNameOf({ protocol: "tcp", serviceId, targetPort }));
+    const text = planTcpFrontend(name, listener, backendNameOf({ protocol: "tcp", serviceId, targetPort }), settings);
     return {
       ...listener,
       name,

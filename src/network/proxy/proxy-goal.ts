@@ -13,6 +13,7 @@ import type {
   PrivateNetwork,
 } from "#model/network/network.ts";
 import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
+import { preferReachable } from "../plan/plan-members.ts";
 
 const word = z.string().check(z.regex(/^[\w-]{1,100}$/));
 const port = z.int().check(z.gte(1), z.lte(65_535));
@@ -104,16 +105,15 @@ export function planGoal(objects: ProxyObjects): { goal: ProxyGoal; problems: re
     for (const service of services.values()) {
       const [listeners, itsRoutes = []] = [listenersOf(service), routesByService.get(service.id)];
       if (listeners.length + itsRoutes.length === 0) continue;
-      const ready = [...members.values().filter(({ serviceIds }) => serviceIds.includes(service.id))];
-      // HAProxy notices a dead node only when it connects, and would go on using the connections that it has.
-      const reachable = ready.filter(({ nodeId = "" }) => !blockedNodeIds?.has(nodeId));
+      const ready = members.values().filter(({ serviceIds }) => serviceIds.includes(service.id));
       const used = {
         ...service,
         project: network.project,
         networkName: network.name,
         isFloating: [service, ...itsRoutes].some(({ floatingAddress }) => floatingAddress !== undefined),
         listeners,
-        members: reachable.length > 0 ? reachable : ready,
+        // HAProxy notices a dead node only when it connects, and would go on using the connections that it has.
+        members: [...preferReachable(ready, blockedNodeIds)],
       };
       goal.services.push(...accept(serviceSchema, used, `service ${service.name}`, network.id));
     }

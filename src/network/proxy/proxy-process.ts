@@ -175,7 +175,7 @@ export class ProxyProcess {
     const has = (prefix: string, names = this.boundFrontends): boolean => names.some((name) => name.startsWith(prefix));
     const readMap = async (name: string) =>
       [name, new Map((await read(`show map ${name}`)).map(([, key = "", value = ""]) => [key, value]))] as const;
-    const [frontends, servers, list, ...maps] = await Promise.all([
+    const [open, servers, list, ...maps] = await Promise.all([
       this.readOpenFrontends(),
       read("show servers state"),
       has("https:") ? read(`show ssl crt-list ${CERTIFICATE_LIST}`) : [],
@@ -185,7 +185,8 @@ export class ProxyProcess {
     for (const [, backend = "", , name = "", address = "", , adminState] of servers) {
       backends.get(backend)?.set(name, { address, isEnabled: adminState === "0" });
     }
-    const certificateFiles = has("https:", frontends) ? list.map(([file = ""]) => file) : undefined;
+    const certificateFiles = has("https:", open) ? list.map(([file = ""]) => file) : undefined;
+    const frontends = open.map((name) => ({ name, project: this.#record.frontends[name]?.project }));
     return { frontends, backends, maps: new Map(maps), certificateFiles };
   }
 }

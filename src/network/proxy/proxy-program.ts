@@ -125,7 +125,10 @@ export class ProxyProgram {
       // The holder of floating addresses asks it until its successor is announced.
       if (!(await process.hasClients()) && this.serving() === this.#announced) await this.#end(process);
     };
-    await Promise.all(this.#replaced().map((process) => this.#unlessSilent(process, () => tend(process))));
+    // The newest stops accepting first. It lacks the new backends too, so the others must not pass their requests to it.
+    const replaced = this.#replaced();
+    for (const group of [replaced.slice(-1), replaced.slice(0, -1)])
+      await Promise.all(group.map((process) => this.#unlessSilent(process, () => tend(process))));
   }
 
   /** The processes go on. */

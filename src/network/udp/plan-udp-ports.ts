@@ -1,6 +1,7 @@
 /** Decides at which UDP ports a node listens, and where their datagrams go. Pure. */
-import type { NetworkMember, NetworkService, PrivateNetwork } from "#model/network/network.ts";
+import type { NetworkService } from "#model/network/network.ts";
 import type { NetworkView } from "../plan/network-state.ts";
+import { preferReachable } from "../plan/plan-members.ts";
 
 export interface UdpPort {
   readonly address: string;
@@ -17,18 +18,21 @@ export interface UdpPort {
   readonly members: readonly string[];
 }
 
+interface RelayedNetwork extends Pick<NetworkView, "network" | "services" | "members"> {
+  readonly blockedNodeIds: ReadonlySet<string> | undefined;
+}
+
 export function keyOf({ address, port }: Pick<UdpPort, "address" | "port">): string {
   return `${address}:${port}`;
 }
 
-export function planUdpPorts(view: Pick<NetworkView, "network" | "services" | "members">): readonly UdpPort[] {
-  return [...view.services.values()].flatMap((service) => planService(view.network, service, view.members));
+export function planUdpPorts(view: RelayedNetwork): readonly UdpPort[] {
+  return [...view.services.values()].flatMap((service) => planService(service, view));
 }
 
 function planService(
-  network: PrivateNetwork,
   service: NetworkService,
-  allMembers: ReadonlyMap<string, NetworkMember>,
+  { network, members: allMembers, blockedNodeIds }: RelayedNetwork,
 ): readonly UdpPort[] {
   const { id: serviceId, name: serviceName, floatingAddress } = service;
   const owner = { project: network.project, networkId: network.id, networkName: network.name, serviceId, serviceName };
@@ -40,6 +44,6 @@ function planService(
   });
   if (listeners.length === 0) return [];
   const serving = allMembers.values().filter(({ serviceIds }) => serviceIds.includes(serviceId));
-  const members = Array.from(serving, ({ address }) => address);
+  const members = preferReachable(serving, blockedNodeIds).map(({ address }) => address);
   return listeners.map((each) => ({ ...each, ...owner, isFloating: each.address === floatingAddress, members }));
 }
