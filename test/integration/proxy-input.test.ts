@@ -7,7 +7,7 @@ import { skipWithoutRoot } from "#test/support/capability.ts";
 import { createProxyScene } from "#test/support/proxy-scene.ts";
 import { get } from "#test/support/proxy-traffic.ts";
 
-const special = fc.constantFrom(...` \t\r\n\0#"'\\$%{}[](),;:|<@*!é`, "%[src]", "<<", "\n\n");
+const special = fc.constantFrom(...` \t\r\n\0#"'\\$%{}[](),;:|<@*!é`.split(""), "%[src]", "<<", "\n\n");
 const oddText = fc.tuple(special, fc.string({ unit: "binary", maxLength: 4 })).map((parts) => parts.join(""));
 const host = fc.constantFrom("a.test", "a.test.a", "a.a.test", "b.a.test", "if", "default");
 const segment = fc.constantFrom("a", "aa", "A", "-i", "a.~_", "if");

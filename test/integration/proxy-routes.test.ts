@@ -15,19 +15,19 @@ import { createProxyScene, OWN_NETWORK, type ProxyScene } from "#test/support/pr
 import { get, HTTP_PORT, HTTPS_PORT, openHttp2, openWebSocket, PORTS, send } from "#test/support/proxy-traffic.ts";
 import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
 
+let scene: ProxyScene;
+const times = (count: number, ask: () => Promise<string>) => Array.fromAsync({ length: count }, () => ask());
+
+/** A service with a route of its name, and the VMs NAME-1 and NAME-2. */
+async function addPair(name: string, values: Parameters<ProxyScene["setService"]>[1] = {}) {
+  scene.setService(name, values);
+  scene.setRoute(name, name);
+  const vms = [await scene.addVm(`${name}-1`, name), await scene.addVm(`${name}-2`, name)] as const;
+  await scene.apply();
+  return vms;
+}
+
 describe("the proxy", { skip: skipWithoutRoot() }, () => {
-  let scene: ProxyScene;
-  const times = (count: number, ask: () => Promise<string>) => Array.fromAsync({ length: count }, () => ask());
-
-  /** A service with a route of its name, and the VMs NAME-1 and NAME-2. */
-  async function addPair(name: string, values: Parameters<ProxyScene["setService"]>[1] = {}) {
-    scene.setService(name, values);
-    scene.setRoute(name, name);
-    const vms = [await scene.addVm(`${name}-1`, name), await scene.addVm(`${name}-2`, name)] as const;
-    await scene.apply();
-    return vms;
-  }
-
   before(async () => {
     scene = await createProxyScene();
     for (const name of ["web", "api", "blog"]) {
@@ -192,6 +192,11 @@ describe("the proxy", { skip: skipWithoutRoot() }, () => {
     );
     assert.match((await send("http://early.test")).body, /certificate is not ready/);
   });
+});
+
+describe("the proxy, when VMs fail,", { skip: skipWithoutRoot() }, () => {
+  before(async () => void (scene = await createProxyScene()));
+  after(() => scene[Symbol.asyncDispose]());
 
   test("repeats only safe requests when a VM closes the connection without an answer", async () => {
     const [bad, good] = await addPair("flaky");

@@ -53,7 +53,10 @@ export async function startWebServers(name: string, address: string) {
 }
 
 /** Sends a request with HTTP/1.1 to the proxy. `subject` is the common name of its certificate. */
-export async function send(url: string, options: https.RequestOptions & { headers?: http.OutgoingHttpHeaders } = {}) {
+export async function send(
+  url: string,
+  options: Omit<https.RequestOptions, "headers"> & { headers?: http.OutgoingHttpHeaders } = {},
+) {
   const { protocol, hostname, pathname, search, port } = new URL(url);
   const request = (protocol === "https:" ? https : http).request({
     ...{ host: "127.0.0.1", port: port || (protocol === "https:" ? HTTPS_PORT : HTTP_PORT), path: pathname + search },
