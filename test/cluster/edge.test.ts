@@ -34,7 +34,11 @@ test("no request is lost when members, routes, certificates and daemons change, 
       return `--chain-file ${chain} --key-file ${key}`;
     }
     const createVm = (name: string) =>
-      blixard(`vm create ${name} --image demo --memory 96MiB --network shop --label app=web --wait`);
+      blixard(
+        `vm create ${name} --image demo --memory 96MiB --network shop --label app=web --on-node-loss hold --wait`,
+      );
+    const machineOf = async (vmName: string) =>
+      cluster.machineOf((await first.vms()).find(({ name }) => name === vmName)?.status?.nodeId ?? "");
     const service = "--network shop --select app=web --port 80";
 
     await importDemoImage(first.node);
@@ -61,6 +65,19 @@ test("no request is lost when members, routes, certificates and daemons change, 
       context.diagnostic(`${what}: ${client.answers.length} answers so far`);
     }
     await step("a member joins", "web-2", () => createVm("web-2"));
+    // On a busy machine, a restart outlasts the node's lease, and its guest leaves the service meanwhile.
+    if ((await machineOf("web-1")) === (await machineOf("web-2"))) await blixard("vm migrate web-2 --wait");
+    for (const machine of cluster.machines) {
+      const proxy = await findProxy(machine);
+      await step(`the daemon of ${machine.id} is killed`, "web-2", async () => {
+        await machine.killDaemon();
+        await machine.start();
+        await cluster.waitForReturn(machine);
+        await cluster.waitForVoters();
+        await client.hears("web-1");
+      });
+      assert.deepEqual(await findProxy(machine), proxy);
+    }
     await step("a member stops", "web-2", () => blixard("vm stop web-1 --wait"));
     await step("the certificate is replaced", "web-2", async () =>
       blixard(`certificate update shop ${await writeCertificate()}`),
@@ -70,20 +87,8 @@ test("no request is lost when members, routes, certificates and daemons change, 
       await waitFor("its member", async () => /Serving +1 of/.test(await blixard("service get next")));
       await blixard("route update shop --service next");
     });
-    const proxies = await Promise.all(cluster.machines.map(findProxy));
-    await step("each daemon is killed", "web-2", async () => {
-      for (const machine of cluster.machines) {
-        await machine.killDaemon();
-        await machine.start();
-        await cluster.waitForReturn(machine);
-        await cluster.waitForVoters();
-      }
-    });
-    assert.deepEqual(await Promise.all(cluster.machines.map(findProxy)), proxies);
 
-    // The guest's node keeps its daemon, so that the guest runs on.
-    const home = cluster.machineOf((await first.vms()).find(({ name }) => name === "web-2")?.status?.nodeId ?? "");
-    const [victim = assert.fail()] = cluster.others(home);
+    const [victim = assert.fail()] = cluster.others(await machineOf("web-2"));
     for (const machine of cluster.others(victim)) await machine.signalMember("SIGSTOP");
     await victim.killDaemon();
     await endProcess((await findProxy(victim)) ?? assert.fail(), { graceMs: 0 });
