@@ -58,6 +58,8 @@ const ipv4Address = text({
   expectation: "an IPv4 address",
 });
 
+export const proxyDefaults = { maxConnections: 16_384, maxRequestRate: 25_000 };
+
 export const configSchema = {
   cluster: section("The cluster that this node belongs to.", {
     name: withDefault(name, "blixard", "Name of the cluster. It is `service.namespace` on every signal."),
@@ -182,12 +184,12 @@ export const configSchema = {
     ),
     proxy_max_connections: withDefault(
       integer({ minimum: 128, maximum: 1_048_576 }),
-      16_384,
+      proxyDefaults.maxConnections,
       "Maximum number of clients' connections to this node's routes and published TCP ports. One project can use about a quarter.",
     ),
     proxy_max_request_rate: withDefault(
       integer({ minimum: 10, maximum: 10_000_000 }),
-      25_000,
+      proxyDefaults.maxRequestRate,
       "Maximum number of requests or TCP connections per second that this node passes to one port of a service.",
     ),
     max_connections: withDefault(

@@ -14,6 +14,7 @@ import { MAXIMUM_SHORT_CALLS } from "#backup/worker-archive.ts";
 import { approximateSize as size } from "#base/quantity.ts";
 import { createShares } from "#base/shares.ts";
 import { DEFAULT_ORDERS_PER_HOUR } from "#config/acme-keys.ts";
+import { proxyDefaults } from "#config/schema.ts";
 import { jobLimits } from "#control/backup/plan-jobs.ts";
 import { MAXIMUM_RUNNING_ORDERS } from "#control/certificate/plan-orders.ts";
 import { MAXIMUM_OPERATION_BYTES } from "#control/loop/operation-reconciler.ts";
@@ -22,6 +23,8 @@ import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
 import { defaultQuotas } from "#model/quota.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import { traceRuleLimits } from "#model/telemetry/trace-rule.ts";
+import { shareOf } from "#network/proxy/plan-configuration.ts";
+import { planReplacedLimits } from "#network/proxy/plan-replacement.ts";
 import { MAXIMUM_FLOWS } from "#network/udp/relay.ts";
 import { streamLimits } from "#runtime/qemu/channel/agent-port.ts";
 import { writeLimits } from "#store/writes/quota-gate.ts";
@@ -68,6 +71,13 @@ const figures: Readonly<Record<string, readonly (number | string)[]>> = {
     metricsServerLimits.maximumConnections,
     metricsServerLimits.maximumConnectionsPerClient,
   ],
+  "[requests and connections in the proxy]": [
+    proxyDefaults.maxConnections,
+    shareOf(proxyDefaults),
+    proxyDefaults.maxRequestRate,
+    shareOf(proxyDefaults),
+  ],
+  "[old processes of the proxy]": [planReplacedLimits(0).total, planReplacedLimits(0).perProject],
   "clients of published UDP": [MAXIMUM_FLOWS],
   imports: slots(DEFAULT_MAXIMUM_IMPORTS),
   launches: slots(MAXIMUM_CONCURRENT_LAUNCHES),

@@ -86,13 +86,14 @@ export function openHttp2(origin: string) {
   let session = open();
   async function ask(path: string): Promise<string> {
     if (session.closed) session = open();
-    const stream = session.request({ ":authority": hostname, ":path": path });
+    const used = session;
+    const stream = used.request({ ":authority": hostname, ":path": path });
     let status: number | undefined;
     try {
       const body = await text(stream.on("response", (headers) => (status = headers[":status"])));
       return status === 200 ? body : String(status);
     } catch (error) {
-      if (stream.rstCode !== http2.constants.NGHTTP2_REFUSED_STREAM) throw error;
+      if (!used.closed || stream.rstCode !== http2.constants.NGHTTP2_REFUSED_STREAM) throw error;
       return ask(path);
     }
   }

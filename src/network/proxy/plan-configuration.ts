@@ -64,7 +64,8 @@ const POOL_OPTIONS = [
 ];
 
 /** What one project, and one client's address, may have open. */
-const shareOf = ({ maxConnections }: ProxySettings): number => Math.floor(maxConnections / 4);
+export const shareOf = ({ maxConnections }: Pick<ProxySettings, "maxConnections">): number =>
+  Math.floor(maxConnections / 4);
 
 function answer(status: number, text: string): string {
   return `status ${status} content-type text/plain string ${quote(text)}\\n hdr cache-control no-store`;
