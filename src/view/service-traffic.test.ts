@@ -31,7 +31,7 @@ test("the figures are those of all nodes together, and so are the percentiles", 
   );
   assert.deepEqual(
     sum.members.map((member) => memberFigures.map(([, text]) => text(member))),
-    [["100", "5", "0", "180 ms", "4"]],
+    [["100", "5", "0", "0", "180 ms", "4"]],
   );
 });
 

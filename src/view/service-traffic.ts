@@ -48,6 +48,7 @@ export function trafficProperties({ recent, silentNodeIds }: GetServiceTrafficRe
     ["Requests", unlessZero(requests, `in ${RECENT_TEXT}`)],
     ["Failed", unlessZero(failures, `(${share}): ${causes.join(", ")}`)],
     ["Abandoned", unlessZero(recent.abandoned, "by clients")],
+    ["Retries", unlessZero(recent.retries, "after a VM did not connect or answer")],
     ["Refused", unlessZero(recent.refused, "by the proxy")],
     ["Duration", durations.join(", ")],
     ["Connections", unlessZero(recent.connections, `to published ports in ${RECENT_TEXT}`)],
@@ -64,6 +65,7 @@ export const memberFigures: readonly (readonly [title: string, text: (member: Me
   ["Requests", ({ recent }) => numberText(countOf(recent, requestResults))],
   ["Failed", ({ recent }) => numberText(countOf(recent, failureResults))],
   ["Abandoned", ({ recent }) => numberText(countOf(recent, ["abandoned"]))],
+  ["Retries", ({ recent }) => numberText(countOf(recent, ["retries"]))],
   ["p90", ({ recent }) => latencyText(recent && secondsOf(recent, 0.9))],
   ["In progress", ({ inProgress }) => numberText(inProgress)],
 ];

@@ -2,12 +2,14 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Agent, createServer } from "node:http";
+import { connect as connectHttp2, constants } from "node:http2";
 import { connect } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { Client, credentials, type handleUnaryCall, Server, ServerCredentials } from "@grpc/grpc-js";
 import * as metrics from "#gen/telemetry/metrics.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { NetworkRoute } from "#model/network/network.ts";
 import { readInformation } from "#network/haproxy/runtime-socket.ts";
 import { samplingLimit } from "#network/proxy/plan-telemetry.ts";
@@ -89,7 +91,8 @@ async function restartDaemon(meanwhile?: () => Promise<unknown>): Promise<void> 
 
 const skip = skipWithoutRoot();
 before(async () => {
-  if (!skip) scene = resources.use(await createProxyScene({ maxConnections: 128 }, {}, signals));
+  // If two threads write at once, HAProxy rarely drops a record. It counts that, but not for a service.
+  if (!skip) scene = resources.use(await createProxyScene({ maxConnections: 128, threadCount: 1 }, {}, signals));
 });
 after(() => resources.disposeAsync());
 
@@ -117,13 +120,55 @@ describe("the signals of the edge", { skip }, () => {
     });
   });
 
+  test("find the VM that crashes for clients with open connections, and blame none for clients that leave", async (context) => {
+    const [good, bad] = [await addService("panic"), await scene.addVm("panic-2", "panic")];
+    await scene.apply();
+    const agent = new Agent({ keepAlive: true });
+    context.after(() => agent.destroy());
+    {
+      using leaving = openHttp2("http://panic.test");
+      const held = Promise.all([leaving.get("/hold"), leaving.get("/hold")]);
+      await Promise.race([held, waitFor("both requests", () => good.held.length + bad.held.length === 2)]);
+    }
+    bad.dropsRequests = true;
+    for (let sent = 0; sent < 10; sent++) await get("http://panic.test/", { method: "POST", agent });
+    await expectCounts(metrics.edgeRequests, "panic", {
+      "abandoned panic-1": 1,
+      "abandoned panic-2": 1,
+      "answered panic-1": 5,
+      "broken panic-2": 5,
+    });
+    good.dropsRequests = true;
+    const session = connectHttp2(`http://127.0.0.1:${HTTP_PORT}`);
+    context.after(() => session.destroy());
+    for (let sent = 0; sent < 10; sent++) await assert.rejects(buffer(session.request({ ":authority": "panic.test" })));
+    const recent = () => scene.traffic.readTraffic("panic", 0)?.recent;
+    await waitFor("the requests that failed at every attempt", () => recent()?.broken === 15);
+    assert.equal(recent()?.retries, good.requestCount + bad.requestCount - 22);
+  });
+
+  test("count a cancelled stream of HTTP/2 as abandoned", async (context) => {
+    const vm = await addService("cancel", { protocol: "http2", targetPort: PORTS.http2 });
+    const session = connectHttp2(`http://127.0.0.1:${HTTP_PORT}`);
+    context.after(() => session.destroy());
+    const streams = ["GET", "POST"].map((method) =>
+      session.request({ ":authority": "cancel.test", ":path": "/hold", ":method": method }),
+    );
+    await waitFor("the requests", () => vm.held.length === streams.length);
+    for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
+    await expectCounts(metrics.edgeRequests, "cancel", { "abandoned cancel-1": 2 });
+  });
+
   test("show a hang as requests in progress, refusals, abandoned requests and time-outs", async () => {
+    scene.setService("port", { hostPort: 9002 });
     const vm = await addService("hung");
     const leaving = new AbortController();
     let refused = 0;
     const hold = () => get("http://hung.test/hold", { signal: AbortSignal.any([leaving.signal]) });
     const clients = Array.from({ length: 40 }, async () => (await hold()) === "429" && refused++);
     await waitFor("all requests", () => vm.held.length + refused === clients.length);
+    await succeeds(buffer(connect(9002, "127.0.0.1")));
+    await expectCounts(metrics.edgeConnectionFailures, "port", { refused: 1 });
     await expectCounts(metrics.edgeRequestActive, "hung", { "hung-1": 40 - refused });
     leaving.abort();
     await expectCounts(metrics.edgeRequests, "hung", { "abandoned hung-1": 40 - refused, refused });
@@ -242,11 +287,11 @@ describe("under load and through restarts, the signals", { skip }, () => {
   });
 
   test("count each request and connection once, while processes are replaced and the daemon restarts", async (context) => {
-    scene.setService("echo", { hostPort: 7000, targetPort: PORTS.echo });
-    scene.setService("empty", { hostPort: 7001 });
+    scene.setService("echo", { hostPort: 9000, targetPort: PORTS.echo });
+    scene.setService("empty", { hostPort: 9001 });
     await scene.addVm("echo-1", "echo");
     const vm = await addService("steady");
-    const echo = () => buffer(connect(7000, "127.0.0.1").end("12345"));
+    const echo = () => buffer(connect(9000, "127.0.0.1").end("12345"));
     const agent = new Agent({ keepAlive: true });
     context.after(() => agent.destroy());
     const held = get("http://steady.test/hold");
@@ -255,7 +300,7 @@ describe("under load and through restarts, the signals", { skip }, () => {
       get("http://steady.test/", { agent }),
       waitFor("the request", () => vm.held.length > 0),
     ]);
-    await once(connect(7001, "127.0.0.1").resume(), "close");
+    await once(connect(9001, "127.0.0.1").resume(), "close");
     await addService("newer");
     // The replaced process has this connection, but not this service.
     assert.equal(await get("http://newer.test/", { agent, servername: "steady.test" }), "newer-1");

@@ -45,10 +45,10 @@ groups:
           run: 'blixard service get {{ $labels.blixard_service_name }} --project {{ $labels.blixard_project_name }}'
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/service-clients-refused.md'
 
-      # One restart of a busy daemon does not fire.
+      # Neither one restart of a busy daemon fires, nor the rare record that HAProxy drops when two threads write at once.
       - alert: BlixardEdgeCountsIncomplete
         expr: |
-          sum by (job, instance) (rate(blixard_edge_record_drops_total{blixard_edge_drop_reason=~"overflow|malformed"}[5m])) > 0
+          sum by (job, instance) (rate(blixard_edge_record_drops_total{blixard_edge_drop_reason=~"overflow|malformed"}[5m])) > 1
         for: 10m
         labels: { severity: warning }
         annotations:

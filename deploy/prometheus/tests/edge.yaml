@@ -131,7 +131,7 @@ tests:
         eval_time: 14m
         exp_samples: []
       - expr: ALERTS{alertname="BlixardEdgeCountsIncomplete",alertstate="firing"}
-        eval_time: 18m
+        eval_time: 20m
         exp_samples:
           - labels: 'ALERTS{alertname="BlixardEdgeCountsIncomplete",alertstate="firing",job="c/blixard",severity="warning",instance="n1"}'
             value: 1

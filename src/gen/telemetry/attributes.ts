@@ -198,7 +198,7 @@ export const attributes = {
   "process.runtime.name": { type: "string", brief: "Name of the runtime." },
   "process.runtime.version": { type: "string", brief: "Version of the runtime." },
   "process.context_switch.type": { type: "string", brief: "Whether the process gave up the processor voluntarily.", values: ["voluntary","involuntary"] },
-  "service.name": { type: "string", brief: "Name of the service: as configured for nodes (default: `blixard`), `blixard-cli` for commands, `blixard-guest` for guests." },
+  "service.name": { type: "string", brief: "Name of the service: as configured for nodes (default: `blixard`), `blixard-cli` for commands, `blixard-guest` for guests, `blixard-edge` for requests to routes." },
   "service.namespace": { type: "string", brief: "The cluster's name." },
   "service.version": { type: "string", brief: "Version of Blixard." },
   "service.instance.id": { type: "string", brief: "ID of the instance. For a node, it is derived from the cluster and the node's name; for a guest, from the VM's ID. Both never change. Each run of a command has a new one." },

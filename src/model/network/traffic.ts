@@ -9,7 +9,7 @@ export const failureResults = [...memberFailures, "unserved"] as const;
 export const requestResults = [...memberResults, ...serviceResults] as const;
 export type RequestResult = (typeof requestResults)[number];
 
-export const trafficFigures = [...requestResults, "connections", "receivedBytes", "sentBytes"] as const;
+export const trafficFigures = [...requestResults, "retries", "connections", "receivedBytes", "sentBytes"] as const;
 export type TrafficFigure = (typeof trafficFigures)[number];
 
 /** The upper bounds of the buckets of durations. A last bucket has the longer ones. */

@@ -88,6 +88,8 @@ export function planHead(settings: ProcessSettings): string {
       ...TLS_LINES,
       // Clients resume with tickets. The default cache takes 4 MiB from the start.
       "tune.ssl.cachesize 500",
+      // The maps are trees. To cache their results costs more than to search them.
+      "tune.pattern.cache-size 0",
     ]),
     section("defaults tcp", [
       "mode tcp",

@@ -11,7 +11,7 @@ import {
   SWITCHING_PROTOCOLS,
 } from "../proxy/request-record.ts";
 import type { RequestSpans } from "./request-spans.ts";
-import type { CountedService, ServiceTallies } from "./service-tallies.ts";
+import { type CountedService, ringsOf, type ServiceTallies } from "./service-tallies.ts";
 import { columnOfDuration } from "./traffic-ring.ts";
 
 export type DropReason = AttributesOf<typeof edgeRecordDrops>["blixard.edge.drop.reason"];
@@ -51,7 +51,7 @@ export function createRequestCounter({ metrics, tallies, spans, onDropped }: Req
     const source = { kind, counted, tally: member ?? counted.tally };
     const counter = source.tally.counter(edgeRequests, { "blixard.edge.request.result": kind.result });
     const histogram = source.tally.histogram(kind);
-    const rings = [...counted.tally.rings, ...(member?.rings ?? [])];
+    const rings = ringsOf(counted, member);
     const column = trafficFigures.indexOf(kind.result);
     const showsSpeed = kind.server !== undefined && kind.status !== SWITCHING_PROTOCOLS;
     return (endTimeMs, durationMs, sample) => {

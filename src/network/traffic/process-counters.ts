@@ -9,6 +9,7 @@ import {
   edgeConnections,
   edgeIo,
   edgeRequestActive,
+  edgeRequests,
   edgeRetries,
   edgeUnroutedRequests,
 } from "#gen/telemetry/metrics.ts";
@@ -17,9 +18,10 @@ import { succeeds } from "#base/waiting.ts";
 import { type TrafficFigure, trafficFigures } from "#model/network/traffic.ts";
 import type { Metrics } from "#telemetry/port.ts";
 import { readInformation, readStatistics, type StatisticsRow } from "../haproxy/runtime-socket.ts";
-import { parseBackendName, vmIdOfServer } from "../proxy/proxy-names.ts";
-import type { ServiceTallies } from "./service-tallies.ts";
+import { type BackendName, frontendNameOf, parseBackendName, vmIdOfServer } from "../proxy/proxy-names.ts";
+import { ringsOf, type ServiceTallies } from "./service-tallies.ts";
 import type { KeptCounter, LevelMetric, Tally } from "./tally.ts";
+import { blameServers, type Changes, countUnrecorded, retriesOf } from "./unrecorded-requests.ts";
 
 export interface CountingProcess {
   /** No other process has it, not even later. */
@@ -40,6 +42,32 @@ export interface ProcessCountersOptions {
   readonly onOverflow: (count: number) => void;
 }
 
+/** A change is added to a counter, and perhaps to the history. */
+interface Target {
+  readonly counterOf: (tally: Tally) => KeptCounter;
+  readonly figure?: TrafficFigure;
+}
+
+/** The keys are columns of `show stat`. */
+const ofBackend: Readonly<Record<string, Target>> = {
+  bin: { counterOf: (tally) => tally.counter(edgeIo, { "network.io.direction": "receive" }), figure: "receivedBytes" },
+  bout: { counterOf: (tally) => tally.counter(edgeIo, { "network.io.direction": "transmit" }), figure: "sentBytes" },
+};
+const failures = (failure: "refused" | "unreachable"): Target => ({
+  counterOf: (tally) => tally.counter(edgeConnectionFailures, { "blixard.edge.connection.failure": failure }),
+});
+const ofTcpBackend: typeof ofBackend = {
+  ...ofBackend,
+  stot: { counterOf: (tally) => tally.counter(edgeConnections, {}), figure: "connections" },
+  econ: failures("unreachable"),
+};
+const refused = failures("refused");
+const retries: Target = { counterOf: (tally) => tally.counter(edgeRetries, {}), figure: "retries" };
+const broken: Target = {
+  counterOf: (tally) => tally.counter(edgeRequests, { "blixard.edge.request.result": "broken" }),
+  figure: "broken",
+};
+
 const ANSWER_TIMEOUT_MS = 3000;
 
 export function createProcessCounters({ clock, metrics, tallies, processes, onOverflow }: ProcessCountersOptions) {
@@ -48,47 +76,83 @@ export function createProcessCounters({ clock, metrics, tallies, processes, onOv
 
   function count(id: string, rows: readonly StatisticsRow[], droppedRecords: number, levels: Levels): void {
     const last = readings.get(id) ?? {};
-    const totals: Record<string, number> = {};
+    const earlier = last === "unknown" ? {} : last;
+    const totals: Record<string, number> = { droppedRecords };
 
-    function increaseOf(key: string, total: number): number {
-      if (!(total > 0)) return 0;
-      totals[key] = total;
-      const before = last === "unknown" ? 0 : (last[key] ?? 0);
+    function changesOf(row: StatisticsRow): Changes {
+      const name = `${row["pxname"]} ${row["svname"]}`;
+      const readColumn = (column: string): number => {
+        const total = Number(row[column]) || 0;
+        if (total > 0) totals[`${name} ${column}`] = total;
+        return total;
+      };
+      const sessions = readColumn("stot");
+      // After a crash, the counters begin at 0. What came before must not show as one step's traffic.
+      const before = last === "unknown" ? totals : last;
       // A server that was deleted and added begins at 0 again.
-      return total < before ? total : total - before;
+      if (sessions < (before[`${name} stot`] ?? 0)) return readColumn;
+      return (column) => readColumn(column) - (before[`${name} ${column}`] ?? 0);
     }
 
-    onOverflow(increaseOf("dropped", droppedRecords));
-    for (const row of rows) {
-      const { pxname = "", svname = "", scur } = row;
-      if (svname === "FRONTEND") {
-        const crowded = metrics.bind(edgeUnroutedRequests, { "blixard.edge.unrouted.reason": "crowded" });
-        crowded.add(increaseOf(`${pxname} dcon`, Number(row["dcon"])));
-        continue;
-      }
-      const backend = parseBackendName(pxname);
-      const counted = tallies.services.get(backend?.serviceId ?? "");
-      const tally = counted && (svname === "BACKEND" ? counted.tally : tallies.memberOf(counted, vmIdOfServer(svname)));
-      const isTcp = backend?.protocol === "tcp";
-      for (const [column, counterOf, figure] of svname === "BACKEND" ? (isTcp ? ofTcpBackend : ofBackend) : ofServer) {
-        const increase = increaseOf(`${pxname} ${svname} ${column}`, Number(row[column]));
-        // After a crash, the counters begin at 0. What came before must not show as one step's traffic.
-        if (tally !== undefined) add(tally, counterOf(tally), figure, last === "unknown" ? 0 : increase);
-      }
-      if (tally === undefined || svname === "BACKEND") continue;
-      const [ofTally, metric] = [
-        levels.getOrInsert(tally, new Map()),
-        isTcp ? edgeConnectionActive : edgeRequestActive,
-      ];
-      ofTally.set(metric, (ofTally.get(metric) ?? 0) + (Number(scur) || 0));
+    onOverflow(droppedRecords - (earlier["droppedRecords"] ?? 0));
+    const frontends = rows.filter(({ svname }) => svname === "FRONTEND");
+    countRefusals(new Map(frontends.map((row) => [row["pxname"] ?? "", changesOf(row)])));
+    const ofBackends = rows.filter(({ svname }) => svname !== "FRONTEND");
+    for (const [name, own] of Map.groupBy(ofBackends, ({ pxname = "" }) => pxname)) {
+      const backend = parseBackendName(name);
+      // The row of a backend follows those of its servers.
+      const total = own.pop() ?? {};
+      // Other threads go on during a reading, so this difference can be too low for a moment.
+      const unrecorded = Math.max(countUnrecorded(total), earlier[`${name} BACKEND unrecorded`] ?? 0);
+      const whole = changesOf({ ...total, unrecorded: String(unrecorded) });
+      if (backend !== undefined) countBackend(backend, whole, new Map(own.map((row) => [row, changesOf(row)])), levels);
     }
     readings.set(id, totals);
   }
 
-  function add({ rings }: Tally, counter: KeptCounter, figure: TrafficFigure | undefined, amount: number): void {
-    if (amount === 0) return;
-    counter.add(amount);
-    if (figure !== undefined) for (const ring of rings) ring.add(clock.now(), trafficFigures.indexOf(figure), amount);
+  /** HAProxy counts them at the frontend, even if a rule of the backend refuses. */
+  function countRefusals(frontends: ReadonlyMap<string, Changes>): void {
+    const crowded = metrics.bind(edgeUnroutedRequests, { "blixard.edge.unrouted.reason": "crowded" });
+    for (const changes of frontends.values()) crowded.add(changes("dcon"));
+    for (const { service, tally } of tallies.services.values()) {
+      for (const listener of service.listeners) {
+        refused.counterOf(tally).add(frontends.get(frontendNameOf("tcp", listener))?.("dreq") ?? 0);
+      }
+    }
+  }
+
+  /** It also reads the changes of a service that is gone, so that they are not counted if it comes back. */
+  function countBackend(
+    { serviceId, protocol }: BackendName,
+    whole: Changes,
+    servers: ReadonlyMap<StatisticsRow, Changes>,
+    levels: Levels,
+  ): void {
+    const counted = tallies.services.get(serviceId);
+    const isTcp = protocol === "tcp";
+
+    function add({ counterOf, figure }: Target, amount: number, member?: Tally): void {
+      if (counted === undefined) return;
+      const counter = counterOf(member ?? counted.tally);
+      if (amount <= 0) return;
+      counter.add(amount);
+      if (figure === undefined) return;
+      for (const ring of ringsOf(counted, member)) ring.add(clock.now(), trafficFigures.indexOf(figure), amount);
+    }
+
+    for (const [column, target] of Object.entries(isTcp ? ofTcpBackend : ofBackend)) add(target, whole(column));
+    const { blamed, left } = blameServers(isTcp ? 0 : whole("unrecorded"), servers);
+    if (left > 0) add(broken, left);
+    for (const [row, changes] of servers) {
+      const member = counted && tallies.memberOf(counted, vmIdOfServer(row["svname"] ?? ""));
+      const [retryCount, brokenCount] = [retriesOf(changes), blamed.get(row)];
+      if (brokenCount !== undefined) add(broken, brokenCount, member);
+      if (member === undefined) continue;
+      add(retries, retryCount, member);
+      const metric = isTcp ? edgeConnectionActive : edgeRequestActive;
+      const ofMember = levels.getOrInsert(member, new Map());
+      ofMember.set(metric, (ofMember.get(metric) ?? 0) + (Number(row["scur"]) || 0));
+    }
   }
 
   /**
@@ -100,7 +164,7 @@ export function createProcessCounters({ clock, metrics, tallies, processes, onOv
       const signal = AbortSignal.timeout(ANSWER_TIMEOUT_MS);
       const asking = [readStatistics(socketPath, "", signal), readInformation(socketPath, signal)] as const;
       const answer = await Promise.all(asking).catch(() => undefined);
-      if (answer !== undefined) count(id, answer[0], Number(answer[1].get("DroppedLogs")), levels);
+      if (answer !== undefined) count(id, answer[0], Number(answer[1].get("DroppedLogs")) || 0, levels);
     };
     const reading = lastRead.then(() => Promise.all(some.map(readOne)));
     lastRead = succeeds(reading);
@@ -125,18 +189,3 @@ export function createProcessCounters({ clock, metrics, tallies, processes, onOv
     save: (): Readings => Object.fromEntries(readings),
   };
 }
-
-/** A column of `show stat`, and where it is counted. */
-type Column = readonly [name: string, counterOf: (tally: Tally) => KeptCounter, figure?: TrafficFigure];
-
-const ofBackend: readonly Column[] = [
-  ["bin", (tally) => tally.counter(edgeIo, { "network.io.direction": "receive" }), "receivedBytes"],
-  ["bout", (tally) => tally.counter(edgeIo, { "network.io.direction": "transmit" }), "sentBytes"],
-];
-const ofTcpBackend: readonly Column[] = [
-  ...ofBackend,
-  ["stot", (tally) => tally.counter(edgeConnections, {}), "connections"],
-  ["dreq", (tally) => tally.counter(edgeConnectionFailures, { "blixard.edge.connection.failure": "refused" })],
-  ["econ", (tally) => tally.counter(edgeConnectionFailures, { "blixard.edge.connection.failure": "unreachable" })],
-];
-const ofServer = ["wretr", "wredis"].map((name): Column => [name, (tally) => tally.counter(edgeRetries, {})]);

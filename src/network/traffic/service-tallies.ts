@@ -5,13 +5,14 @@ import {
   countOf,
   memberResults,
   RECENT_TRAFFIC_MS,
-  requestResults,
   serviceResults,
   type ServiceTraffic,
   sumTraffic,
+  trafficFigures,
 } from "#model/network/traffic.ts";
 import { olderUsage, recentUsage, usageResolutionFor, usageStepTimes } from "#model/usage.ts";
 import type { Metrics } from "#telemetry/port.ts";
+import type { Listener } from "../proxy/proxy-names.ts";
 import { type SavedTally, Tally } from "./tally.ts";
 
 export interface TrafficService {
@@ -20,6 +21,8 @@ export interface TrafficService {
   readonly project: string;
   /** The VMs that get new requests. */
   readonly members: readonly { readonly id: string }[];
+  /** Its published TCP ports. */
+  readonly listeners: readonly Listener[];
   readonly routes: readonly Pick<NetworkRoute, "name" | "host" | "path">[];
 }
 
@@ -111,6 +114,11 @@ export function createServiceTallies({ metrics, nameOfVm }: TalliesOptions) {
   };
 }
 
+/** Returns the histories in which an event of the service, or of one of its VMs, counts. */
+export function ringsOf({ tally }: CountedService, member: Tally | undefined): Tally["rings"] {
+  return [...tally.rings, ...(member?.rings ?? [])];
+}
+
 export function trafficOf({ tally, members }: CountedService, historyMs: number, nowMs: number): ServiceTraffic {
   const pointsOf = ({ rings }: Tally, lengthMs: number) =>
     rings[resolutions.indexOf(usageResolutionFor(lengthMs))]?.read(usageStepTimes(lengthMs, nowMs)) ?? [];
@@ -122,6 +130,6 @@ export function trafficOf({ tally, members }: CountedService, historyMs: number,
   return {
     points: pointsOf(tally, historyMs),
     recent: sumTraffic(pointsOf(tally, RECENT_TRAFFIC_MS)),
-    members: [...ofMembers.filter(({ recent, inProgress }) => countOf(recent, requestResults) + inProgress > 0)],
+    members: [...ofMembers.filter(({ recent, inProgress }) => countOf(recent, trafficFigures) + inProgress > 0)],
   };
 }

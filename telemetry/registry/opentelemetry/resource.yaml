@@ -8,7 +8,7 @@ groups:
       - id: service.name
         type: string
         stability: stable
-        brief: "Name of the service: as configured for nodes (default: `blixard`), `blixard-cli` for commands, `blixard-guest` for guests."
+        brief: "Name of the service: as configured for nodes (default: `blixard`), `blixard-cli` for commands, `blixard-guest` for guests, `blixard-edge` for requests to routes."
         examples: ["blixard", "blixard-cli", "blixard-guest"]
       - id: service.namespace
         type: string

@@ -48,7 +48,8 @@ function Members({ service, traffic }: { readonly service: Service; readonly tra
   const figures = memberFigures.map(([title, text], index): Column<ServiceMember> => ({
     title,
     kind: "number",
-    shownFrom: index < 2 ? "medium" : "wide",
+    // A phone has room for one figure.
+    shownFrom: title === "Failed" ? undefined : index === 0 ? "medium" : "wide",
     cell({ vmName }) {
       const counted = byName.get(vmName);
       return counted === undefined ? "" : text(counted);

@@ -1,0 +1,46 @@
+/**
+ * Finds the requests for which HAProxy writes no record. Pure.
+ *
+ * If a VM closes the connection without an answer, as after a panic, HAProxy does the same to a client that uses HTTP/2 or
+ * has used its connection before. It neither logs that nor counts an error (`findings/haproxy-hides-lost-request.sh`).
+ */
+import type { StatisticsRow } from "../haproxy/runtime-socket.ts";
+
+/** Returns by how much a column of `show stat` has changed since the last reading. */
+export type Changes = (column: string) => number;
+
+/** An attempt that was not repeated was answered, is still open, did not connect, or was given up by its client. */
+const EXPLANATIONS = ["req_tot", "scur", "econ", "cli_abrt"];
+
+/**
+ * HAProxy counts an attempt without an answer twice, and one without a connection once. It is in `wredis` once if another
+ * VM came next. So only failed connections that were repeated at the same VM count half here.
+ */
+export function retriesOf(server: Changes): number {
+  return Math.max(server("wredis"), Math.ceil((server("wretr") + server("wredis")) / 2));
+}
+
+/** Returns the total of a backend: its requests that have begun, are not open, and have not ended with a status. */
+export function countUnrecorded({ stot, scur, req_tot: ended }: StatisticsRow): number {
+  return Number(stot) - Number(scur) - Number(ended) || 0;
+}
+
+/**
+ * Gives them to the servers with most attempts that nothing explains. Long answers blur that, because they count as
+ * both answered and open. So some may be left over.
+ */
+export function blameServers<Server>(count: number, servers: ReadonlyMap<Server, Changes>) {
+  const suspects = Array.from(servers, ([server, changes]) => ({
+    server,
+    unexplained: EXPLANATIONS.reduce((rest, column) => rest - changes(column), changes("stot") - retriesOf(changes)),
+  }));
+  const blamed = new Map<Server, number>();
+  let left = count;
+  for (const { server, unexplained } of suspects.toSorted((one, other) => other.unexplained - one.unexplained)) {
+    const share = Math.min(left, unexplained);
+    if (share <= 0) break;
+    blamed.set(server, share);
+    left -= share;
+  }
+  return { blamed, left };
+}
