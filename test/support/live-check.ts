@@ -82,6 +82,7 @@ export function unregisteredOnPage(registry: Registry, page: string): string[] {
 export function registeredSpanOf(name: string, kind: SpanKind | undefined, attributes: Values): string {
   if ("blixard.certificate.order.step" in attributes) return "acme.step";
   if (kind === "server" && "rpc.system.name" in attributes) return "rpc.server";
+  if (kind === "server" && "http.request.method" in attributes) return "http.server";
   if (kind === "client" && "rpc.system.name" in attributes) return "rpc.client";
   if (kind === "client" && "db.system.name" in attributes) return "db.client";
   if ("blixard.vm.interruption.kind" in attributes) return "vm.interruption";

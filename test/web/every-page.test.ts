@@ -31,6 +31,8 @@ const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<
     "/nodes/node-1",
     "/cluster",
     "/services/web",
+    "/routes/shop",
+    "/certificates/shop",
     "/volumes/pgdata",
     "/backups/b1?target=offsite",
     "/templates/web-ready",

@@ -165,6 +165,22 @@ const route = {
   spec: { host: "shop.example.com", path: "/", service: "web" },
   status: { selectedCount: 2, servingCount: 2 },
 };
+const certificate = {
+  metadata: metadata("shop"),
+  spec: { hosts: ["shop.example.com"] },
+  assigned: {
+    served: {
+      names: ["shop.example.com"],
+      issuer: "Example CA",
+      fingerprint: `${"5E:".repeat(31)}5E`,
+      startTime: ago(9000),
+      expiryTime: ago(-120_000),
+      receiveTime: ago(9000),
+    },
+    order: { state: "issued", time: ago(9000), traceId: TRACE_ID },
+  },
+  status: { state: "valid", nextOrderTime: ago(-80_000), routes: ["shop"] },
+};
 /** A VM began to fail and to hang 20 steps ago. */
 const trafficAt = (steps: number) => ({
   time: ago(steps / 6),
@@ -315,6 +331,9 @@ export const shopScript: Script = {
   GetNetwork: () => network,
   ListServices: () => ({ items: [service] }),
   ListRoutes: () => ({ items: [route] }),
+  GetRoute: () => route,
+  ListCertificates: () => ({ items: [certificate] }),
+  GetCertificate: () => certificate,
   GetService: () => service,
   GetServiceTraffic: () => ({
     recent: trafficAt(0),

@@ -125,8 +125,12 @@ async function moveToCloud({ node, number }: ClusterMachine, network: MachineNet
 }
 
 /** A process on the machine opens the OTLP port there, and hands it to the test, which forwards its connections. */
-async function forwardOtlp(prefix: readonly string[], receiver: OtlpReceiver): Promise<Disposable> {
-  const script = `const server = net.createServer().listen(${OTLP_PORT}, "127.0.0.1", () =>
+export async function forwardOtlp(
+  prefix: readonly string[],
+  receiver: OtlpReceiver,
+  ownPort = OTLP_PORT,
+): Promise<Disposable> {
+  const script = `const server = net.createServer().listen(${ownPort}, "127.0.0.1", () =>
     process.send("", server, () => process.exit()))`;
   const [program, ...args] = [...prefix, process.execPath, "-e", script];
   const opener = spawn(program, args, { stdio: ["ignore", "inherit", "inherit", "ipc"] });

@@ -19,6 +19,7 @@ export const startSteps: readonly SignalStep[] = [
   createVms,
   scheduleBackups,
   publishService,
+  routeRequests,
   failNetworkUpdate,
   watchPeers,
   orderCertificate,
@@ -73,6 +74,19 @@ async function publishService({ watch, blixard }: SignalScene): Promise<void> {
     "metric blixard.network.floating_address.held",
     "metric blixard.vm.network.drops",
   ]);
+}
+
+async function routeRequests({ cluster, watch, blixard }: SignalScene): Promise<void> {
+  await blixard("service create site --network shop --select app=db --port 80 --publish 8081");
+  await blixard("route create site --host site.test --service site --sampling 100%");
+  const script =
+    'http.get("http://127.0.0.1", { headers: { host: "site.test" } }, (answer) => answer.resume()).on("error", () => {})';
+  const metrics = ["requests", "request.active", "retries", "io", "unrouted_requests", "record.drops"];
+  const ofPorts = ["connections", "connection.active", "connection.failures"];
+  await watch.expect(
+    ["span http.server", ...[...metrics, ...ofPorts].map((name) => `metric blixard.edge.${name}`)],
+    () => cluster.network.run(1, process.execPath, "-e", script),
+  );
 }
 
 /** Only the warning of a failed task names its subject. */
