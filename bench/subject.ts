@@ -43,7 +43,12 @@ async function answerOf(child: ChildProcess): Promise<unknown> {
 /** In the subject's process: reports that it is ready, then responds to each word. Ends with its parent. */
 export function serveParent(ready: unknown, answer: (word: unknown) => unknown): void {
   const send = (message: unknown): void => void process.send?.(message);
-  process.on("message", (word) => send(answer(word)));
+  process.on("message", (word) => {
+    Promise.try(answer, word).then(send, (error: unknown) => {
+      process.stderr.write(`${String(error)}\n`);
+      process.exit(1);
+    });
+  });
   process.on("disconnect", () => process.exit(0));
   send(ready);
 }
