@@ -82,6 +82,9 @@ test("ports answer on every node, with and without a private network, after a mo
         new RegExp(`on every node, but 127.0.0.1:${chosen}->80 only on ${home.id}`),
       );
 
+      const counted = new RegExp(`^blixard_edge_connections_total.*"vm/${name}".* [1-9]`, "m");
+      await waitFor("the edge to count the connections", async () => counted.test(await home.scrape()));
+
       // Nothing listens at the guest's UDP port, so its kernel counts the datagram.
       const readUnheard = () => exec(name, "awk '/^Udp: [0-9]/ { print $3 }' /proc/net/snmp");
       const before = await readUnheard();
