@@ -5,6 +5,7 @@
 # 502, and the log has a line. For any later request, HAProxy assumes that an idle connection has just ended. It closes
 # the client's connection so that the client tries again, and logs nothing. It does so even if its own connection to the
 # server was new. So error rates from the log miss the panics of an application whose clients keep their connections.
+# No setting changes that: see `abort_keep_alive` in its `src/http_ana.c`.
 #
 # Expected here: the server gets three requests, and the log has two.
 set -eu

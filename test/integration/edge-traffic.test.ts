@@ -132,19 +132,14 @@ describe("the signals of the edge", { skip }, () => {
     }
     bad.dropsRequests = true;
     for (let sent = 0; sent < 10; sent++) await get("http://panic.test/", { method: "POST", agent });
-    await expectCounts(metrics.edgeRequests, "panic", {
-      "abandoned panic-1": 1,
-      "abandoned panic-2": 1,
-      "answered panic-1": 5,
-      "broken panic-2": 5,
-    });
+    const others = { "abandoned panic-1": 1, "abandoned panic-2": 1, "answered panic-1": 5 };
+    await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-2": 5 });
     good.dropsRequests = true;
     const session = connectHttp2(`http://127.0.0.1:${HTTP_PORT}`);
     context.after(() => session.destroy());
     for (let sent = 0; sent < 10; sent++) await assert.rejects(buffer(session.request({ ":authority": "panic.test" })));
-    const recent = () => scene.traffic.readTraffic("panic", 0)?.recent;
-    await waitFor("the requests that failed at every attempt", () => recent()?.broken === 15);
-    assert.equal(recent()?.retries, good.requestCount + bad.requestCount - 22);
+    await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-1": 5, "broken panic-2": 10 });
+    assert.partialDeepStrictEqual(scene.traffic.readTraffic("panic", 0)?.recent, { broken: 15, retries: 0 });
   });
 
   test("count a cancelled stream of HTTP/2 as abandoned", async (context) => {
@@ -187,7 +182,7 @@ describe("the signals of the edge", { skip }, () => {
     (await addService("dead")).kill();
     await get("http://dead.test/");
     await expectCounts(metrics.edgeRequests, "dead", { "unreachable dead-1": 1 });
-    await waitFor("the retries", () => countsOf(metrics.edgeRetries, "dead")["dead-1"]);
+    await expectCounts(metrics.edgeRetries, "dead", { "dead-1": 4 });
     scene.members.delete("dead-1");
     await scene.apply();
     await get("http://dead.test/");

@@ -3,9 +3,10 @@ import assert from "node:assert/strict";
 import { Agent } from "node:http";
 import { connect } from "node:net";
 import { describe, test } from "node:test";
+import { MAXIMUM_SINGLE_USES } from "#network/proxy/proxy-process.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
 import { createProxyScene } from "#test/support/proxy-scene.ts";
-import { get, PORTS } from "#test/support/proxy-traffic.ts";
+import { get, openHttp2, PORTS } from "#test/support/proxy-traffic.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 describe("the proxy", { skip: skipWithoutRoot() }, () => {
@@ -22,6 +23,29 @@ describe("the proxy", { skip: skipWithoutRoot() }, () => {
     const agent = new Agent({ keepAlive: true });
     for (let round = 0; round < 50; round++) assert.equal(await get("http://web.test", { agent }), "web");
     assert.notEqual(await scene.count("http1:web:3001", "reuse"), 0);
+  });
+
+  test("does so with HTTP/2 too, once that VM has had many requests", async () => {
+    await using scene = await createProxyScene();
+    scene.setService("web");
+    scene.setRoute("web", "web", { protocol: "http2", targetPort: PORTS.http2 });
+    await scene.apply();
+    const { id } = scene.newest();
+    await scene.addVm("web", "web");
+    await scene.apply();
+    assert.equal(scene.newest().id, id);
+
+    using client = openHttp2("http://web.test");
+    async function sendTen(): Promise<void> {
+      assert.deepEqual(new Set(await Promise.all(Array.from({ length: 10 }, () => client.get()))), new Set(["web"]));
+    }
+    for (let sent = 0; sent < MAXIMUM_SINGLE_USES; sent += 10) await sendTen();
+    // A new daemon looks at once. The old one would take up to 10 s.
+    await scene.restart();
+    await scene.apply();
+    for (let round = 0; round < 10; round++) await sendTen();
+    assert.ok((await scene.count("http2:web:3002", "reuse")) > 0);
+    assert.equal(await scene.problems(), "");
   });
 
   test("ignores an offer to upgrade to HTTP/2, also where it passes the request on with HTTP/2", async () => {

@@ -131,6 +131,9 @@ describe("the proxy", { skip: skipWithoutRoot() }, () => {
       "X-Forwarded-Port",
       "Forwarded",
       "X-Real-IP",
+      "X_Forwarded_For",
+      "X-Forwarded_Host",
+      "X_Real_IP",
     ];
     const headers = Object.fromEntries(names.map((name) => [name, ["forged", "forged"]]));
     for (const [scheme, host] of [
@@ -198,16 +201,14 @@ describe("the proxy, when VMs fail,", { skip: skipWithoutRoot() }, () => {
   before(async () => void (scene = await createProxyScene()));
   after(() => scene[Symbol.asyncDispose]());
 
-  test("repeats only safe requests when a VM closes the connection without an answer", async () => {
+  test("repeats no request when a VM closes the connection without an answer", async () => {
     const [bad, good] = await addPair("flaky");
     bad.dropsRequests = true;
-    assert.deepEqual(new Set(await times(4, () => get("http://flaky.test"))), new Set([good.name]));
-    const earlierCount = bad.requestCount + good.requestCount;
-    assert.deepEqual(
-      new Set(await times(4, () => get("http://flaky.test", { method: "POST" }))),
-      new Set(["502", good.name]),
-    );
-    assert.equal(bad.requestCount + good.requestCount, earlierCount + 4);
+    for (const method of ["GET", "POST"]) {
+      const answers = await times(4, () => get("http://flaky.test", { method }));
+      assert.deepEqual(new Set(answers), new Set(["502", good.name]));
+    }
+    assert.equal(bad.requestCount + good.requestCount, 8);
   });
 
   test("skips VMs that are dead or silent until they are back, and says when there is none", async () => {

@@ -75,6 +75,9 @@ export function get(...request: Parameters<typeof send>): Promise<string> {
 
 const codeOf = (error: NodeJS.ErrnoException): string => error.code ?? error.message;
 
+/** A request that crashes its VM is refused every time. */
+const HTTP2_ATTEMPTS = 3;
+
 /**
  * A client with HTTP/2. As browsers and gRPC do, it opens a new connection when the server asks for that, and sends there
  * what the old one has not begun.
@@ -84,7 +87,7 @@ export function openHttp2(origin: string) {
   const address = `${protocol}//127.0.0.1:${protocol === "https:" ? HTTPS_PORT : HTTP_PORT}`;
   const open = () => http2.connect(address, { servername: hostname, rejectUnauthorized: false }).on("error", () => {});
   let session = open();
-  async function ask(path: string): Promise<string> {
+  async function ask(path: string, attemptsLeft: number): Promise<string> {
     if (session.closed) session = open();
     const used = session;
     const stream = used.request({ ":authority": hostname, ":path": path });
@@ -93,11 +96,11 @@ export function openHttp2(origin: string) {
       const body = await text(stream.on("response", (headers) => (status = headers[":status"])));
       return status === 200 ? body : String(status);
     } catch (error) {
-      if (!used.closed || stream.rstCode !== http2.constants.NGHTTP2_REFUSED_STREAM) throw error;
-      return ask(path);
+      if (attemptsLeft === 1 || !used.closed || stream.rstCode !== http2.constants.NGHTTP2_REFUSED_STREAM) throw error;
+      return ask(path, attemptsLeft - 1);
     }
   }
-  return { get: (path = "/") => ask(path).catch(codeOf), [Symbol.dispose]: () => session.destroy() };
+  return { get: (path = "/") => ask(path, HTTP2_ATTEMPTS).catch(codeOf), [Symbol.dispose]: () => session.destroy() };
 }
 
 /** `ask` returns the name of the VM, or "closed". */

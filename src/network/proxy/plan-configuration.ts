@@ -51,8 +51,13 @@ const SUCCESSOR_ADDRESS = `127.0.0.1:${SUCCESSOR_PORT}`;
 const HOST = "req.fhdr(host),field(1,:/),lower,rtrim(.)";
 const AS_WILDCARD = "regsub('^[a-z0-9_-]+','*')";
 const IS_GRPC = "{ req.fhdr(content-type),field(1,+;) -m str application/grpc }";
-const routeField = (number: number): string => `var(txn.route),field(${number},|)`;
-const USE_ROUTE = [`use_backend %[${routeField(2)}] if ${IS_GRPC}`, `use_backend %[${routeField(1)}]`];
+/** HAProxy searches byte by byte, so the fields after the long names are counted from the end. */
+const ROUTE_FIELDS = { backend: 1, grpcBackend: 2, timeout: -3, name: -2, sampling: -1 };
+const routeField = (name: keyof typeof ROUTE_FIELDS): string => `var(txn.route),field(${ROUTE_FIELDS[name]},|)`;
+const USE_ROUTE = [
+  `use_backend %[${routeField("grpcBackend")}] if ${IS_GRPC}`,
+  `use_backend %[${routeField("backend")}]`,
+];
 /** On the way to HTTP/2, HAProxy takes `Connection: upgrade` alone for a tunnel, and the request fails. */
 const NO_LONE_UPGRADE = "http-request del-header connection unless { req.fhdr(upgrade) -m found }";
 const POOL_OPTIONS = [
@@ -135,7 +140,7 @@ export function planHead(settings: ProcessSettings): string {
       "http-request set-var(txn.route) req.fhdr(blixard-route)",
       "http-request del-header blixard-route",
       "http-request set-var(txn.scheme) req.fhdr(x-forwarded-proto)",
-      ...planRecording(DESCRIPTORS.records, "%[var(txn.scheme,http)]", routeField(4)),
+      ...planRecording(DESCRIPTORS.records, "%[var(txn.scheme,http)]", routeField("name")),
       ...USE_ROUTE,
     ]),
   ].join("");
@@ -154,7 +159,7 @@ function planOwnAnswers({ https }: ProxySettings): readonly string[] {
     no_certificate: [`return ${answer(503, "This route needs HTTPS, but its certificate is not ready.")}`],
     redirect: [`redirect code 308 location https://%[${HOST}]${port}%[pathq]`],
     challenge: [
-      `return status 200 content-type text/plain lf-string %[path,field(4,/)].%[${routeField(4)}] if ${isToken}`,
+      `return status 200 content-type text/plain lf-string %[path,field(4,/)].%[${routeField("name")}] if ${isToken}`,
       `return ${answer(404, "This is not the token of a challenge.")}`,
     ],
   };
@@ -190,15 +195,19 @@ export function planHttpFrontend(
     `tcp-request connection track-sc1 src table clients if { fe_conn gt ${share >> 1} }`,
     `tcp-request connection reject if { sc_conn_cur(1) gt ${share} }`,
     ...(scheme === "https" ? tls : [bind(listener)]),
-    ...planRecording(DESCRIPTORS.records, scheme, routeField(4)),
+    // To turn an address into text is slow, so it is done once for each connection.
+    "tcp-request session set-var-fmt(sess.client) %[src]",
+    ...planRecording(DESCRIPTORS.records, scheme, routeField("name")),
     "http-request set-var(txn.path) path",
     `http-request set-var(txn.route) ${HOST},${key},map_beg(${ROUTES_MAP})`,
     `http-request set-var(txn.route) "${HOST},${AS_WILDCARD},${key},map_beg(${ROUTES_MAP})" unless { var(txn.route) -m found }`,
-    "http-request del-header x-forwarded- -m beg",
-    "http-request add-header x-forwarded-for %ci",
+    // CGI, and many servers that follow it, take `_` for `-`.
+    ...["x-", "x_"].flatMap((start) =>
+      ["forwarded -m beg", "real-ip", "real_ip"].map((rest) => `http-request del-header ${start}${rest}`),
+    ),
+    "http-request add-header x-forwarded-for %[var(sess.client)]",
     `http-request add-header x-forwarded-proto ${scheme}`,
-    `http-request set-header forwarded for=%ci;proto=${scheme}`,
-    "http-request del-header x-real-ip",
+    `http-request set-header forwarded for=%[var(sess.client)];proto=${scheme}`,
     // After this upgrade, the proxy would not see the connection's further requests.
     "http-request del-header upgrade if { req.hdr(upgrade) -i -m sub h2 }",
     "use_backend no_route unless { var(txn.route) -m found }",
@@ -243,11 +252,9 @@ export function planBackend(
     `http-request ${count} if { be_conn gt ${share >> 5} }`,
     `http-request deny deny_status 429 if ${isOverLimit}`,
     // A stream of gRPC may be silent for long, and its client has a deadline.
-    `http-request set-timeout server ${routeField(3)}${protocol === "http2" ? ` unless ${IS_GRPC}` : ""}`,
-    "retry-on conn-failure empty-response",
-    "http-request disable-l7-retry unless { method GET HEAD OPTIONS }",
+    `http-request set-timeout server ${routeField("timeout")}${protocol === "http2" ? ` unless ${IS_GRPC}` : ""}`,
     ...(protocol === "http2" ? [NO_LONE_UPGRADE] : []),
-    ...planTracing(project, routeField(5)),
+    ...planTracing(project, routeField("sampling")),
     ...(protocol === "http2" ? [GRPC_STATUS_LINE] : []),
   ]);
 }

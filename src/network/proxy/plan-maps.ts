@@ -71,5 +71,5 @@ function toService(route: ProxyRoute): string {
 }
 
 function toOwnAnswer(backend: string, id: string): string {
-  return [backend, backend, 0, id].join("|");
+  return [backend, backend, 0, id, 0].join("|");
 }

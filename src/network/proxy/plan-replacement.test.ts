@@ -1,6 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { planReplacedLimits, planReplacement, PROTECTED_MS, type ReplacedProcess } from "./plan-replacement.ts";
+import {
+  planOptionalReplacement,
+  planReplacedLimits,
+  planReplacement,
+  PROTECTED_MS,
+  type ReplacedProcess,
+} from "./plan-replacement.ts";
 
 const limits = { perProject: 2, total: 4 };
 const old = (payer: string, projects: string[], ageMs = 0): ReplacedProcess => ({ payer, projects, ageMs });
@@ -21,6 +27,16 @@ test("its change waits rather than end newer connections of others, unless someb
   for (const payer of ["blog", undefined]) {
     assert.deepEqual(planReplacement(["shop", payer], replaced, limits), { payer, toEnd: undefined });
   }
+});
+
+test("a process that only saves time ends no connection, and leaves room for changes", () => {
+  const plan = (...payers: string[]) =>
+    planOptionalReplacement(
+      ["shop"],
+      payers.map((payer) => old(payer, [payer])),
+      limits,
+    );
+  assert.deepEqual([plan("blog")?.payer, plan("shop"), plan("blog", "news")], ["shop", undefined, undefined]);
 });
 
 test("large processes have lower limits", () => {

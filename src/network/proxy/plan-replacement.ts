@@ -55,3 +55,9 @@ export function planReplacement<Process extends ReplacedProcess>(
   });
   return choices.find(({ toEnd }) => toEnd === undefined) ?? choices[0];
 }
+
+/** A new process that only saves time ends no other, and leaves half of each limit to the changes that need one. */
+export const planOptionalReplacement: typeof planReplacement = (payers, replaced, { perProject, total }) => {
+  const choice = planReplacement(payers, replaced, { perProject: perProject / 2, total: total / 2 });
+  return choice?.toEnd === undefined ? choice : undefined;
+};

@@ -8,13 +8,13 @@ import { type ProcessIdentity, readUptimeSeconds } from "#process/identity.ts";
 import type { ProgramProcess } from "#process/keeper/kept-program.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
 import { runtimeSocketOf } from "../haproxy/haproxy-program.ts";
-import { askHaproxy, readInformation, readStatistics } from "../haproxy/runtime-socket.ts";
+import { askHaproxy, readInformation, readStatistics, type StatisticsRow } from "../haproxy/runtime-socket.ts";
 import type { MemberUses } from "../network-plane.ts";
 import { planCommands, type ProcessState, type ServerState } from "./plan-commands.ts";
 import { SUCCESSOR_PORT } from "./plan-configuration.ts";
 import type { Part, ProxyPlan } from "./plan-proxy.ts";
 import type { ReplacedProcess } from "./plan-replacement.ts";
-import { CERTIFICATE_LIST, OWNERS_MAP, ROUTES_MAP } from "./proxy-names.ts";
+import { CERTIFICATE_LIST, OWNERS_MAP, parseBackendName, ROUTES_MAP } from "./proxy-names.ts";
 
 const partsSchema = z.record(
   z.string(),
@@ -24,6 +24,8 @@ const recordSchema = z.object({
   head: z.string(),
   frontends: partsSchema,
   backends: partsSchema,
+  /** The names of the servers in the configuration, for each backend with HTTP/2. */
+  http2Servers: z.record(z.string(), z.array(z.string())),
   replaced: z.optional(z.object({ payer: z.optional(z.string()), uptimeSeconds: z.number() })),
 });
 
@@ -36,6 +38,8 @@ const ROWS = { frontends: "-1 1 -1", backends: "-1 2 -1" };
 const MAXIMUM_COMMAND_BYTES = 15_000;
 /** Only a new process frees the memory of servers that have left, about 9 KiB each. */
 const MAXIMUM_LEFT_SERVERS = 2_000;
+/** So many needless connections cost about as much as a new process. */
+export const MAXIMUM_SINGLE_USES = 1_000;
 
 const digestOf = (text: string): string => hash("sha256", text, "base64url");
 
@@ -56,7 +60,12 @@ export function recordStart(dir: string, { head, frontends, backends }: ProxyPla
     Object.fromEntries(
       parts.map(({ name, text, project, networkIds }) => [name, { digest: digestOf(text), project, networkIds }]),
     );
-  const record = { head: digestOf(head), frontends: summarize(frontends), backends: summarize(backends) };
+  const http2Servers = Object.fromEntries(
+    backends
+      .filter(({ name }) => parseBackendName(name)?.protocol === "http2")
+      .map(({ name, servers }) => [name, servers.map((server) => server.name)]),
+  );
+  const record = { head: digestOf(head), frontends: summarize(frontends), backends: summarize(backends), http2Servers };
   replaceVolatileFileSync(join(dir, RECORD_NAME), JSON.stringify(record));
 }
 
@@ -80,6 +89,7 @@ export class ProxyProcess {
       head: "",
       frontends: {},
       backends: {},
+      http2Servers: {},
     };
   }
 
@@ -113,6 +123,26 @@ export class ProxyProcess {
       ...frontends.filter(({ name, text }) => !open.has(name) || record.frontends[name]?.digest !== digestOf(text)),
       ...backends.filter(({ name, text }) => record.backends[name]?.digest !== digestOf(text)),
     ];
+  }
+
+  /**
+   * Returns the backends that a new process would serve much faster. HAProxy 2.6 uses a connection with HTTP/2 only once
+   * if its server was added later, and refuses `max-reuse` in `add server`.
+   */
+  async findWasteful({ backends }: ProxyPlan): Promise<readonly Part[]> {
+    const isBusy = (row: StatisticsRow): boolean => Number(row["connect"]) >= MAXIMUM_SINGLE_USES;
+    const totals = await readStatistics(this.socketPath, ROWS.backends);
+    const busy = new Set(totals.filter(isBusy).map((row) => row["pxname"]));
+    const wasteful: Part[] = [];
+    for (const backend of backends) {
+      const configured = this.#record.http2Servers[backend.name];
+      if (configured === undefined || !busy.has(backend.name)) continue;
+      const added = new Set(backend.servers.map(({ name }) => name)).difference(new Set(configured));
+      const rows = await readStatistics(this.socketPath, `${backend.name} 4 -1`);
+      if (rows.some((row) => added.has(row["svname"] ?? "") && isBusy(row) && row["reuse"] === "0"))
+        wasteful.push(backend);
+    }
+    return wasteful;
   }
 
   /** Changes all that can change while it runs. What it refuses makes `findMissing` ask for a new process. */

@@ -26,7 +26,12 @@ import type { Logger } from "#telemetry/port.ts";
 import { probeHaproxy, startHaproxy } from "../haproxy/haproxy-program.ts";
 import { DESCRIPTORS } from "./plan-configuration.ts";
 import { type Part, planFiles, type ProxyPlan } from "./plan-proxy.ts";
-import { planReplacedLimits, planReplacement, type ReplacedLimits } from "./plan-replacement.ts";
+import {
+  planOptionalReplacement,
+  planReplacedLimits,
+  planReplacement,
+  type ReplacedLimits,
+} from "./plan-replacement.ts";
 import { ProxyProcess, recordStart } from "./proxy-process.ts";
 import { proxyStatusDirOf, STATUS_SOCKET_NAME } from "./proxy-status.ts";
 
@@ -100,7 +105,7 @@ export class ProxyProgram {
     const { plan } = target;
     const [old, version = "first"] = [this.serving(), this.#findServing()?.version];
     const missing = old === undefined || plan.frontends.length === 0 ? [] : await old.findMissing(plan);
-    const isReplaced = old !== undefined && missing.length > 0 && (await this.#makeRoom(old, missing, plan));
+    const isReplaced = old !== undefined && plan.frontends.length > 0 && (await this.#makeRoom(old, missing, plan));
     this.#keep(isReplaced ? `after ${old.id}` : version, target);
     await this.settled();
     const serving = this.serving();
@@ -153,15 +158,18 @@ export class ProxyProgram {
     return this.processes().filter((process) => process !== serving);
   }
 
-  async #makeRoom(old: ProxyProcess, missing: readonly Part[], { backends }: ProxyPlan): Promise<boolean> {
+  /** Returns whether a new process is wanted, and may start. */
+  async #makeRoom(old: ProxyProcess, missing: readonly Part[], plan: ProxyPlan): Promise<boolean> {
+    const reasons = missing.length > 0 ? missing : await old.findWasteful(plan);
+    if (reasons.length === 0) return false;
     const readings = await Promise.allSettled(
       this.#replaced().map(async (process) => ({ ...(await process.readUsage()), process })),
     );
     const replaced = readings.flatMap((reading) => (reading.status === "fulfilled" ? [reading.value] : []));
-    const payers = [...new Set(missing.map(({ project }) => project))];
+    const payers = [...new Set(reasons.map(({ project }) => project))];
     const limits =
-      this.#options.replacedLimits ?? planReplacedLimits(backends.flatMap(({ servers }) => servers).length);
-    const choice = planReplacement(payers, replaced, limits);
+      this.#options.replacedLimits ?? planReplacedLimits(plan.backends.flatMap(({ servers }) => servers).length);
+    const choice = (missing.length > 0 ? planReplacement : planOptionalReplacement)(payers, replaced, limits);
     if (choice === undefined) return false;
     if (choice.toEnd !== undefined) {
       const projects = [...new Set(choice.toEnd.projects)].join(", ");

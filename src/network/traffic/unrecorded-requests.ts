@@ -3,6 +3,7 @@
  *
  * If a VM closes the connection without an answer, as after a panic, HAProxy does the same to a client that uses HTTP/2 or
  * has used its connection before. It neither logs that nor counts an error (`findings/haproxy-hides-lost-request.sh`).
+ * No setting changes that.
  */
 import type { StatisticsRow } from "../haproxy/runtime-socket.ts";
 
@@ -12,12 +13,9 @@ export type Changes = (column: string) => number;
 /** An attempt that was not repeated was answered, is still open, did not connect, or was given up by its client. */
 const EXPLANATIONS = ["req_tot", "scur", "econ", "cli_abrt"];
 
-/**
- * HAProxy counts an attempt without an answer twice, and one without a connection once. It is in `wredis` once if another
- * VM came next. So only failed connections that were repeated at the same VM count half here.
- */
+/** A failed connection is in `wredis` if another server came next, and in `wretr` if the same one did. */
 export function retriesOf(server: Changes): number {
-  return Math.max(server("wredis"), Math.ceil((server("wretr") + server("wredis")) / 2));
+  return server("wretr") + server("wredis");
 }
 
 /** Returns the total of a backend: its requests that have begun, are not open, and have not ended with a status. */
