@@ -168,7 +168,8 @@ function planNext({ job, cache, clock }: JobRun, { hasBackup = false } = {}): re
   const { project, target, targetId, policy, vm, vmId, backupId } = job;
   const verify = view.object(backupPolicyKind, project, policy)?.spec.verify;
   if (verify === undefined || job.kind === "prune") return [];
-  const id = jobIdOf(project, `after ${job.id}`);
+  // A recovered store may end this job again. A test with the ID of a forgotten one would get that one's VM and disks.
+  const id = jobIdOf(project, `after ${job.id} ${clock.now()}`);
   const created = job.created && { ...job.created, time: timeOf(clock.now()) };
   const sequence = nextSequence(view.backups, project, clock.now());
   const common = { id, project, target, targetId, policy, created, sequence };

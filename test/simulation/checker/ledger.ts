@@ -26,8 +26,6 @@ export interface LedgerDisk {
   isGivenUp: boolean;
   /** A user has accepted that its present content may be lost. The next synced write ends this. */
   isAtRisk: boolean;
-  /** It was restored from this backup. */
-  backupId?: string;
   /** This write and the later ones must stay on two machines, in some version. */
   protectedSince: number | undefined;
   /** A copy of it has changed in a way that no check of its file notices. */

@@ -160,11 +160,7 @@ function learnOrigin(
     const disk = ledger.diskOf(intent.id, named);
     if (named.volumeId === undefined && intent.spec.acceptDiskLoss) disk.permits.add(REPLACEABLE);
     if (named.volumeId === undefined && intent.spec.lifetimeMs > 0) disk.isGivenUp = true;
-    if (job === undefined || backup === undefined) continue;
-    // A recovered store repeats a forgotten test with the same IDs, and takes the backup that is the newest by then.
-    const isRepeated = kindOfJob(job) === "test" && (disk.backupId ?? job.backupId) !== job.backupId;
-    if (disk.past.size > 1 && !isRepeated) continue;
-    disk.backupId = job.backupId;
+    if (job === undefined || backup === undefined || disk.past.size > 1) continue;
     const renamed = Object.entries(job.restore?.volumes ?? {}).find(([, name]) => name === named.name);
     expectRestored(disk, backup.contents.get(renamed?.[0] ?? named.name));
     disk.isGivenUp ||= kindOfJob(job) === "test";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import { addTarget, MINUTE_MS } from "./backup-steps.ts";
-import { adoptOrphan, expectEarlierData, listTrash, restoreFromTrash, saveStore } from "./recovery.ts";
+import { adoptOrphan, expectEarlierData, listOrphans, listTrash, restoreFromTrash, saveStore } from "./recovery.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
 /** The VM `db` has an own disk, the volume `data`, and a backup. */
@@ -243,4 +243,44 @@ for (const left of ["a copy without disks", "an incomplete copy", "later disks"]
     await scene.expectVm("copy", { state: "running", nodeId });
     assert.equal(scene.foundOn("own"), restored);
   });
+}
+
+scenario("a restore that is requested again after the store has forgotten it gets its own VM", async (scene) => {
+  const backups = await withBackup(scene);
+  const recover = await saveStore(scene);
+  const request = { backup: { name: "db" }, name: "copy", operationId: "restore-db" };
+  await scene.settle(backups.result(await backups.api.restoreBackup(request)));
+  const restored = scene.foundOn("data-2") ?? assert.fail("the guest has not started");
+  const { nodeId } = await scene.vm("copy");
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  await scene.pass();
+  await cordonOthers(scene, nodeId);
+  assert.equal(await scene.settle(backups.result(await backups.api.restoreBackup(request))), "succeeded");
+  assert.equal(scene.foundOn("data-2"), restored);
+  assert.deepEqual(await listOrphans(scene), [{ name: "copy", nodeId, isRunning: true }]);
+});
+
+scenario("a policy's test that the store has forgotten does not leave its disks to the next one", async (scene) => {
+  const backups = await withBackup(scene);
+  const { nodeId } = await scene.vm("db");
+  await cordonOthers(scene, nodeId);
+  await backups.addPolicy({ verify: "boot" });
+  const untilJob = (kind: string) =>
+    scene.until(`the ${kind}`, async () => (await backups.listJobs()).find((job) => job.policy && job.kind === kind));
+  await untilJob("backup");
+  const recover = await saveStore(scene);
+  const { boots } = scene;
+  const { restore } = await untilJob("test");
+  await scene.until("its start", () => scene.boots > boots, { stepMs: 20 });
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  assert.equal(await backups.result(await untilJob("test")), "succeeded");
+  await backups.deletePolicy();
+  assert.deepEqual(await listOrphans(scene), [{ name: restore?.name, nodeId, isRunning: true }]);
+});
+
+/** The next VM then comes to the node that has the forgotten disks. */
+async function cordonOthers(scene: Scene, nodeId: string): Promise<void> {
+  for (const { id } of scene.machines) if (id !== nodeId) await scene.nodes.cordonNode({ node: id });
 }
