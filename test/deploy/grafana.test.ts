@@ -3,10 +3,14 @@
  * classic and with native histograms) that scrape a real node, and the links between data sources.
  */
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { readFile, readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { promisify } from "node:util";
 import { parse } from "yaml";
+import { succeeds } from "#base/waiting.ts";
+import { skipWithoutRoot } from "#test/support/capability.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { freePort } from "#test/support/free-port.ts";
 import {
@@ -36,6 +40,7 @@ import { readRegistry } from "../../scripts/generate/registry.ts";
 const repositoryDir = join(import.meta.dirname, "../..");
 const rulesDir = join(repositoryDir, "deploy/prometheus/rules");
 
+const [httpPort, publishedPort] = [await freePort(), await freePort()];
 const dashboards = await readDashboards();
 const queries = dashboards.flatMap(queriesOf);
 
@@ -214,13 +219,15 @@ describe("the data sources", () => {
   });
 });
 
-describe("with a real node and a real guest", () => {
+describe("with a real node and a real guest", { skip: skipWithoutRoot() }, () => {
   /**
    * Empty even so, each for the reason that the panel itself gives: what would have to
    * happen needs more than one node, a file of certificates, Loki, or something going wrong.
    */
   const emptyHere = [
     "blixard-consensus: Transaction conflicts",
+    "blixard-edge: Failed requests of each VM",
+    "blixard-edge: Requests without a good answer",
     "blixard-fleet: Alerts firing",
     "blixard-node: Next certificate expires in",
     "blixard-peers: Heartbeats not confirmed",
@@ -233,9 +240,9 @@ describe("with a real node and a real guest", () => {
     "blixard-telemetry: Measurements and ends of series",
     "blixard-telemetry: Refused or aborted",
   ];
-  /** This node has neither a private network nor backups. */
+  /** This node has no backups, and its network has neither rules nor other nodes. */
   const isEmptyHere = (name: string): boolean =>
-    emptyHere.includes(name) || /^blixard-(networks|edge): /.test(name) || name.startsWith("blixard-fleet: Backups, ");
+    emptyHere.includes(name) || name.startsWith("blixard-networks: ") || name.startsWith("blixard-fleet: Backups, ");
 
   /** Long enough that two servers with all rules do not keep a processor busy. */
   const intervalSeconds = 5;
@@ -254,6 +261,8 @@ describe("with a real node and a real guest", () => {
 [node]
 id = "node-1"
 bind = "127.0.0.1:0"
+[network]
+http_listen = "127.0.0.1:${httpPort}"
 [observability.metrics]
 runtime_metrics = true
 [observability.metrics.http_server]
@@ -275,6 +284,7 @@ otlp_endpoint = "${receiver.grpcEndpoint}"
       instance: new URL(target).host,
       project: "default",
       vm: "web",
+      service: "shop",
       method: ".+",
     };
     await live();
@@ -303,7 +313,8 @@ otlp_endpoint = "${receiver.grpcEndpoint}"
   async function live(): Promise<void> {
     await importDemoImage(node);
     await run("project update default --max-vms 100");
-    await run("vm create web --image demo --disk name=data,size=16MiB --wait");
+    await run("network create shop");
+    await run("vm create web --image demo --network shop --label app=web --disk name=data,size=16MiB --wait");
     const { vm: web } = await node.json<{ vm: VmJson }>(["vm", "get", "web"]);
     // Prometheus shows an increase only if it has seen the counter before.
     for (const server of [classic, native]) {
@@ -316,6 +327,15 @@ otlp_endpoint = "${receiver.grpcEndpoint}"
       return (vm.status.restarts ?? 0) > 0 && /running/i.test(vm.status.state);
     });
     await run("vm create panics --image demo --cmdline blixard.workload=crash");
+    await run(`service create shop --network shop --select app=web --port 80 --publish ${publishedPort}`);
+    await run("route create shop --host shop.test --service shop --sampling 100%");
+    await waitFor("the service", () => succeeds(visit()));
+  }
+
+  /** Sends a request through the route, and one to the published port. */
+  async function visit(): Promise<void> {
+    const urls = [httpPort, publishedPort].map((port) => `http://127.0.0.1:${port}/`);
+    await promisify(execFile)("curl", ["--fail", "--fail-early", "--header", "Host: shop.test", ...urls]);
   }
 
   async function run(command: string): Promise<void> {
@@ -338,6 +358,7 @@ otlp_endpoint = "${receiver.grpcEndpoint}"
       let open = queries;
       try {
         await waitFor("every panel to have data", async () => {
+          await visit();
           for (const query of open)
             if (!(await isEmpty(server, query)) && query.panel !== undefined) waiting.delete(query.panel.name);
           open = open.filter(({ panel }) => waiting.has(panel?.name ?? "") && !isEmptyHere(panel?.name ?? ""));
