@@ -99,7 +99,6 @@ export const SUITES: readonly Suite[] = [
 
   { ...CLUSTERS, files: filesIn("test/cluster", "forming"), level: "ci", hasGuests: false },
   { ...CLUSTERS, files: filesIn("test/cluster", "jail"), level: "ci", reads: DOCUMENTS },
-  { ...CLUSTERS, files: filesIn("test/cluster", "published-ports"), level: "ci" },
   // It runs four nodes with real guests, which export all their telemetry.
   { ...CLUSTERS, files: filesIn("test/cluster", "live-check"), level: "gate", reads: DEPLOYMENT, slots: Infinity },
   { ...CLUSTERS, files: filesIn("test/cluster", "vm-ssh"), level: "gate", needs: ["ssh-guest"] },

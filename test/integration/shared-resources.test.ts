@@ -18,6 +18,7 @@ import { proxyDefaults } from "#config/schema.ts";
 import { jobLimits } from "#control/backup/plan-jobs.ts";
 import { MAXIMUM_RUNNING_ORDERS } from "#control/certificate/plan-orders.ts";
 import { MAXIMUM_OPERATION_BYTES } from "#control/loop/operation-reconciler.ts";
+import { httpServerRequestDuration } from "#gen/telemetry/metrics.ts";
 import { serialLogLimits } from "#guardian/serial-log.ts";
 import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
 import { defaultQuotas } from "#model/quota.ts";
@@ -25,6 +26,8 @@ import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import { traceRuleLimits } from "#model/telemetry/trace-rule.ts";
 import { shareOf } from "#network/proxy/plan-configuration.ts";
 import { planReplacedLimits } from "#network/proxy/plan-replacement.ts";
+import { samplingLimit } from "#network/proxy/plan-telemetry.ts";
+import { histogramLimits } from "#network/traffic/tally.ts";
 import { MAXIMUM_FLOWS } from "#network/udp/relay.ts";
 import { streamLimits } from "#runtime/qemu/channel/agent-port.ts";
 import { writeLimits } from "#store/writes/quota-gate.ts";
@@ -78,6 +81,12 @@ const figures: Readonly<Record<string, readonly (number | string)[]>> = {
     shareOf(proxyDefaults),
   ],
   "[old processes of the proxy]": [planReplacedLimits(0).total, planReplacedLimits(0).perProject],
+  "[spans and histograms of the edge]": [
+    httpServerRequestDuration.seriesLimit ?? 0,
+    samplingLimit.requests,
+    samplingLimit.seconds,
+    histogramLimits.project,
+  ],
   "clients of published UDP": [MAXIMUM_FLOWS],
   imports: slots(DEFAULT_MAXIMUM_IMPORTS),
   launches: slots(MAXIMUM_CONCURRENT_LAUNCHES),
