@@ -59,9 +59,8 @@ describe("the systemd units", () => {
     for (const unit of Object.keys(units)) {
       const devices = (await readUnit(unit)).get("DeviceAllow") ?? [];
       assert.ok(devices.includes("/dev/char/10:232 rwm"), "KVM");
-      // /dev/kmsg is part of the kernel.
       assert.deepEqual(
-        devices.filter((device) => /^\/dev\/(?!char\/\d+:\d+ |kmsg )/.test(device)),
+        devices.filter((device) => /^\/dev\/(?!char\/\d+:\d+ )/.test(device)),
         [],
       );
     }

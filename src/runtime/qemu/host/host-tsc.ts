@@ -43,7 +43,7 @@ export function planMachineType({ configured, accelerator, tscKhz }: MachineType
     "CONFIG_INVALID",
     'runtime.machine is "microvm", whose guests hang at random without KVM unless the host\'s TSC frequency is known, and it is not',
     {
-      hint: 'Set runtime.machine to "auto" or "q35", or let the node read the kernel log (sysctl kernel.dmesg_restrict=0).',
+      hint: 'Set runtime.machine to "auto" or "q35", or let the node read the kernel log (sysctl kernel.dmesg_restrict=0; for the systemd unit, see docs/how-to/install.md).',
     },
   );
 }
@@ -59,7 +59,7 @@ export function requireTscFrequency(tscKhz: number | undefined, commandLine: str
     "HYPERVISOR_FAILED",
     "guests on a microvm hang at random on this node, because it has no KVM and its TSC frequency is unknown",
     {
-      hint: "Create the VM with `--machine q35`, or let the node read the kernel log (sysctl kernel.dmesg_restrict=0).",
+      hint: "Create the VM with `--machine q35`, or let the node read the kernel log (sysctl kernel.dmesg_restrict=0; for the systemd unit, see docs/how-to/install.md).",
     },
   );
 }
