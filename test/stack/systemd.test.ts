@@ -253,7 +253,18 @@ describe("under systemd", { skip: skipWithoutRoot() }, () => {
     const ill = ["--image", "demo", "--cmdline", CRASH, "--disk", "name=data,size=16MiB,persistent"];
     await machine.tryRun("blixard", "vm", "create", "ill", ...ill, "--wait");
     await machine.tryRun("blixard", "backup", "create", "ill", "--target", "nas", "--wait");
-    const names = { VM: "ill", NODE: "node-1", NETWORK: "shop", SERVICE: "front", TARGET: "nas" };
+    await blixard("certificate", "create", "shop", "--host", "shop.example.com");
+    await blixard("route", "create", "shop", "--host", "shop.example.com", "--service", "front");
+    await waitFor("the proxy", async () => (await machine.tryRun("curl", "http://127.0.0.1/")).exitCode === 0);
+    const names = {
+      NAME: "shop",
+      HOST: "127.0.0.1",
+      VM: "ill",
+      NODE: "node-1",
+      NETWORK: "shop",
+      SERVICE: "front",
+      TARGET: "nas",
+    };
     assert.deepEqual(await followRunbooks(machine, names), []);
   });
 
