@@ -162,6 +162,8 @@ test("an object is deleted on its page, unless something uses it", async () => {
   }
   await remove("/networks/shop");
   await dialog.getByRole("alert").waitFor();
+  await remove("/routes/shop");
+  await see("There are no routes.");
   await remove("/services/web");
   await see("There are no services.");
 });
