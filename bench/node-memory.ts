@@ -15,7 +15,8 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { readRssBytes } from "./process-usage.ts";
 import { type BenchmarkRow, once } from "./report.ts";
 
-const FURTHER_NETWORKS = 8;
+/** A node with two cores takes eight VMs. */
+const FURTHER_NETWORKS = 7;
 /** V8 returns garbage to the system when the process has been quiet for a while. */
 const REST_MS = 90_000;
 /** A network took 41 MiB when it had Node.js processes and a QEMU of its own. */
