@@ -244,27 +244,7 @@ describe("under systemd", { skip: skipWithoutRoot() }, () => {
 
   test("every command in the runbooks works", async (context) => {
     context.after(() => blixard("vm", "delete", "ill", "--force", "--wait"));
-    await blixard("network", "create", "shop");
-    await blixard("service", "create", "front", "--network", "shop", "--select", "app=front", "--port", "80");
-    await writeFile(machine.path("/srv/backup.key"), KEY_TEXT);
-    await machine.run("mkdir", "-p", "/mnt/backups");
-    await blixard("backup", "target", "create", "nas", "/mnt/backups", "--key-file", "/srv/backup.key");
-    // Its guest may have crashed already, also during the backup.
-    const ill = ["--image", "demo", "--cmdline", CRASH, "--disk", "name=data,size=16MiB,persistent"];
-    await machine.tryRun("blixard", "vm", "create", "ill", ...ill, "--wait");
-    await machine.tryRun("blixard", "backup", "create", "ill", "--target", "nas", "--wait");
-    await blixard("certificate", "create", "shop", "--host", "shop.example.com");
-    await blixard("route", "create", "shop", "--host", "shop.example.com", "--service", "front");
-    await waitFor("the proxy", async () => (await machine.tryRun("curl", "http://127.0.0.1/")).exitCode === 0);
-    const names = {
-      NAME: "shop",
-      HOST: "127.0.0.1",
-      VM: "ill",
-      NODE: "node-1",
-      NETWORK: "shop",
-      SERVICE: "front",
-      TARGET: "nas",
-    };
+    const names = await createRunbookObjects(machine);
     assert.deepEqual(await followRunbooks(machine, names), []);
   });
 
@@ -302,6 +282,42 @@ async function importDemo(machine: SystemdMachine): Promise<void> {
   const { kernelPath, initrdPath, commandLine } = await demoImage();
   const files = ["--kernel", inMachine(kernelPath), "--initrd", inMachine(initrdPath)];
   await machine.run("blixard", "image", "import", "demo", ...files, "--cmdline", commandLine, "--guest-agent");
+}
+
+/** Returns the values of the placeholders in the runbooks. */
+async function createRunbookObjects(machine: SystemdMachine): Promise<Record<string, string>> {
+  await machine.run("blixard", "network", "create", "shop");
+  await machine.run(
+    "blixard",
+    "service",
+    "create",
+    "front",
+    "--network",
+    "shop",
+    "--select",
+    "app=front",
+    "--port",
+    "80",
+  );
+  await writeFile(machine.path("/srv/backup.key"), KEY_TEXT);
+  await machine.run("mkdir", "-p", "/mnt/backups");
+  await machine.run("blixard", "backup", "target", "create", "nas", "/mnt/backups", "--key-file", "/srv/backup.key");
+  // Its guest may have crashed already, also during the backup.
+  const ill = ["--image", "demo", "--cmdline", CRASH, "--disk", "name=data,size=16MiB,persistent"];
+  await machine.tryRun("blixard", "vm", "create", "ill", ...ill, "--wait");
+  await machine.tryRun("blixard", "backup", "create", "ill", "--target", "nas", "--wait");
+  await machine.run("blixard", "certificate", "create", "shop", "--host", "shop.example.com");
+  await machine.run("blixard", "route", "create", "shop", "--host", "shop.example.com", "--service", "front");
+  await waitFor("the proxy", async () => (await machine.tryRun("curl", "http://127.0.0.1/")).exitCode === 0);
+  return {
+    NAME: "shop",
+    HOST: "127.0.0.1",
+    VM: "ill",
+    NODE: "node-1",
+    NETWORK: "shop",
+    SERVICE: "front",
+    TARGET: "nas",
+  };
 }
 
 /** Runs every command of every runbook as it is written. Returns those that fail. */
