@@ -21,7 +21,7 @@ import {
 import { waitFor } from "#test/support/wait-for.ts";
 import { guestMacAddress, TAP_ADDRESS } from "#network/guest-interface.ts";
 import { planNeighbors } from "#network/plan/neighbors.ts";
-import { TABLE_NAME } from "#network/plan/plan-filter.ts";
+import { TABLE_NAME } from "#network/plan/plan-transactions.ts";
 
 /** For an answer that must not come. */
 const SILENCE = { timeoutMs: 300 };

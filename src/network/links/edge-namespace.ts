@@ -2,7 +2,7 @@
 import * as z from "zod/mini";
 import { parseJson } from "#base/json.ts";
 import { applySettings, type NetworkTools, refuseOutputOf } from "../host/network-tools.ts";
-import { TABLE_NAME } from "../plan/plan-filter.ts";
+import { TABLE_NAME } from "../plan/plan-transactions.ts";
 import { readLinks, readTable } from "../router/read-router.ts";
 import { type EdgeReading, edgeSettings, linkNameOf, planEdgeRules, planLink } from "../plan/plan-edge-links.ts";
 

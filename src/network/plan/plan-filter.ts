@@ -8,19 +8,17 @@
  * generation. Every change begins a new generation, so the next packet of each connection is judged again. That ends
  * connections whose permission is gone, in the transaction that removes it.
  */
-import { EGRESS_IDS } from "../egress-users.ts";
 import { createHash } from "node:crypto";
 import { gatewayOf } from "#model/address-range.ts";
 import { entrancesOf } from "#model/network/egress.ts";
 import type { NetworkRule, NetworkService, PortRange, Selector, ServicePort } from "#model/network/network.ts";
+import { EGRESS_IDS } from "../egress-users.ts";
 import { CHECK_SOURCES, CLIENT_SOURCES, LINK_GROUP } from "./plan-edge-links.ts";
 import type { NetworkView } from "./network-state.ts";
 import { INNER_RANGE, type Neighbor } from "./neighbors.ts";
 import { dnsLimits, gatewayTable } from "./plan-gateway.ts";
 import { gatewayAliasesOf } from "./plan-user-network.ts";
 
-export const TABLE_NAME = "blixard";
-const TABLE = `ip ${TABLE_NAME}`;
 export const TUNNEL = "blixard-vx";
 /** Interface group of the guests' taps. */
 export const GUEST_GROUP = 1;
@@ -59,7 +57,7 @@ const PORTS = "type ipv4_addr . inet_proto . inet_service";
 const BY_GUEST = "flags dynamic, timeout; size 65535";
 
 /** Sets that packets fill. They outlast changes. */
-const trafficSets = {
+export const trafficSets = {
   ...gatewayTable.trafficSets,
   allowed_flows: FLOWS,
   refused_flows: FLOWS,
@@ -122,7 +120,7 @@ export interface FilterOptions {
   readonly targetsOf: (service: NetworkService) => readonly string[];
 }
 
-const hooks: Readonly<Record<string, string>> = {
+export const hooks: Readonly<Record<string, string>> = {
   ...gatewayTable.hooks,
   // This runs before fragments are put together. Afterwards, a forged one would be part of another guest's packet.
   sources: "type filter hook prerouting priority -450; policy accept",
@@ -219,7 +217,7 @@ export function openPortsOf({ services, routes }: NetworkView): readonly OpenPor
   return [...published, ...routed];
 }
 
-type Chains = Readonly<Record<string, readonly string[]>>;
+export type Chains = Readonly<Record<string, readonly string[]>>;
 
 function sourceChains(range: string, { innerAddress }: Neighbor, limits: ConnectionLimits): Chains {
   const turnAround = `ip daddr set ip saddr ip saddr set ${innerAddress} udp dport set udp sport udp sport set ${PROBE_PORT}`;
@@ -343,7 +341,7 @@ function hookChains(gateway: string, range: string, { innerAddress }: Neighbor):
     ],
     output: [
       // The guests' hypervisors run in this namespace. They must not use it except through their taps.
-      // The other users are those of the name server and the proxies.
+      // The other users are those of the network's own programs, such as its name server.
       `meta skuid != { 0, ${EGRESS_IDS} } drop`,
       `ip saddr ${gateway} ip daddr != @services accept`,
       "goto connection",
@@ -352,7 +350,7 @@ function hookChains(gateway: string, range: string, { innerAddress }: Neighbor):
 }
 
 /** The only chains that know the generation. */
-function verdictChains(generation: number): Chains {
+export function verdictChains(generation: number): Chains {
   return {
     connection: [
       "ct state related accept",
@@ -393,7 +391,7 @@ function matchOfPorts({ protocol, first, last }: PortRange): string {
 }
 
 /** Each always has one rule, so that the number of rules shows whether the table is complete. */
-function serviceChains(service: NetworkService, targets: readonly string[]): Chains {
+export function serviceChains(service: NetworkService, targets: readonly string[]): Chains {
   const slots = targets.map((address, index) => `${index} : ${address}`).join(", ");
   const target = `numgen inc mod ${targets.length} map { ${slots} }`;
   return Object.fromEntries(
@@ -411,79 +409,3 @@ const setOf = (selector: Selector): string => `selector_${digestOf(JSON.stringif
 const chainOf = ({ id }: NetworkService, { protocol, targetPort }: TargetPort): string =>
   `service_${digestOf(id)}_${protocol}_${targetPort}`;
 export const counterOf = ({ id }: Pick<NetworkRule, "id">): string => `rule_${digestOf(id)}`;
-
-// --- Input for `nft -f`. Each is one transaction.
-
-export interface TableObject {
-  readonly kind: "chain" | "set" | "counter";
-  readonly name: string;
-}
-
-/**
- * Makes the table what it should be.
- * @param existing what it contains now, which keeps its counts. Undefined: the table is replaced
- */
-export function planTable(
-  { chains, sets, counters, elements }: Filter,
-  ofMembers: readonly SetElement[],
-  existing: readonly TableObject[] | undefined,
-): readonly string[] {
-  const allSets = new Map([...Object.entries(trafficSets), ...sets]);
-  const wanted = { chain: chains, set: allSets, counter: new Set(counters) };
-  const stale = (existing ?? []).filter(({ kind, name }) => !wanted[kind].has(name));
-  return [
-    `add table ${TABLE}`,
-    ...(existing === undefined ? [`delete table ${TABLE}`, `add table ${TABLE}`] : [`flush table ${TABLE}`]),
-    ...stale.map(({ kind, name }) => `delete ${kind} ${TABLE} ${name}`),
-    ...counters.map((name) => `add counter ${TABLE} ${name}`),
-    ...allSets.entries().map(([name, declaration]) => `add set ${TABLE} ${name} { ${declaration}; }`),
-    ...sets.keys().map((name) => `flush set ${TABLE} ${name}`),
-    ...chains.keys().map((name) => `add chain ${TABLE} ${name}${name in hooks ? ` { ${hooks[name]}; }` : ""}`),
-    ...chains.entries().flatMap(([name, rules]) => rules.map((rule) => `add rule ${TABLE} ${name} ${rule}`)),
-    ...planElements("add", [...elements, ...ofMembers]),
-  ];
-}
-
-export function planElements(verb: "add" | "delete", elements: readonly SetElement[]): readonly string[] {
-  return [...Map.groupBy(elements, ({ set }) => set)].map(
-    ([set, ofSet]) => `${verb} element ${TABLE} ${set} { ${ofSet.map(({ value }) => value).join(", ")} }`,
-  );
-}
-
-export const planGeneration = (generation: number): readonly string[] => planChains(verdictChains(generation));
-
-export function planServiceTargets(service: NetworkService, targets: readonly string[]): readonly string[] {
-  return planChains(serviceChains(service, targets));
-}
-
-/** Other nodes learn of a change within moments. */
-const TRANSITION_TIMEOUT = "timeout 30s";
-
-export function planRelay(address: string, from: Neighbor): readonly string[] {
-  return planExpiringElements([{ set: "relays", value: `${address} . ${from.macAddress}` }]);
-}
-
-/** @param homes elements of VMs that have left their nodes without a migration */
-export function planLostHomes(homes: readonly SetElement[]): readonly string[] {
-  return planExpiringElements(homes.map(({ value }) => ({ set: "lost_homes", value })));
-}
-
-export function planClosingPorts(ports: readonly SetElement[]): readonly string[] {
-  return planExpiringElements(ports.map(({ value }) => ({ set: "closing_ports", value })));
-}
-
-/**
- * An element that is added again keeps its earlier expiry (nftables 1.0.6), so it is deleted first. Only an element that
- * exists can be deleted, so it is also added before that.
- */
-function planExpiringElements(elements: readonly SetElement[]): readonly string[] {
-  const expiring = elements.map(({ set, value }) => ({ set, value: `${value} ${TRANSITION_TIMEOUT}` }));
-  return [...planElements("add", expiring), ...planElements("delete", elements), ...planElements("add", expiring)];
-}
-
-function planChains(chains: Chains): readonly string[] {
-  return Object.entries(chains).flatMap(([name, rules]) => [
-    `flush chain ${TABLE} ${name}`,
-    ...rules.map((rule) => `add rule ${TABLE} ${name} ${rule}`),
-  ]);
-}

@@ -3,15 +3,8 @@ import { GUEST_MTU_BYTES, type NetworkMember, type Selector } from "#model/netwo
 import { selects } from "#model/network/plan-connection.ts";
 import { guestMacAddress, TAP_ADDRESS, tapNameOf } from "../guest-interface.ts";
 import type { NetworkView } from "./network-state.ts";
-import {
-  GUEST_GROUP,
-  type OpenPort,
-  planClosingPorts,
-  planElements,
-  planLostHomes,
-  type SetElement,
-  TUNNEL,
-} from "./plan-filter.ts";
+import { GUEST_GROUP, type OpenPort, type SetElement, TUNNEL } from "./plan-filter.ts";
+import { planClosingPorts, planElements, planLostHomes } from "./plan-transactions.ts";
 import { planDhcpClient } from "./plan-gateway.ts";
 import { gatewayAliasesOf, USER_GATEWAY_MAC_ADDRESS } from "./plan-user-network.ts";
 

@@ -3,7 +3,8 @@ import * as z from "zod/mini";
 import { parseJson } from "#base/json.ts";
 import { type NetworkTools, refuseOutputOf } from "../host/network-tools.ts";
 import type { NetworkFlow } from "../network-plane.ts";
-import { MAXIMUM_FLOWS, TABLE_NAME, type TableObject } from "../plan/plan-filter.ts";
+import { MAXIMUM_FLOWS } from "../plan/plan-filter.ts";
+import { TABLE_NAME, type TableObject } from "../plan/plan-transactions.ts";
 import { ROUTE_PROTOCOL } from "../plan/plan-members.ts";
 
 export interface RouterReading extends TableReading {

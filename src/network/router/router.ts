@@ -19,13 +19,10 @@ import {
   type Filter,
   openPortsOf,
   planFilter,
-  planGeneration,
-  planRelay,
-  planServiceTargets,
-  planTable,
   selectorsOf,
   TUNNEL,
 } from "../plan/plan-filter.ts";
+import { planGeneration, planRelay, planServiceTargets, planTable } from "../plan/plan-transactions.ts";
 import {
   dropRoute,
   type MemberChange,
