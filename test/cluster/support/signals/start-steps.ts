@@ -53,7 +53,7 @@ async function scheduleBackups({ cluster, blixard }: SignalScene): Promise<void>
 async function publishService({ watch, blixard }: SignalScene): Promise<void> {
   await blixard("network update shop --egress");
   await blixard("network allow shop --from outside --to app=db --port 80");
-  await blixard("service create data --network shop --select app=db --port 80 --check tcp --address 10.77.0.100");
+  await blixard("service create data --network shop --select app=db --port 81:80 --check tcp --address 10.77.0.100");
   await blixard("service create echo --network shop --select app=db --port 7/udp --address 10.77.0.100");
   await watch.expect([
     "metric blixard.network.synced",
