@@ -16,6 +16,8 @@ import { bootstrap, median } from "./statistics.ts";
 import { type ClusterSize, inParallel, storeVms } from "./stored-cluster.ts";
 
 const fullSize: ClusterSize = { nodes: 1000, vms: 100_000 };
+/** docs/how-to/install.md advises this for servers of such a cluster. */
+const LARGE_HEAP = "--max-semi-space-size=32";
 const PLACEMENT_ROUNDS = 7;
 const CREATE_BLOCKS = { warmUp: 1, measured: 7 };
 const STEADY_MS = 30_000;
@@ -26,7 +28,8 @@ const LIMIT_MS = 1_800_000;
 export async function benchLargeCluster(size: ClusterSize = fullSize): Promise<BenchmarkRow[]> {
   const pending = Math.ceil(size.vms / 100);
   using loop = createLoopWatch();
-  await using cluster = await prepareCluster(size, loop.environment);
+  const NODE_OPTIONS = `${LARGE_HEAP} ${loop.environment["NODE_OPTIONS"]}`;
+  await using cluster = await prepareCluster(size, { ...loop.environment, NODE_OPTIONS });
   const { store, node } = cluster;
   const rows: BenchmarkRow[] = [];
 

@@ -2,8 +2,8 @@
  * Measures the memory of a node at rest, as the proportional set size (PSS) of all its processes that are no guests.
  * Each of its networks has egress, one VM and a published service. Needs root.
  *
- * The PSS divides a shared page among its users. So other Node.js processes on the machine make the figure smaller, and
- * the benchmark is one of them.
+ * The PSS divides a shared page among its users. So it needs a machine on which no other node starts or ends. The
+ * benchmark itself shares the pages of Node.js's program, which makes the figure smaller.
  */
 import { spawn } from "node:child_process";
 import { readdir, readlink } from "node:fs/promises";
@@ -29,11 +29,11 @@ export async function benchNodeMemory(): Promise<BenchmarkRow[]> {
   await addNetwork(machine, 0);
   const first = await measureAtRest(machine);
   for (let number = 1; number <= FURTHER_NETWORKS; number++) await addNetwork(machine, number);
-  const eachMib = (sumMib(await measureAtRest(machine)) - sumMib(first)) / FURTHER_NETWORKS;
+  const last = await measureAtRest(machine);
+  const eachMib = (sumMib(last) - sumMib(first)) / FURTHER_NETWORKS;
   return [
-    ...[...Map.groupBy(first, ({ name }) => name)].map(([name, same]) =>
-      once(`${same.length} × ${name}`, "MiB", sumMib(same)),
-    ),
+    ...byProgram("one network", first),
+    ...byProgram(`${FURTHER_NETWORKS + 1} networks`, last),
     once("a node with one network", "MiB", sumMib(first)),
     once("a node with one network, over idle Node.js", "×", sumMib(first) / (await measureIdleMib()), { atMost: 4 }),
     once("each further network", "MiB", eachMib, { atMost: NETWORK_BUDGET_MIB }),
@@ -59,6 +59,13 @@ interface Usage {
 }
 
 const sumMib = (usages: readonly Usage[]): number => usages.reduce((sum, { pssMib }) => sum + pssMib, 0);
+
+function byProgram(when: string, usages: readonly Usage[]): BenchmarkRow[] {
+  return Array.from(
+    Map.groupBy(usages, ({ name }) => name),
+    ([name, same]) => once(`${when}: ${same.length} × ${name}`, "MiB", sumMib(same)),
+  );
+}
 
 async function measureAtRest(machine: ClusterMachine): Promise<Usage[]> {
   await pause(REST_MS);

@@ -133,7 +133,7 @@ export function startWorker(
   );
   return spawnProcess({
     ...program,
-    args: [...NODE_FLAGS, entry],
+    args: [...NODE_FLAGS.worker, entry],
     environment: {
       ...program.environment,
       ...httpsClientEnvironment(),

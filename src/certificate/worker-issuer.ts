@@ -39,7 +39,7 @@ export function createWorkerIssuer(
       const program = jailProgram(process.execPath, asHttpsClient({ user, reads: filesOfEntry(entry) }, runDir), tools);
       const ended = await runCommand({
         ...program,
-        args: [...NODE_FLAGS, entry],
+        args: [...NODE_FLAGS.worker, entry],
         environment: { ...program.environment, ...httpsClientEnvironment() },
         input: JSON.stringify(await toWorkerRequest(settings, request)),
         timeoutMs: settings.orderTimeoutMs + GRACE_MS,

@@ -36,7 +36,7 @@ export async function becomeGuardian(config: Config): Promise<never> {
   process.umask(0o077);
   process.chdir("/");
   const args = ["--service", `--state-dir=${join(dataDir, "guardian")}`, `--socket=${join(runDir, "guardian.sock")}`];
-  process.execve?.(process.execPath, [process.execPath, ...NODE_FLAGS, guardianEntry(), ...args], environment);
+  process.execve?.(process.execPath, [process.execPath, ...NODE_FLAGS.resident, guardianEntry(), ...args], environment);
   throw new BlixardError("INTERNAL", "this version of Node.js cannot replace its own process", {
     hint: "Use the Node.js version that comes with Blixard.",
   });

@@ -89,7 +89,7 @@ async function startGuardianProcess(options: EnsureGuardianOptions, program: Gua
   await using stderr = await open(stderrPath, "w", 0o600);
   const { stdout, unref } = await spawnProcess({
     command: process.execPath,
-    args: [...NODE_FLAGS, entryPath, `--state-dir=${stateDir}`, `--socket=${socketPath}`, ...extraArguments],
+    args: [...NODE_FLAGS.resident, entryPath, `--state-dir=${stateDir}`, `--socket=${socketPath}`, ...extraArguments],
     cwd: "/",
     stdout: "pipe",
     stderr: stderr.fd,

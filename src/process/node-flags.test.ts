@@ -5,7 +5,7 @@ import { NODE_FLAGS } from "./node-flags.ts";
 
 test("a loop that shares its counter with a closure counts correctly", () => {
   const program = `${sumPositions.toString()}; console.log(sumPositions(20_000_000))`;
-  const sum = execFileSync(process.execPath, [...NODE_FLAGS, "--eval", program], { encoding: "utf8" });
+  const sum = execFileSync(process.execPath, [...NODE_FLAGS.command, "--eval", program], { encoding: "utf8" });
   assert.equal(sum, "50000020000002\n");
 });
 

@@ -51,7 +51,7 @@ test("a guardian that is a service keeps its PID, notifies its service manager, 
     await waitFor("its word", async () => (await readFile(said, "utf8").catch(() => "")) !== "");
     assert.equal(await readFile(said, "utf8"), `${pid} /run/systemd/notify --no-block READY=1\n`);
     assert.doesNotMatch(await readFile(`/proc/${pid}/environ`, "utf8"), /GRAFANA_CLOUD_TOKEN/);
-    assert.ok((await readFile(`/proc/${pid}/cmdline`, "utf8")).includes(NODE_FLAGS.join("\0")));
+    assert.ok((await readFile(`/proc/${pid}/cmdline`, "utf8")).includes(NODE_FLAGS.resident.join("\0")));
     assert.equal((await readGuardianState(join(node.dataDirectory, "guardian")))?.identity.pid, pid);
 
     const second = await runCli(args);

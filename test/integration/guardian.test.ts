@@ -36,7 +36,7 @@ describe("the guardian", () => {
 
   it("runs with the flag of Node.js that prevents wrong results", async () => {
     const { pid } = (await ensure()).client.hello.identity;
-    assert.ok((await readFile(`/proc/${pid}/cmdline`, "utf8")).includes(NODE_FLAGS.join("\0")));
+    assert.ok((await readFile(`/proc/${pid}/cmdline`, "utf8")).includes(NODE_FLAGS.resident.join("\0")));
   });
 
   it("starts an instance once, and never two for one VM", async () => {

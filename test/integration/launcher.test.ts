@@ -6,7 +6,7 @@ import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, utim
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, test } from "node:test";
-import { NODE_FLAGS } from "#process/node-flags.ts";
+import { COMPILER_GUARD, NODE_FLAGS } from "#process/node-flags.ts";
 import { isBundleCurrent } from "../../scripts/setup/bundle-step.mjs";
 
 const repositoryDir = join(import.meta.dirname, "..", "..");
@@ -82,10 +82,15 @@ describe("in a checkout", () => {
     assert.equal(started.node, pinnedNode);
   });
 
-  test("every command gets the same flags as the guardian, whatever its words are", () => {
+  test("NODE_OPTIONS can give the daemon a larger young generation", () => {
+    const env = { ...process.env, NODE_OPTIONS: "--max-semi-space-size=32" };
+    assert.deepEqual(launch(join(createCheckout(), "bin", "blixard"), { env }).flags, [COMPILER_GUARD]);
+  });
+
+  test("every command gets the same flags, whatever its words are", () => {
     const launcher = join(createCheckout(), "bin", "blixard");
     for (const command of ["vm cp a web:b", "node run", "vm exec web -- docker run x"])
-      assert.deepEqual(launch(launcher, { args: command.split(" ") }).flags, NODE_FLAGS, command);
+      assert.deepEqual(launch(launcher, { args: command.split(" ") }).flags, NODE_FLAGS.command, command);
   });
 
   test("the exit code and a signal are the program's own", () => {

@@ -41,7 +41,7 @@ decoder.on("error", ({ message }) => process.stderr.write(message, () => process
 process.stdin.pipe(decoder).pipe(process.stdout);`;
 
 function planDecoder(compression: Compression): readonly [tool: string, ...args: string[]] {
-  if (compression !== "xz") return [process.execPath, ...NODE_FLAGS, "--eval", DECODER, compression];
+  if (compression !== "xz") return [process.execPath, ...NODE_FLAGS.worker, "--eval", DECODER, compression];
   return ["xz", "--decompress", "--stdout", "--threads=1", `--memlimit-decompress=${XZ_MEMORY_BYTES}`];
 }
 

@@ -20,7 +20,7 @@ import {
   planProgramRules,
   removeProgram,
 } from "#process/keeper/program-directory.ts";
-import { COMPILER_GUARD } from "#process/node-flags.ts";
+import { NODE_FLAGS } from "#process/node-flags.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
 import type { SpawnOptions } from "#process/spawn.ts";
 import type { ProgramHost } from "../program-host.ts";
@@ -106,7 +106,7 @@ export function openOwnProgram<Settings>(role: RoleName, title: string, host: Ow
       const reads = [...filesOfEntry(ENTRY_PATH), ...(own.reads ?? [])];
       const rules = { ...planProgramRules(host.users.userOf(dir), dir), ...own, reads };
       const program = jailProgram(process.execPath, rules, host.tools);
-      const args = [COMPILER_GUARD, "--max-semi-space-size=2", ENTRY_PATH, role, dir];
+      const args = [...NODE_FLAGS.resident, ENTRY_PATH, role, dir];
       const startWith = (questions: number) => start({ ...program, ...more, args, extra: [questions] });
       // Only the daemon and these programs can reach the folder.
       return listenAtPath(join(launch.dir, SOCKET_NAME), startWith, { mode: 0o666 });
