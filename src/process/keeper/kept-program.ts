@@ -88,7 +88,7 @@ export interface KeptProgram {
   remove(): Promise<void>;
 }
 
-/** Only a parent is told when a process ends, so those of an earlier daemon are polled. */
+/** The daemon gets no exit event for a process that an earlier daemon has started. It checks those at this interval. */
 const WATCH_INTERVAL_MS = 1_000;
 const PROBE_INTERVAL_MS = 5_000;
 const START_TIMEOUT_MS = 30_000;
