@@ -5,11 +5,11 @@ import { isAlive } from "#process/identity.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
 import { createEdgeScene, type EdgeScene, ownProgramOf } from "#test/support/edge-scene.ts";
-import type { LabNamespace } from "#test/support/network-lab.ts";
+import { ipIn, type LabNamespace } from "#test/support/network-lab.ts";
 import { aNetwork, aService, type SceneNode } from "#test/support/network-scene.ts";
 
-function serviceAt(id: string, hostPort: number, networkId = "shop") {
-  const port = { protocol: "udp", port: 7, targetPort: 7, published: { hostAddress: "0.0.0.0", hostPort } } as const;
+function serviceAt(id: string, hostPort: number, networkId = "shop", hostAddress = "0.0.0.0") {
+  const port = { protocol: "udp", port: 7, targetPort: 7, published: { hostAddress, hostPort } } as const;
   return { ...aService(id, { address: `10.9.255.${hostPort % 100}`, networkId }), ports: [port] };
 }
 
@@ -96,6 +96,19 @@ describe("a published UDP port", { skip: skipWithoutRoot() }, () => {
     assert.equal(await problems("shop"), "");
     await squatter[Symbol.asyncDispose]();
     await answers(5003, "game-1");
+  });
+
+  test("opens new ports after the host has lost the address of another one", async () => {
+    const address = "192.0.2.77";
+    await ipIn(node.machine.path, `address add ${address}/32 dev lan`);
+    const old = relay();
+    await scene.change({ services: { lost: serviceAt("lost", 5004, "shop", address) } });
+    await scene.waitFor("the end of the old relay", () => !isAlive(old));
+    await ipIn(node.machine.path, `address delete ${address}/32 dev lan`);
+    await scene.change({ services: { game: serviceAt("game", 5005, "game") } });
+    await answers(5005, "game-1");
+    assert.match((await node.plane.inspect("shop"))?.problems.join() ?? "", /5004\/udp: this host does not have/);
+    await scene.change({ services: { lost: undefined } });
   });
 
   test("is restarted by a daemon without its cluster, and ends with the last port", async () => {

@@ -17,14 +17,17 @@ const STAND_IN_ADDRESS = "127.255.255.254";
 /** Returns why the relay cannot have the port. @param ownKeys the ports that it has */
 export async function findObstacle(wanted: UdpPort, ownKeys: ReadonlySet<string>): Promise<string | undefined> {
   const { address, port, isFloating } = wanted;
+  const isOpen = ownKeys.has(keyOf(wanted));
+  if (isOpen && (isFloating || address === ANY_ADDRESS)) return undefined;
   const overlapsOwn =
     address === ANY_ADDRESS
       ? ownKeys.values().some((key) => key.endsWith(`:${port}`))
       : ownKeys.has(keyOf({ address: ANY_ADDRESS, port }));
   // With SO_REUSEADDR, the relay would take the port away from another program that has set it too.
-  const socket = createSocket({ type: "udp4", reuseAddr: overlapsOwn });
+  const socket = createSocket({ type: "udp4", reuseAddr: overlapsOwn && !isOpen });
   try {
-    await once(socket.bind(port, address), "listening");
+    // The host may have lost the address of an open port. Then no new relay could start, for any project.
+    await once(socket.bind(isOpen ? 0 : port, address), "listening");
     return undefined;
   } catch (error) {
     const code = systemCodeOf(error);

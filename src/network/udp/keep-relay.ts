@@ -59,7 +59,7 @@ export function keepUdpRelay(options: UdpRelayOptions): UdpRelay {
       const obstacle =
         whyReserved(options.ownPorts, { protocol: "udp", hostPort: port.port }) ??
         (seenKeys.has(key) ? "another service has the port" : undefined) ??
-        (ownKeys.has(key) ? undefined : await findObstacle(port, ownKeys));
+        (await findObstacle(port, ownKeys));
       seenKeys.add(key);
       if (obstacle !== undefined) found.set(port, obstacle);
     }
