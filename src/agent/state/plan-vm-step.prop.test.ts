@@ -340,7 +340,7 @@ describe("a VM's plan", () => {
     const stop: VmAction = { kind: "stop", purpose: "stop", force: false };
     assert.equal(supersedes(goal({ desiredState: "deleted", force: true }), stop), true);
     assert.equal(supersedes(goal({ desiredState: "deleted" }), stop), false);
-    assert.equal(supersedes(goal({ desiredState: "running", force: true }), stop), false);
+    assert.equal(supersedes(goal({ desiredState: "running", force: true }), stop), true);
     assert.equal(supersedes({ kind: "orphaned" }, stop), false);
     assert.equal(supersedes(goal({ desiredState: "deleted", force: true }), { kind: "resume" }), false);
     for (const [kind, desiredState] of [

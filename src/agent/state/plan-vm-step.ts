@@ -98,7 +98,7 @@ export function supersedes(goal: VmGoal, underWay: VmAction): boolean {
   const { desiredState, force } = goal.assignment;
   if (underWay.kind === "pause") return desiredState !== "paused";
   if (underWay.kind === "suspend") return wantsMachine || force;
-  return underWay.kind === "stop" && force && !wantsMachine;
+  return underWay.kind === "stop" && force;
 }
 
 function wantsGuest({ role, desiredState }: VmAssignment): boolean {

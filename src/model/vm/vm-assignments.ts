@@ -81,7 +81,9 @@ export function planAssignments(
     const isPlaced = nodeId === placement.nodeId && request !== undefined;
     // The guest may belong to another node already, so this one must not wait for its shutdown.
     const last = isPlaced ? request : { ...earlier, force: true };
-    assignments.set(nodeId, { ...last, ...partOf(placement, nodeId, earlier.epoch) });
+    // A forced restart may be long ago. It must not make the drain of a node kill the guest.
+    const isEvicted = isPlaced && placement.isLeaving && last.desiredState === "running";
+    assignments.set(nodeId, { ...last, force: last.force && !isEvicted, ...partOf(placement, nodeId, earlier.epoch) });
   }
   if (request === undefined || placement.isLeaving) return assignments;
   for (const nodeId of activeNodesOf(placement)) {
