@@ -178,7 +178,9 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       if (!hasHeardFromCluster || isStopping) throw new BlixardError("NETWORK_UNAVAILABLE", `${nodeId} is restarting`);
       const [member, network] = [state.member(vmId), networkOf(vmId)];
       const isOfCaller = member !== undefined && [member.nodeId, member.nextNodeId].includes(homeId);
-      return isOfCaller && network !== undefined ? network.usesOf(member) : { isMember: false, inProgress: 0 };
+      return isOfCaller && network !== undefined
+        ? network.usesOf(member, state.drainTimeoutOf(member))
+        : { isMember: false, inProgress: 0 };
     },
     async stop() {
       isStopping = true;

@@ -9,7 +9,6 @@ import { createQueue } from "#base/slots.ts";
 import type { Repetition } from "#base/tasks.ts";
 import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
 import type { NetworkMember } from "#model/network/network.ts";
-import { drainTimeoutOf } from "#model/network/service-members.ts";
 import { type PortProbe, probePort } from "./checks/probe-port.ts";
 import { tapNameOf } from "./guest-interface.ts";
 import {
@@ -133,11 +132,11 @@ export class KeptNetwork {
   }
 
   /** @throws BlixardError NETWORK_UNAVAILABLE, TOOL_FAILED */
-  async usesOf(member: NetworkMember): Promise<MemberUses> {
+  async usesOf(member: NetworkMember, drainTimeoutMs: number): Promise<MemberUses> {
     if (member.serviceIds.length > 0) return { isMember: true, inProgress: 0 };
     const [ofProxy, ofGuests] = await Promise.all([
       this.#options.edge?.usesOf(member.networkId, member.address),
-      this.settled().then(() => this.#countConnectionsTo(member)),
+      this.settled().then(() => this.#countConnectionsTo(member, drainTimeoutMs)),
     ]);
     return { isMember: ofProxy?.isMember ?? false, inProgress: (ofProxy?.inProgress ?? 0) + ofGuests };
   }
@@ -159,15 +158,11 @@ export class KeptNetwork {
   readonly #say = (message: string): string => `network ${this.view.network.name}: ${message}`;
   readonly #warn = (message: string, error?: unknown): void => this.#options.logger.warn(this.#say(message), {}, error);
 
-  async #countConnectionsTo(member: NetworkMember): Promise<number> {
-    const { open, problem, view } = this;
+  async #countConnectionsTo(member: NetworkMember, withinMs: number): Promise<number> {
+    const { open, problem } = this;
     if (open === undefined || open.router.taps.size === 0) return 0;
     if (problem !== undefined) throw new BlixardError("NETWORK_UNAVAILABLE", this.#say(problem));
-    return countServiceConnections(
-      open.router.namespace,
-      member.address,
-      drainTimeoutOf(view.services.values(), member),
-    );
+    return countServiceConnections(open.router.namespace, member.address, withinMs);
   }
 
   async #openIn(namespace: KeptNamespace, isAdopted: boolean): Promise<OpenNetwork> {

@@ -29,6 +29,13 @@ test(
     assert.deepEqual(await uses(), { isMember: false, inProgress: 1 });
     assert.deepEqual(await one.plane.usesOf("db", "another-node"), { isMember: false, inProgress: 0 });
 
+    // The service turns to other VMs, and this one is stopped a moment later.
+    const selector = [{ key: "version", value: "2", negated: false }];
+    await scene.change({ services: { sql: aService("sql", { address, drainTimeoutMs: 3_600_000, selector }) } });
+    assert.equal(two.plane.planDrain("db")?.timeoutMs, 3_600_000);
+    assert.equal((await uses()).inProgress, 1);
+    assert.equal(one.plane.planDrain("web"), undefined);
+
     await withDrainTime(1_000);
     await counts(0);
     assert.equal(await web.call("ping", { name: "pooled" }), "pong");

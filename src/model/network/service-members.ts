@@ -6,6 +6,7 @@ import { selects } from "./plan-connection.ts";
 import { PUBLISHER_LABEL } from "./publication.ts";
 
 export const NOT_CHECKED_YET = "its check has not run yet";
+const NOT_READY = "it is ";
 
 export interface MemberHealth {
   readonly isReady: boolean;
@@ -45,12 +46,22 @@ export function serves(
   return member.hasMoved && !member.failingServiceIds.includes(id);
 }
 
-/** Returns how long a VM may finish its requests. It may have some even of a service whose check it fails by now. */
-export function drainTimeoutOf(services: Iterable<NetworkService>, { labels }: NetworkMember): number {
-  return Math.max(
-    0,
-    ...[...services].filter(({ selector }) => selects(selector, labels)).map((one) => one.drainTimeoutMs),
-  );
+/**
+ * Returns how long a VM may finish its requests. It may have some even of a service whose check it fails by now.
+ * @param servedIds the services that it has served. A label or a selector may have changed a moment ago
+ */
+export function drainTimeoutOf(
+  services: Iterable<NetworkService>,
+  { labels }: NetworkMember,
+  servedIds: readonly string[],
+): number {
+  const own = [...services].filter(({ id, selector }) => servedIds.includes(id) || selects(selector, labels));
+  return Math.max(0, ...own.map(({ drainTimeoutMs }) => drainTimeoutMs));
+}
+
+/** Returns whether the VM runs, and only its check keeps it out. @param problem as a service's status has it */
+export function isProblemOfCheck(problem: string): boolean {
+  return problem !== "" && !problem.startsWith(NOT_READY);
 }
 
 /** Returns why a VM that the service selects gets no new connections, or an empty text if it gets them. */
@@ -58,7 +69,7 @@ export function whyNotServing(service: Pick<NetworkService, "id" | "selector" | 
   const health = healthOf(vm);
   if (serves(service, { ...health, labels: vm.intent.spec.labels })) return "";
   const { state, checks } = vm.status;
-  if (!health.isReady) return state === "running" || state === "migrating" ? "it is about to stop" : `it is ${state}`;
+  if (!health.isReady) return NOT_READY + (state === "running" || state === "migrating" ? "about to stop" : state);
   const result = checks?.find(({ serviceId }) => serviceId === service.id);
   return result === undefined ? NOT_CHECKED_YET : `its check fails: ${result.message}`;
 }

@@ -8,6 +8,7 @@ import type {
   NetworkService,
   PrivateNetwork,
 } from "#model/network/network.ts";
+import { drainTimeoutOf } from "#model/network/service-members.ts";
 import type { Changed, NetworkChange } from "../network-plane.ts";
 import { type Neighbors, planNeighbors } from "./neighbors.ts";
 
@@ -32,6 +33,7 @@ export interface NetworkState {
   /** Undefined: the network is gone. */
   view(networkId: string): NetworkView | undefined;
   member(vmId: string): NetworkMember | undefined;
+  drainTimeoutOf(member: NetworkMember): number;
   readonly neighbors: Neighbors;
 }
 
@@ -43,6 +45,15 @@ export function createNetworkState(nodeId: string): NetworkState {
   const services = createNetworkTable<NetworkService>();
   const routes = createNetworkTable<NetworkRoute>();
   let neighbors: Neighbors = new Map();
+  /** The services that each member has served at any time. */
+  const servedIds = new Map<string, readonly string[]>();
+
+  function noteServices(vmId: string): void {
+    const member = members.get(vmId);
+    if (member === undefined) return void servedIds.delete(vmId);
+    const earlier = servedIds.get(vmId)?.filter((id) => services.get(id) !== undefined) ?? [];
+    servedIds.set(vmId, [...new Set([...earlier, ...member.serviceIds])]);
+  }
 
   function apply(change: NetworkChange): Touched {
     const { isComplete } = change;
@@ -50,6 +61,7 @@ export function createNetworkState(nodeId: string): NetworkState {
     for (const { networkId, id } of members.apply(change.members, isComplete)) {
       const ids = touched.get(networkId) ?? new Set<string>();
       if (ids !== "all") touched.set(networkId, ids.add(id));
+      noteServices(id);
     }
     const shared = [
       ...rules.apply(change.rules, isComplete),
@@ -84,6 +96,8 @@ export function createNetworkState(nodeId: string): NetworkState {
       };
     },
     member: members.get,
+    drainTimeoutOf: (member) =>
+      drainTimeoutOf(services.of(member.networkId).values(), member, servedIds.get(member.id) ?? []),
     get neighbors() {
       return neighbors;
     },
