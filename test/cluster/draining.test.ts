@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { applyAt, vmTable } from "#test/support/apply-scene.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { withCluster } from "./support/test-cluster.ts";
@@ -83,6 +84,14 @@ test("a member stops when its requests have ended on every node, or when its dra
       await blixard("vm start web --wait");
     });
 
+    await step("a request outlasts a change of labels that is followed by a restart", async () => {
+      const { answer } = await begin(ROUTE_PORT, 10);
+      await blixard("vm update web --label app=old");
+      await blixard("vm restart web --wait");
+      assert.equal(await answer, WHOLE_ANSWER);
+      await blixard("vm update web --label app=web");
+    });
+
     await step("a newer request ends the wait, and so does the drain time", async () => {
       const { child } = await begin(ROUTE_PORT, 3_600);
       await blixard("vm pause web");
@@ -122,4 +131,30 @@ test("a member stops when its requests have ended on every node, or when its dra
       await blixard("vm delete web --wait");
       assert.equal(await answer, WHOLE_ANSWER);
     });
+
+    await other.start();
+    await cluster.waitForReturn(other);
+    // These guests are ready some seconds before their application listens.
+    const late = `(sleep 5; nc -ll -p 7000 -e sh -c '${ANSWER}') >/dev/null 2>&1 &`;
+    async function apply(memory: string, option: string): Promise<void> {
+      const settings = { image: "demo", count: 2, memory, network: "shop", ready_command: late };
+      const lines = Object.entries(settings).map(([key, value]) => `${key} = ${JSON.stringify(value)}`);
+      const { exitCode, stderr } = await applyAt(home.node).apply(
+        vmTable("pair", ...lines, 'labels = { app = "web" }'),
+        option,
+      );
+      assert.equal(exitCode, 0, stderr);
+    }
+    async function losesNothing(work: Promise<unknown>): Promise<void> {
+      const done = new AbortController();
+      async function keepAsking(): Promise<void> {
+        while (!done.signal.aborted) assert.equal(await request(ROUTE_PORT, 2).answer, WHOLE_ANSWER);
+      }
+      await Promise.all([work.finally(() => done.abort()), keepAsking(), keepAsking()]);
+    }
+    await apply("96MiB", "--wait");
+    await waitFor("both members", async () => (await blixard("service list")).includes("2 of 2"));
+    await step("apply --restart loses no request", () => losesNothing(apply("104MiB", "--restart")));
+    await blixard(`node uncordon ${entrance.id}`);
+    await step("node drain loses no request", () => losesNothing(blixard(`node drain ${home.id} --wait`)));
   }));

@@ -25,6 +25,7 @@ import { defineCommand, flag } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
 import { startLimit, type TimeLimit, VM_TIMEOUT_MS, waitFor, waitForAnswer, waitOptions } from "../../wait.ts";
+import { awaitOtherMembers } from "./await-checks.ts";
 import {
   changeLines,
   neededOptionLines,
@@ -100,7 +101,11 @@ export const apply = defineCommand({
     // A VM gets its second copy only when it runs.
     if (wait && (wasUnsettled || plan.missingCopies.length > 0)) await run.awaitCopies(header);
     const pruning = { ...header, deferPruning: false };
-    if (header.deferPruning && isUnfinished(plan)) plan = await run.apply(pruning);
+    if (header.deferPruning && isUnfinished(plan)) {
+      const pruned = plan.changes.filter(({ kind, action, done }) => kind === "vm" && action === "delete" && !done);
+      await awaitOtherMembers(context, pruned, [], timeout);
+      plan = await run.apply(pruning);
+    }
     if (header.prune && (wait || isUnfinished(plan))) {
       // The objects that pruned VMs use can only be deleted when those VMs are gone.
       if ((await awaitDeletions(context, plan.unsettledVms, timeout)) && isUnfinished(plan))

@@ -6,6 +6,7 @@ import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
 import { judgeVm, waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
 import { startLimit, waitForAnswer } from "../../wait.ts";
+import { awaitChecks, awaitOtherMembers } from "./await-checks.ts";
 
 export interface RollOut {
   readonly wait: boolean;
@@ -31,7 +32,8 @@ export async function rollOut(context: CommandContext, vms: readonly Vm[], optio
     const staying = others.filter((vm) => goalOf(vm) !== "deleted");
     await awaitAll(context, staying, timeoutMs);
     for (const vm of outdated) {
-      await restartVm(context, vm, file, timeoutMs);
+      await awaitOtherMembers(context, [vm], outdated.slice(restarted), timeoutMs);
+      await awaitChecks(context, await restartVm(context, vm, file, timeoutMs), timeoutMs);
       restarted++;
       if (context.printer.format === "table") await context.printer.lines([printable(`${vm.name} is restarted`)]);
     }
@@ -80,7 +82,7 @@ async function awaitAll(context: CommandContext, vms: readonly Vm[], timeoutMs: 
   }
 }
 
-async function restartVm(context: CommandContext, { id, name }: Vm, file: string, timeoutMs: number): Promise<void> {
+async function restartVm(context: CommandContext, { id, name }: Vm, file: string, timeoutMs: number): Promise<Vm> {
   const vms = context.node.client(VmService);
   const ask = async (method: "getVm" | "restartVm" | "stopVm" | "startVm"): Promise<Vm> => {
     const request = { vm: id, file, operationId: context.io.randomHex(16) };
@@ -89,9 +91,8 @@ async function restartVm(context: CommandContext, { id, name }: Vm, file: string
   const reach = (goal: WaitGoal, vm: Vm): Promise<Vm> => waitForVm(context, startLimit(timeoutMs), goal, vm);
   const current = await ask("getVm");
   // Somebody else has restarted it in the meantime.
-  if (current.pending === undefined) await reach("running", current);
-  else if (current.pending.needsStop) {
-    await reach("stopped", await ask("stopVm"));
-    await reach("running", await ask("startVm"));
-  } else await reach("restarted", await ask("restartVm"));
+  if (current.pending === undefined) return reach("running", current);
+  if (!current.pending.needsStop) return reach("restarted", await ask("restartVm"));
+  await reach("stopped", await ask("stopVm"));
+  return reach("running", await ask("startVm"));
 }

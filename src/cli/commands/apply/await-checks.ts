@@ -1,0 +1,75 @@
+/** A guest is often ready before its application passes the check of its service. Until then, it replaces no other VM. */
+import { type ServiceMember, ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
+import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import { isProblemOfCheck } from "#model/network/service-members.ts";
+import { pagesOf } from "../../client/node-connection.ts";
+import type { CommandContext } from "../../context.ts";
+import { startLimit, waitFor } from "../../wait.ts";
+
+const INTERVAL_MS = 250;
+
+type NamedVm = Pick<Vm, "name" | "project">;
+
+/** Waits until the VM passes the checks of all its services. @throws as `waitFor` */
+export async function awaitChecks(context: CommandContext, vm: Vm, timeoutMs: number): Promise<void> {
+  // Nothing checks a simulated guest.
+  if (vm.status?.driver === "simulated") return;
+  await awaitMembers(context, vm, "serving", timeoutMs, (members) =>
+    members.filter(({ vmName }) => vmName === vm.name),
+  );
+}
+
+/**
+ * Waits until the VMs that stay pass their checks, in each service that is about to lose a VM that serves. An earlier
+ * command may have stopped at one of them.
+ * @param next these VMs stop next
+ * @param later these stop later, so their checks do not count
+ * @throws as `waitFor`
+ */
+export async function awaitOtherMembers(
+  context: CommandContext,
+  next: readonly NamedVm[],
+  later: readonly NamedVm[],
+  timeoutMs: number,
+): Promise<void> {
+  for (const project of new Set(next.map((vm) => vm.project))) {
+    const namesOf = (vms: readonly NamedVm[]) =>
+      new Set(vms.filter((vm) => vm.project === project).map(({ name }) => name));
+    const [stopping, ignored] = [namesOf(next), namesOf([...next, ...later])];
+    const [name = ""] = stopping;
+    await awaitMembers(context, { name, project }, "free to stop", timeoutMs, (members) => {
+      const losesOne = members.some(({ vmName, problem }) => stopping.has(vmName) && problem === "");
+      return losesOne ? members.filter(({ vmName }) => !ignored.has(vmName)) : [];
+    });
+  }
+}
+
+async function awaitMembers(
+  context: CommandContext,
+  { name, project }: NamedVm,
+  goal: string,
+  timeoutMs: number,
+  select: (members: readonly ServiceMember[]) => readonly ServiceMember[],
+): Promise<void> {
+  const services = context.node.client(ServiceService);
+  await waitFor(context, startLimit(timeoutMs), {
+    name,
+    goal,
+    hint: "`blixard service list` shows how many VMs serve.",
+    intervalMs: INTERVAL_MS,
+    async *read(call) {
+      const pages = await pagesOf((page: { project: string }) => services.listServices(page, call), { project });
+      yield pages.flatMap((page) => page.items);
+    },
+    judge(all) {
+      for (const { metadata, status } of all) {
+        const member = status && select(status.members).find(({ problem }) => isProblemOfCheck(problem));
+        if (member === undefined) continue;
+        const reason = `service ${metadata?.name} does not use ${member.vmName}, because ${member.problem}`;
+        const hint = `See \`blixard vm logs ${member.vmName}\`. Correct the file or go back to its last version, and apply it again.`;
+        return { state: "waiting", detail: reason, reason, hint };
+      }
+      return undefined;
+    },
+  });
+}

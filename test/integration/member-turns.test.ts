@@ -1,0 +1,69 @@
+/** When a member of a service may be stopped, and how. The tests give the nodes' reports. */
+import assert from "node:assert/strict";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { test, type TestContext } from "node:test";
+import { serviceKind } from "#kinds/service.ts";
+import { planAssignments } from "#model/vm/vm-assignments.ts";
+import { vmTable } from "#test/support/apply-scene.ts";
+import { prepare, prepareShop } from "#test/support/network-api.ts";
+import { aPlacement, primaryAssignment } from "#test/support/placement-fixtures.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+async function prepareService(context: TestContext) {
+  const scene = await prepare(context);
+  const { api, succeed, vmOf, run } = scene;
+  await succeed("network create shop");
+  await succeed("service create web --network shop --select app=web --port 80 --check tcp");
+  const serviceId = api.cache.snapshot().object(serviceKind, "default", "web")?.metadata.id ?? assert.fail();
+  const path = join(api.directory, "shop.toml");
+  const common = ['image = "demo"', 'network = "shop"', 'labels = { app = "web" }'];
+  const declare = (memory: string, ...names: readonly string[]) =>
+    writeFile(path, names.map((name) => vmTable(name, ...common, `memory = "${memory}"`)).join(""));
+  function report(name: string, isPassing: boolean): Promise<void> {
+    const { generation: observedGeneration, restartGeneration: observedRestartGeneration } = vmOf(name).intent;
+    const checks = [{ serviceId, serviceName: "web", isPassing, message: isPassing ? "" : "status 503", timeMs: 1 }];
+    return run(name, "node-1", { observedGeneration, observedRestartGeneration, checks });
+  }
+  await declare("128MiB", "a", "b");
+  await succeed(`apply -f ${path}`);
+  for (const name of ["a", "b"]) await report(name, true);
+  return { ...scene, declare, report, apply: `apply -f ${path}` };
+}
+
+test("apply --restart stops at a VM that fails its check, also in a second run", async (context) => {
+  const { succeed, fail, vmOf, declare, report, apply } = await prepareService(context);
+  async function restarts(name: string, isPassing: boolean): Promise<void> {
+    await waitFor(`the restart of ${name}`, () => vmOf(name).intent.restartGeneration === 1);
+    await report(name, isPassing);
+  }
+  await declare("160MiB", "a", "b");
+  const line = `${apply} --restart --timeout 5s`;
+  const [first] = await Promise.all([fail(line), restarts("a", false)]);
+  for (const text of [first, await fail(line)])
+    assert.match(text, /service web does not use a, because its check fails: status 503/);
+  assert.equal(vmOf("b").intent.restartGeneration, 0);
+  await report("a", true);
+  await Promise.all([succeed(`${apply} --restart`), restarts("b", true)]);
+});
+
+test("apply --prune keeps the old VMs while their successor fails its check", async (context) => {
+  const { succeed, fail, vmOf, declare, report, apply } = await prepareService(context);
+  await declare("128MiB", "c");
+  await succeed(apply);
+  await report("c", false);
+  assert.match(await fail(`${apply} --prune --wait --timeout 5s`), /service web does not use c/);
+  assert.equal(vmOf("a").intent.desiredState, "running");
+});
+
+test("a VM that leaves a drained node is not killed because its last restart was forced", async (context) => {
+  const { succeed, vmOf } = await prepareShop(context);
+  async function isKilledAfter(verb: string) {
+    await succeed(`vm ${verb} db --force`);
+    const { intent } = vmOf("db");
+    const placement = aPlacement({ vmId: intent.id, nodeId: "node-2", isLeaving: true });
+    return planAssignments(intent, placement, new Map([["node-2", primaryAssignment(intent)]])).get("node-2")?.force;
+  }
+  assert.equal(await isKilledAfter("restart"), false);
+  assert.equal(await isKilledAfter("delete"), true);
+});
