@@ -33,7 +33,7 @@ const TOPICS: Readonly<Record<string, string>> = {
     "metrics statsd pyformance influxdb whisper nagiosplugin pprof procfs syslog nsyslog glossy logger loggers logfmt " +
     "logrotate journalctl graylog",
   Networks:
-    "ip ipset iptables ebtables nft nftables tc netplan network debinterface dhcp dhcpd dhcppython dns dnslib dnsmasq " +
+    "ip vxlan ipset iptables ebtables nft nftables tc netplan network debinterface dhcp dhcpd dhcppython dns dnslib dnsmasq " +
     "wireguard netflow proxy haproxy",
 };
 

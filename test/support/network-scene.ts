@@ -139,7 +139,7 @@ export function aRoute(id: string, values: Partial<NetworkRoute> & { host: strin
 
 export async function createNetworkScene(
   nodeCount: number,
-  options: Partial<NetworkPlaneOptions> = {},
+  { isOnLoopback = false, ...options }: Partial<NetworkPlaneOptions> & { readonly isOnLoopback?: boolean } = {},
   startEdge?: (machinePath: string, node: { nodeId: string; runDir: string }) => NetworkPlaneOptions["edge"],
 ): Promise<NetworkScene> {
   await using all = new AsyncDisposableStack();
@@ -161,9 +161,12 @@ export async function createNetworkScene(
     for (const id of state.networks.keys()) await node.plane.inspect(id);
   }
 
+  const sharedMachine = isOnLoopback ? await lab.addMachine(1) : undefined;
+
   async function addNode(number: number): Promise<SceneNode> {
     const id = `node-${number}`;
-    const machine = await lab.addMachine(number);
+    const machine = sharedMachine ?? (await lab.addMachine(number));
+    const [address, port] = isOnLoopback ? ["127.0.0.1", TUNNEL_PORT + 10 * number] : [machine.address, TUNNEL_PORT];
     const runDir = join(directory, id);
     await mkdir(runDir);
     const telemetry = createMemoryTelemetry();
@@ -172,7 +175,7 @@ export async function createNetworkScene(
       const plane = createNetworkPlane({
         httpAddress: { host: "0.0.0.0", port: 80 },
         ...{ nodeId: id, dataDir: runDir, runDir, edge, tools: labTools, isRoot: true, telemetry },
-        tunnel: { address: machine.address, vxlan: TUNNEL_PORT, wireGuard: TUNNEL_PORT + 1 },
+        tunnel: { address, vxlan: port, wireGuard: port + 1 },
         limits: { maxConnections: 1_024, maxConnectionRate: 5_000 },
         hostNamespacePath: machine.path,
         clock: createSystemClock(),

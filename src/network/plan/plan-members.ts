@@ -2,6 +2,7 @@
 import { GUEST_MTU_BYTES, type NetworkMember, type Selector } from "#model/network/network.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { guestMacAddress, TAP_ADDRESS, tapNameOf } from "../guest-interface.ts";
+import type { Neighbor } from "./neighbors.ts";
 import type { NetworkView } from "./network-state.ts";
 import { GUEST_GROUP, type OpenPort, type SetElement, TUNNEL } from "./plan-filter.ts";
 import { planClosingPorts, planElements, planLostHomes } from "./plan-transactions.ts";
@@ -74,8 +75,21 @@ function planRoute(member: NetworkMember, isLocal: boolean, { view, taps }: Memb
   // A guest that has left may be gone before its node hears where. An error would end the connections that are opening.
   if (isOwn) return tap === "waiting" || nextNodeId !== undefined ? dropRoute(address) : `unreachable ${address}`;
   const home = view.neighbors.get(nodeId ?? "");
-  return home === undefined ? `unreachable ${address}` : `${address} via ${home.innerAddress} dev ${TUNNEL} onlink`;
+  if (home === undefined) return `unreachable ${address}`;
+  return `${destinationAt(home, address, view)} via ${home.innerAddress} dev ${TUNNEL} onlink`;
 }
+
+/**
+ * Between two VXLAN devices of one machine, Linux skips the encapsulation. The packet then keeps the sender's route, and is
+ * lost. A route with `encap` prevents that. The device's option `nolocalbypass` would need Linux 6.5.
+ */
+function destinationAt(node: Neighbor, address: string, { network, neighbors, nodeId }: NetworkView): string {
+  const isSameMachine = node.address.startsWith("127.") || neighbors.get(nodeId)?.hostAddresses.includes(node.address);
+  return isSameMachine && !network.isEncrypted ? encapsulated(address) : address;
+}
+
+/** The device ignores this `dst`. In the JSON of iproute2 6.1, it replaces that of the route, so both are the same. */
+export const encapsulated = (address: string): string => `${address} encap ip dst ${address}`;
 
 /** Senders get no error and try again. Their packets leave no trace in the table of connections. */
 export const dropRoute = (address: string): string => `blackhole ${address}`;
@@ -83,16 +97,17 @@ export const dropRoute = (address: string): string => `blackhole ${address}`;
 export const setRoute = (route: string): string => `route replace ${route} proto ${ROUTE_PROTOCOL}`;
 
 /** The routes that belong to no member, by destination. */
-export function planFixedRoutes({ network, services, neighbors, nodeId }: NetworkView): readonly [string, string][] {
-  const others = [...neighbors.values()].filter(({ id }) => id !== nodeId).map(({ innerAddress }) => innerAddress);
+export function planFixedRoutes(view: NetworkView): readonly [string, string][] {
+  const { network, services, neighbors, nodeId } = view;
+  const others = [...neighbors.values()].filter(({ id }) => id !== nodeId);
   // A service or an alias needs a route only so that the node answers the guests' ARP requests for it.
-  const addresses = [
-    ...others,
-    ...[...services.values()].flatMap(({ address }) => address ?? []),
-    ...gatewayAliasesOf(network),
-  ];
+  const addresses = [...[...services.values()].flatMap(({ address }) => address ?? []), ...gatewayAliasesOf(network)];
   return [
     [network.range, `unreachable ${network.range}`],
+    ...others.map((to): [string, string] => [
+      to.innerAddress,
+      `${destinationAt(to, to.innerAddress, view)} dev ${TUNNEL}`,
+    ]),
     ...addresses.map((address): [string, string] => [address, `${address} dev ${TUNNEL}`]),
   ];
 }

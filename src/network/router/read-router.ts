@@ -5,7 +5,7 @@ import { type NetworkTools, refuseOutputOf } from "../host/network-tools.ts";
 import type { NetworkFlow } from "../network-plane.ts";
 import { MAXIMUM_FLOWS } from "../plan/plan-filter.ts";
 import { TABLE_NAME, type TableObject } from "../plan/plan-transactions.ts";
-import { ROUTE_PROTOCOL } from "../plan/plan-members.ts";
+import { encapsulated, ROUTE_PROTOCOL } from "../plan/plan-members.ts";
 
 export interface RouterReading extends TableReading {
   /** The links by name. */
@@ -37,7 +37,13 @@ const linksSchema = z.array(
 );
 const optionalText = z.optional(z.string());
 const routesSchema = z.array(
-  z.object({ dst: z.string(), type: optionalText, gateway: optionalText, dev: optionalText }),
+  z.object({
+    dst: z.string(),
+    type: optionalText,
+    gateway: optionalText,
+    dev: optionalText,
+    encap: z.optional(z.unknown()),
+  }),
 );
 
 const named = { table: z.string(), name: z.string() };
@@ -76,9 +82,10 @@ export async function readRouter(tools: NetworkTools): Promise<RouterReading> {
     ...table,
     links: parseLinks(links),
     routes: new Map(
-      parseJson(routesSchema, routes, refuseOutputOf("ip")).map(({ dst, type, gateway, dev }) => {
+      parseJson(routesSchema, routes, refuseOutputOf("ip")).map(({ dst, type, gateway, dev, encap }) => {
         if (type !== undefined) return [dst, `${type} ${dst}`];
-        return [dst, gateway === undefined ? `${dst} dev ${dev}` : `${dst} via ${gateway} dev ${dev} onlink`];
+        const to = encap === undefined ? dst : encapsulated(dst);
+        return [dst, gateway === undefined ? `${to} dev ${dev}` : `${to} via ${gateway} dev ${dev} onlink`];
       }),
     ),
   };
