@@ -60,6 +60,7 @@ export const commandTable: CommandTable = {
   "network flows": async () => (await import("./commands/network.ts")).networkFlows,
   "network check": async () => (await import("./commands/network.ts")).networkCheck,
   "service get": async () => (await import("./commands/service.ts")).serviceGet,
+  "route get": async () => (await import("./commands/route.ts")).routeGet,
 
   "explain vm": async () => (await import("./commands/explain.ts")).explainVm,
   "explain node": async () => (await import("./commands/explain.ts")).explainNode,

@@ -82,13 +82,32 @@ test("it doubts a name that leads elsewhere, and shows what the nodes report", a
   const { succeed, fail } = await prepare(context, {
     inspect: async (nodeId) => ({ ...quietNode, problems: nodeId === "node-2" ? ["port 80 is taken"] : [] }),
   });
-  assert.match(await succeed(explain("http://shop.test/api")), /may reach .*: on node-2, port 80 is taken/);
+  assert.match(await succeed(explain("http://shop.test/api")), /may reach .*: node-2 reports: port 80 is taken/);
+  assert.match(await succeed(explain("http://shop.test/api", "127.0.0.1")), /may reach .*port 80 is taken/);
+  assert.match(await succeed("route get shop"), /^Problem +node-2: port 80 is taken$/m);
   const floating = explain("http://shop.test/api", "10.0.0.50");
-  assert.match(await succeed(floating), /may reach .* neither a node nor/);
+  assert.match(await succeed(floating), /unknown +name .* neither a node nor/);
   await succeed("route update shop --address 10.0.0.50");
   assert.match(await fail(floating), /no node reports that it has the floating address/);
   await succeed("route update shop --host localhost");
   assert.match(await succeed("explain connection http://localhost/api"), /localhost is 127.0.0.1/);
+});
+
+test("it follows a URL with a published port to its service or VM", async (context) => {
+  const { succeed, fail, run } = await prepare(context);
+  await succeed("service update web --publish 8081");
+  assert.match(await succeed("explain connection http://127.0.0.1:8081"), /can reach[^]*sends it to web-1/);
+  assert.match(await fail(explain("http://shop.test:8081")), /service web publishes port 8081 only at 127.0.0.1/);
+  await succeed("service update web --publish 0.0.0.0:8081");
+  assert.match(await succeed(explain("http://shop.test:8081")), /can reach/);
+  assert.match(await succeed(explain("http://blog.test:8081", "192.0.2.99")), /may reach .* neither a node nor/);
+
+  await succeed("vm create alone --image demo --publish 8082:80");
+  assert.match(await fail("explain connection http://localhost:8082"), /alone is pending/);
+  await run("alone", "node-1");
+  for (const target of ["http://localhost:8082", "outside alone:8082"])
+    assert.match(await succeed(`explain connection ${target}`), /VM alone publishes its port 80 at port 8082/);
+  assert.match(await fail("explain connection outside alone:80"), /VM alone publishes nothing at port 80/);
 });
 
 test("a guest reaches a route as it reaches any machine, and only while the route is served", async (context) => {

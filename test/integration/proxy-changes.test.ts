@@ -215,6 +215,7 @@ describe("bad input for the proxy", { skip: skipWithoutRoot() }, () => {
 
     const problems = await scene.problems();
     assert.match(problems, /cannot listen on 127.0.0.1:9200\/tcp for service web: another program/);
+    assert.equal(scene.telemetry.logs.filter(({ message }) => message.includes("127.0.0.1:9200/tcp")).length, 1);
     assert.match(problems, /service floating: another program/);
     assert.match(problems, /service rival: the port is used for routes/);
     assert.match(problems, /service store: port 7002\/tcp is reserved/);

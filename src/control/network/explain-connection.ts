@@ -83,7 +83,7 @@ function judgeProxies(
     ];
   const called = all.filter((node) => holders.includes(node) || nodeIds.includes(node.nodeId));
   const nodes = called.length > 0 ? called : all;
-  const messages = nodes.flatMap(({ nodeId, problems }) => problems.map((problem) => `on ${nodeId}, ${problem}`));
+  const messages = nodes.flatMap(({ nodeId, problems }) => problems.map((problem) => `${nodeId} reports: ${problem}`));
   if (messages.length === 0)
     return [passed("proxy", `the proxy reports no problem on ${listed(nodes.map(({ nodeId }) => nodeId))}`)];
   return messages
@@ -120,7 +120,8 @@ const isUnknown = ({ result }: Step): boolean => result === "unknown";
 function summarize(wanted: WantedConnection, target: string, steps: readonly Step[]): string {
   const source = wanted.source === OUTSIDE ? "a client outside" : wanted.source.intent.name;
   const obstacle = steps.find(isBlocked);
-  const doubt = steps.find(isUnknown);
+  // What a node reports says more than a name that this machine resolves differently.
+  const doubt = steps.find((step) => isUnknown(step) && step.stage !== "name") ?? steps.find(isUnknown);
   if (obstacle !== undefined) return `${source} cannot reach ${target}: ${obstacle.summary ?? obstacle.message}`;
   return doubt === undefined ? `${source} can reach ${target}` : `${source} may reach ${target}: ${doubt.message}`;
 }
@@ -157,7 +158,11 @@ async function testNode(planes: NodePlanes, nodeId: string, networkId: string, s
   if (report === undefined) {
     return [blocked("node", `${nodeId} does not have the network`, `Run \`blixard node doctor\` on ${nodeId}.`)];
   }
-  return report.problems.map((problem) => ({ stage: "node", result: "unknown", message: `on ${nodeId}, ${problem}` }));
+  return report.problems.map((problem) => ({
+    stage: "node",
+    result: "unknown",
+    message: `${nodeId} reports: ${problem}`,
+  }));
 }
 
 async function testPath(planes: NodePlanes, fromNodeId: string, target: Target, signal: AbortSignal): Promise<Step[]> {

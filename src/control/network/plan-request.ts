@@ -10,6 +10,7 @@ import { certificateKind } from "#kinds/certificate.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { findNetwork } from "#kinds/network.ts";
 import { findService, routeKind, routeOf } from "#kinds/route.ts";
+import { hostPortsOf, serviceKind } from "#kinds/service.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { coversHost, matchRoute } from "#model/network/match-route.ts";
 import type { RouteListener } from "#model/network/network.ts";
@@ -19,6 +20,7 @@ import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
 import {
   blocked,
   command,
+  hostPortsOfVm,
   listed,
   passed,
   planWay,
@@ -27,6 +29,7 @@ import {
   type WantedConnection,
   type Way,
   wayToMembers,
+  wayToPublishedPort,
 } from "./plan-way.ts";
 
 export interface WantedRequest extends WantedConnection {
@@ -55,6 +58,12 @@ export function planRequest(
   const all = [...view.objects(routeKind, { project })];
   const ofHost = all.filter(({ spec }) => coversHost(spec.host, host));
   if (ofHost.length === 0 && source !== OUTSIDE) return planWay(view, wanted);
+  const nodes = view.nodes().filter(({ removed }) => !removed);
+  const called = nodes.filter((node) => node.addresses.some((address) => addresses.includes(address)));
+  const isRouted =
+    ofHost.length > 0 && nodes.some((node) => node.routeListeners.some(({ port }) => port === wanted.port));
+  const published = source === OUTSIDE && !isRouted ? wayToPublisher(view, wanted, called) : undefined;
+  if (published !== undefined) return published;
   const served = ofHost.flatMap((object) => {
     const service = findService(view, object);
     const route = routeOf(object, service);
@@ -66,8 +75,6 @@ export function planRequest(
   const { object, service, targetPort } = route;
   const network = findNetwork(view, project, service.spec.network);
   const floatingAddress = addresses.find((address) => address === route.floatingAddress);
-  const nodes = view.nodes().filter(({ removed }) => !removed);
-  const called = nodes.filter((node) => node.addresses.some((address) => addresses.includes(address)));
   const members = wayToMembers(view, network, { ...wanted, source: OUTSIDE, port: targetPort }, service);
   const message = `route ${route.name} sends ${route.host}${route.path} to service ${service.metadata.name}`;
   // The handshake knows no path, so the certificate of any route of the host will do.
@@ -89,6 +96,45 @@ export function planRequest(
     targets: members.targets,
     entrance: { network, nodeIds: called.map(({ id }) => id), floatingAddress },
   };
+}
+
+/** Returns undefined unless a service or a VM of the project publishes the port of the URL. */
+function wayToPublisher(view: View, wanted: WantedRequest, called: readonly Node[]): Way | undefined {
+  const { project, port, addresses } = wanted;
+  const all = [
+    ...view
+      .objects(serviceKind, { project })
+      .flatMap(({ metadata: { name }, spec }) =>
+        hostPortsOf(spec).map((each) => ({
+          ...each,
+          owner: `service ${name}`,
+          floatingAddress: spec.address || undefined,
+          follow: () => planWay(view, { ...wanted, host: name }),
+        })),
+      ),
+    ...view
+      .vmsByName(project)
+      .flatMap((vm) =>
+        hostPortsOfVm(vm).map((each) => ({
+          ...each,
+          owner: `VM ${vm.intent.name}`,
+          floatingAddress: undefined,
+          follow: () => wayToPublishedPort(view, wanted, vm, each.hostAddress),
+        })),
+      ),
+  ].filter(({ protocol, hostPort }) => protocol === "tcp" && hostPort === port);
+  const exact = all.find(({ hostAddress }) => addresses.includes(hostAddress));
+  if (exact !== undefined) return exact.follow();
+  const found = all.find(({ hostAddress }) => hostAddress === ANY_ADDRESS) ?? all[0];
+  if (found === undefined) return undefined;
+  const { owner, hostAddress, floatingAddress } = found;
+  // A router before the nodes may translate the address, but not to loopback.
+  if (hostAddress !== ANY_ADDRESS && (called.length > 0 || hostAddress.startsWith("127."))) {
+    const hint = `Call it there, or publish it at ${ANY_ADDRESS}:${port}.`;
+    return { steps: [blocked("service", `${owner} publishes port ${port} only at ${hostAddress}`, hint)], targets: [] };
+  }
+  const way = found.follow();
+  return way && { ...way, steps: [nameStep(wanted, called, floatingAddress), ...way.steps] };
 }
 
 function missingRoute({ project, host, path }: WantedRequest, ofHost: readonly ObjectOf<Route>[]): Step {
@@ -121,7 +167,7 @@ function nameStep(
   if (foreign?.startsWith("127."))
     return unknown(`${host} is ${foreign}, which works only on a node itself`, `${record}.`);
   if (foreign !== undefined) {
-    const message = `${host} is ${foreign}, which is neither a node nor the route's floating address`;
+    const message = `${host} is ${foreign}, which is neither a node nor its floating address`;
     return unknown(message, `${record}, unless a router or a load balancer forwards that address.`);
   }
   return passed(
@@ -167,9 +213,9 @@ function certificateSteps(
   }
   const redirect = scheme === "http" ? [passed("proxy", "the proxy redirects the client to HTTPS")] : [];
   const { name, updated: change } = certificate.metadata;
-  const { served, order } = certificate.assigned ?? {};
+  const { served, order, obstacle } = certificate.assigned ?? {};
   const stop = (problem: string): readonly Step[] => {
-    const hint = `${command(project, `certificate get ${name}`)} says what to do.`;
+    const hint = obstacle || `${command(project, `certificate get ${name}`)} says what to do.`;
     const cause = order?.problem ? `. Its last order failed: ${order.problem}` : "";
     const summary = `certificate ${name} ${problem}`;
     return [...redirect, { ...blocked("tls", `${summary}${cause}`, hint), summary, change }];

@@ -22,8 +22,7 @@ import { whyNotServing } from "#model/network/service-members.ts";
 import { projectOption } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { egressRangesOf } from "#model/vm/vm-network.ts";
-import { ANY_ADDRESS, fixedPortsOf } from "#model/vm/vm-network.ts";
+import { ANY_ADDRESS, egressRangesOf, fixedPortsOf, type PublishedPort } from "#model/vm/vm-network.ts";
 import { planWayOut } from "./way-out.ts";
 
 export interface WantedConnection {
@@ -199,8 +198,12 @@ function wayFromOutside(view: View, wanted: WantedConnection): Way {
     const vm = view.findVm(host, project);
     const way = vm && wayToPublishedPort(view, wanted, vm);
     if (way !== undefined) return way;
+    if (vm !== undefined) {
+      const hint = `${command(project, `vm get ${host}`)} shows its ports. Name that of the host, not that of the guest.`;
+      return end(blocked("service", `VM ${host} publishes nothing at port ${portText(wanted)}`, hint));
+    }
     const hint = `Clients outside reach only published services and ports. ${command(project, "service list")} shows them.`;
-    return end(blocked("name", `there is no service named ${host}`, hint));
+    return end(blocked("name", `there is no service or VM named ${host}`, hint));
   }
   if (service.spec.publish.length === 0 && service.spec.address === "") {
     const hint = `Publish it with ${command(project, `service update ${host} --publish 0.0.0.0:${wanted.port}`)}.`;
@@ -209,19 +212,27 @@ function wayFromOutside(view: View, wanted: WantedConnection): Way {
   return wayToService(view, network, wanted, service);
 }
 
-/** Undefined: the VM does not publish the wanted port of the hosts into a private network. */
-function wayToPublishedPort(view: View, wanted: WantedConnection, vm: Vm, address?: string): Way | undefined {
-  const { name, spec, networkAddress } = vm.intent;
+/** Undefined: the VM does not publish the wanted port of the hosts. */
+export function wayToPublishedPort(view: View, wanted: WantedConnection, vm: Vm, address?: string): Way | undefined {
+  const { name, networkAddress } = vm.intent;
   const network = view.objectById(networkKind, networkAddress?.networkId ?? "");
-  const port = [...fixedPortsOf(spec.network), ...vm.status.publishedPorts].find(
+  const port = hostPortsOfVm(vm).find(
     ({ hostAddress, hostPort, protocol }) =>
       hostPort === wanted.port && protocol === wanted.protocol && hostAddress === (address ?? hostAddress),
   );
-  if (network === undefined || port === undefined) return undefined;
+  if (port === undefined) return undefined;
   const step = passed("service", `VM ${name} publishes its port ${port.guestPort} at port ${portText(wanted)}`);
   if (!isUp(vm)) return end(step, notUp("target", vm));
+  if (network === undefined) {
+    const message = `only ${name} itself knows whether a program listens at its port ${port.guestPort}`;
+    return end(step, { stage: "port", result: "unknown", message });
+  }
   const connection = { ...wanted, source: OUTSIDE, port: port.guestPort } as const;
   return { steps: [step], targets: [targetOf(rulesOf(view, network), network, connection, vm)] };
+}
+
+export function hostPortsOfVm({ intent, status }: Vm): readonly PublishedPort[] {
+  return [...fixedPortsOf(intent.spec.network), ...status.publishedPorts];
 }
 
 function wayToVm(view: View, network: ObjectOf<Network>, wanted: WantedConnection, vm: Vm): Way {

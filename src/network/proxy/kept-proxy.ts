@@ -238,6 +238,8 @@ export class KeptProxy {
     const open = (await program.serving()?.readOpenFrontends()) ?? [];
     const bound = program.processes().flatMap(({ boundFrontends }) => boundFrontends);
     const refused = await checkPorts(whole.frontends, { open, bound, ownPorts });
+    for (const [{ name }, problem] of refused)
+      if (!isDeepStrictEqual(this.#listeners.get(name), { problem })) this.#options.logger.warn(problem);
     const plan = {
       ...whole,
       head: `# HAProxy ${readHaproxyVersion(tools)} in ${namespaceId}\n${whole.head}`,
