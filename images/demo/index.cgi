@@ -26,6 +26,9 @@ case $QUERY_STRING in
 *) wget -q -O - --header "traceparent: 00-$trace-$span-01" "http://$QUERY_STRING/" | sed 's/.*<h1>/<h1>/' ;;
 esac
 
+# Health checks would bury the traces of real requests.
+[ -z "$parent" ] && [ "$HTTP_USER_AGENT" = blixard-health-check ] && exit 0
+
 # OTLP needs no SDK, no network and no credentials. The node adds which VM this is.
 wget -q -O /dev/null --header 'Content-Type: application/json' --post-data '{"resourceSpans": [{
 	"resource": {"attributes": [{"key": "service.name", "value": {"stringValue": "demo"}}]},
