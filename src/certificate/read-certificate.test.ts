@@ -64,6 +64,7 @@ describe("a chain with its key", () => {
     ["a text as its key", () => ({ keyPem: "hello" }), /no private key/],
     ["its end cut off", () => ({ chainPem: good.chainPem.slice(0, -50) }), /cut off/],
     ["junk as a certificate", () => ({ chainPem: good.pem + block("CERTIFICATE") }), /certificate 2 .* is damaged/],
+    ["its end before its start", () => issue({ expiryTimeMs: Date.UTC(2019, 0) }), /expired before it began/],
     ["junk as its key", () => ({ keyPem: block("PRIVATE KEY") }), /key is damaged/],
     ["only a common name", () => root, /no host name/],
     [

@@ -53,7 +53,10 @@ function decodeCertificate(pem: string, index: number): X509Certificate {
   const certificate = unlessThrown(() => new X509Certificate(pem));
   // Its key and its dates are decoded only when they are used.
   const hasKey = unlessThrown(() => certificate?.publicKey) !== undefined;
-  if (hasKey && certificate && Date.parse(certificate.validFrom) <= Date.parse(certificate.validTo)) return certificate;
+  const lifetimeMs = Date.parse(certificate?.validTo ?? "") - Date.parse(certificate?.validFrom ?? "");
+  if (hasKey && certificate && lifetimeMs >= 0) return certificate;
+  if (lifetimeMs < 0)
+    throw invalid(CHAIN, `certificate ${index + 1} of the chain expired before it began`, "Renew it.");
   throw invalid(CHAIN, `certificate ${index + 1} of the chain is damaged`, "Copy the file again.");
 }
 

@@ -59,7 +59,7 @@ export function objectInUse(object: ObjectName, users: readonly ObjectName[]): B
     hint:
       object.kind === "volume"
         ? `Detach it first: ${commandFor(object, `detach ${object.name} --wait`)}.`
-        : `Delete ${users.length === 1 ? "it" : "them"} first.`,
+        : `${object.kind === projectKind.name ? "Delete" : "Change or delete"} ${names.length === 1 ? names[0] : "them"} first.`,
   });
 }
 

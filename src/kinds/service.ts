@@ -42,7 +42,7 @@ import {
 
 const MAXIMUM_MEMBERS_SHOWN = 100;
 const DEFAULT_DRAIN_TIMEOUT_MS = 30_000;
-const portLimits = { minimum: 1, maximum: 65_535, default: 0, placeholder: "PORT" };
+const portLimits = { minimum: 1, maximum: 65_535, default: 0, otherwise: "", placeholder: "PORT" };
 /** After this time, a check without a result is a warning. */
 const FIRST_CHECK_MS = 60_000;
 
@@ -89,10 +89,9 @@ export const serviceKind: Kind<Service> = defineKind({
       ...portLimits,
       title: "Target port",
       summary: "Port of the VMs, if the service has one port",
-      otherwise: "as its ports say",
     }),
     protocol: choiceField({
-      title: "Protocol",
+      title: "Default protocol",
       summary: "Protocol of the ports that name none",
       choices: ["tcp", "udp"],
       default: "tcp",
@@ -128,8 +127,7 @@ export const serviceKind: Kind<Service> = defineKind({
     checkPort: integerField({
       ...portLimits,
       title: "Check's port",
-      summary: "Port of the VMs that the check calls",
-      otherwise: "the target of the first TCP port",
+      summary: "Port of the VMs that the check calls, instead of the target of the first TCP port",
     }),
     drainTimeout: durationField({
       title: "Drain timeout",
@@ -341,7 +339,7 @@ function requireValidCheck({ check, checkHost, checkPort }: ServiceSpec, port: n
 }
 
 /** Returns where the nodes listen for the service, each with the field that asks for it. */
-function hostPortsOf(spec: ServiceSpec) {
+export function hostPortsOf(spec: ServiceSpec) {
   return parseServicePorts(spec).flatMap(({ protocol, port, published }) => [
     ...(published === undefined ? [] : [{ field: "spec.publish", protocol, ...published }]),
     ...(spec.address === ""
