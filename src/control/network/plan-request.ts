@@ -102,26 +102,22 @@ export function planRequest(
 function wayToPublisher(view: View, wanted: WantedRequest, called: readonly Node[]): Way | undefined {
   const { project, port, addresses } = wanted;
   const all = [
-    ...view
-      .objects(serviceKind, { project })
-      .flatMap(({ metadata: { name }, spec }) =>
-        hostPortsOf(spec).map((each) => ({
-          ...each,
-          owner: `service ${name}`,
-          floatingAddress: spec.address || undefined,
-          follow: () => planWay(view, { ...wanted, host: name }),
-        })),
-      ),
-    ...view
-      .vmsByName(project)
-      .flatMap((vm) =>
-        hostPortsOfVm(vm).map((each) => ({
-          ...each,
-          owner: `VM ${vm.intent.name}`,
-          floatingAddress: undefined,
-          follow: () => wayToPublishedPort(view, wanted, vm, each.hostAddress),
-        })),
-      ),
+    ...view.objects(serviceKind, { project }).flatMap(({ metadata: { name }, spec }) =>
+      hostPortsOf(spec).map((each) => ({
+        ...each,
+        owner: `service ${name}`,
+        floatingAddress: spec.address || undefined,
+        follow: () => planWay(view, { ...wanted, host: name }),
+      })),
+    ),
+    ...view.vmsByName(project).flatMap((vm) =>
+      hostPortsOfVm(vm).map((each) => ({
+        ...each,
+        owner: `VM ${vm.intent.name}`,
+        floatingAddress: undefined,
+        follow: () => wayToPublishedPort(view, wanted, vm, each.hostAddress),
+      })),
+    ),
   ].filter(({ protocol, hostPort }) => protocol === "tcp" && hostPort === port);
   const exact = all.find(({ hostAddress }) => addresses.includes(hostAddress));
   if (exact !== undefined) return exact.follow();
