@@ -1,5 +1,5 @@
 /** Commands to a running HAProxy. Its management guide describes them, in the chapter on the Unix socket. */
-import { open } from "node:fs/promises";
+import { closeSync, openSync } from "node:fs";
 import { connect } from "node:net";
 import { BlixardError } from "#base/errors.ts";
 import { O_PATH } from "#process/foreign-folder.ts";
@@ -22,9 +22,11 @@ export async function askHaproxy(
   signal = AbortSignal.timeout(ANSWER_TIMEOUT_MS),
 ): Promise<string> {
   try {
-    await using found = await open(socketPath, O_PATH);
+    using opened = new DisposableStack();
+    // A slow disk can hold all threads of the pool. A proxy that works would then seem to hang, and be ended.
+    const found = opened.adopt(openSync(socketPath, O_PATH), closeSync);
     // A short path: that of a socket may have at most 107 bytes.
-    const socket = connect({ path: `/proc/self/fd/${found.fd}`, signal }).setEncoding("latin1");
+    const socket = connect({ path: `/proc/self/fd/${found}`, signal }).setEncoding("latin1");
     socket.write(`${command}\n`);
     let answer = "";
     for await (const chunk of socket) {

@@ -16,7 +16,7 @@ import { atMost, pause } from "#base/waiting.ts";
 import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
 import { networkProgramUp } from "#gen/telemetry/metrics.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
-import { replaceVolatileFile } from "#process/durable-file.ts";
+import { replaceVolatileFileSync } from "#process/durable-file.ts";
 import { isAlive } from "#process/identity.ts";
 import type { JailUser, UserIds } from "#process/jail/user-ids.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
@@ -226,7 +226,7 @@ export class KeptProxy {
       this.#stored?.certificates ?? [],
       place,
     );
-    if (!isDeepStrictEqual(goal, this.#stored)) await replaceVolatileFile(this.#goalPath, JSON.stringify(goal));
+    if (!isDeepStrictEqual(goal, this.#stored)) replaceVolatileFileSync(this.#goalPath, JSON.stringify(goal));
     this.#stored = goal;
     const { namespacePath, namespaceId, sources } = await links.hold(
       "proxy",
