@@ -1,19 +1,16 @@
 /** A steady client reaches real guests through the routes and published ports of three nodes, while everything changes. */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { proxyProgramDirOf } from "#network/proxy/proxy-status.ts";
 import { findServing } from "#process/keeper/program-directory.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
+import { startEdgeClient } from "#test/support/edge-client.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { makeCertificate } from "#test/support/web-certificates.ts";
-import type { EdgeClientOptions } from "./support/edge-client.ts";
-import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
+import { type ClusterMachine, withCluster } from "./support/test-cluster.ts";
 
 const HOST = "shop.example.com";
 const FLOATING = "10.77.0.50";
@@ -50,7 +47,7 @@ test("no request is lost when members, routes, certificates and daemons change, 
     const addresses = cluster.machines.map(({ number }) => cluster.network.address(number));
     const urls = [...addresses.map((address) => `https://${address}`), `http://${addresses[1]}:8080`];
     const target = { host: HOST, authorityPem: authority.pem };
-    await using client = startClient(cluster, { ...target, urls });
+    await using client = startEdgeClient(cluster.network.prefix(1), { ...target, urls });
     await client.hears("web-1");
     client.answers.length = 0;
 
@@ -93,7 +90,7 @@ test("no request is lost when members, routes, certificates and daemons change, 
     await victim.killDaemon();
     await endProcess((await findProxy(victim)) ?? assert.fail(), { graceMs: 0 });
     {
-      await using ofFloating = startClient(cluster, { ...target, urls: [`https://${FLOATING}`] });
+      await using ofFloating = startEdgeClient(cluster.network.prefix(1), { ...target, urls: [`https://${FLOATING}`] });
       await ofFloating.hears("web-2");
     }
     const restarted = victim.start();
@@ -108,34 +105,4 @@ test("no request is lost when members, routes, certificates and daemons change, 
 
 async function findProxy({ node }: ClusterMachine) {
   return findServing(proxyProgramDirOf(await node.runDirectory()))?.identity;
-}
-
-function startClient({ network }: TestCluster, options: EdgeClientOptions) {
-  const [program, ...args] = [
-    ...network.prefix(1),
-    process.execPath,
-    join(import.meta.dirname, "support/edge-client.ts"),
-  ];
-  const child = spawn(program, [...args, JSON.stringify(options)], { stdio: ["pipe", "pipe", "inherit"] });
-  const ended = once(child, "close");
-  const answers: string[] = [];
-  createInterface({ input: child.stdout }).on("line", (line) => answers.push(line));
-  return {
-    answers,
-    /** Waits for a further answer of this VM at each URL. */
-    async hears(vmName: string): Promise<void> {
-      const start = answers.length + 1;
-      for (const url of options.urls) {
-        await waitFor(`${vmName} at ${url}`, () => answers.includes(`${url} ${vmName}`, start)).catch(
-          (cause: unknown) => {
-            throw new Error(`the last answers were: ${answers.slice(-8).join(", ")}`, { cause });
-          },
-        );
-      }
-    },
-    async [Symbol.asyncDispose](): Promise<void> {
-      child.stdin.end();
-      await ended;
-    },
-  };
 }

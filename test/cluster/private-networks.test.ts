@@ -6,10 +6,13 @@
  *   spy ──tries every address of the range──► nobody                 it is in another network with the same range
  */
 import assert from "node:assert/strict";
+import { globSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { findServing } from "#process/keeper/program-directory.ts";
+import { signalProcess } from "#process/kill-ladder.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
-import { pidsMentioning } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
 
@@ -195,10 +198,12 @@ async function restartDaemons(scene: Scene): Promise<void> {
 
 /** The worker asks for the name of web before each connection, so it goes on only when they are back. */
 async function killNetworkPrograms({ machines }: TestCluster): Promise<void> {
-  const directories = await Promise.all(machines.map(async ({ node }) => `${await node.runDirectory()}/edge`));
-  const pids = await pidsMentioning(...directories);
-  assert.ok(pids.length > 0);
-  for (const pid of pids) process.kill(pid, "SIGKILL");
+  const runDirs = await Promise.all(machines.map(({ node }) => node.runDirectory()));
+  for (const program of ["gateways/*/names", "checker"]) {
+    const serving = globSync(runDirs.map((dir) => join(dir, program))).flatMap((dir) => findServing(dir) ?? []);
+    assert.ok(serving.length > 0, program);
+    for (const { identity } of serving) signalProcess(identity, "SIGKILL");
+  }
 }
 
 async function loseQuorum(scene: Scene): Promise<void> {

@@ -4,13 +4,15 @@
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { copyFile } from "node:fs/promises";
+import { copyFile, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { buildInCache } from "#test/support/debian-tree.ts";
+import { startEdgeClient } from "#test/support/edge-client.ts";
 import { SystemdMachine } from "#test/support/systemd-machine.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { makeCertificate } from "#test/support/web-certificates.ts";
 import { buildPackage, listDependencies } from "../../scripts/package/build-package.ts";
 import { runCommand } from "../../scripts/setup/run-command.mjs";
 
@@ -25,6 +27,10 @@ const outDir = mkdtempSync(join(tmpdir(), "blixard-debs-"));
 after(() => rmSync(outDir, { recursive: true }));
 const first = await buildPackage({ outDir, compression: "zstd" });
 const upgrade = await buildPackage({ outDir, revision: 2, compression: "zstd" });
+
+const HOST = "shop.example.com";
+const authority = await makeCertificate();
+const site = { host: HOST, authorityPem: authority.pem, urls: ["https://127.0.0.1", "http://127.0.0.1:8080"] };
 
 test("lintian finds no errors and has no warnings", async () => {
   await runCommand(["lintian", "--fail-on", "error,warning", await buildPackage({ outDir: join(outDir, "release") })]);
@@ -77,10 +83,23 @@ for (const release of ["bookworm", "trixie"]) {
     });
 
     test("a guest in a private network gets its address and finds its name, under the restrictions of the units", async () => {
-      await sh("blixard network create shop --egress; blixard vm create db --image demo --network shop --wait");
+      await sh(
+        "blixard network create shop --egress; blixard vm create db --image demo --network shop --label app=db --wait",
+      );
       assert.match(await lookUpName(), /db\.shop\.internal\nAddress/);
       const warnings = await sh("journalctl --unit blixard --identifier blixard --priority warning");
       assert.doesNotMatch(warnings, /not permitted|denied|read-only/i);
+    });
+
+    test("a route with HTTPS and a published port reach a checked guest, with the HAProxy of this release", async () => {
+      const { chainPem, keyPem } = await makeCertificate({ names: [HOST], issuer: authority });
+      await writeFile(machine.path("/srv/chain.pem"), chainPem);
+      await writeFile(machine.path("/srv/key.pem"), keyPem, { mode: 0o600 });
+      await sh(`blixard service create site --network shop --select app=db --port 80 --publish 8080 --check tcp
+        blixard certificate create site --chain-file /srv/chain.pem --key-file /srv/key.pem
+        blixard route create site --host ${HOST} --service site --certificate site`);
+      await using client = startEdgeClient(machine.networkPrefix, site);
+      await client.hears("db");
     });
 
     test("the manual page, the completion and the licences are where programs look for them", async () => {
@@ -93,9 +112,11 @@ for (const release of ["bookworm", "trixie"]) {
         assert.match(copyright, new RegExp(`^(npm package|Demo image:) ${part}`, "m"));
     });
 
-    test("an upgrade restarts the node but no guest, and keeps the configuration", async () => {
+    test("an upgrade restarts the node but no guest, loses no request, and keeps the configuration", async () => {
       await sh("echo '# mine' >>/etc/blixard/blixard.toml");
       const [daemon, guardian, guests] = await Promise.all([pidOf("blixard"), pidOf("blixard-guardian"), findGuests()]);
+      await using client = startEdgeClient(machine.networkPrefix, site);
+      await client.hears("db");
       await install(upgrade);
       assert.notEqual(await pidOf("blixard"), daemon);
       // Some systems run this after each upgrade. The guardian still uses the old Node.js.
@@ -104,6 +125,16 @@ for (const release of ["bookworm", "trixie"]) {
       assert.deepEqual([await pidOf("blixard-guardian"), await findGuests()], [guardian, guests]);
       await lookUpName();
       assert.equal(await sh("tail -n 1 /etc/blixard/blixard.toml"), "# mine");
+
+      // The node takes this for an upgrade of HAProxy.
+      const proxy = await sh("pgrep --newest --full '^/usr/sbin/haproxy .*/proxy/haproxy/processes'");
+      await sh("touch /usr/sbin/haproxy");
+      await waitFor("the end of the old proxy", async () => (await machine.tryRun("ps", proxy)).exitCode !== 0);
+      await client.hears("db");
+      assert.deepEqual(
+        client.answers.filter((line) => !line.endsWith(" db")),
+        [],
+      );
     });
 
     test("a removal shuts the guests down, and even a purge keeps their disks for the next installation", async () => {

@@ -176,6 +176,11 @@ export class SystemdMachine implements AsyncDisposable {
     return result.stdout;
   }
 
+  /** Before a command, this runs a program of the host in the machine's network. */
+  get networkPrefix(): readonly string[] {
+    return ["nsenter", `--target=${this.#initPid}`, "--net", "--"];
+  }
+
   /** The arguments of `nsenter`. */
   #entering(command: readonly string[]): string[] {
     const init = this.#initPid;

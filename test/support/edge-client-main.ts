@@ -1,5 +1,5 @@
 /**
- * A steady client of routes and published ports, which runs on a machine of a test cluster. It verifies certificates, and
+ * A steady client of routes and published ports, which runs in the network of a test machine. It verifies certificates, and
  * never repeats a request. It prints one line for each answer: the URL, and the demo guest's name or the failure.
  */
 import { once } from "node:events";
