@@ -14,7 +14,7 @@ import type {
   NetworkService,
   PrivateNetwork,
 } from "#model/network/network.ts";
-import { openUserIds } from "#process/jail/user-ids.ts";
+import { checkerUsers, openUserIds } from "#process/jail/user-ids.ts";
 import type { GuestTelemetry } from "#telemetry/guest-port.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
@@ -78,9 +78,9 @@ export function createEdge(options: EdgeOptions): Edge {
   const users = openUserIds("networkPrograms", join(options.runDir, "network-users"));
   const host = { ...options, logger, metrics, tasks, users, codeVersion: options.codeVersion ?? readCodeVersion() };
   const checkerDir = join(options.runDir, "checker");
-  const links = new KeptLinks({ ...host, checkerUserId: () => host.users.userOf(checkerDir).uid });
+  const links = new KeptLinks({ ...host, checkerUserId: () => checkerUsers(users).userOf(checkerDir).uid });
   const checks = createHealthChecks({
-    ...{ ...host, dir: checkerDir, links, metrics, networks },
+    ...{ ...host, dir: checkerDir, users: checkerUsers(users), links, metrics, networks },
     guestOf: (vmId) => (running.has(vmId) && members.get(vmId)?.nodeId === nodeId ? members.get(vmId) : undefined),
     servicesOf: (networkId) => services.of(networkId).values(),
     onChecks: (vmId, results) => listeners.forEach((listener) => listener(vmId, results)),

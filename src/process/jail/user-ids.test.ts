@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync } from "node:fs";
 import { mkdtempDisposable, rename } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -47,5 +48,13 @@ describe("users of the jail", () => {
   it("are shared in a container with few IDs", () => {
     assert.equal(coversIds("         0          0 4294967295\n"), true);
     assert.equal(coversIds("0 100000 65536\n"), false);
+  });
+
+  it("differ for the checker and the proxy even there", () => {
+    const program = `import { checkerUsers, openUserIds } from "${import.meta.resolve("./user-ids.ts")}";
+      const users = openUserIds("networkPrograms", "");
+      process.stdout.write([users.userOf("proxy").uid, checkerUsers(users).userOf("checker").uid].join());`;
+    const args = ["--map-root-user", process.execPath, "--eval", program];
+    assert.equal(execFileSync("unshare", args, { encoding: "utf8" }), "65533,65518");
   });
 });

@@ -41,6 +41,7 @@ export const sharedIds: Readonly<Record<IdRange, number>> = {
   converters: 65_519,
   fixed: 65_531,
 };
+const CHECKER_ID = 65_518;
 
 const MINIMUM_SWEEP_COUNT = 256;
 /** The folder of a new owner may not exist yet, and that of an old one may be replaced at this moment. */
@@ -124,6 +125,11 @@ export function fixedUser(name: keyof typeof FIXED_USERS): JailUser {
 /** The user in another range that belongs to the same owner. */
 export function companionOf({ uid }: JailUser, range: IdRange): JailUser {
   return userIn(range, uid % RANGE_SIZE);
+}
+
+/** A firewall rule tells the checker from the proxy by its user, so it has its own even where IDs are scarce. */
+export function checkerUsers(networkPrograms: UserIds): UserIds {
+  return hasAllIds() ? networkPrograms : { userOf: () => ({ uid: CHECKER_ID, gid: CHECKER_ID }) };
 }
 
 function userIn(range: IdRange, index: number): JailUser {
