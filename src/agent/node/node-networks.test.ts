@@ -21,9 +21,9 @@ function member(id: string, fields: MessageInitShape<typeof NetworkMemberSchema>
   return { kind: "network-member", id, value: toBinary(NetworkMemberSchema, Object.assign(base, fields)) };
 }
 
-function service(spec: MessageInitShape<typeof ServiceSpecSchema>): DeliveredObject {
-  const message = create(ServiceSchema, { metadata: { id: "web" }, spec, assigned: { networkId: "shop" } });
-  return { kind: "service", id: "web", value: toBinary(ServiceSchema, message) };
+function service(spec: MessageInitShape<typeof ServiceSpecSchema>, id = "web"): DeliveredObject {
+  const message = create(ServiceSchema, { metadata: { id }, spec, assigned: { networkId: "shop" } });
+  return { kind: "service", id, value: toBinary(ServiceSchema, message) };
 }
 
 function prepare(context: TestContext) {
@@ -57,8 +57,19 @@ test("when a service changes, the plane hears of exactly the VMs that join or le
   const others = [member("db", { labels: { app: "db" } }), member("elsewhere", { networkId: "blog" })];
   await deliver(member("a"), member("b", { passingServiceIds: ["web"] }), member("c", { isReady: false }), ...others);
   assert.deepEqual(await deliver(service({ select: ["app=web"] })), { a: "web", b: "web" });
-  assert.deepEqual(await deliver(service({ select: ["app=web"], check: "tcp" })), { a: "" });
+  assert.deepEqual(await deliver(service({ select: ["app=web"], check: "tcp" })), {});
+  assert.deepEqual(await deliver(member("a", { failingServiceIds: ["web"] })), { a: "" });
   assert.deepEqual(await deliver({ ...service({}), value: undefined }), { b: "" });
+});
+
+test("a VM needs no first result for a new service if it passes the same check already", async (context) => {
+  const { deliver } = prepare(context);
+  const spec = { select: ["app=web"], check: "http:/ready" };
+  await deliver(service(spec), member("a", { passingServiceIds: ["web"] }), member("unchecked"));
+  const others = [service(spec, "renamed"), service({ ...spec, check: "http:/primary" }, "primary")];
+  assert.deepEqual(await deliver({ ...service({}), value: undefined }, ...others), { a: "renamed" });
+  assert.deepEqual(await deliver(member("a", { isReady: false })), { a: "" });
+  assert.deepEqual(await deliver(member("a")), { a: "" });
 });
 
 test("a VM that has moved stays in its service until its check fails on the new node", async (context) => {

@@ -83,13 +83,17 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
     const services = new Map([...convert(changesOf(serviceKind, changes), serviceOf), ...convert(publications, ofVm)]);
     if (changesOf(peerKind, changes).some(({ id }) => id === nodeId))
       for (const [id, publication] of objects.list(publicationKind)) services.set(id, ofVm(publication));
+    const earlier = servicesByNetwork;
     if (services.size > 0) {
       const ofVms = [...objects.list(publicationKind).values()].flatMap((publication) => ofVm(publication) ?? []);
       const all = [...objects.list(serviceKind).values().map(serviceOf), ...ofVms];
       servicesByNetwork = Map.groupBy(all, ({ networkId }) => networkId);
     }
-    const memberOf = (message: MemberMessage): NetworkMember =>
-      toMember(message, servicesByNetwork.get(message.networkId));
+    const memberOf = (message: MemberMessage): NetworkMember => {
+      const ids = servedIds.get(message.vmId)?.split(",") ?? [];
+      const served = earlier.get(message.networkId)?.filter(({ id }) => ids.includes(id));
+      return toMember(message, servicesByNetwork.get(message.networkId), served);
+    };
     const members = new Map(convert(changesOf(memberKind, changes), memberOf));
     // A changed service may have other members, although no VM has changed.
     for (const member of services.size > 0 ? objects.list(memberKind).values().map(memberOf) : []) {
@@ -157,7 +161,11 @@ function convert<T extends Message, Value>(
   return new Map(changes.map(({ id, after }) => [id, after && valueOf(after)]));
 }
 
-function toMember(message: MemberMessage, services: readonly NetworkService[] = []): NetworkMember {
+function toMember(
+  message: MemberMessage,
+  services: readonly NetworkService[] = [],
+  served: readonly NetworkService[] = [],
+): NetworkMember {
   const { vmId: id, networkId, name, labels, address } = message;
   return {
     id,
@@ -168,7 +176,7 @@ function toMember(message: MemberMessage, services: readonly NetworkService[] = 
     nodeId: message.nodeId || undefined,
     epoch: Number(message.epoch),
     nextNodeId: message.nextNodeId || undefined,
-    serviceIds: services.filter((service) => serves(service, message)).map((service) => service.id),
+    serviceIds: services.filter((service) => serves(service, message, served)).map((service) => service.id),
   };
 }
 

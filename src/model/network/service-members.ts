@@ -1,4 +1,5 @@
 /** Decides which VMs get the new connections of a service. Servers and nodes use the same rule. Pure. */
+import { hasSameContent } from "#base/same-content.ts";
 import type { Vm } from "../vm/vm.ts";
 import { GUEST_ARRIVED } from "../vm/vm-migration.ts";
 import type { NetworkMember, NetworkService } from "./network.ts";
@@ -35,15 +36,19 @@ export function healthOf({ intent, placement, status }: Vm): MemberHealth {
   };
 }
 
+/** @param served the services whose connections it has got until now. Only nodes know them */
 export function serves(
   { id, selector, check }: Pick<NetworkService, "id" | "selector" | "check">,
   member: MemberHealth & { readonly labels: Readonly<Record<string, string>> },
+  served: readonly Pick<NetworkService, "id" | "check">[] = [],
 ): boolean {
   // The VM's own ports answer while it boots. They may be the only way into a guest that never becomes ready.
   if (member.labels[PUBLISHER_LABEL] === id) return member.staysUp;
   if (!member.isReady || !selects(selector, member.labels)) return false;
   if (check === undefined || member.passingServiceIds.includes(id)) return true;
-  return member.hasMoved && !member.failingServiceIds.includes(id);
+  if (member.failingServiceIds.includes(id)) return false;
+  // Otherwise, a service that gets a check or another name would have no VM until the first results.
+  return member.hasMoved || served.some((earlier) => earlier.id === id || hasSameContent(earlier.check, check));
 }
 
 /**
