@@ -33,9 +33,16 @@ export function planHandovers(all: readonly Transition[], holdersOf: (one: Trans
     for (const user of one.displaced ?? []) tie(one, user);
   const successors = transitions.filter((one) => {
     const holders = one.untilPruning === undefined ? [] : holdersOf(one);
-    return holders.length > 0 && holders.every(({ isDeleted, step }) => isDeleted && step !== undefined);
+    return holders.length > 0 && holders.every(isPruned);
   });
-  const awaiting = reach(successors.map(pathOf), partners, users);
+  // Where VMs are replaced, the new service of a route may have none that is ready.
+  const contested = new Set(all.flatMap((one) => (one.isDeleted ? [] : holdersOf(one))));
+  const movers = all.some((one) => one.kind === "vm" && isPruned(one))
+    ? transitions
+        .filter((one) => one.kind === serviceKind.name && isPruned(one) && !contested.has(one))
+        .flatMap(({ displaced = [] }) => displaced)
+    : [];
+  const awaiting = reach([...successors, ...movers].map(pathOf), partners, users);
 
   function joinRow(row: readonly Step[]): readonly Step[] {
     const firstPaths = new Map<string, string>();
@@ -66,6 +73,10 @@ export function planHandovers(all: readonly Transition[], holdersOf: (one: Trans
       return [...earlier, ...joinRow(row)];
     },
   };
+}
+
+function isPruned({ isDeleted = false, step }: Transition): boolean {
+  return isDeleted && step !== undefined;
 }
 
 function reach(starts: readonly string[], ...links: ReadonlyMap<string, ReadonlySet<string>>[]): ReadonlySet<string> {

@@ -100,6 +100,16 @@ scenario("a route serves on while its service gets another port or name", async 
   assert.deepEqual(await apply(file("app", 80)), ["create service app", "update route shop", "delete service web"]);
 });
 
+scenario("a route stays with a pruned service until the VMs of the next one are ready", async (scene) => {
+  const { apply, call } = filesIn(scene);
+  const file = (name: string) =>
+    NETWORK + table("vm", `${name}-vm`) + service(name, { port: 80 }) + route("shop", { service: name });
+  await apply(file("blue"));
+  const { changes } = await call("apply", file("green"), { deferPruning: true });
+  assert.deepEqual(subjectsOf(changes.filter(({ done }) => done)), ["create service green", "create vm green-vm"]);
+  assert.deepEqual(await apply(file("green")), ["update route shop", "delete vm blue-vm", "delete service blue"]);
+});
+
 scenario("many handovers have no gap, and one that is too large for that still succeeds", async (scene) => {
   const { apply } = filesIn(scene);
   const file = (prefix: string, port: number) =>
