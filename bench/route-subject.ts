@@ -95,7 +95,7 @@ using alone = await startHaproxy(
     server vm ${address}:${VM_PORT}`,
 );
 const ofJail = /^ *(stats socket|uid|gid) .*| namespace host transparent/gm;
-const ofTelemetry = /^ *(log|error-log|http-request .*(sampl|trace|baggage)).*/gm;
+const ofTelemetry = /^ *(log|error-log|http-request .*(sampl|traceparent|gpc0|table projects$)).*/gm;
 using rules = await startHaproxy(
   "rules",
   (await readFile(join(scene.newest().dir, "haproxy.cfg"), "utf8"))

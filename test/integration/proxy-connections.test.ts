@@ -1,12 +1,15 @@
 /** How the real proxy treats connections: those to VMs that it uses again, and those of clients that it must refuse. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { Agent } from "node:http";
+import * as http2 from "node:http2";
 import { connect } from "node:net";
+import { text } from "node:stream/consumers";
 import { describe, test } from "node:test";
 import { MAXIMUM_SINGLE_USES } from "#network/proxy/proxy-process.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
 import { createProxyScene } from "#test/support/proxy-scene.ts";
-import { get, openHttp2, PORTS } from "#test/support/proxy-traffic.ts";
+import { get, HTTP_PORT, openHttp2, PORTS } from "#test/support/proxy-traffic.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 describe("the proxy", { skip: skipWithoutRoot() }, () => {
@@ -60,6 +63,44 @@ describe("the proxy", { skip: skipWithoutRoot() }, () => {
       await scene.apply();
       assert.equal(await get("http://web.test", { headers, agent }), name);
     }
+  });
+
+  test("keeps a stream and a WebSocket over HTTP/2 open through a new process and a new daemon", async (context) => {
+    await using scene = await createProxyScene();
+    scene.setService("web");
+    scene.setRoute("web", "web");
+    scene.setRoute("grpc", "web", { targetPort: 3004 });
+    const { address } = await scene.addVm("web", "web");
+    const echo = http2.createServer((request, response) => request.pipe(response)).listen(3004, address);
+    await scene.apply();
+    const session = http2.connect(`http://127.0.0.1:${HTTP_PORT}`);
+    context.after(() => [session.destroy(), echo.close()]);
+    await once(session, "remoteSettings");
+    const stream = session.request({
+      ":method": "POST",
+      ":authority": "grpc.test",
+      "content-type": "application/grpc",
+    });
+    const socket = session.request({
+      ":method": "CONNECT",
+      ":protocol": "websocket",
+      ":authority": "web.test",
+      "sec-websocket-version": "13",
+    });
+    stream.write("first");
+    await Promise.all([once(stream, "response"), once(socket, "response")]);
+
+    scene.setService("web", { hostPort: 9000 });
+    await scene.apply();
+    await scene.restart();
+    await scene.apply();
+
+    assert.equal(scene.proxy.processes().length, 2);
+    assert.equal(await text(stream.end(" and last")), "first and last");
+    const emptyMessage = Buffer.from([0x81, 0x80, 0, 0, 0, 0]);
+    socket.write(emptyMessage);
+    assert.match(String(await once(socket, "data")), /web$/);
+    session.destroy();
   });
 
   test("gives one address a quarter of its connections, at all published ports together", async () => {

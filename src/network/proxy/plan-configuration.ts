@@ -7,7 +7,7 @@
 import type { JailUser } from "#process/jail/user-ids.ts";
 import { RUNTIME_SOCKET_LINE } from "../haproxy/haproxy-program.ts";
 import { quote, section } from "../haproxy/quote.ts";
-import { GRPC_STATUS_LINE, planRecording, planTracing, SAMPLES_TABLE } from "./plan-telemetry.ts";
+import { GRPC_STATUS_LINE, planRecording, planTracing, SAMPLE_RATE } from "./plan-telemetry.ts";
 import type { ProxyService } from "./proxy-goal.ts";
 import {
   type BackendName,
@@ -60,6 +60,8 @@ const USE_ROUTE = [
 ];
 /** On the way to HTTP/2, HAProxy takes `Connection: upgrade` alone for a tunnel, and the request fails. */
 const NO_LONE_UPGRADE = "http-request del-header connection unless { req.fhdr(upgrade) -m found }";
+/** CGI, and many servers that follow it, take `_` for `-`. `planTracing` reads `traceparent` before it removes that. */
+const UNTRUSTED_HEADERS = "^(x[-_]forwarded.*|x[-_]real[-_]ip|forwarded|tracestate|baggage)$";
 const POOL_OPTIONS = [
   // This is the default. But HAProxy 2.6 gives 0 to a server that is added while it runs, and connects for each request.
   "pool-max-conn -1",
@@ -67,6 +69,9 @@ const POOL_OPTIONS = [
   // a request. Gunicorn does that after 2 s.
   "pool-purge-delay 100ms",
 ];
+const BY_PROJECT = "stick-table type string len 101 size 100k expire 1m store conn_cur";
+/** A browser opens six. */
+const FEW_CONNECTIONS = 8;
 
 /** What one project, and one client's address, may have open. */
 export const shareOf = ({ maxConnections }: Pick<ProxySettings, "maxConnections">): number =>
@@ -124,9 +129,9 @@ export function planHead(settings: ProcessSettings): string {
       `http-error ${answer(504, "The application did not answer within the route's timeout.")}`,
       `http-error ${answer(429, "This project has too many requests. Try again later.")} hdr retry-after 1 hdr connection close`,
     ]),
-    section("backend projects from tcp", ["stick-table type string len 101 size 100k expire 10s store conn_cur"]),
+    section("backend projects from tcp", [`${BY_PROJECT},${SAMPLE_RATE}`]),
+    section("backend tls_projects from tcp", [BY_PROJECT]),
     section("backend clients from tcp", ["stick-table type ip size 100k expire 10s store conn_cur"]),
-    section("backend samples from tcp", [SAMPLES_TABLE]),
     ...planOwnAnswers(settings),
     // A replaced process lacks the backends that are newer. It passes their requests to the process that serves.
     section(`backend ${SUCCESSOR_BACKEND} from http`, [
@@ -144,6 +149,11 @@ export function planHead(settings: ProcessSettings): string {
       ...USE_ROUTE,
     ]),
   ].join("");
+}
+
+/** Returns a value of `txn.route`. */
+export function toOwnAnswer(backend: string, id: string): string {
+  return [backend, backend, 0, id, 0].join("|");
 }
 
 function planOwnAnswers({ https }: ProxySettings): readonly string[] {
@@ -189,28 +199,32 @@ export function planHttpFrontend(
     `${bind(listener)} ssl crt-list ${CERTIFICATE_LIST} strict-sni alpn h2,http/1.1`,
     `tcp-request session set-var(sess.project) "ssl_fc_sni,lower,${AS_WILDCARD},map(${OWNERS_MAP})"`,
     `tcp-request session set-var(sess.project) ssl_fc_sni,lower,map(${OWNERS_MAP})`,
+    "tcp-request session track-sc2 var(sess.project) table tls_projects",
+    `tcp-request session reject if { sc_conn_cur(2) gt ${2 * share} }`,
+  ];
+  const plain = [
+    bind(listener),
+    // Without TLS, an idle connection belongs to no project, so all of them together get one share.
+    `http-after-response set-header connection close if { fe_conn gt ${share} } { status ge 200 }`,
   ];
   return section(`frontend ${name} from http`, [
     // A connection without a request belongs to no project, so its address has a share. Counting begins when it matters.
     `tcp-request connection track-sc1 src table clients if { fe_conn gt ${share >> 1} }`,
     `tcp-request connection reject if { sc_conn_cur(1) gt ${share} }`,
-    ...(scheme === "https" ? tls : [bind(listener)]),
+    `tcp-request connection reject if { sc_conn_cur(1) gt ${FEW_CONNECTIONS} } { fe_conn gt ${3 * share} }`,
+    ...(scheme === "https" ? tls : plain),
     // To turn an address into text is slow, so it is done once for each connection.
     "tcp-request session set-var-fmt(sess.client) %[src]",
     ...planRecording(DESCRIPTORS.records, scheme, routeField("name")),
     "http-request set-var(txn.path) path",
     `http-request set-var(txn.route) ${HOST},${key},map_beg(${ROUTES_MAP})`,
-    `http-request set-var(txn.route) "${HOST},${AS_WILDCARD},${key},map_beg(${ROUTES_MAP})" unless { var(txn.route) -m found }`,
-    // CGI, and many servers that follow it, take `_` for `-`.
-    ...["x-", "x_"].flatMap((start) =>
-      ["forwarded -m beg", "real-ip", "real_ip"].map((rest) => `http-request del-header ${start}${rest}`),
-    ),
+    `http-request set-var(txn.route) "${HOST},${AS_WILDCARD},${key},map_beg(${ROUTES_MAP},${toOwnAnswer("no_route", "-")})" unless { var(txn.route) -m found }`,
+    `http-request del-header ${quote(UNTRUSTED_HEADERS)} -m reg`,
     "http-request add-header x-forwarded-for %[var(sess.client)]",
     `http-request add-header x-forwarded-proto ${scheme}`,
-    `http-request set-header forwarded for=%[var(sess.client)];proto=${scheme}`,
+    `http-request add-header forwarded for=%[var(sess.client)];proto=${scheme}`,
     // After this upgrade, the proxy would not see the connection's further requests.
     "http-request del-header upgrade if { req.hdr(upgrade) -i -m sub h2 }",
-    "use_backend no_route unless { var(txn.route) -m found }",
     ...USE_ROUTE,
     `default_backend ${SUCCESSOR_BACKEND}`,
   ]);

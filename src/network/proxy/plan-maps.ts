@@ -5,7 +5,7 @@
  * is that of the name in the handshake. Its value is `BACKEND|BACKEND FOR GRPC|TIMEOUT|NAME|SAMPLING`.
  */
 import { hash } from "node:crypto";
-import { CHALLENGE_PATH } from "./plan-configuration.ts";
+import { CHALLENGE_PATH, toOwnAnswer } from "./plan-configuration.ts";
 import { SAMPLING_SCALE } from "./plan-telemetry.ts";
 import type { ProxyGoal, ProxyRoute } from "./proxy-goal.ts";
 import { backendNameOf, OWNERS_MAP, ROUTES_MAP } from "./proxy-names.ts";
@@ -68,8 +68,4 @@ export function listLineOf({ fileName, hosts }: ServedCertificate): string {
 function toService(route: ProxyRoute): string {
   const backends = [backendNameOf(route), backendNameOf({ ...route, protocol: "http2" })];
   return [...backends, route.timeoutMs, route.name, Math.round(route.samplingRatio * SAMPLING_SCALE)].join("|");
-}
-
-function toOwnAnswer(backend: string, id: string): string {
-  return [backend, backend, 0, id, 0].join("|");
 }

@@ -7,7 +7,8 @@ export const SAMPLING_SCALE = 1_000_000;
 /** Whatever its ratios are, a project gets no more, so that a flood costs neither the daemon nor its backend much. */
 export const samplingLimit = { requests: 2000, seconds: 10 } as const;
 
-export const SAMPLES_TABLE = `stick-table type string len 101 size 100k expire 1m store http_req_rate(${samplingLimit.seconds}s)`;
+/** The table `projects` stores it. */
+export const SAMPLE_RATE = `gpc0_rate(${samplingLimit.seconds}s)`;
 
 /** Returns lines for a frontend. @param routeName an expression */
 export function planRecording(descriptor: number, scheme: string, routeName: string): readonly string[] {
@@ -28,13 +29,14 @@ export function planRecording(descriptor: number, scheme: string, routeName: str
 export function planTracing(project: string, sampling: string): readonly string[] {
   const isDrawn = `{ rand(${SAMPLING_SCALE}),sub(txn.sampling) lt 0 }`;
   // The table has no entry for a project without recent samples.
-  const isOverLimit = `{ str(${project}),table_http_req_rate(samples) ge ${samplingLimit.requests} }`;
+  const isOverLimit = `{ str(${project}),table_gpc0_rate(projects) ge ${samplingLimit.requests} }`;
   return [
     `set-var(txn.sampling) ${sampling}`,
     `set-var-fmt(txn.sample) ${quote(SAMPLE_FORMAT)} if ${isDrawn} !${isOverLimit}`,
-    ...["traceparent", "tracestate", "baggage"].map((header) => `del-header ${header}`),
+    "del-header traceparent",
     "allow unless { var(txn.sample) -m found }",
-    `track-sc2 str(${project}) table samples`,
+    `track-sc0 str(${project}) table projects`,
+    "sc-inc-gpc0(0)",
     "add-header traceparent %[var(txn.sample),field(1,|)]",
   ].map((rule) => `http-request ${rule}`);
 }

@@ -113,7 +113,7 @@ export function createProcessCounters({ clock, metrics, tallies, processes, onOv
   /** HAProxy counts them at the frontend, even if a rule of the backend refuses. */
   function countRefusals(frontends: ReadonlyMap<string, Changes>): void {
     const crowded = metrics.bind(edgeUnroutedRequests, { "blixard.edge.unrouted.reason": "crowded" });
-    for (const changes of frontends.values()) crowded.add(changes("dcon"));
+    for (const changes of frontends.values()) crowded.add(changes("dcon") + changes("dses"));
     for (const { service, tally } of tallies.services.values()) {
       for (const listener of service.listeners) {
         refused.counterOf(tally).add(frontends.get(frontendNameOf("tcp", listener))?.("dreq") ?? 0);

@@ -39,7 +39,7 @@ groups:
             - { id: no_certificate, value: no_certificate, brief: "Its route has no certificate yet.", stability: development }
             - { id: challenge, value: challenge, brief: "It was a challenge of ACME.", stability: development }
             - { id: invalid, value: invalid, brief: "It was not valid or not complete.", stability: development }
-            - { id: crowded, value: crowded, brief: "Its connection was closed, because the client's address has too many.", stability: development }
+            - { id: crowded, value: crowded, brief: "Its connection was closed, because the client's address or the project has too many.", stability: development }
             - { id: handshake, value: handshake, brief: "The TLS handshake failed.", stability: development }
       - id: blixard.edge.drop.reason
         stability: development
