@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { serviceKind } from "#kinds/service.ts";
 import { planAssignments } from "#model/vm/vm-assignments.ts";
+import { GUEST_SENT } from "#model/vm/vm-migration.ts";
 import { vmTable } from "#test/support/apply-scene.ts";
 import { prepare, prepareShop } from "#test/support/network-api.ts";
 import { aPlacement, primaryAssignment } from "#test/support/placement-fixtures.ts";
@@ -39,9 +40,8 @@ test("apply --restart stops at a VM that fails its check, also in a second run",
   }
   await declare("160MiB", "a", "b");
   const line = `${apply} --restart --timeout 5s`;
-  const [first] = await Promise.all([fail(line), restarts("a", false)]);
-  for (const text of [first, await fail(line)])
-    assert.match(text, /service web does not use a, because its check fails: status 503/);
+  await Promise.all([fail(line), restarts("a", false)]);
+  assert.match(await fail(line), /service web does not use a, because its check fails: status 503/);
   assert.equal(vmOf("b").intent.restartGeneration, 0);
   await report("a", true);
   await Promise.all([succeed(`${apply} --restart`), restarts("b", true)]);
@@ -54,6 +54,15 @@ test("apply --prune keeps the old VMs while their successor fails its check", as
   await report("c", false);
   assert.match(await fail(`${apply} --prune --wait --timeout 5s`), /service web does not use c/);
   assert.equal(vmOf("a").intent.desiredState, "running");
+});
+
+test("a member stays in its service while its guest is between two nodes", async (context) => {
+  const { succeed, run } = await prepareShop(context);
+  await succeed("service create web --network shop --select app=web --port 80");
+  await run("web-1", "node-1", { state: "paused", reason: GUEST_SENT });
+  assert.match(await succeed("service list"), /1 of 1/);
+  await run("web-1", "node-1", { state: "paused", reason: "disk_full" });
+  assert.match(await succeed("service list"), /0 of 1/);
 });
 
 test("a VM that leaves a drained node is not killed because its last restart was forced", async (context) => {

@@ -1,7 +1,7 @@
 /** Decides which VMs get the new connections of a service. Servers and nodes use the same rule. Pure. */
 import { hasSameContent } from "#base/same-content.ts";
 import type { Vm } from "../vm/vm.ts";
-import { GUEST_ARRIVED } from "../vm/vm-migration.ts";
+import { GUEST_ARRIVED, GUEST_SENT } from "../vm/vm-migration.ts";
 import type { NetworkMember, NetworkService } from "./network.ts";
 import { selects } from "./plan-connection.ts";
 import { PUBLISHER_LABEL } from "./publication.ts";
@@ -26,7 +26,7 @@ export function healthOf({ intent, placement, status }: Vm): MemberHealth {
   const staysUp =
     !isEnding && intent.desiredState === "running" && status.observedRestartGeneration >= intent.restartGeneration;
   // Between two nodes, the guest is halted for a moment. Connections wait for it, and need not be refused.
-  const isMoving = status.state === "migrating";
+  const isMoving = status.state === "migrating" || status.reason === GUEST_SENT;
   return {
     isReady: staysUp && placement?.nodeId !== undefined && (status.state === "running" || isMoving),
     staysUp,
