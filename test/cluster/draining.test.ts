@@ -156,10 +156,5 @@ test("a member stops when its requests have ended on every node, or when its dra
     await waitFor("both members", async () => (await blixard("service list")).includes("2 of 2"));
     await step("apply --restart loses no request", () => losesNothing(apply("104MiB", "--restart")));
     await blixard(`node uncordon ${entrance.id}`);
-    // Without KVM, both guests may be halted for longer than a new request waits.
-    await step("a request outlasts the drain of its node", async () => {
-      const { answer } = await begin(ROUTE_PORT, 30);
-      await blixard(`node drain ${home.id} --wait`);
-      assert.equal(await answer, WHOLE_ANSWER);
-    });
+    await step("node drain loses no request", () => losesNothing(blixard(`node drain ${home.id} --wait`)));
   }));

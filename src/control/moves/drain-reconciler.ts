@@ -1,5 +1,6 @@
 /** Moves VMs away from drained nodes, and deletes the records of removed nodes without VMs. */
 import { vmPlace } from "#gen/telemetry/spans.ts";
+import { serviceKind } from "#kinds/service.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import { beginMigration } from "#model/vm/vm-migration.ts";
@@ -28,6 +29,7 @@ export function createDrainReconciler(options: ReconcilerOptions & { readonly no
   let isWaiting = false;
   return {
     name: "drain",
+    kinds: [serviceKind.name],
     lookAgainAfterMs: () => (isWaiting ? RETRY_PERIOD_MS : undefined),
     async reconcile(pass) {
       const { term, view } = pass;

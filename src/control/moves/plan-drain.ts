@@ -6,9 +6,13 @@
  * must stay, or that fit on no other node, are not touched. Neither are paused and suspended VMs: they would lose the
  * memory that their user wants to keep. A suspended VM counts as such until its guest runs again, or its user restarts it.
  * A VM whose move a user has cancelled stays until the drain is requested again.
+ *
+ * Even a guest that moves is halted for a moment. So the members of a service leave one by one, and the others answer.
  */
 import { BlixardError } from "#base/errors.ts";
 import { backoffMs } from "#base/waiting.ts";
+import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { selects } from "#model/network/plan-connection.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import type { VmMigration, VmPlacement } from "#model/vm/vm-placement.ts";
 import { effectiveSpecOf, findVolumeReport, isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
@@ -61,12 +65,34 @@ function drainedNodeIds(view: StoreView): readonly string[] {
 }
 
 function planNode(view: StoreView, nodeId: string, limits: DrainLimits): readonly Departure[] {
-  const free = MAXIMUM_LEAVING_VMS - countLeaving(view, nodeId);
+  const leaving = leavingVmIds(view, nodeId);
+  const free = MAXIMUM_LEAVING_VMS - leaving.length;
   if (free <= 0) return [];
-  return placeElsewhere(view, nodeId, limits.maximumVmsPerNode)
-    .filter((decision) => decision.nodeId !== undefined)
-    .flatMap((decision) => planDeparture(view, nodeId, decision, limits))
-    .take(free)
+  const busyServiceIds = new Set(leaving.flatMap((vmId) => serviceIdsOf(view, vmId)));
+  const departures: Departure[] = [];
+  for (const decision of placeElsewhere(view, nodeId, limits.maximumVmsPerNode)) {
+    if (decision.nodeId === undefined) continue;
+    const serviceIds = serviceIdsOf(view, decision.vmId);
+    if (serviceIds.some((id) => busyServiceIds.has(id))) continue;
+    const departure = planDeparture(view, nodeId, decision, limits);
+    if (departure === undefined) continue;
+    for (const id of serviceIds) busyServiceIds.add(id);
+    departures.push(departure);
+    if (departures.length === free) break;
+  }
+  return departures;
+}
+
+/** Returns the services that select the VM, if it should run. */
+function serviceIdsOf(view: StoreView, vmId: string): readonly string[] {
+  const intent = view.intents.get(vmId)?.value;
+  if (intent?.networkAddress === undefined || intent.desiredState !== "running") return [];
+  const { project, networkAddress, spec } = intent;
+  return view
+    .objects(serviceKind, { project })
+    .map(serviceOf)
+    .filter(({ networkId, selector }) => networkId === networkAddress.networkId && selects(selector, spec.labels))
+    .map(({ id }) => id)
     .toArray();
 }
 
@@ -75,22 +101,22 @@ function planDeparture(
   nodeId: string,
   { vmId, nodeId: toNodeId }: PlacementDecision,
   limits: DrainLimits,
-): readonly Departure[] {
+): Departure | undefined {
   const vm = view.vm(vmId);
-  if (vm?.placement === undefined) return [];
+  if (vm?.placement === undefined) return undefined;
   if (mayMigrate(view, nodeId, vm)) {
     const failed = lastFailure(view, nodeId, vmId);
-    if (vm.status.state !== "running" || isChangingDisks(vm) || isTooEarly(failed, limits.timeMs)) return [];
+    if (vm.status.state !== "running" || isChangingDisks(vm) || isTooEarly(failed, limits.timeMs)) return undefined;
     // The scheduler's choice considers the other VMs that leave, but not whether the guest can continue there.
     const choices = [...(failed === undefined ? [] : [{ exceptNodeId: failed.toNodeId }]), { toNodeId }, {}];
     for (const choice of choices) {
       const planned = tryMigration(view, vm, { ...limits, ...choice });
       if (planned instanceof BlixardError) continue;
       const migration = { ...planned.migration, earlierFailures: countFailures(failed) };
-      return [{ kind: "migration", planned: { ...planned, migration } }];
+      return { kind: "migration", planned: { ...planned, migration } };
     }
   }
-  return effectiveSpecOf(vm).onNodeLoss === "restart" ? [{ kind: "eviction", placement: vm.placement }] : [];
+  return effectiveSpecOf(vm).onNodeLoss === "restart" ? { kind: "eviction", placement: vm.placement } : undefined;
 }
 
 /** A drain waits for this, unless it has failed. A detach can wait for the drain itself, so other volumes do not count. */
@@ -231,7 +257,7 @@ function mayLeave(view: StoreView, nodeId: string, { id, desiredState }: VmInten
 }
 
 /** Moving, told to leave, or starting on another node. */
-function countLeaving(view: StoreView, nodeId: string): number {
+function leavingVmIds(view: StoreView, nodeId: string): readonly string[] {
   const isDeleted = (vmId: string): boolean => view.intents.get(vmId)?.value.desiredState === "deleted";
   const isLeaving = (vmId: string): boolean =>
     view.assignment(nodeId, vmId)?.value.role === "former" ||
@@ -242,7 +268,9 @@ function countLeaving(view: StoreView, nodeId: string): number {
       placement?.nodeId !== nodeId && placement?.move?.fromNodeId === nodeId && placement.move.reason === "drained"
     );
   };
-  const count = (vmIds: ReadonlySet<string>, counts: (vmId: string) => boolean): number =>
-    vmIds.values().reduce((sum, vmId) => sum + (counts(vmId) && !isDeleted(vmId) ? 1 : 0), 0);
-  return count(view.vmIdsOnNode(nodeId), isLeaving) + count(view.startingVmIds, isArriving);
+  const vmIds = [
+    ...view.vmIdsOnNode(nodeId).values().filter(isLeaving),
+    ...view.startingVmIds.values().filter(isArriving),
+  ];
+  return vmIds.filter((vmId) => !isDeleted(vmId));
 }

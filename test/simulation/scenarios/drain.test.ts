@@ -1,7 +1,9 @@
 /** A drain moves what it can, and the cluster says when the machine can be switched off. */
 import assert from "node:assert/strict";
+import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
 import type { SwitchOff } from "#gen/api/blixard/v1/node_pb.ts";
-import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
+import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
+import { NodeLossPolicy, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
@@ -52,6 +54,34 @@ scenario("a machine can be switched off when its guest runs elsewhere, and none 
   await scene.pass(30_000);
   await assertRunsElsewhere(scene, home);
 });
+
+scenario(
+  "the members of a service leave one by one, and other VMs do not wait for them",
+  { nodes: 2 },
+  async (scene) => {
+    await scene.client(NetworkService).createNetwork({ name: "shop" });
+    const spec = { network: "shop", select: ["app=web"], ports: ["80"] };
+    await scene.client(ServiceService).createService({ name: "web", spec });
+    const home = await createDb(scene);
+    const other = { node: scene.otherThan(home).id };
+    await scene.nodes.cordonNode(other);
+    const network = { kind: { case: "private", value: { network: "shop" } } } as const;
+    for (const name of ["web-1", "web-2"])
+      await scene.createVm(name, { ...WITH_DISK, network, labels: { app: "web" } });
+    await scene.createVm("worker", { network });
+    await scene.nodes.uncordonNode(other);
+    await scene.nodes.drainNode({ node: home.id });
+    const together = new Set<string>();
+    await scene.until("an empty node", async () => {
+      const { vms } = await scene.vms.listVms({});
+      together.add(vms.flatMap(({ name, status }) => (status?.state === VmState.MIGRATING ? name : [])).join());
+      return vms.every(({ status }) => status?.nodeId === other.node);
+    });
+    const seen = [...together].join("\n");
+    assert.match(seen, /web-1,worker/);
+    assert.doesNotMatch(seen, /web-1,web-2/);
+  },
+);
 
 scenario("a drain tries again after a failed migration, on another node, and says so", { nodes: 4 }, async (scene) => {
   const home = await createDb(scene, WITH_DISK);
