@@ -65,6 +65,29 @@ test("a member stays in its service while its guest is between two nodes", async
   assert.match(await succeed("service list"), /0 of 1/);
 });
 
+test("apply --prune keeps a service until the new VMs of the next one pass their checks", async (context) => {
+  const { api, succeed, fail, vmOf, run } = await prepare(context);
+  const path = join(api.directory, "shop.toml");
+  function declare(name: string): Promise<void> {
+    const service = `[[service]]\nname = "${name}"\nnetwork = "shop"\nselect = "app=${name}"\nport = 80\ncheck = "tcp"\n`;
+    return writeFile(
+      path,
+      service + vmTable(`${name}-vm`, 'image = "demo"', 'network = "shop"', `labels = { app = "${name}" }`),
+    );
+  }
+  await succeed("network create shop");
+  await declare("blue");
+  await succeed(`apply -f ${path}`);
+  const serviceId = api.cache.snapshot().object(serviceKind, "default", "blue")?.metadata.id ?? assert.fail();
+  const checks = [{ serviceId, serviceName: "blue", isPassing: true, message: "", timeMs: 1 }];
+  await run("blue-vm", "node-1", { observedGeneration: 1, checks });
+  await declare("green");
+  await succeed(`apply -f ${path}`);
+  await run("green-vm", "node-1", { observedGeneration: 1 });
+  assert.match(await fail(`apply -f ${path} --prune --wait --timeout 5s`), /service green does not use green-vm/);
+  assert.equal(vmOf("blue-vm").intent.desiredState, "running");
+});
+
 test("a VM that leaves a drained node is not killed because its last restart was forced", async (context) => {
   const { succeed, vmOf } = await prepareShop(context);
   async function isKilledAfter(verb: string) {

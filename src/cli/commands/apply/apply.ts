@@ -25,7 +25,7 @@ import { defineCommand, flag } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
 import { startLimit, type TimeLimit, VM_TIMEOUT_MS, waitFor, waitForAnswer, waitOptions } from "../../wait.ts";
-import { awaitOtherMembers } from "./await-checks.ts";
+import { awaitOtherMembers, awaitOtherServices } from "./await-checks.ts";
 import {
   changeLines,
   neededOptionLines,
@@ -102,8 +102,10 @@ export const apply = defineCommand({
     if (wait && (wasUnsettled || plan.missingCopies.length > 0)) await run.awaitCopies(header);
     const pruning = { ...header, deferPruning: false };
     if (header.deferPruning && isUnfinished(plan)) {
-      const pruned = plan.changes.filter(({ kind, action, done }) => kind === "vm" && action === "delete" && !done);
-      await awaitOtherMembers(context, pruned, [], timeout);
+      const pruned = (wanted: string) =>
+        plan.changes.filter(({ kind, action, done }) => kind === wanted && action === "delete" && !done);
+      await awaitOtherMembers(context, pruned("vm"), [], timeout);
+      await awaitOtherServices(context, pruned("service"), timeout);
       plan = await run.apply(pruning);
     }
     if (header.prune && (wait || isUnfinished(plan))) {

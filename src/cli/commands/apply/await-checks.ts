@@ -1,5 +1,5 @@
 /** A guest is often ready before its application passes the check of its service. Until then, it replaces no other VM. */
-import { type ServiceMember, ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
+import { type Service, type ServiceMember, ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { isProblemOfCheck } from "#model/network/service-members.ts";
 import { pagesOf } from "../../client/node-connection.ts";
@@ -8,7 +8,7 @@ import { startLimit, waitFor } from "../../wait.ts";
 
 const INTERVAL_MS = 250;
 
-type NamedVm = Pick<Vm, "name" | "project">;
+type Named = Pick<Vm, "name" | "project">;
 
 /** Waits until the VM passes the checks of all its services. @throws as `waitFor` */
 export async function awaitChecks(context: CommandContext, vm: Vm, timeoutMs: number): Promise<void> {
@@ -28,12 +28,12 @@ export async function awaitChecks(context: CommandContext, vm: Vm, timeoutMs: nu
  */
 export async function awaitOtherMembers(
   context: CommandContext,
-  next: readonly NamedVm[],
-  later: readonly NamedVm[],
+  next: readonly Named[],
+  later: readonly Named[],
   timeoutMs: number,
 ): Promise<void> {
   for (const project of new Set(next.map((vm) => vm.project))) {
-    const namesOf = (vms: readonly NamedVm[]) =>
+    const namesOf = (vms: readonly Named[]) =>
       new Set(vms.filter((vm) => vm.project === project).map(({ name }) => name));
     const [stopping, ignored] = [namesOf(next), namesOf([...next, ...later])];
     const [name = ""] = stopping;
@@ -44,12 +44,29 @@ export async function awaitOtherMembers(
   }
 }
 
+/** The clients of a pruned service may go to any other of its network, so each must have a VM that passes its check. */
+export async function awaitOtherServices(
+  context: CommandContext,
+  pruned: readonly Named[],
+  timeoutMs: number,
+): Promise<void> {
+  for (const leaving of pruned) {
+    await awaitMembers(context, leaving, "free to go", timeoutMs, (members, { metadata, spec, status }, all) => {
+      const old = all.find((each) => each.metadata?.name === leaving.name);
+      // Without a result, its guests may be simulated.
+      const isServing = old?.status?.members.some(({ check }) => check?.passing) === true;
+      const stays = !pruned.some(({ name, project }) => name === metadata?.name && project === leaving.project);
+      return isServing && stays && spec?.network === old.spec?.network && status?.servingCount === 0 ? members : [];
+    });
+  }
+}
+
 async function awaitMembers(
   context: CommandContext,
-  { name, project }: NamedVm,
+  { name, project }: Named,
   goal: string,
   timeoutMs: number,
-  select: (members: readonly ServiceMember[]) => readonly ServiceMember[],
+  select: (members: readonly ServiceMember[], service: Service, all: readonly Service[]) => readonly ServiceMember[],
 ): Promise<void> {
   const services = context.node.client(ServiceService);
   await waitFor(context, startLimit(timeoutMs), {
@@ -62,8 +79,9 @@ async function awaitMembers(
       yield pages.flatMap((page) => page.items);
     },
     judge(all) {
-      for (const { metadata, status } of all) {
-        const member = status && select(status.members).find(({ problem }) => isProblemOfCheck(problem));
+      for (const service of all) {
+        const { metadata, status } = service;
+        const member = status && select(status.members, service, all).find(({ problem }) => isProblemOfCheck(problem));
         if (member === undefined) continue;
         const reason = `service ${metadata?.name} does not use ${member.vmName}, because ${member.problem}`;
         const hint = `See \`blixard vm logs ${member.vmName}\`. Correct the file or go back to its last version, and apply it again.`;
