@@ -7,6 +7,8 @@ import { waitFor } from "#test/support/wait-for.ts";
 
 /** Scope of what programs in guests send. Nodes only forward it, so the registry does not describe it. */
 export const APPLICATION_SCOPE = "application";
+/** The demo image's web page has the second. */
+const GUEST_SCOPES = new Set([APPLICATION_SCOPE, "index.cgi"]);
 
 /** Each export contains all metrics of a node. With a shorter interval, a busy machine does little but decode them. */
 export const EXPORT_INTERVAL_MS = 5_000;
@@ -82,7 +84,7 @@ export class SignalWatch implements AsyncDisposable {
       const { spans, points, logs } = receiver;
       if (spans.length + points.length + logs.length === checked.spans + checked.points + checked.logs) continue;
       this.check({
-        spans: spans.slice(checked.spans).filter(({ scopeName }) => scopeName !== APPLICATION_SCOPE),
+        spans: spans.slice(checked.spans).filter(({ scopeName }) => !GUEST_SCOPES.has(scopeName)),
         points: points.slice(checked.points),
         logs: logs.slice(checked.logs),
       });
