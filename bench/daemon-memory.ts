@@ -2,7 +2,6 @@
  * Resident memory of a small node's daemon, over that of a Node.js process that does nothing. The node is a server with
  * the default telemetry. It imports the demo image and a compressed disk, runs a VM with QEMU, and answers commands.
  */
-import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { mkdtempDisposable, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -10,7 +9,7 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
 import { TestNode } from "#test/support/test-node.ts";
-import { readRssBytes } from "./process-usage.ts";
+import { measureIdleNodeMib, readRssBytes } from "./process-usage.ts";
 import { type BenchmarkRow, once } from "./report.ts";
 
 const CALLS = 60;
@@ -19,14 +18,14 @@ const DISK_MIB = 256;
 const REST_MS = 90_000;
 
 export async function benchDaemonMemory(): Promise<BenchmarkRow[]> {
-  using idle = spawn(process.execPath, ["-e", "process.stdin.resume()"]);
+  const idleMib = await measureIdleNodeMib();
   await using node = await TestNode.start();
-  const rows: BenchmarkRow[] = [];
+  const rows: BenchmarkRow[] = [once("idle Node.js", "MiB", idleMib)];
   async function call(): Promise<void> {
     for (let done = 0; done < CALLS; done++) await node.json(["vm", "list"]);
   }
   async function measure(what: string): Promise<void> {
-    const ratio = (await readRssBytes(node.daemonPid)) / (await readRssBytes(idle.pid ?? 0));
+    const ratio = (await readRssBytes(node.daemonPid)) / 2 ** 20 / idleMib;
     rows.push(once(`memory of the daemon over idle Node.js, ${what}`, "×", ratio, { atMost: 3.5 }));
   }
   await call();

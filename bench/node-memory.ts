@@ -5,14 +5,13 @@
  * The PSS divides a shared page among its users. So it needs a machine on which no other node starts or ends. The
  * benchmark itself shares the pages of Node.js's program, which makes the figure smaller.
  */
-import { spawn } from "node:child_process";
 import { readdir, readlink } from "node:fs/promises";
 import { setTimeout as pause } from "node:timers/promises";
 import { readOrEmpty } from "#process/read-file.ts";
 import { type ClusterMachine, TestCluster } from "#test/cluster/support/test-cluster.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { readRssBytes } from "./process-usage.ts";
+import { measureIdleNodeMib } from "./process-usage.ts";
 import { type BenchmarkRow, once } from "./report.ts";
 
 /** A node with two cores takes eight VMs. */
@@ -35,7 +34,9 @@ export async function benchNodeMemory(): Promise<BenchmarkRow[]> {
     ...byProgram("one network", first),
     ...byProgram(`${FURTHER_NETWORKS + 1} networks`, last),
     once("a node with one network", "MiB", sumMib(first)),
-    once("a node with one network, over idle Node.js", "×", sumMib(first) / (await measureIdleMib()), { atMost: 4 }),
+    once("a node with one network, over idle Node.js", "×", sumMib(first) / (await measureIdleNodeMib()), {
+      atMost: 4,
+    }),
     once("each further network", "MiB", eachMib, { atMost: NETWORK_BUDGET_MIB }),
   ];
 }
@@ -85,10 +86,4 @@ async function listWithDescendants(pid: number): Promise<number[]> {
   const lists = await Promise.all(threads.map((thread) => readOrEmpty(`/proc/${pid}/task/${thread}/children`)));
   const children = lists.flatMap((list) => list.match(/\d+/g) ?? []).map(Number);
   return [pid, ...(await Promise.all(children.map(listWithDescendants))).flat()];
-}
-
-async function measureIdleMib(): Promise<number> {
-  using idle = spawn(process.execPath, ["-e", "process.stdin.resume(); fs.writeSync(1, 'ready')"]);
-  await new Promise((resolve) => idle.stdout.once("data", resolve));
-  return (await readRssBytes(idle.pid ?? 0)) / 2 ** 20;
 }
