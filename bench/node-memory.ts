@@ -3,7 +3,7 @@
  * Each of its networks has egress, one VM and a published service. Needs root.
  *
  * The PSS divides a shared page among its users. So it needs a machine on which no other node starts or ends. The
- * benchmark itself shares the pages of Node.js's program, which makes the figure smaller.
+ * benchmark itself would take a share of Node.js's program, so those pages count whole, for the daemon.
  */
 import { readdir, readlink } from "node:fs/promises";
 import { setTimeout as pause } from "node:timers/promises";
@@ -73,10 +73,12 @@ async function measureAtRest(machine: ClusterMachine): Promise<Usage[]> {
   const guests = await machine.hypervisorPids();
   const pids = (await listWithDescendants(machine.node.daemonPid)).filter((pid) => !guests.includes(pid));
   return Promise.all(
-    pids.map(async (pid) => ({
-      name: (await readlink(`/proc/${pid}/exe`).catch(() => "ended")).replace(/.*\//, ""),
-      pssMib: Number(/^Pss:\s*(\d+)/m.exec(await readOrEmpty(`/proc/${pid}/smaps_rollup`))?.[1] ?? 0) / 1024,
-    })),
+    pids.map(async (pid) => {
+      const name = (await readlink(`/proc/${pid}/exe`).catch(() => "ended")).replace(/.*\//, "");
+      const field = pid === machine.node.daemonPid ? "Rss" : name === "node" ? "Anonymous" : "Pss";
+      const sizeKib = new RegExp(`^${field}: *(\\d+)`, "m").exec(await readOrEmpty(`/proc/${pid}/smaps_rollup`))?.[1];
+      return { name, pssMib: Number(sizeKib ?? 0) / 1024 };
+    }),
   );
 }
 
