@@ -41,6 +41,11 @@ test("a hypervisor cannot write more than its limit, and its guest can be saved 
   await waitFor("the end of the attempt", async () =>
     /failed|cancelled/.test(`${await statusOf(execute, "query-migrate")}`),
   );
+  // If the stream broke in its last phase, QEMU takes the guest for sent. `GuestPause.halt` does the same then.
+  if ((await settleRunState(options)) === "sent") {
+    await execute("cont");
+    await execute("stop");
+  }
   const whole = join(directory, "whole");
   await saveState({ ...options, path: whole, maximumBytes: 2 ** 30 });
   // QEMU's stream ends with a description of the devices in JSON.
