@@ -61,6 +61,7 @@ export function listedVmToMessage(vm: Vm): VmMessage {
     status: status.state === "lost" ? { ...shown, stateTime: undefined } : shown,
     origin: intent.origin && trace.toWire(intent.origin),
     operations: intent.operations.map(operationToMessage),
+    owner: intent.owner,
     lastMove: move && moveToMessage(move),
     imageDiskBytes: BigInt(intent.imageDiskBytes),
     migration: migration && migrationToMessage(migration),

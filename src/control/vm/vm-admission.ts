@@ -32,7 +32,7 @@ import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-
 import { checkUserData } from "./user-data.ts";
 
 export interface CreateVmInput
-  extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "secretReferences" | "restoreJobId"> {
+  extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "secretReferences" | "restoreJobId" | "owner"> {
   readonly name: string;
   readonly stopped?: boolean | undefined;
 }
@@ -96,7 +96,7 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
   checkUserData(spec.userData);
   requireHostAccess({ principal: input.principal, view: cache.snapshot() }, spec);
   const desiredState = input.stopped === true ? "stopped" : "running";
-  const { appliedFrom, secretReferences, restoreJobId, reservedAddresses } = input;
+  const { appliedFrom, secretReferences, restoreJobId, owner, reservedAddresses } = input;
   return admit(options, input, signal, {
     action: "create VM",
     content: contentOfCreate(input),
@@ -110,7 +110,16 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
       "blixard.image.name": spec.image,
     }),
     async write(operation, span) {
-      const vm = { ...operation, name, spec, desiredState, appliedFrom, secretReferences, restoreJobId } as const;
+      const vm = {
+        ...operation,
+        name,
+        spec,
+        desiredState,
+        appliedFrom,
+        secretReferences,
+        restoreJobId,
+        owner,
+      } as const;
       const check = (): void => refuseIdWithBackups(cache.snapshot(), operation);
       try {
         return describe(span, await vms.create(vm, { signal, knownImage: image, admit: check, reservedAddresses }));

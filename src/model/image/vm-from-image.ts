@@ -30,7 +30,7 @@ export interface NewVmSpecInput {
   readonly template?: string | undefined;
 }
 
-export interface NewVm extends Pick<VmIntent, "appliedFrom" | "secretReferences" | "restoreJobId"> {
+export interface NewVm extends Pick<VmIntent, "appliedFrom" | "secretReferences" | "restoreJobId" | "owner"> {
   readonly project: string;
   readonly name: string;
   readonly spec: VmSpecValues;
@@ -111,6 +111,7 @@ export function newIntent(id: string, request: NewVm, image: ImageManifest | und
     ...(request.appliedFrom && { appliedFrom: request.appliedFrom }),
     ...(request.secretReferences && { secretReferences: request.secretReferences }),
     ...(request.restoreJobId && { restoreJobId: request.restoreJobId }),
+    ...(request.owner && { owner: request.owner }),
   };
 }
 

@@ -138,6 +138,7 @@ export function planRequest(vm: Pick<Vm, "intent" | "placement">, cause: TraceCo
     vmId: intent.id,
     project: intent.project,
     vmName: intent.name,
+    ...(intent.owner && { owner: intent.owner }),
     spec: effectiveSpecOf(vm),
     desiredState: intent.desiredState,
     generation: intent.generation,

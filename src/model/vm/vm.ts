@@ -80,6 +80,16 @@ export interface VmSettings {
   readonly rootResetTimeMs?: number | undefined;
 }
 
+/** The leader has created a VM for this object, and deletes it when the object no longer needs it. */
+export interface VmOwner {
+  /** The name of a kind: `group` or `job`. */
+  readonly kind: string;
+  readonly id: string;
+  readonly name: string;
+  /** The version of the group, or the number of the job's run. */
+  readonly version: number;
+}
+
 /** vms/<id>. */
 export interface VmIntent extends VmSettings {
   readonly id: string;
@@ -124,6 +134,7 @@ export interface VmIntent extends VmSettings {
    * that tests a backup keeps this. The leader deletes every VM whose job has ended.
    */
   readonly restoreJobId?: string | undefined;
+  readonly owner?: VmOwner | undefined;
 }
 export const MAXIMUM_OPERATIONS = 16;
 
@@ -164,6 +175,7 @@ export interface VmRequest {
   readonly vmId: string;
   readonly project: string;
   readonly vmName: string;
+  readonly owner?: VmOwner | undefined;
   readonly spec: VmSpec;
   readonly desiredState: DesiredVmState;
   readonly generation: number;
