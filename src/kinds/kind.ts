@@ -115,6 +115,8 @@ export interface KindView {
   /** The cluster does not choose these addresses, because the same apply fixes them: see `reservationOf`. */
   readonly reservedAddresses?: ReadonlySet<string> | undefined;
   vm(vmId: string): Vm | undefined;
+  /** Returns the VMs of a group or a job, also those that are being deleted. */
+  vmsOwnedBy(ownerId: string): readonly Vm[];
   /** Returns the usage that counts towards the quotas of the project. */
   usageOf(project: string): Usage;
   holdingOf(project: string, holding: keyof Holdings): number;

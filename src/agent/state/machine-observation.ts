@@ -198,7 +198,8 @@ export function stopBegan(
 
 /** The node ended the machine on purpose. */
 export function machineStopped(observed: VmObservation, exit: VmExit): VmObservation {
-  return { ...observed, machine: undefined, rest: undefined, lastExit: exit, retryAtMs: undefined, failedSteps: 0 };
+  const lastExit = { ...exit, requested: true };
+  return { ...observed, machine: undefined, rest: undefined, lastExit, retryAtMs: undefined, failedSteps: 0 };
 }
 
 /** @param whyNoCpuLimit undefined: all limits apply */

@@ -37,6 +37,18 @@ export function refuseWhileRestored(verb: string, { name, restoreJobId }: VmInte
   });
 }
 
+/** Refuses what the VM's owner would undo at once. @throws BlixardError VM_STATE_CONFLICT */
+export function refuseIfOwned(kind: ChangeKind | "update", { name, owner }: VmIntent): void {
+  const stopsMember = owner?.kind === "group" && (kind === "stop" || kind === "suspend");
+  if (owner === undefined || (kind !== "update" && !stopsMember)) return;
+  throw new BlixardError("VM_STATE_CONFLICT", `cannot ${kind} VM ${name}: it belongs to ${owner.kind} ${owner.name}`, {
+    field: "vm",
+    hint: stopsMember
+      ? `To run fewer members, use \`blixard group scale ${owner.name} COUNT\`. To replace this one, use \`blixard vm delete ${name}\`.`
+      : `Change its settings with \`blixard ${owner.kind} update ${owner.name}\`.`,
+  });
+}
+
 /** A saved or moved guest must find the disks that it had. @throws BlixardError VM_STATE_CONFLICT */
 export function requireSettledVolumes(verb: string, vm: Vm): void {
   if (areVolumesSettled(vm)) return;

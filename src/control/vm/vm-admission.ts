@@ -27,7 +27,13 @@ import { type Answered, operationIdReused } from "#store/writes/operations.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import { requireSamePolicies } from "./keep-policies.ts";
 import type { Request } from "../request.ts";
-import { type ChangeKind, checkOperation, refuseWhileRestored, stateConflict } from "./operation-legality.ts";
+import {
+  type ChangeKind,
+  checkOperation,
+  refuseIfOwned,
+  refuseWhileRestored,
+  stateConflict,
+} from "./operation-legality.ts";
 import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
 
@@ -71,6 +77,8 @@ export interface VmAdmission {
 export interface VmAdmissionOptions extends AdmissionOptions {
   readonly vms: VmRepository;
   readonly images: Pick<ImageRepository, "get">;
+  /** Its requests come from the groups or jobs that own the VMs. Default false. */
+  readonly isForOwner?: boolean;
 }
 
 export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
@@ -142,6 +150,7 @@ async function changeVm(
     const vm = viewOf(cache.snapshot(), current);
     if (input.onlyIf?.(current) === false)
       throw new BlixardError("VM_STATE_CONFLICT", `VM ${current.name} has changed`);
+    if (options.isForOwner !== true) refuseIfOwned(kind, current);
     checkOperation(kind, vm, input.fromDisk);
     if (kind === "suspend" && !isSuspended(vm)) {
       const request = { project: current.project, title: `the memory of VM ${current.name}` };
@@ -176,6 +185,7 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
     cache.snapshot().images.get(name) ?? (found && name === qualifiedName(found.value) ? found : undefined);
   const plan = (current: VmIntent) => {
     refuseWhileRestored("update", current);
+    if (options.isForOwner !== true) refuseIfOwned("update", current);
     const name = named ?? wantedSettings(current).spec.image;
     // A VM stays with a shared image, also if its project has since got one with the same name.
     const used = [wantedSettings(current), current].find((settings) => settings.spec.image === name);

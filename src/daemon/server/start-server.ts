@@ -9,6 +9,7 @@ import type { Issuer } from "#certificate/issuer.ts";
 import { createPlacementRequests } from "#control/moves/placement-requests.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
+import { createOwnerReconciler } from "#control/owner/owner-reconciler.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
 import type { Reconciler } from "#control/loop/reconciler.ts";
@@ -293,6 +294,7 @@ function startControl(
       ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms }),
       ...others,
       createLifetimeReconciler({ admission, clock, logger: telemetry.logger }),
+      createOwnerReconciler(admission),
       ...(own === undefined
         ? []
         : [createVotersReconciler({ ...own, servers: createServerRepository(store), clock, telemetry })]),

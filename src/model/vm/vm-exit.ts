@@ -41,6 +41,8 @@ export interface VmExit {
   readonly timeMs: number;
   /** Description of the exit, followed by the end of the hypervisor's stderr. At most 4 KiB. */
   readonly detail: string;
+  /** The node has ended the guest on request, for example for a restart or a drain. */
+  readonly requested?: boolean | undefined;
 }
 
 /** Maximum number of characters in `VmExit.detail`. */
@@ -121,4 +123,22 @@ export function isCleanExit({ cause }: Pick<VmExit, "cause">): boolean {
 /** An operator shut the guest down together with its host or its guardian. Nothing has failed. */
 export function isPlannedExit({ cause }: Pick<VmExit, "cause">): boolean {
   return cause === "host_shutdown" || cause === "guardian_stopped";
+}
+
+/** These say nothing against a guest's image or settings. A start that fails for a lasting reason misses a deadline. */
+const blamelessCauses: ReadonlySet<VmExitCause> = new Set([
+  "reboot",
+  "killed",
+  "host_out_of_memory",
+  "guardian_lost",
+  "guardian_stopped",
+  "host_shutdown",
+  "host_rebooted",
+  "fenced",
+  "start_failed",
+]);
+
+/** A clean exit counts too, because a guest that should serve must not end. */
+export function isFaultOfGuest({ cause, requested }: VmExit): boolean {
+  return requested !== true && !blamelessCauses.has(cause);
 }

@@ -58,6 +58,8 @@ export interface StoreView extends KindView {
   readonly trashedVms: ReadonlyMap<string, Versioned<VmIntent>>;
   /** IDs of VMs with a lifetime. */
   readonly expiringVmIds: ReadonlySet<string>;
+  /** IDs of the groups and jobs that have VMs. They may be deleted. */
+  ownerIds(): Iterable<string>;
   /** VMs without a node, oldest first. */
   readonly unplacedVms: SortedItems<VmIntent>;
   /** Placed VMs by their labels. */

@@ -26,6 +26,7 @@ export function createVmIndex() {
   const expiring = new Set<string>();
   const joined = new Map<string, Vm>();
   const names = createNameIndex(joined);
+  const owners = createOwnerIndex(joined);
   const places = createPlaceIndex();
   const totals = createTotals();
   const neighbours = createNeighbourIndex();
@@ -42,7 +43,10 @@ export function createVmIndex() {
       places.add(after);
     }
     // Most changes only concern the state.
-    if (before?.intent !== after?.intent) names.replace(before?.intent, after?.intent);
+    if (before?.intent !== after?.intent) {
+      names.replace(before?.intent, after?.intent);
+      owners.replace(before?.intent, after?.intent);
+    }
     totals.replace(before, after);
     followMove(before, after);
   }
@@ -62,6 +66,7 @@ export function createVmIndex() {
   return {
     view: {
       ...names.view,
+      ...owners.view,
       ...places.view,
       ...totals.view,
       intents,
@@ -118,6 +123,20 @@ function createNameIndex(joined: ReadonlyMap<string, Vm>) {
         idsByName.set(qualifiedName(after), after.id);
         byName.add(after);
       }
+    },
+  };
+}
+
+function createOwnerIndex(joined: ReadonlyMap<string, Vm>) {
+  const idsByOwner = new Map<string, Set<string>>();
+  return {
+    view: {
+      ownerIds: () => idsByOwner.keys(),
+      vmsOwnedBy: (ownerId) => [...(idsByOwner.get(ownerId) ?? noVms)].flatMap((vmId) => joined.get(vmId) ?? []),
+    } satisfies Partial<StoreView>,
+    replace(before: VmIntent | undefined, after: VmIntent | undefined): void {
+      if (before?.owner !== undefined) deleteIn(idsByOwner, before.owner.id, before.id);
+      if (after?.owner !== undefined) addIn(idsByOwner, after.owner.id, after.id);
     },
   };
 }

@@ -77,6 +77,8 @@ export const operationKey = (operationId: string): string => `${STORE_PREFIX}ope
 export const traceRuleGuardKey = `${STORE_PREFIX}trace-rules`;
 /** The same for everything that grows in a project with quotas. See `quota-gate.ts`. */
 export const quotaGuardKey = `${STORE_PREFIX}quota-guard`;
+/** The same for the passes of a reconciler that creates VMs. See `owner-writes.ts`. */
+export const passGuardKey = (reconciler: string): string => `${STORE_PREFIX}pass-guards/${reconciler}`;
 /** A lock with a lease. It is not a record either. */
 export const applyLockKey = (project: string): string => `${STORE_PREFIX}apply-locks/${encodeURIComponent(project)}`;
 export const authoritiesKey = `${STORE_PREFIX}authorities`;

@@ -1,0 +1,66 @@
+/** Decides whether a VM serves, and whose fault it is if not. Releases of groups and of single VMs use this rule. Pure. */
+import type { NetworkService } from "#model/network/network.ts";
+import { selects } from "#model/network/plan-connection.ts";
+import { healthOf, NOT_CHECKED_YET, whyNotServing } from "#model/network/service-members.ts";
+import { isFaultOfGuest, type VmExit } from "#model/vm/vm-exit.ts";
+import { exitsOf } from "#model/vm/vm-history.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import type { KindView } from "./kind.ts";
+import { objectsIn } from "./network.ts";
+import { serviceKind, serviceOf } from "./service.ts";
+
+/** A new VM has proved that it works when it has served for this long. */
+export const STEADY_MS = 10_000;
+
+export type ServingPhase =
+  /** It runs, and passes the checks of all services that select it. */
+  | "serving"
+  /** No node is suitable. */
+  | "unplaced"
+  | "starting"
+  /** It runs, but fails a check. */
+  | "unhealthy"
+  /** Its guest has ended, or could not be started. */
+  | "down"
+  /** A user, a drain or the host has halted it. */
+  | "interrupted"
+  | "lost"
+  /** It is being deleted. */
+  | "leaving";
+
+export interface Standing {
+  readonly phase: ServingPhase;
+  /** Says why the VM does not serve. Empty: it serves. */
+  readonly problem: string;
+}
+
+/** Returns the services that select the VM. */
+export function servicesOf(view: KindView, { intent: { project, spec } }: Vm): readonly NetworkService[] {
+  if (spec.network.kind !== "private") return [];
+  return objectsIn(view, serviceKind, { project, name: spec.network.network })
+    .map(serviceOf)
+    .filter(({ selector }) => selects(selector, spec.labels));
+}
+
+export function standingOf(vm: Vm, services: readonly NetworkService[]): Standing {
+  const { state, message } = vm.status;
+  if (isBeingDeleted(vm.intent)) return { phase: "leaving", problem: "it is being deleted" };
+  if (state === "lost") return { phase: "lost", problem: message };
+  if (state === "pending" && (vm.placement?.refusals.length ?? 0) > 0)
+    return { phase: "unplaced", problem: `no node is suitable: ${message}` };
+  const { isReady, staysUp } = healthOf(vm);
+  if (!staysUp || state === "paused")
+    return { phase: "interrupted", problem: `it is ${state === "running" ? "about to stop" : state}` };
+  if (!isReady && (state === "stopped" || state === "failed")) return { phase: "down", problem: message };
+  if (!isReady) return { phase: "starting", problem: "it is starting" };
+  const problems = services.map((service) => whyNotServing(service, vm)).filter((problem) => problem !== "");
+  const failure = problems.find((problem) => problem !== NOT_CHECKED_YET);
+  if (failure !== undefined) return { phase: "unhealthy", problem: failure };
+  return problems.length > 0 ? { phase: "starting", problem: NOT_CHECKED_YET } : { phase: "serving", problem: "" };
+}
+
+/** Returns the known exits that the guest itself has caused, on any node. The newest comes first. */
+export function failuresOf({ status, placement }: Vm): readonly VmExit[] {
+  return [...exitsOf(status), ...(placement?.exits ?? [])].filter(isFaultOfGuest);
+}
