@@ -49,6 +49,9 @@ export const commandTable: CommandTable = {
   "backup policy resume": async () => (await import("./commands/backup/policy.ts")).backupPolicyResume,
   "backup key create": async () => (await import("./commands/backup/change.ts")).backupKeyCreate,
 
+  "secret create": async () => (await import("./commands/secret.ts")).secretCreate,
+  "secret update": async () => (await import("./commands/secret.ts")).secretUpdate,
+
   "certificate renew": async () => (await import("./commands/certificate.ts")).certificateRenew,
 
   "volume attach": async () => (await import("./commands/volume/attach.ts")).volumeAttach,

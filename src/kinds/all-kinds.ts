@@ -9,12 +9,14 @@ import { projectKind } from "./project.ts";
 import { routeKind } from "./route.ts";
 import { publicationKind } from "./publication.ts";
 import { ruleKind } from "./rule.ts";
+import { secretKind } from "./secret/secret.ts";
 import { serviceKind } from "./service.ts";
 import { volumeKind } from "./volume.ts";
 
 /** Each kind comes after those that it uses. */
 export const allKinds: readonly Kind[] = [
   projectKind,
+  secretKind,
   networkKind,
   ruleKind,
   serviceKind,

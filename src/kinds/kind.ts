@@ -131,12 +131,27 @@ export interface KindView {
    * @throws BlixardError INVALID_ARGUMENT
    */
   readCertificate(chainPem: string, keyPem: string): WebCertificate;
+  /** Returns a new random password. */
+  generateSecret(): string;
 }
 
 /** A copy would not do, because the properties of a view may be getters. */
 export function overrideView<View extends KindView>(view: View, own: Partial<NoInfer<View>>): View {
   return Object.create(view, Object.getOwnPropertyDescriptors(own)) as View;
 }
+
+export interface SpecRequest<T extends KindMessage> {
+  readonly name: string;
+  /** The spec as the request has it. */
+  readonly given: SpecOf<T> | undefined;
+  readonly before: ObjectOf<T> | undefined;
+  /** The request describes the whole object, as a creation and a file do. */
+  readonly isComplete: boolean;
+  readonly view: KindView;
+}
+
+/** The version of each secret, by its name. */
+export type SecretPins = Readonly<Record<string, number>>;
 
 interface KindRules<T extends KindMessage> {
   /** A part of its keys, and the noun of its commands: one lower-case word, or two with a hyphen (`nounOf`). */
@@ -163,6 +178,14 @@ interface KindRules<T extends KindMessage> {
    * @throws BlixardError INVALID_ARGUMENT
    */
   normalize?(spec: SpecOf<T>): SpecOf<T>;
+  /**
+   * Completes a parsed spec with what a request may leave out because nobody can read it. An export leaves out the
+   * secret fields of such a kind.
+   * @throws BlixardError INVALID_ARGUMENT
+   */
+  settle?(spec: SpecOf<T>, request: SpecRequest<T>): SpecOf<T>;
+  /** The secrets that it uses keep these versions. */
+  secretPins?(object: ObjectOf<T>): readonly SecretPins[];
   /** The object's project is used without being named here. */
   uses?(spec: SpecOf<T>): readonly Use[];
   /** Returns what the object takes from the hosts. A caller needs the rights for the powers that its request adds. */

@@ -5,7 +5,7 @@ import { type Change, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { describe, invalid, isObjectId, parseLabels, parseObjectName } from "#model/names.ts";
 import { kindNamed } from "./all-kinds.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import { type Kind, type KindMessage, type KindView, nameOf, nounOf, type ObjectOf } from "./kind.ts";
+import { type Kind, type KindMessage, type KindView, nameOf, nounOf, type ObjectOf, type SpecOf } from "./kind.ts";
 import { usesOf } from "./links.ts";
 import { objectChanged, objectInUse, objectNameTaken, objectNotFound } from "./object-errors.ts";
 import { buildSpec, changedFields, isSet, parseSpec, readField } from "./spec.ts";
@@ -66,7 +66,7 @@ export function planCreate<T extends KindMessage>(
   const name = parseObjectName(nounOf(kind.name), input.name);
   const project = projectOf(kind, input);
   const labels = parseLabels(input.labels);
-  const spec = parseSpec(kind, input.spec);
+  const spec = planSpec(view, kind, { ...input, replace: true }, undefined);
   if (view.object(kind, project, name) !== undefined) throw objectNameTaken({ kind: kind.name, project, name });
   const { appliedFrom = "" } = input;
   const history = { generation: 1, created: change, updated: change, appliedFrom };
@@ -83,7 +83,7 @@ export function planUpdate<T extends KindMessage>(
 ): ObjectPlan<T> {
   const before = findGeneration(view, kind, changes);
   const { metadata } = before;
-  const spec = parseSpec(kind, changes.replace ? changes.spec : mergeSpec(kind, before.spec, changes));
+  const spec = planSpec(view, kind, changes, before);
   const labels = parseLabels(changes.replace ? changes.labels : mergeLabels(metadata.labels, changes));
   const { appliedFrom = metadata.appliedFrom } = changes;
   const changed = changedFields(kind, before.spec, spec);
@@ -119,6 +119,17 @@ export function planDelete<T extends KindMessage>(
   const users = view.usersOf(name);
   if (users.size > 0) throw objectInUse(name, [...users.values()]);
   return { before, after };
+}
+
+function planSpec<T extends KindMessage>(
+  view: KindView,
+  kind: Kind<T>,
+  changes: ObjectChanges,
+  before: ObjectOf<T> | undefined,
+): SpecOf<T> {
+  const { name, spec: given, replace: isComplete = false } = changes;
+  const spec = parseSpec(kind, isComplete || before === undefined ? given : mergeSpec(kind, before.spec, changes));
+  return kind.settle?.(spec, { name, given, before, isComplete, view }) ?? spec;
 }
 
 function findGeneration<T extends KindMessage>(view: KindView, kind: Kind<T>, target: ObjectTarget): ObjectOf<T> {

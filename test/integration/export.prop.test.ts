@@ -18,6 +18,7 @@ import { anyCharacter } from "#test/support/any-character.ts";
 import { type ApplyScene, createApplyScene } from "#test/support/apply-scene.ts";
 import { followsFileSchema } from "#test/support/file-schema.ts";
 import { anyVmSpecInput } from "#test/support/vm-spec-arbitrary.ts";
+import { secretKind } from "#kinds/secret/secret.ts";
 
 /** Also texts that look like TOML or like references. */
 const anyText = fc.oneof(
@@ -87,6 +88,11 @@ async function provideSecrets(from: ApplyScene, to: ApplyScene): Promise<void> {
       for (const [key = "", ...value] of intent.spec.environment.map((each) => each.split("=")))
         setVariable(value.join("="), intent.project, "vm", name, "env", key);
     }
+  }
+  // An export only names the secrets.
+  for (const { metadata, spec } of from === to ? [] : view.objects(secretKind)) {
+    const file = await to.write("value", "any value");
+    await to.succeed("secret", "create", metadata.name, "--purpose", spec.purpose, "--from-file", file);
   }
   for (const kind of allKinds) {
     for (const { metadata, spec } of view.objects(kind)) {

@@ -201,7 +201,12 @@ export function connect({ node }: CommandContext, kind: Kind): ObjectCalls {
   return callsOf(kind, node.client(kind.service));
 }
 
-async function report({ printer }: CommandContext, kind: Kind, object: ObjectOf, outcome: string): Promise<void> {
+export async function report(
+  { printer }: CommandContext,
+  kind: Kind,
+  object: ObjectOf,
+  outcome: string,
+): Promise<void> {
   await printer.outcome(kind.schema, object, `${describeObject(nameOf(kind, object))} ${outcome}`);
   await printer.warn(...(kind.warnings?.(object) ?? []));
 }

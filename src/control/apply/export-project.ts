@@ -63,7 +63,7 @@ function exportObject(kind: Kind, object: ObjectOf): readonly Declaration[] {
   return [
     declareObject(kind, object, (each) => {
       const value = readField(spec, each);
-      if (!isSet(spec, each)) return undefined;
+      if (!isSet(spec, each) || (each.isSecret && kind.settle !== undefined)) return undefined;
       const owner = nameOf(kind, object);
       const field = each.descriptor.name;
       if (each.isSecret)

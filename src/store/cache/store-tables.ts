@@ -2,6 +2,7 @@
  * Content of the watch cache: one table per kind of record, with derived data (names, placements, allocation by
  * node) that is updated with each record. `watch-cache.ts` fills it.
  */
+import { randomBytes } from "node:crypto";
 import { addIn, deleteIn } from "#base/maps.ts";
 import { readCertificate } from "#certificate/read-certificate.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
@@ -97,6 +98,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     ...objectIndex.view,
     backups: backupIndex.view,
     readCertificate,
+    generateSecret: () => randomBytes(20).toString("hex"),
     get roomRevision() {
       // Objects take room, too: a volume takes disk space.
       return vms.roomRevision() + objectIndex.changeCount();

@@ -41,9 +41,12 @@ const randomHosts = ({ random }: Scene): object => ({
   hosts: [random.pick(["shop.example.com", "www.example.com", "blog.example.org"])],
 });
 
+const randomValue = ({ random }: Scene): object => ({ value: `password-${random.below(4)}` });
+
 /** A new kind needs an entry here. */
 const workloads: Readonly<Record<string, KindWorkload>> = {
   project: { weight: 0.5, names: ["team", "other"], create: randomQuota, update: randomQuota },
+  secret: { weight: 1.5, names: ["db-password", "token"], create: randomValue, update: randomValue },
   network: { weight: 1, names: ["shop"], create: () => ({}), update: ({ random }) => ({ egress: random.chance(0.5) }) },
   rule: {
     weight: 0.5,

@@ -18,6 +18,7 @@ const kindGroups: Readonly<Record<string, Group>> = {
   volume: "Storage",
   "backup-target": "Storage",
   "backup-policy": "Storage",
+  secret: "Compute",
   network: "Networking",
   rule: "Networking",
   certificate: "Networking",

@@ -1,0 +1,129 @@
+/** `blixard secret create` and `update`, which never take a value from the command line. The others follow from the kind. */
+import { createReadStream } from "node:fs";
+import { resolve } from "node:path";
+import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { secretKind, type StoredSecret, versionOf } from "#kinds/secret/secret.ts";
+import { MAXIMUM_SECRET_BYTES, secretPurposes, valueOfBytes } from "#kinds/secret/secret-value.ts";
+import { anyText, choiceOption, defineCommand, flag, repeated, textOption } from "../command.ts";
+import type { CliIo } from "../io.ts";
+import { changeOptions } from "../node-options.ts";
+import { usageError } from "../usage-error.ts";
+import { labelOption } from "../values.ts";
+import { nameArgument, report } from "./object-commands.ts";
+
+const SOURCES =
+  "The value comes from standard input, from a file, or from the cluster, because other users of a machine can read command lines. A terminal asks for one line, and does not show it. If standard input has only one line of text, its line break is removed.";
+
+const valueOptions = {
+  fromFile: textOption("FILE", "Take the value from this file, byte for byte. `-` is standard input.", {
+    complete: "file",
+  }),
+  generate: flag("Let the cluster choose 40 random letters and digits. Only VMs will know them."),
+};
+
+export const secretCreate = defineCommand({
+  summary: "Creates a secret.",
+  description: `${SOURCES} No command shows the value again.`,
+  arguments: { name: { description: "Name: 1 to 63 lower-case letters, digits and '-'." } },
+  options: {
+    ...valueOptions,
+    purpose: choiceOption(secretPurposes, "The only place that may get the value (default: vms).", {
+      placeholder: "PURPOSE",
+    }),
+    label: labelOption("Label to add."),
+    ...changeOptions,
+  },
+  examples: {
+    "Type or paste the value": "blixard secret create api-token",
+    "Make a password that only VMs know": "blixard secret create db-password --generate",
+    "Store the key of a certificate": "blixard secret create shop-key --from-file key.pem --purpose tls-key",
+  },
+  async run(context, { name }, options) {
+    const { purpose = "", label: labels, operationId = "" } = options;
+    const spec = { ...(await readValue(context.io, options)), purpose };
+    const secret = await context.node.client(SecretService).createSecret({ name, labels, spec, operationId });
+    await report(context, secretKind, secret as StoredSecret, "is created");
+  },
+});
+
+export const secretUpdate = defineCommand({
+  summary: "Gives a secret a new value, or changes its labels.",
+  description: `${SOURCES} The same value again changes nothing. With options for labels, standard input is read only with \`--from-file -\`.`,
+  arguments: { name: nameArgument(secretKind) },
+  options: {
+    ...valueOptions,
+    label: labelOption("Label to add or replace."),
+    removeLabel: repeated("KEY", "Label to remove.", anyText),
+    ...changeOptions,
+  },
+  examples: { "Take the new value from a file": "blixard secret update api-token --from-file token.txt" },
+  async run(context, { name }, options) {
+    const { label: labels, removeLabel: removedLabels, operationId = "" } = options;
+    const changesLabels = Object.keys(labels).length + removedLabels.length > 0;
+    const keepsValue = changesLabels && options.fromFile === undefined && !options.generate;
+    const spec = keepsValue ? {} : await readValue(context.io, options);
+    const request = { name, labels, removedLabels, spec, operationId };
+    const secret = await context.node.client(SecretService).updateSecret(request);
+    await report(context, secretKind, secret as StoredSecret, `has version ${versionOf(secret)}`);
+  },
+});
+
+async function readValue(io: CliIo, { fromFile, generate }: { fromFile: string | undefined; generate: boolean }) {
+  if (generate && fromFile !== undefined) usageError("--generate and --from-file exclude each other");
+  if (generate) return { generate };
+  const bytes = fromFile === undefined ? await readLine(io) : await readExactly(io, fromFile);
+  if (bytes.length === 0)
+    usageError("the value is empty", "Give it on standard input, or use --from-file FILE or --generate.");
+  return valueOfBytes(bytes);
+}
+
+/** Stops as soon as the value is too large, so that an endless input ends with an error. */
+async function readExactly({ stdin, workingDirectory }: CliIo, path: string): Promise<Buffer> {
+  let content = Buffer.alloc(0);
+  try {
+    const chunks: AsyncIterable<Uint8Array> =
+      path === "-" ? stdin.read() : createReadStream(resolve(workingDirectory, path));
+    for await (const chunk of chunks) {
+      content = Buffer.concat([content, chunk]);
+      if (content.length > MAXIMUM_SECRET_BYTES + "\r\n".length) break;
+    }
+  } catch (cause) {
+    const hint = "Check its path and its permissions.";
+    throw new BlixardError("FILE_UNUSABLE", `--from-file: ${path} cannot be read`, { cause, hint });
+  }
+  return content;
+}
+
+async function readLine(io: CliIo): Promise<Buffer> {
+  if (io.stdin.isTerminal) return Buffer.from(await askUnseen(io));
+  const content = await readExactly(io, "-");
+  const line = /^([^\p{Cc}\uFFFD]*)\r?\n$/u.exec(content.toString())?.[1];
+  return line === undefined ? content : Buffer.from(line);
+}
+
+const CONTROL_C = "\x03";
+const CONTROL_U = "\x15";
+const BACKSPACES = "\b\x7f";
+const LINE_ENDS = "\r\n\x04";
+
+async function askUnseen({ stdin, stderr }: CliIo): Promise<string> {
+  using _raw = stdin.rawMode();
+  await stderr.write("Value (not shown): ");
+  const decoder = new TextDecoder();
+  const typed: string[] = [];
+  for await (const chunk of stdin.read()) {
+    let hasEnded = false;
+    for (const key of decoder.decode(chunk, { stream: true })) {
+      if (key === CONTROL_C) throw new BlixardError("CANCELLED", "no value was given");
+      if (LINE_ENDS.includes(key)) hasEnded = true;
+      else if (hasEnded) usageError("the value has several lines", "Give it with --from-file FILE.");
+      else if (BACKSPACES.includes(key)) typed.pop();
+      else if (key === CONTROL_U) typed.length = 0;
+      else typed.push(key);
+    }
+    if (hasEnded || typed.length > MAXIMUM_SECRET_BYTES) break;
+  }
+  await stderr.write("\r\n");
+  return typed.join("");
+}

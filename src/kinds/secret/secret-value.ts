@@ -1,0 +1,46 @@
+/** The value of a secret in its two forms, and what a secret can be for. Pure. */
+import type { SecretSpec } from "#gen/api/blixard/v1/secret_pb.ts";
+import { unlessThrown } from "#base/errors.ts";
+import { formatSize } from "#base/quantity.ts";
+import { invalid } from "#model/names.ts";
+
+export const MAXIMUM_SECRET_BYTES = 64 * 1024;
+
+/**
+ * Every operator can read what a VM gets, and an S3 server sees the ID of a key. So a secret goes only to the one place
+ * for which it was made.
+ */
+export const secretPurposes = [
+  "vms",
+  "tls-key",
+  "backup-key",
+  "s3-key-id",
+  "s3-secret-key",
+  "s3-session-token",
+  "otlp-header",
+] as const;
+export type SecretPurpose = (typeof secretPurposes)[number];
+
+export type SecretValue = Pick<SecretSpec, "value" | "valueBase64">;
+
+export function hasValue({ value, valueBase64 }: SecretValue): boolean {
+  return value !== "" || valueBase64 !== "";
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function bytesOf({ value, valueBase64 }: SecretValue): Uint8Array {
+  if (valueBase64 === "") return new TextEncoder().encode(value);
+  const binary = unlessThrown(() => atob(valueBase64));
+  if (binary) return Uint8Array.from(binary, (character) => character.charCodeAt(0));
+  throw invalid("spec.valueBase64", "this is not valid Base64", "Encode the value with the command `base64`.");
+}
+
+/** The same bytes always get the same form, so that specs can be compared. @throws BlixardError INVALID_ARGUMENT */
+export function valueOfBytes(bytes: Uint8Array): SecretValue {
+  if (bytes.length > MAXIMUM_SECRET_BYTES) {
+    const hint = "Keep large data on a volume in encrypted form, and only its key in a secret.";
+    throw invalid("spec.value", `the value is larger than ${formatSize(MAXIMUM_SECRET_BYTES)}`, hint);
+  }
+  const binary = Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
+  return /^[ -~\t\r\n]*$/.test(binary) ? { value: binary, valueBase64: "" } : { value: "", valueBase64: btoa(binary) };
+}
