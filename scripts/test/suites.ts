@@ -28,7 +28,12 @@ export const GUARDS_DATA = /backup|copy|disk|kill|lost-store|migration|recovery|
 const EVERYTHING = ["**"];
 const LIBRARIES = ["package-lock.json"];
 /** For tests that start processes of Blixard, and so use more than they import. */
-const PROGRAM = [...LIBRARIES, "{bin,images,src}/**", "scripts/{build.ts,setup/**}", "test/**/*.{c,go,jsonl,py,txt}"];
+const PROGRAM = [
+  ...LIBRARIES,
+  "{bin,examples,images,src}/**",
+  "scripts/{build.ts,setup/**}",
+  "test/**/*.{c,go,jsonl,py,txt}",
+];
 const DOCUMENTS = [...PROGRAM, "*.md", "docs/**"];
 const DEPLOYMENT = [...PROGRAM, "{deploy,telemetry}/**", "docs/how-to/**", "scripts/{package,stack}/**"];
 /** The threads of the simulator load more than its tests import. */
@@ -50,6 +55,8 @@ const DISTRIBUTIONS = {
 } as const;
 const STACK = { level: "gate", limitMinutes: 40, reads: DEPLOYMENT, slots: 2 } as const;
 const KVM = { ...DISTRIBUTIONS, slots: Infinity, needs: ["mmdebstrap", "compiler", "kvm-hosts"] } as const;
+
+const SHOP = ["shop-image"] as const;
 
 const filesIn = (folder: string, ...names: readonly string[]): string[] =>
   names.map((name) => `${folder}/${name}.test.ts`);
@@ -103,6 +110,7 @@ export const SUITES: readonly Suite[] = [
   { ...CLUSTERS, files: filesIn("test/cluster", "live-check"), level: "gate", reads: DEPLOYMENT, slots: Infinity },
   { ...CLUSTERS, files: filesIn("test/cluster", "vm-ssh"), level: "gate", needs: ["ssh-guest"] },
   { ...PROCESSES, files: filesIn("test/cluster", "etcd-versions"), level: "gate", needs: ["etcd-versions"] },
+  { ...CLUSTERS, files: filesIn("test/cluster", "releases"), level: "gate", limitMinutes: 60, needs: SHOP },
   { ...CLUSTERS, files: ["test/cluster/**"], level: "gate" },
   { ...PROCESSES, files: ["test/web/**"], level: "ci", needs: ["browser"] },
   { ...PROCESSES, files: filesIn("test/deploy", "systemd"), level: "ci", reads: DEPLOYMENT, needs: ["systemd"] },
@@ -203,5 +211,10 @@ export const CHECK = { level: "quick", limitMinutes: 20, reads: EVERYTHING, envi
 
 export const BENCHMARK = { level: "gate", limitMinutes: 60, reads: [...PROGRAM, "bench/**"], slots: Infinity } as const;
 
-/** The peers with which benchmarks compare Blixard. */
-export const BENCHMARK_NEEDS: Readonly<Record<string, readonly Need[]>> = { backups: ["restic"], suspend: ["libvirt"] };
+/** The peers with which benchmarks compare Blixard, and the programs that they run on it. */
+export const BENCHMARK_NEEDS: Readonly<Record<string, readonly Need[]>> = {
+  backups: ["restic"],
+  suspend: ["libvirt"],
+  "bad-release": SHOP,
+  "group-growth": SHOP,
+};

@@ -8,10 +8,6 @@ import { dirname, join } from "node:path";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
 import { waitForLock } from "../../scripts/stack/ensure-program.ts";
 
-const PRELUDE = `set -eu
-command -v mmdebstrap >/dev/null || { echo 'mmdebstrap is missing: apt-get install mmdebstrap' >&2; exit 1; }
-`;
-
 /**
  * Runs a shell script in an empty folder, unless it has run with the same arguments before. Resolves with the folder.
  * To get newer packages, delete it.
@@ -26,7 +22,7 @@ export async function buildInCache(name: string, script: string, args: readonly 
   await rm(partial, { recursive: true, force: true });
   await mkdir(partial, { recursive: true });
   // If mmdebstrap is killed, its mounts of /dev and /sys must not stay in a folder that the next build deletes.
-  const child = spawn("unshare", ["--mount", "sh", "-c", PRELUDE + script, "sh", ...args], {
+  const child = spawn("unshare", ["--mount", "sh", "-euc", script, "sh", ...args], {
     cwd: partial,
     stdio: ["ignore", "inherit", "inherit"],
   });

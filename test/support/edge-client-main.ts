@@ -1,6 +1,6 @@
 /**
  * A steady client of routes and published ports, which runs in the network of a test machine. It verifies certificates, and
- * never repeats a request. It prints one line for each answer: the URL, and the demo guest's name or the failure.
+ * never repeats a request. It prints one line for each answer: the URL, and the guest's name or the failure.
  */
 import { once } from "node:events";
 import * as http from "node:http";
@@ -12,12 +12,14 @@ export interface EdgeClientOptions {
   /** Their hosts are addresses. */
   readonly urls: readonly string[];
   readonly host: string;
-  readonly authorityPem: string;
+  readonly authorityPem?: string;
+  /** The client keeps this rate, also if requests hang. Without it, each request waits for the one before. */
+  readonly requestsPerSecond?: number;
 }
 
 /** An emulated guest needs a good part of a second for its page. */
 const PACE_MS = 200;
-const { urls, host, authorityPem } = JSON.parse(process.argv[2] ?? "") as EdgeClientOptions;
+const { urls, host, authorityPem, requestsPerSecond } = JSON.parse(process.argv[2] ?? "") as EdgeClientOptions;
 
 async function ask(url: string): Promise<string> {
   const options = { headers: { host }, servername: host, ca: authorityPem };
@@ -30,7 +32,10 @@ async function ask(url: string): Promise<string> {
 process.stdin.resume().on("end", () => process.exit());
 for (;;) {
   for (const url of urls) {
-    process.stdout.write(`${url} ${await ask(url).catch((error: unknown) => String(error).trim())}\n`);
-    await delay(PACE_MS);
+    const answered = ask(url)
+      .catch((error: unknown) => String(error).trim())
+      .then((answer) => process.stdout.write(`${url} ${answer}\n`));
+    if (requestsPerSecond === undefined) await answered;
+    await delay(requestsPerSecond === undefined ? PACE_MS : 1000 / requestsPerSecond);
   }
 }

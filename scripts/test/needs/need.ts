@@ -17,6 +17,7 @@ export type Need =
   | "restic"
   | "s3-servers"
   | "shells"
+  | "shop-image"
   | "ssh-guest"
   | "stack-namespaces"
   | "systemd";
