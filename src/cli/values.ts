@@ -21,8 +21,11 @@ export function wholeNumber(text: string): number {
 }
 
 /** `--label KEY=VALUE`, once for each key. The value may be empty and may contain equals signs. */
-export function pairsOption(placeholder: string, description: string, short: string) {
-  return converted(repeatedByKey(placeholder, description, keyValue, { short }), Object.fromEntries<string>);
+export function pairsOption(placeholder: string, description: string, short?: string) {
+  return converted(
+    repeatedByKey(placeholder, description, keyValue, short === undefined ? {} : { short }),
+    Object.fromEntries<string>,
+  );
 }
 
 export function labelOption(description: string) {

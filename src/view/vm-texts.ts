@@ -229,6 +229,8 @@ function fieldText(name: VmFieldName, spec: VmSpec): string {
       return Number(value) === 0 ? "" : formatDuration(Number(value));
     case "flag":
       return value === undefined ? "" : value === true ? "yes" : "no";
+    case "secrets":
+      return labelsText(spec.secrets);
     case "labels":
       return labelsText(spec.labels);
     // Responses omit the environment.

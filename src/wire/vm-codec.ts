@@ -75,7 +75,8 @@ export const vmIntentMapping = mapModel<VmIntent>().to(VmRecordSchema, {
   origin: trace,
   operations: mapModel<VmOperation>().to(VmOperationSchema, { kind: operationKind, trace }),
   suspension: omitEmpty(oneOf(["requested", "earlier"])),
-  pending: mapModel<VmSettings>().to(VmSettingsRecordSchema, { spec: encodedSpecCodec }),
+  pending: mapModel<VmSettings>().to(VmSettingsRecordSchema, { spec: encodedSpecCodec, secretVersions: omitEmpty() }),
+  secretVersions: omitEmpty(),
   volumes: omitEmpty(),
 });
 
@@ -134,6 +135,7 @@ export const placementMapping = mapModel<VmPlacement>().to(PlacementRecordSchema
 
 export const assignmentMapping = mapModel<VmAssignment>().to(AssignmentRecordSchema, {
   spec: required(effectiveSpecCodec),
+  secretVersions: omitEmpty(),
   desiredState,
   operationKind,
   cause: trace,

@@ -112,6 +112,7 @@ function conversionOf(property: string, field: VmField): Conversion {
         toInput: (number: number) => (number === 0 ? undefined : (words.get(number) ?? String(number))),
       };
     }
+    case "secrets":
     case "labels": {
       const copy = (labels: Readonly<Record<string, string>>) => ({ ...labels });
       return { toMessage: copy, fromMessage: copy, toInput: same };

@@ -38,6 +38,7 @@ function valueOf(field: VmField): fc.Arbitrary<unknown> {
       return fc.constantFrom(...field.choices);
     case "flag":
       return field.default === undefined ? fc.constantFrom(true, false, undefined) : fc.boolean();
+    case "secrets":
     case "labels":
       return fc.dictionary(word, text, { maxKeys: 3, noNullPrototype: true });
     case "keys":
@@ -89,6 +90,8 @@ function inputOf(field: VmField): fc.Arbitrary<unknown> {
       return fc.array(fc.constantFrom(PUBLIC_KEY, `${PUBLIC_KEY} ada@laptop`, "ssh"), {
         maxLength: 2,
       });
+    case "secrets":
+      return fc.dictionary(fc.constantFrom("KEY", "/run/key"), fc.constantFrom("a", "b"), { maxKeys: 2 });
     case "document":
       return fc.constantFrom("#cloud-config\n{}", "#!/bin/sh\n", "hello");
     case "words":

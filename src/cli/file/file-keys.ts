@@ -1,7 +1,7 @@
 /** The keys of a file's tables: how each is read and written, and how the JSON Schema describes it. Pure. */
 import type { JsonObject } from "@bufbuild/protobuf";
 import { formatDuration, formatSize } from "#base/quantity.ts";
-import { list } from "#config/collection-kinds.ts";
+import { list, map } from "#config/collection-kinds.ts";
 import { labels } from "#config/label-kind.ts";
 import { type ObjectOf, optional, required, withDefault } from "#config/schema-types.ts";
 import { tableList } from "#config/table-list-kind.ts";
@@ -21,6 +21,7 @@ import type { Field } from "#kinds/kind.ts";
 import { diskSizeLimits, MAXIMUM_DISKS, type VmDisk } from "#model/vm/vm-disk.ts";
 import { describeField, MAXIMUM_TERMS, MAXIMUM_WORDS } from "#model/vm/vm-field-kinds.ts";
 import type { VmField } from "#model/vm/vm-fields.ts";
+import { secretTargetRule } from "#model/secret/vm-secrets.ts";
 
 /** A type of value in a file. */
 export interface FileValue {
@@ -77,6 +78,11 @@ export const labelsValue: FileValue = {
     );
     return `{ ${pairs.toSorted().join(", ")} }`;
   },
+};
+
+const secretsValue: FileValue = {
+  ...labelsValue,
+  kind: map(text(), { keyPattern: secretTargetRule.pattern, keyExpectation: `expected ${secretTargetRule.text}` }),
 };
 
 export function listValue(item: FileValue, maxItems = MAXIMUM_WORDS): FileValue {
@@ -188,6 +194,8 @@ function valueOf(field: PlainField): FileValue {
       return flagValue;
     case "labels":
       return labelsValue;
+    case "secrets":
+      return secretsValue;
     case "keys":
       return listValue(word);
     case "words":

@@ -24,7 +24,8 @@ export type VmDraft = {
 };
 
 /**
- * Options override the file, and a template its image. Labels and variables are merged; disks and ports are replaced.
+ * Options override the file, and a template its image. Labels, variables and secrets are merged; disks and ports are
+ * replaced.
  * @throws BlixardError USAGE if settings contradict each other
  */
 export function mergeVmDrafts(options: VmDraft, file: VmDraft, template?: string): Partial<VmSpec> {
@@ -38,6 +39,7 @@ export function mergeVmDrafts(options: VmDraft, file: VmDraft, template?: string
   return {
     ...merged,
     labels: { ...file.labels, ...options.labels },
+    secrets: { ...file.secrets, ...options.secrets },
     environment: mergeVariables(mergeVariables([], file.environment), options.environment),
     ...(network && { network }),
   };

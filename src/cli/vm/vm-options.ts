@@ -21,7 +21,7 @@ import {
 } from "../command.ts";
 import { describeWithoutDefault, fieldOption, nonEmpty, requireWithin } from "../field-options.ts";
 import { usageError } from "../usage-error.ts";
-import { labelOption } from "../values.ts";
+import { labelOption, pairsOption } from "../values.ts";
 import type { NetworkDraft, VmDraft } from "./vm-draft.ts";
 import { parseDisk, parsePublishedPorts, readInputFile, readSshKeys } from "./vm-input.ts";
 
@@ -133,6 +133,8 @@ function optionOf(name: VmFieldName, field: Exclude<VmField, { kind: "network" }
       return option(placeholder ?? "N", help, (text) => limitOf(field, text));
     case "labels":
       return labelOption(help);
+    case "secrets":
+      return pairsOption("VARIABLE|PATH=SECRET", help);
     case "keys":
       return repeated("FILE|KEY", help, readSshKeys, { complete: "file" });
     case "document":

@@ -36,11 +36,14 @@ import {
 } from "./operation-legality.ts";
 import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
+import type { SecretVersions } from "#model/secret/vm-secrets.ts";
 
 export interface CreateVmInput
   extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "secretReferences" | "restoreJobId" | "owner"> {
   readonly name: string;
   readonly stopped?: boolean | undefined;
+  /** The VM gets these values of its secrets. Default: the newest. */
+  readonly secretVersions?: SecretVersions | undefined;
 }
 
 export interface ChangeVmInput extends Request {
@@ -63,6 +66,8 @@ export interface UpdateVmInput extends Request, VmChanges, Pick<VmIntent, "appli
   readonly replaceRootDisk?: boolean | undefined;
   /** The spec is complete, as for a new VM: absent fields get their defaults. Default false. */
   readonly isWhole?: boolean | undefined;
+  /** The VM gets these values of its secrets. Default: the newest. */
+  readonly secretVersions?: SecretVersions | undefined;
 }
 
 export interface VmAdmission {
@@ -130,7 +135,13 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
       } as const;
       const check = (): void => refuseIdWithBackups(cache.snapshot(), operation);
       try {
-        return describe(span, await vms.create(vm, { signal, knownImage: image, admit: check, reservedAddresses }));
+        return describe(
+          span,
+          await vms.create(
+            { ...vm, secretVersions: input.secretVersions },
+            { signal, knownImage: image, admit: check, reservedAddresses },
+          ),
+        );
       } catch (error) {
         const isMissing = error instanceof BlixardError && error.code === "IMAGE_NOT_FOUND";
         throw isMissing && spec.image === input.template ? templateNotFound(spec.image, "template") : error;
@@ -204,7 +215,7 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
   };
   const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);
   // The expected network is left out, because a repeated command reads the result of its first attempt.
-  const content = { spec, removedLabels, removedVolumes };
+  const content = { spec, removedLabels, removedVolumes, removedSecrets: input.removedSecrets };
   return operate(options, "update", input, content, signal, (reference, operation, known, requestDigest) =>
     vms.updateSettings(reference, { operation, requestDigest, plan, placementOf, imageOf }, known),
   );

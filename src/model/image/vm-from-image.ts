@@ -30,7 +30,10 @@ export interface NewVmSpecInput {
   readonly template?: string | undefined;
 }
 
-export interface NewVm extends Pick<VmIntent, "appliedFrom" | "secretReferences" | "restoreJobId" | "owner"> {
+export interface NewVm extends Pick<
+  VmIntent,
+  "appliedFrom" | "secretReferences" | "restoreJobId" | "secretVersions" | "owner"
+> {
   readonly project: string;
   readonly name: string;
   readonly spec: VmSpecValues;
@@ -108,6 +111,7 @@ export function newIntent(id: string, request: NewVm, image: ImageManifest | und
     origin: trace,
     operations: [{ operationId, kind: "create", trace, timeMs, caller }],
     createOperationId: operationId,
+    ...(request.secretVersions && { secretVersions: request.secretVersions }),
     ...(request.appliedFrom && { appliedFrom: request.appliedFrom }),
     ...(request.secretReferences && { secretReferences: request.secretReferences }),
     ...(request.restoreJobId && { restoreJobId: request.restoreJobId }),

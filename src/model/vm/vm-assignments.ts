@@ -153,13 +153,15 @@ export function planRequest(vm: Pick<Vm, "intent" | "placement">, cause: TraceCo
     isImageShared: intent.isImageShared,
     imageDiskBytes: intent.imageDiskBytes,
     rootResetTimeMs: intent.rootResetTimeMs,
+    ...(intent.secretVersions && { secretVersions: intent.secretVersions }),
   };
 }
 
 /** Tells a node to give up a VM that it has reported as an orphan. A node can report any ID, so it gets no settings. */
 export function planRecall(intent: VmIntent, placement: VmPlacement, nodeId: string): VmAssignment {
   const request = planRequest({ intent, placement }, newestOperation(intent).trace);
-  return { ...request, ...partOf(placement, nodeId, placement.epoch), spec: unknownSpec, imageDigest: "", force: true };
+  const unknown = { spec: unknownSpec, imageDigest: "", secretVersions: undefined };
+  return { ...request, ...partOf(placement, nodeId, placement.epoch), ...unknown, force: true };
 }
 
 /** A node ends its present role with this before it takes another one. */

@@ -18,6 +18,7 @@ import {
   wordsField,
 } from "./vm-field-kinds.ts";
 import { parseVmNetwork } from "./vm-network.ts";
+import { parseVmSecrets } from "../secret/vm-secrets.ts";
 
 const MEBIBYTE = 1024 ** 2;
 const TEBIBYTE = 1024 ** 4;
@@ -151,6 +152,15 @@ export const vmFields = {
     pattern: /^[^=\0]+=[^\0]*$/,
     expectation: "NAME=VALUE",
   }),
+  secrets: {
+    kind: "secrets",
+    title: "Secrets",
+    change: "next-start",
+    summary:
+      "Secret that the guest gets as a variable or as a file, such as DB_PASSWORD=db-password or /run/secrets/key=tls-key",
+    option: "secret",
+    parse: parseVmSecrets,
+  },
   entrypoint: wordsField({
     title: "Entrypoint",
     change: "next-start",

@@ -12,6 +12,7 @@ import type { VmSpec } from "./vm.ts";
 import { MAXIMUM_DISKS, type VmDiskInput, splitVolume } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
 import { publishedPortOf, type VmNetworkInput } from "./vm-network.ts";
+import { hasSecrets } from "../secret/vm-secrets.ts";
 
 /** One command creates at most this many equal VMs with numbered names. */
 export const MAXIMUM_COUNT = 1000;
@@ -80,6 +81,9 @@ export function completeVmSpec(values: VmSpecValues, context: SpecContext, field
   requireReachablePort(values, field);
   if (values.readyCommand !== "" && values.guestAgent === false) {
     throw invalid(`${field}.readyCommand`, "only Blixard's guest agent runs the command", "Leave out `guestAgent`.");
+  }
+  if (hasSecrets(values) && values.guestAgent === false) {
+    throw invalid(`${field}.secrets`, "only Blixard's guest agent can receive secrets", "Leave out `guestAgent`.");
   }
   if (values.machine === "microvm" && context.imageHasKernel === false) {
     throw invalid(
@@ -234,7 +238,9 @@ export function decideVmSpec(values: VmSpecValues, context: SpecContext): VmSpec
   return {
     ...values,
     rootDisk,
-    onNodeLoss: values.onNodeLoss ?? (kept === undefined || values.acceptDiskLoss ? "restart" : "hold"),
+    onNodeLoss:
+      values.onNodeLoss ??
+      ((kept === undefined && values.diskCopies === 1) || values.acceptDiskLoss ? "restart" : "hold"),
   };
 }
 

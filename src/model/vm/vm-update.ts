@@ -13,14 +13,17 @@ import {
   refuseRestartWithVolumes,
   type VmSpecInput,
 } from "./vm-spec.ts";
+import type { VmSecrets } from "../secret/vm-secrets.ts";
 
 export interface VmChanges {
-  /** Absent fields stay as they are. Labels, variables, disks and volumes are added to those of the VM. */
+  /** Absent fields stay as they are. Labels, variables, secrets, disks and volumes are added to those of the VM. */
   readonly spec: VmSpecInput;
   /** These are the keys of the labels. */
   readonly removedLabels: readonly string[];
   /** These are the names of the volumes. */
   readonly removedVolumes?: readonly string[] | undefined;
+  /** These are the variables and files of the secrets. */
+  readonly removedSecrets?: readonly string[] | undefined;
   /** The network that the caller has read, and from which it made the new one. */
   readonly expectedNetwork?: VmNetworkInput | undefined;
 }
@@ -68,10 +71,15 @@ export function findRootChange(before: VmSettings, after: VmSettings): VmFieldNa
 }
 
 /** The settings that a request changes. @throws BlixardError INVALID_ARGUMENT if there are none, or if one is fixed */
-function changedFields({ spec, removedLabels, removedVolumes = [] }: VmChanges): ReadonlySet<VmFieldName> {
+function changedFields({
+  spec,
+  removedLabels,
+  removedVolumes = [],
+  removedSecrets = [],
+}: VmChanges): ReadonlySet<VmFieldName> {
   const given = vmFieldEntries.flatMap(([name]) => (isAbsent(spec, name) ? [] : name));
   refuseFixedFields(given);
-  if (given.length + removedLabels.length + removedVolumes.length === 0) {
+  if (given.length + removedLabels.length + removedVolumes.length + removedSecrets.length === 0) {
     throw invalid("spec", "there is nothing to change", "Give at least one setting.");
   }
   return new Set(removedLabels.length === 0 ? given : [...given, "labels"]);
@@ -106,12 +114,25 @@ export function applyVmChanges({ spec: current, isNodeLossDefault }: VmSettings,
     ...(isNodeLossDefault && { onNodeLoss: undefined }),
     ...Object.fromEntries(given),
     labels: { ...Object.fromEntries(kept), ...spec.labels },
-    environment: mergeVariables(current.environment, spec.environment),
+    // A password that becomes a secret must not stay in the store as plain text.
+    environment: mergeVariables(current.environment, spec.environment).filter(
+      (variable) => !Object.hasOwn(spec.secrets ?? {}, variable.split("=", 1)[0] ?? ""),
+    ),
+    secrets: mergeSecrets(current.secrets, changes),
     disks: mergeDisks(current.disks, spec.disks),
     volumes: mergeVolumes(current.volumes, changes),
   });
   refuseRestartWithVolumes(values);
   return values;
+}
+
+function mergeSecrets(before: VmSecrets, { spec, removedSecrets = [] }: VmChanges): VmSecrets {
+  const kept = new Map(Object.entries(before));
+  for (const target of new Set(removedSecrets)) {
+    const hint = `It has ${Object.keys(before).join(", ") || "none"}.`;
+    if (!kept.delete(target)) throw invalid("removedSecrets", `the VM gets no secret as ${describe(target)}`, hint);
+  }
+  return { ...Object.fromEntries(kept), ...spec.secrets };
 }
 
 function mergeVolumes(before: readonly string[], { spec, removedVolumes = [] }: VmChanges): readonly string[] {

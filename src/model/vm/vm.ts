@@ -11,6 +11,7 @@ import type { VmExit, VmExitCause } from "./vm-exit.ts";
 import type { VmSpecValues } from "./vm-fields.ts";
 import type { PublishedPort } from "./vm-network.ts";
 import type { VmDiskCopy, VmMigration, VmPlacement } from "./vm-placement.ts";
+import type { SecretVersions } from "../secret/vm-secrets.ts";
 
 export const vmStates = [
   "pending",
@@ -78,6 +79,8 @@ export interface VmSettings {
    * it also grows after the store was restored. Absent: never.
    */
   readonly rootResetTimeMs?: number | undefined;
+  /** The guest gets these values of the secrets in `spec`. It is absent if there are none. */
+  readonly secretVersions?: SecretVersions | undefined;
 }
 
 /** The leader has created a VM for this object, and deletes it when the object no longer needs it. */
@@ -194,6 +197,7 @@ export interface VmRequest {
   readonly isImageShared?: boolean | undefined;
   readonly imageDiskBytes: number;
   readonly rootResetTimeMs?: number | undefined;
+  readonly secretVersions?: SecretVersions | undefined;
   /** The guest has come to this node by this migration, and was halted for it at this time. */
   readonly arrival?: { readonly migration: VmMigration; readonly haltTimeMs: number } | undefined;
   /** The best processor that all suitable nodes can run, for a VM that names none. Absent: the node chooses. */

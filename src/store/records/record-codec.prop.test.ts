@@ -119,7 +119,7 @@ function anyValue(field: DescField): fc.Arbitrary<unknown> {
     case "enum":
       return fc.constantFrom(...field.enum.values.slice(1).map(({ number }) => number));
     case "map":
-      return fc.dictionary(word, word, { maxKeys: 3 });
+      return fc.dictionary(word, anyScalar(field.scalar), { maxKeys: 3 });
     case "list":
       return fc.array(field.listKind === "message" ? anyMessage(field.message) : anyScalar(field.scalar), {
         maxLength: 2,

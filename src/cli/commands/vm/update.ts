@@ -13,12 +13,13 @@ import { changeableSpecOptions, containerCommand, vmDraftFromOptions } from "../
 export const vmUpdate = defineCommand({
   summary: "Changes the settings of a VM.",
   description:
-    "Labels, limits, disks, volumes and rules for the placement change at once. A paused VM gets volumes when it resumes. All other settings, and the disks of a paused or suspended VM, apply when you next start or restart the VM; until then, `vm get` shows them as pending. Another image, host name, user data or other SSH keys need a new root disk; the VM keeps its other disks. Settings that are not given stay as they are. Labels, variables, disks and volumes are added to those of the VM; ports, keys, constraints and affinities replace them. Disks can only grow.",
+    "Labels, limits, disks, volumes and rules for the placement change at once. A paused VM gets volumes when it resumes. All other settings, and the disks of a paused or suspended VM, apply when you next start or restart the VM; until then, `vm get` shows them as pending. Another image, host name, user data or other SSH keys need a new root disk; the VM keeps its other disks. Settings that are not given stay as they are. Labels, variables, secrets, disks and volumes are added to those of the VM; ports, keys, constraints and affinities replace them. Disks can only grow.",
   arguments: { vm: vmArgument, command: containerCommand },
   options: {
     ...changeableSpecOptions,
     removeLabel: repeated("KEY", "Remove this label.", anyText),
     removeVolume: repeated("NAME", "Detach this volume.", anyText, { complete: { kind: "volume" } }),
+    removeSecret: repeated("VARIABLE|PATH", "Remove the secret that the guest gets there.", anyText),
     unprotect: flag("Allow the deletion of the VM again."),
     replaceRootDisk: flag(
       "Accept that the content of a persistent root disk is lost, if the VM needs a new one. A VM that mounts a volume does not need this.",
@@ -42,8 +43,17 @@ export const vmUpdate = defineCommand({
     const spec = vmSpecToMessage({ ...others, network: merged, ...(unprotect && { protect: false }) });
     // Elsewhere, a VM without a lifetime has no such field.
     if (others.lifetimeMs === 0) spec.lifetime = durationFromMs(0);
-    const { removeLabel: removedLabels, removeVolume: removedVolumes } = options;
-    const request = { vm, spec, removedLabels, removedVolumes, expectedNetwork, operationId, replaceRootDisk };
+    const { removeLabel: removedLabels, removeVolume: removedVolumes, removeSecret: removedSecrets } = options;
+    const request = {
+      vm,
+      spec,
+      removedLabels,
+      removedVolumes,
+      removedSecrets,
+      expectedNetwork,
+      operationId,
+      replaceRootDisk,
+    };
     const response = await context.node.client(VmService).updateVm(request);
     const pending = response.vm === undefined ? "" : pendingText(response.vm);
     const outcome = `${response.vm?.name ?? vm} is updated${pending && `. Pending: ${pending}`}`;
