@@ -11,6 +11,7 @@ import { type Links, noLinks, useOfProject } from "./links.ts";
 import { claimOfAddress, findNetwork, networkOf, planAddress, reservationOf, useOfNetwork } from "./network.ts";
 import { valueTaken } from "./object-errors.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
+import { heldSettings } from "#model/vm/vm-intent.ts";
 import { volumeKind } from "./volume.ts";
 
 type Address = VmIntent["networkAddress"];
@@ -18,7 +19,7 @@ type Address = VmIntent["networkAddress"];
 /** The links of a VM follow from these fields. An apply has them before the VM exists. */
 interface LinkedVm
   extends
-    Pick<VmIntent, "project" | "pending" | "networkAddress" | "pendingAddress">,
+    Pick<VmIntent, "project" | "pending" | "release" | "networkAddress" | "pendingAddress">,
     Partial<Pick<VmIntent, "desiredState">> {
   readonly spec: Pick<VmIntent["spec"], "network" | "volumes">;
 }
@@ -31,12 +32,13 @@ function claimsOfPorts(network: VmNetwork): readonly Claim[] {
   return fixedPortsOf(network).map((port) => claimOfPort(portsFieldOf(network), port));
 }
 
-/** The network of pending settings counts too, so that it still exists when the VM starts in it. */
+/** Pending and earlier settings count too, so that the VM can still start with them. */
 export function linksOfVm(intent: LinkedVm | undefined): Links {
   if (intent === undefined) return noLinks;
-  const { project, spec, pending, networkAddress, pendingAddress } = intent;
-  const networks = [spec.network, pending?.spec.network].flatMap((network) =>
-    network?.kind === "private" ? [{ ...useOfNetwork(network.network), project }] : [],
+  const { project, spec, release, networkAddress, pendingAddress } = intent;
+  const specs = heldSettings(intent).map((settings) => settings.spec);
+  const networks = specs.flatMap(({ network }) =>
+    network.kind === "private" ? [{ ...useOfNetwork(network.network), project }] : [],
   );
   // The record of a volume names the VM until it is detached.
   const volumes = intent.desiredState === "deleted" ? [] : spec.volumes.map((text) => splitVolume(text).name);
@@ -47,11 +49,10 @@ export function linksOfVm(intent: LinkedVm | undefined): Links {
       ...volumes.map((name) => ({ kind: volumeKind.name, project, name, field: "spec.volumes" })),
     ],
     claims: [
-      ...[networkAddress, pendingAddress].flatMap((held) =>
+      ...[networkAddress, pendingAddress, release?.earlierAddress].flatMap((held) =>
         held ? [claimOfAddress(held.networkId, held.address)] : [],
       ),
-      ...claimsOfPorts(spec.network),
-      ...(pending === undefined ? [] : claimsOfPorts(pending.spec.network)),
+      ...specs.flatMap(({ network }) => claimsOfPorts(network)),
       ...volumes.map((name) => claimOfVolume(project, name)),
     ],
   };

@@ -6,7 +6,7 @@ import { resourcesOf, resourcesOfVm } from "./cluster/vm-resources.ts";
 import type { ImageManifest } from "./image/image.ts";
 import type { VmPlacement } from "./vm/vm-placement.ts";
 import type { Vm, VmIntent, VmSettings } from "./vm/vm.ts";
-import { isSuspended } from "./vm/vm-intent.ts";
+import { heldSettings, isSuspended } from "./vm/vm-intent.ts";
 import { effectiveSpecOf, volumeDisksOf } from "./vm/vm-volumes.ts";
 
 export type Usage = VmShare;
@@ -91,10 +91,10 @@ export function grows(growth: Usage): boolean {
 /**
  * A VM holds this until it is deleted, whether it runs or not, so it can always start. Every copy of its disks counts,
  * but for those that its volumes count themselves.
- * While settings are pending, the larger value counts.
+ * While settings are pending or may return, the larger value counts.
  */
 export function usageOfVm(
-  vm: Pick<VmIntent, "spec" | "imageDiskBytes" | "pending" | "volumes">,
+  vm: Pick<VmIntent, "spec" | "imageDiskBytes" | "pending" | "release" | "volumes">,
   placement?: VmPlacement,
 ): Usage {
   const usageOf = (settings: Pick<VmSettings, "spec" | "imageDiskBytes">): Usage => {
@@ -103,7 +103,9 @@ export function usageOfVm(
     const ofVolumes = volumeDisksOf(spec).reduce((sum, disk) => sum + disk.sizeBytes * disk.volume.copies, 0);
     return { vmCount: 1, vcpus, memoryBytes, diskBytes: diskBytes * spec.diskCopies - ofVolumes };
   };
-  return vm.pending === undefined ? usageOf(vm) : combine(usageOf(vm), usageOf(vm.pending), Math.max);
+  return heldSettings(vm)
+    .map(usageOf)
+    .reduce((most, each) => combine(most, each, Math.max));
 }
 
 /** Counts its snapshots and its saved memory. */

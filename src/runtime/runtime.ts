@@ -232,6 +232,8 @@ export interface Machine {
   kill(cause: "boot_timeout"): Promise<VmExit>;
   /** Takes effect at once. Idempotent. If this host cannot enforce the CPU limit, it resolves with the reason. */
   setLimits(limits: VmLimits): Promise<string | undefined>;
+  /** Deletes the root disks that the present one has replaced. Until then, earlier settings get theirs again. */
+  deletePreviousRoots(): Promise<void>;
   usage(): Promise<MachineUsage>;
   /** `cpuThrottledSeconds` alone, which is cheap enough to read every second. Absent: the driver has no limits. */
   readonly throttledSeconds?: () => Promise<number | undefined>;

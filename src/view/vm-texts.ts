@@ -163,7 +163,15 @@ export function specProperties(vm: Vm): readonly (readonly [string, string])[] {
   const spec = vmSpecFromMessage(vm.spec);
   const applied = appliedTexts(vm, spec);
   const settings = vmFieldEntries.map(([name, { title }]) => [title, applied[name] ?? fieldText(name, spec)] as const);
-  return [...settings, ["Pending", pendingText(vm)]];
+  return [...settings, ["Pending", pendingText(vm)], ["Release", releaseText(vm)]];
+}
+
+export function releaseText({ release }: Vm): string {
+  if (release === undefined) return "";
+  const { state, reason, mayReturn } = release;
+  if (state === "proving")
+    return `its new settings have yet to prove themselves${mayReturn ? ", or the earlier ones return" : ""}`;
+  return `its new settings failed${state === "undone" ? ", so it has returned to the earlier ones" : ""}: ${reason}`;
 }
 
 /** ``Memory: 2 GiB; User data (after `blixard vm restart web`, with a new root disk)`` */

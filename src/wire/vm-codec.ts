@@ -13,6 +13,7 @@ import {
   PlacementEventRecordSchema,
   PlacementRecordSchema,
   VmRecordSchema,
+  VmReleaseRecordSchema,
   VmSettingsRecordSchema,
   VolumeDiskRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
@@ -34,6 +35,7 @@ import {
   type VmIntent,
   type VmOperation,
   vmOperationKinds,
+  type VmRelease,
   type VmSettings,
   type VmSpec,
 } from "#model/vm/vm.ts";
@@ -69,14 +71,23 @@ const operationKind = orElse(oneOf(vmOperationKinds), "create");
 const moveReason = orElse(oneOf(vmMoveReasons), "node_lost");
 const trace = orUndefined(traceCodec);
 
+const settingsMapping = mapModel<VmSettings>().to(VmSettingsRecordSchema, {
+  spec: encodedSpecCodec,
+  secretVersions: omitEmpty(),
+});
+
 export const vmIntentMapping = mapModel<VmIntent>().to(VmRecordSchema, {
   spec: encodedSpecCodec,
   desiredState,
   origin: trace,
   operations: mapModel<VmOperation>().to(VmOperationSchema, { kind: operationKind, trace }),
   suspension: omitEmpty(oneOf(["requested", "earlier"])),
-  pending: mapModel<VmSettings>().to(VmSettingsRecordSchema, { spec: encodedSpecCodec, secretVersions: omitEmpty() }),
   secretVersions: omitEmpty(),
+  pending: settingsMapping,
+  release: mapModel<VmRelease>().to(VmReleaseRecordSchema, {
+    state: orElse(oneOf(["proving", "undone", "failed"]), "failed"),
+    earlier: settingsMapping,
+  }),
   volumes: omitEmpty(),
 });
 

@@ -14,7 +14,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import type { DiskVolume, VmDisk } from "#model/vm/vm-disk.ts";
 import type { VmDiskCopy, VmMigration, VmMove } from "#model/vm/vm-placement.ts";
-import type { Vm, VmIntent, VmOperation } from "#model/vm/vm.ts";
+import type { Vm, VmIntent, VmOperation, VmRelease } from "#model/vm/vm.ts";
 import { requestFieldName } from "#model/vm/vm-fields.ts";
 import { needsStop } from "#model/vm/vm-intent.ts";
 import { differingFields, findRootChange } from "#model/vm/vm-update.ts";
@@ -75,6 +75,7 @@ export function listedVmToMessage(vm: Vm): VmMessage {
     effectiveDiskCopies: effective.diskCopies,
     needsItsDisks: effective.onNodeLoss === "hold",
     pending: pendingToMessage(vm),
+    release: intent.release && releaseToMessage(intent.release),
     volumesSettled: areVolumesSettled(vm),
   });
 }
@@ -100,6 +101,10 @@ function pendingToMessage({ intent, placement }: Vm) {
   );
 }
 
+function releaseToMessage({ state, timeMs, reason, earlier }: VmRelease) {
+  return { state, time: timeToMessage(timeMs), reason, mayReturn: earlier !== undefined };
+}
+
 // A typical message has this size without its operations.
 const BASE_BYTES = 490;
 const OPERATION_BYTES = 200;
@@ -118,6 +123,7 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   bytes += 3 * (status.message.length + (status.lastExit?.detail.length ?? 0));
   if (status.machine !== undefined) bytes += 32 + status.machine.cpu.length;
   for (const warning of warningsOf({ intent, placement, status })) bytes += 4 + 3 * warning.length;
+  if (intent.release !== undefined) bytes += 40 + 3 * intent.release.reason.length;
   bytes += 3 * (placement?.migration?.failure.length ?? 0);
   for (const { nodeId, reason } of olderDisksOf(placement)) bytes += 200 + nodeId.length + 3 * reason.length;
   for (const check of status.checks ?? []) bytes += 64 + check.serviceName.length + 3 * check.message.length;

@@ -111,11 +111,14 @@ test("with real guests, restarts stop at the first VM that does not become ready
   for (let run = 0; run < 2; run++) {
     const { exitCode, stderr } = await apply(service('ready_command = "false"', 'boot_timeout = "1s"'), "--restart");
     assert.equal(exitCode, 1, stderr);
-    assert.match(stderr, /The restarts have stopped.*error: web-1 /s);
+    assert.match(
+      stderr,
+      /The restarts have stopped.*error: web-1: .*returned to the earlier ones: the guest was not ready/s,
+    );
     assert.deepEqual((await list())[1]?.status, untouched);
   }
 
   const back = await apply(service(), "--restart");
-  assert.match(back.stdout, /web-1 is restarted\n0 created, 2 updated/, back.stderr);
+  assert.match(back.stdout, /0 created, 2 updated/, back.stderr);
   assert.deepEqual((await list())[1]?.status, untouched);
 });

@@ -121,7 +121,9 @@ describe("a guest's disks", () => {
     const seen = await runInGuest(runtime, second, "head -n 1 /dev/vda; head -n 1 /dev/sda");
     assert.match(seen, /next version\r\non-data/);
     const kept = join(scene.vmsDir, request.vmId, "previous-roots");
-    await waitFor("the old root disk is deleted", () => !existsSync(kept));
+    assert.ok(existsSync(kept));
+    await second.deletePreviousRoots();
+    assert.ok(!existsSync(kept));
     await second.shutdown({ timeoutMs: 0, force: true });
     await runtime.remove(request.vmId);
   });

@@ -215,6 +215,7 @@ export function aMachine(script: MachineScript): Machine {
     kill: end,
     mustReport: script.mustReport ?? true,
     readinessSoFar: "qemu_agent",
+    deletePreviousRoots: async () => undefined,
     setLimits: script.setLimits ?? (async () => undefined),
     usage: script.usage ?? (() => Promise.reject(new Error("not asked for here"))),
     console: () => Promise.reject(new Error("not asked for here")),

@@ -1,13 +1,9 @@
 /** Updates the state of a VM when its guest ends. The restart policy decides what follows. Pure. */
 import type { Moment } from "#base/clock.ts";
-import { cannotBoot, judgeReboot, planRestart } from "#model/vm/restart-policy.ts";
-import { exitMeanings, isCleanExit, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
+import { judgeReboot, planRestart } from "#model/vm/restart-policy.ts";
+import { describeExit, exitMeanings, isCleanExit, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmCompletion, VmState } from "#model/vm/vm.ts";
 import { enterState, type MachineObservation, type VmObservation } from "./vm-observation.ts";
-
-/** Number of characters that a message quotes from the last output of a guest or its hypervisor. */
-const MAXIMUM_QUOTE_LENGTH = 500;
-const CAUSES_WITH_DETAILS = new Set(["program_failed", "panic", "start_failed", "boot_timeout", "crash"]);
 
 /**
  * The guest ended by itself, was killed because it was not ready in time, or did not start. The restart policy decides
@@ -39,7 +35,7 @@ export function guestEnded(
   };
   switch (plan.kind) {
     case "restart": {
-      const message = describeExit(exit, "the node starts it again");
+      const message = `${describeExit(exit)}; the node starts it again`;
       return {
         ...enterState(ended, stateBeforeRestart(exit), plan.reason, message, now.timeMs),
         consecutiveEnds: plan.consecutiveEnds,
@@ -56,7 +52,7 @@ export function guestEnded(
     case "stopped":
     case "failed":
       return {
-        ...enterState(ended, plan.kind, plan.reason, describeExit(exit, "it stays stopped"), now.timeMs),
+        ...enterState(ended, plan.kind, plan.reason, `${describeExit(exit)}; it stays stopped`, now.timeMs),
         rest: { kind: "ended", generation },
         completion: { generation, cause: exit.cause },
       };
@@ -104,13 +100,4 @@ export function endedAt(exit: VmExit, now: Moment): number {
 function stateBeforeRestart(exit: VmExit): VmState {
   if (exit.cause === "reboot" || isPlannedExit(exit)) return "preparing";
   return isCleanExit(exit) ? "stopped" : "failed";
-}
-
-function describeExit(exit: VmExit, after: string): string {
-  const [firstLine = ""] = exit.detail.split("\n", 1);
-  const saysMore = cannotBoot(exit) || CAUSES_WITH_DETAILS.has(exit.cause);
-  // The detail of a panic begins like the message.
-  const news = firstLine.replace(new RegExp(`^${exitMeanings.panic.message}(?:: )?`), "");
-  const detail = saysMore && news !== "" ? ` (${news.slice(0, MAXIMUM_QUOTE_LENGTH)})` : "";
-  return `${exitMeanings[exit.cause].message}${detail}; ${after}`;
 }

@@ -202,6 +202,11 @@ export function machineStopped(observed: VmObservation, exit: VmExit): VmObserva
   return { ...observed, machine: undefined, rest: undefined, lastExit, retryAtMs: undefined, failedSteps: 0 };
 }
 
+export function previousRootsDeleted(observed: VmObservation): VmObservation {
+  const { machine } = observed;
+  return { ...observed, machine: machine && { ...machine, hasOnlyOneRoot: true } };
+}
+
 /** @param whyNoCpuLimit undefined: all limits apply */
 export function machineLimited(observed: VmObservation, limits: VmLimits, whyNoCpuLimit?: string): VmObservation {
   const { machine, failedSteps } = observed;

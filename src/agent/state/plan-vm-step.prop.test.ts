@@ -18,6 +18,7 @@ import {
   machinePaused,
   machineResumed,
   machineStopped,
+  previousRootsDeleted,
   stopBegan,
 } from "./machine-observation.ts";
 import {
@@ -108,6 +109,9 @@ function play(goal: VmGoal, world: World): boolean {
       return true;
     case "resume":
       world.observed = machineResumed(acknowledge(observed, wanted), at(nowMs));
+      return true;
+    case "delete_previous_roots":
+      world.observed = previousRootsDeleted(observed);
       return true;
     case "limit":
       world.observed = machineLimited(observed, wanted.spec);

@@ -63,6 +63,7 @@ export type VmAction =
   | { readonly kind: "remove" }
   /** Gives the machine the VM's limits: when it is new or was adopted, and when they have changed. */
   | { readonly kind: "limit" }
+  | { readonly kind: "delete_previous_roots" }
   /** Deletes obsolete disk sets, and reports the others. */
   | { readonly kind: "follow_disk_sets" }
   /** Does what the states of its volumes ask for: takes, attaches, grows, detaches and releases them. */
@@ -120,6 +121,7 @@ function planAssigned(assignment: VmAssignment, observed: VmObservation, nowMs: 
   const step = planVolumes(planAssignment(assignment, observed, nowMs), assignment, observed, nowMs);
   if (step.kind !== "none" && step.kind !== "wait") return step;
   if (needsLimits(assignment, observed)) return { kind: "limit" };
+  if (hasProvedRoot(assignment, observed)) return { kind: "delete_previous_roots" };
   return hasSameContent(assignment.diskSets, observed.followedDiskSets) ? step : { kind: "follow_disk_sets" };
 }
 
@@ -143,6 +145,13 @@ function planVolumes(step: VmStep, assignment: VmAssignment, observed: VmObserva
 function needsLimits({ spec }: VmAssignment, { machine }: VmObservation): boolean {
   if (machine === undefined || machine.phase === "arriving") return false;
   return machine.limits === undefined || !haveSameLimits(machine.limits, spec);
+}
+
+function hasProvedRoot(assignment: VmAssignment, { machine, observedRestartGeneration }: VmObservation): boolean {
+  if (assignment.rootResetTimeMs === undefined || assignment.keepsPreviousRoot) return false;
+  if (assignment.role !== "primary" || observedRestartGeneration < assignment.restartGeneration) return false;
+  // A silent guest counts as running after its boot timeout, also if it hangs.
+  return machine?.readiness !== undefined && machine.readiness !== "hypervisor" && !machine.hasOnlyOneRoot;
 }
 
 function planAssignment(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {

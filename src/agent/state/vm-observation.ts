@@ -42,6 +42,8 @@ export interface MachineObservation {
   readonly bootUntilMs: number;
   /** Undefined: this daemon has not applied them yet. */
   readonly limits?: VmLimits | undefined;
+  /** The root disks that the VM had before are deleted. */
+  readonly hasOnlyOneRoot?: boolean | undefined;
   readonly readiness: ReadinessSource | undefined;
   readonly publishedPorts: readonly PublishedPort[];
   readonly hardware?: SavedMachine | undefined;

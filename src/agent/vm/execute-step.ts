@@ -13,6 +13,7 @@ import {
   machineLimited,
   machinePaused,
   machineResumed,
+  previousRootsDeleted,
   stopBegan,
 } from "../state/machine-observation.ts";
 import { continueGuest, dropArrival, migrate, receive } from "./move-steps.ts";
@@ -75,6 +76,8 @@ export async function executeStep(
       return context.vm.observe(
         awaitsVolume(context.vm.life.observed, order.assignment, step.disk, context.environment.clock.now()),
       );
+    case "delete_previous_roots":
+      return deletePreviousRoots(context);
     case "limit":
       return limit(context, order);
     case "settle":
@@ -203,6 +206,11 @@ async function limit({ vm }: StepContext, { assignment }: StepOrder): Promise<vo
     // A guest that has ended needs no limits, and its next start must not wait for a retry.
     if (vm.machine === target) throw error;
   }
+}
+
+async function deletePreviousRoots({ vm }: StepContext): Promise<void> {
+  await unlessStopped(vm, machineOf(vm).deletePreviousRoots());
+  vm.observe(previousRootsDeleted(vm.life.observed));
 }
 
 async function settleVm(context: StepContext, { assignment }: StepOrder, state: "stopped" | undefined): Promise<void> {

@@ -86,6 +86,7 @@ function isUnsettled(vm: Vm): boolean {
   return (
     (status.state === "running" && !areVolumesSettled(vm)) ||
     intent.pending !== undefined ||
+    intent.release?.state === "proving" ||
     status.state !== intent.desiredState ||
     status.observedGeneration < intent.generation
   );

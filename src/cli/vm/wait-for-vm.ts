@@ -2,15 +2,23 @@
 import { type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { BlixardError } from "#base/errors.ts";
-import { diskCopyText, scrubText, roomHint, stateName, waitsForRoom } from "#view/vm-texts.ts";
+import { diskCopyText, releaseText, roomHint, scrubText, stateName, waitsForRoom } from "#view/vm-texts.ts";
 import { readVmStates } from "../client/read-vm-states.ts";
 import type { CommandContext } from "../context.ts";
 import { type TimeLimit, type Unfinished, waitFor } from "../wait.ts";
 import { timestampMs } from "#view/time.ts";
+import { DRAINING } from "#model/vm/vm.ts";
 import { failed, GOAL_STATES, judgeState, type Verdict } from "./judge-state.ts";
 
-/** `restarted`: running again after the requested restart. */
-export type WaitGoal = keyof typeof GOAL_STATES | "up to date" | "migrated" | "scrubbed" | "repaired" | "deleted";
+/** `restarted`: running again after the requested restart. `serving`: its release has succeeded. */
+export type WaitGoal =
+  | keyof typeof GOAL_STATES
+  | "serving"
+  | "up to date"
+  | "migrated"
+  | "scrubbed"
+  | "repaired"
+  | "deleted";
 
 /**
  * Returns the VM's final state, or `asked` after a deletion.
@@ -43,6 +51,8 @@ function deletedMeanwhile({ name }: Vm): BlixardError {
 
 /** State of a VM during the operation. `asked`: the VM in the response of the call. */
 export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
+  if (goal === "serving") return judgeRelease(vm, asked);
+  if (asked.release?.mayReturn && (goal === "running" || goal === "restarted")) return judgeRelease(vm, asked);
   if (goal === "migrated") return judgeMigration(vm, asked);
   if (goal === "scrubbed" || goal === "repaired") return judgeScrub(goal, vm, asked);
   if (goal !== "up to date") return judgeState(goal, vm, asked);
@@ -50,6 +60,31 @@ export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
   return isChanging
     ? { kind: "waiting", detail: vm.status?.warnings.at(-1) ?? "its disks are changing" }
     : judgeState("running", vm, asked);
+}
+
+/** The leader decides. After a failure, this also waits for the guest that has the earlier settings. */
+function judgeRelease(vm: Vm, asked: Vm): Verdict {
+  const { name, release, status } = vm;
+  // Another server may still show the VM as it was before the request.
+  if (release === undefined || vm.generation < asked.generation) return judgeState("running", vm, asked);
+  const text = releaseText(vm);
+  if (release.state === "proving") {
+    const check = status?.checks.find(({ passing }) => !passing);
+    return {
+      kind: "waiting",
+      detail: check ? `the check of service ${check.serviceName} fails: ${check.message}` : text,
+    };
+  }
+  const isReturning = release.state === "undone" && isStarting(vm);
+  if (isReturning) return { kind: "waiting", detail: text };
+  const hint = `\`blixard vm logs ${name}\` shows the output of the guest. If it only needs more time, raise its boot timeout.`;
+  return failed(vm, `${name}: ${text}`, hint);
+}
+
+function isStarting({ generation, status }: Vm): boolean {
+  if (status === undefined || status.state === VmState.LOST) return false;
+  const isOnItsWay = [VmState.STOPPING, VmState.PREPARING, VmState.STARTING].some((state) => state === status.state);
+  return isOnItsWay || status.observedGeneration < generation || status.reason === DRAINING;
 }
 
 function judgeScrub(goal: "scrubbed" | "repaired", vm: Vm, asked: Vm): Verdict {
@@ -107,6 +142,8 @@ function describeUnfinished(goal: WaitGoal, vm: Vm, detail: string): Unfinished 
     const hint = `\`blixard volume get ${kept.name}\` shows what is missing.`;
     return { state: stateName(status?.state), detail: reason, reason, hint };
   }
+  const awaitsRelease = goal === "serving" || vm.release?.mayReturn === true;
+  if (awaitsRelease) return { state: stateName(status?.state), detail, reason: detail };
   const why = status?.message || status?.reason || "";
   // If the VM seems to have the requested state, it has it from before the request.
   const isOld = Object.entries(GOAL_STATES).some(([name, state]) => name === goal && status?.state === state);

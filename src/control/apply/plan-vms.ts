@@ -20,7 +20,7 @@ import { fitToImage, imageNameOf, parseNewVmSpec } from "#model/image/vm-from-im
 import { invalid } from "#model/names.ts";
 import type { Vm, VmIntent, VmSettings, VmSpec } from "#model/vm/vm.ts";
 import { requestFieldName, type VmFieldName, type VmSpecValues } from "#model/vm/vm-fields.ts";
-import { isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
+import { heldSettings, isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import { completeVmSpec, decideVmSpec, guestAgentOf, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { costOf, differingFields, findRootChange, hasDataOnRoot } from "#model/vm/vm-update.ts";
@@ -188,6 +188,7 @@ function planChange(planning: VmPlanning, target: Target, vm: Vm, wanted: Wanted
     ...intent,
     ...settings,
     pending: undefined,
+    release: undefined,
     desiredState: declared.stopped ? "stopped" : "running",
   };
   if (step !== undefined) refuseWhileRestored("update", intent);
@@ -207,7 +208,7 @@ function planChange(planning: VmPlanning, target: Target, vm: Vm, wanted: Wanted
   const isChecked = step !== undefined && vm.placement?.nodeId !== undefined && needsNodeCheck(vm, settings, true);
   const gone = isChecked ? findDisplaced(planning, vm, next) : [];
   if (isChecked) requirePossibleOnNode(planned, vm, settings, { givesWay, gone, whyNoRoom });
-  const isSettled = step === undefined && intent.pending === undefined && volumes.length === 0;
+  const isSettled = step === undefined && heldSettings(intent).length === 1 && volumes.length === 0;
   let giveWay: Transition["giveWay"] | undefined;
   return {
     ...target,

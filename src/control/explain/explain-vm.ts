@@ -26,6 +26,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
   return {
     summary: summarize(vm, placements) + lifetimeSentence(vm),
     entries: inOrder([
+      ...failedRelease(vm),
       ...fromHistory(intent.operations.map(operationEntry)),
       ...nodeEntriesDuring(view, placements),
       ...fromHistory(placementsOf(vm).map((event) => placementEntry(event, vm))),
@@ -42,6 +43,15 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
     const message = `${operationVerbs[kind]} ${intent.name}`;
     return { timeMs, kind, actor: actorOf(caller), message, reasons: [], trace };
   }
+}
+
+/** Only the last release is stored, and only if it has failed. */
+function failedRelease({ intent: { name, release } }: Vm): readonly TimelineEntry[] {
+  if (release === undefined || release.state === "proving") return [];
+  const { state, timeMs, reason } = release;
+  const message =
+    state === "undone" ? `gave ${name} its earlier settings again` : `saw the new settings of ${name} fail`;
+  return [{ timeMs, kind: "release_failed", actor: "leader", message, reasons: [reason], trace: undefined }];
 }
 
 const operationVerbs: Readonly<Record<VmOperationKind, string>> = {

@@ -51,7 +51,7 @@ describe("an update of a running VM", () => {
     assert.equal((await change("start")).spec.onNodeLoss, "restart");
   });
 
-  test("replaces a persistent root disk only with consent, and keeps both images until then", async (t) => {
+  test("replaces a persistent root disk only with consent, and keeps both images until the release ends", async (t) => {
     const { id, images, update, change } = await withRunningVm(t, { image: "v1" });
     await assert.rejects(update({ image: "v2" }), { code: "DISK_WOULD_BE_LOST", hint: /--replace-root-disk/ });
     await assert.rejects(update({ userData: "#!/bin/sh" }), { code: "DISK_WOULD_BE_LOST", field: "spec.userData" });
@@ -60,6 +60,8 @@ describe("an update of a running VM", () => {
     assert.deepEqual([await images.users("v1"), await images.users("v2")], [[id], [id]]);
     const { imageDigest, rootResetTimeMs = 0 } = await change("restart");
     assert.deepEqual([imageDigest, rootResetTimeMs > 0], ["sha256:v2", true]);
+    assert.deepEqual(await images.users("v1"), [id]);
+    await change("stop");
     assert.deepEqual([await images.users("v1"), await images.users("v2")], [[], [id]]);
   });
 

@@ -34,6 +34,7 @@ import {
   refuseWhileRestored,
   stateConflict,
 } from "./operation-legality.ts";
+import { releaseAfter } from "./plan-vm-release.ts";
 import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
 import type { SecretVersions } from "#model/secret/vm-secrets.ts";
@@ -169,9 +170,11 @@ async function changeVm(
     }
     if (kind === "delete" && next !== current) {
       const project = cache.snapshot().object(projectKind, current.project, current.project);
-      return { ...next, trashProjectId: project?.metadata.id };
+      return { ...next, release: undefined, trashProjectId: project?.metadata.id };
     }
-    return startsWithPendingSettings(cache.snapshot(), kind, vm) ? withPendingSettings(next, current) : next;
+    const started = startsWithPendingSettings(cache.snapshot(), kind, vm) ? withPendingSettings(next, current) : next;
+    const release = releaseAfter(kind, vm, started);
+    return release === started.release ? started : { ...started, release };
   };
   return operate(options, kind, input, {}, signal, async (reference, operation, found) => {
     const change = { ...operation, force: input.force === true, purge: input.purge };

@@ -8,6 +8,7 @@ import type { NodeClients, NodePorts, ServerPorts } from "#api/ports.ts";
 import type { Issuer } from "#certificate/issuer.ts";
 import { createPlacementRequests } from "#control/moves/placement-requests.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
+import { createVmReleaseReconciler } from "#control/vm/vm-release-reconciler.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
 import { createOwnerReconciler } from "#control/owner/owner-reconciler.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
@@ -278,12 +279,13 @@ function startControl(
 ): () => readonly LoopPass[] {
   const { clock, telemetry, config, newId } = environment;
   const withinQuota = createQuotaGate({ store, cache, clock, tracing: telemetry.tracing });
+  const vms = createVmRepository(store, createVmWriter({ store, cache, clock, withinQuota }));
   const admission = createVmAdmission({
     cache,
     clock,
     telemetry,
     newOperationId: newId,
-    vms: createVmRepository(store, createVmWriter({ store, cache, clock, withinQuota })),
+    vms,
     images: createImageRepository(store),
   });
   const loop = createControlLoop({
@@ -293,6 +295,7 @@ function startControl(
     reconcilers: [
       ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms }),
       ...others,
+      createVmReleaseReconciler({ vms, clock, logger: telemetry.logger }),
       createLifetimeReconciler({ admission, clock, logger: telemetry.logger }),
       createOwnerReconciler(admission),
       ...(own === undefined

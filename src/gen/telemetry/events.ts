@@ -277,6 +277,18 @@ export const vmAdopted = {
   },
 } as const;
 
+/** A single VM does not serve with its new settings. If it served before, its earlier settings return. */
+export const vmReleaseFailed = {
+  name: "blixard.vm.release_failed",
+  severity: "warn",
+  brief: "A single VM does not serve with its new settings. If it served before, its earlier settings return.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+  },
+} as const;
+
 /** The leader deletes a VM, because its lifetime is over. */
 export const vmExpired = {
   name: "blixard.vm.expired",

@@ -1,5 +1,6 @@
 /** Finds the values of a secret that its users still need. Pure. */
 import type { VmIntent } from "#model/vm/vm.ts";
+import { heldSettings } from "#model/vm/vm-intent.ts";
 import { kindNamed } from "../all-kinds.ts";
 import { type KindView, nameOf, type SecretPins } from "../kind.ts";
 import { secretKind, type StoredSecret } from "./secret.ts";
@@ -18,7 +19,9 @@ export function unpinnedVersions(view: KindView, secret: StoredSecret): readonly
 }
 
 function pinsOfVm(intent: VmIntent | undefined): readonly (SecretPins | undefined)[] {
-  return [intent, intent?.pending].map((settings) => (settings as { secretVersions?: SecretPins })?.secretVersions);
+  return (intent ? heldSettings(intent) : []).map(
+    (settings) => (settings as { secretVersions?: SecretPins })?.secretVersions,
+  );
 }
 
 export function withoutVersions(secret: StoredSecret, removed: readonly number[]): StoredSecret {

@@ -4,6 +4,7 @@ import type { GuestProcessor } from "../cluster/processor.ts";
 import { type ProjectObject, qualifiedName, SHARED } from "../project.ts";
 import type { ImageSource } from "./image-source.ts";
 import type { VmAssignment, VmIntent, VmSpec } from "../vm/vm.ts";
+import { heldSettings } from "../vm/vm-intent.ts";
 
 /** `memory` and `devices`: of a saved guest, in templates. */
 export type ImageFileRole = "kernel" | "initrd" | "disk" | "memory" | "devices";
@@ -175,7 +176,7 @@ export function imageOfVm({
   return qualifiedName({ project: isImageShared === true ? SHARED : project, name: spec.image });
 }
 
-/** The same for its present and its pending settings. These images must not be deleted. */
+/** The same for all settings that it holds. These images must not be deleted. */
 export function imagesOf(intent: VmIntent): ReadonlySet<string> {
-  return new Set([imageOfVm(intent), imageOfVm({ ...intent, ...intent.pending })]);
+  return new Set(heldSettings(intent).map((settings) => imageOfVm({ ...intent, ...settings })));
 }

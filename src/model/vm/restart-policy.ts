@@ -108,7 +108,7 @@ export function restartDelayMs(consecutiveEnds: number, limits: RestartLimits = 
 }
 
 /** Its image cannot boot. */
-export function cannotBoot(exit: VmExit): boolean {
+function cannotBoot(exit: VmExit): boolean {
   return exit.cause === "boot_panic" || exit.cause === "no_bootable_device";
 }
 

@@ -92,7 +92,7 @@ export function planAssignments(
     const isKnown = earlier?.role === part.role && earlier.epoch === part.epoch;
     const passedOn = { ...request, cause: part.migration?.trace, placedTimeMs: undefined, arrival: undefined };
     const own = part.role === "primary" ? request : isKnown ? earlier : passedOn;
-    const live = part.migration === undefined ? withLiveSettings(own, intent, placement) : own;
+    const live = part.migration === undefined ? withLiveSettings(afterRelease(own, intent), intent, placement) : own;
     assignments.set(nodeId, { ...live, ...part });
   }
   return assignments;
@@ -110,6 +110,12 @@ function partOf(placement: VmPlacement, nodeId: string, formerEpoch: number): No
   if (role === "primary") return { ...part, epoch, migration, diskCopy, nextDiskCopy: nextDiskCopyOf(placement) };
   const copy = copyOn(placement, nodeId);
   return { ...NO_TRANSFERS, ...part, epoch: (copy ?? migration ?? placement).epoch, migration, diskCopy: copy };
+}
+
+/** A release succeeds without a new generation. One that is undone has the next one, which needs the root disk. */
+function afterRelease(request: VmRequest, { generation, release }: VmIntent): VmRequest {
+  const isOver = request.keepsPreviousRoot && request.generation === generation && release === undefined;
+  return isOver ? { ...request, keepsPreviousRoot: false } : request;
 }
 
 /** Limits and volumes change without a new generation. The rest stays, so that the node completes its operation. */
@@ -154,6 +160,7 @@ export function planRequest(vm: Pick<Vm, "intent" | "placement">, cause: TraceCo
     imageDiskBytes: intent.imageDiskBytes,
     rootResetTimeMs: intent.rootResetTimeMs,
     ...(intent.secretVersions && { secretVersions: intent.secretVersions }),
+    ...(intent.release?.earlier && { keepsPreviousRoot: true }),
   };
 }
 

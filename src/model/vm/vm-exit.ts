@@ -142,3 +142,24 @@ const blamelessCauses: ReadonlySet<VmExitCause> = new Set([
 export function isFaultOfGuest({ cause, requested }: VmExit): boolean {
   return requested !== true && !blamelessCauses.has(cause);
 }
+
+/** Number of characters that a message quotes from the last output of a guest or its hypervisor. */
+const MAXIMUM_QUOTE_LENGTH = 500;
+const CAUSES_WITH_DETAILS = new Set([
+  "program_failed",
+  "panic",
+  "boot_panic",
+  "no_bootable_device",
+  "start_failed",
+  "boot_timeout",
+  "crash",
+]);
+
+export function describeExit(exit: VmExit): string {
+  const [firstLine = ""] = exit.detail.split("\n", 1);
+  const saysMore = CAUSES_WITH_DETAILS.has(exit.cause);
+  // The detail of a panic begins like the message.
+  const news = firstLine.replace(new RegExp(`^${exitMeanings.panic.message}(?:: )?`), "");
+  const detail = saysMore && news !== "" ? ` (${news.slice(0, MAXIMUM_QUOTE_LENGTH)})` : "";
+  return `${exitMeanings[exit.cause].message}${detail}`;
+}

@@ -40,6 +40,17 @@ export function wantedSettings(intent: VmIntent): VmSettings {
   return intent.pending ?? intent;
 }
 
+/** Returns all settings with which the VM runs or may start. What they use or claim stays the VM's. */
+export function heldSettings<T extends Pick<VmIntent, "pending" | "release">>(vm: T): readonly (T | VmSettings)[] {
+  return [vm, vm.pending, vm.release?.earlier].filter((settings) => settings !== undefined);
+}
+
+/** Returns the settings alone. Absent ones are undefined, so that they replace those of another VM in a spread. */
+export function settingsOf(from: VmSettings): Required<VmSettings> {
+  const { spec, imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs, secretVersions } = from;
+  return { spec, imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs, secretVersions };
+}
+
 /** Its guest is not fenced. If its node never got the restart, it would run twice. */
 export function needsStop({ intent, placement }: Pick<Vm, "intent" | "placement">): boolean {
   if (intent.pending === undefined) return false;
@@ -110,7 +121,15 @@ export function changeSettings(current: VmIntent, settings: UpdatedSettings, ope
   const [newest, ...earlier] = current.operations;
   const operations = newest?.kind === "update" ? earlier : current.operations;
   const updateCount = (current.updateCount ?? 0) + 1;
-  return { ...current, ...settings, updateCount, operations: addOperation(operations, operation) };
+  // The user has given up the settings that failed.
+  const forgetsRelease = current.release?.state === "undone" && settings.pending === undefined;
+  return {
+    ...current,
+    ...settings,
+    ...(forgetsRelease && { release: undefined }),
+    updateCount,
+    operations: addOperation(operations, operation),
+  };
 }
 
 /** The oldest operation is the creation, which is always kept. */

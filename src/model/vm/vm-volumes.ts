@@ -186,7 +186,10 @@ export function diskProblemsOf(disks: readonly VolumeDisk[], volumes: VmStatus["
 export function warningsOf(vm: Vm): readonly string[] {
   const { warnings = [], volumes } = vm.status;
   const hasProblem = volumes?.some(({ problem }) => problem !== "");
-  return hasProblem ? [...warnings, ...diskProblemsOf(volumesOf(vm), volumes)] : warnings;
+  const reported = hasProblem ? [...warnings, ...diskProblemsOf(volumesOf(vm), volumes)] : warnings;
+  const { release, pending } = vm.intent;
+  if (release?.state !== "undone" || pending === undefined) return reported;
+  return [`it has returned to its earlier settings, because the new ones failed: ${release.reason}`, ...reported];
 }
 
 /** The guest has exactly the volumes that its user wants. Only then can it be saved or moved. */

@@ -93,6 +93,24 @@ export interface VmOwner {
   readonly version: number;
 }
 
+/** A user has started a single VM with other settings. A release that has succeeded leaves nothing. */
+export interface VmRelease {
+  /** After `undone`, the VM has its earlier settings again. After `failed`, it has kept the new ones. */
+  readonly state: "proving" | "undone" | "failed";
+  /** It has its state since this time. */
+  readonly timeMs: number;
+  /** Says why it has failed. */
+  readonly reason: string;
+  /** The VM has served with these. They are kept only while the new ones prove themselves. */
+  readonly earlier?: VmSettings | undefined;
+  /** `earlier` names this fixed address. */
+  readonly earlierAddress?: VmIntent["networkAddress"];
+  /** The guest's last failure before the release has this time. The clocks of two nodes could not tell that. */
+  readonly oldFailureTimeMs?: number | undefined;
+  /** The VM served without passing their checks, as a replica does in a service for the primary. */
+  readonly ignoredServiceIds: readonly string[];
+}
+
 /** vms/<id>. */
 export interface VmIntent extends VmSettings {
   readonly id: string;
@@ -113,6 +131,7 @@ export interface VmIntent extends VmSettings {
   readonly pendingAddress?: VmIntent["networkAddress"];
   /** The guest has started with the other settings. These replace them when a user starts or restarts the VM. */
   readonly pending?: VmSettings | undefined;
+  readonly release?: VmRelease | undefined;
   /**
    * `requested`: the last request was to suspend it. `earlier`: it was only started or stopped since. A start can fail, so
    * only its node knows whether the memory is still saved.
@@ -198,6 +217,8 @@ export interface VmRequest {
   readonly imageDiskBytes: number;
   readonly rootResetTimeMs?: number | undefined;
   readonly secretVersions?: SecretVersions | undefined;
+  /** The VM may return to its earlier settings, so the node keeps the root disk that it had with them. */
+  readonly keepsPreviousRoot?: boolean | undefined;
   /** The guest has come to this node by this migration, and was halted for it at this time. */
   readonly arrival?: { readonly migration: VmMigration; readonly haltTimeMs: number } | undefined;
   /** The best processor that all suitable nodes can run, for a VM that names none. Absent: the node chooses. */

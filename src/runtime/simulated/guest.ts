@@ -147,10 +147,13 @@ export class Guest implements SimulatedGuest {
   }
 
   #becomeReady(boot: GuestBoot | undefined): void {
-    const { files, clock, onEvent } = this.#host;
+    const { clock } = this.#host;
     this.#ready = { kind: "ready", source: "guest", boot, timeMs: clock.now() };
     this.#observer?.report(this.#ready);
-    // The root disk has proved good, so the ones that it replaced are deleted.
+  }
+
+  deletePreviousRoots(): void {
+    const { files, onEvent } = this.#host;
     const folder = files.vms.get(this.vmId)?.files ?? new Map<string, DiskFile>();
     for (const name of folder.keys()) {
       if (!name.startsWith("previous-roots/")) continue;

@@ -85,6 +85,10 @@ export function createMachine(daemon: Daemon, guest: Guest, idle: () => Promise<
     },
     kill,
     setLimits: async () => undefined,
+    async deletePreviousRoots() {
+      await daemon.wait("file");
+      guest.deletePreviousRoots();
+    },
     async usage() {
       guest.refuseWhenGone();
       const uptimeSeconds = (host.clock.now() - guest.startTimeMs) / 1000;

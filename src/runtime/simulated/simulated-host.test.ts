@@ -123,7 +123,8 @@ test("a root disk is replaced only on request, and is kept until the guest is re
   here.write(1);
   await first.shutdown(gracefully);
   await assert.rejects(here.launch({ image: imageOf("new"), hasDisks: true }), { code: "VM_STATE_CONFLICT" });
-  await here.launch({ image: imageOf("new"), hasDisks: true, rootResetTimeMs: 1 });
+  const second = await here.launch({ image: imageOf("new"), hasDisks: true, rootResetTimeMs: 1 });
+  await second.deletePreviousRoots();
   assert.deepEqual(here.contents(), { "vms/vm/data": 1, "vms/vm/root": EMPTY });
 });
 

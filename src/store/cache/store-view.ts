@@ -60,6 +60,8 @@ export interface StoreView extends KindView {
   readonly expiringVmIds: ReadonlySet<string>;
   /** IDs of the groups and jobs that have VMs. They may be deleted. */
   ownerIds(): Iterable<string>;
+  /** IDs of VMs whose new settings have yet to prove themselves. */
+  readonly provingVmIds: ReadonlySet<string>;
   /** VMs without a node, oldest first. */
   readonly unplacedVms: SortedItems<VmIntent>;
   /** Placed VMs by their labels. */

@@ -24,6 +24,7 @@ export function createVmIndex() {
   const intents = new Map<string, Versioned<VmIntent>>();
   const trashedVms = new Map<string, Versioned<VmIntent>>();
   const expiring = new Set<string>();
+  const proving = new Set<string>();
   const joined = new Map<string, Vm>();
   const names = createNameIndex(joined);
   const owners = createOwnerIndex(joined);
@@ -72,6 +73,7 @@ export function createVmIndex() {
       intents,
       trashedVms,
       expiringVmIds: expiring,
+      provingVmIds: proving,
       neighbours,
       get roomRevision() {
         return roomRevision;
@@ -87,6 +89,8 @@ export function createVmIndex() {
       setOrDelete(intents, vmId, intent);
       if (intent !== undefined && intent.value.spec.lifetimeMs > 0) expiring.add(vmId);
       else expiring.delete(vmId);
+      if (intent?.value.release?.state === "proving") proving.add(vmId);
+      else proving.delete(vmId);
       if (intent === undefined) replace(vmId, undefined);
     },
     /** Combines the VM again. Does nothing if it has no intent yet. */

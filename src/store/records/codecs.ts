@@ -25,7 +25,7 @@ import {
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import { withoutSecrets } from "#model/vm/vm-spec.ts";
-import type { Vm } from "#model/vm/vm.ts";
+import type { Vm, VmSettings } from "#model/vm/vm.ts";
 import { traceCodec } from "#wire/common-codec.ts";
 import { projectRolesCodec, tokenRoleCodec, userRoleCodec } from "#wire/enum-codec.ts";
 import {
@@ -254,13 +254,18 @@ export const emptyAnswerCodec = createRecordCodec(mapModel<object>().to(records.
 /** Responses never contain secrets. So they are gone as soon as the VM is deleted. */
 const intentWithoutSecrets: typeof vmIntentMapping = {
   ...vmIntentMapping,
-  toWire: ({ spec, pending, ...intent }) =>
+  toWire: ({ spec, pending, release, ...intent }) =>
     vmIntentMapping.toWire({
       ...intent,
       spec: withoutSecrets(spec),
-      pending: pending && { ...pending, spec: withoutSecrets(pending.spec) },
+      pending: settingsWithoutSecrets(pending),
+      release: release && { ...release, earlier: settingsWithoutSecrets(release.earlier) },
     }),
 };
+
+function settingsWithoutSecrets(settings: VmSettings | undefined): VmSettings | undefined {
+  return settings && { ...settings, spec: withoutSecrets(settings.spec) };
+}
 
 export const vmAnswerCodec = createRecordCodec(
   mapModel<Vm>().to(records.VmAnswerRecordSchema, {

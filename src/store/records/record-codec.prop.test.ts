@@ -99,6 +99,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "VmRecord.spec": encodedSpec,
   "VmSettingsRecord.spec": encodedSpec,
   "VolumeDiskRecord.kind": fc.constant("persistent"),
+  "VmReleaseRecord.state": fc.constantFrom("proving", "undone", "failed"),
   "VolumeReportRecord.state": fc.constantFrom(...diskVolumeStates),
 };
 
@@ -217,6 +218,9 @@ test("the stored answer about a VM is read without changes, except for its secre
       const { value } = vmAnswerCodec.decode(entryOf(vmAnswerCodec.encode(answer)));
       const intent = { ...answer.intent, spec: withoutSecrets(answer.intent.spec) };
       if (intent.pending) intent.pending = { ...intent.pending, spec: withoutSecrets(intent.pending.spec) };
+      const { release } = intent;
+      if (release?.earlier)
+        intent.release = { ...release, earlier: { ...release.earlier, spec: withoutSecrets(release.earlier.spec) } };
       assert.deepEqual(value, { ...answer, intent });
     }),
   );

@@ -82,6 +82,8 @@ export interface VmRepository {
     update: UpdateSettings,
     options?: Omit<ChangeIntentOptions, "admit">,
   ): Promise<Answered<Vm>>;
+  /** Stores a decision of the leader, unless the VM has changed. `next` must need no image that the VM does not hold. */
+  replace(stored: Versioned<VmIntent>, next: VmIntent, options?: CallOptions): Promise<TransactionResult>;
 }
 
 /** A UUID (version 8) derived from the operation ID. */
@@ -144,6 +146,15 @@ export function createVmRepository(store: KeyValueStore, writeVm: VmWriter): VmR
     updateSettings(reference, { operation, plan: planSettings, ...update }, options = {}) {
       const plan = (current: VmIntent): VmIntent => changeSettings(current, planSettings(current), operation);
       return changeVm(reference, operation, { ...update, plan }, options);
+    },
+    replace(stored, next, options) {
+      const key = vmKey(next.id);
+      const { success } = changeImageUse(stored.value, next, undefined);
+      const transactionOf = (intent: VmIntent): Transaction => ({
+        compare: [unchanged(key, stored)],
+        success: [putRecord(key, vmIntentCodec, intent), ...success],
+      });
+      return writeVm({ before: stored.value, next }, transactionOf, options);
     },
   };
 }

@@ -125,6 +125,18 @@ groups:
       - ref: blixard.vm.instance_id
       - ref: process.pid
 
+  - id: event.blixard.vm.release_failed
+    type: event
+    name: blixard.vm.release_failed
+    stability: development
+    brief: A single VM does not serve with its new settings. If it served before, its earlier settings return.
+    annotations:
+      blixard: { severity: warn }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+
   - id: event.blixard.vm.expired
     type: event
     name: blixard.vm.expired

@@ -27,6 +27,8 @@ export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boo
   for (const { id, power } of cluster.machines)
     if (power === "on" && view.node(id)?.alive !== true) owe(id, `${id} runs, but counts as lost`);
   for (const vm of view.vms()) owe(vm.intent.id, debtOfVm(cluster, vm, isHurt(vm.intent.id)));
+  for (const vmId of view.provingVmIds)
+    if (view.vm(vmId)?.status.state === "running") owe(vmId, `the release of VM ${vmId} has not ended`);
   for (const { id, host } of cluster.machines) {
     for (const vmId of host.guests.keys()) {
       const isOrphan = view.orphans().some((status) => status.vmId === vmId && status.nodeId === id);

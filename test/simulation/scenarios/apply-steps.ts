@@ -67,7 +67,7 @@ export function filesIn(scene: Scene) {
         .every((vm) => {
           const { state, observedGeneration } = vm.status;
           const isReached = state === vm.intent.desiredState && observedGeneration >= vm.intent.generation;
-          return isReached && (state !== "running" || areVolumesSettled(vm));
+          return isReached && vm.intent.release?.state !== "proving" && (state !== "running" || areVolumesSettled(vm));
         });
     for (const { id, pending } of unsettledVms) {
       const isWanted = scene.cluster.view().vm(id)?.intent.desiredState === "running";

@@ -77,12 +77,13 @@ scenario("a drain waits for a new disk, and then moves the running guest", async
   assert.equal(scene.boots, 1);
 });
 
-scenario("a power loss does not bring back a root disk whose successor has booted", async (scene) => {
+scenario("a power loss does not bring back a root disk whose successor has served", async (scene) => {
   for (const name of ["disk", "silent"]) await scene.importImage(name);
   const { id, nodeId } = await scene.createVm("db", { image: "disk" });
   allow(scene.ledger.ownDisksOf(id), () => REPLACEABLE);
   await scene.vms.updateVm({ vm: "db", spec: { image: "silent" }, replaceRootDisk: true });
   await scene.change("restart", "db");
+  await scene.pass();
   scene.machine(nodeId).powerOff();
   await scene.change("stop", "db");
   scene.machine(nodeId).start();

@@ -1,4 +1,5 @@
 /** How requests change what the checkers expect of disks. Each function is called before its request is sent. */
+import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import type { LedgerDisk, Permit } from "../checker/ledger.ts";
 import type { Outcome } from "./calls.ts";
 
@@ -7,6 +8,11 @@ type OnOutcome = (outcome: Pick<Outcome, "kind">) => void;
 /** Guests may find earlier content on these disks. */
 export function allowGoingBack(disks: readonly LedgerDisk[]): OnOutcome {
   return allow(disks, (disk) => ({ accepts: (content) => disk.past.has(content) }));
+}
+
+/** Guests may find an empty root disk, or the earlier one again if their release has failed. */
+export function allowNewRoot(disks: readonly LedgerDisk[]): OnOutcome {
+  return allow(disks, (disk) => ({ accepts: (content) => content === EMPTY || disk.past.has(content) }));
 }
 
 export function allow(disks: readonly LedgerDisk[], permitFor: (disk: LedgerDisk) => Permit): OnOutcome {

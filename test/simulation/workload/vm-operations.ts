@@ -15,7 +15,6 @@ import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import type { DesiredVmState, Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted, isSuspended } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
-import { REPLACEABLE } from "../checker/data-checker.ts";
 import { isLeftBehind } from "../checker/ledger.ts";
 import type { Outcome } from "./calls.ts";
 import {
@@ -31,7 +30,7 @@ import {
   type Scene,
   VM_NAMES,
 } from "./operation.ts";
-import { acceptRisk, allow, giveUp } from "./permits.ts";
+import { acceptRisk, allowNewRoot, giveUp } from "./permits.ts";
 
 export type Spec = Exclude<MessageInitShape<typeof VmSpecSchema>, VmSpec>;
 
@@ -119,7 +118,7 @@ function update(
     const root = scene.ledger.diskOf(vm.intent.id, { name: "root", volumeId: undefined });
     // The new root disk comes with any later start, so this permit does not end.
     const announce = () => {
-      const end = allow(fields.replaceRootDisk === true ? [root] : [], () => ({ ...REPLACEABLE }));
+      const end = allowNewRoot(fields.replaceRootDisk === true ? [root] : []);
       return ({ kind }: Pick<Outcome, "kind">) => end({ kind: kind === "done" ? "unknown" : kind });
     };
     return { ...aboutVm(vm, fields), announce };
@@ -146,6 +145,7 @@ export const vmOperations: readonly Operation[] = [
   changeState(method.startVm, 12, "running", (vm) => !isRunning(vm)),
   changeState(method.stopVm, 6, "stopped", (vm) => !isStopped(vm)),
   changeState(method.restartVm, 3, "running", () => true),
+  changeState(method.restartVm, 2, "running", (vm) => vm.intent.pending !== undefined),
   changeState(method.pauseVm, 1, "paused", isRunning),
   changeState(method.resumeVm, 3, "running", (vm) => vm.status.state === "paused" || isSuspended(vm)),
   changeState(method.suspendVm, 1, "stopped", isRunning),

@@ -10,15 +10,6 @@ const INTERVAL_MS = 250;
 
 type Named = Pick<Vm, "name" | "project">;
 
-/** Waits until the VM passes the checks of all its services. @throws as `waitFor` */
-export async function awaitChecks(context: CommandContext, vm: Vm, timeoutMs: number): Promise<void> {
-  // Nothing checks a simulated guest.
-  if (vm.status?.driver === "simulated") return;
-  await awaitMembers(context, vm, "serving", timeoutMs, (members) =>
-    members.filter(({ vmName }) => vmName === vm.name),
-  );
-}
-
 /**
  * Waits until the VMs that stay pass their checks, in each service that is about to lose a VM that serves. An earlier
  * command may have stopped at one of them.

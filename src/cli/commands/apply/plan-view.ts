@@ -2,6 +2,7 @@
 import type { ApplyPlan, FieldChange, PlannedChange } from "#gen/api/blixard/v1/apply_pb.ts";
 import { qualifiedName } from "#model/project.ts";
 import { someNames } from "#view/counts.ts";
+import { releaseText } from "#view/vm-texts.ts";
 import { writeValues } from "../../file/file-format.ts";
 import type { Style } from "../../output/style.ts";
 import { printable } from "../../output/text.ts";
@@ -91,7 +92,9 @@ export function pendingLines({ unsettledVms }: ApplyPlan): readonly string[] {
   const names = unsettledVms.filter(({ pending }) => pending !== undefined).map(({ name }) => name);
   if (names.length === 0) return [];
   const list = someNames(names, NAMED_VMS);
+  const undone = unsettledVms.filter(({ release }) => release?.state === "undone").slice(0, NAMED_VMS);
   return [
+    ...undone.map((vm) => printable(`vm ${vm.name}: ${releaseText(vm)}`)),
     printable(
       `Changes are pending until the next start of ${list}. \`blixard apply --restart\` restarts running VMs one at a time.`,
     ),

@@ -6,7 +6,7 @@ import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
 import { judgeVm, waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
 import { startLimit, waitForAnswer } from "../../wait.ts";
-import { awaitChecks, awaitOtherMembers } from "./await-checks.ts";
+import { awaitOtherMembers } from "./await-checks.ts";
 
 export interface RollOut {
   readonly wait: boolean;
@@ -16,7 +16,7 @@ export interface RollOut {
   readonly file: string;
 }
 
-/** Returns the VMs that are still unsettled. @throws BlixardError for the first VM that does not become ready */
+/** Returns the VMs that are still unsettled. @throws BlixardError for the first VM that does not serve */
 export async function rollOut(context: CommandContext, vms: readonly Vm[], options: RollOut): Promise<Vm[]> {
   const { wait, restart, file, timeoutMs } = options;
   const isRunning = ({ status }: Vm): boolean => status?.state === VmState.RUNNING;
@@ -25,7 +25,7 @@ export async function rollOut(context: CommandContext, vms: readonly Vm[], optio
     ? vms.filter(needsRestart).toSorted((a, b) => Number(isRunning(a)) - Number(isRunning(b)))
     : [];
   const others = vms.filter((vm) => !outdated.includes(vm));
-  if (!wait && outdated.length === 0) return others;
+  if (!wait && outdated.length === 0 && !others.some((vm) => goalOf(vm) === "serving")) return others;
   let restarted = 0;
   try {
     // One of them may be the VM at which an earlier command stopped.
@@ -33,7 +33,7 @@ export async function rollOut(context: CommandContext, vms: readonly Vm[], optio
     await awaitAll(context, staying, timeoutMs);
     for (const vm of outdated) {
       await awaitOtherMembers(context, [vm], outdated.slice(restarted), timeoutMs);
-      await awaitChecks(context, await restartVm(context, vm, file, timeoutMs), timeoutMs);
+      await restartVm(context, vm, file, timeoutMs);
       restarted++;
       if (context.printer.format === "table") await context.printer.lines([printable(`${vm.name} is restarted`)]);
     }
@@ -60,7 +60,8 @@ function needsRestart({ pending, desiredState, status }: Vm): boolean {
   return pending !== undefined && desiredState === DesiredVmState.RUNNING && status?.state !== VmState.STOPPED;
 }
 
-function goalOf({ desiredState, generation, status }: Vm): WaitGoal | undefined {
+function goalOf({ desiredState, generation, status, release }: Vm): WaitGoal | undefined {
+  if (release?.state === "proving") return "serving";
   if (desiredState === DesiredVmState.DELETED) return "deleted";
   if (status?.state === VmState.STOPPED && status.observedGeneration >= generation) return undefined;
   if (desiredState === DesiredVmState.STOPPED) return "stopped";
@@ -91,8 +92,8 @@ async function restartVm(context: CommandContext, { id, name }: Vm, file: string
   const reach = (goal: WaitGoal, vm: Vm): Promise<Vm> => waitForVm(context, startLimit(timeoutMs), goal, vm);
   const current = await ask("getVm");
   // Somebody else has restarted it in the meantime.
-  if (current.pending === undefined) return reach("running", current);
-  if (!current.pending.needsStop) return reach("restarted", await ask("restartVm"));
+  if (current.pending === undefined) return reach("serving", current);
+  if (!current.pending.needsStop) return reach("serving", await ask("restartVm"));
   await reach("stopped", await ask("stopVm"));
-  return reach("running", await ask("startVm"));
+  return reach("serving", await ask("startVm"));
 }

@@ -26,6 +26,8 @@ export const vmStop = defineCommand({
 
 export const vmRestart = defineCommand({
   summary: "Restarts a VM.",
+  description:
+    "The VM gets its pending settings. If it served before, and does not serve with them for 20 seconds, its earlier settings return. With --wait, the command then fails with the reason.",
   arguments: { vm: vmsArgument },
   options: { force: forceOption, ...operationOptions },
   examples: { "Restart a VM and wait until its guest is ready": "blixard vm restart web --wait" },

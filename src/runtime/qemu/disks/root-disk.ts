@@ -1,5 +1,5 @@
 /**
- * Replaces a VM's root disk when a user has asked for that. The old one is kept until the guest is ready with the new
+ * Replaces a VM's root disk when a user has asked for that. The old one is kept until the guest has served with the new
  * one. If the VM gets its earlier settings again before that, it continues from the old disk. The VM's snapshots keep
  * their other disks, and have the old one for as long as the VM uses it.
  *

@@ -14,7 +14,6 @@ import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import type { AgentLink } from "../guest/agent-link.ts";
 import { watchBootSector } from "../guest/boot-sector.ts";
 import type { GuestPause } from "../guest/guest-pause.ts";
-import { deletePreviousRoots } from "../disks/root-disk.ts";
 import { readReadiness, writeReadiness } from "../guest/guest-readiness.ts";
 import { waitForPort, waitForPrivatePort } from "../guest/port-watch.ts";
 import { waitForQemuGuestAgent } from "../guest/qemu-guest-agent.ts";
@@ -85,10 +84,6 @@ export function performEffect(parts: MachineParts, effect: MachineEffect): void 
     case "report":
       return parts.events.push(effect.event);
     case "record": {
-      // A silent guest counts as running after its boot timeout, also if it hangs.
-      if (effect.readiness.source !== "hypervisor") {
-        inBackground(deletePreviousRoots(directory), "could not delete a root disk that was replaced");
-      }
       const written = writeReadiness(directory.readiness, instanceId, effect.readiness);
       return inBackground(written, "could not record that the guest is ready");
     }

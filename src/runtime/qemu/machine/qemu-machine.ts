@@ -50,6 +50,7 @@ import { bootMsOf, type MachineInput, type MachineState, newMachineState, stepMa
 import { readMachineUsage, readThrottledSeconds } from "./machine-usage.ts";
 import { openConsole } from "./vm-console.ts";
 import { createMachineVolumes, type MachineVolumes } from "./machine-volumes.ts";
+import { deletePreviousRoots } from "../disks/root-disk.ts";
 
 export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
   readonly note: InstanceNote;
@@ -173,6 +174,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     resume: pause.resume,
     shutdown: end.shutdown,
     kill: end.kill,
+    deletePreviousRoots: () => deletePreviousRoots(directory),
     setLimits: async (limits) => applyLimits({ instanceId, note, execute, guardian: await client() }, limits),
     async usage() {
       const pid = state.phase === "ended" ? undefined : report.identity?.pid;

@@ -17,6 +17,9 @@ async function runContainers({ cluster, watch, blixard }: SignalScene): Promise<
     await blixard(`vm create ${name} ${options} --entrypoint sh --entrypoint=-c --entrypoint`, script);
   }
   await watch.expect(["attribute blixard.vm.exit_code", "attribute blixard.vm.exit_signal"]);
+  await blixard("vm update exits --env VERSION=2");
+  await blixard("vm restart exits");
+  await watch.expect(["event blixard.vm.release_failed"]);
 }
 
 async function measureGuests({ cluster, watch, inDb }: SignalScene): Promise<void> {

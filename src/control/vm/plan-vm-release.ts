@@ -1,0 +1,146 @@
+/**
+ * Decides about the release of a single VM, which begins when a user starts it with other settings. Pure.
+ *
+ *   proving ─► it serves for `PROVING_MS` ─► no release: the earlier settings are free
+ *           └► it ends, or does not serve ─► undone: it restarts with the earlier settings, and the new ones are pending
+ *                                         └► failed: it did not serve before either, so it keeps the new ones
+ */
+import { isPassing } from "#base/errors.ts";
+import { formatDuration } from "#base/quantity.ts";
+import { hasSameContent } from "#base/same-content.ts";
+import { failuresOf, type Standing } from "#kinds/serving.ts";
+import { healthOf } from "#model/network/service-members.ts";
+import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
+import { newestOperation } from "#model/vm/vm-assignments.ts";
+import { describeExit, isCleanExit, type VmExit } from "#model/vm/vm-exit.ts";
+import { vmFieldEntries } from "#model/vm/vm-fields.ts";
+import { needsStop, planIntentChange, settingsOf, wantedSettings } from "#model/vm/vm-intent.ts";
+import { fixedAddressOf } from "#model/vm/vm-network.ts";
+import { findRootChange } from "#model/vm/vm-update.ts";
+import type { Vm, VmIntent, VmRelease, VmSettings } from "#model/vm/vm.ts";
+import type { ChangeKind } from "./operation-legality.ts";
+
+/** A program that hangs after ten seconds fails its checks a few seconds later. */
+export const PROVING_MS = 20_000;
+
+/** Returns the release that the VM has after a user's operation. */
+export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmRelease | undefined {
+  const { intent } = vm;
+  const { release } = intent;
+  const isProving = release?.state === "proving";
+  // The user has taken over, and the leader must not start the VM again.
+  if (next.desiredState !== "running") return isProving ? undefined : release;
+  const oldFailureTimeMs = failuresOf(vm)[0]?.timeMs;
+  const takesPending = intent.pending !== undefined && next.pending === undefined;
+  const { timeMs } = newestOperation(next);
+  // Settings that have not proved themselves are never the ones to return to.
+  if (isProving) return kind === "restart" || takesPending ? { ...release, oldFailureTimeMs, timeMs } : release;
+  const hasChangedWhileStopped = intent.desiredState === "stopped" && intent.operations[0]?.kind === "update";
+  const isNew = takesPending || (hasChangedWhileStopped && intent.suspension === undefined);
+  if (!isNew || intent.owner !== undefined) return release;
+  const { isReady, passingServiceIds, failingServiceIds } = healthOf(vm);
+  const serves = isReady && (failingServiceIds.length === 0 || passingServiceIds.length > 0);
+  const isReturning = release?.state === "undone" && intent.desiredState === "running";
+  const begun = {
+    state: "proving",
+    timeMs,
+    reason: "",
+    oldFailureTimeMs,
+    ignoredServiceIds: serves ? failingServiceIds : [],
+  } as const;
+  if (!serves && !isReturning && !needsStop(vm)) return begun;
+  const earlierAddress = fixedAddressOf(intent.spec.network) === undefined ? undefined : intent.networkAddress;
+  return { ...begun, earlier: settingsOf(intent), earlierAddress };
+}
+
+/** The leader has seen the VM in this phase for so long. */
+export interface Observation extends Standing {
+  readonly durationMs: number;
+  /** It has served with its present guest. */
+  readonly hasServed: boolean;
+}
+
+export type Verdict = { readonly kind: "open" | "good" } | { readonly kind: "bad"; readonly reason: string };
+
+export function judgeRelease(vm: Vm, { phase, problem, durationMs, hasServed }: Observation): Verdict {
+  const { intent, status } = vm;
+  if (phase === "lost" || phase === "interrupted") return { kind: "open" };
+  const failure = findNewFailure(vm);
+  if (failure !== undefined) {
+    const mayEnd = intent.spec.restartPolicy === "never" || intent.release?.earlier === undefined;
+    const isDone = mayEnd && status.completion !== undefined && isCleanExit(failure);
+    return isDone ? { kind: "good" } : { kind: "bad", reason: describeExit(failure) };
+  }
+  if (phase === "serving") return { kind: durationMs < PROVING_MS ? "open" : "good" };
+  if (phase === "unhealthy" && hasServed) return { kind: "bad", reason: problem };
+  // The node ends a boot that takes too long, and knows more about it. But it does not limit the wait for an image.
+  const limitMs =
+    phase === "starting" ? 2 * bootTimeoutOf(intent, status.accelerator) : bootTimeoutOf(intent, undefined);
+  return durationMs < limitMs
+    ? { kind: "open" }
+    : { kind: "bad", reason: `after ${formatDuration(limitMs)}, ${problem}` };
+}
+
+/** A start that fails counts at once, because no other VM serves in the meantime. */
+function findNewFailure(vm: Vm): VmExit | undefined {
+  const { state, lastExit, errorCode = "" } = vm.status;
+  if (state === "failed" && lastExit?.cause === "start_failed" && !isPassing({ code: errorCode })) return lastExit;
+  const [failure] = failuresOf(vm);
+  return failure?.timeMs === vm.intent.release?.oldFailureTimeMs ? undefined : failure;
+}
+
+export function withFailedRelease(intent: VmIntent, reason: string, timeMs: number): VmIntent {
+  return { ...intent, release: endedRelease("failed", reason, timeMs) };
+}
+
+/** The restart continues the trace of the request that has begun the release. */
+export function withUndoneRelease(intent: VmIntent, earlier: VmSettings, reason: string, timeMs: number): VmIntent {
+  const { operationId, trace } = newestOperation(intent);
+  const restart = { kind: "restart", operationId, trace, timeMs, caller: "leader", force: false } as const;
+  const returned = following(intent, returnedSettings(intent, earlier), timeMs);
+  const wanted = following(returned, settingsOf(wantedSettings(intent)), timeMs);
+  return {
+    ...planIntentChange(intent, restart),
+    ...returned,
+    pending: hasSameContent(wanted, returned) ? undefined : wanted,
+    release: endedRelease("undone", reason, timeMs),
+  };
+}
+
+function endedRelease(state: VmRelease["state"], reason: string, timeMs: number): VmRelease {
+  return { state, reason, timeMs, ignoredServiceIds: [] };
+}
+
+/** What changes without a start is no part of a release, so it stays. So does all that protects the VM's data. */
+function returnedSettings(now: VmSettings, earlier: VmSettings): VmSettings {
+  const { onNodeLoss, acceptDiskLoss, diskSizeBytes } = now.spec;
+  const live = vmFieldEntries
+    .filter(([, { change }]) => change === "at-once")
+    .map(([name]) => [name, now.spec[name]] as const);
+  const disks = now.spec.disks.map((disk) => ({
+    ...(earlier.spec.disks.find(({ name }) => name === disk.name) ?? disk),
+    sizeBytes: disk.sizeBytes,
+  }));
+  // Its guest is not fenced: see `needsStop`.
+  const staysOnNode = onNodeLoss === "hold";
+  // A disk cannot shrink.
+  const keepsRoot = findRootChange(now, earlier) === undefined;
+  return {
+    ...settingsOf(earlier),
+    ...(keepsRoot && { imageDiskBytes: now.imageDiskBytes }),
+    spec: {
+      ...earlier.spec,
+      ...Object.fromEntries(live),
+      disks,
+      ...(staysOnNode && { onNodeLoss, acceptDiskLoss }),
+      ...(keepsRoot && { diskSizeBytes }),
+    },
+  };
+}
+
+/** A node changes the root disk only for a later time. */
+function following(before: VmSettings, next: VmSettings, timeMs: number): VmSettings {
+  const { rootResetTimeMs } = before;
+  if (findRootChange(before, next) === undefined) return { ...next, rootResetTimeMs };
+  return { ...next, rootResetTimeMs: Math.max(Math.ceil(timeMs), (rootResetTimeMs ?? 0) + 1) };
+}

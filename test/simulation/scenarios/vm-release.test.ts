@@ -1,0 +1,107 @@
+/** A single VM that served returns to its earlier settings if the new ones fail. */
+import assert from "node:assert/strict";
+import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
+import { EMPTY } from "#runtime/simulated/simulated-host.ts";
+import { MEBIBYTE } from "../workload/operation.ts";
+import { allowNewRoot } from "../workload/permits.ts";
+import type { Spec } from "../workload/vm-operations.ts";
+import { scenario, type Scene, WITH_DISK } from "./scene.ts";
+
+const ONE = { nodes: 1 };
+
+/** Afterwards, the new guest has run for more than ten seconds. */
+async function release(scene: Scene, spec: Spec): Promise<void> {
+  await scene.vms.updateVm({ vm: "db", spec, replaceRootDisk: true });
+  await scene.vms.restartVm({ vm: "db" });
+  await scene.pass(13_000);
+  await scene.expectVm("db", { release: { state: "proving" } });
+}
+
+const crash = (scene: Scene) => scene.settle(scene.endGuest("db", "program_failed"));
+
+scenario("after a crash, the old image returns with its root disk and the volume's data", ONE, async (scene) => {
+  for (const name of ["disk", "silent"]) await scene.importImage(name);
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  const { id } = await scene.createVm("db", { image: "disk", volumes: ["data"] });
+  allowNewRoot(scene.ledger.ownDisksOf(id));
+  const deleteOldImage = () => scene.client(ImageService).deleteImage({ name: "disk" });
+  await release(scene, { image: "silent" });
+  assert.equal(scene.foundOn("root"), EMPTY);
+  await assert.rejects(deleteOldImage(), { code: "IMAGE_IN_USE" });
+  await crash(scene);
+  await scene.expectVm("db", { state: "running", spec: { image: "disk" }, pending: { fields: ["image"] } });
+  assert.notEqual(scene.foundOn("root"), EMPTY);
+  assert.match((await scene.vm("db")).warnings.join(), /returned to its earlier settings.*the program failed/);
+  assert.match(
+    JSON.stringify((await scene.client(ExplainService).explainVm({ vm: "db" })).entries.map(({ message }) => message)),
+    /gave db its earlier settings/,
+  );
+
+  await scene.change("restart", "db");
+  await scene.pass();
+  await scene.expectVm("db", { state: "running", spec: { image: "silent" } });
+  const proved = await scene.vm("db");
+  assert.deepEqual([proved.release, proved.warnings], [undefined, []]);
+  assert.equal((await scene.machineOf("db")).host.storedDisks().length, 2, "the old root disk is deleted");
+  await deleteOldImage();
+  await crash(scene);
+  await scene.expectVm("db", { state: "running", spec: { image: "silent" } });
+});
+
+scenario("a new leader finds a crash that no daemon has seen", ONE, async (scene) => {
+  const { id, nodeId } = await scene.createVm("db");
+  await release(scene, { vcpus: 2 });
+  const machine = scene.machine(nodeId);
+  machine.killDaemon();
+  machine.host.guests.get(id)?.end("panic");
+  await scene.pass(60_000);
+  machine.start();
+  await scene.pass(40_000);
+  await scene.expectVm("db", { state: "running", spec: { vcpus: 1 }, release: { state: "undone" } });
+});
+
+scenario("a power loss is no fault of the new settings", async (scene) => {
+  await scene.createVm("db", WITH_DISK);
+  await release(scene, { vcpus: 2 });
+  const machine = await scene.machineOf("db");
+  machine.powerOff();
+  await scene.pass(150_000);
+  machine.start();
+  await scene.pass(60_000);
+  await scene.expectVm("db", { state: "running", spec: { vcpus: 2 } });
+  assert.equal((await scene.vm("db")).release, undefined);
+});
+
+scenario("a second release returns to what has served, and keeps what needed no start", ONE, async (scene) => {
+  await scene.createVm("db");
+  await release(scene, { vcpus: 2 });
+  await release(scene, { vcpus: 3, labels: { tier: "back" } });
+  await crash(scene);
+  await scene.expectVm("db", { spec: { vcpus: 1, labels: { tier: "back" } }, pending: { spec: { vcpus: 3 } } });
+  const { vm } = await scene.vms.updateVm({ vm: "db", spec: { vcpus: 1 } });
+  assert.deepEqual([vm?.pending, vm?.release], [undefined, undefined]);
+});
+
+scenario("the earlier network and address wait for the VM", ONE, async (scene) => {
+  const networks = scene.client(NetworkService);
+  await networks.createNetwork({ name: "shop", spec: { range: "10.9.0.0/24" } });
+  const fixed: Spec = { network: { kind: { case: "private", value: { network: "shop", address: "10.9.0.9" } } } };
+  await scene.createVm("db", fixed);
+  await release(scene, { network: { kind: { case: "none", value: {} } } });
+  await assert.rejects(networks.deleteNetwork({ name: "shop" }), { code: "OBJECT_IN_USE" });
+  await assert.rejects(scene.createVm("other", fixed), { code: "VALUE_TAKEN" });
+  await crash(scene);
+  await scene.expectVm("db", { state: "running", address: "10.9.0.9" });
+});
+
+scenario("a VM that its user has stopped keeps the new settings, also if they fail", ONE, async (scene) => {
+  await scene.createVm("db");
+  await release(scene, { vcpus: 2 });
+  await scene.change("stop", "db");
+  await scene.expectVm("db", { state: "stopped", spec: { vcpus: 2 } });
+  await release(scene, { vcpus: 3 });
+  await crash(scene);
+  await scene.expectVm("db", { spec: { vcpus: 3 }, release: { state: "failed" } });
+});
