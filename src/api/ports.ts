@@ -40,6 +40,7 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import type { LogLevel, Telemetry } from "#telemetry/port.ts";
+import type { KeyCustody } from "#control/secret/key-custody.ts";
 
 /** Every node has these ports, for the methods that are about itself. */
 export interface NodePorts extends MachinePorts {
@@ -99,6 +100,7 @@ export interface ServerPorts extends NodePorts {
   readonly consensus: ConsensusReader;
   /** Yields a file with everything in the store, in chunks. */
   readonly saveSnapshot: (signal: AbortSignal) => AsyncIterable<Uint8Array<ArrayBuffer>>;
+  readonly keys: KeyCustody;
   /** Returns the same port that this node's own agent uses. */
   readonly controlPlaneFor: (nodeId: string, instanceId: string) => ControlPlane;
 

@@ -11,18 +11,21 @@ import { kindPrefix } from "#store/kv/keys.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { readCluster } from "#store/repositories/cluster-repository.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
-import { checkSnapshot, restoreSnapshot, type SnapshotSummary } from "#store/snapshot-file.ts";
+import { checkSnapshot, readSnapshot, restoreSnapshot, type SnapshotSummary } from "#store/snapshot-file.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { parseServerAddress } from "#trust/invitation.ts";
 import { readIntactTrustMaterial } from "#trust/trust-material.ts";
+import { type Loss, noLoss } from "#store/secret/change-key.ts";
 import { readServers } from "./files/cluster-place.ts";
 import { ensureDataDirectory, ensureNodeIdentity, lockDataDirectory } from "./files/data-directory.ts";
 import { ownTrustFiles } from "./files/tls-files.ts";
 import { ensureRunDirectory } from "./guardian-program.ts";
 import { isNodeAt } from "./cluster/refuse-copy.ts";
+import { type KeyChoice, prepareKeyRecovery } from "./secret/recover-key.ts";
+import { connectExternalStore } from "./server/start-store.ts";
 
-export interface RecoverClusterOptions {
+export interface RecoverClusterOptions extends KeyChoice {
   readonly config: Config;
   /** Undefined: uses this node's own data, ignoring the other members. */
   readonly snapshotFile: string | undefined;
@@ -34,12 +37,20 @@ export interface RecoverClusterOptions {
 export interface RecoveredCluster {
   readonly name: string;
   readonly vmCount: number;
+  readonly loss: Loss;
   /** New path of the old data. Undefined if there was none. */
   readonly oldDataPath: string | undefined;
 }
 
+/** Checks a snapshot and the keys for it, and changes nothing. @throws BlixardError SNAPSHOT_INVALID, CLUSTER_KEY_MISSING */
+export async function planRestore({ node }: Config, snapshotFile: string, choice: KeyChoice) {
+  const summary = await inspectSnapshot(snapshotFile);
+  const keys = await prepareKeyRecovery(node.dataDir, choice);
+  return { ...summary, loss: await keys.check(readSnapshot(createReadStream(snapshotFile))) };
+}
+
 /** Validates the whole file. @throws BlixardError SNAPSHOT_INVALID */
-export async function inspectSnapshot(path: string): Promise<SnapshotSummary> {
+async function inspectSnapshot(path: string): Promise<SnapshotSummary> {
   try {
     return await checkSnapshot(createReadStream(path));
   } catch (cause) {
@@ -55,17 +66,25 @@ export async function inspectSnapshot(path: string): Promise<SnapshotSummary> {
 export async function recoverCluster(options: RecoverClusterOptions): Promise<RecoveredCluster> {
   const { config, snapshotFile, signal } = options;
   const { dataDir, id } = config.node;
-  if (config.store.endpoints !== undefined) {
+  const isExternal = config.store.endpoints !== undefined;
+  if (isExternal && (snapshotFile !== undefined || !options.withoutKey)) {
     throw new BlixardError("CONFIG_INVALID", "the cluster's state is in an etcd that Blixard does not run", {
       hint: "Use etcd's own tools to recover it.",
     });
   }
   const snapshot = snapshotFile === undefined ? undefined : await inspectSnapshot(snapshotFile);
+  const keys = await prepareKeyRecovery(dataDir, options);
   await ensureDataDirectory(dataDir);
   await using _lock = await lockDataDirectory(dataDir, "cluster recover");
   if (snapshot !== undefined) await checkIdentity(dataDir, id, snapshot);
-  let recovered = { name: "", vmCount: 0 };
+  if (snapshotFile !== undefined) await keys.check(readSnapshot(createReadStream(snapshotFile)));
+  let recovered = { name: "", vmCount: 0, loss: noLoss };
   const clock = createSystemClock({ keepsAlive: true });
+  if (isExternal) {
+    const store = await connectExternalStore(config, clock);
+    await using _closing = { [Symbol.asyncDispose]: () => store.close() };
+    return { ...(await describeStore(store)), loss: await keys.complete(store), oldDataPath: undefined };
+  }
   const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
   const oldDataPath = await recoverMember({
     etcdPath: findTool(config.store.etcdBinary, tools),
@@ -79,7 +98,7 @@ export async function recoverCluster(options: RecoverClusterOptions): Promise<Re
     onNewMember: () => refuseSecondCluster(options, snapshot?.clusterId ?? "", clock),
     fill: snapshotFile === undefined ? undefined : (store) => restoreSnapshot(store, createReadStream(snapshotFile)),
     inspect: async (store) => {
-      recovered = await describeStore(store);
+      recovered = { ...(await describeStore(store)), loss: await keys.complete(store) };
       await createPlacementRepository(store).distrustAll({
         reason: "the cluster was recovered",
         timeMs: clock.now(),

@@ -58,6 +58,7 @@ export const certificateKind: Kind<Certificate> = defineKind({
       : [],
   powers: ({ chain, hosts }) => (chain === "" ? hosts.map((host) => powerOfHost("spec.hosts", host)) : []),
   withdraws,
+  afterKeyLoss: (certificate) => ({ ...certificate, assigned: create(CertificateAssignedSchema) }),
   status(certificate, view, nowMs) {
     const next = nextOrderOf(certificate, nowMs);
     const routes = Array.from(view.usersOf(nameOf(certificateKind, certificate)).values(), ({ name }) => name);
@@ -246,6 +247,7 @@ function warnings(certificate: ObjectOf<Certificate>): readonly string[] {
   return [
     status.state === "expired" ? `It expired at ${minuteText(served?.expiryTime)}, so clients refuse it.${fix}` : "",
     status.state === "expiring" ? `It expires at ${minuteText(served?.expiryTime)}.${fix}` : "",
+    spec.chain !== "" && served === undefined ? `A recovery has lost its key.${fix}` : "",
     missing && `It is not issued for ${missing} yet. \`blixard explain certificate ${metadata.name}\` shows its order.`,
     order?.problem ? `The last order failed: ${order.problem}.` : "",
     obstacle,

@@ -184,6 +184,8 @@ interface KindRules<T extends KindMessage> {
    * @throws BlixardError INVALID_ARGUMENT
    */
   settle?(spec: SpecOf<T>, request: SpecRequest<T>): SpecOf<T>;
+  /** A recovery without the cluster's key has emptied the secret fields. This removes what is useless without them. */
+  afterKeyLoss?(object: ObjectOf<T>): ObjectOf<T>;
   /** The secrets that it uses keep these versions. */
   secretPins?(object: ObjectOf<T>): readonly SecretPins[];
   /** The object's project is used without being named here. */

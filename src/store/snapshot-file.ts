@@ -90,6 +90,12 @@ export async function checkSnapshot(file: AsyncIterable<Uint8Array>): Promise<Sn
   throw invalid("it is truncated");
 }
 
+/** Yields the records of a validated snapshot as they were stored. */
+export async function* readSnapshot(file: AsyncIterable<Uint8Array>): AsyncGenerator<Pick<KeyValue, "key" | "value">> {
+  for await (const { part } of readParts(file, createHash("sha256")))
+    if (part.case === "entries") yield* part.value.entries;
+}
+
 /** Writes a validated snapshot into an empty store. @throws BlixardError SNAPSHOT_INVALID, STORE_* */
 export async function restoreSnapshot(
   store: Pick<KeyValueStore, "transact">,

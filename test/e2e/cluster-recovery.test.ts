@@ -43,7 +43,9 @@ test("a cluster is recovered from a server's own data, and from a snapshot on an
   const file = join(node.directory, "blixard.snapshot");
   const saved = await node.cli(["cluster", "snapshot", file]);
   assert.equal(saved.exitCode, 0, saved.stderr);
-  assert.equal((await stat(file)).mode & 0o777, 0o600, "it holds private keys");
+  assert.equal((await stat(file)).mode & 0o777, 0o600, "it holds the user data of VMs");
+  const keyFile = join(node.directory, "cluster.key");
+  await node.cli(["cluster", "key", "save", keyFile]);
   await node.cli(["vm", "create", "second", "--image", "demo", "--stopped"]);
 
   const authority = await authorityOf(node);
@@ -67,7 +69,7 @@ test("a cluster is recovered from a server's own data, and from a snapshot on an
   assert.deepEqual(await vmNames(node), ["first", "second"]);
 
   await using machine = await TestNode.prepare({ toml: TOML });
-  const restored = await recover(machine, "--snapshot", file, "--yes");
+  const restored = await recover(machine, "--snapshot", file, "--key-file", keyFile, "--yes");
   assert.equal(restored.exitCode, 0, restored.stderr);
   await machine.startDaemon();
   assert.deepEqual(await vmNames(machine), ["first"], "as it was when it was saved");
@@ -79,7 +81,7 @@ test("a cluster is recovered from a server's own data, and from a snapshot on an
   await using agent = await TestNode.prepare({ toml: TOML.replace("node-1", "node-2") });
   await agent.startDaemon(["--join", await machine.invite()]);
   await agent.endDaemon();
-  const second = await recover(agent, "--snapshot", file, "--yes");
+  const second = await recover(agent, "--snapshot", file, "--key-file", keyFile, "--yes");
   assert.equal(second.exitCode, 2);
   assert.match(second.stderr, /no usable data of its own, and 127\.0\.0\.1:\d+ of the same cluster runs/);
 });

@@ -59,6 +59,7 @@ const exceptions: Readonly<Record<string, string>> = {
   Login: "sent again with the same certificate request it gives the same user",
   RenewLogin: "it stores nothing",
   MoveLogin: "sent again it gives another certificate for the same key",
+  SaveClusterKey: "it changes nothing",
   SaveSnapshot: "it changes nothing",
   ExportVm: "it changes nothing",
   AttachVmConsole: "a conversation cannot be had twice",
@@ -281,6 +282,10 @@ const changes: Readonly<Record<string, Change>> = {
   },
   ReplaceAuthorities: {
     call: ({ client }, operationId) => client(ClusterService).replaceAuthorities({ operationId }),
+    other: ({ client }, operationId) => client(ClusterService).readmitServer({ node: "node-1", operationId }),
+  },
+  ReplaceClusterKey: {
+    call: ({ client }, operationId) => client(ClusterService).replaceClusterKey({ operationId }),
     other: ({ client }, operationId) => client(ClusterService).readmitServer({ node: "node-1", operationId }),
   },
   CreateToken: {

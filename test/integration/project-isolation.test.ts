@@ -78,7 +78,11 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["GuestService/ReadFiles", aboutVm({ path: "/etc" })],
   ...withNames("GuestService", "Exec WriteFiles", ({ vm }) => [[{ message: { case: "start", value: { vm } } }]]),
   ["NodeBackupService", DENIED],
-  ...withNames("MembershipService", "Renew CertifyMember ReportTrust CheckKeys ListServers", DENIED),
+  ...withNames(
+    "MembershipService",
+    "Renew CertifyMember FetchClusterKey AnnounceClusterKey ReportTrust CheckKeys ListServers",
+    DENIED,
+  ),
   ...withNames(
     "NodeService",
     "GetNode ListNodes CordonNode UncordonNode DrainNode GetDrain DiagnoseNode RemoveNode",
@@ -86,7 +90,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ),
   ...withNames(
     "ClusterService",
-    "GetClusterStatus RemoveServer ReadmitServer ReplaceAuthorities GetAuthorities SaveSnapshot",
+    "GetClusterStatus RemoveServer ReadmitServer ReplaceAuthorities GetAuthorities SaveSnapshot SaveClusterKey ReplaceClusterKey",
     DENIED,
   ),
   ...withNames("AccessService", "CreateToken ListTokens RevokeToken CreateUser ListUsers RevokeUser", DENIED),

@@ -31,7 +31,7 @@ const OPEN_METHODS = {
   AccessService: ["Login", "MoveLogin"],
   ClusterService: ["GetClusterStatus"],
   NodeService: ["GetNode", "ListNodes"],
-  MembershipService: ["Join", "Renew", "CertifyMember", "ReportTrust", "CheckKeys", "ListServers"],
+  MembershipService: ["Join", "Renew", "CertifyMember", "FetchClusterKey", "ReportTrust", "CheckKeys", "ListServers"],
   // These act for the node in the certificate.
   ControlPlaneService: [
     "RegisterNode",

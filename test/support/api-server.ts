@@ -64,10 +64,12 @@ import { type CardinalityReader, inspectTelemetry } from "#daemon/node-services.
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 import type { Doctor } from "#telemetry/doctor/doctor.ts";
+import { createKeyCustody } from "#control/secret/key-custody.ts";
 import { type BackupFixtureOptions, backupServices } from "./no-backups.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 import { createTestFolder } from "./test-folder.ts";
+import { createMemoryKeyring } from "./memory-keyring.ts";
 
 export interface ApiFixture {
   readonly directory: string;
@@ -396,6 +398,14 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       consensus: { members: async () => [] } as unknown as Consensus,
       servers: createServerRepository(store),
       view: () => cache.snapshot(),
+    }),
+    keys: createKeyCustody({
+      ...writing,
+      nodeId: "node-1",
+      raw: store,
+      keyring: createMemoryKeyring(),
+      view: () => cache.snapshot(),
+      announce: async () => undefined,
     }),
     saveSnapshot: (signal) => {
       const cluster = { id: "cluster-1", name: "test" };

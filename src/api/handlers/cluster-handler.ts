@@ -14,6 +14,7 @@ import { CONTROL_ROLE } from "#store/writes/leadership.ts";
 import { optionalTimeToMessage } from "#wire/common-codec.ts";
 import type { ConsensusMember, ConsensusReader, ServerPorts } from "../ports.ts";
 import { machineServiceOf, NODE_TIMEOUT_MS } from "./ask-nodes.ts";
+import { createClusterKeyHandler } from "./secret/key-handler.ts";
 
 export function createClusterHandler(ports: ServerPorts): ServiceImpl<typeof ClusterService> {
   const { cache, clock, consensus, servers } = ports;
@@ -72,6 +73,7 @@ export function createClusterHandler(ports: ServerPorts): ServiceImpl<typeof Clu
         revision: view.revision,
       };
     },
+    ...createClusterKeyHandler(ports),
     async *saveSnapshot(_request, context) {
       for await (const data of ports.saveSnapshot(context.signal)) yield { data };
     },

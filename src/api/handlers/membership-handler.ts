@@ -11,6 +11,7 @@ import type { PeerIdentity } from "#trust/spiffe-id.ts";
 import { grantsToMessage } from "#wire/enum-codec.ts";
 import { callingKey, callingNode } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";
+import { createServerKeyHandler } from "./secret/key-handler.ts";
 
 export function createMembershipHandler(ports: ServerPorts): ServiceImpl<typeof MembershipService> {
   const { membership, contact, cache, clock } = ports;
@@ -30,6 +31,7 @@ export function createMembershipHandler(ports: ServerPorts): ServiceImpl<typeof 
       const input = { nodeId: callingNode(values), addresses, requestPem: certificateRequest };
       return certificateToMessage(await membership.certifyMember(input, { signal }));
     },
+    ...createServerKeyHandler(ports),
     async reportTrust({ trust = { bundle: "", issuer: "" } }, { signal, values }) {
       await membership.reportTrust(callingNode(values), "trust", trust, { signal });
       return {};

@@ -26,6 +26,7 @@ import { readClusterPlace } from "../files/cluster-place.ts";
 import { ownTrustFiles } from "../files/tls-files.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
+import { fetchKeyFile, forgetKeyFile } from "../secret/server-keyring.ts";
 import { runServer } from "../server/run-server.ts";
 
 export interface Role {
@@ -72,6 +73,7 @@ export async function keepRole(
   const firstServing = Promise.withResolvers<void>();
   let isStarted = false;
   let invitation: MemberInvitation | undefined;
+  let hasGrant = false;
   let invited = Promise.withResolvers<void>();
   /** A member would wait forever if the cluster has replaced it. */
   let starting: { readonly memberId: string | undefined; readonly replaced: AbortController } | undefined;
@@ -99,12 +101,16 @@ export async function keepRole(
       invited = Promise.withResolvers();
       const place = await readClusterPlace(config, clock.now());
       const current = invitation;
+      const isConfirmed = hasGrant;
       if (current !== undefined && current.memberId !== (await readRetiredMemberId(dataDir))) {
         await certifyNewMember(config, link, stopping.signal);
+        await fetchKeyFile(dataDir, link, [link.servers.current, ...link.servers.all]);
         await acceptInvitation(dataDir, current, clock.now());
         return;
       }
       if (place.kind === "server") return;
+      // After all servers have lost their members, nobody answers, and a recovery needs the key.
+      if (isConfirmed && current === undefined) await forgetKeyFile(dataDir);
       await unlessAborted(invited.promise, stopping.signal);
     }
   }
@@ -148,7 +154,8 @@ export async function keepRole(
   return {
     follow({ serverPart }) {
       const next = serverPart?.invitation;
-      if (next?.memberId !== invitation?.memberId) invited.resolve();
+      if (!hasGrant || next?.memberId !== invitation?.memberId) invited.resolve();
+      hasGrant = true;
       invitation = next;
       if (next !== undefined && starting !== undefined && starting.memberId !== next.memberId)
         starting.replaced.abort(new BlixardError("CANCELLED", "the cluster has replaced the member"));

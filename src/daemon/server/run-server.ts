@@ -25,6 +25,7 @@ import type { OwnServer } from "../cluster/server-link.ts";
 import { createNodeArchive } from "../files/node-archive.ts";
 import { Lifecycle, type StopFailure } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
+import { createServerKeyring, keyFileIn } from "../secret/server-keyring.ts";
 import { createConsensusReader } from "./consensus-reader.ts";
 import { downloadPartsInto } from "./restored-images.ts";
 import { type ServerStore, startServer } from "./start-server.ts";
@@ -113,7 +114,8 @@ async function startParts(
   signal: AbortSignal,
 ): Promise<OwnServer> {
   const { config } = environment;
-  const nodeStore = await startStore(environment, supervisor, lifecycles, signal);
+  const keyring = createServerKeyring(keyFileIn(config.node.dataDir), link);
+  const nodeStore = await startStore(environment, supervisor, { ...lifecycles, keyring }, signal);
   signal.throwIfAborted();
   const trust = await startTrust(environment, nodeStore, link, lifecycles.duties);
   await useOtherMembers(environment, nodeStore, link.peers, lifecycles.clients);

@@ -14,6 +14,8 @@ import { createOwnerReconciler } from "#control/owner/owner-reconciler.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
 import type { Reconciler } from "#control/loop/reconciler.ts";
+import { createKeyCustody } from "#control/secret/key-custody.ts";
+import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { createReconcilers } from "#control/create-reconcilers.ts";
@@ -75,7 +77,10 @@ export interface ServerOptions extends Pick<BackupParts, "archive" | "downloadPa
   readonly acmeIssuer: Issuer;
 }
 
-export interface ServerStore extends Pick<NodeStore, "store" | "electionStore" | "heartbeatStore" | "cache"> {
+export interface ServerStore extends Pick<
+  NodeStore,
+  "store" | "raw" | "keyring" | "electionStore" | "heartbeatStore" | "cache"
+> {
   readonly members: ServerPorts["consensus"];
   /** Undefined for an external store. */
   readonly own: Pick<VotersReconcilerOptions, "consensus" | "takeLeadership"> | undefined;
@@ -240,8 +245,21 @@ function createServices(
       servers: createServerRepository(store),
       view,
     }),
+    keys: createKeyCustody({
+      ...writing,
+      ...nodeStore,
+      nodeId,
+      view,
+      announce: async (id, keyId, signal) =>
+        services.nodeClient(MembershipService, id).announceClusterKey({ keyId }, signal && { signal }),
+    }),
     saveSnapshot: (signal) =>
-      writeSnapshot(store, { id: clusterId, name: clusterName() }, { version, createTimeMs: clock.now() }, signal),
+      writeSnapshot(
+        nodeStore.raw,
+        { id: clusterId, name: clusterName() },
+        { version, createTimeMs: clock.now() },
+        signal,
+      ),
   };
   backups.connect(services);
   return createApiServices(services);

@@ -32,6 +32,8 @@ import { createMemberReporter } from "#store/repositories/member-reporter.ts";
 import { nodeIdOfMember } from "#store/cache/node-members.ts";
 import { createServerRepository } from "#store/repositories/server-repository.ts";
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
+import type { Keyring } from "#store/secret/keyring.ts";
+import { createSealingStore, ensureClusterKey } from "#store/secret/sealing-store.ts";
 import { reportCertificates } from "../telemetry/certificate-expirations.ts";
 import type { NodeEnvironment, StartEnvironment } from "../node-environment.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -39,6 +41,9 @@ import { readClientTls } from "../files/tls-files.ts";
 
 export interface NodeStore {
   readonly store: KeyValueStore;
+  /** Unlike `store`, this client does not decrypt secrets. */
+  readonly raw: KeyValueStore;
+  readonly keyring: Keyring;
   readonly cache: WatchCache;
   readonly maintenance: EtcdMaintenance;
   readonly members: EtcdMembers;
@@ -84,12 +89,12 @@ let relays = 0;
 
 /**
  * @param supervisor of this node's own member; undefined for an external store
- * @throws BlixardError STORE_UNAVAILABLE, CONFIG_INVALID, CANCELLED
+ * @throws BlixardError STORE_UNAVAILABLE, CONFIG_INVALID, CLUSTER_KEY_MISSING, CANCELLED
  */
 export async function startStore(
   environment: StartEnvironment,
   supervisor: EtcdSupervisor | undefined,
-  { clients, duties }: ServerLifecycles,
+  { clients, duties, keyring }: ServerLifecycles & Pick<NodeStore, "keyring">,
   signal: AbortSignal,
 ): Promise<NodeStore> {
   const { config, clock, random, telemetry } = environment;
@@ -108,15 +113,17 @@ export async function startStore(
   };
   const connection = createEtcdConnection({ ...common, endpoints });
   const onWatchResume = createWatchResumeCounter(telemetry.metrics);
-  const store = createInstrumentedKeyValueStore(createEtcdKeyValueStore({ connection, clock, random, onWatchResume }), {
+  const raw = createInstrumentedKeyValueStore(createEtcdKeyValueStore({ connection, clock, random, onWatchResume }), {
     telemetry,
     clock,
     endpoint: () => connection.endpoint,
   });
+  const store = createSealingStore(raw, keyring);
   clients.started("store client", () => store.close());
   const proposed = { id: environment.clusterId, name: config.cluster.name, createTimeMs: clock.now() };
   const cluster = await ensureCluster(store, proposed, { signal });
   checkCluster(cluster.id, environment);
+  await keyring.find((await ensureClusterKey(raw, keyring, { signal })).value.keyId);
   const cache = createWatchCache({ ...environment, store });
   clients.started("watch cache", () => cache.stop());
   // It follows the store for as long as the node runs, so it does not belong to the trace of the start.
@@ -124,7 +131,7 @@ export async function startStore(
   if (external) {
     const maintenance = createEtcdMaintenance(connection);
     const members = createEtcdMembers(connection);
-    const parts = { store, electionStore: store, heartbeatStore: store, cache, maintenance, members };
+    const parts = { store, raw, keyring, electionStore: store, heartbeatStore: store, cache, maintenance, members };
     return { ...parts, consensus: undefined, choice: undefined, memberFailure: () => undefined };
   }
   const ownConnection = createEtcdConnection({ ...common, endpoints: [supervisor.endpoint] });
@@ -157,21 +164,25 @@ export async function startStore(
     const { state } = supervisor;
     return "error" in state ? state.error : undefined;
   };
-  const stores = { store, electionStore, heartbeatStore };
+  const stores = { store, raw, keyring, electionStore, heartbeatStore };
   return { ...stores, cache, maintenance, members, consensus, choice, memberFailure, reloadAuthorities };
 }
 
 /** ID of the cluster behind `[store] endpoints`. Read before telemetry starts, because every signal contains it. */
 export async function learnClusterId(config: Config, clock: Clock): Promise<string> {
-  const tls = await readClientTls(config.store);
-  const connection = createEtcdConnection({ endpoints: externalEndpoints(config), tls });
-  const store = createEtcdKeyValueStore({ connection, clock, random: Math.random });
+  const store = await connectExternalStore(config, clock);
   try {
     const cluster = { id: randomUUID(), name: config.cluster.name, createTimeMs: clock.now() };
     return (await outlastStoreTrouble({ clock, limitMs: FIRST_CONTACT_MS }, () => ensureCluster(store, cluster))).id;
   } finally {
     await store.close();
   }
+}
+
+export async function connectExternalStore(config: Config, clock: Clock): Promise<KeyValueStore> {
+  const tls = await readClientTls(config.store);
+  const connection = createEtcdConnection({ endpoints: externalEndpoints(config), tls });
+  return createEtcdKeyValueStore({ connection, clock, random: Math.random });
 }
 
 function externalEndpoints(config: Config): EtcdEndpoint[] {

@@ -89,6 +89,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     operations: ignored,
     "image-deletions": ignored,
     "acme-account": ignored,
+    "key-id": ignored,
   };
 
   const view: StoreView = {

@@ -27,6 +27,7 @@ const partCounts = {
   "trace-rules": 1,
   authorities: 0,
   "acme-account": 0,
+  "key-id": 0,
   tokens: 1,
   users: 1,
   "node-keys": 1,
@@ -48,6 +49,7 @@ export type RecordKind = keyof typeof partCounts;
 const toPart = (qualified: string): string => qualified.replace("/", "~");
 
 export const clusterKey = `${STORE_PREFIX}cluster`;
+export const clusterKeyIdKey = `${STORE_PREFIX}key-id`;
 export const acmeAccountKey = `${STORE_PREFIX}acme-account`;
 export const vmKey = (vmId: string): string => `${STORE_PREFIX}vms/${vmId}`;
 /** Names of VMs and images, and operation IDs, are qualified: see `qualifiedName`. */

@@ -226,6 +226,7 @@ export const backupCodec = createMessageCodec(BackupSchema);
 export const backupJobCodec = createMessageCodec(BackupJobSchema);
 export const backupListingCodec = createMessageCodec(BackupTargetStatusSchema);
 
+export const clusterKeyCodec = createMessageCodec(records.ClusterKeyRecordSchema);
 export const acmeAccountCodec = createMessageCodec(records.AcmeAccountRecordSchema);
 
 export const traceRuleCodec = createRecordCodec(
@@ -240,13 +241,15 @@ export interface RecordedOperation {
   readonly what: string;
   /** The SHA-256 of the request, in hex, tells a retry from another request with the same ID. */
   readonly requestDigest: string;
+  /** A request with a secret has its digest here instead, where it is encrypted. */
+  readonly secretDigest: string;
   readonly timeMs: number;
   /** Each kind of request has its own codec for the answer. */
   readonly answer: Uint8Array;
 }
 
 export const operationCodec = createRecordCodec(
-  mapModel<RecordedOperation>().to(records.OperationRecordSchema, { requestDigest: hexCodec }),
+  mapModel<RecordedOperation>().to(records.OperationRecordSchema, { requestDigest: hexCodec, secretDigest: hexCodec }),
 );
 
 export const emptyAnswerCodec = createRecordCodec(mapModel<object>().to(records.EmptyAnswerRecordSchema));

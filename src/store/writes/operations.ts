@@ -38,6 +38,8 @@ export interface Operation {
   readonly project?: string | undefined;
   /** Result of `digestRequest`. Distinguishes a retry from another request with the same ID. */
   readonly requestDigest: string;
+  /** The request contains a secret, so its digest is one too. */
+  readonly hasSecret?: boolean;
   readonly timeMs: number;
 }
 
@@ -69,10 +71,13 @@ export function settleOnce<Answer extends object>(
   attempt: (once: Once<Answer>) => Promise<TransactionResult>,
 ): Promise<Answered<Answer>> {
   const key = keyOf(operation);
+  const digests = operation.hasSecret
+    ? { requestDigest: "", secretDigest: operation.requestDigest }
+    : { secretDigest: "" };
   let recorded: Answer;
   const once: Once<Answer> = (answer, { compare, success, failure = [] }) => {
     recorded = answer;
-    const record = putRecord(key, operationCodec, { ...operation, what, answer: codec.encode(answer) });
+    const record = putRecord(key, operationCodec, { ...operation, ...digests, what, answer: codec.encode(answer) });
     return { compare: [absent(key), ...compare], success: [...success, record], failure };
   };
 
@@ -105,7 +110,8 @@ export async function findAnswer<Answer extends object>(
   const entry = await store.get(keyOf(operation), options);
   if (entry === undefined) return undefined;
   const earlier = operationCodec.decode(entry).value;
-  if (earlier.requestDigest !== operation.requestDigest) throw operationIdReused(operation.operationId, earlier.what);
+  if ((earlier.secretDigest || earlier.requestDigest) !== operation.requestDigest)
+    throw operationIdReused(operation.operationId, earlier.what);
   return codec.decode({ ...entry, value: earlier.answer });
 }
 

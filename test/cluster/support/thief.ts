@@ -14,6 +14,9 @@ import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { COMMON_SERVER_NAME, issueNodeCertificate } from "#trust/certificates.ts";
 import { createKeyPair } from "#trust/key-pair.ts";
+import { createSealingStore } from "#store/secret/sealing-store.ts";
+import { createMemoryKeyring } from "#test/support/memory-keyring.ts";
+import { Secret } from "#base/secret.ts";
 import type { ClusterMachine, TestCluster } from "./test-cluster.ts";
 
 export interface Identity {
@@ -31,14 +34,16 @@ export async function joinNetwork({ network }: TestCluster): Promise<AsyncDispos
   return { [Symbol.asyncDispose]: async () => void (await ip("link delete machines")) };
 }
 
-/** What somebody finds who can read the store now. */
+/** What somebody finds who has the cluster's key, and can read the store now. */
 export async function readAuthorities(machine: Pick<ClusterMachine, "client">): Promise<ClusterAuthorities> {
   async function* file(): AsyncGenerator<Uint8Array> {
     for await (const { data } of machine.client(ClusterService).saveSnapshot({})) yield data;
   }
   const store = createMemoryKeyValueStore({ clock: createManualClock() });
   await restoreSnapshot(store, file());
-  const record = await createAccessRepository(store).authorities();
+  const { keyFile } = await machine.client(ClusterService).saveClusterKey({});
+  const keyring = createMemoryKeyring(() => [new Secret(keyFile)]);
+  const record = await createAccessRepository(createSealingStore(store, keyring)).authorities();
   if (record === undefined) throw new Error("the snapshot has no authorities");
   return record.value;
 }

@@ -13,6 +13,9 @@ import { acmeAccountCodec } from "#store/records/codecs.ts";
 import { readRecord } from "#store/writes/transaction-parts.ts";
 import { createTrace } from "#test/support/agent-fixtures.ts";
 import { makeCertificate, privatePartOf } from "#test/support/web-certificates.ts";
+import { Secret } from "#base/secret.ts";
+import { createSealingStore } from "#store/secret/sealing-store.ts";
+import { createMemoryKeyring } from "#test/support/memory-keyring.ts";
 import { MINUTE_MS } from "./backup-steps.ts";
 import { type Scene, scenario, TRACED } from "./scene.ts";
 
@@ -63,7 +66,11 @@ scenario("an order is part of its request's trace, and no answer, log or span ha
     await client.renewCertificate({ name }),
     await client.deleteCertificate({ name }),
   ];
-  const account = await readRecord(scene.cluster.store, acmeAccountKey, acmeAccountCodec);
+  const { store } = scene.cluster;
+  assert.equal((await readRecord(store, acmeAccountKey, acmeAccountCodec))?.value.keyPem, "", "it is encrypted");
+  const { keyFile } = await scene.client(ClusterService).saveClusterKey({});
+  const keyring = createMemoryKeyring(() => [new Secret(keyFile)]);
+  const account = await readRecord(createSealingStore(store, keyring), acmeAccountKey, acmeAccountCodec);
   const shown = inspect([answers, telemetry.logs, telemetry.spans], { depth: null, maxArrayLength: null });
   assert.ok(served !== undefined && shown.includes(served.fingerprint));
   for (const key of [servedKey, account?.value.keyPem ?? ""]) assert.ok(!shown.includes(privatePartOf(key)));

@@ -78,5 +78,7 @@ export const accessOperations: readonly Operation[] = [
       summary: login.name,
     };
   }),
+  operation(ClusterService.method.replaceClusterKey, 0.5, () => ({ request: {} })),
+  operation(ClusterService.method.saveClusterKey, 0.2, () => ({ request: {} })),
   operation(ClusterService.method.replaceAuthorities, 0.2, () => ({ request: {} })),
 ];

@@ -26,6 +26,9 @@ import {
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createSeededRandom, type SeededRandom } from "#test/support/seeded-random.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
+import { createSealingStore } from "#store/secret/sealing-store.ts";
+import { createKey, formatKeys } from "#store/secret/keyring.ts";
+import { createMemoryKeyFile, createMemoryKeyring } from "#test/support/memory-keyring.ts";
 import type { ApiListener, Credentials } from "./api-listener.ts";
 import { createTransport } from "./api-transport.ts";
 import type { SimulatedTargets } from "./archive.ts";
@@ -117,9 +120,15 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
   const serverIds = ids.slice(0, options.servers);
   const observers = new Set<ClusterObserver>();
   const hostFaults: SimulatedCluster["hostFaults"] = {};
+  // The operator of an external store copies the first key to each server.
+  const firstKey = formatKeys(new Map([createKey()]));
+  const keyFiles = new Map(serverIds.map((id) => [id, createMemoryKeyFile(firstKey)]));
+  const keyring = createMemoryKeyring(async function* () {
+    for (const file of keyFiles.values()) yield file.read();
+  });
   let wasRecovered = false;
   let store = options.store ?? createMemoryKeyValueStore({ clock });
-  let cache = await scheduler.run(watchStore(store, clock, observers));
+  let cache = await scheduler.run(watchStore(createSealingStore(store, keyring), clock, observers));
   const surroundings: Surroundings = {
     scheduler,
     network,
@@ -153,6 +162,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
       id,
       ipAddress: `10.0.0.${index + 1}`,
       isServer: serverIds.includes(id),
+      keyFile: keyFiles.get(id) ?? createMemoryKeyFile(),
       capacity: options.capacity ?? CAPACITY,
       others: [...ids, STORE, USERS],
       wrapRuntime: (runtime) => options.wrapRuntime?.(runtime, id) ?? runtime,
@@ -204,7 +214,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
       });
       await cache.stop();
       store = recovered;
-      cache = await watchStore(store, clock, observers);
+      cache = await watchStore(createSealingStore(store, keyring), clock, observers);
     },
   };
 }

@@ -27,6 +27,8 @@ import { ensureCluster } from "#store/repositories/cluster-repository.ts";
 import { createTelemetry, type TelemetryRuntime } from "#telemetry/create-telemetry.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { SeededRandom } from "#test/support/seeded-random.ts";
+import { createSealingStore } from "#store/secret/sealing-store.ts";
+import { createServerKeyring, type OwnKeyFile } from "#daemon/secret/server-keyring.ts";
 import { type ApiListener, createApiListener, type Credentials } from "./api-listener.ts";
 import { createSimulatedArchive, type SimulatedTargets } from "./archive.ts";
 import { createSimulatedIssuer, type SimulatedAuthority } from "./authority.ts";
@@ -63,6 +65,7 @@ export interface MachineState {
   readonly capacity: NodeResources;
   readonly host: SimulatedHost;
   readonly images: Map<string, ImageManifest>;
+  readonly keyFile: OwnKeyFile;
   savedServers: readonly string[];
   version: string;
 }
@@ -106,7 +109,7 @@ export async function startDaemon(
   if (machine.isServer) {
     const store = createRemoteStore({ ...surroundings, process });
     const acmeIssuer = createSimulatedIssuer(surroundings.authority, clock);
-    const options = await connectServer(environment, store, { ...parts, acmeIssuer });
+    const options = await connectServer(environment, store, machine.keyFile, { ...parts, acmeIssuer });
     await link.setServer(await startServer(environment, options, lifecycle));
   }
   const networks = createSimulatedPlane(machine.id, { address: machine.ipAddress, port: 4789, wireGuard: undefined });
@@ -177,10 +180,13 @@ function createEnvironment(
 /** The cluster has an external store, so all its servers stay servers. */
 async function connectServer(
   environment: StartEnvironment,
-  store: KeyValueStore,
+  raw: KeyValueStore,
+  keyFile: OwnKeyFile,
   parts: Pick<ServerOptions, "link" | "images" | "archive" | "acmeIssuer">,
 ): Promise<ServerOptions> {
   const { clock, random, telemetry } = environment;
+  const keyring = createServerKeyring(keyFile, { ...parts.link, loadCertificate: async () => undefined });
+  const store = createSealingStore(raw, keyring);
   await ensureCluster(store, CLUSTER);
   const cache = createWatchCache({ store, clock, random, tasks: telemetry.tasks, logger: telemetry.logger });
   await cache.start();
@@ -192,7 +198,7 @@ async function connectServer(
   const refuse = () => Promise.reject(new BlixardError("UNIMPLEMENTED", "simulated nodes have no certificates"));
   return {
     ...parts,
-    nodeStore: { store, electionStore: store, heartbeatStore: store, cache, members, own: undefined },
+    nodeStore: { store, raw, keyring, electionStore: store, heartbeatStore: store, cache, members, own: undefined },
     trust: { ...access, renewCertificate: refuse, reportTrust: refuse },
     listCatalog: async () => [],
     async downloadParts(archive, { access, id, names }, call) {

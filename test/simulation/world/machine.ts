@@ -30,7 +30,7 @@ export interface SimulatedMachine {
   stepClock(byMs: number): void;
 }
 
-export interface MachineOptions extends Pick<MachineState, "id" | "ipAddress" | "isServer" | "capacity"> {
+export interface MachineOptions extends Pick<MachineState, "id" | "ipAddress" | "isServer" | "keyFile" | "capacity"> {
   readonly host: Omit<SimulatedHostOptions, "clock">;
   /** Every other machine has one of these names. */
   readonly others: readonly string[];

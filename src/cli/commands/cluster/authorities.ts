@@ -33,7 +33,7 @@ export const clusterAuthorities = defineCommand({
 export const clusterReplaceAuthorities = defineCommand({
   summary: "Replaces the certificate authorities at once.",
   description:
-    "Use this after you have removed a server whose disk somebody else may have. Afterwards, the cluster accepts nothing that an old authority has signed. Guests keep running, and logins move to the new authority by themselves. All servers must run, or be removed first. See docs/how-to/stolen-machine.md.",
+    "Use this after you have removed a server whose disk somebody else may have. Afterwards, the cluster accepts nothing that an old authority has signed. Guests keep running, and logins move to the new authority by themselves. All servers must run, or be removed first. Then run `blixard cluster key replace`. See docs/how-to/stolen-machine.md.",
   options: { yes: deletionOptions.yes, ...waitOptions, ...changeOptions },
   examples: { "Lock out a stolen server": "blixard cluster replace-authorities --wait" },
   run: async (context, _arguments, { yes, wait, timeout = VM_TIMEOUT_MS, operationId = "" }) => {

@@ -2,6 +2,7 @@
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { countText } from "#view/counts.ts";
+import type { RecoveredCluster } from "#daemon/recover-cluster.ts";
 import { defineCommand, flag, textOption } from "../../command.ts";
 import { configOptions, loadNodeConfig } from "../../config-sources.ts";
 import { nodeOptions } from "../../node-options.ts";
@@ -16,43 +17,67 @@ export const clusterRecover = defineCommand({
     "Use this when most servers are lost for good. The cluster starts again with this node as its only server. Stop the node first, and choose the server with the most recent data: changes that only the lost servers had are gone. Keep the other servers stopped meanwhile; they start empty when they return. The old data is kept next to the new data.",
   options: {
     snapshot: textOption("FILE", "Restore this snapshot instead of using the node's own data.", { complete: "file" }),
+    keyFile: textOption(
+      "FILE",
+      "The file of `blixard cluster key save`. A server of the cluster has the key already.",
+      { complete: "file" },
+    ),
+    withoutKey: flag("If the cluster's key is missing, give up all secrets and the certificate authorities."),
     yes: flag("Perform the recovery. Without this option, the command only shows the plan."),
     ...configOptions,
   },
   examples: {
     "Show the plan": "blixard cluster recover",
     "Recover from this server's data": "blixard cluster recover --yes",
-    "Restore a snapshot, on this machine or a new one": "blixard cluster recover --snapshot blixard.snapshot --yes",
+    "Restore a snapshot, on a server of the cluster": "blixard cluster recover --snapshot blixard.snapshot --yes",
+    "Restore it on a new machine": "blixard cluster recover --snapshot blixard.snapshot --key-file cluster.key --yes",
   },
   run: async ({ io, printer, signal }, _arguments, options) => {
     const { config } = await loadNodeConfig(options, io);
-    const { inspectSnapshot, recoverCluster } = await import("#daemon/recover-cluster.ts");
-    const { snapshot: snapshotFile, yes } = options;
+    const { planRestore, recoverCluster } = await import("#daemon/recover-cluster.ts");
+    const { snapshot: snapshotFile, keyFile, withoutKey, yes } = options;
     const { dataDir } = config.node;
     const say = (line: string): Promise<void> => io.stdout.write(`${printable(line)}\n`);
     if (!yes) {
-      const snapshot = snapshotFile === undefined ? undefined : await inspectSnapshot(snapshotFile);
+      const snapshot = snapshotFile === undefined ? undefined : await planRestore(config, snapshotFile, options);
       const source =
         snapshot === undefined
           ? "what this server knows"
           : `the snapshot of ${snapshot.clusterName} of ${new Date(snapshot.createTimeMs).toISOString()} (${snapshot.entryCount} records)`;
       await say(`The cluster would restart with only the node in ${dataDir}, from ${source}.`);
       await say("Later changes would be lost. Other servers would start empty. The data from before would be kept.");
+      if (snapshot !== undefined) for (const line of lossLines(snapshot.loss)) await say(line);
+      else if (withoutKey)
+        await say("If the key is missing, all secrets and the certificate authorities would be lost.");
       usageError("nothing was changed", "To perform the recovery, repeat the command with --yes.");
     }
     const onMessage = (message: string): void => void printer.note(message).catch(() => undefined);
-    const { name, vmCount, oldDataPath } = await recoverCluster({ config, snapshotFile, signal, onMessage });
+    const request = { config, snapshotFile, keyFile, withoutKey, signal, onMessage };
+    const { name, vmCount, oldDataPath, loss } = await recoverCluster(request);
     await say(
       `Cluster ${name} is recovered in ${dataDir}, with ${countText(vmCount, "VM")}. Start this node now, then the others.`,
     );
     if (oldDataPath !== undefined) await say(`The data from before is in ${oldDataPath}.`);
+    for (const line of lossLines(loss)) await say(line);
   },
 });
+
+function lossLines({ missingKeyIds, hasAuthorities, objects }: RecoveredCluster["loss"]): readonly string[] {
+  if (missingKeyIds.length === 0) return [];
+  return [
+    "The cluster gets a new key. Save it with `blixard cluster key save FILE` when the node runs.",
+    hasAuthorities
+      ? "The certificate authorities are lost. Start each other node once with --join and a token of `blixard cluster token create --role node --name NODE`. Users need a new token, too."
+      : "",
+    objects.length > 0 ? "These objects lose their values and keys. Give them again with `update` or `apply`:" : "",
+    ...objects.map((object) => `  ${object}`),
+  ].filter(Boolean);
+}
 
 export const clusterSnapshot = defineCommand({
   summary: "Saves the cluster's state to a file.",
   description:
-    "A snapshot contains the records of VMs, images, nodes and users. It does not contain the disks of VMs or the content of images. It contains the cluster's private keys: protect the file like a password.",
+    "A snapshot contains the records of VMs, images, nodes and users. It does not contain the disks of VMs or the content of images. Its secrets are encrypted, so a new machine also needs the file of `blixard cluster key save`. The plain variables and user data of VMs are not encrypted.",
   arguments: {
     file: { description: "File to write, or `-` for standard output. An existing file is replaced.", complete: "file" },
   },
@@ -79,5 +104,6 @@ export const clusterSnapshot = defineCommand({
     if (await isStandardOutput(path)) return;
     if (printer.format === "table") await printer.lines([printable(`${file}: ${approximateSize(bytes)}`)]);
     else await printer.json({ file, sizeBytes: String(bytes) });
+    await printer.note("To restore it on a new machine, you also need the file of `blixard cluster key save`.");
   },
 });

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/cluster.proto.
  */
 export const file_blixard_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("ChhibGl4YXJkL3YxL2NsdXN0ZXIucHJvdG8SCmJsaXhhcmQudjEiOQoTUmVtb3ZlU2VydmVyUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIWChRSZW1vdmVTZXJ2ZXJSZXNwb25zZSI6ChRSZWFkbWl0U2VydmVyUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIXChVSZWFkbWl0U2VydmVyUmVzcG9uc2UiMQoZUmVwbGFjZUF1dGhvcml0aWVzUmVxdWVzdBIUCgxvcGVyYXRpb25faWQYASABKAkiLgoaUmVwbGFjZUF1dGhvcml0aWVzUmVzcG9uc2USEAoIcmV2aXNpb24YASABKAQiFwoVR2V0QXV0aG9yaXRpZXNSZXF1ZXN0ItoCChZHZXRBdXRob3JpdGllc1Jlc3BvbnNlEhgKEG5vZGVfYXV0aG9yaXRpZXMYASADKAkSGQoRc3RvcmVfYXV0aG9yaXRpZXMYAiADKAkSDAoEc3RlcBgDIAEoDRISCgpzdGVwX2NvdW50GAQgASgNEhgKEHN0ZXBfZGVzY3JpcHRpb24YBSABKAkSLgoKc3RhcnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMAoMcmVwbGFjZV90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIVCg1wZW5kaW5nX25vZGVzGAggAygJEhQKDG1pc3NlZF9ub2RlcxgJIAMoCRIVCg1wZW5kaW5nX3VzZXJzGAogAygJEhcKD3JlbW92ZWRfc2VydmVycxgLIAMoCRIQCghyZXZpc2lvbhgMIAEoBCIVChNTYXZlU25hcHNob3RSZXF1ZXN0IiQKFFNhdmVTbmFwc2hvdFJlc3BvbnNlEgwKBGRhdGEYASABKAwiGQoXR2V0Q2x1c3RlclN0YXR1c1JlcXVlc3QiuwMKGEdldENsdXN0ZXJTdGF0dXNSZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSFgoObGVhZGVyX25vZGVfaWQYAyABKAkSKgoHbWVtYmVycxgEIAMoCzIZLmJsaXhhcmQudjEuQ2x1c3Rlck1lbWJlchISCgpzdG9yZV9raW5kGAUgASgJEhUKDXN0b3JlX3ZlcnNpb24YBiABKAkSGAoQdG9sZXJhdGVkX2xvc3NlcxgHIAEoERISCgpub2RlX2NvdW50GAggASgNEi4KDWNvbnRyb2xfbG9vcHMYCSADKAsyFy5ibGl4YXJkLnYxLkNvbnRyb2xMb29wEhMKC3N0b3JlX2Vycm9yGAogASgJEhcKD3JlbW92ZWRfc2VydmVycxgLIAMoCRJNCg1ldGNkX3Byb2JsZW1zGAwgAygLMjYuYmxpeGFyZC52MS5HZXRDbHVzdGVyU3RhdHVzUmVzcG9uc2UuRXRjZFByb2JsZW1zRW50cnkaMwoRRXRjZFByb2JsZW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKRAgoLQ29udHJvbExvb3ASDAoEbmFtZRgBIAEoCRIuCgpzdGFydF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIrCghkdXJhdGlvbhgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhI1CgdjaGFuZ2VzGAQgAygLMiQuYmxpeGFyZC52MS5Db250cm9sTG9vcC5DaGFuZ2VzRW50cnkSMAoKbGFzdF9lcnJvchgFIAEoCzIcLmJsaXhhcmQudjEuQ29udHJvbExvb3BFcnJvchouCgxDaGFuZ2VzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgNOgI4ASJbChBDb250cm9sTG9vcEVycm9yEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBGNvZGUYAiABKAkSDwoHbWVzc2FnZRgDIAEoCSKlAgoNQ2x1c3Rlck1lbWJlchIRCgltZW1iZXJfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIOCgZsZWFkZXIYAyABKAgSDwoHbGVhcm5lchgEIAEoCBIPCgdoZWFsdGh5GAUgASgIEhEKCXJhZnRfdGVybRgGIAEoBBISCgpyYWZ0X2luZGV4GAcgASgEEhoKEnJhZnRfYXBwbGllZF9pbmRleBgIIAEoBBIbChNkYXRhYmFzZV9zaXplX2J5dGVzGAkgASgEEg4KBmFsYXJtcxgKIAMoCRIPCgdub2RlX2lkGAsgASgJEg8KB3ZlcnNpb24YDCABKAkSLwoLcmVwb3J0X3RpbWUYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wMuUECg5DbHVzdGVyU2VydmljZRJnChBHZXRDbHVzdGVyU3RhdHVzEiMuYmxpeGFyZC52MS5HZXRDbHVzdGVyU3RhdHVzUmVxdWVzdBokLmJsaXhhcmQudjEuR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlIgj6yhgECAJQARJbCgxSZW1vdmVTZXJ2ZXISHy5ibGl4YXJkLnYxLlJlbW92ZVNlcnZlclJlcXVlc3QaIC5ibGl4YXJkLnYxLlJlbW92ZVNlcnZlclJlc3BvbnNlIgj6yhgECAQQARJeCg1SZWFkbWl0U2VydmVyEiAuYmxpeGFyZC52MS5SZWFkbWl0U2VydmVyUmVxdWVzdBohLmJsaXhhcmQudjEuUmVhZG1pdFNlcnZlclJlc3BvbnNlIgj6yhgECAQQARJtChJSZXBsYWNlQXV0aG9yaXRpZXMSJS5ibGl4YXJkLnYxLlJlcGxhY2VBdXRob3JpdGllc1JlcXVlc3QaJi5ibGl4YXJkLnYxLlJlcGxhY2VBdXRob3JpdGllc1Jlc3BvbnNlIgj6yhgECAQQARJfCg5HZXRBdXRob3JpdGllcxIhLmJsaXhhcmQudjEuR2V0QXV0aG9yaXRpZXNSZXF1ZXN0GiIuYmxpeGFyZC52MS5HZXRBdXRob3JpdGllc1Jlc3BvbnNlIgb6yhgCCAQSXQoMU2F2ZVNuYXBzaG90Eh8uYmxpeGFyZC52MS5TYXZlU25hcHNob3RSZXF1ZXN0GiAuYmxpeGFyZC52MS5TYXZlU25hcHNob3RSZXNwb25zZSII+soYBAgEEAEwAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChhibGl4YXJkL3YxL2NsdXN0ZXIucHJvdG8SCmJsaXhhcmQudjEiOQoTUmVtb3ZlU2VydmVyUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIWChRSZW1vdmVTZXJ2ZXJSZXNwb25zZSI6ChRSZWFkbWl0U2VydmVyUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIXChVSZWFkbWl0U2VydmVyUmVzcG9uc2UiMQoZUmVwbGFjZUF1dGhvcml0aWVzUmVxdWVzdBIUCgxvcGVyYXRpb25faWQYASABKAkiLgoaUmVwbGFjZUF1dGhvcml0aWVzUmVzcG9uc2USEAoIcmV2aXNpb24YASABKAQiFwoVU2F2ZUNsdXN0ZXJLZXlSZXF1ZXN0IioKFlNhdmVDbHVzdGVyS2V5UmVzcG9uc2USEAoIa2V5X2ZpbGUYASABKAkiMAoYUmVwbGFjZUNsdXN0ZXJLZXlSZXF1ZXN0EhQKDG9wZXJhdGlvbl9pZBgBIAEoCSIrChlSZXBsYWNlQ2x1c3RlcktleVJlc3BvbnNlEg4KBmtleV9pZBgBIAEoCSIXChVHZXRBdXRob3JpdGllc1JlcXVlc3Qi2gIKFkdldEF1dGhvcml0aWVzUmVzcG9uc2USGAoQbm9kZV9hdXRob3JpdGllcxgBIAMoCRIZChFzdG9yZV9hdXRob3JpdGllcxgCIAMoCRIMCgRzdGVwGAMgASgNEhIKCnN0ZXBfY291bnQYBCABKA0SGAoQc3RlcF9kZXNjcmlwdGlvbhgFIAEoCRIuCgpzdGFydF90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCgxyZXBsYWNlX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhUKDXBlbmRpbmdfbm9kZXMYCCADKAkSFAoMbWlzc2VkX25vZGVzGAkgAygJEhUKDXBlbmRpbmdfdXNlcnMYCiADKAkSFwoPcmVtb3ZlZF9zZXJ2ZXJzGAsgAygJEhAKCHJldmlzaW9uGAwgASgEIhUKE1NhdmVTbmFwc2hvdFJlcXVlc3QiJAoUU2F2ZVNuYXBzaG90UmVzcG9uc2USDAoEZGF0YRgBIAEoDCIZChdHZXRDbHVzdGVyU3RhdHVzUmVxdWVzdCK7AwoYR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlEhIKCmNsdXN0ZXJfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIWCg5sZWFkZXJfbm9kZV9pZBgDIAEoCRIqCgdtZW1iZXJzGAQgAygLMhkuYmxpeGFyZC52MS5DbHVzdGVyTWVtYmVyEhIKCnN0b3JlX2tpbmQYBSABKAkSFQoNc3RvcmVfdmVyc2lvbhgGIAEoCRIYChB0b2xlcmF0ZWRfbG9zc2VzGAcgASgREhIKCm5vZGVfY291bnQYCCABKA0SLgoNY29udHJvbF9sb29wcxgJIAMoCzIXLmJsaXhhcmQudjEuQ29udHJvbExvb3ASEwoLc3RvcmVfZXJyb3IYCiABKAkSFwoPcmVtb3ZlZF9zZXJ2ZXJzGAsgAygJEk0KDWV0Y2RfcHJvYmxlbXMYDCADKAsyNi5ibGl4YXJkLnYxLkdldENsdXN0ZXJTdGF0dXNSZXNwb25zZS5FdGNkUHJvYmxlbXNFbnRyeRozChFFdGNkUHJvYmxlbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpECCgtDb250cm9sTG9vcBIMCgRuYW1lGAEgASgJEi4KCnN0YXJ0X3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEisKCGR1cmF0aW9uGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEjUKB2NoYW5nZXMYBCADKAsyJC5ibGl4YXJkLnYxLkNvbnRyb2xMb29wLkNoYW5nZXNFbnRyeRIwCgpsYXN0X2Vycm9yGAUgASgLMhwuYmxpeGFyZC52MS5Db250cm9sTG9vcEVycm9yGi4KDENoYW5nZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKA06AjgBIlsKEENvbnRyb2xMb29wRXJyb3ISKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEY29kZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIqUCCg1DbHVzdGVyTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg4KBmxlYWRlchgDIAEoCBIPCgdsZWFybmVyGAQgASgIEg8KB2hlYWx0aHkYBSABKAgSEQoJcmFmdF90ZXJtGAYgASgEEhIKCnJhZnRfaW5kZXgYByABKAQSGgoScmFmdF9hcHBsaWVkX2luZGV4GAggASgEEhsKE2RhdGFiYXNlX3NpemVfYnl0ZXMYCSABKAQSDgoGYWxhcm1zGAogAygJEg8KB25vZGVfaWQYCyABKAkSDwoHdmVyc2lvbhgMIAEoCRIvCgtyZXBvcnRfdGltZRgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAytgYKDkNsdXN0ZXJTZXJ2aWNlEmcKEEdldENsdXN0ZXJTdGF0dXMSIy5ibGl4YXJkLnYxLkdldENsdXN0ZXJTdGF0dXNSZXF1ZXN0GiQuYmxpeGFyZC52MS5HZXRDbHVzdGVyU3RhdHVzUmVzcG9uc2UiCPrKGAQIAlABElsKDFJlbW92ZVNlcnZlchIfLmJsaXhhcmQudjEuUmVtb3ZlU2VydmVyUmVxdWVzdBogLmJsaXhhcmQudjEuUmVtb3ZlU2VydmVyUmVzcG9uc2UiCPrKGAQIBBABEl4KDVJlYWRtaXRTZXJ2ZXISIC5ibGl4YXJkLnYxLlJlYWRtaXRTZXJ2ZXJSZXF1ZXN0GiEuYmxpeGFyZC52MS5SZWFkbWl0U2VydmVyUmVzcG9uc2UiCPrKGAQIBBABEm0KElJlcGxhY2VBdXRob3JpdGllcxIlLmJsaXhhcmQudjEuUmVwbGFjZUF1dGhvcml0aWVzUmVxdWVzdBomLmJsaXhhcmQudjEuUmVwbGFjZUF1dGhvcml0aWVzUmVzcG9uc2UiCPrKGAQIBBABEl8KDkdldEF1dGhvcml0aWVzEiEuYmxpeGFyZC52MS5HZXRBdXRob3JpdGllc1JlcXVlc3QaIi5ibGl4YXJkLnYxLkdldEF1dGhvcml0aWVzUmVzcG9uc2UiBvrKGAIIBBJhCg5TYXZlQ2x1c3RlcktleRIhLmJsaXhhcmQudjEuU2F2ZUNsdXN0ZXJLZXlSZXF1ZXN0GiIuYmxpeGFyZC52MS5TYXZlQ2x1c3RlcktleVJlc3BvbnNlIgj6yhgECAQQARJsChFSZXBsYWNlQ2x1c3RlcktleRIkLmJsaXhhcmQudjEuUmVwbGFjZUNsdXN0ZXJLZXlSZXF1ZXN0GiUuYmxpeGFyZC52MS5SZXBsYWNlQ2x1c3RlcktleVJlc3BvbnNlIgr6yhgGCAQQASABEl0KDFNhdmVTbmFwc2hvdBIfLmJsaXhhcmQudjEuU2F2ZVNuYXBzaG90UmVxdWVzdBogLmJsaXhhcmQudjEuU2F2ZVNuYXBzaG90UmVzcG9uc2UiCPrKGAQIBBABMAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.RemoveServerRequest
@@ -126,6 +126,74 @@ export const ReplaceAuthoritiesResponseSchema: GenMessage<ReplaceAuthoritiesResp
   messageDesc(file_blixard_v1_cluster, 5);
 
 /**
+ * @generated from message blixard.v1.SaveClusterKeyRequest
+ */
+export type SaveClusterKeyRequest = Message<"blixard.v1.SaveClusterKeyRequest"> & {
+};
+
+/**
+ * Describes the message blixard.v1.SaveClusterKeyRequest.
+ * Use `create(SaveClusterKeyRequestSchema)` to create a new message.
+ */
+export const SaveClusterKeyRequestSchema: GenMessage<SaveClusterKeyRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_cluster, 6);
+
+/**
+ * @generated from message blixard.v1.SaveClusterKeyResponse
+ */
+export type SaveClusterKeyResponse = Message<"blixard.v1.SaveClusterKeyResponse"> & {
+  /**
+   * The text for `blixard cluster recover --key-file`. It also has the earlier keys.
+   *
+   * @generated from field: string key_file = 1;
+   */
+  keyFile: string;
+};
+
+/**
+ * Describes the message blixard.v1.SaveClusterKeyResponse.
+ * Use `create(SaveClusterKeyResponseSchema)` to create a new message.
+ */
+export const SaveClusterKeyResponseSchema: GenMessage<SaveClusterKeyResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_cluster, 7);
+
+/**
+ * @generated from message blixard.v1.ReplaceClusterKeyRequest
+ */
+export type ReplaceClusterKeyRequest = Message<"blixard.v1.ReplaceClusterKeyRequest"> & {
+  /**
+   * @generated from field: string operation_id = 1;
+   */
+  operationId: string;
+};
+
+/**
+ * Describes the message blixard.v1.ReplaceClusterKeyRequest.
+ * Use `create(ReplaceClusterKeyRequestSchema)` to create a new message.
+ */
+export const ReplaceClusterKeyRequestSchema: GenMessage<ReplaceClusterKeyRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_cluster, 8);
+
+/**
+ * @generated from message blixard.v1.ReplaceClusterKeyResponse
+ */
+export type ReplaceClusterKeyResponse = Message<"blixard.v1.ReplaceClusterKeyResponse"> & {
+  /**
+   * The ID is a hash of the key, and is not secret.
+   *
+   * @generated from field: string key_id = 1;
+   */
+  keyId: string;
+};
+
+/**
+ * Describes the message blixard.v1.ReplaceClusterKeyResponse.
+ * Use `create(ReplaceClusterKeyResponseSchema)` to create a new message.
+ */
+export const ReplaceClusterKeyResponseSchema: GenMessage<ReplaceClusterKeyResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_cluster, 9);
+
+/**
  * @generated from message blixard.v1.GetAuthoritiesRequest
  */
 export type GetAuthoritiesRequest = Message<"blixard.v1.GetAuthoritiesRequest"> & {
@@ -136,7 +204,7 @@ export type GetAuthoritiesRequest = Message<"blixard.v1.GetAuthoritiesRequest"> 
  * Use `create(GetAuthoritiesRequestSchema)` to create a new message.
  */
 export const GetAuthoritiesRequestSchema: GenMessage<GetAuthoritiesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 6);
+  messageDesc(file_blixard_v1_cluster, 10);
 
 /**
  * @generated from message blixard.v1.GetAuthoritiesResponse
@@ -228,7 +296,7 @@ export type GetAuthoritiesResponse = Message<"blixard.v1.GetAuthoritiesResponse"
  * Use `create(GetAuthoritiesResponseSchema)` to create a new message.
  */
 export const GetAuthoritiesResponseSchema: GenMessage<GetAuthoritiesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 7);
+  messageDesc(file_blixard_v1_cluster, 11);
 
 /**
  * @generated from message blixard.v1.SaveSnapshotRequest
@@ -241,7 +309,7 @@ export type SaveSnapshotRequest = Message<"blixard.v1.SaveSnapshotRequest"> & {
  * Use `create(SaveSnapshotRequestSchema)` to create a new message.
  */
 export const SaveSnapshotRequestSchema: GenMessage<SaveSnapshotRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 8);
+  messageDesc(file_blixard_v1_cluster, 12);
 
 /**
  * @generated from message blixard.v1.SaveSnapshotResponse
@@ -260,7 +328,7 @@ export type SaveSnapshotResponse = Message<"blixard.v1.SaveSnapshotResponse"> & 
  * Use `create(SaveSnapshotResponseSchema)` to create a new message.
  */
 export const SaveSnapshotResponseSchema: GenMessage<SaveSnapshotResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 9);
+  messageDesc(file_blixard_v1_cluster, 13);
 
 /**
  * @generated from message blixard.v1.GetClusterStatusRequest
@@ -273,7 +341,7 @@ export type GetClusterStatusRequest = Message<"blixard.v1.GetClusterStatusReques
  * Use `create(GetClusterStatusRequestSchema)` to create a new message.
  */
 export const GetClusterStatusRequestSchema: GenMessage<GetClusterStatusRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 10);
+  messageDesc(file_blixard_v1_cluster, 14);
 
 /**
  * @generated from message blixard.v1.GetClusterStatusResponse
@@ -359,7 +427,7 @@ export type GetClusterStatusResponse = Message<"blixard.v1.GetClusterStatusRespo
  * Use `create(GetClusterStatusResponseSchema)` to create a new message.
  */
 export const GetClusterStatusResponseSchema: GenMessage<GetClusterStatusResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 11);
+  messageDesc(file_blixard_v1_cluster, 15);
 
 /**
  * The last pass of a control loop.
@@ -402,7 +470,7 @@ export type ControlLoop = Message<"blixard.v1.ControlLoop"> & {
  * Use `create(ControlLoopSchema)` to create a new message.
  */
 export const ControlLoopSchema: GenMessage<ControlLoop> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 12);
+  messageDesc(file_blixard_v1_cluster, 16);
 
 /**
  * @generated from message blixard.v1.ControlLoopError
@@ -429,7 +497,7 @@ export type ControlLoopError = Message<"blixard.v1.ControlLoopError"> & {
  * Use `create(ControlLoopErrorSchema)` to create a new message.
  */
 export const ControlLoopErrorSchema: GenMessage<ControlLoopError> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 13);
+  messageDesc(file_blixard_v1_cluster, 17);
 
 /**
  * @generated from message blixard.v1.ClusterMember
@@ -512,7 +580,7 @@ export type ClusterMember = Message<"blixard.v1.ClusterMember"> & {
  * Use `create(ClusterMemberSchema)` to create a new message.
  */
 export const ClusterMemberSchema: GenMessage<ClusterMember> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 14);
+  messageDesc(file_blixard_v1_cluster, 18);
 
 /**
  * @generated from service blixard.v1.ClusterService
@@ -564,7 +632,27 @@ export const ClusterService: GenService<{
     output: typeof GetAuthoritiesResponseSchema;
   },
   /**
-   * The snapshot contains the whole state of the cluster, including its private keys.
+   * Returns the key that encrypts the secrets in the store and its snapshots. No agent may pass this call on.
+   *
+   * @generated from rpc blixard.v1.ClusterService.SaveClusterKey
+   */
+  saveClusterKey: {
+    methodKind: "unary";
+    input: typeof SaveClusterKeyRequestSchema;
+    output: typeof SaveClusterKeyResponseSchema;
+  },
+  /**
+   * Encrypts all secrets with a new key. All servers must run.
+   *
+   * @generated from rpc blixard.v1.ClusterService.ReplaceClusterKey
+   */
+  replaceClusterKey: {
+    methodKind: "unary";
+    input: typeof ReplaceClusterKeyRequestSchema;
+    output: typeof ReplaceClusterKeyResponseSchema;
+  },
+  /**
+   * The snapshot contains the whole state of the cluster. Its secrets are encrypted with the cluster's key.
    *
    * @generated from rpc blixard.v1.ClusterService.SaveSnapshot
    */
