@@ -6,6 +6,7 @@ import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import { createTurns } from "#base/turns.ts";
 import { ExportTraceServiceRequestSchema as Request } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
 import type { GuestRequest } from "#telemetry/guest-port.ts";
+import { createMemberCounts } from "#telemetry/guest/group/member-counts.ts";
 import { openGuestInlet } from "#telemetry/guest/guest-inlet.ts";
 import { createGuestTraces } from "#telemetry/guest/guest-traces.ts";
 import { createInertMetrics } from "#telemetry/metrics/inert-metrics.ts";
@@ -36,6 +37,7 @@ export async function benchForwardSpans(): Promise<BenchmarkRow[]> {
       maximumSeries: 0,
       routes: { isReady: true, forward: (_vm, _signal, { items }) => void (forwarded = items) },
       traces: createGuestTraces(clock, createTurns(clock)),
+      members: createMemberCounts(clock),
       turns: { enter: () => undefined },
       newSpanId: () => boot.spanId,
       clock,

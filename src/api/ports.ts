@@ -39,6 +39,7 @@ import type { NetworkPlane, NodePlanes } from "#network/network-plane.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
+import type { MemberCounts } from "#telemetry/guest-port.ts";
 import type { LogLevel, Telemetry } from "#telemetry/port.ts";
 import type { KeyCustody } from "#control/secret/key-custody.ts";
 
@@ -46,6 +47,7 @@ import type { KeyCustody } from "#control/secret/key-custody.ts";
 export interface NodePorts extends MachinePorts {
   readonly guests: Guests;
   readonly usage: UsageReader;
+  readonly memberCounts: Pick<MemberCounts, "read">;
   readonly localPlane: Pick<
     NetworkPlane,
     "inspect" | "probePath" | "probePort" | "probeChallenges" | "readTraffic" | "usesOf"

@@ -28,6 +28,7 @@ export function createNodeServices(
     localMachines: agent,
     guests: agent,
     usage: agent.usage,
+    memberCounts: telemetry.guests.members,
     localPlane: node.networks,
     localBackups: node.backups,
     peerRights: node.peerRights,

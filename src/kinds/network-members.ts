@@ -35,6 +35,7 @@ export const memberKind: DerivedKind<NetworkMember> = {
     const message = create(NetworkMemberSchema, {
       vmId,
       name,
+      owner: intent.owner,
       labels: {
         // Every node gets a VM's own network, in which nothing selects by the user's labels.
         ...(ownNetwork === undefined && spec.labels),

@@ -55,6 +55,8 @@ export interface LaunchRequest {
   readonly commonCpu?: string | undefined;
   /** Passed to the guest (fw_cfg), as the parent of its boot spans. */
   readonly trace: TraceContext | undefined;
+  /** Its programs are told to export their metrics every 10 s, because releases are judged by them. */
+  readonly hasFrequentMetrics?: boolean;
   /** Boots a suspended guest instead of continuing it. */
   readonly forgetsMemory: boolean;
   /** A guest of this VM has run here. If a persistent disk is missing, the launch fails instead of creating a new one. */

@@ -6,7 +6,8 @@
  */
 import type { httpServer } from "#gen/telemetry/spans.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
+import type { CountSource, MemberReading, RequestCounts } from "#model/group/request-counts.ts";
+import type { OwnerIdentity, VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import type { AttributesOf } from "./port.ts";
 
 export type GuestSignal = "traces" | "metrics" | "logs";
@@ -25,6 +26,32 @@ export interface GuestTelemetry {
    * @returns false if they were dropped, because the destinations of projects are not known yet
    */
   recordEdgeSpans(vm: VmIdentity, spans: readonly EdgeSpan[]): boolean;
+  readonly members: MemberCounts;
+}
+
+/** The requests of the members of groups, as far as this node sees them. */
+export interface MemberCounts {
+  /** Do not keep the counter: that of an idle member is removed. */
+  counterOf(vmId: string, source: CountSource): RequestCounter;
+  /** @param role its part in a comparison, which takes its counts. Undefined: only its load is read */
+  read(vmId: string, role: "new" | "old" | undefined): Pick<MemberReading, "isDisturbed" | "sources">;
+}
+
+export interface RequestCounter {
+  /** Counts requests that have just ended. */
+  add(requests: number, failures: number, durationMs?: number): void;
+  /** Counts the requests since a program's last export. */
+  addExport(counts: RequestCounts, requestsPerSecond: number): void;
+  setWaiting(count: number): void;
+  /** If true, keep the request's trace, and call `keepExample`. */
+  wantsExample(isFailed: boolean, durationMs: number): boolean;
+  keepExample(isFailed: boolean, durationMs: number, traceId: string): void;
+}
+
+/** The node itself asks a guest for this path. */
+export interface HttpCheck {
+  readonly path: string;
+  readonly intervalMs: number;
 }
 
 /** It is the root of its trace. Its times are those of the node. */
@@ -37,9 +64,13 @@ export interface EdgeSpan {
   readonly attributes: AttributesOf<typeof httpServer>;
   /** The client claims to be this span. */
   readonly caller: TraceContext | undefined;
+  /** The evidence of a release may name it, so later spans must not displace it. */
+  readonly isExample?: boolean;
 }
 
 export interface GuestSource extends VmIdentity {
+  readonly owner?: OwnerIdentity | undefined;
+  checks?(): readonly HttpCheck[];
   /** Changes when the guest boots or continues from a template. It stays when the guest moves. */
   bootId(): string;
   causes(): readonly GuestCause[];

@@ -139,6 +139,8 @@ export const noUsage: UsageReader = {
   nodeHistory: () => [],
 };
 
+export const noMemberCounts = { read: () => ({ isDisturbed: false, sources: [] }) };
+
 const noNodes: NodeClients = () => {
   throw new BlixardError("NODE_UNREACHABLE", "there are no other nodes");
 };
@@ -378,6 +380,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     machinesOf: () => machines,
     guests: options.guests ?? noGuests,
     usage: options.usage ?? noUsage,
+    memberCounts: noMemberCounts,
     nodeClient: options.nodeClient ?? noNodes,
     planes: options.planes ?? noPlane,
     localPlane: noPlane,

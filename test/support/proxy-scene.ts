@@ -54,7 +54,7 @@ export async function createProxyScene(
   function startDaemon() {
     const traffic = createEdgeTraffic({
       ...{ ...options, nodeId: "node-1", telemetry, recordSpans: () => true, ...signals },
-      nameOfVm: (vmId) => members.get(vmId)?.name,
+      findVm: (vmId) => members.get(vmId),
       processes: () => proxy.processes(),
     });
     const proxy: KeptProxy = new KeptProxy({ ...traffic.ofProxy, ...options });

@@ -84,6 +84,7 @@ export function createGuestSignals(
       vmId,
       vmName,
       project,
+      owner: current.owner,
       bootId: () => (machine.guest.bootId ?? machine.instanceId).replaceAll(/\W/g, "").slice(0, 8),
       causes: () => history.causes(clock.now()),
       interruptions: () => history.interruptions(clock.now()),

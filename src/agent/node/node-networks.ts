@@ -173,6 +173,7 @@ function toMember(
     name,
     labels,
     address,
+    ...(message.owner && { owner: message.owner }),
     nodeId: message.nodeId || undefined,
     epoch: Number(message.epoch),
     nextNodeId: message.nextNodeId || undefined,

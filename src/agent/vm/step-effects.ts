@@ -53,7 +53,8 @@ export async function launchMachine(
     const instanceId = newInstanceId();
     const forgetsMemory = assignment.operationKind === "restart";
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
-    return runtime.launch({ ...request, project, rootResetTimeMs, copy, commonCpu: assignment.commonCpu }, both);
+    const ofCluster = { commonCpu: assignment.commonCpu, hasFrequentMetrics: assignment.owner?.kind === "group" };
+    return runtime.launch({ ...request, ...ofCluster, project, rootResetTimeMs, copy }, both);
   };
   return tracing.run(boot, () => launches.run(signal, launch, project));
 }

@@ -37,6 +37,7 @@ import { createTrafficSum, trafficToMessage } from "#wire/traffic-message.ts";
 import { principalOf } from "../call/call.ts";
 import type { NodePorts, ServerPorts } from "../ports.ts";
 import { askNodes, localClient, NODE_TIMEOUT_MS } from "./ask-nodes.ts";
+import { readLocalMembers } from "./group/read-members.ts";
 
 interface HistoryRequest {
   readonly history?: Duration | undefined;
@@ -55,7 +56,8 @@ const figuresByOrder: Readonly<Record<number, readonly UsageFigure[]>> = {
   [UsageOrder.WAIT]: ["cpuWait"],
 };
 
-export function createNodeUsageHandler({ usage, nodeId, localPlane }: NodePorts): ServiceImpl<typeof NodeUsageService> {
+export function createNodeUsageHandler(ports: NodePorts): ServiceImpl<typeof NodeUsageService> {
+  const { usage, nodeId, localPlane } = ports;
   const toMessage = (vm: VmUsage) => ({ ...vm, nodeId, usage: pointToMessage(vm.usage) });
   return {
     async getVmUsage(request, { signal }) {
@@ -73,6 +75,7 @@ export function createNodeUsageHandler({ usage, nodeId, localPlane }: NodePorts)
     async getServiceTraffic(request) {
       return trafficToMessage(localPlane.readTraffic(request.service, parseHistoryMs(request)));
     },
+    readMembers: (request) => readLocalMembers(ports, request),
     async getNodeUsage(request) {
       const node = usage.currentNode();
       return {

@@ -5,8 +5,11 @@ import { createOtlpReceiver } from "#api/guest/otlp-receiver.ts";
 import { Secret } from "#base/secret.ts";
 import type { Project } from "#gen/api/blixard/v1/project_pb.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
+import { memberKind } from "#kinds/network-members.ts";
 import { projectKind } from "#kinds/project.ts";
-import type { GuestSource } from "#telemetry/guest-port.ts";
+import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { CHECK_INTERVAL_MS } from "#model/network/network.ts";
+import type { GuestSource, HttpCheck } from "#telemetry/guest-port.ts";
 import type { ProjectDestination } from "#telemetry/guest/guest-routes.ts";
 import type { OtlpProtocol } from "#telemetry/telemetry-options.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -30,7 +33,7 @@ export function receiveGuestTelemetry(
   lifecycle.start("destinations of projects", following);
 
   return (source) => {
-    const inlet = guests.open(source);
+    const inlet = guests.open({ ...source, checks: () => checksOf(source, objects) });
     // Most guests never connect.
     let receiver: ReturnType<typeof createOtlpReceiver> | undefined;
     let isOpen = true;
@@ -48,6 +51,18 @@ export function receiveGuestTelemetry(
       },
     };
   };
+}
+
+/** Adds the checks of the VM's services to its own. Applications report paths without their query. */
+function checksOf(source: GuestSource, objects: NodeObjects): readonly HttpCheck[] {
+  const { passingServiceIds = [], failingServiceIds = [] } = objects.list(memberKind).get(source.vmId) ?? {};
+  const ofServices = [...passingServiceIds, ...failingServiceIds].flatMap((id) => {
+    const service = objects.list(serviceKind).get(id);
+    const check = service && serviceOf(service).check;
+    return check?.kind === "http" || check?.kind === "https" ? { path: check.path, intervalMs: CHECK_INTERVAL_MS } : [];
+  });
+  const all = [...(source.checks?.() ?? []), ...ofServices];
+  return all.map((check) => ({ ...check, path: check.path.replace(/\?.*/, "") }));
 }
 
 /** Nodes get only the projects that have one. */

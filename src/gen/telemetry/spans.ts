@@ -986,6 +986,8 @@ export const httpServer = {
     "blixard.route.name": { type: "string", requirement: "recommended" },
     "blixard.vm.id": { type: "string", requirement: "recommended" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.group.name": { type: "string", requirement: "recommended" },
+    "blixard.group.version": { type: "int", requirement: "recommended" },
   },
 } as const;
 

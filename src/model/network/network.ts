@@ -4,6 +4,7 @@
  * The first address of the range belongs to the network itself: on every node, it is the gateway, the name server and
  * the DHCP server of the guests.
  */
+import type { OwnerIdentity } from "../telemetry/vm-attributes.ts";
 import type { LabelTerm } from "../vm/label-term.ts";
 import type { VmCheck } from "../vm/vm.ts";
 
@@ -33,6 +34,7 @@ export interface NetworkMember {
   readonly networkId: string;
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
+  readonly owner?: OwnerIdentity;
   readonly address: string;
   /** The only node that may answer for it. Undefined: it is not placed. */
   readonly nodeId: string | undefined;
@@ -106,6 +108,9 @@ export type HealthCheck = { readonly port: number } & (
   | { readonly kind: "http" | "https"; readonly path: string; readonly host: string | undefined }
   | { readonly kind: "grpc"; readonly service: string; readonly host: string | undefined }
 );
+
+export const CHECK_USER_AGENT = "blixard-health-check";
+export const CHECK_INTERVAL_MS = 2000;
 
 /** Sends the HTTP requests for a host name and a path to a service. Every node answers them. */
 export interface NetworkRoute {

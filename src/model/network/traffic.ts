@@ -1,7 +1,7 @@
 /** Declares what the edge counts for services and their VMs. `Traffic` in the API describes the figures. Pure. */
 
 /** A request with one of these results counts against its VM. */
-const memberFailures = ["failed", "timeout", "unreachable", "broken"] as const;
+export const memberFailures = ["failed", "timeout", "unreachable", "broken"] as const;
 /** The results of requests for which a VM was chosen. */
 export const memberResults = ["answered", ...memberFailures, "abandoned"] as const;
 export const serviceResults = ["refused", "unserved"] as const;
@@ -59,7 +59,7 @@ export function countOf(traffic: Traffic | undefined, figures: readonly TrafficF
 }
 
 /** Interpolates within a bucket, as Prometheus does. Undefined: there was no request. */
-export function durationQuantileMs({ durations }: Traffic, quantile: number): number | undefined {
+export function durationQuantileMs({ durations }: Pick<Traffic, "durations">, quantile: number): number | undefined {
   let rank = quantile * durations.reduce((sum, count) => sum + count, 0);
   for (const [index, count] of durations.entries()) {
     const lower = durationBoundsMs[index - 1] ?? 0;

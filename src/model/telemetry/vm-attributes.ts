@@ -21,3 +21,17 @@ export function intentAttributes({
 }) {
   return vmAttributes({ vmId: id, vmName: name, project });
 }
+
+/** The group or the job that a VM belongs to. */
+export interface OwnerIdentity {
+  readonly kind: string;
+  readonly name: string;
+  readonly version: number;
+}
+
+export function ownerAttributes(owner: OwnerIdentity | undefined) {
+  return {
+    ...(owner?.kind === "group" && { "blixard.group.name": owner.name, "blixard.group.version": owner.version }),
+    ...(owner?.kind === "job" && { "blixard.job.name": owner.name, "blixard.job.run": owner.version }),
+  };
+}

@@ -6,7 +6,13 @@
  * name carries what the check sends.
  */
 import * as z from "zod/mini";
-import type { HealthCheck, NetworkMember, NetworkService } from "#model/network/network.ts";
+import {
+  CHECK_INTERVAL_MS,
+  CHECK_USER_AGENT,
+  type HealthCheck,
+  type NetworkMember,
+  type NetworkService,
+} from "#model/network/network.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { RUNTIME_SOCKET_LINE } from "../haproxy/haproxy-program.ts";
 import { quote, section } from "../haproxy/quote.ts";
@@ -43,13 +49,12 @@ export const CHECK_TIMEOUT_MS = 2_000;
 /** Each check in progress needs one. */
 export const CHECKER_DESCRIPTORS = 4_096;
 const START_PERIOD_MS = 60_000;
-const USER_AGENT = "blixard-health-check";
 
 /** A new VM joins at once. A single slow answer, or the pause of a migration, does not take it out again. */
 const paces: Readonly<Record<CheckRun["phase"], string>> = {
-  starting: "inter 2s fastinter 250ms downinter 250ms fall 3 rise 1",
-  late: "inter 2s fastinter 1s fall 3 rise 1",
-  steady: "inter 2s fastinter 1s fall 3 rise 2",
+  starting: "fastinter 250ms downinter 250ms fall 3 rise 1",
+  late: "fastinter 1s fall 3 rise 1",
+  steady: "fastinter 1s fall 3 rise 2",
 };
 
 export function planCheckerConfiguration(): string {
@@ -71,7 +76,7 @@ export function planCheckerConfiguration(): string {
     section("backend http", [
       "option httpchk",
       `http-check ${connect}`,
-      `http-check send meth GET ver HTTP/1.1 uri-lf %[srv_name,field(3,:),ub64dec] hdr host %[srv_name,field(4,:),ub64dec] hdr user-agent ${USER_AGENT}`,
+      `http-check send meth GET ver HTTP/1.1 uri-lf %[srv_name,field(3,:),ub64dec] hdr host %[srv_name,field(4,:),ub64dec] hdr user-agent ${CHECK_USER_AGENT}`,
       // These words keep the guest's own out of the statistics.
       "http-check expect on-success passed on-error failed status 200-399",
     ]),
@@ -109,7 +114,7 @@ export function planChecks(
 function requestOf(check: HealthCheck, endpoint: string): readonly (string | Buffer)[] {
   if (check.kind === "tcp") return [];
   const host = check.host ?? endpoint;
-  return check.kind === "grpc" ? [encodeHealthCall(check.service, host, USER_AGENT)] : [check.path, host];
+  return check.kind === "grpc" ? [encodeHealthCall(check.service, host, CHECK_USER_AGENT)] : [check.path, host];
 }
 
 /** The name is the only text of a user that a command has without encoding. */
@@ -128,7 +133,7 @@ export function serverOf({ id, phase, check }: CheckRun): string {
 export function planAddServer(run: CheckRun, source: string): string {
   const server = serverOf(run);
   return [
-    `add server ${server} ${run.check.target} source ${source} check ${paces[run.phase]}`,
+    `add server ${server} ${run.check.target} source ${source} check inter ${CHECK_INTERVAL_MS}ms ${paces[run.phase]}`,
     `enable health ${server}`,
     `enable server ${server}`,
     `set server ${server} health ${run.verdict?.isPassing === false ? "down" : "up"}`,

@@ -88,7 +88,8 @@ export function createEdge(options: EdgeOptions): Edge {
   const traffic = createEdgeTraffic({
     ...options,
     recordSpans: (vm, spans) => options.telemetry.guests?.recordEdgeSpans(vm, spans) ?? false,
-    nameOfVm: (vmId) => members.get(vmId)?.name,
+    memberCounts: options.telemetry.guests?.members,
+    findVm: (vmId) => members.get(vmId),
     processes: () => proxy.processes(),
   });
   const proxyRestarts = metrics.bind(networkProgramRestarts, { "blixard.network.program": "proxy" });

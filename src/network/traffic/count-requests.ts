@@ -10,7 +10,7 @@ import {
   type RequestKind,
   SWITCHING_PROTOCOLS,
 } from "../proxy/request-record.ts";
-import type { RequestSpans } from "./request-spans.ts";
+import type { MemberRequests } from "./member-requests.ts";
 import { type CountedService, ringsOf, type ServiceTallies } from "./service-tallies.ts";
 import { columnOfDuration } from "./traffic-ring.ts";
 
@@ -19,7 +19,7 @@ export type DropReason = AttributesOf<typeof edgeRecordDrops>["blixard.edge.drop
 export interface RequestCounterOptions {
   readonly metrics: Metrics;
   readonly tallies: ServiceTallies;
-  readonly spans: RequestSpans;
+  readonly members: MemberRequests;
   readonly onDropped: (reason: DropReason, count: number) => void;
 }
 
@@ -29,7 +29,7 @@ type Count = (endTimeMs: number, durationMs: number, sample: string) => void;
 const MAXIMUM_KINDS = 4096;
 const unroutedReasons = edgeUnroutedRequests.attributes["blixard.edge.unrouted.reason"].values;
 
-export function createRequestCounter({ metrics, tallies, spans, onDropped }: RequestCounterOptions) {
+export function createRequestCounter({ metrics, tallies, members, onDropped }: RequestCounterOptions) {
   const known = new Map<string, Count>();
 
   function prepare(kind: RequestKind | undefined): Count {
@@ -54,8 +54,9 @@ export function createRequestCounter({ metrics, tallies, spans, onDropped }: Req
     const rings = ringsOf(counted, member);
     const column = trafficFigures.indexOf(kind.result);
     const showsSpeed = kind.server !== undefined && kind.status !== SWITCHING_PROTOCOLS;
+    const offer = members.prepare(kind, source.tally, showsSpeed);
     return (endTimeMs, durationMs, sample) => {
-      const span = spans.offer(source, endTimeMs, durationMs, sample === "-" ? undefined : parseSample(copyOf(sample)));
+      const span = offer(source, endTimeMs, durationMs, sample === "-" ? undefined : parseSample(copyOf(sample)));
       counter.add(1);
       histogram.record(durationMs / 1000, span);
       for (const ring of rings) {

@@ -22,6 +22,7 @@ import type { GuestTelemetry } from "#telemetry/guest-port.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { ProxyOptions } from "../proxy/kept-proxy.ts";
 import { createRequestCounter, type DropReason } from "./count-requests.ts";
+import { createMemberRequests } from "./member-requests.ts";
 import { type CountingProcess, createProcessCounters, readingsSchema } from "./process-counters.ts";
 import { openLargePipe, readPipe } from "./record-pipe.ts";
 import { createRequestSpans } from "./request-spans.ts";
@@ -36,13 +37,14 @@ export interface EdgeTraffic {
   stop(): Promise<void>;
 }
 
-export interface EdgeTrafficOptions extends Pick<TalliesOptions, "nameOfVm"> {
+export interface EdgeTrafficOptions extends Pick<TalliesOptions, "findVm"> {
   readonly nodeId: string;
   readonly runDir: string;
   readonly tools: FindToolOptions;
   readonly clock: Clock;
   readonly telemetry: Pick<Telemetry, "metrics" | "tasks">;
   readonly recordSpans: GuestTelemetry["recordEdgeSpans"];
+  readonly memberCounts?: GuestTelemetry["members"] | undefined;
   readonly processes: () => readonly CountingProcess[];
 }
 
@@ -64,11 +66,13 @@ export function createEdgeTraffic(options: EdgeTrafficOptions): EdgeTraffic {
     metrics.bind(edgeRecordDrops, { "blixard.edge.drop.reason": reason }).add(count);
   const tallies = createServiceTallies({ ...options, metrics });
   const spans = createRequestSpans({ ...options, tasks, onDropped: (count) => onDropped("span", count) });
-  const requests = createRequestCounter({ metrics, tallies, spans, onDropped });
+  const members = createMemberRequests(options.memberCounts, spans);
+  const requests = createRequestCounter({ metrics, tallies, members, onDropped });
   const counters = createProcessCounters({
     ...options,
     metrics,
     tallies,
+    members,
     onOverflow: (count) => onDropped("overflow", count),
   });
   const task = { name: "edge_traffic", warning: "cannot count the traffic of the proxy", clock } as const;

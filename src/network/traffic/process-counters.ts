@@ -19,9 +19,10 @@ import { type TrafficFigure, trafficFigures } from "#model/network/traffic.ts";
 import type { Metrics } from "#telemetry/port.ts";
 import { readInformation, readStatistics, type StatisticsRow } from "../haproxy/runtime-socket.ts";
 import { type BackendName, frontendNameOf, parseBackendName, vmIdOfServer } from "../proxy/proxy-names.ts";
+import type { MemberRequests } from "./member-requests.ts";
 import { ringsOf, type ServiceTallies } from "./service-tallies.ts";
 import type { KeptCounter, LevelMetric, Tally } from "./tally.ts";
-import { blameServers, type Changes, countUnrecorded, retriesOf } from "./unrecorded-requests.ts";
+import { blameServers, type Changes, countUnrecorded, countWaiting, retriesOf } from "./unrecorded-requests.ts";
 
 export interface CountingProcess {
   /** No other process has it, not even later. */
@@ -32,12 +33,18 @@ export interface CountingProcess {
 /** The last totals of each process, without those that were 0. `unknown`: a daemon has counted some, and has crashed. */
 export const readingsSchema = z.record(z.string(), z.union([z.record(z.string(), z.number()), z.literal("unknown")]));
 type Readings = z.output<typeof readingsSchema>;
-type Levels = Map<Tally, Map<LevelMetric, number>>;
+
+/** What all processes have in progress. */
+class Levels {
+  readonly open = new Map<Tally, Map<LevelMetric, number>>();
+  readonly waiting = new Map<Tally, number>();
+}
 
 export interface ProcessCountersOptions {
   readonly clock: Clock;
   readonly metrics: Metrics;
   readonly tallies: ServiceTallies;
+  readonly members: MemberRequests;
   readonly processes: () => readonly CountingProcess[];
   readonly onOverflow: (count: number) => void;
 }
@@ -70,7 +77,8 @@ const broken: Target = {
 
 const ANSWER_TIMEOUT_MS = 3000;
 
-export function createProcessCounters({ clock, metrics, tallies, processes, onOverflow }: ProcessCountersOptions) {
+export function createProcessCounters(options: ProcessCountersOptions) {
+  const { clock, metrics, tallies, members: ofGroups, processes, onOverflow } = options;
   const readings = new Map<string, Readings[string]>();
   let lastRead: Promise<unknown> = Promise.resolve();
 
@@ -94,6 +102,11 @@ export function createProcessCounters({ clock, metrics, tallies, processes, onOv
       return (column) => readColumn(column) - (before[`${name} ${column}`] ?? 0);
     }
 
+    function waitingOf(row: StatisticsRow): number {
+      const key = `${row["pxname"]} ${row["svname"]} waiting`;
+      return (totals[key] = countWaiting(earlier[key] ?? 0, changesOf(row), Number(row["scur"]) || 0));
+    }
+
     onOverflow(droppedRecords - (earlier["droppedRecords"] ?? 0));
     const frontends = rows.filter(({ svname }) => svname === "FRONTEND");
     countRefusals(new Map(frontends.map((row) => [row["pxname"] ?? "", changesOf(row)])));
@@ -105,7 +118,8 @@ export function createProcessCounters({ clock, metrics, tallies, processes, onOv
       // Other threads go on during a reading, so this difference can be too low for a moment.
       const unrecorded = Math.max(countUnrecorded(total), earlier[`${name} BACKEND unrecorded`] ?? 0);
       const whole = changesOf({ ...total, unrecorded: String(unrecorded) });
-      if (backend !== undefined) countBackend(backend, whole, new Map(own.map((row) => [row, changesOf(row)])), levels);
+      if (backend === undefined) continue;
+      countBackend(backend, whole, new Map(own.map((row) => [row, changesOf(row)])), levels, waitingOf);
     }
     readings.set(id, totals);
   }
@@ -127,6 +141,7 @@ export function createProcessCounters({ clock, metrics, tallies, processes, onOv
     whole: Changes,
     servers: ReadonlyMap<StatisticsRow, Changes>,
     levels: Levels,
+    waitingOf: (server: StatisticsRow) => number,
   ): void {
     const counted = tallies.services.get(serviceId);
     const isTcp = protocol === "tcp";
@@ -150,8 +165,12 @@ export function createProcessCounters({ clock, metrics, tallies, processes, onOv
       if (member === undefined) continue;
       add(retries, retryCount, member);
       const metric = isTcp ? edgeConnectionActive : edgeRequestActive;
-      const ofMember = levels.getOrInsert(member, new Map());
+      const ofMember = levels.open.getOrInsert(member, new Map());
       ofMember.set(metric, (ofMember.get(metric) ?? 0) + (Number(row["scur"]) || 0));
+      if (counted === undefined || member.group === undefined) continue;
+      if (brokenCount !== undefined) ofGroups.addUnrecorded(counted, member, brokenCount, clock.now());
+      if (isTcp) ofGroups.addConnections(member, changes);
+      else levels.waiting.set(member, (levels.waiting.get(member) ?? 0) + waitingOf(row));
     }
   }
 
@@ -159,7 +178,7 @@ export function createProcessCounters({ clock, metrics, tallies, processes, onOv
    * Readings never overlap, because a late answer would look like a new beginning. A process that does not answer is
    * skipped: the proxy reports and ends it.
    */
-  function read(some: readonly CountingProcess[], levels: Levels = new Map()): Promise<unknown> {
+  function read(some: readonly CountingProcess[], levels = new Levels()): Promise<unknown> {
     const readOne = async ({ id, socketPath }: CountingProcess): Promise<void> => {
       const signal = AbortSignal.timeout(ANSWER_TIMEOUT_MS);
       const asking = [readStatistics(socketPath, "", signal), readInformation(socketPath, signal)] as const;
@@ -178,11 +197,12 @@ export function createProcessCounters({ clock, metrics, tallies, processes, onOv
     },
     readLast: (process: CountingProcess) => read([process]),
     async readAll(): Promise<void> {
-      const levels: Levels = new Map();
+      const levels = new Levels();
       await read(processes(), levels);
       for (const { members } of tallies.services.values()) {
-        for (const member of members.values()) member.setLevels(levels.get(member) ?? new Map());
+        for (const member of members.values()) member.setLevels(levels.open.get(member) ?? new Map());
       }
+      ofGroups.setWaiting(levels.waiting);
       const living = new Set(processes().map(({ id }) => id));
       for (const id of readings.keys()) if (!living.has(id)) readings.delete(id);
     },

@@ -5,6 +5,7 @@ import type { Tasks } from "#base/tasks.ts";
 import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { RequestResult } from "#model/network/traffic.ts";
+import { ownerAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { EdgeSpan, GuestTelemetry } from "#telemetry/guest-port.ts";
 import { errorTypeOf, type RequestKind, type RequestSample } from "../proxy/request-record.ts";
 import type { CountedService } from "./service-tallies.ts";
@@ -67,8 +68,9 @@ export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDroppe
     endTimeMs: number,
     durationMs: number,
     sample: RequestSample | undefined,
+    isExample = false,
   ): TraceContext | undefined {
-    if (sample === undefined && !admitsFailure(source)) return undefined;
+    if (sample === undefined && !isExample && !admitsFailure(source)) return undefined;
     const { kind, counted, tally } = source;
     const route = counted.service.routes.find(({ name }) => name === kind.routeName);
     const context = sample?.context ?? {
@@ -84,6 +86,7 @@ export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDroppe
       endTimeMs: Math.max(startTimeMs, endTimeMs),
       failure: failureTexts[kind.result],
       caller: sample?.caller,
+      isExample,
       attributes: {
         "http.request.method": kind.method,
         "http.route": route?.path,
@@ -97,14 +100,15 @@ export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDroppe
         "client.address": sample?.clientAddress,
         "network.protocol.version": sample?.version,
         "blixard.edge.request.result": kind.result,
-        "blixard.route.name": kind.routeName,
+        "blixard.route.name": kind.routeName || undefined,
         "blixard.node.id": nodeId,
         ...tally.subject,
+        ...ownerAttributes(tally.group),
       },
     };
     const count = waiting.push({ tally, span });
     if (count === 1) tasks.run({ name: "edge_traffic" }, () => clock.delay(BATCH_MS).then(flush));
-    if (count === BATCH_SPANS) flush();
+    if (count === BATCH_SPANS || isExample) flush();
     return context;
   }
 

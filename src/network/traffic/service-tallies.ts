@@ -1,6 +1,6 @@
 /** Keeps a tally for each service of the proxy and for each of its VMs. */
 import { edgeRequests } from "#gen/telemetry/metrics.ts";
-import type { NetworkRoute } from "#model/network/network.ts";
+import type { NetworkMember, NetworkRoute } from "#model/network/network.ts";
 import {
   countOf,
   memberResults,
@@ -37,7 +37,7 @@ export interface CountedService {
 export interface TalliesOptions {
   readonly metrics: Metrics;
   /** Undefined: the VM no longer exists. */
-  readonly nameOfVm: (vmId: string) => string | undefined;
+  readonly findVm: (vmId: string) => Pick<NetworkMember, "name" | "owner"> | undefined;
 }
 
 export type ServiceTallies = ReturnType<typeof createServiceTallies>;
@@ -46,16 +46,17 @@ export type SavedTallies = Readonly<Record<string, SavedTally>>;
 
 const resolutions = [recentUsage, olderUsage];
 
-export function createServiceTallies({ metrics, nameOfVm }: TalliesOptions) {
+export function createServiceTallies({ metrics, findVm }: TalliesOptions) {
   const services = new Map<string, CountedService>();
   const shared = { metrics, histogramCounts: new Map<string, number>() };
 
   function memberOf({ tally, members }: CountedService, vmId: string, saved?: SavedTally): Tally | undefined {
-    const name = nameOfVm(vmId);
+    const { name, owner } = findVm(vmId) ?? {};
     if (name === undefined) return undefined;
     return members.getOrInsertComputed(vmId, () => {
       const subject = { ...tally.subject, "blixard.vm.id": vmId, "blixard.vm.name": name };
-      return new Tally(subject, { ...shared, resolutions: [recentUsage], saved });
+      const group = owner?.kind === "group" ? owner : undefined;
+      return new Tally(subject, { ...shared, resolutions: [recentUsage], saved, group });
     });
   }
 
@@ -67,7 +68,7 @@ export function createServiceTallies({ metrics, nameOfVm }: TalliesOptions) {
   function removeOthers(ids: ReadonlySet<string>): void {
     for (const [id, { tally, members }] of services) {
       for (const [vmId, member] of members) {
-        if (ids.has(id) && nameOfVm(vmId) !== undefined) continue;
+        if (ids.has(id) && findVm(vmId) !== undefined) continue;
         member.remove();
         members.delete(vmId);
       }

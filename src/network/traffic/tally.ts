@@ -2,6 +2,7 @@
 import * as z from "zod/mini";
 import { httpServerRequestDuration } from "#gen/telemetry/metrics.ts";
 import { addCount } from "#base/maps.ts";
+import type { OwnerIdentity } from "#model/telemetry/vm-attributes.ts";
 import type { UsageResolution } from "#model/usage.ts";
 import type {
   AttributesOf,
@@ -28,6 +29,8 @@ export interface TallyOptions {
   /** The number of histograms that each project has. All tallies share it. */
   readonly histogramCounts: Map<string, number>;
   readonly saved: SavedTally | undefined;
+  /** Its VM is a member of this group. */
+  readonly group?: OwnerIdentity | undefined;
 }
 
 export const savedTallySchema = z.object({ totals: z.record(z.string(), z.number()), rings: z.array(z.string()) });
@@ -58,6 +61,7 @@ export class KeptCounter {
 
 export class Tally {
   readonly subject: TallySubject;
+  readonly group: OwnerIdentity | undefined;
   /** There is one for each resolution. */
   readonly rings: readonly TrafficRing[];
   readonly #shared: Pick<TallyOptions, "metrics" | "histogramCounts">;
@@ -66,7 +70,8 @@ export class Tally {
   readonly #histograms = new Map<string, HistogramCell>();
   readonly #levels = new Map<LevelMetric, { readonly cell: UpDownCounterCell; value: number }>();
 
-  constructor(subject: TallySubject, { resolutions, saved, ...shared }: TallyOptions) {
+  constructor(subject: TallySubject, { resolutions, saved, group, ...shared }: TallyOptions) {
+    this.group = group;
     this.subject = subject;
     this.rings = resolutions.map((resolution, index) => new TrafficRing(resolution, saved?.rings[index]));
     this.#shared = shared;

@@ -42,3 +42,12 @@ export function blameServers<Server>(count: number, servers: ReadonlyMap<Server,
   }
   return { blamed, left };
 }
+
+/**
+ * Returns how many of a server's open requests have no answer yet. `scur` alone would include WebSockets and downloads.
+ * Some requests end in no counter, so the totals would drift: it follows their changes, within what is open.
+ */
+export function countWaiting(before: number, server: Changes, open: number): number {
+  const ended = retriesOf(server) + server("req_tot") + server("econ") + server("cli_abrt");
+  return Math.max(0, Math.min(open, before + server("stot") - ended));
+}

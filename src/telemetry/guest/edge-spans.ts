@@ -5,7 +5,7 @@ import type { EdgeSpan, GuestTelemetry } from "../guest-port.ts";
 import { spanEncoding } from "../otlp/encode/encode-spans.ts";
 import { RequestQueue } from "../otlp/request-queue.ts";
 import { hostResourceOf, type InletEnvironment } from "./guest-inlet.ts";
-import type { GuestTraces } from "./guest-traces.ts";
+import { exampleOwnerOf, type GuestTraces } from "./guest-traces.ts";
 import { nanoOf } from "./interruption-spans.ts";
 
 const SERVICE_NAME = "blixard-edge";
@@ -39,11 +39,13 @@ export function createEdgeSpans(
     if (!routes.isReady) return false;
     // The guest's own spans have another owner, so neither displaces the other.
     const owner = `edge-${vm.vmId || vm.project}`;
-    const queue = new RequestQueue(spanEncoding);
-    for (const span of spans) queue.add(recordOf(span));
-    for (let request = queue.take(); request !== undefined; request = queue.take()) {
-      traces.keepOfEdge(owner, vm, request);
-      routes.forward({ ...vm, vmId: owner }, "traces", request);
+    for (const [keeper, some] of Map.groupBy(spans, (span) => (span.isExample ? exampleOwnerOf(vm) : owner))) {
+      const queue = new RequestQueue(spanEncoding);
+      for (const span of some) queue.add(recordOf(span));
+      for (let request = queue.take(); request !== undefined; request = queue.take()) {
+        traces.keepOfEdge(keeper, vm, request);
+        routes.forward({ ...vm, vmId: owner }, "traces", request);
+      }
     }
     return true;
   };

@@ -18,7 +18,7 @@ import { createTokenBucket } from "#base/token-bucket.ts";
 import type { Steps, TurnQueue } from "#base/turns.ts";
 import { pause } from "#base/waiting.ts";
 import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
-import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
+import { ownerAttributes, vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import {
   type GuestAnswer,
   type GuestInlet,
@@ -35,6 +35,8 @@ import { MalformedError } from "../otlp/encode/wire-reader.ts";
 import { RequestQueue } from "../otlp/request-queue.ts";
 import type { CounterCell, Logger, Metrics } from "../port.ts";
 import { createGuestResource } from "../resource/guest-resource.ts";
+import { openApplicationCounter } from "./group/count-application.ts";
+import type { MemberLedger } from "./group/member-counts.ts";
 import type { GuestRoutes } from "./guest-routes.ts";
 import type { GuestTraces } from "./guest-traces.ts";
 import { planInterruptionSpans } from "./interruption-spans.ts";
@@ -54,6 +56,7 @@ export interface InletEnvironment {
   readonly maximumSeries: number;
   readonly routes: Pick<GuestRoutes, "forward" | "isReady">;
   readonly traces: Pick<GuestTraces, "open">;
+  readonly members: MemberLedger;
   /** Shared by all VMs, so that many at once do not block the node. */
   readonly turns: TurnQueue;
   readonly newSpanId: () => string;
@@ -84,7 +87,9 @@ const dropTexts: Readonly<Record<DropReason, string>> = {
 /** The sources of one machine's telemetry share this pipeline: its rate, its limits, and its destinations. */
 function openPipeline(environment: InletEnvironment, source: GuestSource) {
   const { bytesPerSecond, routes, clock } = environment;
-  const identity = { ...vmAttributes(source), "blixard.node.id": environment.nodeId };
+  const identity = { ...vmAttributes(source), ...ownerAttributes(source.owner), "blixard.node.id": environment.nodeId };
+  const group = source.owner?.kind === "group" ? source.owner : undefined;
+  const application = group && openApplicationCounter(environment.members, source, clock);
   const counters = createCounters(environment.metrics, source);
   const writer = environment.traces.open(source);
   const rate = createTokenBucket(BURST_SECONDS * bytesPerSecond, bytesPerSecond, () => clock.monotonicMs());
@@ -111,7 +116,8 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
     const stamped = yield* stampRequest(signal, bytes, {
       attributes: { ...identity, "host.id": source.vmId, "host.name": source.vmName },
       instance: `${source.vmId}/${source.bootId()}`,
-      serviceName: (claimed) => serviceNameOf(claimed || source.vmName, environment.resource),
+      serviceName: (claimed) => serviceNameOf(withDefaultName(claimed, source), environment.resource),
+      serviceVersion: group?.version.toString(),
       nowMs: clock.now(),
       causes: source.causes(),
       admitSeries,
@@ -120,9 +126,10 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
     if (stamped.items === 0) return stamped;
     yield;
     routes.forward(source, signal, stamped);
+    const examples = application && (yield* application.count(signal, stamped.bytes));
     if (signal !== "traces") return stamped;
     yield;
-    writer.keep(stamped);
+    writer.keep(stamped, examples);
     const lagMs = source.interruptionLagMs();
     if (lagMs === 0) yield* addHostSpans(stamped);
     else addHostSpansLater(stamped, lagMs).catch(refuseFor);
@@ -165,6 +172,7 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
 
   function close(): void {
     closed.abort();
+    application?.[Symbol.dispose]();
     writer[Symbol.dispose]();
     counters.remove();
   }
@@ -267,6 +275,11 @@ async function unpack(compression: keyof typeof decoders, body: Buffer): Promise
     if (systemCodeOf(cause) === "ERR_BUFFER_TOO_LARGE") throw new TooLargeError("it unpacks to over 4 MiB", { cause });
     throw new MalformedError(`it is not ${compression}`, { cause });
   }
+}
+
+/** An SDK that was given no name sends `unknown_service`, often with the name of its program. */
+function withDefaultName(claimed: string, { owner, vmName }: GuestSource): string {
+  return owner !== undefined && /^(unknown_service|$)/.test(claimed) ? owner.name : claimed || vmName;
 }
 
 /** Nobody may pose as Blixard. Prometheus calls a service `namespace/name`. */

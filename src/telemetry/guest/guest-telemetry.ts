@@ -11,6 +11,7 @@ import type { GuestTelemetry } from "../guest-port.ts";
 import type { GuestOptions } from "../telemetry-options.ts";
 import { createRandomIds } from "../tracing/random-ids.ts";
 import { createEdgeSpans } from "./edge-spans.ts";
+import { createMemberCounts } from "./group/member-counts.ts";
 import { type InletEnvironment, openGuestInlet } from "./guest-inlet.ts";
 import { createGuestRoutes, type GuestRoutes, type GuestRoutesOptions } from "./guest-routes.ts";
 import { createGuestTraces, type GuestTraces } from "./guest-traces.ts";
@@ -30,12 +31,14 @@ export function createGuestTelemetry(options: GuestTelemetryOptions): GuestTelem
   const limits = options.limits ?? telemetryDefaults.guests;
   const routes = createGuestRoutes(options);
   const traces = createGuestTraces(clock, createTurns(clock));
+  const members = createMemberCounts(clock);
   const ids = createRandomIds();
   const environment: InletEnvironment = {
     ...options,
     ...limits,
     routes,
     traces,
+    members,
     turns: createTurnQueue(clock),
     newSpanId: () => ids.generateSpanId(),
     logger: options.stderrLogger,
@@ -44,6 +47,7 @@ export function createGuestTelemetry(options: GuestTelemetryOptions): GuestTelem
     bytesPerSecond: limits.bytesPerSecond,
     routes,
     traces,
+    members,
     open: (source) => openGuestInlet(environment, source),
     recordEdgeSpans: createEdgeSpans(environment, traces),
   };

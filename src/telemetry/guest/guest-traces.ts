@@ -9,7 +9,8 @@ import { itemsOfLargestHolder } from "#base/shares.ts";
 import type { Turns } from "#base/turns.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { isInProjects, type TraceQuery, type TraceSearch } from "#model/telemetry/trace-search.ts";
-import { vmAttributes, type VmIdentity } from "#model/telemetry/vm-attributes.ts";
+import { ownerAttributes, vmAttributes, type VmIdentity } from "#model/telemetry/vm-attributes.ts";
+import type { GuestSource } from "../guest-port.ts";
 import type { EncodedRequest } from "../otlp/encode/encoded-request.ts";
 import { splitRequest } from "../otlp/encode/split-request.ts";
 import { decodeSpan, readSpanHeads } from "./read-spans.ts";
@@ -25,7 +26,8 @@ export interface GuestTraces {
 }
 
 export interface GuestTraceWriter extends Disposable {
-  keep(request: EncodedRequest): void;
+  /** @param examples the evidence of a release may name these traces, so later spans must not displace them */
+  keep(request: EncodedRequest, examples?: readonly string[]): void;
 }
 
 export interface GuestTrace {
@@ -63,7 +65,7 @@ interface Piece {
 interface VmBuffer {
   /** For the spans of a guest, it is the ID of the VM. */
   readonly owner: string;
-  readonly vm: VmIdentity;
+  readonly vm: VmIdentity & Pick<GuestSource, "owner">;
   /** Oldest first. */
   readonly pieces: Piece[];
   /** Number of pieces at the beginning that are displaced last. */
@@ -128,9 +130,12 @@ export function createGuestTraces(
     let receivedBytes = 0;
     let isOpen = true;
     const writer: GuestTraceWriter = {
-      keep(request) {
+      keep(request, examples = []) {
         for (const { bytes } of splitRequest("traces", request, PIECE_BYTES)) {
-          if (isOpen && bytes.length <= MAXIMUM_PIECE_BYTES) add(bytes);
+          if (!isOpen || bytes.length > MAXIMUM_PIECE_BYTES) continue;
+          const piece = pieceOf(bytes);
+          if (examples.some((id) => piece.bytes.includes(id, "hex"))) insert(bufferOf(exampleOwnerOf(vm), vm), piece);
+          else add(piece);
         }
       },
       [Symbol.dispose]() {
@@ -140,8 +145,7 @@ export function createGuestTraces(
       },
     };
 
-    function add(bytes: Uint8Array): void {
-      const piece = pieceOf(bytes);
+    function add(piece: Piece): void {
       const buffer = bufferOf(vm.vmId, vm);
       if (buffer.writer !== writer) Object.assign(buffer, { writer, protectedPieces: 0 });
       receivedBytes += spaceOf(piece);
@@ -152,6 +156,11 @@ export function createGuestTraces(
   }
 
   return { open, keepOfEdge, ...createReader(buffers, turns) };
+}
+
+/** It has only a few spans, so it is among the last to lose any, also when the VM is gone. */
+export function exampleOwnerOf({ vmId }: VmIdentity): string {
+  return `examples-${vmId}`;
 }
 
 function createReader(buffers: ReadonlyMap<string, VmBuffer>, turns: Turns): Pick<GuestTraces, "read" | "search"> {
@@ -202,7 +211,8 @@ function createReader(buffers: ReadonlyMap<string, VmBuffer>, turns: Turns): Pic
             }
             room.bytes -= head.bytes.length;
             const span = decodeSpan(head);
-            spans.push({ ...span, attributes: { ...span.attributes, ...vmAttributes(buffer.vm) } });
+            const identity = { ...vmAttributes(buffer.vm), ...ownerAttributes(buffer.vm.owner) };
+            spans.push({ ...span, attributes: { ...span.attributes, ...identity } });
           }
         }
       }

@@ -27,6 +27,8 @@ export interface Stamp extends ItemContext {
   readonly instance: string;
   /** The node's statement of a service's name, given the guest's. */
   readonly serviceName: (claimed: string) => string;
+  /** A resource that names no version gets this one. */
+  readonly serviceVersion?: string | undefined;
 }
 
 export type DropReason = ItemFault | "malformed" | "too_large";
@@ -315,6 +317,7 @@ class RequestCopy {
     const mark = writer.begin(1);
     let service = "";
     let instance = "";
+    let version = stamp.serviceVersion;
     const others: string[] = [];
     for (const at = group.at.message(); at.find(1);) {
       checkType(field, at);
@@ -325,6 +328,7 @@ class RequestCopy {
         checkType(attributeField, attribute);
         this.#countMessage();
         const [key, value] = textsOf(attribute);
+        if (key === "service.version") version = undefined;
         if (key === "service.name" && service === "" && value !== "") service = value;
         else if (key === "service.instance.id" && instance === "" && value !== "") instance = value;
         // Many SDKs detect the host's name.
@@ -341,6 +345,7 @@ class RequestCopy {
     instance = instance === "" ? stamp.instance : `${stamp.instance}/${instance}`;
     writeAttribute(writer, 1, "service.name", stamp.serviceName(service));
     writeAttribute(writer, 1, "service.instance.id", instance);
+    if (version !== undefined) writeAttribute(writer, 1, "service.version", version);
     writeAttributes(writer, 1, stamp.attributes);
     writer.end(mark);
     if (this.#isMetrics) this.checks.beginResource(JSON.stringify([service, instance]) + content);

@@ -90,3 +90,5 @@ groups:
       - ref: blixard.route.name
       - ref: blixard.vm.id
       - ref: blixard.vm.name
+      - ref: blixard.group.name
+      - ref: blixard.group.version

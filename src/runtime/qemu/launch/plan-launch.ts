@@ -114,6 +114,7 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     hasBaggage: hardware.hasBaggage,
     hasSeed: hasSeed(request),
     keepsOtlpPorts: spec.guestAgent === false || spec.guestTelemetry === "off",
+    hasFrequentMetrics: request.hasFrequentMetrics,
     memory: saved === undefined ? undefined : { kind: saved.memory },
   };
 }

@@ -51,6 +51,7 @@ export interface QemuPlan {
   readonly hasSeed: boolean;
   /** The guest's agent leaves the OTLP ports to its programs. */
   readonly keepsOtlpPorts?: boolean;
+  readonly hasFrequentMetrics?: boolean | undefined;
   /** The guest continues from a saved state. Otherwise it boots. */
   readonly memory?: SavedMemory | undefined;
 }

@@ -54,6 +54,8 @@ name_self
 echo $PPID >$state/cloud-init.pid
 variables=
 [ -z "$telemetry" ] || variables="OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318 OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
+[ -z "$telemetry" ] || [ ! -e /sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard/with-frequent-metrics ] ||
+	variables="$variables OTEL_METRIC_EXPORT_INTERVAL=10000"
 set -- $state/bin/blixard-agent serve state=$state telemetry=$telemetry
 [ ! -e /sys/fs/cgroup/cgroup.controllers ] || set -- "$@" groups=/sys/fs/cgroup
 ! systemctl show-environment 2>/dev/null | grep -qE '^OTEL_EXPORTER_OTLP_(ENDPOINT|PROTOCOL)=' || variables=

@@ -19,7 +19,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/group.proto.
  */
 export const file_blixard_v1_group: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2dyb3VwLnByb3RvEgpibGl4YXJkLnYxIqoBCgVHcm91cBImCghtZXRhZGF0YRgBIAEoCzIULmJsaXhhcmQudjEuTWV0YWRhdGESIwoEc3BlYxgCIAEoCzIVLmJsaXhhcmQudjEuR3JvdXBTcGVjEisKCGFzc2lnbmVkGAMgASgLMhkuYmxpeGFyZC52MS5Hcm91cEFzc2lnbmVkEicKBnN0YXR1cxgEIAEoCzIXLmJsaXhhcmQudjEuR3JvdXBTdGF0dXMitwIKCUdyb3VwU3BlYxIeCgJ2bRgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAIgASgJEhIKBWNvdW50GAMgASgNSACIAQESCwoDbWluGAQgASgNEgsKA21heBgFIAEoDRISCgpjcHVfdGFyZ2V0GAYgASgNEhYKDnJlcXVlc3RfdGFyZ2V0GAcgASgNEhIKBXN1cmdlGAggASgNSAGIAQESLgoGY2FuYXJ5GAkgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uSAKIAQESKwoIZGVhZGxpbmUYCiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDgoGYmVmb3JlGAsgASgJQggKBl9jb3VudEIICgZfc3VyZ2VCCQoHX2NhbmFyeSKHAQoNR3JvdXBBc3NpZ25lZBINCgVjb3VudBgBIAEoDRIqCgh2ZXJzaW9ucxgCIAMoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEhQKDGdvb2RfdmVyc2lvbhgDIAEoDRIlCghzY2FsaW5ncxgEIAMoCzITLmJsaXhhcmQudjEuU2NhbGluZyLBAgoMR3JvdXBWZXJzaW9uEg4KBm51bWJlchgBIAEoDRIeCgJ2bRgCIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAMgASgJEhQKDGltYWdlX2RpZ2VzdBgEIAEoCRJFCg9zZWNyZXRfdmVyc2lvbnMYBSADKAsyLC5ibGl4YXJkLnYxLkdyb3VwVmVyc2lvbi5TZWNyZXRWZXJzaW9uc0VudHJ5EiMKB2NyZWF0ZWQYBiABKAsyEi5ibGl4YXJkLnYxLkNoYW5nZRIQCghyZXN0b3JlcxgHIAEoDRIkCgdyZWxlYXNlGAggASgLMhMuYmxpeGFyZC52MS5SZWxlYXNlGjUKE1NlY3JldFZlcnNpb25zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgNOgI4ASL6AQoHUmVsZWFzZRInCgVzdGF0ZRgBIAEoDjIYLmJsaXhhcmQudjEuUmVsZWFzZVN0YXRlEi4KCnN0YXRlX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEicKBXRyYWNlGAUgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSJgoIZXZpZGVuY2UYBiABKAsyFC5ibGl4YXJkLnYxLkV2aWRlbmNlEiQKCHByb21vdGVkGAcgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2UiWgoIRXZpZGVuY2USJAoHdmVyZGljdBgBIAEoDjITLmJsaXhhcmQudjEuVmVyZGljdBIPCgdtZXNzYWdlGAIgASgJEhcKD2ZhaWxlZF90cmFjZV9pZBgDIAEoCSJqCgdTY2FsaW5nEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmZyb21fY291bnQYAiABKA0SEAoIdG9fY291bnQYAyABKA0SDwoHbWVzc2FnZRgEIAEoCSI3CgtHcm91cFN0YXR1cxIoCgdtZW1iZXJzGAEgAygLMhcuYmxpeGFyZC52MS5Hcm91cE1lbWJlciJLCgtHcm91cE1lbWJlchIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKA0SDAoEbm9kZRgDIAEoCRIPCgdwcm9ibGVtGAQgASgJItkBChJDcmVhdGVHcm91cFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLnYxLkNyZWF0ZUdyb3VwUmVxdWVzdC5MYWJlbHNFbnRyeRIjCgRzcGVjGAUgASgLMhUuYmxpeGFyZC52MS5Hcm91cFNwZWMaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKbAgoSVXBkYXRlR3JvdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSOgoGbGFiZWxzGAQgAygLMiouYmxpeGFyZC52MS5VcGRhdGVHcm91cFJlcXVlc3QuTGFiZWxzRW50cnkSIwoEc3BlYxgFIAEoCzIVLmJsaXhhcmQudjEuR3JvdXBTcGVjEhQKDHJlc2V0X2ZpZWxkcxgGIAMoCRIWCg5yZW1vdmVkX2xhYmVscxgHIAMoCRISCgpnZW5lcmF0aW9uGAggASgNGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiTwoSTGlzdEdyb3Vwc1Jlc3BvbnNlEiAKBWl0ZW1zGAEgAygLMhEuYmxpeGFyZC52MS5Hcm91cBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiaQoTV2F0Y2hHcm91cHNSZXNwb25zZRIkCgdjaGFuZ2VkGAEgASgLMhEuYmxpeGFyZC52MS5Hcm91cEgAEhEKB2RlbGV0ZWQYAiABKAlIABIQCgZzeW5jZWQYAyABKAhIAEIHCgVldmVudCrTAQoMUmVsZWFzZVN0YXRlEh0KGVJFTEVBU0VfU1RBVEVfVU5TUEVDSUZJRUQQABIbChdSRUxFQVNFX1NUQVRFX1BSRVBBUklORxABEhgKFFJFTEVBU0VfU1RBVEVfQ0FOQVJZEAISGQoVUkVMRUFTRV9TVEFURV9ST0xMSU5HEAMSGwoXUkVMRUFTRV9TVEFURV9TVUNDRUVERUQQBBIYChRSRUxFQVNFX1NUQVRFX0ZBSUxFRBAFEhsKF1JFTEVBU0VfU1RBVEVfQ0FOQ0VMTEVEEAYqhgEKB1ZlcmRpY3QSFwoTVkVSRElDVF9VTlNQRUNJRklFRBAAEh4KGlZFUkRJQ1RfVE9PX0xJVFRMRV9UUkFGRklDEAESFQoRVkVSRElDVF9OT1RfV09SU0UQAhIXChNWRVJESUNUX01PUkVfRVJST1JTEAMSEgoOVkVSRElDVF9TTE9XRVIQBDLpAwoMR3JvdXBTZXJ2aWNlEkoKC0NyZWF0ZUdyb3VwEh4uYmxpeGFyZC52MS5DcmVhdGVHcm91cFJlcXVlc3QaES5ibGl4YXJkLnYxLkdyb3VwIgj6yhgECAMQARJDCghHZXRHcm91cBIcLmJsaXhhcmQudjEuR2V0T2JqZWN0UmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiBvrKGAIIAhJUCgpMaXN0R3JvdXBzEh4uYmxpeGFyZC52MS5MaXN0T2JqZWN0c1JlcXVlc3QaHi5ibGl4YXJkLnYxLkxpc3RHcm91cHNSZXNwb25zZSIG+soYAggCElkKC1dhdGNoR3JvdXBzEh8uYmxpeGFyZC52MS5XYXRjaE9iamVjdHNSZXF1ZXN0Gh8uYmxpeGFyZC52MS5XYXRjaEdyb3Vwc1Jlc3BvbnNlIgb6yhgCCAIwARJKCgtVcGRhdGVHcm91cBIeLmJsaXhhcmQudjEuVXBkYXRlR3JvdXBSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCII+soYBAgDEAESSwoLRGVsZXRlR3JvdXASHy5ibGl4YXJkLnYxLkRlbGV0ZU9iamVjdFJlcXVlc3QaES5ibGl4YXJkLnYxLkdyb3VwIgj6yhgECAMQAWIGcHJvdG8z", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL2dyb3VwLnByb3RvEgpibGl4YXJkLnYxIqoBCgVHcm91cBImCghtZXRhZGF0YRgBIAEoCzIULmJsaXhhcmQudjEuTWV0YWRhdGESIwoEc3BlYxgCIAEoCzIVLmJsaXhhcmQudjEuR3JvdXBTcGVjEisKCGFzc2lnbmVkGAMgASgLMhkuYmxpeGFyZC52MS5Hcm91cEFzc2lnbmVkEicKBnN0YXR1cxgEIAEoCzIXLmJsaXhhcmQudjEuR3JvdXBTdGF0dXMitwIKCUdyb3VwU3BlYxIeCgJ2bRgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAIgASgJEhIKBWNvdW50GAMgASgNSACIAQESCwoDbWluGAQgASgNEgsKA21heBgFIAEoDRISCgpjcHVfdGFyZ2V0GAYgASgNEhYKDnJlcXVlc3RfdGFyZ2V0GAcgASgNEhIKBXN1cmdlGAggASgNSAGIAQESLgoGY2FuYXJ5GAkgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uSAKIAQESKwoIZGVhZGxpbmUYCiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDgoGYmVmb3JlGAsgASgJQggKBl9jb3VudEIICgZfc3VyZ2VCCQoHX2NhbmFyeSKHAQoNR3JvdXBBc3NpZ25lZBINCgVjb3VudBgBIAEoDRIqCgh2ZXJzaW9ucxgCIAMoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEhQKDGdvb2RfdmVyc2lvbhgDIAEoDRIlCghzY2FsaW5ncxgEIAMoCzITLmJsaXhhcmQudjEuU2NhbGluZyLBAgoMR3JvdXBWZXJzaW9uEg4KBm51bWJlchgBIAEoDRIeCgJ2bRgCIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAMgASgJEhQKDGltYWdlX2RpZ2VzdBgEIAEoCRJFCg9zZWNyZXRfdmVyc2lvbnMYBSADKAsyLC5ibGl4YXJkLnYxLkdyb3VwVmVyc2lvbi5TZWNyZXRWZXJzaW9uc0VudHJ5EiMKB2NyZWF0ZWQYBiABKAsyEi5ibGl4YXJkLnYxLkNoYW5nZRIQCghyZXN0b3JlcxgHIAEoDRIkCgdyZWxlYXNlGAggASgLMhMuYmxpeGFyZC52MS5SZWxlYXNlGjUKE1NlY3JldFZlcnNpb25zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgNOgI4ASL6AQoHUmVsZWFzZRInCgVzdGF0ZRgBIAEoDjIYLmJsaXhhcmQudjEuUmVsZWFzZVN0YXRlEi4KCnN0YXRlX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEicKBXRyYWNlGAUgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSJgoIZXZpZGVuY2UYBiABKAsyFC5ibGl4YXJkLnYxLkV2aWRlbmNlEiQKCHByb21vdGVkGAcgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2UisQEKCEV2aWRlbmNlEiQKB3ZlcmRpY3QYASABKA4yEy5ibGl4YXJkLnYxLlZlcmRpY3QSDwoHbWVzc2FnZRgCIAEoCRIXCg9mYWlsZWRfdHJhY2VfaWQYAyABKAkSKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoHc291cmNlcxgFIAMoCzIaLmJsaXhhcmQudjEuU291cmNlRXZpZGVuY2Ui4QIKDlNvdXJjZUV2aWRlbmNlEg4KBnNvdXJjZRgBIAEoCRIsCgluZXdfdG90YWwYAiABKAsyGS5ibGl4YXJkLnYxLlJlcXVlc3RDb3VudHMSLAoJb2xkX3RvdGFsGAMgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG5ld19vcGVuGAQgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG9sZF9vcGVuGAUgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEhcKD2Vycm9yX3N1c3BpY2lvbhgGIAEoARIWCg5zbG93X3N1c3BpY2lvbhgHIAEoARIWCg50YWlsX3N1c3BpY2lvbhgIIAEoARITCgtuZXdfd2FpdGluZxgJIAEoARITCgtvbGRfd2FpdGluZxgKIAEoARIWCg5oYW5naW5nX3JvdW5kcxgLIAEoDSJfCg1SZXF1ZXN0Q291bnRzEhAKCHJlcXVlc3RzGAEgASgBEhAKCGZhaWx1cmVzGAIgASgBEhEKCWR1cmF0aW9ucxgDIAMoARIXCg9kdXJhdGlvbl9zdW1fbXMYBCABKAEiagoHU2NhbGluZxIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBISCgpmcm9tX2NvdW50GAIgASgNEhAKCHRvX2NvdW50GAMgASgNEg8KB21lc3NhZ2UYBCABKAkiNwoLR3JvdXBTdGF0dXMSKAoHbWVtYmVycxgBIAMoCzIXLmJsaXhhcmQudjEuR3JvdXBNZW1iZXIiSwoLR3JvdXBNZW1iZXISDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgNEgwKBG5vZGUYAyABKAkSDwoHcHJvYmxlbRgEIAEoCSLZAQoSQ3JlYXRlR3JvdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSOgoGbGFiZWxzGAQgAygLMiouYmxpeGFyZC52MS5DcmVhdGVHcm91cFJlcXVlc3QuTGFiZWxzRW50cnkSIwoEc3BlYxgFIAEoCzIVLmJsaXhhcmQudjEuR3JvdXBTcGVjGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEimwIKElVwZGF0ZUdyb3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQudjEuVXBkYXRlR3JvdXBSZXF1ZXN0LkxhYmVsc0VudHJ5EiMKBHNwZWMYBSABKAsyFS5ibGl4YXJkLnYxLkdyb3VwU3BlYxIUCgxyZXNldF9maWVsZHMYBiADKAkSFgoOcmVtb3ZlZF9sYWJlbHMYByADKAkSEgoKZ2VuZXJhdGlvbhgIIAEoDRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIk8KEkxpc3RHcm91cHNSZXNwb25zZRIgCgVpdGVtcxgBIAMoCzIRLmJsaXhhcmQudjEuR3JvdXASFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJImkKE1dhdGNoR3JvdXBzUmVzcG9uc2USJAoHY2hhbmdlZBgBIAEoCzIRLmJsaXhhcmQudjEuR3JvdXBIABIRCgdkZWxldGVkGAIgASgJSAASEAoGc3luY2VkGAMgASgISABCBwoFZXZlbnQq0wEKDFJlbGVhc2VTdGF0ZRIdChlSRUxFQVNFX1NUQVRFX1VOU1BFQ0lGSUVEEAASGwoXUkVMRUFTRV9TVEFURV9QUkVQQVJJTkcQARIYChRSRUxFQVNFX1NUQVRFX0NBTkFSWRACEhkKFVJFTEVBU0VfU1RBVEVfUk9MTElORxADEhsKF1JFTEVBU0VfU1RBVEVfU1VDQ0VFREVEEAQSGAoUUkVMRUFTRV9TVEFURV9GQUlMRUQQBRIbChdSRUxFQVNFX1NUQVRFX0NBTkNFTExFRBAGKoYBCgdWZXJkaWN0EhcKE1ZFUkRJQ1RfVU5TUEVDSUZJRUQQABIeChpWRVJESUNUX1RPT19MSVRUTEVfVFJBRkZJQxABEhUKEVZFUkRJQ1RfTk9UX1dPUlNFEAISFwoTVkVSRElDVF9NT1JFX0VSUk9SUxADEhIKDlZFUkRJQ1RfU0xPV0VSEAQy6QMKDEdyb3VwU2VydmljZRJKCgtDcmVhdGVHcm91cBIeLmJsaXhhcmQudjEuQ3JlYXRlR3JvdXBSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCII+soYBAgDEAESQwoIR2V0R3JvdXASHC5ibGl4YXJkLnYxLkdldE9iamVjdFJlcXVlc3QaES5ibGl4YXJkLnYxLkdyb3VwIgb6yhgCCAISVAoKTGlzdEdyb3VwcxIeLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5MaXN0R3JvdXBzUmVzcG9uc2UiBvrKGAIIAhJZCgtXYXRjaEdyb3VwcxIfLmJsaXhhcmQudjEuV2F0Y2hPYmplY3RzUmVxdWVzdBofLmJsaXhhcmQudjEuV2F0Y2hHcm91cHNSZXNwb25zZSIG+soYAggCMAESSgoLVXBkYXRlR3JvdXASHi5ibGl4YXJkLnYxLlVwZGF0ZUdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEksKC0RlbGV0ZUdyb3VwEh8uYmxpeGFyZC52MS5EZWxldGVPYmplY3RSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Group
@@ -325,6 +325,18 @@ export type Evidence = Message<"blixard.v1.Evidence"> & {
    * @generated from field: string failed_trace_id = 3;
    */
   failedTraceId: string;
+
+  /**
+   * When the leader last took the counts from the nodes.
+   *
+   * @generated from field: google.protobuf.Timestamp time = 4;
+   */
+  time?: Timestamp | undefined;
+
+  /**
+   * @generated from field: repeated blixard.v1.SourceEvidence sources = 5;
+   */
+  sources: SourceEvidence[];
 };
 
 /**
@@ -333,6 +345,119 @@ export type Evidence = Message<"blixard.v1.Evidence"> & {
  */
 export const EvidenceSchema: GenMessage<Evidence> = /*@__PURE__*/
   messageDesc(file_blixard_v1_group, 5);
+
+/**
+ * What one source has seen of both versions. A new leader continues from it.
+ *
+ * @generated from message blixard.v1.SourceEvidence
+ */
+export type SourceEvidence = Message<"blixard.v1.SourceEvidence"> & {
+  /**
+   * "edge" for routes, "connections" for published TCP ports, or the application's "metrics" or "spans".
+   *
+   * @generated from field: string source = 1;
+   */
+  source: string;
+
+  /**
+   * @generated from field: blixard.v1.RequestCounts new_total = 2;
+   */
+  newTotal?: RequestCounts | undefined;
+
+  /**
+   * @generated from field: blixard.v1.RequestCounts old_total = 3;
+   */
+  oldTotal?: RequestCounts | undefined;
+
+  /**
+   * These parts of the totals are weighed when both versions have had a request.
+   *
+   * @generated from field: blixard.v1.RequestCounts new_open = 4;
+   */
+  newOpen?: RequestCounts | undefined;
+
+  /**
+   * @generated from field: blixard.v1.RequestCounts old_open = 5;
+   */
+  oldOpen?: RequestCounts | undefined;
+
+  /**
+   * Logarithms of how much speaks for more errors, for many slow requests, and for a few very slow ones.
+   *
+   * @generated from field: double error_suspicion = 6;
+   */
+  errorSuspicion: number;
+
+  /**
+   * @generated from field: double slow_suspicion = 7;
+   */
+  slowSuspicion: number;
+
+  /**
+   * @generated from field: double tail_suspicion = 8;
+   */
+  tailSuspicion: number;
+
+  /**
+   * The most requests without an answer that a new member has now, and that an old one has ever had.
+   *
+   * @generated from field: double new_waiting = 9;
+   */
+  newWaiting: number;
+
+  /**
+   * @generated from field: double old_waiting = 10;
+   */
+  oldWaiting: number;
+
+  /**
+   * A new member has had far more of them in so many rounds in a row.
+   *
+   * @generated from field: uint32 hanging_rounds = 11;
+   */
+  hangingRounds: number;
+};
+
+/**
+ * Describes the message blixard.v1.SourceEvidence.
+ * Use `create(SourceEvidenceSchema)` to create a new message.
+ */
+export const SourceEvidenceSchema: GenMessage<SourceEvidence> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_group, 6);
+
+/**
+ * @generated from message blixard.v1.RequestCounts
+ */
+export type RequestCounts = Message<"blixard.v1.RequestCounts"> & {
+  /**
+   * @generated from field: double requests = 1;
+   */
+  requests: number;
+
+  /**
+   * @generated from field: double failures = 2;
+   */
+  failures: number;
+
+  /**
+   * It has the buckets of `Traffic.durations`, without the first requests of each member.
+   *
+   * @generated from field: repeated double durations = 3;
+   */
+  durations: number[];
+
+  /**
+   * @generated from field: double duration_sum_ms = 4;
+   */
+  durationSumMs: number;
+};
+
+/**
+ * Describes the message blixard.v1.RequestCounts.
+ * Use `create(RequestCountsSchema)` to create a new message.
+ */
+export const RequestCountsSchema: GenMessage<RequestCounts> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_group, 7);
 
 /**
  * @generated from message blixard.v1.Scaling
@@ -366,7 +491,7 @@ export type Scaling = Message<"blixard.v1.Scaling"> & {
  * Use `create(ScalingSchema)` to create a new message.
  */
 export const ScalingSchema: GenMessage<Scaling> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 6);
+  messageDesc(file_blixard_v1_group, 8);
 
 /**
  * @generated from message blixard.v1.GroupStatus
@@ -383,7 +508,7 @@ export type GroupStatus = Message<"blixard.v1.GroupStatus"> & {
  * Use `create(GroupStatusSchema)` to create a new message.
  */
 export const GroupStatusSchema: GenMessage<GroupStatus> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 7);
+  messageDesc(file_blixard_v1_group, 9);
 
 /**
  * @generated from message blixard.v1.GroupMember
@@ -417,7 +542,7 @@ export type GroupMember = Message<"blixard.v1.GroupMember"> & {
  * Use `create(GroupMemberSchema)` to create a new message.
  */
 export const GroupMemberSchema: GenMessage<GroupMember> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 8);
+  messageDesc(file_blixard_v1_group, 10);
 
 /**
  * @generated from message blixard.v1.CreateGroupRequest
@@ -458,7 +583,7 @@ export type CreateGroupRequest = Message<"blixard.v1.CreateGroupRequest"> & {
  * Use `create(CreateGroupRequestSchema)` to create a new message.
  */
 export const CreateGroupRequestSchema: GenMessage<CreateGroupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 9);
+  messageDesc(file_blixard_v1_group, 11);
 
 /**
  * Its fields work as in UpdateProjectRequest.
@@ -512,7 +637,7 @@ export type UpdateGroupRequest = Message<"blixard.v1.UpdateGroupRequest"> & {
  * Use `create(UpdateGroupRequestSchema)` to create a new message.
  */
 export const UpdateGroupRequestSchema: GenMessage<UpdateGroupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 10);
+  messageDesc(file_blixard_v1_group, 12);
 
 /**
  * @generated from message blixard.v1.ListGroupsResponse
@@ -534,7 +659,7 @@ export type ListGroupsResponse = Message<"blixard.v1.ListGroupsResponse"> & {
  * Use `create(ListGroupsResponseSchema)` to create a new message.
  */
 export const ListGroupsResponseSchema: GenMessage<ListGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 11);
+  messageDesc(file_blixard_v1_group, 13);
 
 /**
  * Its events are those of WatchProjectsResponse.
@@ -571,7 +696,7 @@ export type WatchGroupsResponse = Message<"blixard.v1.WatchGroupsResponse"> & {
  * Use `create(WatchGroupsResponseSchema)` to create a new message.
  */
 export const WatchGroupsResponseSchema: GenMessage<WatchGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 12);
+  messageDesc(file_blixard_v1_group, 14);
 
 /**
  * @generated from enum blixard.v1.ReleaseState

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/usage.proto.
  */
 export const file_blixard_node_v1_usage: GenFile = /*@__PURE__*/
-  fileDesc("ChtibGl4YXJkL25vZGUvdjEvdXNhZ2UucHJvdG8SD2JsaXhhcmQubm9kZS52MSJnCg5SYW5rVm1zUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSJQoFb3JkZXIYAiABKA4yFi5ibGl4YXJkLnYxLlVzYWdlT3JkZXISDQoFbGltaXQYAyABKA0SDwoHbWluaW11bRgEIAEoASJCCg9SYW5rVm1zUmVzcG9uc2USIAoDdm1zGAEgAygLMhMuYmxpeGFyZC52MS5WbVVzYWdlEg0KBXRvdGFsGAIgASgNMooDChBOb2RlVXNhZ2VTZXJ2aWNlElUKCkdldFZtVXNhZ2USHS5ibGl4YXJkLnYxLkdldFZtVXNhZ2VSZXF1ZXN0Gh4uYmxpeGFyZC52MS5HZXRWbVVzYWdlUmVzcG9uc2UiCPrKGAQIBhgBElYKB1JhbmtWbXMSHy5ibGl4YXJkLm5vZGUudjEuUmFua1Ztc1JlcXVlc3QaIC5ibGl4YXJkLm5vZGUudjEuUmFua1Ztc1Jlc3BvbnNlIgj6yhgECAYYARJqChFHZXRTZXJ2aWNlVHJhZmZpYxIkLmJsaXhhcmQudjEuR2V0U2VydmljZVRyYWZmaWNSZXF1ZXN0GiUuYmxpeGFyZC52MS5HZXRTZXJ2aWNlVHJhZmZpY1Jlc3BvbnNlIgj6yhgECAYYARJbCgxHZXROb2RlVXNhZ2USHy5ibGl4YXJkLnYxLkdldE5vZGVVc2FnZVJlcXVlc3QaIC5ibGl4YXJkLnYxLkdldE5vZGVVc2FnZVJlc3BvbnNlIgj6yhgECAYYAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_usage]);
+  fileDesc("ChtibGl4YXJkL25vZGUvdjEvdXNhZ2UucHJvdG8SD2JsaXhhcmQubm9kZS52MSJnCg5SYW5rVm1zUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSJQoFb3JkZXIYAiABKA4yFi5ibGl4YXJkLnYxLlVzYWdlT3JkZXISDQoFbGltaXQYAyABKA0SDwoHbWluaW11bRgEIAEoASJCCg9SYW5rVm1zUmVzcG9uc2USIAoDdm1zGAEgAygLMhMuYmxpeGFyZC52MS5WbVVzYWdlEg0KBXRvdGFsGAIgASgNIk8KElJlYWRNZW1iZXJzUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSFQoNaXNfY29tcGFyaXNvbhgCIAEoCBISCgpuZXdfdm1faWRzGAMgAygJIkYKE1JlYWRNZW1iZXJzUmVzcG9uc2USLwoHbWVtYmVycxgBIAMoCzIeLmJsaXhhcmQubm9kZS52MS5NZW1iZXJSZWFkaW5nIn8KDU1lbWJlclJlYWRpbmcSDQoFdm1faWQYASABKAkSEAoDY3B1GAIgASgBSACIAQESFAoMaXNfZGlzdHVyYmVkGAMgASgIEi8KB3NvdXJjZXMYBCADKAsyHi5ibGl4YXJkLm5vZGUudjEuU291cmNlUmVhZGluZ0IGCgRfY3B1Is0BCg1Tb3VyY2VSZWFkaW5nEg4KBnNvdXJjZRgBIAEoCRIQCghyZXF1ZXN0cxgCIAEoARIQCghmYWlsdXJlcxgDIAEoARIRCglkdXJhdGlvbnMYBCADKAESGwoTcmVxdWVzdHNfcGVyX3NlY29uZBgFIAEoARIPCgd3YWl0aW5nGAYgASgBEhcKD2ZhaWxlZF90cmFjZV9pZBgHIAEoCRIVCg1zbG93X3RyYWNlX2lkGAggASgJEhcKD2R1cmF0aW9uX3N1bV9tcxgJIAEoATLuAwoQTm9kZVVzYWdlU2VydmljZRJVCgpHZXRWbVVzYWdlEh0uYmxpeGFyZC52MS5HZXRWbVVzYWdlUmVxdWVzdBoeLmJsaXhhcmQudjEuR2V0Vm1Vc2FnZVJlc3BvbnNlIgj6yhgECAYYARJWCgdSYW5rVm1zEh8uYmxpeGFyZC5ub2RlLnYxLlJhbmtWbXNSZXF1ZXN0GiAuYmxpeGFyZC5ub2RlLnYxLlJhbmtWbXNSZXNwb25zZSII+soYBAgGGAESagoRR2V0U2VydmljZVRyYWZmaWMSJC5ibGl4YXJkLnYxLkdldFNlcnZpY2VUcmFmZmljUmVxdWVzdBolLmJsaXhhcmQudjEuR2V0U2VydmljZVRyYWZmaWNSZXNwb25zZSII+soYBAgGGAESYgoLUmVhZE1lbWJlcnMSIy5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlcnNSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJzUmVzcG9uc2UiCPrKGAQIBhgBElsKDEdldE5vZGVVc2FnZRIfLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVxdWVzdBogLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVzcG9uc2UiCPrKGAQIBhgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_usage]);
 
 /**
  * @generated from message blixard.node.v1.RankVmsRequest
@@ -76,6 +76,145 @@ export const RankVmsResponseSchema: GenMessage<RankVmsResponse> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_usage, 1);
 
 /**
+ * @generated from message blixard.node.v1.ReadMembersRequest
+ */
+export type ReadMembersRequest = Message<"blixard.node.v1.ReadMembersRequest"> & {
+  /**
+   * @generated from field: repeated string vm_ids = 1;
+   */
+  vmIds: string[];
+
+  /**
+   * @generated from field: bool is_comparison = 2;
+   */
+  isComparison: boolean;
+
+  /**
+   * The node keeps the traces of a failed and a slow request of these.
+   *
+   * @generated from field: repeated string new_vm_ids = 3;
+   */
+  newVmIds: string[];
+};
+
+/**
+ * Describes the message blixard.node.v1.ReadMembersRequest.
+ * Use `create(ReadMembersRequestSchema)` to create a new message.
+ */
+export const ReadMembersRequestSchema: GenMessage<ReadMembersRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_usage, 2);
+
+/**
+ * @generated from message blixard.node.v1.ReadMembersResponse
+ */
+export type ReadMembersResponse = Message<"blixard.node.v1.ReadMembersResponse"> & {
+  /**
+   * VMs of which the node knows nothing are left out.
+   *
+   * @generated from field: repeated blixard.node.v1.MemberReading members = 1;
+   */
+  members: MemberReading[];
+};
+
+/**
+ * Describes the message blixard.node.v1.ReadMembersResponse.
+ * Use `create(ReadMembersResponseSchema)` to create a new message.
+ */
+export const ReadMembersResponseSchema: GenMessage<ReadMembersResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_usage, 3);
+
+/**
+ * src/model/group/request-counts.ts describes the fields of this message and the next.
+ *
+ * @generated from message blixard.node.v1.MemberReading
+ */
+export type MemberReading = Message<"blixard.node.v1.MemberReading"> & {
+  /**
+   * @generated from field: string vm_id = 1;
+   */
+  vmId: string;
+
+  /**
+   * @generated from field: optional double cpu = 2;
+   */
+  cpu?: number | undefined;
+
+  /**
+   * @generated from field: bool is_disturbed = 3;
+   */
+  isDisturbed: boolean;
+
+  /**
+   * @generated from field: repeated blixard.node.v1.SourceReading sources = 4;
+   */
+  sources: SourceReading[];
+};
+
+/**
+ * Describes the message blixard.node.v1.MemberReading.
+ * Use `create(MemberReadingSchema)` to create a new message.
+ */
+export const MemberReadingSchema: GenMessage<MemberReading> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_usage, 4);
+
+/**
+ * @generated from message blixard.node.v1.SourceReading
+ */
+export type SourceReading = Message<"blixard.node.v1.SourceReading"> & {
+  /**
+   * @generated from field: string source = 1;
+   */
+  source: string;
+
+  /**
+   * @generated from field: double requests = 2;
+   */
+  requests: number;
+
+  /**
+   * @generated from field: double failures = 3;
+   */
+  failures: number;
+
+  /**
+   * @generated from field: repeated double durations = 4;
+   */
+  durations: number[];
+
+  /**
+   * @generated from field: double requests_per_second = 5;
+   */
+  requestsPerSecond: number;
+
+  /**
+   * @generated from field: double waiting = 6;
+   */
+  waiting: number;
+
+  /**
+   * @generated from field: string failed_trace_id = 7;
+   */
+  failedTraceId: string;
+
+  /**
+   * @generated from field: string slow_trace_id = 8;
+   */
+  slowTraceId: string;
+
+  /**
+   * @generated from field: double duration_sum_ms = 9;
+   */
+  durationSumMs: number;
+};
+
+/**
+ * Describes the message blixard.node.v1.SourceReading.
+ * Use `create(SourceReadingSchema)` to create a new message.
+ */
+export const SourceReadingSchema: GenMessage<SourceReading> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_usage, 5);
+
+/**
  * Returns the usage that the called node has measured.
  *
  * @generated from service blixard.node.v1.NodeUsageService
@@ -108,6 +247,16 @@ export const NodeUsageService: GenService<{
     methodKind: "unary";
     input: typeof GetServiceTrafficRequestSchema;
     output: typeof GetServiceTrafficResponseSchema;
+  },
+  /**
+   * Returns the load of members of groups. For a comparison, it also hands over their counts since the last one.
+   *
+   * @generated from rpc blixard.node.v1.NodeUsageService.ReadMembers
+   */
+  readMembers: {
+    methodKind: "unary";
+    input: typeof ReadMembersRequestSchema;
+    output: typeof ReadMembersResponseSchema;
   },
   /**
    * @generated from rpc blixard.node.v1.NodeUsageService.GetNodeUsage

@@ -1,0 +1,95 @@
+/** Both ends of the call by which the leader learns what the members of groups do. */
+import { create } from "@bufbuild/protobuf";
+import {
+  NodeUsageService,
+  type ReadMembersRequest,
+  ReadMembersResponseSchema,
+} from "#gen/api/blixard/node/v1/usage_pb.ts";
+import {
+  countSources,
+  type MemberQuestion,
+  type MemberReading,
+  type ReadMembers,
+  type SourceReading,
+} from "#model/group/request-counts.ts";
+import type { NodePorts, ServerPorts } from "../../ports.ts";
+import { askNodes } from "../ask-nodes.ts";
+
+type LocalPorts = Pick<NodePorts, "usage" | "memberCounts">;
+
+const CPU_HISTORY_MS = 30_000;
+const VMS_PER_CALL = 2000;
+
+export function readLocalMembers(
+  { usage, memberCounts }: LocalPorts,
+  { vmIds, newVmIds, isComparison }: Omit<ReadMembersRequest, "$typeName">,
+) {
+  const young = new Set(newVmIds);
+  const members = vmIds.flatMap((vmId) => {
+    const role = young.has(vmId) ? "new" : "old";
+    const { isDisturbed, sources } = memberCounts.read(vmId, isComparison ? role : undefined);
+    const cpus = usage.vmHistory(vmId, CPU_HISTORY_MS).flatMap(({ cpu }) => cpu ?? []);
+    if (cpus.length + sources.length === 0 && !isDisturbed) return [];
+    const cpu = cpus.length === 0 ? undefined : cpus.reduce((sum, each) => sum + each) / cpus.length;
+    return { vmId, cpu, isDisturbed, sources: sources.map((each) => ({ ...each, durations: [...each.durations] })) };
+  });
+  return create(ReadMembersResponseSchema, { members });
+}
+
+/** The control loops start before the other parts of a server. Until `connect`, no node answers. */
+export function createMemberReader(): { readonly read: ReadMembers; connect(ports: ServerPorts): void } {
+  let ports: ServerPorts | undefined;
+  return {
+    read: async (question) => (ports ? readMembers(ports, question) : { members: new Map(), isComplete: false }),
+    connect: (connected) => void (ports = connected),
+  };
+}
+
+async function readMembers(ports: ServerPorts, { vmIds, newVmIds, isOnlyCpu = false }: MemberQuestion) {
+  const view = ports.cache.snapshot();
+  const homes = new Map(vmIds.map((vmId) => [vmId, view.placements.get(vmId)?.value.nodeId]));
+  const ownVmIds = Map.groupBy(vmIds, (vmId) => homes.get(vmId));
+  const members = new Map<string, MemberReading & { sources: SourceReading[] }>(
+    vmIds.map((vmId) => [vmId, { vmId, isDisturbed: true, sources: [] }]),
+  );
+  // Any node may be the edge of a member.
+  const nodeIds = [...view.heartbeats.keys()].filter((nodeId) => !isOnlyCpu || ownVmIds.has(nodeId));
+  const silent = await askNodes(ports, nodeIds, new AbortController().signal, async (nodeId, options) => {
+    const wanted = isOnlyCpu ? (ownVmIds.get(nodeId) ?? []) : vmIds;
+    for (let start = 0; start < wanted.length; start += VMS_PER_CALL) {
+      const some = wanted.slice(start, start + VMS_PER_CALL);
+      const request = { vmIds: some, newVmIds: [...(newVmIds ?? [])], isComparison: newVmIds !== undefined };
+      const answer =
+        nodeId === ports.nodeId
+          ? readLocalMembers(ports, request)
+          : await ports.nodeClient(NodeUsageService, nodeId).readMembers(request, options);
+      const answered = new Map(answer.members.map((member) => [member.vmId, member]));
+      for (const vmId of some) add(nodeId, vmId, answered.get(vmId));
+    }
+  });
+  return { members, isComplete: silent.length === 0 };
+
+  /** Only a member's own node knows what happens inside it. */
+  function add(nodeId: string, vmId: string, reading: MemberReading | undefined): void {
+    const member = members.get(vmId);
+    if (member === undefined) return;
+    const { cpu, isDisturbed = false, sources = [] } = reading ?? {};
+    const isHome = homes.get(vmId) === nodeId;
+    const allowed = isHome ? countSources : ["edge", "connections"];
+    member.sources.push(
+      ...allowed.flatMap((name) => sources.find((each) => each.source === name) ?? []).filter(isSane),
+    );
+    if (isHome) members.set(vmId, { ...member, isDisturbed, cpu: isAmount(cpu ?? -1) ? cpu : undefined });
+  }
+}
+
+/** An agent is not trusted, and what it sends is stored and shown. */
+function isSane(reading: SourceReading): boolean {
+  const { requests, failures, durations, durationSumMs, requestsPerSecond, waiting } = reading;
+  const hasIds = [reading.failedTraceId, reading.slowTraceId].every((id) => /^([0-9a-f]{32})?$/.test(id));
+  return hasIds && [requests, failures, durationSumMs, requestsPerSecond, waiting].concat(durations).every(isAmount);
+}
+
+function isAmount(value: number): boolean {
+  return value >= 0 && value <= Number.MAX_SAFE_INTEGER;
+}

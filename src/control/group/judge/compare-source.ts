@@ -1,0 +1,145 @@
+/**
+ * The rule that compares new members with old ones, by the counts of one source. Pure.
+ *
+ * Each round asks how its bad requests are divided between the versions: as if new members had six times as many, or only
+ * 1.5 times as many? The ratio of the two likelihoods multiplies a suspicion. Unlike a test of significance, this may be
+ * looked at after every round, and an outage that hits both versions lowers it. `docs/explanation/releases.md` has more.
+ */
+import { create } from "@bufbuild/protobuf";
+import { type SourceEvidence, SourceEvidenceSchema } from "#gen/api/blixard/v1/group_pb.ts";
+import { bucketOfDuration, LEAST_SLOW_MS, type RequestCounts, sumCounts } from "#model/group/request-counts.ts";
+import { durationBoundsMs, durationQuantileMs } from "#model/network/traffic.ts";
+
+/** The members of one version have done this in one round. */
+export interface Side extends RequestCounts {
+  /** The requests without an answer, for each member. */
+  readonly waiting: readonly number[];
+}
+
+export interface Share {
+  readonly bad: number;
+  readonly all: number;
+}
+
+export type Finding =
+  | { readonly kind: "errors"; readonly ofNew: Share; readonly ofOld: Share }
+  | { readonly kind: "slow"; readonly ofNew: Share; readonly ofOld: Share; readonly limitMs: number }
+  | { readonly kind: "hangs" };
+
+const WORSE = 6;
+const TOLERATED = 1.5;
+/** Suspicions are logarithms. */
+const PROOF = Math.log(200);
+const DOUBT = Math.log(8);
+/** Failures come in bursts, so a proof needs three rounds. */
+const MOST_OF_ONE_ROUND = Math.log(10);
+/** A good beginning must not hide a fault that begins late. */
+const LEAST = Math.log(1 / 30);
+
+/**
+ * A request is slow if it takes `factor` times the old 90th percentile. Old members count as having at least `usualShare`
+ * of these, so new ones need about three times that share. The first test is for most requests, the second for a few.
+ */
+const slowTests = [
+  { field: "slowSuspicion", factor: 1, leastMs: LEAST_SLOW_MS, usualShare: 0.1 },
+  { field: "tailSuspicion", factor: 5, leastMs: 1000, usualShare: 0.01 },
+] as const;
+const NOTICEABLE_MS = 50;
+/** A percentile of fewer requests says nothing. */
+const LEAST_TIMED_REQUESTS = 10;
+
+/** Requests hang if a new member has many more of them waiting than an old one ever had, in several rounds in a row. */
+const HANGING = { least: 4, factor: 4, rounds: 3, leastShareOfRound: 0.1 };
+
+export function compareRound(before: SourceEvidence, ofNew: Side, ofOld: Side): SourceEvidence {
+  const [newOpen, oldOpen] = [sumCounts([before.newOpen, ofNew]), sumCounts([before.oldOpen, ofOld])];
+  const { $typeName: _, ...known } = before;
+  const next = create(SourceEvidenceSchema, {
+    ...known,
+    ...compareWaiting(before, ofNew, ofOld),
+    newTotal: sumCounts([before.newTotal, ofNew]),
+    oldTotal: sumCounts([before.oldTotal, ofOld]),
+    newOpen,
+    oldOpen,
+  });
+  // Members that export only once a minute do so in different rounds.
+  if (newOpen.requests === 0 || oldOpen.requests === 0) return next;
+  // Of long requests, those that fail end first. Without the waiting ones, a young member would look bad.
+  const failed = ({ failures, requests }: RequestCounts, { waiting }: Side): Share => ({
+    bad: failures,
+    all: requests + sumOf(waiting),
+  });
+  next.errorSuspicion = weigh(before.errorSuspicion, failed(newOpen, ofNew), failed(oldOpen, ofOld));
+  for (const test of slowTests) {
+    const limitMs = limitOf(test, next);
+    if (limitMs === undefined) continue;
+    const { bad, all } = slowShare(oldOpen, limitMs);
+    const usual = { bad: Math.max(bad, all * test.usualShare), all };
+    next[test.field] = weigh(before[test.field], slowShare(newOpen, limitMs), usual);
+  }
+  return { ...next, newOpen: undefined, oldOpen: undefined };
+}
+
+function compareWaiting(before: SourceEvidence, ofNew: Side, ofOld: Side) {
+  const newWaiting = Math.max(0, ...ofNew.waiting);
+  const oldWaiting = Math.max(before.oldWaiting, ...ofOld.waiting);
+  // A busy member always has some. A tenth of a round's requests means a mean wait of one second.
+  const usual = (ofNew.requests / ofNew.waiting.length) * HANGING.leastShareOfRound;
+  const isComparable = ofOld.requests + (before.oldTotal?.requests ?? 0) > 0 && ofOld.waiting.length > 0;
+  const hangs = isComparable && newWaiting >= Math.max(usual, HANGING.least + HANGING.factor * oldWaiting);
+  return { newWaiting, oldWaiting, hangingRounds: hangs ? before.hangingRounds + 1 : 0 };
+}
+
+function weigh(suspicion: number, ofNew: Share, ofOld: Share): number {
+  if (ofNew.all === 0 || ofOld.all === 0) return suspicion;
+  const ofAny = Math.log((TOLERATED * ofNew.all + ofOld.all) / (WORSE * ofNew.all + ofOld.all));
+  const ratio = ofNew.bad * Math.log(WORSE / TOLERATED) + (ofNew.bad + ofOld.bad) * ofAny;
+  return Math.max(LEAST, suspicion + Math.min(ratio, MOST_OF_ONE_ROUND));
+}
+
+export function findWorse(evidence: SourceEvidence): Finding | undefined {
+  const { newTotal, oldTotal } = evidence;
+  const errors = { ofNew: failedShare(newTotal), ofOld: failedShare(oldTotal) };
+  if (evidence.errorSuspicion >= PROOF && isLarger(errors)) return { kind: "errors", ...errors };
+  if (evidence.hangingRounds >= HANGING.rounds) return { kind: "hangs" };
+  // From 240 to 260 ms, all requests cross the limit of a bucket, and nobody minds.
+  if (meanMsOf(newTotal) < TOLERATED * meanMsOf(oldTotal) + NOTICEABLE_MS) return undefined;
+  for (const test of slowTests.toReversed()) {
+    const limitMs = limitOf(test, evidence);
+    if (limitMs === undefined || evidence[test.field] < PROOF) continue;
+    const slow = { ofNew: slowShare(newTotal, limitMs), ofOld: slowShare(oldTotal, limitMs) };
+    if (isLarger(slow)) return { kind: "slow", limitMs, ...slow };
+  }
+  return undefined;
+}
+
+export function isSuspect({ errorSuspicion, slowSuspicion, tailSuspicion, hangingRounds }: SourceEvidence): boolean {
+  return Math.max(errorSuspicion, slowSuspicion, tailSuspicion) >= DOUBT || hangingRounds > 0;
+}
+
+export function failedShare(counts: RequestCounts | undefined): Share {
+  return { bad: counts?.failures ?? 0, all: counts?.requests ?? 0 };
+}
+
+/** The totals must support the verdict, because people read those. */
+function isLarger({ ofNew, ofOld }: Record<"ofNew" | "ofOld", Share>): boolean {
+  return ofNew.bad * ofOld.all > TOLERATED * ofOld.bad * ofNew.all;
+}
+
+function limitOf({ factor, leastMs }: (typeof slowTests)[number], { oldTotal }: SourceEvidence): number | undefined {
+  if (oldTotal === undefined || sumOf(oldTotal.durations) < LEAST_TIMED_REQUESTS) return undefined;
+  return durationBoundsMs[bucketOfDuration(Math.max(leastMs, factor * (durationQuantileMs(oldTotal, 0.9) ?? 0)))];
+}
+
+function slowShare(counts: RequestCounts | undefined, limitMs: number): Share {
+  const durations = counts?.durations ?? [];
+  return { bad: sumOf(durations.slice(bucketOfDuration(limitMs) + 1)), all: sumOf(durations) };
+}
+
+function meanMsOf(counts: RequestCounts | undefined): number {
+  return counts === undefined ? 0 : counts.durationSumMs / Math.max(1, sumOf(counts.durations));
+}
+
+function sumOf(values: readonly number[]): number {
+  return values.reduce((sum, value) => sum + value, 0);
+}

@@ -1,0 +1,71 @@
+/** Counts what the edge sees of the members of groups, for their releases and their scaling. */
+import { addCount } from "#base/maps.ts";
+import { memberFailures } from "#model/network/traffic.ts";
+import type { MemberCounts } from "#telemetry/guest-port.ts";
+import type { RequestKind } from "../proxy/request-record.ts";
+import type { RequestSpans } from "./request-spans.ts";
+import type { CountedService } from "./service-tallies.ts";
+import type { Tally } from "./tally.ts";
+import { type Changes, retriesOf } from "./unrecorded-requests.ts";
+
+export type MemberRequests = ReturnType<typeof createMemberRequests>;
+
+/** A client that leaves sooner has not given up on the VM. */
+const PATIENCE_MS = 500;
+/** The proxy knows no more of a request that it has not recorded. */
+const UNRECORDED: RequestKind = {
+  backend: "",
+  server: undefined,
+  routeName: "",
+  scheme: "http",
+  method: "_OTHER",
+  status: undefined,
+  grpcStatus: undefined,
+  result: "broken",
+};
+
+export function createMemberRequests(counts: MemberCounts | undefined, spans: RequestSpans) {
+  const counterOf = ({ group, subject }: Tally, source: "edge" | "connections") =>
+    group && counts?.counterOf(subject["blixard.vm.id"] ?? "", source);
+
+  return {
+    /** Returns what makes the spans of such requests. For a member of a group, it also counts them. */
+    prepare(kind: RequestKind, tally: Tally, showsSpeed: boolean): RequestSpans["offer"] {
+      if (tally.group === undefined || kind.result === "refused") return spans.offer;
+      const isFault = memberFailures.some((result) => result === kind.result);
+      // Most clients give up long before the route's timeout, so this is what a request that hangs looks like.
+      const isUnanswered = kind.result === "abandoned" && kind.status === undefined;
+      return (source, endTimeMs, durationMs, sample) => {
+        const counter = counterOf(tally, "edge");
+        const isFailed = isFault || (isUnanswered && durationMs >= PATIENCE_MS);
+        counter?.add(1, Number(isFailed), showsSpeed ? durationMs : undefined);
+        const isExample = showsSpeed && counter?.wantsExample(isFailed, durationMs) === true;
+        const span = spans.offer(source, endTimeMs, durationMs, sample, isExample);
+        if (isExample && span !== undefined) counter?.keepExample(isFailed, durationMs, span.traceId);
+        return span;
+      };
+    },
+    /** The VM has closed the connections of so many requests. */
+    addUnrecorded(counted: CountedService, tally: Tally, count: number, nowMs: number): void {
+      const counter = counterOf(tally, "edge");
+      counter?.add(count, count);
+      if (counter?.wantsExample(true, 0) !== true) return;
+      const span = spans.offer({ kind: UNRECORDED, counted, tally }, nowMs, 0, undefined, true);
+      if (span !== undefined) counter.keepExample(true, 0, span.traceId);
+    },
+    /** Of a TCP connection, the proxy knows only whether the VM has refused it or reset it. */
+    addConnections(tally: Tally, server: Changes): void {
+      const failures = retriesOf(server) + server("econ") + server("srv_abrt");
+      counterOf(tally, "connections")?.add(server("stot"), failures);
+    },
+    /** A VM has a tally in each of its services. */
+    setWaiting(waiting: ReadonlyMap<Tally, number>): void {
+      const sums = new Map<ReturnType<typeof counterOf>, number>();
+      for (const [tally, count] of waiting) {
+        const counter = counterOf(tally, "edge");
+        addCount(sums, counter, count);
+        counter?.setWaiting(sums.get(counter) ?? 0);
+      }
+    },
+  };
+}

@@ -1,0 +1,64 @@
+/**
+ * How often and how fast the rule rejects releases, with random traffic. Every limit is so far from the measured rate that
+ * chance alone fails a test less than once in a million runs.
+ */
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { Verdict } from "#gen/api/blixard/v1/group_pb.ts";
+import { createSeededRandom, testSeed } from "#test/support/seeded-random.ts";
+import { aGoodRelease, type Behaviour, playRelease, type ReleaseStory } from "#test/support/simulated-release.ts";
+
+const random = createSeededRandom(testSeed());
+const usual: Behaviour = { failing: 0.005, medianMs: 20 };
+
+function play(ofCanary: Partial<Behaviour>, story: Partial<ReleaseStory> = {}) {
+  const behave = (member: number) => (member === 0 ? { ...usual, ...ofCanary } : usual);
+  return playRelease({ requestsPerSecond: 10, sources: ["edge"], behave, ...story }, random);
+}
+
+describe("the rule of releases", () => {
+  test("rejects at most 2 % of 1,000 good releases, from 0.1 to 100 requests a second", async (context) => {
+    const results = await Array.fromAsync({ length: 1000 }, () => playRelease(aGoodRelease(random), random));
+    const rejected = results.filter(({ rejectedAfterSeconds }) => rejectedAfterSeconds < Infinity);
+    context.diagnostic(`${rejected.length} were rejected`);
+    assert.ok(rejected.length <= 20, rejected.map(({ evidence }) => evidence.message).join("\n"));
+  });
+
+  for (const source of ["edge", "metrics", "spans"] as const) {
+    test(`finds 20 % errors at 10 requests a second within 50 s, by ${source}`, async () => {
+      const results = await Array.fromAsync({ length: 200 }, () => play({ failing: 0.2 }, { sources: [source] }));
+      const late = results.filter(({ rejectedAfterSeconds }) => rejectedAfterSeconds > 50);
+      assert.ok(late.length <= (source === "metrics" ? 14 : 8), `${late.length} of 200 took longer`);
+      for (const { evidence } of results)
+        assert.match(evidence.message, /^version 7 failed \d+ of \d+ requests, version 6 (none|one|\d+) of \d+/);
+    });
+  }
+
+  const faults: readonly [string, Partial<Behaviour>, Partial<ReleaseStory>, number, RegExp][] = [
+    ["requests that hang", { hanging: 1 }, {}, 40, /^version 7 left \d+ requests without an answer, version 6 /],
+    ["slow requests", { medianMs: 400 }, {}, 80, /^version 7 took over .* for \d+ of \d+ requests, version 6 for /],
+    ["a few very slow requests", { stalling: 0.15 }, {}, 300, /^version 7 (took over|left)/],
+    ["errors in a short canary time", { failing: 1 }, { canarySeconds: 10 }, 40, /^version 7 failed/],
+    ["errors in rare exports", { failing: 1 }, { sources: ["metrics"], exportSeconds: 60 }, 250, /'s metrics$/],
+  ];
+  for (const [name, fault, story, seconds, message] of faults) {
+    test(`finds ${name}`, async () => {
+      const behave = (member: number) => ({ failing: 0, medianMs: 1, ...(member === 0 && fault) });
+      const { evidence, rejectedAfterSeconds } = await play({}, { behave, requestsPerSecond: 20, ...story });
+      assert.ok(rejectedAfterSeconds <= seconds, `after ${rejectedAfterSeconds} s: ${evidence.message}`);
+      assert.match(evidence.message, message);
+    });
+  }
+
+  test("accepts a version that is ten times as slow, and still fast", async () => {
+    const { evidence } = await play({}, { behave: (member) => ({ failing: 0, medianMs: member === 0 ? 20 : 2 }) });
+    assert.equal(evidence.verdict, Verdict.NOT_WORSE);
+  });
+
+  test("says when there is too little traffic, and shows the counts", async () => {
+    const { evidence } = await play({ failing: 0 }, { requestsPerSecond: 0.4 });
+    assert.equal(evidence.verdict, Verdict.TOO_LITTLE_TRAFFIC);
+    assert.match(evidence.message, /^too little traffic, so only the checks judge: version 7 failed none of \d+/);
+    assert.match((await play({}, { sources: [] })).evidence.message, /no request was seen$/);
+  });
+});

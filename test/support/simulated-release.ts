@@ -1,0 +1,119 @@
+/** Plays random requests of one canary and its old members through a node's counters and the leader's rule. */
+import { fromBinary, toBinary } from "@bufbuild/protobuf";
+import { gatherEvidence, isInDoubt, isWorse } from "#control/group/judge/gather-evidence.ts";
+import { type Evidence, EvidenceSchema } from "#gen/api/blixard/v1/group_pb.ts";
+import { bucketOfDuration, type CountSource, type ReadMembers, sumCounts } from "#model/group/request-counts.ts";
+import { createMemberCounts } from "#telemetry/guest/group/member-counts.ts";
+import type { SeededRandom } from "./seeded-random.ts";
+
+/** One member behaves like this in one second. */
+export interface Behaviour {
+  readonly failing: number;
+  readonly medianMs: number;
+  /** These shares of its requests never end, and take five seconds. */
+  readonly hanging?: number;
+  readonly stalling?: number;
+}
+
+export interface ReleaseStory {
+  /** All members together get these. */
+  readonly requestsPerSecond: number;
+  readonly sources: readonly CountSource[];
+  readonly oldMembers?: number;
+  readonly exportSeconds?: number;
+  readonly canarySeconds?: number;
+  /** @param member 0 is the canary, which begins at second 0 */
+  behave(member: number, second: number): Behaviour;
+}
+
+const SPAN_EXPORT_SECONDS = 5;
+
+export async function playRelease(story: ReleaseStory, random: SeededRandom) {
+  const { sources, oldMembers = 3, exportSeconds = 10, canarySeconds = 300 } = story;
+  let second = -40;
+  const clock = { now: () => 1e12 + second * 1000, monotonicMs: () => 1e6 + second * 1000 };
+  const counts = createMemberCounts(clock);
+  const members = Array.from({ length: oldMembers + 1 }, (_, index) => ({
+    ...{ index, vmId: `vm-${index}`, phase: 60 + random.below(60), waiting: 0 },
+    histogram: sumCounts([]),
+    spans: [] as [failures: number, durationMs: number][],
+  }));
+  const [canary = "", ...oldVmIds] = members.map(({ vmId }) => vmId);
+  const readMembers: ReadMembers = async ({ vmIds }) => ({
+    members: new Map(vmIds.map((vmId) => [vmId, { vmId, ...counts.read(vmId, vmId === canary ? "new" : "old") }])),
+    isComplete: true,
+  });
+  const gap = (): number => (-Math.log(1 - random.next()) * members.length) / story.requestsPerSecond;
+
+  function serve(member: (typeof members)[number]): void {
+    const { failing, medianMs, hanging = 0, stalling = 0 } = story.behave(member.index, second);
+    const counterOf = (source: CountSource) =>
+      sources.includes(source) ? counts.counterOf(member.vmId, source) : undefined;
+    const [edge, spans, { histogram }] = [counterOf("edge"), counterOf("spans"), member];
+    let inProgress = 0;
+    for (let at = gap(); at < 1; at += gap()) {
+      if (hanging > 0 && random.chance(hanging)) {
+        member.waiting++;
+        continue;
+      }
+      const failures = Number(random.chance(failing));
+      // The 90th percentile is twice the median.
+      const usualMs = medianMs * (1 / (1 - random.next()) - 1) ** 0.315;
+      const durationMs = stalling > 0 && random.chance(stalling) ? 5000 : usualMs;
+      if (at + durationMs / 1000 > 1) inProgress++;
+      edge?.add(1, failures, durationMs);
+      if (spans) member.spans.push([failures, durationMs]);
+      const bucket = bucketOfDuration(durationMs);
+      histogram.requests++;
+      histogram.durationSumMs += durationMs;
+      histogram.failures += failures;
+      histogram.durations[bucket] = (histogram.durations[bucket] ?? 0) + 1;
+    }
+    edge?.setWaiting(member.waiting + inProgress);
+    if ((second + member.phase) % SPAN_EXPORT_SECONDS === 0)
+      for (const span of member.spans.splice(0)) spans?.add(1, ...span);
+    if ((second + member.phase) % exportSeconds !== 0) return;
+    counterOf("metrics")?.addExport(histogram, 0);
+    member.histogram = sumCounts([]);
+  }
+
+  const comparison = { newVersion: 7, oldVersion: 6, newVmIds: [canary], oldVmIds };
+  for (let evidence: Evidence | undefined; ; second++) {
+    if (second >= 0 && second % 10 === 0) {
+      evidence = await gatherEvidence({ readMembers, clock }, comparison, evidence);
+      // A new leader has only what was stored.
+      if (second === 20) evidence = fromBinary(EvidenceSchema, toBinary(EvidenceSchema, evidence));
+      const isOver = second >= canarySeconds + (isInDoubt(evidence) ? 60 : 0);
+      if (isWorse(evidence) || isOver) return { evidence, rejectedAfterSeconds: isWorse(evidence) ? second : Infinity };
+    }
+    for (const member of members) if (second >= 0 || member.index > 0) serve(member);
+  }
+}
+
+/** The canary is as good as the old members, and meets all that could make it look worse. */
+export function aGoodRelease(random: SeededRandom): ReleaseStory {
+  const background = random.pick([0, 0.001, 0.005, 0.02, 0.1]);
+  const medianMs = random.pick([2, 20, 50, 200, 600]);
+  const sharedFrom = (): number => (random.chance(0.3) ? random.below(300) : Infinity);
+  const [outage, slowdown] = [sharedFrom(), sharedFrom()];
+  const members = Array.from({ length: 1 + random.pick([1, 2, 3, 3, 5]) }, () => ({
+    speed: random.between(0.8, 1.25),
+    bursts: Array.from({ length: 3 }, () => random.below(1500)),
+  }));
+  return {
+    requestsPerSecond: 10 ** random.between(-1, 2),
+    oldMembers: members.length - 1,
+    sources: random.pick<CountSource[]>([["edge"], ["metrics"], ["metrics", "spans"], ["edge", "metrics", "spans"]]),
+    exportSeconds: random.pick([10, 10, 60]),
+    behave(member, second) {
+      const { speed = 1, bursts = [] } = members[member] ?? {};
+      const isWithin = (start: number, length: number): boolean => second >= start && second < start + length;
+      const hasBurst = bursts.some((start) => isWithin(start, 5));
+      const coldness = member === 0 ? 1 + 10 * Math.exp(-second / 8) : 1;
+      return {
+        failing: hasBurst || isWithin(outage, 60) ? 0.3 : background,
+        medianMs: medianMs * speed * coldness * (hasBurst || isWithin(slowdown, 60) ? 5 : 1),
+      };
+    },
+  };
+}
