@@ -28,7 +28,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   gen: [],
   base: [],
   model: [],
-  kinds: ["model", "gen/api"],
+  kinds: ["model", "wire", "gen/api"],
   trace: ["model"],
   process: ["model"],
   nbd: ["model"],

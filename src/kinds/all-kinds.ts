@@ -2,6 +2,7 @@
 import { backupPolicyKind } from "./backup-policy.ts";
 import { backupTargetKind } from "./backup-target.ts";
 import { certificateKind } from "./certificate.ts";
+import { groupKind } from "./group/group.ts";
 import type { DerivedKind, Kind } from "./kind.ts";
 import { networkKind } from "./network.ts";
 import { memberKind, nodeAddressesKind, peerKind } from "./network-members.ts";
@@ -25,6 +26,7 @@ export const allKinds: readonly Kind[] = [
   volumeKind,
   backupTargetKind,
   backupPolicyKind,
+  groupKind,
 ];
 
 export const derivedKinds: readonly DerivedKind[] = [memberKind, publicationKind, peerKind, nodeAddressesKind];

@@ -18,6 +18,7 @@ import {
 import type { GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { secret } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import type { Change, Metadata, ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
+import type { VmSpec } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Power } from "#model/access/host-access.ts";
 import type { WebCertificate } from "#model/certificate/web-certificate.ts";
 import { addProjectToCommands, DEFAULT_PROJECT } from "#model/project.ts";
@@ -34,6 +35,8 @@ import type {
   TextField,
   WordsField,
 } from "#model/vm/vm-field-kinds.ts";
+import type { VmFieldName, VmSpecValues } from "#model/vm/vm-fields.ts";
+import type { ImageManifest } from "#model/image/image.ts";
 import type { BackupView } from "./backup-view.ts";
 
 export interface KindMessage extends Message {
@@ -47,7 +50,7 @@ export type SpecOf<T extends KindMessage> = NonNullable<T["spec"]>;
 /** An object that was accepted, so it has metadata and a spec. */
 export type ObjectOf<T extends KindMessage = KindMessage> = T & { metadata: Metadata; spec: SpecOf<T> };
 type InitOf<Part> = MessageInitShape<GenMessage<Extract<Part, Message>>>;
-type FieldName<T extends KindMessage> = Exclude<keyof SpecOf<T>, keyof Message>;
+type FieldName<T extends KindMessage> = Exclude<keyof SpecOf<T>, keyof Message | "vm">;
 
 /**
  * In the spec's message, an integer is a `uint32`, a size a `uint64`, a duration a `Duration`, a flag a `bool`, a text
@@ -96,6 +99,27 @@ export interface Claim {
   readonly hint?: string;
 }
 
+/** Complete settings from which the leader creates VMs. `pinVm` makes them. */
+export interface PinnedVm {
+  readonly vm?: VmSpec | undefined;
+  readonly template: string;
+  readonly imageDigest: string;
+  readonly isImageShared: boolean;
+  readonly secretVersions: Readonly<Record<string, number>>;
+}
+
+/** The kind decides these settings of its VMs. Without a value, they have their default. Others are refused with the hint. */
+export type FixedVmFields = {
+  readonly [Name in VmFieldName]?: { readonly value?: VmSpecValues[Name]; readonly hint: string };
+};
+
+export interface AssignRequest<T extends KindMessage> {
+  /** Undefined: the object is new. */
+  readonly before: ObjectOf<T> | undefined;
+  /** The request has the whole spec, or a setting that VMs get when they start. Its value may be the stored one. */
+  readonly restatesVm: boolean;
+}
+
 /** Declarations of kinds read the cluster through this view. The watch cache implements it. */
 export interface KindView {
   object<T extends KindMessage>(kind: Kind<T>, project: string, name: string): ObjectOf<T> | undefined;
@@ -115,6 +139,10 @@ export interface KindView {
   /** The cluster does not choose these addresses, because the same apply fixes them: see `reservationOf`. */
   readonly reservedAddresses?: ReadonlySet<string> | undefined;
   vm(vmId: string): Vm | undefined;
+  /** Has the images and templates by their qualified names. */
+  readonly images: ReadonlyMap<string, { readonly value: ImageManifest }>;
+  /** An apply plans its objects before it has imported their images. */
+  readonly isImageExpected?: ((project: string, name: string) => boolean) | undefined;
   /** Returns the VMs of a group or a job, also those that are being deleted. */
   vmsOwnedBy(ownerId: string): readonly Vm[];
   /** Returns the usage that counts towards the quotas of the project. */
@@ -190,6 +218,14 @@ interface KindRules<T extends KindMessage> {
   secretPins?(object: ObjectOf<T>): readonly SecretPins[];
   /** The object's project is used without being named here. */
   uses?(spec: SpecOf<T>): readonly Use[];
+  /** Returns what the part `assigned` still uses, although the spec may no longer name it. */
+  keeps?(object: ObjectOf<T>): readonly Use[];
+  /** The spec has `VmSpec vm` and the field `template`. `vm-settings.ts` has what follows from that. */
+  readonly vm?: {
+    readonly fixed: FixedVmFields;
+    /** Returns the settings from which VMs may still be created, newest first. What they use cannot be deleted. */
+    pinned(object: ObjectOf<T>): readonly PinnedVm[];
+  };
   /** Returns what the object takes from the hosts. A caller needs the rights for the powers that its request adds. */
   powers?(spec: SpecOf<T>): readonly Power[];
   /**
@@ -204,7 +240,7 @@ interface KindRules<T extends KindMessage> {
    * uses exists in the view. If another request claims the same value first, it is called again with a newer view.
    * @throws BlixardError to refuse the request
    */
-  assign?(object: ObjectOf<T>, view: KindView): InitOf<T["assigned"]>;
+  assign?(object: ObjectOf<T>, view: KindView, request: AssignRequest<T>): InitOf<T["assigned"]>;
   claims?(object: ObjectOf<T>): readonly Claim[];
   /** Returns what a change takes away from the object's users. It is refused while one of them has such a claim. */
   withdraws?(before: ObjectOf<T>, after: ObjectOf<T>, view: KindView): readonly Claim[];
@@ -288,6 +324,7 @@ export function defineKind<T extends KindMessage>(declaration: KindDeclaration<T
   const methodOf = (verb: Verb): DescMethod =>
     rules.service.methods.find(({ localName }) => localName.startsWith(verb)) ?? missing(`method to ${verb}`);
   return {
+    secretPins: (object) => rules.vm?.pinned(object).map(({ secretVersions }) => secretVersions) ?? [],
     ...rules,
     warnings(object) {
       const { project } = object.metadata;

@@ -1,6 +1,7 @@
 /** Finds the links of an object or a VM: the objects that it uses, and the unique values that it holds. Pure. */
 import { type Claim, type Kind, type ObjectName, type ObjectOf, TRASH } from "./kind.ts";
 import { projectKind } from "./project.ts";
+import { imageOfPinned, usesOfVm, vmOf } from "./vm-settings.ts";
 
 export interface UsedObject extends ObjectName {
   /** The field of the request that names it. */
@@ -20,11 +21,19 @@ export function useOfProject(project: string): UsedObject {
 }
 
 export function usesOf(kind: Kind, project: string, spec: ObjectOf["spec"]): readonly UsedObject[] {
-  const named = (kind.uses?.(spec) ?? []).map((use) => ({ ...use, project }));
+  const named = [...(kind.uses?.(spec) ?? []), ...usesOfVm(vmOf(spec))].map((use) => ({ ...use, project }));
   return kind.isProject ? named : [useOfProject(project), ...named];
 }
 
 export function linksOf(kind: Kind, object: ObjectOf | undefined): Links {
   if (object === undefined || object.metadata.project === TRASH) return noLinks;
-  return { uses: usesOf(kind, object.metadata.project, object.spec), claims: kind.claims?.(object) ?? [] };
+  const { project } = object.metadata;
+  const pinned = kind.vm?.pinned(object).flatMap(({ vm }) => usesOfVm(vm)) ?? [];
+  const kept = [...pinned, ...(kind.keeps?.(object) ?? [])].map((use) => ({ ...use, project }));
+  return { uses: [...usesOf(kind, project, object.spec), ...kept], claims: kind.claims?.(object) ?? [] };
+}
+
+/** Returns the qualified names of the images and templates from which the object creates VMs. */
+export function imagesOfObject(kind: Kind, object: ObjectOf | undefined): ReadonlySet<string> {
+  return new Set(object && kind.vm?.pinned(object).map((pinned) => imageOfPinned(object.metadata.project, pinned)));
 }

@@ -5,10 +5,21 @@ import { type Change, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { describe, invalid, isObjectId, parseLabels, parseObjectName } from "#model/names.ts";
 import { kindNamed } from "./all-kinds.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import { type Kind, type KindMessage, type KindView, nameOf, nounOf, type ObjectOf, type SpecOf } from "./kind.ts";
+import {
+  type AssignRequest,
+  type Kind,
+  type KindMessage,
+  type KindView,
+  nameOf,
+  nounOf,
+  type ObjectOf,
+  type SpecField,
+  type SpecOf,
+} from "./kind.ts";
 import { usesOf } from "./links.ts";
 import { objectChanged, objectInUse, objectNameTaken, objectNotFound } from "./object-errors.ts";
-import { buildSpec, changedFields, isSet, parseSpec, readField } from "./spec.ts";
+import { buildSpec, changedFields, type FieldValue, isSet, parseSpec, readField } from "./spec.ts";
+import { changedVmFields, mergeVmSettings, namesStartSetting, vmOf } from "./vm-settings.ts";
 
 export interface ObjectTarget {
   /** An object that exists can also be named by its ID. */
@@ -71,7 +82,8 @@ export function planCreate<T extends KindMessage>(
   const { appliedFrom = "" } = input;
   const history = { generation: 1, created: change, updated: change, appliedFrom };
   const metadata = create(MetadataSchema, { id, name, project, labels, ...history });
-  return { before: undefined, after: complete(view, kind, { ...create(kind.schema), metadata, spec }) };
+  const object = { ...create(kind.schema), metadata, spec };
+  return { before: undefined, after: complete(view, kind, object, { before: undefined, restatesVm: true }) };
 }
 
 /** @throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, OBJECT_CHANGED; errors of `assign` */
@@ -95,12 +107,19 @@ export function planUpdate<T extends KindMessage>(
       `Create another ${nounOf(kind.name)} with this setting.`,
     );
   }
-  const isSame = changed.length === 0 && hasSameContent(metadata.labels, labels);
-  if (isSame && appliedFrom === metadata.appliedFrom) return { before, after: before };
+  const isSame =
+    changed.length + changedVmFields(before.spec, spec).length === 0 &&
+    hasSameContent(metadata.labels, labels) &&
+    appliedFrom === metadata.appliedFrom;
+  // The same settings can have another result than last time, for example after a failed release.
+  const restatesVm = kind.vm !== undefined && (changes.replace === true || namesStartSetting(changes.spec));
+  if (isSame && !restatesVm) return { before, after: before };
   const next = { ...metadata, labels, appliedFrom, generation: metadata.generation + 1, updated: change };
   // The fields of a newer release stay.
   const unknown = before.spec.$unknown === undefined ? {} : { $unknown: before.spec.$unknown };
-  return { before, after: complete(view, kind, { ...before, metadata: next, spec: { ...spec, ...unknown } }) };
+  const object = { ...before, metadata: next, spec: { ...spec, ...unknown } };
+  const after = complete(view, kind, object, { before, restatesVm });
+  return { before, after: isSame && hasSameContent(before.assigned, after.assigned) ? before : after };
 }
 
 /** @throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, OBJECT_CHANGED, OBJECT_IN_USE; errors of `remains` */
@@ -141,13 +160,18 @@ function findGeneration<T extends KindMessage>(view: KindView, kind: Kind<T>, ta
 }
 
 /** Adds what the server chooses. */
-function complete<T extends KindMessage>(view: KindView, kind: Kind<T>, object: ObjectOf<T>): ObjectOf<T> {
+function complete<T extends KindMessage>(
+  view: KindView,
+  kind: Kind<T>,
+  object: ObjectOf<T>,
+  request: AssignRequest<T>,
+): ObjectOf<T> {
   for (const used of usesOf(kind, object.metadata.project, object.spec)) {
     const usedKind = kindNamed(used.kind);
     if (!usedKind || !view.object(usedKind, used.project, used.name)) throw objectNotFound(used, used.field);
   }
   kind.validate?.(object, view);
-  return kind.assign === undefined ? object : withPart(kind, object, "assigned", kind.assign(object, view));
+  return kind.assign === undefined ? object : withPart(kind, object, "assigned", kind.assign(object, view, request));
 }
 
 /** The object with its live status, if its kind has one. */
@@ -170,7 +194,8 @@ function withPart<T extends KindMessage>(
 }
 
 function mergeSpec(kind: Kind, current: Message, { spec, resetFields = [] }: ObjectChanges): Message {
-  const unknown = resetFields.find((name) => !kind.fields.some((field) => field.name === name));
+  const isOfVm = (name: string): boolean => kind.vm !== undefined && name.startsWith("vm.");
+  const unknown = resetFields.find((name) => !isOfVm(name) && !kind.fields.some((field) => field.name === name));
   if (unknown !== undefined) {
     const names = kind.fields.map(({ name }) => name).join(", ");
     throw invalid(
@@ -179,10 +204,13 @@ function mergeSpec(kind: Kind, current: Message, { spec, resetFields = [] }: Obj
       `Its fields are ${names}.`,
     );
   }
-  return buildSpec(kind, (field) => {
+  // An image replaces the template.
+  const resets = vmOf(spec)?.image ? [...resetFields, "template"] : resetFields;
+  const valueOf = (field: SpecField): FieldValue => {
     if (isSet(spec, field)) return readField(spec, field);
-    return resetFields.includes(field.name) ? undefined : readField(current, field);
-  });
+    return resets.includes(field.name) ? undefined : readField(current, field);
+  };
+  return buildSpec(kind, valueOf, kind.vm && mergeVmSettings(current, spec, resetFields.filter(isOfVm)));
 }
 
 type Labels = Readonly<Record<string, string>>;

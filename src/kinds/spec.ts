@@ -1,9 +1,11 @@
 /** Validates, compares and shows the spec of any kind, field by field. Pure. */
-import { clearField, create, getOption, type Message } from "@bufbuild/protobuf";
+import { clearField, create, getOption, isMessage, type Message } from "@bufbuild/protobuf";
 import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 import { secret } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import { type VmSpec, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { invalid } from "#model/names.ts";
 import type { Kind, KindMessage, ObjectOf, SpecField, SpecOf } from "./kind.ts";
+import { parseVmSettings, vmOf, vmWithoutSecrets } from "./vm-settings.ts";
 
 /** A field's value as `Field.parse` takes and returns it: sizes in bytes, durations in ms. Undefined: it is absent. */
 export type FieldValue = string | number | boolean | readonly string[] | undefined;
@@ -16,15 +18,19 @@ export function readField(spec: Message | undefined, { name, field }: SpecField)
 }
 
 /** A spec with these values. It is not validated. */
-export function buildSpec<T extends KindMessage>(kind: Kind<T>, valueOf: (field: SpecField) => FieldValue): SpecOf<T> {
+export function buildSpec<T extends KindMessage>(
+  kind: Kind<T>,
+  valueOf: (field: SpecField) => FieldValue,
+  vm?: VmSpec,
+): SpecOf<T> {
   const entries = kind.fields.map((specField) => {
-    const { name, field } = specField;
+    const { name, field, descriptor } = specField;
     const value = valueOf(specField);
     if (typeof value !== "number" || field.kind === "integer") return [name, value];
     if (field.kind === "size") return [name, BigInt(value)];
-    return [name, value === 0 ? undefined : durationFromMs(value)];
+    return [name, value === 0 && !descriptor.proto.proto3Optional ? undefined : durationFromMs(value)];
   });
-  return create(kind.specSchema, Object.fromEntries(entries)) as SpecOf<T>;
+  return create(kind.specSchema, { ...Object.fromEntries(entries), vm }) as SpecOf<T>;
 }
 
 /**
@@ -32,7 +38,7 @@ export function buildSpec<T extends KindMessage>(kind: Kind<T>, valueOf: (field:
  * @throws BlixardError INVALID_ARGUMENT with the field, such as `spec.maxVms`
  */
 export function parseSpec<T extends KindMessage>(kind: Kind<T>, input: Message | undefined): SpecOf<T> {
-  const spec = buildSpec(kind, (specField) => {
+  function parseField(specField: SpecField): FieldValue {
     const { name, field, descriptor, isRequired, isSecret } = specField;
     const path = `spec.${name}`;
     const value = readField(input, specField);
@@ -44,7 +50,9 @@ export function parseSpec<T extends KindMessage>(kind: Kind<T>, input: Message |
       // The field's own message quotes the value.
       throw isSecret ? invalid(path, "this value cannot be used", `${field.summary}.`) : error;
     }
-  });
+  }
+
+  const spec = buildSpec(kind, parseField, kind.vm && parseVmSettings(kind, input));
   return kind.normalize?.(spec) ?? spec;
 }
 
@@ -63,13 +71,25 @@ export function changedFields(kind: Kind, before: Message, after: Message): read
 }
 
 export function withoutSecrets<T extends KindMessage>(kind: Kind<T>, object: ObjectOf<T>): ObjectOf<T> {
-  const shown = { ...object };
+  const shown = kind.vm === undefined ? { ...object } : withoutSecretsOfVms(object);
   if (kind.fields.some(({ isSecret }) => isSecret))
-    shown.spec = buildSpec(kind, (field) => (field.isSecret ? undefined : readField(object.spec, field)));
+    shown.spec = buildSpec(
+      kind,
+      (field) => (field.isSecret ? undefined : readField(object.spec, field)),
+      vmOf(shown.spec),
+    );
   for (const field of kind.schema.fields.find(({ name }) => name === "assigned")?.message?.fields ?? []) {
     if (shown.assigned === undefined || !getOption(field, secret)) continue;
     shown.assigned = { ...shown.assigned };
     clearField(shown.assigned, field);
   }
   return shown;
+}
+
+/** Returns a copy. The settings of VMs are in the spec, and anywhere in the part `assigned`. */
+function withoutSecretsOfVms<T>(value: T): T {
+  if (Array.isArray(value)) return value.map(withoutSecretsOfVms) as T;
+  if (isMessage(value, VmSpecSchema)) return vmWithoutSecrets(value) as T;
+  if (!isMessage(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, withoutSecretsOfVms(part)])) as T;
 }

@@ -1,5 +1,6 @@
 /** Formats the texts about an object of any kind for the terminal and the browser. Pure. */
 import type { InspectNetworkResponse } from "#gen/api/blixard/v1/connection_pb.ts";
+import type { VmSpec } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Volume } from "#gen/api/blixard/v1/volume_pb.ts";
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
@@ -7,10 +8,14 @@ import { redundancyText } from "#kinds/volume.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { type Kind, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
 import { isSet, readField } from "#kinds/spec.ts";
+import { readGivenVm, vmOf } from "#kinds/vm-settings.ts";
+import { vmFieldEntries } from "#model/vm/vm-fields.ts";
+import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import { labelsText } from "./labels-text.ts";
 import { objectPath, vmPath } from "./paths.ts";
 import type { Property } from "./property.ts";
 import { changeText } from "./time.ts";
+import { vmFieldText } from "./vm-texts.ts";
 
 /** Titles with values, some of which are empty: the metadata, every field, and the kind's other columns. */
 export function objectProperties(kind: Kind, object: ObjectOf, warnings: readonly string[] = []): readonly Property[] {
@@ -23,6 +28,7 @@ export function objectProperties(kind: Kind, object: ObjectOf, warnings: readonl
     ["Name", name],
     ["ID", id],
     ["Project", kind.isProject || project === DEFAULT_PROJECT ? "" : project],
+    ...vmSettingsProperties(vmOf(object.spec)),
     ...[...values].map(([title, text]): Property => [title, text, paths.get(title)]),
     ...(kind.details?.(object) ?? []).map(([title, text, vm]): Property => [title, text, vm && vmPath(vm)]),
     ...warnings.map((text) => ["Warning", text] as const),
@@ -32,6 +38,13 @@ export function objectProperties(kind: Kind, object: ObjectOf, warnings: readonl
     ["Changed", generation > 1 ? changeText(updated) : ""],
     ["Applied from", appliedFrom],
   ];
+}
+
+/** Shows only the settings that are given. */
+export function vmSettingsProperties(vm: VmSpec | undefined): readonly Property[] {
+  if (vm === undefined) return [];
+  const [given, spec] = [readGivenVm(vm), vmSpecFromMessage(vm)];
+  return vmFieldEntries.filter(([name]) => name in given).map(([name, { title }]) => [title, vmFieldText(name, spec)]);
 }
 
 /** The pages of the objects that its fields use, and of the VMs in its columns. */

@@ -162,7 +162,9 @@ export function specProperties(vm: Vm): readonly (readonly [string, string])[] {
   if (vm.spec === undefined) return [];
   const spec = vmSpecFromMessage(vm.spec);
   const applied = appliedTexts(vm, spec);
-  const settings = vmFieldEntries.map(([name, { title }]) => [title, applied[name] ?? fieldText(name, spec)] as const);
+  const settings = vmFieldEntries.map(
+    ([name, { title }]) => [title, applied[name] ?? vmFieldText(name, spec)] as const,
+  );
   return [...settings, ["Pending", pendingText(vm)], ["Release", releaseText(vm)]];
 }
 
@@ -180,7 +182,7 @@ export function pendingText({ name: vm, pending }: Vm): string {
   const spec = vmSpecFromMessage(pending.spec);
   const changes = vmFieldEntries
     .filter(([name]) => pending.fields.includes(requestFieldName(name)))
-    .map(([name, { title }]) => [title, fieldText(name, spec)].filter(Boolean).join(": "));
+    .map(([name, { title }]) => [title, vmFieldText(name, spec)].filter(Boolean).join(": "));
   const when = pending.needsStop ? "a stop and a start" : `\`blixard vm restart ${vm}\``;
   return `${changes.join("; ")} (after ${when}${pending.newRootDisk ? ", with a new root disk" : ""})`;
 }
@@ -220,7 +222,7 @@ function cpuText(wanted: string, given: string): string {
   return wanted === "" || wanted === given ? given : `${wanted} (the guest has ${given})`;
 }
 
-function fieldText(name: VmFieldName, spec: VmSpec): string {
+export function vmFieldText(name: VmFieldName, spec: VmSpec): string {
   const value = spec[name];
   const field = vmFields[name];
   switch (field.kind) {

@@ -6,7 +6,7 @@ import { createClient } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import fc from "fast-check";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { allKinds } from "#kinds/all-kinds.ts";
+import { allKinds as declaredKinds } from "#kinds/all-kinds.ts";
 import type { Field, Kind } from "#kinds/kind.ts";
 import { networkKind } from "#kinds/network.ts";
 import { callsOf } from "#kinds/object-calls.ts";
@@ -47,6 +47,8 @@ function anyValue(field: Field): fc.Arbitrary<FieldValue> {
       return fc.array(fc.oneof(fc.constantFrom("app=web", "!gpu", "80", "53/udp"), anyText), { maxLength: 2 });
   }
 }
+
+const allKinds = declaredKinds.filter(({ vm }) => vm === undefined);
 
 /** Differs from the kind's example in some fields. */
 const anyObject = fc.oneof(

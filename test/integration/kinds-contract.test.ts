@@ -52,6 +52,7 @@ function refusedWith(code: string): (error: unknown) => boolean {
 /** A server with the examples of all earlier kinds. */
 async function prepare(context: TestContext, kind: Kind) {
   const api = await startApi(context);
+  await api.cache.waitForRevision((await api.manifests.create(anImage())).revision);
   for (const earlier of allKinds.slice(0, allKinds.indexOf(kind))) {
     await succeed(api, ...wordsOf(earlier.name), "create", ...earlier.example);
   }
@@ -62,7 +63,7 @@ async function prepare(context: TestContext, kind: Kind) {
 
 async function storedKeys({ store }: ApiFixture): Promise<readonly string[]> {
   const ranges = await Promise.all(
-    (["objects", "uses", "claims"] as const).map((each) => store.range(kindPrefix(each))),
+    (["objects", "uses", "claims", "image-users"] as const).map((each) => store.range(kindPrefix(each))),
   );
   return ranges.flatMap(({ entries }) => entries.map(({ key }) => key));
 }

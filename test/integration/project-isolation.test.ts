@@ -245,6 +245,7 @@ async function fillProject(scene: ProjectScene, project: string): Promise<readon
   const view = () => api.cache.snapshot();
   await owner.run(`project ${project === "default" ? "update" : "create"} ${project} --max-vms 9 --operation-id made`);
   await scene.addImage(project, IMAGE);
+  await scene.addImage(project, "demo");
   await scene.addImage(project, TEMPLATE, {
     guest: { machine: aSavedMachine(), bootMs: 1, spec: aSpec(), fromImage: false },
   });

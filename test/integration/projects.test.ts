@@ -265,7 +265,7 @@ describe("a shared image", () => {
     assert.match(await eve.run("image list"), /^demo .* yes +web +\w+\n$/m);
     assert.match(await eve.fail("image delete demo"), /is shared with all projects/);
     assert.match(await eve.fail("image unshare demo"), /PERMISSION_DENIED/);
-    assert.match(await owner.fail("image unshare demo"), /is used by VM (hidden, shop\/web|shop\/web, hidden)/);
+    assert.match(await owner.fail("image unshare demo"), /is used by VM (hidden, VM shop\/web|shop\/web, VM hidden)/);
   });
 
   test("stays the image of its VMs when their project gets one with the same name", async (context) => {

@@ -57,7 +57,7 @@ export function hideErrorDetails(error: ConnectError, reader: Reader | undefined
 
 function hideInMessage(schema: DescMessage, message: Fields, outer: Place): Fields {
   if (schema.typeName.startsWith("google.")) return message;
-  const { project } = message;
+  const project = message["project"] ?? (message["metadata"] as Fields | undefined)?.["project"];
   const place = {
     ...outer,
     project: typeof project === "string" && project !== "" ? project : outer.project,

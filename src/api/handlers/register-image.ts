@@ -7,6 +7,7 @@ import type { ImageManifest } from "#model/image/image.ts";
 import { qualifiedName, SHARED } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
+import { imageUsersOf } from "#store/cache/find.ts";
 
 /** Maximum time until a write with an unknown outcome is visible in the store. */
 const UNKNOWN_OUTCOME_MS = 60_000;
@@ -57,13 +58,9 @@ export function showImage(
 ): ShownImage {
   const isSelected = selectProjects(principal, selection);
   const isQualified = selection.allProjects && image.project === SHARED;
-  const usedBy = view
-    .imageUsers(qualifiedName(image))
-    .values()
-    .flatMap((id) => {
-      const vm = view.intents.get(id)?.value;
-      return vm === undefined || !isSelected(vm.project) ? [] : [isQualified ? qualifiedName(vm) : vm.name];
-    })
+  const usedBy = imageUsersOf(view, qualifiedName(image))
+    .filter(({ project }) => isSelected(project))
+    .map((user) => `${user.kind === "vm" ? "" : `${user.kind} `}${isQualified ? qualifiedName(user) : user.name}`)
     .take(MAXIMUM_USERS);
   const shared = view.images.get(qualifiedName({ ...image, project: SHARED }))?.value.digest === image.digest;
   return { image, shared, usedBy: usedBy.toArray().toSorted() };

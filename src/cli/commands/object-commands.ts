@@ -1,12 +1,14 @@
 /** `blixard KIND create`, `list`, `get`, `update` and `delete`, and `blixard explain KIND`, for every kind. */
-import { create, type Message } from "@bufbuild/protobuf";
+import { create, equals, type Message } from "@bufbuild/protobuf";
 import { ExplainVmResponseSchema } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
+import { type VmSpec, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { type Kind, nameOf, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
 import { callsOf, type ObjectCalls } from "#kinds/object-calls.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import { buildSpec, type FieldValue } from "#kinds/spec.ts";
+import { vmOf } from "#kinds/vm-settings.ts";
 import { describeField } from "#model/vm/vm-field-kinds.ts";
 import { labelsText } from "#view/labels-text.ts";
 import { objectProperties } from "#view/object-texts.ts";
@@ -21,6 +23,16 @@ import { printable } from "../output/text.ts";
 import { timelineLines } from "../output/timeline.ts";
 import { usageError } from "../usage-error.ts";
 import { labelOption } from "../values.ts";
+import { containerCommand } from "../vm/vm-options.ts";
+import {
+  removalOptions,
+  removedVmItems,
+  resettableVmFields,
+  vmFromOptions,
+  vmSettingsOptions,
+} from "../vm/vm-settings-options.ts";
+import { type WaitOptions, waitOptions } from "../wait.ts";
+import { withKnownImage } from "./vm/create.ts";
 
 export const objectCommands = {
   create: createCommand,
@@ -30,18 +42,29 @@ export const objectCommands = {
   delete: deleteCommand,
 };
 
-function createCommand(kind: Kind): Command {
+/** A command with a sequel has the options for waiting, and leaves the report of the answer to it. */
+export interface Sequel {
+  readonly description: string;
+  readonly examples?: Readonly<Record<string, string>>;
+  finish(context: CommandContext, object: ObjectOf, options: Partial<WaitOptions>): Promise<void>;
+}
+
+function createCommand(kind: Kind, sequel?: Sequel): Command {
   const noun = nounOf(kind.name);
   const argument = kind.fields.find(({ name }) => name === kind.argument);
   return defineCommand({
     summary: `Creates a ${noun}.`,
+    ...(sequel && { description: sequel.description }),
     arguments: {
       name: { description: "Name: 1 to 63 lower-case letters, digits and '-'." },
       ...(argument && { [propertyOf(argument)]: { description: `${argument.field.summary}.` } }),
+      ...(kind.vm && { command: containerCommand }),
     },
     options: {
       ...specOptions(kind.fields.filter((field) => field !== argument)),
+      ...vmSettingsOptions(kind),
       label: labelOption("Label to add."),
+      ...(sequel && waitOptions),
       ...changeOptions,
     },
     examples: kind.examples ?? { [`Create a ${noun}`]: `blixard ${noun} create ${kind.example.join(" ")}` },
@@ -51,21 +74,23 @@ function createCommand(kind: Kind): Command {
       if (missing !== undefined)
         usageError(`--${optionName(propertyOf(missing))} is required`, `${missing.field.summary}.`);
       const { label, operationId = "" } = options;
-      const typed = await specOf(context, kind, given);
+      const vm = kind.vm && (await vmFromOptions(given, context.io.environment));
+      const typed = await specOf(context, kind, given, vm);
       const spec = kind.fromEnvironment?.(typed, context.io.environment) ?? typed;
       const request = { name: words.name, labels: label, spec, operationId };
-      const object = await connect(context, kind).create(request, {});
-      await report(context, kind, object, "is created");
+      const object = await withKnownImage(context, vm?.image ?? "", () => connect(context, kind).create(request, {}));
+      await (sequel?.finish(context, object, given) ?? report(context, kind, object, "is created"));
     },
   });
 }
 
-function updateCommand(kind: Kind): Command {
+function updateCommand(kind: Kind, sequel?: Sequel): Command {
   const noun = nounOf(kind.name);
   const changeable = kind.fields.filter(({ isChangeable }) => isChangeable);
   const resettable = new Map(
     changeable.filter(({ isRequired }) => !isRequired).map((field) => [optionName(propertyOf(field)), field.name]),
   );
+  for (const [word, field] of resettableVmFields(kind)) resettable.set(word, field);
   const values = [...resettable.keys()];
   const fieldOf = (text: string): string =>
     resettable.get(text) ?? usageError(`--reset: "${text}" is not one of ${values.join(", ")}`);
@@ -74,30 +99,39 @@ function updateCommand(kind: Kind): Command {
   });
   return defineCommand({
     summary: `Changes a ${noun}.`,
-    description: "Settings that are not given stay as they are.",
-    arguments: { name: nameArgument(kind) },
+    description: `Settings that are not given stay as they are.${sequel ? ` ${sequel.description}` : ""}`,
+    arguments: { name: nameArgument(kind), ...(kind.vm && { command: containerCommand }) },
     options: {
       ...specOptions(changeable, describeWithoutDefault),
+      ...vmSettingsOptions(kind, describeWithoutDefault),
+      ...(kind.vm && removalOptions),
       ...(values.length > 0 && { reset }),
       ...(resettable.has("protect") && { unprotect: flag("Allow its deletion again.") }),
       label: labelOption("Label to add or replace."),
       removeLabel: repeated("KEY", "Label to remove.", anyText),
+      ...(sequel && waitOptions),
       ...changeOptions,
     },
-    examples: { "Add a label": `blixard ${noun} update ${kind.example[0]} --label team=web` },
-    async run(context, { name }, options) {
-      const given: Readonly<Record<string, unknown>> = options;
+    examples: sequel?.examples ?? { "Add a label": `blixard ${noun} update ${kind.example[0]} --label team=web` },
+    async run(context, { name, ...words }, options) {
+      const given: Readonly<Record<string, unknown>> = { ...options, ...words };
       const { label, removeLabel: removedLabels, operationId = "" } = options;
       const resetFields = ((given["reset"] ?? []) as readonly string[]).map(fieldOf);
       if (given["unprotect"] === true) resetFields.push("protect");
-      const hasSetting = changeable.some((field) => given[propertyOf(field)] !== undefined);
+      resetFields.push(...removedVmItems(given));
+      const readVm = async () =>
+        resetFields.includes("vm.network") ? undefined : vmOf((await connect(context, kind).get({ name }, {})).spec);
+      const vm = kind.vm && (await vmFromOptions(given, context.io.environment, readVm));
+      const hasSetting =
+        (vm !== undefined && !equals(VmSpecSchema, vm, create(VmSpecSchema))) ||
+        changeable.some((field) => given[propertyOf(field)] !== undefined);
       if (!hasSetting && Object.keys(label).length + removedLabels.length + resetFields.length === 0)
         usageError("there is nothing to change", `\`blixard ${noun} update --help\` shows the settings.`);
-      const spec = await specOf(context, kind, options);
+      const spec = await specOf(context, kind, options, vm);
       const changes = { labels: label, spec, resetFields, removedLabels };
       const request = { name, ...changes, operationId };
       const object = await connect(context, kind).update(request, {});
-      await report(context, kind, object, "is updated");
+      await (sequel?.finish(context, object, given) ?? report(context, kind, object, "is updated"));
     },
   });
 }
@@ -231,7 +265,12 @@ function specOptions(fields: readonly SpecField[], describe = describeField): Op
   );
 }
 
-async function specOf({ io }: CommandContext, kind: Kind, given: Readonly<Record<string, unknown>>): Promise<Message> {
+async function specOf(
+  { io }: CommandContext,
+  kind: Kind,
+  given: Readonly<Record<string, unknown>>,
+  vm: VmSpec | undefined,
+): Promise<Message> {
   const values = new Map<SpecField, FieldValue>();
   for (const each of kind.fields) {
     const value = given[propertyOf(each)] as FieldValue;
@@ -239,5 +278,5 @@ async function specOf({ io }: CommandContext, kind: Kind, given: Readonly<Record
     const name = optionName(propertyOf(each));
     values.set(each, isPath ? await readSecretFile(io, name, value, each.field) : value);
   }
-  return buildSpec(kind, (field) => values.get(field));
+  return buildSpec(kind, (field) => values.get(field), vm);
 }

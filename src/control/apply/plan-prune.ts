@@ -23,6 +23,7 @@ import { withVolumes } from "#kinds/volume-changes.ts";
 import { noUsage, usageOfImage } from "#model/quota.ts";
 import { dataOf, volumeKind } from "#kinds/volume.ts";
 import { isBeingDeleted, requireUnprotected } from "#model/vm/vm-intent.ts";
+import { imageUsersOf } from "#store/cache/find.ts";
 
 /** Values of `appliedFrom`: `set shop`, or a name and a location such as `shop.toml#0123456789ab`. */
 export interface ApplySet {
@@ -256,6 +257,5 @@ function usersOf(view: StoreView, object: ObjectName): readonly ObjectName[] {
   const { kind, project } = object;
   if (kind === projectKind.name) return objectsIn(view, project).filter((each) => each.kind !== kind);
   if (kindNamed(kind) !== undefined) return [...view.usersOf(object).values()];
-  const vms = [...view.imageUsers(qualifiedName(object))].flatMap((id) => view.vm(id) ?? []);
-  return vms.map(({ intent }) => ({ kind: "vm", project, name: intent.name }));
+  return [...imageUsersOf(view, qualifiedName(object))];
 }

@@ -3,7 +3,7 @@ import { create, type Message } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { objectAdmit } from "#gen/telemetry/spans.ts";
-import { type Requester, requirePowers } from "#model/access/host-access.ts";
+import { requirePowers } from "#model/access/host-access.ts";
 import { type Principal, requireRight } from "#model/access/principal.ts";
 import { isObjectId, parseObjectName } from "#model/names.ts";
 import { type Kind, type KindMessage, nounOf, type ObjectOf, overrideView } from "#kinds/kind.ts";
@@ -20,10 +20,12 @@ import {
   projectOf,
 } from "#kinds/plan-object.ts";
 import { changedFields, isSet, readField } from "#kinds/spec.ts";
+import { readGivenVm, vmOf } from "#kinds/vm-settings.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { ObjectRepository, ObjectWrite } from "#store/repositories/object-repository.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import type { Request } from "../request.ts";
+import { checkVmSettings, type ObjectRequester } from "./check-vm-settings.ts";
 
 /**
  * Resolves with the object, without its secrets and its status.
@@ -57,7 +59,7 @@ interface ObjectAction<T extends KindMessage> {
   /** The action includes its arguments, because it tells requests with the same operation ID apart: `revert to 17`. */
   readonly action: string;
   /** @throws BlixardError to refuse the request */
-  plan(view: StoreView, before: ObjectOf<T>): ObjectOf<T>;
+  plan(view: StoreView, before: ObjectOf<T>, change: Change): ObjectOf<T>;
 }
 
 export type ObjectVerb = "create" | "update" | "delete";
@@ -100,6 +102,7 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
       .filter((field) => isSet(input.spec, field))
       .map((field) => JSON.stringify([field.name, readField(input.spec, field)]));
     const hasSecret = kind.fields.some((field) => field.isSecret && isSet(input.spec, field));
+    spec.push(...Object.entries(readGivenVm(vmOf(input.spec))).map((entry) => JSON.stringify(entry)));
     return admit(options, { ...input, project }, signal, {
       action: `${verb} ${kind.name}`,
       content: { project, name, labels, spec, resetFields, removedLabels, replace, generation, action },
@@ -166,7 +169,7 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
     act: (kind, input, signal) =>
       accept("update", kind, input, signal, (view, change) => {
         const before = findObject(view, kind, input);
-        const after = input.plan(view, before);
+        const after = input.plan(view, before, change);
         return { before, after: { ...after, metadata: { ...after.metadata, updated: change } } };
       }),
   };
@@ -184,11 +187,12 @@ function attributesOf(verb: ObjectVerb, kind: Kind, name: string, project: strin
 /** @throws as `requirePowers` */
 export function checkPowers<T extends KindMessage>(
   kind: Kind<T>,
-  requester: Requester,
+  requester: ObjectRequester,
   plan: ObjectPlan<T>,
 ): ObjectPlan<T> {
   const powersOf = (object: ObjectOf<T> | undefined) => (object && kind.powers?.(object.spec)) ?? [];
   requirePowers(requester, powersOf(plan.after), powersOf(plan.before));
+  checkVmSettings(kind, requester, plan);
   if (requester.principal !== undefined && plan.before !== undefined)
     requireRightToWeaken(kind, requester.principal, plan.before, plan.after);
   return plan;

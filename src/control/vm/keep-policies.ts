@@ -10,14 +10,15 @@ import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 export function requireSamePolicies(
   view: KindView,
   principal: Principal | undefined,
-  { name, project, spec }: VmIntent,
+  { name, project, spec }: Pick<VmIntent, "name" | "project"> & { readonly spec: Pick<VmSpec, "labels"> },
   labels: VmSpec["labels"],
+  noun = "VM",
 ): void {
   if (principal === undefined) return;
   for (const policy of view.objects(backupPolicyKind, { project })) {
     const selector = readSelector(policy.spec.select);
     if (!selects(selector, spec.labels) || selects(selector, labels)) continue;
-    const what = `take VM ${name} out of backup policy ${policy.metadata.name}`;
+    const what = `take ${noun} ${name} out of backup policy ${policy.metadata.name}`;
     requireRight(principal, "delete-backups", "spec.labels", what);
   }
 }

@@ -32,7 +32,7 @@ export function isChangeable(name: VmFieldName): boolean {
   return costOf(name) !== "never";
 }
 
-export function differingFields(before: VmSpecValues, after: VmSpecValues): readonly VmFieldName[] {
+export function differingFields(before: Partial<VmSpecValues>, after: Partial<VmSpecValues>): readonly VmFieldName[] {
   return vmFieldEntries.flatMap(([name]) => (isSameValue(before[name], after[name]) ? [] : name));
 }
 

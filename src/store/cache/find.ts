@@ -1,4 +1,6 @@
 /** Finds the object that a request names, or throws an error. */
+import { allKinds } from "#kinds/all-kinds.ts";
+import { nameOf, type ObjectName } from "#kinds/kind.ts";
 import { parseNodeId, parseVmReference } from "#model/names.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { nodeNotFound, vmNotFound } from "#model/not-found.ts";
@@ -22,6 +24,18 @@ export function lookUpImage(
 ): Versioned<ImageManifest> | undefined {
   const [own, shared] = imageCandidates(image);
   return view.images.get(own) ?? view.images.get(shared);
+}
+
+/** Yields the VMs that use the image, and the objects that create VMs from it. */
+export function* imageUsersOf(view: StoreView, qualifiedName: string): Generator<ObjectName> {
+  for (const id of view.imageUsers(qualifiedName)) {
+    const vm = view.intents.get(id)?.value;
+    if (vm !== undefined) yield { kind: "vm", project: vm.project, name: vm.name };
+    for (const kind of vm === undefined ? allKinds : []) {
+      const object = view.objectById(kind, id);
+      if (object !== undefined) yield nameOf(kind, object);
+    }
+  }
 }
 
 /** @throws BlixardError NODE_NOT_FOUND, INVALID_ARGUMENT */

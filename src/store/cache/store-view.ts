@@ -116,7 +116,7 @@ export interface StoreView extends KindView {
 
   /** The key is the qualified name. */
   readonly images: ReadonlyMap<string, Versioned<ImageManifest>>;
-  /** IDs of VMs that use the image. */
+  /** IDs of VMs and objects that use the image. */
   imageUsers(qualifiedName: string): ReadonlySet<string>;
 
   /** Rules that have just ended may still be included. */

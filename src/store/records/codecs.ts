@@ -51,7 +51,7 @@ import { createMessageCodec, createRecordCodec, type RecordCodec } from "./recor
 export const vmIntentCodec = createRecordCodec(vmIntentMapping);
 export const vmNameCodec = createRecordCodec(mapModel<{ readonly vmId: string }>().to(records.VmNameRecordSchema));
 export const imageUserCodec = createRecordCodec(
-  mapModel<{ readonly vmId: string }>().to(records.ImageUserRecordSchema),
+  mapModel<{ readonly vmId?: string; readonly object?: string }>().to(records.ImageUserRecordSchema),
 );
 export const placementCodec = createRecordCodec(placementMapping);
 export const assignmentCodec = createRecordCodec(assignmentMapping);

@@ -8,9 +8,9 @@ import { imageNotFound } from "#model/not-found.ts";
 import { withoutSecrets } from "#model/vm/vm-spec.ts";
 import { qualifiedName, SHARED, splitQualifiedName } from "#model/project.ts";
 import { noUsage, usageOfImage } from "#model/quota.ts";
-import { imageDeletionKey, imageKey, imageUserPrefix, kindPrefix, parseKey, vmKey } from "../kv/keys.ts";
+import { imageDeletionKey, imageKey, imageUserKey, imageUserPrefix, kindPrefix, parseKey, vmKey } from "../kv/keys.ts";
 import type { CallOptions, Compare, KeyValueStore } from "../kv/key-value-store.ts";
-import { holderCodec, imageCodec, imageDeletionCodec, vmIntentCodec } from "../records/codecs.ts";
+import { holderCodec, imageCodec, imageDeletionCodec, imageUserCodec, vmIntentCodec } from "../records/codecs.ts";
 import { type Answered, digestRequest, findAnswer, type OnceRequest, settleOnce } from "../writes/operations.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { linkKeys } from "../writes/link-writes.ts";
@@ -149,7 +149,7 @@ function deleteImage(store: KeyValueStore, request: ImageRequest, options?: Call
     if (read === undefined) throw imageNotFound(request.name);
     const usedBy = await readUsers(store, name, { ...options, limit: USERS_IN_MESSAGE + 1 });
     if (usedBy.length > 0)
-      throw imageInUse(request.name, await Promise.all(usedBy.map((vmId) => vmNameOf(store, vmId, options))));
+      throw imageInUse(request.name, await Promise.all(usedBy.map((id) => titleOfUser(store, name, id, options))));
     const transaction = once(read.value, {
       compare: [unchanged(key, read), { kind: "prefixEmpty", prefix: imageUserPrefix(name) }],
       success: [
@@ -168,10 +168,10 @@ async function readUsers(store: KeyValueStore, name: string, options?: CallOptio
   return entries.flatMap((entry) => parseKey(entry.key)?.parts[1] ?? []);
 }
 
-async function vmNameOf(store: KeyValueStore, vmId: string, options?: CallOptions): Promise<string> {
-  const vm = (await readRecord(store, vmKey(vmId), vmIntentCodec, options))?.value;
-  if (vm === undefined) return vmId;
-  return vm.isImageShared ? qualifiedName(vm) : vm.name;
+async function titleOfUser(store: KeyValueStore, image: string, id: string, options?: CallOptions): Promise<string> {
+  const vm = (await readRecord(store, vmKey(id), vmIntentCodec, options))?.value;
+  if (vm !== undefined) return `VM ${vm.isImageShared ? qualifiedName(vm) : vm.name}`;
+  return (await readRecord(store, imageUserKey(image, id), imageUserCodec, options))?.value.object ?? `VM ${id}`;
 }
 
 /** Keys of old deletions that every node must know by now. */
@@ -207,10 +207,10 @@ function checkSameImage(existing: ImageManifest, wanted: ImageManifest): void {
   });
 }
 
-function imageInUse(name: string, vmNames: readonly string[]): BlixardError {
-  const shown = vmNames.slice(0, USERS_IN_MESSAGE).join(", ");
-  const more = vmNames.length > USERS_IN_MESSAGE ? " and others" : "";
-  return new BlixardError("IMAGE_IN_USE", `image ${name} is used by VM ${shown}${more}`, {
+function imageInUse(name: string, users: readonly string[]): BlixardError {
+  const shown = users.slice(0, USERS_IN_MESSAGE).join(", ");
+  const more = users.length > USERS_IN_MESSAGE ? " and others" : "";
+  return new BlixardError("IMAGE_IN_USE", `image ${name} is used by ${shown}${more}`, {
     hint: "They cannot start without it, so it stays for as long as they exist. `blixard image list` shows them all.",
   });
 }

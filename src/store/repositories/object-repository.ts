@@ -9,15 +9,16 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
 import { type Kind, type KindMessage, nameOf, type ObjectName, type ObjectOf, pathOf, TRASH } from "#kinds/kind.ts";
-import { linksOf } from "#kinds/links.ts";
+import { imagesOfObject, linksOf } from "#kinds/links.ts";
+import { describeObject } from "#kinds/object-errors.ts";
 import type { ObjectPlan } from "#kinds/plan-object.ts";
 import { withoutSecrets } from "#kinds/spec.ts";
 import { type CachedStore, decideOnView, readBack } from "../cache/read-back.ts";
 import type { StoreView } from "../cache/store-view.ts";
-import { objectKey, usePrefix } from "../kv/keys.ts";
+import { imageKey, imageUserKey, objectKey, usePrefix } from "../kv/keys.ts";
 import type { KeyValueStore, Transaction, TransactionResult } from "../kv/key-value-store.ts";
 import { MAXIMUM_OPERATIONS } from "../kv/key-value-limits.ts";
-import { emptyAnswerCodec, objectCodec } from "../records/codecs.ts";
+import { emptyAnswerCodec, imageUserCodec, objectCodec } from "../records/codecs.ts";
 import { joinInSequence, viewAfter } from "../writes/joined-objects.ts";
 import { planLinks, requireUnchanged, requireUnclaimed } from "../writes/link-writes.ts";
 import { type Answered, type Once, type Operation, settleOnce } from "../writes/operations.ts";
@@ -138,6 +139,12 @@ export function planObjectWrite<T extends KindMessage>(
       compare.push(...linksOf(kind, after).uses.map((used) => requireUnchanged(view, used)));
   }
   const success = [...links.operations];
+  const [hadImages, images] = [imagesOfObject(kind, before), imagesOfObject(kind, after)];
+  for (const image of images.difference(hadImages)) {
+    compare.push(unchanged(imageKey(image), view.images.get(image)));
+    success.push(putRecord(imageUserKey(image, holder.id), imageUserCodec, { object: describeObject(name) }));
+  }
+  for (const image of hadImages.difference(images)) success.push(deleteKey(imageUserKey(image, holder.id)));
   const left = before && nameOf(kind, before);
   if (left !== undefined && (after === undefined || pathOf(left) !== pathOf(name))) {
     compare.push(...(after === undefined ? [] : [isAsSeen(left)]), { kind: "prefixEmpty", prefix: usePrefix(left) });

@@ -99,6 +99,23 @@ const workloads: Readonly<Record<string, KindWorkload>> = {
     }),
     update: ({ random }) => ({ keepLast: 1 + random.below(2) }),
   },
+  group: {
+    weight: 1.5,
+    names: ["front", "worker"],
+    create: ({ random }) => ({
+      vm: {
+        image: random.pick(IMAGES),
+        ...(random.chance(0.3) && { network: { kind: { case: "private", value: { network: "shop" } } } }),
+      },
+      count: 1 + random.below(2),
+      surge: random.below(2),
+      canary: { seconds: random.pick([0n, 20n]) },
+      deadline: { seconds: 60n },
+    }),
+    update: ({ random }) => ({
+      vm: random.pick([{ image: random.pick(IMAGES) }, { commandLine: `v${random.below(4)}` }, { cpuLimit: 0.5 }]),
+    }),
+  },
 };
 
 export function targetSpecOf(project: string) {

@@ -19,7 +19,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/group.proto.
  */
 export const file_blixard_v1_group: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2dyb3VwLnByb3RvEgpibGl4YXJkLnYxIqoBCgVHcm91cBImCghtZXRhZGF0YRgBIAEoCzIULmJsaXhhcmQudjEuTWV0YWRhdGESIwoEc3BlYxgCIAEoCzIVLmJsaXhhcmQudjEuR3JvdXBTcGVjEisKCGFzc2lnbmVkGAMgASgLMhkuYmxpeGFyZC52MS5Hcm91cEFzc2lnbmVkEicKBnN0YXR1cxgEIAEoCzIXLmJsaXhhcmQudjEuR3JvdXBTdGF0dXMitwIKCUdyb3VwU3BlYxIeCgJ2bRgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAIgASgJEhIKBWNvdW50GAMgASgNSACIAQESCwoDbWluGAQgASgNEgsKA21heBgFIAEoDRISCgpjcHVfdGFyZ2V0GAYgASgNEhYKDnJlcXVlc3RfdGFyZ2V0GAcgASgNEhIKBXN1cmdlGAggASgNSAGIAQESLgoGY2FuYXJ5GAkgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uSAKIAQESKwoIZGVhZGxpbmUYCiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDgoGYmVmb3JlGAsgASgJQggKBl9jb3VudEIICgZfc3VyZ2VCCQoHX2NhbmFyeSKHAQoNR3JvdXBBc3NpZ25lZBINCgVjb3VudBgBIAEoDRIqCgh2ZXJzaW9ucxgCIAMoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEhQKDGdvb2RfdmVyc2lvbhgDIAEoDRIlCghzY2FsaW5ncxgEIAMoCzITLmJsaXhhcmQudjEuU2NhbGluZyLBAgoMR3JvdXBWZXJzaW9uEg4KBm51bWJlchgBIAEoDRIeCgJ2bRgCIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAMgASgJEhQKDGltYWdlX2RpZ2VzdBgEIAEoCRJFCg9zZWNyZXRfdmVyc2lvbnMYBSADKAsyLC5ibGl4YXJkLnYxLkdyb3VwVmVyc2lvbi5TZWNyZXRWZXJzaW9uc0VudHJ5EiMKB2NyZWF0ZWQYBiABKAsyEi5ibGl4YXJkLnYxLkNoYW5nZRIQCghyZXN0b3JlcxgHIAEoDRIkCgdyZWxlYXNlGAggASgLMhMuYmxpeGFyZC52MS5SZWxlYXNlGjUKE1NlY3JldFZlcnNpb25zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgNOgI4ASL6AQoHUmVsZWFzZRInCgVzdGF0ZRgBIAEoDjIYLmJsaXhhcmQudjEuUmVsZWFzZVN0YXRlEi4KCnN0YXRlX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEicKBXRyYWNlGAUgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSJgoIZXZpZGVuY2UYBiABKAsyFC5ibGl4YXJkLnYxLkV2aWRlbmNlEiQKCHByb21vdGVkGAcgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2UisQEKCEV2aWRlbmNlEiQKB3ZlcmRpY3QYASABKA4yEy5ibGl4YXJkLnYxLlZlcmRpY3QSDwoHbWVzc2FnZRgCIAEoCRIXCg9mYWlsZWRfdHJhY2VfaWQYAyABKAkSKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoHc291cmNlcxgFIAMoCzIaLmJsaXhhcmQudjEuU291cmNlRXZpZGVuY2Ui4QIKDlNvdXJjZUV2aWRlbmNlEg4KBnNvdXJjZRgBIAEoCRIsCgluZXdfdG90YWwYAiABKAsyGS5ibGl4YXJkLnYxLlJlcXVlc3RDb3VudHMSLAoJb2xkX3RvdGFsGAMgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG5ld19vcGVuGAQgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG9sZF9vcGVuGAUgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEhcKD2Vycm9yX3N1c3BpY2lvbhgGIAEoARIWCg5zbG93X3N1c3BpY2lvbhgHIAEoARIWCg50YWlsX3N1c3BpY2lvbhgIIAEoARITCgtuZXdfd2FpdGluZxgJIAEoARITCgtvbGRfd2FpdGluZxgKIAEoARIWCg5oYW5naW5nX3JvdW5kcxgLIAEoDSJfCg1SZXF1ZXN0Q291bnRzEhAKCHJlcXVlc3RzGAEgASgBEhAKCGZhaWx1cmVzGAIgASgBEhEKCWR1cmF0aW9ucxgDIAMoARIXCg9kdXJhdGlvbl9zdW1fbXMYBCABKAEiagoHU2NhbGluZxIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBISCgpmcm9tX2NvdW50GAIgASgNEhAKCHRvX2NvdW50GAMgASgNEg8KB21lc3NhZ2UYBCABKAkiNwoLR3JvdXBTdGF0dXMSKAoHbWVtYmVycxgBIAMoCzIXLmJsaXhhcmQudjEuR3JvdXBNZW1iZXIiSwoLR3JvdXBNZW1iZXISDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgNEgwKBG5vZGUYAyABKAkSDwoHcHJvYmxlbRgEIAEoCSLZAQoSQ3JlYXRlR3JvdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSOgoGbGFiZWxzGAQgAygLMiouYmxpeGFyZC52MS5DcmVhdGVHcm91cFJlcXVlc3QuTGFiZWxzRW50cnkSIwoEc3BlYxgFIAEoCzIVLmJsaXhhcmQudjEuR3JvdXBTcGVjGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEimwIKElVwZGF0ZUdyb3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQudjEuVXBkYXRlR3JvdXBSZXF1ZXN0LkxhYmVsc0VudHJ5EiMKBHNwZWMYBSABKAsyFS5ibGl4YXJkLnYxLkdyb3VwU3BlYxIUCgxyZXNldF9maWVsZHMYBiADKAkSFgoOcmVtb3ZlZF9sYWJlbHMYByADKAkSEgoKZ2VuZXJhdGlvbhgIIAEoDRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIk8KEkxpc3RHcm91cHNSZXNwb25zZRIgCgVpdGVtcxgBIAMoCzIRLmJsaXhhcmQudjEuR3JvdXASFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJImkKE1dhdGNoR3JvdXBzUmVzcG9uc2USJAoHY2hhbmdlZBgBIAEoCzIRLmJsaXhhcmQudjEuR3JvdXBIABIRCgdkZWxldGVkGAIgASgJSAASEAoGc3luY2VkGAMgASgISABCBwoFZXZlbnQq0wEKDFJlbGVhc2VTdGF0ZRIdChlSRUxFQVNFX1NUQVRFX1VOU1BFQ0lGSUVEEAASGwoXUkVMRUFTRV9TVEFURV9QUkVQQVJJTkcQARIYChRSRUxFQVNFX1NUQVRFX0NBTkFSWRACEhkKFVJFTEVBU0VfU1RBVEVfUk9MTElORxADEhsKF1JFTEVBU0VfU1RBVEVfU1VDQ0VFREVEEAQSGAoUUkVMRUFTRV9TVEFURV9GQUlMRUQQBRIbChdSRUxFQVNFX1NUQVRFX0NBTkNFTExFRBAGKoYBCgdWZXJkaWN0EhcKE1ZFUkRJQ1RfVU5TUEVDSUZJRUQQABIeChpWRVJESUNUX1RPT19MSVRUTEVfVFJBRkZJQxABEhUKEVZFUkRJQ1RfTk9UX1dPUlNFEAISFwoTVkVSRElDVF9NT1JFX0VSUk9SUxADEhIKDlZFUkRJQ1RfU0xPV0VSEAQy6QMKDEdyb3VwU2VydmljZRJKCgtDcmVhdGVHcm91cBIeLmJsaXhhcmQudjEuQ3JlYXRlR3JvdXBSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCII+soYBAgDEAESQwoIR2V0R3JvdXASHC5ibGl4YXJkLnYxLkdldE9iamVjdFJlcXVlc3QaES5ibGl4YXJkLnYxLkdyb3VwIgb6yhgCCAISVAoKTGlzdEdyb3VwcxIeLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5MaXN0R3JvdXBzUmVzcG9uc2UiBvrKGAIIAhJZCgtXYXRjaEdyb3VwcxIfLmJsaXhhcmQudjEuV2F0Y2hPYmplY3RzUmVxdWVzdBofLmJsaXhhcmQudjEuV2F0Y2hHcm91cHNSZXNwb25zZSIG+soYAggCMAESSgoLVXBkYXRlR3JvdXASHi5ibGl4YXJkLnYxLlVwZGF0ZUdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEksKC0RlbGV0ZUdyb3VwEh8uYmxpeGFyZC52MS5EZWxldGVPYmplY3RSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL2dyb3VwLnByb3RvEgpibGl4YXJkLnYxIqoBCgVHcm91cBImCghtZXRhZGF0YRgBIAEoCzIULmJsaXhhcmQudjEuTWV0YWRhdGESIwoEc3BlYxgCIAEoCzIVLmJsaXhhcmQudjEuR3JvdXBTcGVjEisKCGFzc2lnbmVkGAMgASgLMhkuYmxpeGFyZC52MS5Hcm91cEFzc2lnbmVkEicKBnN0YXR1cxgEIAEoCzIXLmJsaXhhcmQudjEuR3JvdXBTdGF0dXMitwIKCUdyb3VwU3BlYxIeCgJ2bRgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAIgASgJEhIKBWNvdW50GAMgASgNSACIAQESCwoDbWluGAQgASgNEgsKA21heBgFIAEoDRISCgpjcHVfdGFyZ2V0GAYgASgNEhYKDnJlcXVlc3RfdGFyZ2V0GAcgASgNEhIKBXN1cmdlGAggASgNSAGIAQESLgoGY2FuYXJ5GAkgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uSAKIAQESKwoIZGVhZGxpbmUYCiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDgoGYmVmb3JlGAsgASgJQggKBl9jb3VudEIICgZfc3VyZ2VCCQoHX2NhbmFyeSKnAgoNR3JvdXBBc3NpZ25lZBINCgVjb3VudBgBIAEoDRIqCgh2ZXJzaW9ucxgCIAMoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEhQKDGdvb2RfdmVyc2lvbhgDIAEoDRIlCghzY2FsaW5ncxgEIAMoCzITLmJsaXhhcmQudjEuU2NhbGluZxIPCgdwcm9ibGVtGAUgASgJElEKFXRyaWVkX3NlY3JldF92ZXJzaW9ucxgJIAMoCzIyLmJsaXhhcmQudjEuR3JvdXBBc3NpZ25lZC5UcmllZFNlY3JldFZlcnNpb25zRW50cnkaOgoYVHJpZWRTZWNyZXRWZXJzaW9uc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDToCOAEioAMKDEdyb3VwVmVyc2lvbhIOCgZudW1iZXIYASABKA0SHgoCdm0YAiABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIQCgh0ZW1wbGF0ZRgDIAEoCRIUCgxpbWFnZV9kaWdlc3QYBCABKAkSRQoPc2VjcmV0X3ZlcnNpb25zGAUgAygLMiwuYmxpeGFyZC52MS5Hcm91cFZlcnNpb24uU2VjcmV0VmVyc2lvbnNFbnRyeRIjCgdjcmVhdGVkGAYgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USEAoIcmVzdG9yZXMYByABKA0SJAoHcmVsZWFzZRgIIAEoCzITLmJsaXhhcmQudjEuUmVsZWFzZRIXCg9pc19pbWFnZV9zaGFyZWQYCSABKAgSDgoGYmVmb3JlGAogASgJEg0KBWNhdXNlGAsgASgJEhQKDGJhc2VfdmVyc2lvbhgMIAEoDRIPCgdjaGFuZ2VzGA0gAygJGjUKE1NlY3JldFZlcnNpb25zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgNOgI4ASLRAgoHUmVsZWFzZRInCgVzdGF0ZRgBIAEoDjIYLmJsaXhhcmQudjEuUmVsZWFzZVN0YXRlEi4KCnN0YXRlX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEicKBXRyYWNlGAUgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSJgoIZXZpZGVuY2UYBiABKAsyFC5ibGl4YXJkLnYxLkV2aWRlbmNlEiQKCHByb21vdGVkGAcgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USKAoGcGhhc2VzGAggAygLMhguYmxpeGFyZC52MS5SZWxlYXNlUGhhc2USKwoIb2JzZXJ2ZWQYFSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iYQoMUmVsZWFzZVBoYXNlEicKBXN0YXRlGAEgASgOMhguYmxpeGFyZC52MS5SZWxlYXNlU3RhdGUSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAisQEKCEV2aWRlbmNlEiQKB3ZlcmRpY3QYASABKA4yEy5ibGl4YXJkLnYxLlZlcmRpY3QSDwoHbWVzc2FnZRgCIAEoCRIXCg9mYWlsZWRfdHJhY2VfaWQYAyABKAkSKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoHc291cmNlcxgFIAMoCzIaLmJsaXhhcmQudjEuU291cmNlRXZpZGVuY2Ui4QIKDlNvdXJjZUV2aWRlbmNlEg4KBnNvdXJjZRgBIAEoCRIsCgluZXdfdG90YWwYAiABKAsyGS5ibGl4YXJkLnYxLlJlcXVlc3RDb3VudHMSLAoJb2xkX3RvdGFsGAMgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG5ld19vcGVuGAQgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG9sZF9vcGVuGAUgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEhcKD2Vycm9yX3N1c3BpY2lvbhgGIAEoARIWCg5zbG93X3N1c3BpY2lvbhgHIAEoARIWCg50YWlsX3N1c3BpY2lvbhgIIAEoARITCgtuZXdfd2FpdGluZxgJIAEoARITCgtvbGRfd2FpdGluZxgKIAEoARIWCg5oYW5naW5nX3JvdW5kcxgLIAEoDSJfCg1SZXF1ZXN0Q291bnRzEhAKCHJlcXVlc3RzGAEgASgBEhAKCGZhaWx1cmVzGAIgASgBEhEKCWR1cmF0aW9ucxgDIAMoARIXCg9kdXJhdGlvbl9zdW1fbXMYBCABKAEiagoHU2NhbGluZxIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBISCgpmcm9tX2NvdW50GAIgASgNEhAKCHRvX2NvdW50GAMgASgNEg8KB21lc3NhZ2UYBCABKAkibwoLR3JvdXBTdGF0dXMSKAoHbWVtYmVycxgBIAMoCzIXLmJsaXhhcmQudjEuR3JvdXBNZW1iZXISEAoIc2VydmljZXMYAiADKAkSEgoKdW5yZWxlYXNlZBgDIAMoCRIQCghpc19zaG9ydBgEIAEoCCJxCgtHcm91cE1lbWJlchIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKA0SDAoEbm9kZRgDIAEoCRIPCgdwcm9ibGVtGAQgASgJEhAKCHJlc3RhcnRzGAUgASgNEhIKCmlzX2xlYXZpbmcYBiABKAgi2QEKEkNyZWF0ZUdyb3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQudjEuQ3JlYXRlR3JvdXBSZXF1ZXN0LkxhYmVsc0VudHJ5EiMKBHNwZWMYBSABKAsyFS5ibGl4YXJkLnYxLkdyb3VwU3BlYxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpsCChJVcGRhdGVHcm91cFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLnYxLlVwZGF0ZUdyb3VwUmVxdWVzdC5MYWJlbHNFbnRyeRIjCgRzcGVjGAUgASgLMhUuYmxpeGFyZC52MS5Hcm91cFNwZWMSFAoMcmVzZXRfZmllbGRzGAYgAygJEhYKDnJlbW92ZWRfbGFiZWxzGAcgAygJEhIKCmdlbmVyYXRpb24YCCABKA0aLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJPChJMaXN0R3JvdXBzUmVzcG9uc2USIAoFaXRlbXMYASADKAsyES5ibGl4YXJkLnYxLkdyb3VwEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJpChNXYXRjaEdyb3Vwc1Jlc3BvbnNlEiQKB2NoYW5nZWQYASABKAsyES5ibGl4YXJkLnYxLkdyb3VwSAASEQoHZGVsZXRlZBgCIAEoCUgAEhAKBnN5bmNlZBgDIAEoCEgAQgcKBWV2ZW50KtMBCgxSZWxlYXNlU3RhdGUSHQoZUkVMRUFTRV9TVEFURV9VTlNQRUNJRklFRBAAEhsKF1JFTEVBU0VfU1RBVEVfUFJFUEFSSU5HEAESGAoUUkVMRUFTRV9TVEFURV9DQU5BUlkQAhIZChVSRUxFQVNFX1NUQVRFX1JPTExJTkcQAxIbChdSRUxFQVNFX1NUQVRFX1NVQ0NFRURFRBAEEhgKFFJFTEVBU0VfU1RBVEVfRkFJTEVEEAUSGwoXUkVMRUFTRV9TVEFURV9DQU5DRUxMRUQQBiqGAQoHVmVyZGljdBIXChNWRVJESUNUX1VOU1BFQ0lGSUVEEAASHgoaVkVSRElDVF9UT09fTElUVExFX1RSQUZGSUMQARIVChFWRVJESUNUX05PVF9XT1JTRRACEhcKE1ZFUkRJQ1RfTU9SRV9FUlJPUlMQAxISCg5WRVJESUNUX1NMT1dFUhAEMukDCgxHcm91cFNlcnZpY2USSgoLQ3JlYXRlR3JvdXASHi5ibGl4YXJkLnYxLkNyZWF0ZUdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEkMKCEdldEdyb3VwEhwuYmxpeGFyZC52MS5HZXRPYmplY3RSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCIG+soYAggCElQKCkxpc3RHcm91cHMSHi5ibGl4YXJkLnYxLkxpc3RPYmplY3RzUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdEdyb3Vwc1Jlc3BvbnNlIgb6yhgCCAISWQoLV2F0Y2hHcm91cHMSHy5ibGl4YXJkLnYxLldhdGNoT2JqZWN0c1JlcXVlc3QaHy5ibGl4YXJkLnYxLldhdGNoR3JvdXBzUmVzcG9uc2UiBvrKGAIIAjABEkoKC1VwZGF0ZUdyb3VwEh4uYmxpeGFyZC52MS5VcGRhdGVHcm91cFJlcXVlc3QaES5ibGl4YXJkLnYxLkdyb3VwIgj6yhgECAMQARJLCgtEZWxldGVHcm91cBIfLmJsaXhhcmQudjEuRGVsZXRlT2JqZWN0UmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABYgZwcm90bzM", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Group
@@ -54,13 +54,13 @@ export const GroupSchema: GenMessage<Group> = /*@__PURE__*/
   messageDesc(file_blixard_v1_group, 0);
 
 /**
- * src/kinds/group/group.ts declares the limits of these fields.
+ * src/kinds/group/group-spec.ts declares the limits of these fields.
  *
  * @generated from message blixard.v1.GroupSpec
  */
 export type GroupSpec = Message<"blixard.v1.GroupSpec"> & {
   /**
-   * The settings of each member.
+   * The settings of each member, without defaults. Members get the labels of the group, so `vm.labels` is empty.
    *
    * @generated from field: blixard.v1.VmSpec vm = 1;
    */
@@ -74,7 +74,7 @@ export type GroupSpec = Message<"blixard.v1.GroupSpec"> & {
   template: string;
 
   /**
-   * The number of members. Default: 1. A group with `max` only begins with it.
+   * The number of members. Absent: 1 at first, then unchanged. A group with `max` only begins with it.
    *
    * @generated from field: optional uint32 count = 3;
    */
@@ -170,11 +170,25 @@ export type GroupAssigned = Message<"blixard.v1.GroupAssigned"> & {
   goodVersion: number;
 
   /**
-   * The last changes of `count` that the group has made by itself, newest first.
+   * The last changes of `count`, newest first.
    *
    * @generated from field: repeated blixard.v1.Scaling scalings = 4;
    */
   scalings: Scaling[];
+
+  /**
+   * Says why the group cannot create or change a member, for example because of a quota. Usually, it is empty.
+   *
+   * @generated from field: string problem = 5;
+   */
+  problem: string;
+
+  /**
+   * The last version of each secret that a release has tried. So a value that has failed is not tried again by itself.
+   *
+   * @generated from field: map<string, uint32> tried_secret_versions = 9;
+   */
+  triedSecretVersions: { [key: string]: number };
 };
 
 /**
@@ -227,7 +241,7 @@ export type GroupVersion = Message<"blixard.v1.GroupVersion"> & {
   created?: Change | undefined;
 
   /**
-   * The version repeats this earlier one because of an undo, so it has neither a job nor a canary.
+   * The version repeats this earlier one because of an undo or a restart, so it has neither a job nor a canary.
    *
    * @generated from field: uint32 restores = 7;
    */
@@ -237,6 +251,39 @@ export type GroupVersion = Message<"blixard.v1.GroupVersion"> & {
    * @generated from field: blixard.v1.Release release = 8;
    */
   release?: Release | undefined;
+
+  /**
+   * @generated from field: bool is_image_shared = 9;
+   */
+  isImageShared: boolean;
+
+  /**
+   * This job must succeed before the version gets its first member.
+   *
+   * @generated from field: string before = 10;
+   */
+  before: string;
+
+  /**
+   * "create", "update", "secret", "undo" or "restart".
+   *
+   * @generated from field: string cause = 11;
+   */
+  cause: string;
+
+  /**
+   * The version that it was made to replace. 0: none.
+   *
+   * @generated from field: uint32 base_version = 12;
+   */
+  baseVersion: number;
+
+  /**
+   * The settings in which it differs from that version, such as "image". Answers omit the values of some.
+   *
+   * @generated from field: repeated string changes = 13;
+   */
+  changes: string[];
 };
 
 /**
@@ -292,6 +339,20 @@ export type Release = Message<"blixard.v1.Release"> & {
    * @generated from field: blixard.v1.Change promoted = 7;
    */
   promoted?: Change | undefined;
+
+  /**
+   * The states that it has had, oldest first.
+   *
+   * @generated from field: repeated blixard.v1.ReleasePhase phases = 8;
+   */
+  phases: ReleasePhase[];
+
+  /**
+   * The canary has served for this long. It is a sum of short steps, so that no clock that jumps can change it.
+   *
+   * @generated from field: google.protobuf.Duration observed = 21;
+   */
+  observed?: Duration | undefined;
 };
 
 /**
@@ -300,6 +361,28 @@ export type Release = Message<"blixard.v1.Release"> & {
  */
 export const ReleaseSchema: GenMessage<Release> = /*@__PURE__*/
   messageDesc(file_blixard_v1_group, 4);
+
+/**
+ * @generated from message blixard.v1.ReleasePhase
+ */
+export type ReleasePhase = Message<"blixard.v1.ReleasePhase"> & {
+  /**
+   * @generated from field: blixard.v1.ReleaseState state = 1;
+   */
+  state: ReleaseState;
+
+  /**
+   * @generated from field: google.protobuf.Timestamp time = 2;
+   */
+  time?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message blixard.v1.ReleasePhase.
+ * Use `create(ReleasePhaseSchema)` to create a new message.
+ */
+export const ReleasePhaseSchema: GenMessage<ReleasePhase> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_group, 5);
 
 /**
  * The comparison of new and old members so far.
@@ -344,7 +427,7 @@ export type Evidence = Message<"blixard.v1.Evidence"> & {
  * Use `create(EvidenceSchema)` to create a new message.
  */
 export const EvidenceSchema: GenMessage<Evidence> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 5);
+  messageDesc(file_blixard_v1_group, 6);
 
 /**
  * What one source has seen of both versions. A new leader continues from it.
@@ -423,7 +506,7 @@ export type SourceEvidence = Message<"blixard.v1.SourceEvidence"> & {
  * Use `create(SourceEvidenceSchema)` to create a new message.
  */
 export const SourceEvidenceSchema: GenMessage<SourceEvidence> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 6);
+  messageDesc(file_blixard_v1_group, 7);
 
 /**
  * @generated from message blixard.v1.RequestCounts
@@ -457,7 +540,7 @@ export type RequestCounts = Message<"blixard.v1.RequestCounts"> & {
  * Use `create(RequestCountsSchema)` to create a new message.
  */
 export const RequestCountsSchema: GenMessage<RequestCounts> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 7);
+  messageDesc(file_blixard_v1_group, 8);
 
 /**
  * @generated from message blixard.v1.Scaling
@@ -491,16 +574,39 @@ export type Scaling = Message<"blixard.v1.Scaling"> & {
  * Use `create(ScalingSchema)` to create a new message.
  */
 export const ScalingSchema: GenMessage<Scaling> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 8);
+  messageDesc(file_blixard_v1_group, 9);
 
 /**
  * @generated from message blixard.v1.GroupStatus
  */
 export type GroupStatus = Message<"blixard.v1.GroupStatus"> & {
   /**
+   * The newest version comes first.
+   *
    * @generated from field: repeated blixard.v1.GroupMember members = 1;
    */
   members: GroupMember[];
+
+  /**
+   * The names of the services that select members.
+   *
+   * @generated from field: repeated string services = 2;
+   */
+  services: string[];
+
+  /**
+   * After a failed release or an undo, the spec differs from what the group runs in these settings.
+   *
+   * @generated from field: repeated string unreleased = 3;
+   */
+  unreleased: string[];
+
+  /**
+   * Too few members serve, and the reason is not that they have just been requested.
+   *
+   * @generated from field: bool is_short = 4;
+   */
+  isShort: boolean;
 };
 
 /**
@@ -508,7 +614,7 @@ export type GroupStatus = Message<"blixard.v1.GroupStatus"> & {
  * Use `create(GroupStatusSchema)` to create a new message.
  */
 export const GroupStatusSchema: GenMessage<GroupStatus> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 9);
+  messageDesc(file_blixard_v1_group, 10);
 
 /**
  * @generated from message blixard.v1.GroupMember
@@ -535,6 +641,18 @@ export type GroupMember = Message<"blixard.v1.GroupMember"> & {
    * @generated from field: string problem = 4;
    */
   problem: string;
+
+  /**
+   * @generated from field: uint32 restarts = 5;
+   */
+  restarts: number;
+
+  /**
+   * It is being deleted.
+   *
+   * @generated from field: bool is_leaving = 6;
+   */
+  isLeaving: boolean;
 };
 
 /**
@@ -542,14 +660,14 @@ export type GroupMember = Message<"blixard.v1.GroupMember"> & {
  * Use `create(GroupMemberSchema)` to create a new message.
  */
 export const GroupMemberSchema: GenMessage<GroupMember> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 10);
+  messageDesc(file_blixard_v1_group, 11);
 
 /**
  * @generated from message blixard.v1.CreateGroupRequest
  */
 export type CreateGroupRequest = Message<"blixard.v1.CreateGroupRequest"> & {
   /**
-   * 1 to 63 lower-case letters, digits and '-'.
+   * 1 to 48 lower-case letters, digits and '-'.
    *
    * @generated from field: string name = 1;
    */
@@ -583,10 +701,11 @@ export type CreateGroupRequest = Message<"blixard.v1.CreateGroupRequest"> & {
  * Use `create(CreateGroupRequestSchema)` to create a new message.
  */
 export const CreateGroupRequestSchema: GenMessage<CreateGroupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 11);
+  messageDesc(file_blixard_v1_group, 12);
 
 /**
- * Its fields work as in UpdateProjectRequest.
+ * Its fields work as in UpdateProjectRequest. Variables, secrets, disks and volumes are added to those of the group.
+ * `reset_fields` also takes a setting of the members, such as "vm.memoryBytes", or one item: "vm.environment.DEBUG".
  *
  * @generated from message blixard.v1.UpdateGroupRequest
  */
@@ -637,7 +756,7 @@ export type UpdateGroupRequest = Message<"blixard.v1.UpdateGroupRequest"> & {
  * Use `create(UpdateGroupRequestSchema)` to create a new message.
  */
 export const UpdateGroupRequestSchema: GenMessage<UpdateGroupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 12);
+  messageDesc(file_blixard_v1_group, 13);
 
 /**
  * @generated from message blixard.v1.ListGroupsResponse
@@ -659,7 +778,7 @@ export type ListGroupsResponse = Message<"blixard.v1.ListGroupsResponse"> & {
  * Use `create(ListGroupsResponseSchema)` to create a new message.
  */
 export const ListGroupsResponseSchema: GenMessage<ListGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 13);
+  messageDesc(file_blixard_v1_group, 14);
 
 /**
  * Its events are those of WatchProjectsResponse.
@@ -696,7 +815,7 @@ export type WatchGroupsResponse = Message<"blixard.v1.WatchGroupsResponse"> & {
  * Use `create(WatchGroupsResponseSchema)` to create a new message.
  */
 export const WatchGroupsResponseSchema: GenMessage<WatchGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 14);
+  messageDesc(file_blixard_v1_group, 15);
 
 /**
  * @generated from enum blixard.v1.ReleaseState

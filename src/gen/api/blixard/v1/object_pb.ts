@@ -2,7 +2,7 @@
 //
 // The message of a kind has up to four parts:
 //   metadata = 1   the same for every kind
-//   spec = 2       what the user wants, after defaults. Only scalars, lists of strings and durations
+//   spec = 2       what the user wants, after defaults. Only scalars, lists of strings, durations and `VmSpec vm`
 //   assigned = 3   what the server chose when it stored the object, such as an address
 //   status = 4     computed for each answer, and never stored
 //

@@ -1,0 +1,74 @@
+/** A group keeps a number of equal VMs running. This folder has what requests make of it, and the leader does the rest. */
+import { type Group, GroupSchema, GroupService } from "#gen/api/blixard/v1/group_pb.ts";
+import { invalid } from "#model/names.ts";
+import { defineKind, type Kind, type Use } from "../kind.ts";
+import { sharedFixed } from "../vm-settings.ts";
+import { groupFields, normalizeGroup } from "./group-spec.ts";
+import { statusOfGroup } from "./group-status.ts";
+import {
+  detailsOfGroup,
+  explainGroup,
+  releaseStateName,
+  servingMembersOf,
+  servingText,
+  versionText,
+  warningsOfGroup,
+} from "./group-texts.ts";
+import { planAssigned } from "./plan-assigned.ts";
+import { assignedOf, isInProgress, neededVersionsOf } from "./versions.ts";
+
+/** The name of a member also has the version and a suffix, and at most 63 characters. */
+const MAXIMUM_NAME_LENGTH = 48;
+
+export const groupKind: Kind<Group> = defineKind({
+  name: "group",
+  plural: "groups",
+  summary: "equal VMs that heal, scale and get new versions together",
+  example: ["web", "--image", "demo", "--count", "2"],
+  examples: {
+    "Keep three VMs running": "blixard group create web --image demo --count 3 --network shop --wait",
+    "Let the load decide the count": "blixard group create web --template web-ready --min 2 --max 10 --cpu-target 70",
+  },
+  schema: GroupSchema,
+  service: GroupService,
+  fields: groupFields,
+  changeable: [
+    "template",
+    "count",
+    "min",
+    "max",
+    "cpuTarget",
+    "requestTarget",
+    "surge",
+    "canary",
+    "deadline",
+    "before",
+  ],
+  vm: {
+    fixed: { ...sharedFixed, restartPolicy: { value: "always", hint: "Members return after any exit. Use a job." } },
+    pinned: neededVersionsOf,
+  },
+  normalize: normalizeGroup,
+  uses: usesOfJob,
+  keeps: (group) => assignedOf(group).versions.filter(isInProgress).flatMap(usesOfJob),
+  validate({ metadata: { name } }) {
+    if (name.length <= MAXIMUM_NAME_LENGTH) return;
+    const hint = `Use at most ${MAXIMUM_NAME_LENGTH} characters.`;
+    throw invalid("name", "the name is too long, because the names of the members begin with it", hint);
+  },
+  assign: (group, view, request) => planAssigned(groupKind, group, view, request),
+  status: (group, view, nowMs) => statusOfGroup(groupKind, group, view, nowMs),
+  columns: [
+    { title: "Serving", text: servingText },
+    { title: "Version", text: versionText },
+    { title: "Release", text: (group) => releaseStateName(assignedOf(group).versions[0]?.release?.state) },
+  ],
+  details: detailsOfGroup,
+  explain: explainGroup,
+  warnings: warningsOfGroup,
+  isFailing: (group) => assignedOf(group).count > 0 && servingMembersOf(group).length === 0,
+});
+
+function usesOfJob({ before }: { readonly before: string }): readonly Use[] {
+  return before === "" ? [] : [{ kind: "job", name: before, field: "spec.before" }];
+}

@@ -1,0 +1,245 @@
+/**
+ * The settings of VMs in an object that creates VMs, such as a group. Pure.
+ *
+ *   spec.vm: only what the user gave ──pinVm──► complete, with its image and its secrets ──newVmOf──► a VM's admission
+ *
+ * The spec has no defaults, because a template decides many of them.
+ */
+import { type Message, toBinary } from "@bufbuild/protobuf";
+import { type VmSpec as VmSpecMessage, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { approximateSize } from "#base/quantity.ts";
+import { type Power, powersOfVm } from "#model/access/host-access.ts";
+import { imageCandidates } from "#model/image/image.ts";
+import { checkFitsTemplate } from "#model/image/template.ts";
+import { fitToImage, imageNameOf, parseNewVmSpec } from "#model/image/vm-from-image.ts";
+import { describe, invalid, InvalidFieldError } from "#model/names.ts";
+import { imageNotFound, templateNotFound } from "#model/not-found.ts";
+import { qualifiedName, SHARED } from "#model/project.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
+import { textField } from "#model/vm/vm-field-kinds.ts";
+import {
+  requestFieldName,
+  vmFieldEntries,
+  type VmFieldName,
+  vmFields,
+  type VmSpecValues,
+} from "#model/vm/vm-fields.ts";
+import { fixedAddressOf, fixedPortsOf, portsFieldOf } from "#model/vm/vm-network.ts";
+import { isAbsent, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
+import { differingFields, requireSingleValues } from "#model/vm/vm-update.ts";
+import { vmSpecFromMessage, vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import type { FixedVmFields, Kind, KindView, ObjectOf, PinnedVm, Use } from "./kind.ts";
+import { pinSecret, useOfSecret } from "./secret/secret.ts";
+
+/** An object keeps several copies of its settings, and must fit into one transaction together with its answer. */
+const MAXIMUM_SETTINGS_BYTES = 96 * 1024;
+
+export type GivenVm = Partial<VmSpecValues>;
+
+export const templateField = textField({
+  title: "Template",
+  summary: "Template whose guest the VMs continue, instead of an image",
+  placeholder: "TEMPLATE",
+  maximumLength: 63,
+  expectation: "the name of a template",
+});
+
+const USE_A_VOLUME = "These VMs are replaced, and their disks end with them. Keep data on a volume.";
+
+/** No VM that the cluster creates and deletes by itself can choose these. */
+export const sharedFixed: FixedVmFields = {
+  labels: { hint: "Use the labels of the object itself. Its VMs get them." },
+  rootDisk: { value: "ephemeral", hint: USE_A_VOLUME },
+  diskCopies: { value: 1, hint: USE_A_VOLUME },
+  acceptDiskLoss: { hint: USE_A_VOLUME },
+  onNodeLoss: { hint: "Leave it out. The cluster decides what happens to these VMs." },
+  protect: { hint: "Leave it out. The cluster must be able to delete these VMs." },
+  lifetimeMs: { hint: "Leave it out. The cluster deletes these VMs when they are no longer needed." },
+};
+
+export function vmOf(spec: Message | undefined): VmSpecMessage | undefined {
+  return (spec as { readonly vm?: VmSpecMessage } | undefined)?.vm;
+}
+
+export function templateOf(spec: Message | undefined): string {
+  return (spec as { readonly template?: string } | undefined)?.template ?? "";
+}
+
+/** Returns the fields that are not absent. A limit that was removed is undefined. @throws BlixardError INVALID_ARGUMENT */
+export function readGivenVm(vm: VmSpecMessage | undefined): GivenVm {
+  const input = vmSpecInputFromMessage(vm);
+  const given = vmFieldEntries.filter(([name]) => !isAbsent(input, name));
+  return Object.fromEntries(given.map(([name, { parse }]) => [name, parse(input[name], pathOfField(name))]));
+}
+
+/** Returns `spec.vm` in its canonical form. @throws BlixardError INVALID_ARGUMENT */
+export function parseVmSettings({ name: noun, vm: rules }: Kind, spec: Message | undefined): VmSpecMessage {
+  const given = readGivenVm(vmOf(spec));
+  if (given.image === undefined && templateOf(spec) === "")
+    throw invalid("spec.vm.image", `a ${noun} needs an image or a template`, "`blixard image list` shows all images.");
+  withPathsOfObject(() => {
+    imageNameOf({ spec: given, template: templateOf(spec) });
+    requireSingleValues(given.environment ?? []);
+  });
+  for (const [name, { title }] of vmFieldEntries) {
+    const fixed = rules?.fixed[name];
+    if (fixed !== undefined && given[name] && given[name] !== fixed.value)
+      throw invalid(pathOfField(name), `a ${noun} cannot choose "${title}" for its VMs`, fixed.hint);
+  }
+  const kept = given.disks?.find(({ kind }) => kind === "persistent");
+  if (kept !== undefined) throw invalid("spec.vm.disks", `disk "${kept.name}" cannot be persistent`, USE_A_VOLUME);
+  return vmSpecToMessage(given);
+}
+
+/** @throws BlixardError INVALID_ARGUMENT if a value can belong to one VM only */
+export function refuseSingleValues(vm: VmSpecMessage | undefined): void {
+  const { network } = readGivenVm(vm);
+  if (network === undefined) return;
+  const refuse = (field: string, what: string, hint: string): never => {
+    throw invalid(pathInObject(field), `${what} can belong to one VM only`, hint);
+  };
+  const [port] = fixedPortsOf(network);
+  if (port !== undefined) {
+    const hint = "Put the VMs in a private network, and publish the port with a service that selects them.";
+    refuse(portsFieldOf(network), `host port ${port.hostPort}`, hint);
+  }
+  if (fixedAddressOf(network) !== undefined)
+    refuse("spec.network.private.address", "a fixed address", "Leave it out. A service gives the VMs one address.");
+  if (network.kind === "bridge" && network.macAddress !== undefined)
+    refuse("spec.network.bridge.macAddress", "a MAC address", "Leave it out. Each VM gets its own.");
+}
+
+export function changedVmFields(before: Message | undefined, after: Message | undefined): readonly VmFieldName[] {
+  return differingFields(readGivenVm(vmOf(before)), readGivenVm(vmOf(after)));
+}
+
+/** Returns whether the request has a setting that a VM only gets when it starts. */
+export function namesStartSetting(spec: Message | undefined): boolean {
+  const given = readGivenVm(vmOf(spec));
+  return templateOf(spec) !== "" || vmFieldEntries.some(([name, { change }]) => name in given && change !== "at-once");
+}
+
+/** An update adds to these fields, item by item. */
+const itemsOfField: Partial<Record<VmFieldName, (vm: GivenVm) => readonly (readonly [string, unknown])[]>> = {
+  environment: ({ environment = [] }) => environment.map((text) => [text.slice(0, text.indexOf("=")), text]),
+  secrets: ({ secrets = {} }) => Object.entries(secrets),
+  volumes: ({ volumes = [] }) => volumes.map((text) => [splitVolume(text).name, text]),
+  disks: ({ disks = [] }) => disks.map((disk) => [disk.name, disk]),
+};
+
+/**
+ * Returns `spec.vm` after an update. A template replaces the image.
+ * @param resets each names a field, as in `vm.memoryBytes`, or one of its items, as in `vm.environment.DEBUG`
+ * @throws BlixardError INVALID_ARGUMENT
+ */
+export function mergeVmSettings(current: Message, changes: Message | undefined, resets: readonly string[]) {
+  const [before, given] = [readGivenVm(vmOf(current)), readGivenVm(vmOf(changes))];
+  withPathsOfObject(() => requireSingleValues(given.environment ?? []));
+  const unused = new Set(resets);
+  const merged = vmFieldEntries.map(([name]) => {
+    const path = `vm.${requestFieldName(name)}`;
+    const isReset = unused.delete(path) || (name === "image" && templateOf(changes) !== "");
+    const itemsOf = itemsOfField[name];
+    if (isReset || itemsOf === undefined) return [name, isReset || name in given ? given[name] : before[name]];
+    const items = new Map([...itemsOf(before).filter(([key]) => !unused.delete(`${path}.${key}`)), ...itemsOf(given)]);
+    return [name, name === "secrets" ? Object.fromEntries(items) : [...items.values()]];
+  });
+  const [unknown] = unused;
+  if (unknown === undefined) return vmSpecToMessage(Object.fromEntries(merged) as GivenVm);
+  throw invalid("resetFields", `there is no setting ${describe(unknown)}`, "Remove only what the object has.");
+}
+
+/** Its VMs have the labels of the object, and one that names it. @throws BlixardError INVALID_ARGUMENT */
+export function labelsOfVms({ name: key }: Pick<Kind, "name">, { metadata }: ObjectOf): Record<string, string> {
+  const { labels, name } = metadata;
+  if ((labels[key] ?? name) === name) return { ...vmFields.labels.parse({ ...labels, [key]: name }, "labels") };
+  throw invalid("labels", `the VMs of this ${key} get the label ${key}=${name}`, "Use another key.");
+}
+
+/** Completes the settings with the image and the secrets of this moment. @throws BlixardError to refuse the request */
+export function pinVm(kind: Kind, object: ObjectOf, view: KindView): PinnedVm {
+  const { project } = object.metadata;
+  const template = templateOf(object.spec);
+  const fixed = Object.entries(kind.vm?.fixed ?? {}).map(([name, { value }]) => [name, value] as const);
+  const spec = { ...readGivenVm(vmOf(object.spec)), ...Object.fromEntries(fixed), labels: labelsOfVms(kind, object) };
+  return withPathsOfObject(() => {
+    const name = imageNameOf({ spec, template });
+    const [own, shared] = imageCandidates({ project, name });
+    const isExpected = view.isImageExpected?.(project, name) === true;
+    const image = (view.images.get(own) ?? (isExpected ? undefined : view.images.get(shared)))?.value;
+    if (image === undefined && !isExpected)
+      throw template === "" ? imageNotFound(name, "spec.image") : templateNotFound(name, "template");
+    const values = parseNewVmSpec({ spec, template }, image);
+    if (image !== undefined) checkFitsTemplate(values, image);
+    const { imageDigest, isImageShared = false } = fitToImage(values, image);
+    const pins = Object.values(values.secrets).map(
+      (each) => [each, pinSecret(view, project, each, "spec.secrets")] as const,
+    );
+    const secretVersions = Object.fromEntries(pins);
+    return { vm: requireSmall(vmSpecToMessage(values)), template, imageDigest, isImageShared, secretVersions };
+  });
+}
+
+function requireSmall(vm: VmSpecMessage): VmSpecMessage {
+  const { length } = toBinary(VmSpecSchema, vm);
+  if (length <= MAXIMUM_SETTINGS_BYTES) return vm;
+  const hint = `Use at most ${approximateSize(MAXIMUM_SETTINGS_BYTES)}. Put large data into the image, or into a secret.`;
+  throw invalid("spec", `the settings of the VMs have ${approximateSize(length)}`, hint);
+}
+
+/** Returns the part of a request for a VM that follows from the settings. */
+export function newVmOf({
+  vm,
+  secretVersions,
+}: PinnedVm): { readonly spec: VmSpecInput } & Pick<PinnedVm, "secretVersions"> {
+  return { spec: vmSpecInputFromMessage(vm), secretVersions };
+}
+
+/** Returns the qualified name of the image or template. */
+export function imageOfPinned(project: string, { vm, isImageShared }: PinnedVm): string {
+  return qualifiedName({ project: isImageShared ? SHARED : project, name: vm?.image ?? "" });
+}
+
+/** Volumes are missing, because the only user of a volume is the VM to which it is attached. */
+export function usesOfVm(vm: VmSpecMessage | undefined): readonly Use[] {
+  const network = vm?.network?.kind;
+  const networks = network?.case === "private" ? [network.value.network] : [];
+  return [
+    ...networks.map((name) => ({ kind: "network", name, field: "spec.vm.network" })),
+    ...Object.values(vm?.secrets ?? {}).map((name) => useOfSecret(name, "spec.vm.secrets")),
+  ];
+}
+
+export function powersOfPinned({ vm }: PinnedVm): readonly Power[] {
+  const powers = vm === undefined ? [] : powersOfVm(vmSpecFromMessage(vm));
+  return powers.map((power) => ({ ...power, field: pathInObject(power.field) }));
+}
+
+/** Answers omit the same fields as those about a VM. */
+export function vmWithoutSecrets(vm: VmSpecMessage): VmSpecMessage {
+  const empty: Readonly<Record<string, unknown>> = vmSpecToMessage({});
+  return { ...vm, ...Object.fromEntries(secretFields.map(requestFieldName).map((name) => [name, empty[name]])) };
+}
+
+function pathOfField(name: VmFieldName): string {
+  return `spec.vm.${requestFieldName(name)}`;
+}
+
+function pathInObject(field: string): string {
+  return field === "template" ? "spec.template" : field.replace(/^spec\b/, "spec.vm");
+}
+
+/** The rules of VMs name the fields of a request for a VM. */
+function withPathsOfObject<T>(check: () => T): T {
+  try {
+    return check();
+  } catch (error) {
+    if (!(error instanceof BlixardError) || error.field === undefined) throw error;
+    const { code, message, hint = "" } = error;
+    const field = pathInObject(error.field);
+    throw error instanceof InvalidFieldError
+      ? invalid(field, error.problem, hint)
+      : new BlixardError(code, message.replace(`${error.field}:`, `${field}:`), { field, hint });
+  }
+}
