@@ -35,6 +35,7 @@ import { createClusterHandler } from "./handlers/cluster-handler.ts";
 import { createConnectionHandler, createNodeNetworkHandler } from "./handlers/connection-handler.ts";
 import { createControlPlaneHandler } from "./handlers/control-plane-handler.ts";
 import { createExplainHandler } from "./handlers/explain-handler.ts";
+import { createGroupHandler } from "./handlers/group/group-handler.ts";
 import { createGuestHandler, createNodeGuestHandler } from "./handlers/guest/guest-handler.ts";
 import { createImageHandler } from "./handlers/image-handler.ts";
 import { createMachineHandler } from "./handlers/machine-handler.ts";
@@ -69,7 +70,10 @@ function service<S extends DescService>(
 }
 
 /** The methods that a kind has besides those of all kinds. */
-const ownMethods: Readonly<Record<string, (ports: ServerPorts) => object>> = { certificate: createCertificateHandler };
+const ownMethods: Readonly<Record<string, (ports: ServerPorts) => object>> = {
+  certificate: createCertificateHandler,
+  group: createGroupHandler,
+};
 
 export const apiServices: readonly ApiService[] = [
   service(VmService, createVmHandler),

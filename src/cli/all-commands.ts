@@ -30,7 +30,9 @@ export const allCommands: CommandTable = Object.fromEntries([
   ...kindsWithNoun.flatMap(commandsOf),
   ...Object.entries(commandTable),
   ...allKinds.filter((kind) => !kindsWithNoun.includes(kind)).flatMap(commandsOf),
-  ...allKinds.map((kind) => [`explain ${kind.name}`, async () => explainCommand(kind)] as const),
+  ...allKinds
+    .filter(({ name }) => !(`explain ${name}` in commandTable))
+    .map((kind) => [`explain ${kind.name}`, async () => explainCommand(kind)] as const),
 ]);
 
 /** The words with which a command line can begin: the nouns, and the commands that have no verb. */

@@ -85,6 +85,17 @@ export const commandTable: CommandTable = {
   "trash restore": async () => (await import("./commands/trash.ts")).trashRestore,
   "trash purge": async () => (await import("./commands/trash.ts")).trashPurge,
 
+  "group create": async () => (await import("./commands/group/change.ts")).groupCreate,
+  "group update": async () => (await import("./commands/group/change.ts")).groupUpdate,
+  "group delete": async () => (await import("./commands/group/change.ts")).groupDelete,
+  "group scale": async () => (await import("./commands/group/change.ts")).groupScale,
+  "group undo": async () => (await import("./commands/group/change.ts")).groupUndo,
+  "group promote": async () => (await import("./commands/group/change.ts")).groupPromote,
+  "group restart": async () => (await import("./commands/group/change.ts")).groupRestart,
+  "group history": async () => (await import("./commands/group/show.ts")).groupHistory,
+  "group trace": async () => (await import("./commands/group/show.ts")).groupTrace,
+  "explain group": async () => (await import("./commands/group/show.ts")).explainGroup,
+
   "node run": async () => (await import("./commands/node/run.ts")).nodeRun,
   "node join": async () => (await import("./commands/node/run.ts")).nodeJoin,
   "node doctor": async () => (await import("./commands/doctor.ts")).nodeDoctor,

@@ -105,7 +105,7 @@ export interface PinnedVm {
   readonly template: string;
   readonly imageDigest: string;
   readonly isImageShared: boolean;
-  readonly secretVersions: Readonly<Record<string, number>>;
+  readonly secretVersions: SecretPins;
 }
 
 /** The kind decides these settings of its VMs. Without a value, they have their default. Others are refused with the hint. */
@@ -214,8 +214,6 @@ interface KindRules<T extends KindMessage> {
   settle?(spec: SpecOf<T>, request: SpecRequest<T>): SpecOf<T>;
   /** A recovery without the cluster's key has emptied the secret fields. This removes what is useless without them. */
   afterKeyLoss?(object: ObjectOf<T>): ObjectOf<T>;
-  /** The secrets that it uses keep these versions. */
-  secretPins?(object: ObjectOf<T>): readonly SecretPins[];
   /** The object's project is used without being named here. */
   uses?(spec: SpecOf<T>): readonly Use[];
   /** Returns what the part `assigned` still uses, although the spec may no longer name it. */
@@ -324,7 +322,6 @@ export function defineKind<T extends KindMessage>(declaration: KindDeclaration<T
   const methodOf = (verb: Verb): DescMethod =>
     rules.service.methods.find(({ localName }) => localName.startsWith(verb)) ?? missing(`method to ${verb}`);
   return {
-    secretPins: (object) => rules.vm?.pinned(object).map(({ secretVersions }) => secretVersions) ?? [],
     ...rules,
     warnings(object) {
       const { project } = object.metadata;

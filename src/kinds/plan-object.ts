@@ -151,7 +151,12 @@ function planSpec<T extends KindMessage>(
   return kind.settle?.(spec, { name, given, before, isComplete, view }) ?? spec;
 }
 
-function findGeneration<T extends KindMessage>(view: KindView, kind: Kind<T>, target: ObjectTarget): ObjectOf<T> {
+/** @throws BlixardError OBJECT_CHANGED; as `findObject` */
+export function findGeneration<T extends KindMessage>(
+  view: KindView,
+  kind: Kind<T>,
+  target: ObjectTarget,
+): ObjectOf<T> {
   const object = findObject(view, kind, target);
   const actual = object.metadata.generation;
   const expected = target.generation ?? 0;

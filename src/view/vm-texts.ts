@@ -23,6 +23,7 @@ import { backupsText } from "./backup-texts.ts";
 import { enumText } from "./enum-text.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { labelsText } from "./labels-text.ts";
+import { objectPath } from "./paths.ts";
 import type { Property } from "./property.ts";
 import { ageText, changeText, secondText, shortDuration, timestampMs, timestampText } from "./time.ts";
 import { keptDataText } from "./trash-texts.ts";
@@ -125,6 +126,7 @@ export function vmProperties(vm: Vm, nowMs: number, settings: readonly Property[
     ["Name", vm.name],
     ["Project", vm.project === DEFAULT_PROJECT ? "" : vm.project],
     ["Id", vm.id],
+    ...ownerProperties(vm),
     ["State", joined(stateName(status?.state), age === "future" ? "since a time in the future" : age && `for ${age}`)],
     ["Why", joined(status?.message ?? "", status?.reason ? `(${status.reason})` : "")],
     ["Error", status?.errorCode ?? ""],
@@ -155,6 +157,12 @@ export function vmProperties(vm: Vm, nowMs: number, settings: readonly Property[
     ["Generation", `${vm.generation}${isBehind ? ` (the node has acted on ${status.observedGeneration})` : ""}`],
     ["Trace", vm.origin?.traceId ?? ""],
   ];
+}
+
+function ownerProperties({ owner }: Vm): readonly Property[] {
+  if (owner === undefined) return [];
+  const [title, plural, counted] = owner.kind === "job" ? ["Job", "jobs", "run"] : ["Group", "groups", "version"];
+  return [[title, `${owner.name} (${counted} ${owner.version})`, objectPath({ plural }, owner.name)]];
 }
 
 /** The settings that apply, from the table of fields. */

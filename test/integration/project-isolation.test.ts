@@ -163,6 +163,9 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["BackupService/PruneBackups", ({ objects }) => [{ name: objects.get("backup-target") }]],
   ...withNames("BackupService", "WatchBackupJob CancelBackupJob", ({ jobId }) => [{ name: jobId }]),
   ["ApplyService/Export", nothing],
+  ...withNames("GroupService", "ScaleGroup UndoGroup PromoteGroup RestartGroup", ({ objects }) => [
+    { name: objects.get("group") },
+  ]),
   ["CertificateService/RenewCertificate", ({ objects }) => [{ name: objects.get("certificate") }]],
   ...allKinds.flatMap(({ name: kind, methods, isProject, example }) => {
     const named: Requests = ({ objects }) => [{ name: objects.get(kind) }];

@@ -9,7 +9,7 @@ import { isObjectId, parseObjectName } from "#model/names.ts";
 import { type Kind, type KindMessage, nounOf, type ObjectOf, overrideView } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import {
-  findObject,
+  findGeneration,
   type ObjectChanges,
   type ObjectInput,
   type ObjectPlan,
@@ -168,7 +168,7 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
     together,
     act: (kind, input, signal) =>
       accept("update", kind, input, signal, (view, change) => {
-        const before = findObject(view, kind, input);
+        const before = findGeneration(view, kind, input);
         const after = input.plan(view, before, change);
         return { before, after: { ...after, metadata: { ...after.metadata, updated: change } } };
       }),

@@ -7,7 +7,6 @@ import { groupFields, normalizeGroup } from "./group-spec.ts";
 import { statusOfGroup } from "./group-status.ts";
 import {
   detailsOfGroup,
-  explainGroup,
   releaseStateName,
   servingMembersOf,
   servingText,
@@ -64,7 +63,6 @@ export const groupKind: Kind<Group> = defineKind({
     { title: "Release", text: (group) => releaseStateName(assignedOf(group).versions[0]?.release?.state) },
   ],
   details: detailsOfGroup,
-  explain: explainGroup,
   warnings: warningsOfGroup,
   isFailing: (group) => assignedOf(group).count > 0 && servingMembersOf(group).length === 0,
 });

@@ -12,7 +12,10 @@ export function unpinnedVersions(view: KindView, secret: StoredSecret): readonly
     if (unpinned.size === 0) break;
     const kind = kindNamed(user.kind);
     const object = kind && view.objectById(kind, user.id);
-    const all = object === undefined ? pinsOfVm(view.vm(user.id)?.intent) : (kind?.secretPins?.(object) ?? []);
+    const all =
+      object === undefined
+        ? pinsOfVm(view.vm(user.id)?.intent)
+        : (kind?.vm?.pinned(object).map(({ secretVersions }) => secretVersions) ?? []);
     for (const pins of all) unpinned.delete(pins?.[secret.metadata.name] ?? 0);
   }
   return [...unpinned];

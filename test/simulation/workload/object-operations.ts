@@ -2,9 +2,11 @@
 import type { DescMethod } from "@bufbuild/protobuf";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { CertificateService } from "#gen/api/blixard/v1/certificate_pb.ts";
+import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { certificateKind } from "#kinds/certificate.ts";
+import { groupKind } from "#kinds/group/group.ts";
 import type { Kind } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/project.ts";
 import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
@@ -163,6 +165,13 @@ function aboutImage(method: DescMethod, weight: number): Operation {
   });
 }
 
+function aboutGroup(method: DescMethod, fieldsOf: (scene: Scene) => object = () => ({})): Operation {
+  return operation(method, 0.5, (scene) => {
+    const metadata = pickObject(scene, groupKind)?.metadata;
+    return metadata && { request: { name: metadata.id, project: metadata.project, ...fieldsOf(scene) } };
+  });
+}
+
 /** The file changes from call to call, and shares the names of its VMs with the other operations. */
 function planApply(scene: Scene): Plan<typeof ApplyService.method.apply> {
   const { random, cluster } = scene;
@@ -210,6 +219,10 @@ export const objectOperations: readonly Operation[] = [
     const metadata = pickObject(scene, certificateKind)?.metadata;
     return metadata && { request: { name: metadata.id, project: metadata.project } };
   }),
+  aboutGroup(GroupService.method.scaleGroup, ({ random }) => ({ count: random.below(4) })),
+  aboutGroup(GroupService.method.undoGroup, ({ random }) => ({ toVersion: random.below(3) })),
+  aboutGroup(GroupService.method.promoteGroup),
+  aboutGroup(GroupService.method.restartGroup),
   operation(ImageService.method.importImage, 1, (scene) => ({
     request: importRequests(scene.random.pick(IMAGES), pickProject(scene)),
   })),

@@ -57,6 +57,7 @@ function vmColumns(nowMs: number): readonly Column<Vm>[] {
   return [
     { title: "NAME", value: (vm) => vm.name },
     { title: "STATE", value: (vm) => stateName(vm.status?.state), style: (vm) => stateStyle(vm.status?.state) },
+    { title: "OWNER", value: ({ owner }) => (owner === undefined ? "" : `${owner.kind}/${owner.name}`) },
     { title: "NODE", value: (vm) => vm.status?.nodeId ?? "" },
     { title: "VCPUS", align: "right", value: (vm) => String(vm.spec?.vcpus ?? "") },
     { title: "MEMORY", align: "right", value: (vm) => approximateSize(vm.spec?.memoryBytes ?? 0n) },

@@ -19,6 +19,11 @@ import { renderWaterfall } from "../../waterfall/render-waterfall.ts";
 
 const WIDTH_WITHOUT_TERMINAL = 120;
 
+export const waterfallOptions = {
+  attributes: flag("Show the attributes of spans.", { short: "a" }),
+  all: flag("Also show calls to the store that succeeded within 100 ms."),
+};
+
 export const vmTrace = defineCommand({
   summary: "Shows the trace of a VM's creation or of a later operation.",
   description:
@@ -32,8 +37,7 @@ export const vmTrace = defineCommand({
     ),
     list: flag("List the latest traces of the VM and of its application."),
     id: textOption("TRACE", "Trace to show, by its ID from --list."),
-    attributes: flag("Show the attributes of spans.", { short: "a" }),
-    all: flag("Also show calls to the store that succeeded within 100 ms."),
+    ...waterfallOptions,
     ...nodeOptions,
   },
   examples: {
@@ -77,7 +81,7 @@ function listLines(traces: readonly TraceSummary[], layout: TableLayout, nowMs: 
   ]);
 }
 
-function traceLines(
+export function traceLines(
   trace: GetTraceResponse,
   { attributes, all }: { readonly attributes: boolean; readonly all: boolean },
   layout: TableLayout,

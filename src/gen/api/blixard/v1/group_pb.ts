@@ -19,7 +19,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/group.proto.
  */
 export const file_blixard_v1_group: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2dyb3VwLnByb3RvEgpibGl4YXJkLnYxIqoBCgVHcm91cBImCghtZXRhZGF0YRgBIAEoCzIULmJsaXhhcmQudjEuTWV0YWRhdGESIwoEc3BlYxgCIAEoCzIVLmJsaXhhcmQudjEuR3JvdXBTcGVjEisKCGFzc2lnbmVkGAMgASgLMhkuYmxpeGFyZC52MS5Hcm91cEFzc2lnbmVkEicKBnN0YXR1cxgEIAEoCzIXLmJsaXhhcmQudjEuR3JvdXBTdGF0dXMitwIKCUdyb3VwU3BlYxIeCgJ2bRgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAIgASgJEhIKBWNvdW50GAMgASgNSACIAQESCwoDbWluGAQgASgNEgsKA21heBgFIAEoDRISCgpjcHVfdGFyZ2V0GAYgASgNEhYKDnJlcXVlc3RfdGFyZ2V0GAcgASgNEhIKBXN1cmdlGAggASgNSAGIAQESLgoGY2FuYXJ5GAkgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uSAKIAQESKwoIZGVhZGxpbmUYCiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDgoGYmVmb3JlGAsgASgJQggKBl9jb3VudEIICgZfc3VyZ2VCCQoHX2NhbmFyeSKnAgoNR3JvdXBBc3NpZ25lZBINCgVjb3VudBgBIAEoDRIqCgh2ZXJzaW9ucxgCIAMoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEhQKDGdvb2RfdmVyc2lvbhgDIAEoDRIlCghzY2FsaW5ncxgEIAMoCzITLmJsaXhhcmQudjEuU2NhbGluZxIPCgdwcm9ibGVtGAUgASgJElEKFXRyaWVkX3NlY3JldF92ZXJzaW9ucxgJIAMoCzIyLmJsaXhhcmQudjEuR3JvdXBBc3NpZ25lZC5UcmllZFNlY3JldFZlcnNpb25zRW50cnkaOgoYVHJpZWRTZWNyZXRWZXJzaW9uc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDToCOAEioAMKDEdyb3VwVmVyc2lvbhIOCgZudW1iZXIYASABKA0SHgoCdm0YAiABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIQCgh0ZW1wbGF0ZRgDIAEoCRIUCgxpbWFnZV9kaWdlc3QYBCABKAkSRQoPc2VjcmV0X3ZlcnNpb25zGAUgAygLMiwuYmxpeGFyZC52MS5Hcm91cFZlcnNpb24uU2VjcmV0VmVyc2lvbnNFbnRyeRIjCgdjcmVhdGVkGAYgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USEAoIcmVzdG9yZXMYByABKA0SJAoHcmVsZWFzZRgIIAEoCzITLmJsaXhhcmQudjEuUmVsZWFzZRIXCg9pc19pbWFnZV9zaGFyZWQYCSABKAgSDgoGYmVmb3JlGAogASgJEg0KBWNhdXNlGAsgASgJEhQKDGJhc2VfdmVyc2lvbhgMIAEoDRIPCgdjaGFuZ2VzGA0gAygJGjUKE1NlY3JldFZlcnNpb25zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgNOgI4ASLRAgoHUmVsZWFzZRInCgVzdGF0ZRgBIAEoDjIYLmJsaXhhcmQudjEuUmVsZWFzZVN0YXRlEi4KCnN0YXRlX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEicKBXRyYWNlGAUgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSJgoIZXZpZGVuY2UYBiABKAsyFC5ibGl4YXJkLnYxLkV2aWRlbmNlEiQKCHByb21vdGVkGAcgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USKAoGcGhhc2VzGAggAygLMhguYmxpeGFyZC52MS5SZWxlYXNlUGhhc2USKwoIb2JzZXJ2ZWQYFSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iYQoMUmVsZWFzZVBoYXNlEicKBXN0YXRlGAEgASgOMhguYmxpeGFyZC52MS5SZWxlYXNlU3RhdGUSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAisQEKCEV2aWRlbmNlEiQKB3ZlcmRpY3QYASABKA4yEy5ibGl4YXJkLnYxLlZlcmRpY3QSDwoHbWVzc2FnZRgCIAEoCRIXCg9mYWlsZWRfdHJhY2VfaWQYAyABKAkSKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoHc291cmNlcxgFIAMoCzIaLmJsaXhhcmQudjEuU291cmNlRXZpZGVuY2Ui4QIKDlNvdXJjZUV2aWRlbmNlEg4KBnNvdXJjZRgBIAEoCRIsCgluZXdfdG90YWwYAiABKAsyGS5ibGl4YXJkLnYxLlJlcXVlc3RDb3VudHMSLAoJb2xkX3RvdGFsGAMgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG5ld19vcGVuGAQgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG9sZF9vcGVuGAUgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEhcKD2Vycm9yX3N1c3BpY2lvbhgGIAEoARIWCg5zbG93X3N1c3BpY2lvbhgHIAEoARIWCg50YWlsX3N1c3BpY2lvbhgIIAEoARITCgtuZXdfd2FpdGluZxgJIAEoARITCgtvbGRfd2FpdGluZxgKIAEoARIWCg5oYW5naW5nX3JvdW5kcxgLIAEoDSJfCg1SZXF1ZXN0Q291bnRzEhAKCHJlcXVlc3RzGAEgASgBEhAKCGZhaWx1cmVzGAIgASgBEhEKCWR1cmF0aW9ucxgDIAMoARIXCg9kdXJhdGlvbl9zdW1fbXMYBCABKAEiagoHU2NhbGluZxIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBISCgpmcm9tX2NvdW50GAIgASgNEhAKCHRvX2NvdW50GAMgASgNEg8KB21lc3NhZ2UYBCABKAkibwoLR3JvdXBTdGF0dXMSKAoHbWVtYmVycxgBIAMoCzIXLmJsaXhhcmQudjEuR3JvdXBNZW1iZXISEAoIc2VydmljZXMYAiADKAkSEgoKdW5yZWxlYXNlZBgDIAMoCRIQCghpc19zaG9ydBgEIAEoCCJxCgtHcm91cE1lbWJlchIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKA0SDAoEbm9kZRgDIAEoCRIPCgdwcm9ibGVtGAQgASgJEhAKCHJlc3RhcnRzGAUgASgNEhIKCmlzX2xlYXZpbmcYBiABKAgi2QEKEkNyZWF0ZUdyb3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQudjEuQ3JlYXRlR3JvdXBSZXF1ZXN0LkxhYmVsc0VudHJ5EiMKBHNwZWMYBSABKAsyFS5ibGl4YXJkLnYxLkdyb3VwU3BlYxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpsCChJVcGRhdGVHcm91cFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLnYxLlVwZGF0ZUdyb3VwUmVxdWVzdC5MYWJlbHNFbnRyeRIjCgRzcGVjGAUgASgLMhUuYmxpeGFyZC52MS5Hcm91cFNwZWMSFAoMcmVzZXRfZmllbGRzGAYgAygJEhYKDnJlbW92ZWRfbGFiZWxzGAcgAygJEhIKCmdlbmVyYXRpb24YCCABKA0aLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJPChJMaXN0R3JvdXBzUmVzcG9uc2USIAoFaXRlbXMYASADKAsyES5ibGl4YXJkLnYxLkdyb3VwEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJpChNXYXRjaEdyb3Vwc1Jlc3BvbnNlEiQKB2NoYW5nZWQYASABKAsyES5ibGl4YXJkLnYxLkdyb3VwSAASEQoHZGVsZXRlZBgCIAEoCUgAEhAKBnN5bmNlZBgDIAEoCEgAQgcKBWV2ZW50KtMBCgxSZWxlYXNlU3RhdGUSHQoZUkVMRUFTRV9TVEFURV9VTlNQRUNJRklFRBAAEhsKF1JFTEVBU0VfU1RBVEVfUFJFUEFSSU5HEAESGAoUUkVMRUFTRV9TVEFURV9DQU5BUlkQAhIZChVSRUxFQVNFX1NUQVRFX1JPTExJTkcQAxIbChdSRUxFQVNFX1NUQVRFX1NVQ0NFRURFRBAEEhgKFFJFTEVBU0VfU1RBVEVfRkFJTEVEEAUSGwoXUkVMRUFTRV9TVEFURV9DQU5DRUxMRUQQBiqGAQoHVmVyZGljdBIXChNWRVJESUNUX1VOU1BFQ0lGSUVEEAASHgoaVkVSRElDVF9UT09fTElUVExFX1RSQUZGSUMQARIVChFWRVJESUNUX05PVF9XT1JTRRACEhcKE1ZFUkRJQ1RfTU9SRV9FUlJPUlMQAxISCg5WRVJESUNUX1NMT1dFUhAEMukDCgxHcm91cFNlcnZpY2USSgoLQ3JlYXRlR3JvdXASHi5ibGl4YXJkLnYxLkNyZWF0ZUdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEkMKCEdldEdyb3VwEhwuYmxpeGFyZC52MS5HZXRPYmplY3RSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCIG+soYAggCElQKCkxpc3RHcm91cHMSHi5ibGl4YXJkLnYxLkxpc3RPYmplY3RzUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdEdyb3Vwc1Jlc3BvbnNlIgb6yhgCCAISWQoLV2F0Y2hHcm91cHMSHy5ibGl4YXJkLnYxLldhdGNoT2JqZWN0c1JlcXVlc3QaHy5ibGl4YXJkLnYxLldhdGNoR3JvdXBzUmVzcG9uc2UiBvrKGAIIAjABEkoKC1VwZGF0ZUdyb3VwEh4uYmxpeGFyZC52MS5VcGRhdGVHcm91cFJlcXVlc3QaES5ibGl4YXJkLnYxLkdyb3VwIgj6yhgECAMQARJLCgtEZWxldGVHcm91cBIfLmJsaXhhcmQudjEuRGVsZXRlT2JqZWN0UmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABYgZwcm90bzM", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL2dyb3VwLnByb3RvEgpibGl4YXJkLnYxIqoBCgVHcm91cBImCghtZXRhZGF0YRgBIAEoCzIULmJsaXhhcmQudjEuTWV0YWRhdGESIwoEc3BlYxgCIAEoCzIVLmJsaXhhcmQudjEuR3JvdXBTcGVjEisKCGFzc2lnbmVkGAMgASgLMhkuYmxpeGFyZC52MS5Hcm91cEFzc2lnbmVkEicKBnN0YXR1cxgEIAEoCzIXLmJsaXhhcmQudjEuR3JvdXBTdGF0dXMitwIKCUdyb3VwU3BlYxIeCgJ2bRgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAIgASgJEhIKBWNvdW50GAMgASgNSACIAQESCwoDbWluGAQgASgNEgsKA21heBgFIAEoDRISCgpjcHVfdGFyZ2V0GAYgASgNEhYKDnJlcXVlc3RfdGFyZ2V0GAcgASgNEhIKBXN1cmdlGAggASgNSAGIAQESLgoGY2FuYXJ5GAkgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uSAKIAQESKwoIZGVhZGxpbmUYCiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDgoGYmVmb3JlGAsgASgJQggKBl9jb3VudEIICgZfc3VyZ2VCCQoHX2NhbmFyeSKnAgoNR3JvdXBBc3NpZ25lZBINCgVjb3VudBgBIAEoDRIqCgh2ZXJzaW9ucxgCIAMoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEhQKDGdvb2RfdmVyc2lvbhgDIAEoDRIlCghzY2FsaW5ncxgEIAMoCzITLmJsaXhhcmQudjEuU2NhbGluZxIPCgdwcm9ibGVtGAUgASgJElEKFXRyaWVkX3NlY3JldF92ZXJzaW9ucxgJIAMoCzIyLmJsaXhhcmQudjEuR3JvdXBBc3NpZ25lZC5UcmllZFNlY3JldFZlcnNpb25zRW50cnkaOgoYVHJpZWRTZWNyZXRWZXJzaW9uc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDToCOAEioAMKDEdyb3VwVmVyc2lvbhIOCgZudW1iZXIYASABKA0SHgoCdm0YAiABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIQCgh0ZW1wbGF0ZRgDIAEoCRIUCgxpbWFnZV9kaWdlc3QYBCABKAkSRQoPc2VjcmV0X3ZlcnNpb25zGAUgAygLMiwuYmxpeGFyZC52MS5Hcm91cFZlcnNpb24uU2VjcmV0VmVyc2lvbnNFbnRyeRIjCgdjcmVhdGVkGAYgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USEAoIcmVzdG9yZXMYByABKA0SJAoHcmVsZWFzZRgIIAEoCzITLmJsaXhhcmQudjEuUmVsZWFzZRIXCg9pc19pbWFnZV9zaGFyZWQYCSABKAgSDgoGYmVmb3JlGAogASgJEg0KBWNhdXNlGAsgASgJEhQKDGJhc2VfdmVyc2lvbhgMIAEoDRIPCgdjaGFuZ2VzGA0gAygJGjUKE1NlY3JldFZlcnNpb25zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgNOgI4ASLRAgoHUmVsZWFzZRInCgVzdGF0ZRgBIAEoDjIYLmJsaXhhcmQudjEuUmVsZWFzZVN0YXRlEi4KCnN0YXRlX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEicKBXRyYWNlGAUgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSJgoIZXZpZGVuY2UYBiABKAsyFC5ibGl4YXJkLnYxLkV2aWRlbmNlEiQKCHByb21vdGVkGAcgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USKAoGcGhhc2VzGAggAygLMhguYmxpeGFyZC52MS5SZWxlYXNlUGhhc2USKwoIb2JzZXJ2ZWQYFSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iYQoMUmVsZWFzZVBoYXNlEicKBXN0YXRlGAEgASgOMhguYmxpeGFyZC52MS5SZWxlYXNlU3RhdGUSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAisQEKCEV2aWRlbmNlEiQKB3ZlcmRpY3QYASABKA4yEy5ibGl4YXJkLnYxLlZlcmRpY3QSDwoHbWVzc2FnZRgCIAEoCRIXCg9mYWlsZWRfdHJhY2VfaWQYAyABKAkSKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoHc291cmNlcxgFIAMoCzIaLmJsaXhhcmQudjEuU291cmNlRXZpZGVuY2Ui4QIKDlNvdXJjZUV2aWRlbmNlEg4KBnNvdXJjZRgBIAEoCRIsCgluZXdfdG90YWwYAiABKAsyGS5ibGl4YXJkLnYxLlJlcXVlc3RDb3VudHMSLAoJb2xkX3RvdGFsGAMgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG5ld19vcGVuGAQgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEisKCG9sZF9vcGVuGAUgASgLMhkuYmxpeGFyZC52MS5SZXF1ZXN0Q291bnRzEhcKD2Vycm9yX3N1c3BpY2lvbhgGIAEoARIWCg5zbG93X3N1c3BpY2lvbhgHIAEoARIWCg50YWlsX3N1c3BpY2lvbhgIIAEoARITCgtuZXdfd2FpdGluZxgJIAEoARITCgtvbGRfd2FpdGluZxgKIAEoARIWCg5oYW5naW5nX3JvdW5kcxgLIAEoDSJfCg1SZXF1ZXN0Q291bnRzEhAKCHJlcXVlc3RzGAEgASgBEhAKCGZhaWx1cmVzGAIgASgBEhEKCWR1cmF0aW9ucxgDIAMoARIXCg9kdXJhdGlvbl9zdW1fbXMYBCABKAEiagoHU2NhbGluZxIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBISCgpmcm9tX2NvdW50GAIgASgNEhAKCHRvX2NvdW50GAMgASgNEg8KB21lc3NhZ2UYBCABKAkibwoLR3JvdXBTdGF0dXMSKAoHbWVtYmVycxgBIAMoCzIXLmJsaXhhcmQudjEuR3JvdXBNZW1iZXISEAoIc2VydmljZXMYAiADKAkSEgoKdW5yZWxlYXNlZBgDIAMoCRIQCghpc19zaG9ydBgEIAEoCCJxCgtHcm91cE1lbWJlchIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKA0SDAoEbm9kZRgDIAEoCRIPCgdwcm9ibGVtGAQgASgJEhAKCHJlc3RhcnRzGAUgASgNEhIKCmlzX2xlYXZpbmcYBiABKAgi2QEKEkNyZWF0ZUdyb3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQudjEuQ3JlYXRlR3JvdXBSZXF1ZXN0LkxhYmVsc0VudHJ5EiMKBHNwZWMYBSABKAsyFS5ibGl4YXJkLnYxLkdyb3VwU3BlYxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpsCChJVcGRhdGVHcm91cFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLnYxLlVwZGF0ZUdyb3VwUmVxdWVzdC5MYWJlbHNFbnRyeRIjCgRzcGVjGAUgASgLMhUuYmxpeGFyZC52MS5Hcm91cFNwZWMSFAoMcmVzZXRfZmllbGRzGAYgAygJEhYKDnJlbW92ZWRfbGFiZWxzGAcgAygJEhIKCmdlbmVyYXRpb24YCCABKA0aLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJ6ChFTY2FsZUdyb3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEhIKCmdlbmVyYXRpb24YBCABKA0SEgoFY291bnQYBSABKA1IAIgBAUIICgZfY291bnQibwoQVW5kb0dyb3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEhIKCmdlbmVyYXRpb24YBCABKA0SEgoKdG9fdmVyc2lvbhgFIAEoDSJeChNQcm9tb3RlR3JvdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSEgoKZ2VuZXJhdGlvbhgEIAEoDSJeChNSZXN0YXJ0R3JvdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSEgoKZ2VuZXJhdGlvbhgEIAEoDSJPChJMaXN0R3JvdXBzUmVzcG9uc2USIAoFaXRlbXMYASADKAsyES5ibGl4YXJkLnYxLkdyb3VwEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJpChNXYXRjaEdyb3Vwc1Jlc3BvbnNlEiQKB2NoYW5nZWQYASABKAsyES5ibGl4YXJkLnYxLkdyb3VwSAASEQoHZGVsZXRlZBgCIAEoCUgAEhAKBnN5bmNlZBgDIAEoCEgAQgcKBWV2ZW50KtMBCgxSZWxlYXNlU3RhdGUSHQoZUkVMRUFTRV9TVEFURV9VTlNQRUNJRklFRBAAEhsKF1JFTEVBU0VfU1RBVEVfUFJFUEFSSU5HEAESGAoUUkVMRUFTRV9TVEFURV9DQU5BUlkQAhIZChVSRUxFQVNFX1NUQVRFX1JPTExJTkcQAxIbChdSRUxFQVNFX1NUQVRFX1NVQ0NFRURFRBAEEhgKFFJFTEVBU0VfU1RBVEVfRkFJTEVEEAUSGwoXUkVMRUFTRV9TVEFURV9DQU5DRUxMRUQQBiqGAQoHVmVyZGljdBIXChNWRVJESUNUX1VOU1BFQ0lGSUVEEAASHgoaVkVSRElDVF9UT09fTElUVExFX1RSQUZGSUMQARIVChFWRVJESUNUX05PVF9XT1JTRRACEhcKE1ZFUkRJQ1RfTU9SRV9FUlJPUlMQAxISCg5WRVJESUNUX1NMT1dFUhAEMpcGCgxHcm91cFNlcnZpY2USSgoLQ3JlYXRlR3JvdXASHi5ibGl4YXJkLnYxLkNyZWF0ZUdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEkMKCEdldEdyb3VwEhwuYmxpeGFyZC52MS5HZXRPYmplY3RSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCIG+soYAggCElQKCkxpc3RHcm91cHMSHi5ibGl4YXJkLnYxLkxpc3RPYmplY3RzUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdEdyb3Vwc1Jlc3BvbnNlIgb6yhgCCAISWQoLV2F0Y2hHcm91cHMSHy5ibGl4YXJkLnYxLldhdGNoT2JqZWN0c1JlcXVlc3QaHy5ibGl4YXJkLnYxLldhdGNoR3JvdXBzUmVzcG9uc2UiBvrKGAIIAjABEkoKC1VwZGF0ZUdyb3VwEh4uYmxpeGFyZC52MS5VcGRhdGVHcm91cFJlcXVlc3QaES5ibGl4YXJkLnYxLkdyb3VwIgj6yhgECAMQARJICgpTY2FsZUdyb3VwEh0uYmxpeGFyZC52MS5TY2FsZUdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEkYKCVVuZG9Hcm91cBIcLmJsaXhhcmQudjEuVW5kb0dyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEkwKDFByb21vdGVHcm91cBIfLmJsaXhhcmQudjEuUHJvbW90ZUdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEkwKDFJlc3RhcnRHcm91cBIfLmJsaXhhcmQudjEuUmVzdGFydEdyb3VwUmVxdWVzdBoRLmJsaXhhcmQudjEuR3JvdXAiCPrKGAQIAxABEksKC0RlbGV0ZUdyb3VwEh8uYmxpeGFyZC52MS5EZWxldGVPYmplY3RSZXF1ZXN0GhEuYmxpeGFyZC52MS5Hcm91cCII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Group
@@ -759,6 +759,164 @@ export const UpdateGroupRequestSchema: GenMessage<UpdateGroupRequest> = /*@__PUR
   messageDesc(file_blixard_v1_group, 13);
 
 /**
+ * @generated from message blixard.v1.ScaleGroupRequest
+ */
+export type ScaleGroupRequest = Message<"blixard.v1.ScaleGroupRequest"> & {
+  /**
+   * Name or ID.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string project = 2;
+   */
+  project: string;
+
+  /**
+   * @generated from field: string operation_id = 3;
+   */
+  operationId: string;
+
+  /**
+   * If set, the request is refused with OBJECT_CHANGED unless the group has this generation.
+   *
+   * @generated from field: uint32 generation = 4;
+   */
+  generation: number;
+
+  /**
+   * It is required, so that a request without it does not remove all members.
+   *
+   * @generated from field: optional uint32 count = 5;
+   */
+  count?: number | undefined;
+};
+
+/**
+ * Describes the message blixard.v1.ScaleGroupRequest.
+ * Use `create(ScaleGroupRequestSchema)` to create a new message.
+ */
+export const ScaleGroupRequestSchema: GenMessage<ScaleGroupRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_group, 14);
+
+/**
+ * @generated from message blixard.v1.UndoGroupRequest
+ */
+export type UndoGroupRequest = Message<"blixard.v1.UndoGroupRequest"> & {
+  /**
+   * Name or ID.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string project = 2;
+   */
+  project: string;
+
+  /**
+   * @generated from field: string operation_id = 3;
+   */
+  operationId: string;
+
+  /**
+   * If set, the request is refused with OBJECT_CHANGED unless the group has this generation.
+   *
+   * @generated from field: uint32 generation = 4;
+   */
+  generation: number;
+
+  /**
+   * Default: the good version during a release, and otherwise the one that was good before it.
+   *
+   * @generated from field: uint32 to_version = 5;
+   */
+  toVersion: number;
+};
+
+/**
+ * Describes the message blixard.v1.UndoGroupRequest.
+ * Use `create(UndoGroupRequestSchema)` to create a new message.
+ */
+export const UndoGroupRequestSchema: GenMessage<UndoGroupRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_group, 15);
+
+/**
+ * @generated from message blixard.v1.PromoteGroupRequest
+ */
+export type PromoteGroupRequest = Message<"blixard.v1.PromoteGroupRequest"> & {
+  /**
+   * Name or ID.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string project = 2;
+   */
+  project: string;
+
+  /**
+   * @generated from field: string operation_id = 3;
+   */
+  operationId: string;
+
+  /**
+   * If set, the request is refused with OBJECT_CHANGED unless the group has this generation.
+   *
+   * @generated from field: uint32 generation = 4;
+   */
+  generation: number;
+};
+
+/**
+ * Describes the message blixard.v1.PromoteGroupRequest.
+ * Use `create(PromoteGroupRequestSchema)` to create a new message.
+ */
+export const PromoteGroupRequestSchema: GenMessage<PromoteGroupRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_group, 16);
+
+/**
+ * @generated from message blixard.v1.RestartGroupRequest
+ */
+export type RestartGroupRequest = Message<"blixard.v1.RestartGroupRequest"> & {
+  /**
+   * Name or ID.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string project = 2;
+   */
+  project: string;
+
+  /**
+   * @generated from field: string operation_id = 3;
+   */
+  operationId: string;
+
+  /**
+   * If set, the request is refused with OBJECT_CHANGED unless the group has this generation.
+   *
+   * @generated from field: uint32 generation = 4;
+   */
+  generation: number;
+};
+
+/**
+ * Describes the message blixard.v1.RestartGroupRequest.
+ * Use `create(RestartGroupRequestSchema)` to create a new message.
+ */
+export const RestartGroupRequestSchema: GenMessage<RestartGroupRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_group, 17);
+
+/**
  * @generated from message blixard.v1.ListGroupsResponse
  */
 export type ListGroupsResponse = Message<"blixard.v1.ListGroupsResponse"> & {
@@ -778,7 +936,7 @@ export type ListGroupsResponse = Message<"blixard.v1.ListGroupsResponse"> & {
  * Use `create(ListGroupsResponseSchema)` to create a new message.
  */
 export const ListGroupsResponseSchema: GenMessage<ListGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 14);
+  messageDesc(file_blixard_v1_group, 18);
 
 /**
  * Its events are those of WatchProjectsResponse.
@@ -815,7 +973,7 @@ export type WatchGroupsResponse = Message<"blixard.v1.WatchGroupsResponse"> & {
  * Use `create(WatchGroupsResponseSchema)` to create a new message.
  */
 export const WatchGroupsResponseSchema: GenMessage<WatchGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_group, 15);
+  messageDesc(file_blixard_v1_group, 19);
 
 /**
  * @generated from enum blixard.v1.ReleaseState
@@ -970,6 +1128,48 @@ export const GroupService: GenService<{
     output: typeof GroupSchema;
   },
   /**
+   * Changes the number of members.
+   *
+   * @generated from rpc blixard.v1.GroupService.ScaleGroup
+   */
+  scaleGroup: {
+    methodKind: "unary";
+    input: typeof ScaleGroupRequestSchema;
+    output: typeof GroupSchema;
+  },
+  /**
+   * Ends the release in progress, or releases an earlier version again. The spec stays.
+   *
+   * @generated from rpc blixard.v1.GroupService.UndoGroup
+   */
+  undoGroup: {
+    methodKind: "unary";
+    input: typeof UndoGroupRequestSchema;
+    output: typeof GroupSchema;
+  },
+  /**
+   * Ends the comparison of the release in progress, and accepts its version.
+   *
+   * @generated from rpc blixard.v1.GroupService.PromoteGroup
+   */
+  promoteGroup: {
+    methodKind: "unary";
+    input: typeof PromoteGroupRequestSchema;
+    output: typeof GroupSchema;
+  },
+  /**
+   * Releases the good version again, so that all members are replaced.
+   *
+   * @generated from rpc blixard.v1.GroupService.RestartGroup
+   */
+  restartGroup: {
+    methodKind: "unary";
+    input: typeof RestartGroupRequestSchema;
+    output: typeof GroupSchema;
+  },
+  /**
+   * The leader then deletes the members.
+   *
    * @generated from rpc blixard.v1.GroupService.DeleteGroup
    */
   deleteGroup: {

@@ -1,0 +1,160 @@
+/** Formats the versions of a group and their releases for the terminal and the browser. Pure. */
+import { create } from "@bufbuild/protobuf";
+import { type TimelineEntry, TimelineEntrySchema } from "#gen/api/blixard/v1/explain_pb.ts";
+import {
+  type Group,
+  type GroupVersion,
+  ReleaseState,
+  type RequestCounts,
+  Verdict,
+} from "#gen/api/blixard/v1/group_pb.ts";
+import { msOf } from "#kinds/backup-view.ts";
+import { releaseReason, releaseStateName } from "#kinds/group/group-texts.ts";
+import { assignedOf, isInProgress, versionOf } from "#kinds/group/versions.ts";
+import { vmFieldEntries, type VmFieldName } from "#model/vm/vm-fields.ts";
+import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
+import type { Property } from "../property.ts";
+import { changeText, shortDuration } from "../time.ts";
+import { vmFieldText } from "../vm-texts.ts";
+
+/** The release is a part of the trace of its request, also before it has a span. */
+export function traceIdOfRelease({ release, created }: GroupVersion): string {
+  return release?.trace?.traceId ?? created?.trace?.traceId ?? "";
+}
+
+/** Each text is like `Image: web-1 → web-2`. It has only the title if answers omit the values. */
+export function changeTexts(group: Group, version: GroupVersion): readonly string[] {
+  const { cause, restores, baseVersion, changes, secretVersions } = version;
+  const base = versionOf(group, baseVersion);
+  if (cause === "create") return [`created from ${version.vm?.image}`];
+  const newValues = Object.entries(secretVersions)
+    .filter(([name, number]) => (base?.secretVersions[name] ?? number) !== number)
+    .map(([name]) => `new value of secret ${name}`);
+  const settings = vmFieldEntries.flatMap(([name, { title }]) => {
+    if (!changes.includes(name)) return [];
+    const [before, after] = withoutCommonItems(itemsOf(name, base), itemsOf(name, version));
+    if (before === after) return name === "secrets" && newValues.length > 0 ? [] : title;
+    return `${title}: ${base === undefined ? "" : `${before || "none"} → `}${after || "none"}`;
+  });
+  const origin = cause === "undo" ? [`back to version ${restores}`] : cause === "restart" ? ["restart"] : [];
+  const all = [...origin, ...settings, ...newValues];
+  return all.length > 0 ? all : ["the same settings again"];
+}
+
+function itemsOf(name: VmFieldName, version: GroupVersion | undefined): readonly string[] {
+  if (version?.vm === undefined) return [];
+  return name === "environment" ? version.vm.environment : [vmFieldText(name, vmSpecFromMessage(version.vm))];
+}
+
+function withoutCommonItems(left: readonly string[], right: readonly string[]): readonly [string, string] {
+  const only = (own: readonly string[], other: readonly string[]) =>
+    own.filter((item) => !other.includes(item)).join(" ");
+  return [only(left, right), only(right, left)];
+}
+
+export function releaseProperties(group: Group, version: GroupVersion): readonly Property[] {
+  const { number, release, created, before } = version;
+  const { failedTraceId = "", verdict } = release?.evidence ?? {};
+  const traceId = traceIdOfRelease(version);
+  const isGood = number === assignedOf(group).goodVersion;
+  return [
+    ["Version", `${number}${isGood ? " (the good one)" : ""}`],
+    ["State", releaseStateName(release?.state)],
+    ["Why", releaseReason(version)],
+    ...changeTexts(group, version).map((text, index): Property => [index === 0 ? "Changes" : "", text]),
+    ["Job before", before],
+    ["Requested", changeText(created)],
+    ["Promoted", changeText(release?.promoted)],
+    ["Took", isInProgress(version) ? "" : shortDuration(msOf(release?.stateTime) - msOf(created?.time))],
+    ["Release", traceId && `trace ${traceId}`],
+    [verdict === Verdict.SLOWER ? "Slow request" : "Failed request", failedTraceId && `trace ${failedTraceId}`],
+  ];
+}
+
+const sourceTitles: Readonly<Record<string, string>> = {
+  edge: "routes",
+  connections: "published ports",
+  metrics: "the application's metrics",
+  spans: "the application's spans",
+};
+
+export interface EvidenceRow extends Pick<RequestCounts, "requests" | "failures"> {
+  readonly source: string;
+  readonly version: number;
+}
+
+/** Returns what each source has counted of the new and of the old version. */
+export function evidenceRows({ number, baseVersion, release }: GroupVersion): readonly EvidenceRow[] {
+  return (release?.evidence?.sources ?? []).flatMap(({ source, newTotal, oldTotal }) => {
+    const rowOf = (version: number, counts: RequestCounts | undefined): EvidenceRow => ({
+      source: sourceTitles[source] ?? source,
+      version,
+      requests: Math.round(counts?.requests ?? 0),
+      failures: Math.round(counts?.failures ?? 0),
+    });
+    return [rowOf(number, newTotal), rowOf(baseVersion, oldTotal)];
+  });
+}
+
+/** `41 (20.5%)` */
+export function failuresText({ requests, failures }: EvidenceRow): string {
+  return failures === 0 ? "0" : `${failures} (${((100 * failures) / Math.max(requests, failures)).toFixed(1)}%)`;
+}
+
+const phaseTexts: Readonly<Partial<Record<ReleaseState, string>>> = {
+  [ReleaseState.PREPARING]: "was requested",
+  [ReleaseState.CANARY]: "began with its first member",
+  [ReleaseState.ROLLING]: "began to get all members",
+  [ReleaseState.SUCCEEDED]: "was released",
+  [ReleaseState.FAILED]: "failed",
+  [ReleaseState.CANCELLED]: "was cancelled",
+};
+
+/** Returns the phases of one release, oldest first. */
+export function releaseTimeline(group: Group, version: GroupVersion): readonly TimelineEntry[] {
+  const { phases = [], promoted } = version.release ?? {};
+  const subject = `version ${version.number} of ${group.metadata?.name}`;
+  const entries = phases.map(({ state, time }, index) =>
+    create(TimelineEntrySchema, {
+      time,
+      kind: releaseStateName(state),
+      actor: (index === 0 && version.created?.caller) || "leader",
+      message: `${subject} ${phaseTexts[state] ?? "changed"}`,
+      reasons: [
+        ...(index === 0 ? changeTexts(group, version) : []),
+        index === phases.length - 1 ? releaseReason(version) : "",
+      ].filter(Boolean),
+      traceId: index === 0 ? traceIdOfRelease(version) : "",
+    }),
+  );
+  if (promoted === undefined) return entries;
+  const { time, caller: actor } = promoted;
+  return inOrder([
+    ...entries,
+    create(TimelineEntrySchema, { time, actor, kind: "promoted", message: `${subject} was promoted` }),
+  ]);
+}
+
+/** Returns the beginning and the last phase of each release, and the changes of the count, oldest first. */
+export function groupTimeline(group: Group): readonly TimelineEntry[] {
+  const { versions, scalings } = assignedOf(group);
+  const releases = versions
+    .toReversed()
+    .flatMap((version) =>
+      releaseTimeline(group, version).filter((_, index, all) => index === 0 || index === all.length - 1),
+    );
+  const counts = scalings.toReversed().map(({ time, fromCount, toCount, message }) =>
+    create(TimelineEntrySchema, {
+      time,
+      kind: "scaled",
+      actor: "leader",
+      message: `${group.metadata?.name} was scaled from ${fromCount} to ${toCount}`,
+      reasons: [message],
+    }),
+  );
+  return inOrder([...releases, ...counts]);
+}
+
+function inOrder(entries: readonly TimelineEntry[]): readonly TimelineEntry[] {
+  return entries.toSorted((left, right) => msOf(left.time) - msOf(right.time));
+}
