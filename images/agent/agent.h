@@ -188,8 +188,10 @@ struct user become_user(const char *text);
 // Enters the root, the user and the directory of commands. Empty texts choose the defaults.
 void enter_guest(const char *user, const char *directory, bool is_outside);
 void run_command(uint32_t stream, char **words);
-// The words are variables, and then a program with its arguments. PATH and HOME have defaults, as in Docker.
-_Noreturn void enter_image(const char *root, const char *directory, const char *user, char **words);
+// The words are variables, and then a program with its arguments. PATH and HOME have defaults, as in Docker. The
+// variables in the file with the secrets replace all others. It may be missing.
+_Noreturn void enter_image(const char *root, const char *directory, const char *user, const char *secrets_path,
+                           char **words);
 
 // --- files.c
 

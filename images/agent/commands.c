@@ -37,6 +37,18 @@ static void describe_user(const struct user *user) {
   if (*user->shell != 0) set_variable(JOIN(shell, "SHELL=", user->shell));
 }
 
+// Each variable in the file ends with a zero byte. Only root can read it, so this comes before the change of the user.
+static char *read_secret_variables(const char *path) {
+  char *variables = allocate(MAXIMUM_DEFAULTS_BYTES);
+  if (variables == NULL) fail(-ENOMEM, "process");
+  read_text(path, variables, MAXIMUM_DEFAULTS_BYTES - 1);
+  return variables;
+}
+
+static void set_variables(char *variables) {
+  for (; *variables != 0; variables += length_of(variables) + 1) set_variable(variables);
+}
+
 void enter_guest(const char *user_name, const char *directory, bool is_outside) {
   char path[PATH_MAX], *defaults = allocate(MAXIMUM_DEFAULTS_BYTES);
   if (defaults == NULL) fail(-ENOMEM, "process");
@@ -44,6 +56,7 @@ void enter_guest(const char *user_name, const char *directory, bool is_outside) 
   size_t length = is_outside ? 0 : read_text(JOIN(path, settings.state, "/defaults"), defaults, MAXIMUM_DEFAULTS_BYTES - 2);
   char *default_directory = defaults + length_of(defaults) + 1;
   char *variables = default_directory + length_of(default_directory) + 1;
+  char *secrets = is_outside ? "" : read_secret_variables(JOIN(path, settings.state, "/secret-variables"));
 
   set_variable(DEFAULT_PATH);
   if (!is_outside && *settings.root != 0) {
@@ -61,6 +74,7 @@ void enter_guest(const char *user_name, const char *directory, bool is_outside) 
     set_variable(variable);
   // The image's variables describe the image's user.
   if (*user_name != 0) describe_user(&user);
+  set_variables(secrets);
 
   // As at a login, a missing home is not an error.
   sys(chdir, *default_directory != 0 ? default_directory : user.home);
@@ -108,14 +122,16 @@ static bool is_assignment(const char *word) {
   return *word == '=';
 }
 
-void enter_image(const char *root, const char *directory, const char *user, char **words) {
+void enter_image(const char *root, const char *directory, const char *user, const char *secrets_path, char **words) {
   char home[PATH_MAX];
   sys(close, REPORT_FILE);
+  char *secrets = read_secret_variables(secrets_path);
   or_fail(sys(chroot, root), "root");
   or_fail(sys(chdir, directory), "working directory");
   set_variable(DEFAULT_PATH);
   set_variable(JOIN(home, "HOME=", become_user(user).home));
   for (; words[1] != NULL && is_assignment(*words); words++) set_variable(*words);
+  set_variables(secrets);
   become_program(words, environment, "");
 }
 

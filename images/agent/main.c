@@ -7,7 +7,7 @@
 //   blixard-agent grow DIRECTORY DEVICE   grows the ext4 file system that is mounted there to the size of its device
 //   blixard-agent run FILE PROGRAM ARG…   runs the program in a new session, and writes its wait status to the file. A
 //                                         shell would ignore SIGINT in it, and confuse `exit 137` with SIGKILL
-//   blixard-agent enter ROOT DIRECTORY USER NAME=VALUE… PROGRAM ARG…
+//   blixard-agent enter ROOT DIRECTORY USER SECRETS NAME=VALUE… PROGRAM ARG…
 //                                         becomes a program of a container image, with its user's groups
 //   blixard-agent name FILE NAME ADDRESS DOMAIN
 //                                         writes the guest's own line of /etc/hosts, as it does in a clone
@@ -93,7 +93,8 @@ int dispatch(long count, char **arguments, char **environment) {
   if (equal(verb, "serve") && parse_settings(arguments + 2)) return serve();
   if (equal(verb, "grow") && count == 4) return !grow_file_system(arguments[2], arguments[3]);
   if (equal(verb, "run") && count >= 4) return run_and_record(arguments[2], arguments + 3, environment);
-  if (equal(verb, "enter") && count >= 6) enter_image(arguments[2], arguments[3], arguments[4], arguments + 5);
+  if (equal(verb, "enter") && count >= 7)
+    enter_image(arguments[2], arguments[3], arguments[4], arguments[5], arguments + 6);
   if (equal(verb, "name") && count == 6)
     return !write_own_name(open_file(arguments[2], O_RDWR), arguments[3], arguments[4], arguments[5]);
   static const char usage[] = "This is the guest agent of Blixard. The guest starts it when it boots.\n";

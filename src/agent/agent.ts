@@ -127,6 +127,7 @@ export function createAgent(options: AgentOptions): Agent {
     capabilities,
     runtime,
     images: options.images,
+    readVmSecrets: (vmId, generation) => controlPlane.readVmSecrets(vmId, generation),
     resolveImage: (name) => controlPlane.resolveImage(name),
     endMigration: (vmId, epoch, end) => controlPlane.endMigration(vmId, epoch, end),
     changeDiskCopy: (vmId, change) => controlPlane.changeDiskCopy(vmId, change),

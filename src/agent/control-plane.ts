@@ -15,6 +15,7 @@ import type { VmMigration } from "#model/vm/vm-placement.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import type { ObjectUpdate } from "#kinds/delivered-object.ts";
 import type { VolumeChange } from "#model/vm/vm-volumes.ts";
+import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 export interface Heartbeat extends ConfirmedHeartbeat {
   /** Wall-clock time, only for display. */
@@ -66,6 +67,8 @@ export interface ControlPlane {
   changeVolume(change: VolumeChange): Promise<boolean>;
   /** Returns where this node sends its parts of the serial log of a VM that is not here. */
   findLogDestination(vmId: string): Promise<LogDestination>;
+  /** @param generation of the assignment @throws BlixardError VM_NOT_ON_NODE, SECRET_UNAVAILABLE */
+  readVmSecrets(vmId: string, generation: number): Promise<SecretValues>;
   /** @throws BlixardError IMAGE_NOT_FOUND */
   resolveImage(qualifiedName: string): Promise<ImageManifest>;
   listImages(): Promise<readonly ImageManifest[]>;

@@ -8,6 +8,7 @@ import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { isAlive } from "#process/identity.ts";
 import { readLines } from "#process/line-splitter.ts";
 import {
+  decodeSecrets,
   encodeLine,
   type ExitReason,
   type GroupLimits,
@@ -23,6 +24,7 @@ import {
   type SerialFrame,
 } from "./protocol.ts";
 import type { GuardianState } from "./state-file.ts";
+import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 export interface GuardianClient {
   readonly hello: HelloReply;
@@ -36,6 +38,8 @@ export interface GuardianClient {
   limit(instanceId: string, limits: GroupLimits): Promise<void>;
   /** Confirms that the exit of this instance is stored, so that the guardian can forget it. */
   acknowledge(instanceId: string): Promise<void>;
+  /** Returns the secrets with which a guest was started. A guest that has ended has none. */
+  readSecrets(instanceId: string): Promise<SecretValues>;
   /** @param deadlineUptimeSeconds in seconds of the host's uptime; undefined removes the deadline */
   fence(deadlineUptimeSeconds: number | undefined): Promise<void>;
   /**
@@ -96,6 +100,7 @@ export async function connectGuardian(options: GuardianClientOptions): Promise<G
     kill: (instanceId, { reason, graceMs }) => request({ op: "kill", instanceId, reason, graceMs }),
     limit: (instanceId, limits) => request({ op: "limit", instanceId, limits }),
     acknowledge: (instanceId) => request({ op: "acknowledge", instanceId }),
+    readSecrets: async (instanceId) => decodeSecrets(await request({ op: "read-secrets", instanceId })),
     fence: (deadline) => request({ op: "fence", deadlineUptimeSeconds: deadline ?? null }),
     async openChannel(instanceId, channel) {
       return (await openStream(options, { op: "open-channel", instanceId, channel })).socket;

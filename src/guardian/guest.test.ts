@@ -7,6 +7,7 @@ import { test } from "node:test";
 import { startGuest, type StartGuestOptions } from "./guest.ts";
 import { openSerialHub } from "./serial-hub.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
 
 test("a guest that cannot start leaves no open files in the guardian", async (context) => {
   const stateDir = await mkdtemp(join(tmpdir(), "blixard-guest-"));
@@ -14,6 +15,7 @@ test("a guest that cannot start leaves no open files in the guardian", async (co
   const hub = await openSerialHub(stateDir);
   const options = (failure: Partial<StartGuestOptions["command"]>): StartGuestOptions => ({
     group: undefined,
+    clock: createSystemClock(),
     command: {
       vmId: "vm-1",
       instanceId: "instance-1",

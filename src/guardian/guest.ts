@@ -2,9 +2,11 @@
 import { closeSync } from "node:fs";
 import { open, writeFile } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
+import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
+import { SecretMask } from "#model/secret/secret-mask.ts";
 import { isAlive, type ProcessIdentity } from "#process/identity.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { makePipe } from "#process/make-pipe.ts";
@@ -14,8 +16,9 @@ import type { ControlGroup } from "./control-groups.ts";
 import { createGuestChannel, type GuestChannel } from "./guest-channel.ts";
 import { guestEnvironment } from "./orphan-sweep.ts";
 import type { OwnLog } from "./own-log.ts";
-import type { ExitReason, GuestCommand, GuestExit } from "./protocol.ts";
+import { decodeSecrets, type ExitReason, type GuestCommand, type GuestExit } from "./protocol.ts";
 import type { SerialHub } from "./serial-hub.ts";
+import { maskChannelTail, maskConsole } from "./mask-output.ts";
 
 export interface Guest {
   readonly identity: ProcessIdentity;
@@ -44,6 +47,7 @@ export interface StartGuestOptions {
   readonly stateDir: string;
   readonly hub: SerialHub;
   readonly tasks: Tasks;
+  readonly clock: Clock;
   /** Called at most once a second. */
   readonly onStderr: () => void;
   readonly log: OwnLog;
@@ -114,7 +118,10 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
     if (stream !== undefined) channels.set(name, createGuestChannel(stream));
   }
   if (child.stdin === undefined) throw new BlixardError("INTERNAL", "the guest's console does not accept input");
-  const serial = hub.attachGuest(command.instanceId, output, child.stdin);
+  const mask = command.secrets && new SecretMask(decodeSecrets(command.secrets));
+  const masked = mask ? { ...output, blocks: maskConsole(output.blocks, mask, options.clock) } : output;
+  const tailOf = (channel: GuestChannel): string => (mask ? maskChannelTail(channel.tail(), mask) : channel.tail());
+  const serial = hub.attachGuest(command.instanceId, masked, child.stdin);
   let reason: ExitReason = "";
 
   function end(why: ExitReason, { powerOffMs = 0, graceMs }: StopTimeouts): void {
@@ -148,7 +155,7 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
       memoryKill: status.signal === "SIGKILL" ? await options.group?.readMemoryKill() : undefined,
       stderrTail: child.stderrTail(),
       channelTails: {
-        ...Object.fromEntries([...channels].map(([name, channel]) => [name, channel.tail()])),
+        ...Object.fromEntries([...channels].map(([name, channel]) => [name, tailOf(channel)])),
         serial: serial.tail(),
       },
     };

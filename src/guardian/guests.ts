@@ -11,7 +11,7 @@ import type { ControlGroups } from "./control-groups.ts";
 import { type Guest, startGuest, type StartGuestOptions, type StopTimeouts } from "./guest.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import { type GuestRecord, removeRecord, writeRecord } from "./guest-records.ts";
-import type { ExitReason, GroupLimits, GroupSupport, GuestCommand, GuestReport } from "./protocol.ts";
+import type { EncodedSecrets, ExitReason, GroupLimits, GroupSupport, GuestCommand, GuestReport } from "./protocol.ts";
 import type { LendHub } from "./serial-hub.ts";
 
 export interface Guests {
@@ -30,6 +30,7 @@ export interface Guests {
   /** Ends all guests and waits for their exit. Starts no others from then on. */
   endAll(reason: ExitReason, timeouts: StopTimeouts): Promise<void>;
   acknowledge(instanceId: string): Promise<void>;
+  secretsOf(instanceId: string): EncodedSecrets;
   channel(instanceId: string, name: string): GuestChannel | undefined;
 }
 
@@ -48,6 +49,8 @@ export interface GuestsOptions extends Pick<StartGuestOptions, "stateDir" | "tas
 interface Entry {
   record: GuestRecord;
   readonly fenced: boolean;
+  /** They are not part of the record, which is written to the disk. */
+  secrets?: EncodedSecrets | undefined;
   guest?: Guest | undefined;
   /** Settles when the guest was started or the start failed. */
   starting?: Promise<void>;
@@ -92,6 +95,7 @@ export function createGuests(options: GuestsOptions): Guests {
     const exit = await guest.exited;
     await groups.remove(entry.record);
     entry.guest = undefined;
+    entry.secrets = undefined;
     entry.record = { ...entry.record, exit };
     async function write(): Promise<"done"> {
       if (entries.get(entry.record.instanceId) === entry) await writeRecord(stateDir, entry.record);
@@ -114,7 +118,7 @@ export function createGuests(options: GuestsOptions): Guests {
     groupSupport: options.groups.support,
     list: () => [...entries.values()].map(toReport),
     async spawn(command) {
-      const { vmId, instanceId, metadata, fenced } = command;
+      const { vmId, instanceId, metadata, fenced, secrets } = command;
       let entry = entries.get(instanceId);
       if (entry === undefined) {
         if (isEnding) throw new BlixardError("GUARDIAN_UNAVAILABLE", "the guardian is stopping");
@@ -122,7 +126,7 @@ export function createGuests(options: GuestsOptions): Guests {
         // The guardian runs for a long time, so it must use the current wall clock, like the daemons.
         const startTimeMs = Date.now();
         const startUptimeSeconds = options.readUptimeSeconds();
-        entry = { record: { vmId, instanceId, metadata, bootId, startTimeMs, startUptimeSeconds }, fenced };
+        entry = { record: { vmId, instanceId, metadata, bootId, startTimeMs, startUptimeSeconds }, fenced, secrets };
         entries.set(instanceId, entry);
         entry.starting = start(command, entry);
       }
@@ -150,6 +154,7 @@ export function createGuests(options: GuestsOptions): Guests {
       entries.delete(instanceId);
       await removeRecord(stateDir, instanceId);
     },
+    secretsOf: (instanceId) => entries.get(instanceId)?.secrets ?? {},
     channel: (instanceId, name) => entries.get(instanceId)?.guest?.channel(name),
   };
 }

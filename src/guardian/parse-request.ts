@@ -45,6 +45,8 @@ function parseOperation(value: JsonObject): GuardianRequest {
       return { op: "limit", instanceId: asId(value["instanceId"], "instanceId"), limits: parseLimits(value["limits"]) };
     case "acknowledge":
       return { op: "acknowledge", instanceId: asId(value["instanceId"], "instanceId") };
+    case "read-secrets":
+      return { op: "read-secrets", instanceId: asId(value["instanceId"], "instanceId") };
     case "fence": {
       const deadline = value["deadlineUptimeSeconds"];
       return { op: "fence", deadlineUptimeSeconds: deadline === null ? null : asNumber(deadline, "deadline") };
@@ -86,8 +88,13 @@ function parseGuestCommand(value: JsonObject): GuestCommand {
     files: asList(value["files"], "files", MAXIMUM_FILES).map((path) => asAbsolutePath(path, "files")),
     fenced: value["fenced"] === true,
     limits: value["limits"] === undefined ? undefined : parseLimits(value["limits"]),
+    ...(value["secrets"] !== undefined && { secrets: parseSecrets(asObject(value["secrets"], "secrets")) }),
     metadata,
   };
+}
+
+function parseSecrets(value: JsonObject): GuestCommand["secrets"] {
+  return Object.fromEntries(Object.entries(value).map(([target, text]) => [target, asText(text, "secrets")]));
 }
 
 function parseJail(value: JsonObject): Jail {

@@ -14,9 +14,11 @@ import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import type { Jail } from "#process/spawn.ts";
 import { matchObject } from "./json-object.ts";
+import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 export const PROTOCOL_VERSION = 1;
-export const MAXIMUM_LINE_BYTES = 256 * 1024;
+/** A request to start a guest contains its secrets. */
+export const MAXIMUM_LINE_BYTES = 1024 * 1024;
 
 /** The guardian ended a guest, or found it ended, for one of these reasons. Empty means that it ended by itself. */
 export const exitReasons = [
@@ -26,6 +28,7 @@ export const exitReasons = [
   "not_bootable",
   "start_failed",
   "cannot_continue",
+  "secrets_refused",
   "fenced",
   "guardian_stopped",
   "guardian_lost",
@@ -57,8 +60,23 @@ export interface GuestCommand {
   readonly fenced: boolean;
   /** Undefined: the guest gets no control group. */
   readonly limits?: GroupLimits | undefined;
+  /** The guardian hides them in the guest's output, and keeps them in its memory for the next daemon. */
+  readonly secrets?: EncodedSecrets | undefined;
   /** Metadata of the daemon, returned unchanged. At most 32 KiB as JSON. */
   readonly metadata: unknown;
+}
+
+/** The values are in Base64. */
+export type EncodedSecrets = Readonly<Record<string, string>>;
+
+export function encodeSecrets(values: SecretValues): EncodedSecrets {
+  return Object.fromEntries(
+    Object.entries(values).map(([target, value]) => [target, Buffer.from(value).toString("base64")]),
+  );
+}
+
+export function decodeSecrets(encoded: EncodedSecrets): SecretValues {
+  return Object.fromEntries(Object.entries(encoded).map(([target, text]) => [target, Buffer.from(text, "base64")]));
 }
 
 export interface PowerOff {
@@ -86,6 +104,7 @@ export type GuardianRequest =
   | { readonly op: "kill"; readonly instanceId: string; readonly graceMs: number; readonly reason: ExitReason }
   | { readonly op: "limit"; readonly instanceId: string; readonly limits: GroupLimits }
   | { readonly op: "acknowledge"; readonly instanceId: string }
+  | { readonly op: "read-secrets"; readonly instanceId: string }
   /** Seconds of the host's uptime. Null removes the deadline. */
   | { readonly op: "fence"; readonly deadlineUptimeSeconds: number | null }
   | { readonly op: "open-channel"; readonly instanceId: string; readonly channel: string }

@@ -193,6 +193,8 @@ async function perform(request: Exclude<GuardianRequest, { op: `open-${string}` 
       return guests.limit(request.instanceId, request.limits);
     case "acknowledge":
       return guests.acknowledge(request.instanceId);
+    case "read-secrets":
+      return guests.secretsOf(request.instanceId);
     case "fence":
       if (request.deadlineUptimeSeconds === null) fence.disarm();
       else fence.arm(request.deadlineUptimeSeconds);

@@ -1,4 +1,4 @@
-/** Finds the links of a VM to objects: its project, its volumes, its network, its address in it, and its ports. Pure. */
+/** Finds the links of a VM to objects: its project, volumes, secrets and network, its address, and its ports. Pure. */
 import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
@@ -13,6 +13,8 @@ import { valueTaken } from "./object-errors.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { heldSettings } from "#model/vm/vm-intent.ts";
 import { volumeKind } from "./volume.ts";
+import { secretNamesOf } from "#model/secret/vm-secrets.ts";
+import { useOfSecret } from "./secret/secret.ts";
 
 type Address = VmIntent["networkAddress"];
 
@@ -21,7 +23,7 @@ interface LinkedVm
   extends
     Pick<VmIntent, "project" | "pending" | "release" | "networkAddress" | "pendingAddress">,
     Partial<Pick<VmIntent, "desiredState">> {
-  readonly spec: Pick<VmIntent["spec"], "network" | "volumes">;
+  readonly spec: Pick<VmIntent["spec"], "network" | "volumes" | "secrets">;
 }
 
 export function claimOfVolume(project: string, name: string): Claim {
@@ -46,6 +48,7 @@ export function linksOfVm(intent: LinkedVm | undefined): Links {
     uses: [
       useOfProject(project),
       ...networks,
+      ...[...new Set(specs.flatMap(secretNamesOf))].map((name) => ({ ...useOfSecret(name, "spec.secrets"), project })),
       ...volumes.map((name) => ({ kind: volumeKind.name, project, name, field: "spec.volumes" })),
     ],
     claims: [

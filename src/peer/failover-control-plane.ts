@@ -107,6 +107,7 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     endMigration: (vmId, epoch, end) => call((controlPlane) => controlPlane.endMigration(vmId, epoch, end)),
     changeVolume: (change) => call((controlPlane) => controlPlane.changeVolume(change)),
     changeDiskCopy: (vmId, change) => call((controlPlane) => controlPlane.changeDiskCopy(vmId, change)),
+    readVmSecrets: (vmId, generation) => read((controlPlane) => controlPlane.readVmSecrets(vmId, generation)),
     resolveImage: (name) => read((controlPlane) => controlPlane.resolveImage(name)),
     listImageDeletions: () => read((controlPlane) => controlPlane.listImageDeletions()),
     listImages: () => read((controlPlane) => controlPlane.listImages()),

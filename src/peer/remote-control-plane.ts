@@ -72,6 +72,8 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
       if (kind === "owner" || kind === "relay") return { kind, address };
       return { kind: kind === "discard" ? kind : "later" };
     },
+    readVmSecrets: async (vmId, generation) =>
+      (await client.readVmSecrets({ vmId, generation: BigInt(generation) })).values,
     resolveImage: async (name) => readPart(imageMapping, (await client.resolveImage({ name })).image),
     listImageDeletions: async () => (await client.listImageDeletions({})).images.map(deletedImageMapping.fromWire),
     listImages: () => Array.fromAsync(client.listImages({}), ({ image }) => readPart(imageMapping, image)),

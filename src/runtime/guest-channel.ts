@@ -15,6 +15,7 @@
  *   TOO_MANY_REQUESTS          128 commands, file operations and ssh connections are in progress
  */
 import type { Duplex, Readable, Writable } from "node:stream";
+import type { SecretMask } from "#model/secret/secret-mask.ts";
 
 export interface GuestChannel {
   /**
@@ -26,6 +27,8 @@ export interface GuestChannel {
   readonly clockOffsetMs: number;
   /** A program has connected to an OTLP port since the boot, also on another node. */
   readonly hasSentTelemetry: boolean;
+  /** Apply it to all output of the guest that is kept or exported. The serial console is masked already. */
+  readonly secretMask: SecretMask;
   /**
    * Resolves when the command has started. As in a shell, a program that is missing or cannot be executed ends with 127
    * or 126 and a line on stderr. An unknown user or directory is an error. The signal works like disposing.

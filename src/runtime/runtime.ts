@@ -23,6 +23,7 @@ import type { GuestChannel } from "./guest-channel.ts";
 import type { LogFiles } from "./log-files.ts";
 import type { ConnectChannel, CopyRoute } from "./other-hosts.ts";
 import type { Volumes } from "./volumes.ts";
+import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 export interface RuntimeCapabilities {
   readonly driver: RuntimeDriver;
@@ -51,6 +52,8 @@ export interface LaunchRequest {
   readonly instanceId: string;
   readonly spec: VmSpec;
   readonly image: MaterializedImage;
+  /** The values of `spec.secrets`, if there are any. The guest gets them before it is ready. */
+  readonly secrets?: SecretValues | undefined;
   /** A guest boots with this processor if its spec names none. Default: the best of this host. */
   readonly commonCpu?: string | undefined;
   /** Passed to the guest (fw_cfg), as the parent of its boot spans. */

@@ -9,6 +9,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 import type { CountSource, MemberReading, RequestCounts } from "#model/group/request-counts.ts";
 import type { OwnerIdentity, VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import type { AttributesOf } from "./port.ts";
+import type { SecretMask } from "#model/secret/secret-mask.ts";
 
 export type GuestSignal = "traces" | "metrics" | "logs";
 
@@ -73,6 +74,8 @@ export interface GuestSource extends VmIdentity {
   checks?(): readonly HttpCheck[];
   /** Changes when the guest boots or continues from a template. It stays when the guest moves. */
   bootId(): string;
+  /** Absent: nothing is hidden. */
+  readonly secretMask?: SecretMask;
   causes(): readonly GuestCause[];
   interruptions(): readonly Interruption[];
   /** Some interruptions are only measured now and then, and may be missing for this long. */

@@ -17,7 +17,7 @@ import type { VmDiskCopy, VmMigration, VmMove } from "#model/vm/vm-placement.ts"
 import type { Vm, VmIntent, VmOperation, VmRelease } from "#model/vm/vm.ts";
 import { requestFieldName } from "#model/vm/vm-fields.ts";
 import { needsStop } from "#model/vm/vm-intent.ts";
-import { differingFields, findRootChange } from "#model/vm/vm-update.ts";
+import { differingSettings, findRootChange } from "#model/vm/vm-update.ts";
 import { creationOf, statusWithHistory } from "#model/vm/vm-history.ts";
 import { areVolumesSettled, effectiveSpecOf, isOwn, volumeDisksOf, warningsOf } from "#model/vm/vm-volumes.ts";
 import { timeToMessage, traceCodec } from "./common-codec.ts";
@@ -94,7 +94,7 @@ function pendingToMessage({ intent, placement }: Vm) {
   return (
     pending && {
       spec: vmSpecToReply(pending.spec),
-      fields: differingFields(intent.spec, pending.spec).map(requestFieldName),
+      fields: differingSettings(intent, pending).map(requestFieldName),
       newRootDisk: findRootChange(intent, pending) !== undefined,
       needsStop: needsStop({ intent, placement }),
     }
@@ -113,6 +113,7 @@ const OPERATION_BYTES = 200;
 export function estimateVmBytes({ intent, placement, status }: Vm): number {
   const { spec } = intent;
   let bytes = BASE_BYTES + intent.operations.length * OPERATION_BYTES;
+  for (const text of Object.entries(spec.secrets).flat()) bytes += 8 + text.length;
   for (const term of [...spec.constraints, ...spec.affinity, ...spec.antiAffinity]) bytes += 4 + 3 * term.length;
   bytes += spec.cpu.length;
   bytes += spec.commandLine.length + spec.hostname.length + spec.disks.length * 40 + status.publishedPorts.length * 40;

@@ -42,6 +42,7 @@ const OPEN_METHODS = {
     "ChangeDiskCopy",
     "ChangeVolume",
     "FindLogDestination",
+    "ReadVmSecrets",
     "ResolveImage",
     "ListImageDeletions",
     "ListImages",
@@ -267,4 +268,22 @@ test("it gets the images of its own VMs, and of others only the names", async (c
     "the server has looked for it",
   );
   assert.match(await outcomeOf(readChunk({ sha256: chunkOf("foreign") })), /^PERMISSION_DENIED/);
+});
+
+test("it gets only the secrets of guests that it has to run", async (context) => {
+  const { api, owner, controlPlane } = await stealAgent(context);
+  await owner.run("secret create password --generate");
+  async function readAs(nodeId: string, changes: Parameters<typeof anAssignment>[0]): Promise<string> {
+    const assignment = anAssignment({ secretVersions: { password: 1 }, ...changes }, { secrets: { KEY: "password" } });
+    const put = putRecord(assignmentKey(nodeId, assignment.vmId), assignmentCodec, assignment);
+    await api.cache.waitForRevision((await api.store.transact({ compare: [], success: [put] })).revision);
+    return new TextDecoder().decode((await controlPlane.readVmSecrets(assignment.vmId, 1))["KEY"]);
+  }
+  const refused = { code: "VM_NOT_ON_NODE" };
+  await assert.rejects(readAs("other", {}), refused);
+  await assert.rejects(readAs("stolen", { role: "copy" }), refused);
+  await assert.rejects(readAs("stolen", { role: "former" }), refused);
+  await assert.rejects(readAs("stolen", { desiredState: "stopped" }), refused);
+  await assert.rejects(readAs("stolen", { project: "shop" }), { code: "SECRET_UNAVAILABLE" });
+  assert.match(await readAs("stolen", {}), /^\w{40}$/);
 });

@@ -25,7 +25,10 @@ export interface FakeControlPlane extends ControlPlane {
   /** From the next heartbeat on, the node is to hold a lease of this length. Before: 15 s. */
   changeLease(ttlMs: number): void;
   /** Lets this call fail with the error. Undefined: it succeeds again. */
-  fail(call: "register" | "heartbeat" | "reportStatus" | "resolveImage", error: BlixardError | undefined): void;
+  fail(
+    call: "register" | "heartbeat" | "reportStatus" | "resolveImage" | "readVmSecrets",
+    error: BlixardError | undefined,
+  ): void;
 }
 
 export function createFakeControlPlane(image: ImageManifest = anImage()): FakeControlPlane {
@@ -112,6 +115,10 @@ export function createFakeControlPlane(image: ImageManifest = anImage()): FakeCo
     endMigration: async () => true,
     changeDiskCopy: async () => true,
     changeVolume: async () => true,
+    async readVmSecrets() {
+      check("readVmSecrets");
+      return { PASSWORD: Buffer.from("example") };
+    },
     findLogDestination: async () => ({ kind: "discard" }),
     listImageDeletions: async () => [],
     listImages: async () => [image],

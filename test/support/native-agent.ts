@@ -90,6 +90,7 @@ export function linkTo(stream: Duplex, options: Partial<AgentLinkOptions> = {}):
     beginTimeMs: () => 0,
     isHalted: () => false,
     onReport: () => reports.push("ready"),
+    onSecrets: () => {},
     onSsh: () => reports.push("ssh"),
     onRenewalFailed: () => reports.push("renewal failed"),
     onFault: (fault) => reports.push(fault),

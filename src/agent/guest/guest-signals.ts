@@ -86,6 +86,7 @@ export function createGuestSignals(
       project,
       owner: current.owner,
       bootId: () => (machine.guest.bootId ?? machine.instanceId).replaceAll(/\W/g, "").slice(0, 8),
+      secretMask: machine.guest.secretMask,
       causes: () => history.causes(clock.now()),
       interruptions: () => history.interruptions(clock.now()),
       interruptionLagMs() {

@@ -9,6 +9,7 @@
  * `…TimeMs` are Unix times for display. `…AtMs` and `…UntilMs` are monotonic times, so changes of the wall clock do not
  * affect delays.
  */
+import type { BlixardError } from "#base/errors.ts";
 import type { DiskSet } from "#model/disks/disk-set.ts";
 import type { SavedMachine } from "#model/image/image.ts";
 import type { VolumeReport } from "#model/vm/vm-disk.ts";
@@ -222,6 +223,11 @@ export function settle(observed: VmObservation, assignment: VmAssignment): VmObs
     settledGeneration: Math.max(acknowledged.settledGeneration, assignment.generation),
     errorCode: acknowledged.state === "failed" ? acknowledged.errorCode : undefined,
   };
+}
+
+export function awaitsSecrets(observed: VmObservation, { message, hint }: BlixardError, nowMs: number): VmObservation {
+  const why = hint === undefined ? message : `${message}. ${hint}`;
+  return enterState(observed, "preparing", "waiting_for_secrets", `it waits for its secrets: ${why}`, nowMs);
 }
 
 /** A step failed and changed nothing. */

@@ -1,7 +1,7 @@
 /** Executes one step of a VM's plan and applies its result to the state of the VM. */
 import { momentOf } from "#base/clock.ts";
 import { causeChain, toBlixardError } from "#base/errors.ts";
-import { succeeds } from "#base/waiting.ts";
+import { succeeds, unlessAborted } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import type { CopyAtRest } from "#runtime/runtime.ts";
@@ -19,7 +19,7 @@ import {
 import { continueGuest, dropArrival, migrate, receive } from "./move-steps.ts";
 import type { VmAction } from "../state/plan-vm-step.ts";
 import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
-import { acknowledge, restStopped, settle } from "../state/vm-observation.ts";
+import { acknowledge, awaitsSecrets, restStopped, settle } from "../state/vm-observation.ts";
 import {
   launchMachine,
   pauseMachine,
@@ -34,6 +34,7 @@ import { chooseDisks, followDiskSets, keepCopy, removeVm, useOwnDisks } from "./
 import { awaitsVolume, volumeReportsOf, WAITING_FOR_VOLUME, withMachineVolumes } from "../state/volume-observation.ts";
 import { drainGuest } from "./drain-step.ts";
 import { followVolumes } from "./volume-steps.ts";
+import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 /** @param superseded aborted when the VM should do something else */
 export async function executeStep(
@@ -67,6 +68,7 @@ export async function executeStep(
     case "continue":
       return continueGuest(context, order);
     case "remove":
+      context.secrets.forget();
       return removeVm(context, order);
     case "follow_disk_sets":
       return followDiskSets(context, order.assignment);
@@ -90,7 +92,9 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   const { clock, runtime, vmTelemetry } = environment;
   const { assignment } = order;
   let copy: CopyAtRest | undefined;
+  let secrets: SecretValues | undefined;
   try {
+    secrets = await readSecrets(context, assignment, signal);
     copy = await vm.copier.prepareLaunch(assignment, signal);
   } catch (error) {
     if (signal.aborted) return;
@@ -111,7 +115,8 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   vm.observe({ ...began, hasSavedMemory });
   try {
     await markDisksAsRun(runtime.diskSets, assignment);
-    const launched = await launchMachine(environment, order, { image, hasDisks, copy }, { boot: boot.context }, signal);
+    const parts = { image, secrets, hasDisks, copy };
+    const launched = await launchMachine(environment, order, parts, { boot: boot.context }, signal);
     boot.launched(launched);
     const bootTimeoutMs = bootTimeoutOf(assignment, environment.capabilities.accelerator);
     const { observed } = vm.life;
@@ -125,6 +130,16 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
     // A cancelled launch leaves nothing behind. The plan decides what comes next.
     if (signal.aborted) return;
     vmTelemetry.telemetry.tracing.run(boot.context, () => launchFailed(context, assignment, error));
+  }
+}
+
+/** A failure is not an exit of the guest, so the step is repeated under every restart policy. */
+async function readSecrets({ vm, environment, secrets }: StepContext, assignment: VmAssignment, signal: AbortSignal) {
+  try {
+    return await unlessAborted(secrets.read(assignment), signal);
+  } catch (error) {
+    if (!signal.aborted) vm.observe(awaitsSecrets(vm.life.observed, toBlixardError(error), environment.clock.now()));
+    throw error;
   }
 }
 
@@ -217,6 +232,7 @@ async function settleVm(context: StepContext, { assignment }: StepOrder, state: 
   const { vm, environment } = context;
   if (state === undefined) return vm.observe(settle(vm.life.observed, assignment));
   const { clock, runtime } = environment;
+  context.secrets.forget();
   await useOwnDisks(context, assignment);
   if (assignment.completion !== undefined) {
     return vm.observe(settle(completedEarlier(vm.life.observed, assignment.completion, clock.now()), assignment));

@@ -91,7 +91,8 @@ export async function receive(context: StepContext, order: StepOrder, signal: Ab
     await claimForTransfer(environment.runtime.diskSets, order.assignment);
     const damage = await environment.runtime.checkCopy(vm.life.vmId, "idle");
     if (damage !== undefined) throw new BlixardError("DISK_MISSING", `its copy of the disks is damaged: ${damage}`);
-    const arriving = await receiveMachine(environment, order, image, offer.state, signal);
+    const secrets = await unlessAborted(context.secrets.read(order.assignment), signal);
+    const arriving = await receiveMachine(environment, order, { image, secrets }, offer.state, signal);
     const bootTimeoutMs = bootTimeoutOf(order.assignment, environment.capabilities.accelerator);
     const timeMs = environment.clock.now();
     const observed = machineArriving(vm.life.observed, order.assignment, arriving, bootTimeoutMs, timeMs);

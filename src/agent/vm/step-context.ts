@@ -10,6 +10,7 @@ import type { VmImage } from "./vm-image.ts";
 import type { VmObservation } from "../state/vm-observation.ts";
 import type { VmSignals } from "./vm-signals.ts";
 import type { VmLife } from "./vm-status.ts";
+import type { HeldSecrets } from "../secret/held-secrets.ts";
 
 /** The state of a VM. What happens during a step also changes it, so read it when you need it. */
 export interface SupervisedVm {
@@ -31,6 +32,7 @@ export interface StepContext {
   readonly environment: VmEnvironment;
   readonly signals: VmSignals;
   readonly image: VmImage;
+  readonly secrets: HeldSecrets;
 }
 
 /** Use this in steps that are only planned while there is a machine. */

@@ -37,7 +37,12 @@ export interface StepOrder {
 export async function launchMachine(
   environment: VmEnvironment,
   { assignment, trace }: StepOrder,
-  { image, hasDisks, copy }: { readonly image: VmImage } & Pick<LaunchRequest, "hasDisks" | "copy">,
+  {
+    image,
+    secrets,
+    hasDisks,
+    copy,
+  }: { readonly image: VmImage } & Pick<LaunchRequest, "secrets" | "hasDisks" | "copy">,
   { boot, arriving }: { readonly boot: TraceContext; readonly arriving?: GuestState },
   signal: AbortSignal,
 ): Promise<Machine> {
@@ -54,7 +59,7 @@ export async function launchMachine(
     const forgetsMemory = assignment.operationKind === "restart";
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
     const ofCluster = { commonCpu: assignment.commonCpu, hasFrequentMetrics: assignment.owner?.kind === "group" };
-    return runtime.launch({ ...request, ...ofCluster, project, rootResetTimeMs, copy }, both);
+    return runtime.launch({ ...request, ...ofCluster, project, secrets, rootResetTimeMs, copy }, both);
   };
   return tracing.run(boot, () => launches.run(signal, launch, project));
 }
@@ -63,13 +68,13 @@ export async function launchMachine(
 export async function receiveMachine(
   environment: VmEnvironment,
   order: StepOrder,
-  image: VmImage,
+  parts: { readonly image: VmImage } & Pick<LaunchRequest, "secrets">,
   arriving: GuestState,
   signal: AbortSignal,
 ): Promise<Machine> {
   const { tracing } = environment.vmTelemetry.telemetry;
   return tracing.span(vmReceive, migrationSpanOf(environment, order), async (span) =>
-    launchMachine(environment, order, { image, hasDisks: true }, { boot: span.context, arriving }, signal),
+    launchMachine(environment, order, { ...parts, hasDisks: true }, { boot: span.context, arriving }, signal),
   );
 }
 

@@ -16,6 +16,7 @@ export interface VmEnvironment extends Pick<GuestSignalsEnvironment, "openGuestE
   readonly capabilities: RuntimeCapabilities;
   readonly runtime: Runtime;
   readonly images: ImageSource;
+  readonly readVmSecrets: ControlPlane["readVmSecrets"];
   readonly resolveImage: ControlPlane["resolveImage"];
   readonly endMigration: ControlPlane["endMigration"];
   readonly changeDiskCopy: ControlPlane["changeDiskCopy"];

@@ -44,6 +44,7 @@ import { createVmSignals } from "./vm-signals.ts";
 import { identityOf, olderDiskBytesOf, statusOf, type VmLife } from "./vm-status.ts";
 import { adoptMachine } from "./step-effects.ts";
 import { describeOrphan, readDiskSets, readSnapshots } from "./disk-steps.ts";
+import { createHeldSecrets } from "../secret/held-secrets.ts";
 
 export interface VmSupervisor {
   readonly vmId: string;
@@ -233,7 +234,17 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
     }
   }
 
-  return { vm, environment, signals, image: createVmImage(environment), wake, update, receive: offers.receive };
+  const secrets = createHeldSecrets(environment.readVmSecrets);
+  return {
+    vm,
+    environment,
+    signals,
+    secrets,
+    image: createVmImage(environment),
+    wake,
+    update,
+    receive: offers.receive,
+  };
 }
 
 /** Plans and takes one step after the other, until nothing is left of the VM or the supervisor stops. */

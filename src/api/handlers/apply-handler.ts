@@ -36,6 +36,7 @@ import { rulesOf } from "../call/method-rules.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { ServerPorts } from "../ports.ts";
 import { deleteImage } from "./image-handler.ts";
+import { withNewestSecrets } from "#kinds/secret/vm-secrets.ts";
 
 const MAXIMUM_REQUEST_BYTES = 16 * 2 ** 20;
 const DECLARATIONS_PER_MESSAGE = 100;
@@ -53,7 +54,7 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
     const vms = [
       ...targets.flatMap(({ kind, name, project }) => (kind === "vm" ? (view.findVm(name, project) ?? []) : [])),
       ...prunedVmIds.flatMap((id) => view.vm(id) ?? []).filter(({ intent }) => isBeingDeleted(intent)),
-    ];
+    ].map((vm) => ({ ...vm, intent: withNewestSecrets(view, vm.intent) }));
     const unsettledVms = await flatMapInTurns(vms.filter(isUnsettled), createTurns(clock, signal), listedVmToMessage);
     const changes = steps.map(({ change }) => change);
     const notes = { problems: [...problems], waits: [...waits], warnings: [...warnings], restartReason };

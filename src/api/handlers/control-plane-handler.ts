@@ -103,6 +103,9 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
       return { accepted: await portOf(context).changeVolume(change) };
     },
     findLogDestination: ({ vmId }, context) => portOf(context).findLogDestination(vmId),
+    async readVmSecrets({ vmId, generation }, context) {
+      return { values: await portOf(context).readVmSecrets(vmId, Number(generation)) };
+    },
     async resolveImage({ name }, context) {
       return { image: imageMapping.toWire(await portOf(context).resolveImage(name)) };
     },

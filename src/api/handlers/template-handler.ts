@@ -15,6 +15,7 @@ import { templateToMessage } from "#wire/image-message.ts";
 import type { ServerPorts } from "../ports.ts";
 import { pageNameOf, parsePageRequest, selectPage } from "./pages.ts";
 import { registerImage, selectImages, showImage, type ShownImage } from "./register-image.ts";
+import { cannotBeTemplate, hasSecrets } from "#model/secret/vm-secrets.ts";
 
 const REPEATED_IDS =
   "A program in the guest has already sent telemetry. In all VMs from this template, it will use the same trace and span IDs. Save the guest before the program starts, or restart it in each VM with --renew-command.";
@@ -48,6 +49,7 @@ export function createTemplateHandler(ports: ServerPorts): ServiceImpl<typeof Te
       refuseTakenName(project, name);
       const { intent } = findVm(cache.snapshot(), vm, project);
       const { id, imageDigest, spec } = intent;
+      if (hasSecrets(spec)) throw cannotBeTemplate(intent.name);
       const base = cache.snapshot().images.get(imageOfVm(intent))?.value;
       if (base === undefined || base.digest !== imageDigest) {
         throw new BlixardError("IMAGE_NOT_FOUND", `image ${spec.image} is not the one that VM ${vm} was created with`, {

@@ -23,6 +23,7 @@ import { type Page, pageNameOf, type PageRequest, parsePageRequest, readPage, se
 import { type Candidates, searchVms, summarizeVms } from "./search-vms.ts";
 import { candidatesOf, parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
 import { watchVms } from "./watch-vms.ts";
+import { withNewestSecrets } from "#kinds/secret/vm-secrets.ts";
 
 interface VmRequest {
   /** Name or ID. */
@@ -34,7 +35,7 @@ type VmMethods = Partial<ServiceImpl<typeof VmService>>;
 
 export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmService> {
   const { admission, placements } = ports;
-  const reply = async (changed: Promise<Vm>) => ({ vm: vmToMessage(await changed) });
+  const reply = async (changed: Promise<Vm>) => ({ vm: vmToMessage(asShown(ports.cache, await changed)) });
 
   const change =
     (kind: ChangeKind) =>
@@ -79,6 +80,10 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
   };
 }
 
+function asShown(cache: ServerPorts["cache"], vm: Vm): Vm {
+  return { ...vm, intent: withNewestSecrets(cache.snapshot(), vm.intent) };
+}
+
 /** The cache answers these methods. */
 function createVmReads({ trash, cache, clock }: ServerPorts) {
   const find = ({ vm, project }: VmRequest): Vm => findVm(cache.snapshot(), vm, project);
@@ -105,13 +110,17 @@ function createVmReads({ trash, cache, clock }: ServerPorts) {
   return {
     getVm(request) {
       const vm = find(request);
-      return { vm: { ...vmToMessage(vm), backups: summarizeBackups(cache.snapshot().backups, vm.intent) } };
+      return {
+        vm: { ...vmToMessage(asShown(cache, vm)), backups: summarizeBackups(cache.snapshot().backups, vm.intent) },
+      };
     },
     async listVms(request, { signal, values }) {
       const principal = principalOf(values);
       const page = readVms(parseVmFilter(request, principal, cache.snapshot()), parsePageRequest(request));
       const orphanCount = trash.countOrphans(principal);
-      const vms = await flatMapInTurns(page.items, createTurns(clock, signal), listedVmToMessage);
+      const vms = await flatMapInTurns(page.items, createTurns(clock, signal), (vm) =>
+        listedVmToMessage(asShown(cache, vm)),
+      );
       return { vms, nextPageToken: page.nextToken, orphanCount };
     },
     searchVms: (request, context) => searchVms(selectVms(request, context), request),
@@ -122,7 +131,7 @@ function createVmReads({ trash, cache, clock }: ServerPorts) {
       const matches = (vm: Vm): boolean => (onlyVmId === undefined || vm.intent.id === onlyVmId) && filter.matches(vm);
       const toMessage = onlyVmId === undefined ? listedVmToMessage : vmToMessage;
       for await (const event of watchVms(cache, matches, context.signal)) {
-        yield { event: event.case === "changed" ? { ...event, value: toMessage(event.value) } : event };
+        yield { event: event.case === "changed" ? { ...event, value: toMessage(asShown(cache, event.value)) } : event };
         // IDs are never reused, so there will be no more changes.
         if (onlyVmId !== undefined && cache.snapshot().vm(onlyVmId) === undefined) return;
       }

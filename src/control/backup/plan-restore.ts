@@ -27,6 +27,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { withoutNesting } from "#model/cluster/processor.ts";
+import { pinSecrets } from "#kinds/secret/vm-secrets.ts";
 
 export type RestoreJob = BackupJob & { readonly restore: BackupRestore };
 export type Settings = BackupSettings & { readonly image: BackupImage };
@@ -169,6 +170,7 @@ export function checkRestore(view: StoreView, job: RestoreJob, settings: Setting
   const spec = planSpec(job, settings, planImage(view, job, settings).name);
   requireHostAccess({ principal: principalOf(job), view }, spec);
   if (spec.network.kind === "private") checkNetwork(view, job, spec.network.network, spec.labels);
+  pinSecrets(view, project, spec);
   checkAddress(view, project, spec);
   checkPorts(view, project, spec);
   const imageDiskBytes = Math.max(Number(settings.image.diskBytes), spec.diskSizeBytes);

@@ -7,6 +7,7 @@ import { backupTargetKind } from "#kinds/backup-target.ts";
 import { egressRangesOf, publishedPortsOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planImage, planSpec, type RestoreJob, type Settings } from "./plan-restore.ts";
+import { secretNamesOf } from "#model/secret/vm-secrets.ts";
 
 /** An encrypted target needs no list. Viewers see jobs, so commands and secrets are named, but never quoted. */
 export function describeGrants(view: StoreView, job: RestoreJob, settings: Settings): string[] {
@@ -25,6 +26,7 @@ export function describeGrants(view: StoreView, job: RestoreJob, settings: Setti
     spec.sshKeys.length > 0 && `SSH keys (${spec.sshKeys.length})`,
     spec.userData !== "" && "user data",
     spec.environment.length > 0 && "environment variables",
+    ...secretNamesOf(spec).map((name) => `the secret ${name}`),
     commands.some((command) => command !== "") && "commands of its own",
   ].filter((grant) => grant !== false);
 }

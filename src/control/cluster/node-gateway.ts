@@ -34,6 +34,7 @@ import type { ObjectDelivery } from "../objects/object-delivery.ts";
 import { nameOf } from "#kinds/kind.ts";
 import { userOf, volumeKind } from "#kinds/volume.ts";
 import type { VolumeRepository } from "#store/repositories/volume-repository.ts";
+import { secretsForNode } from "../secret/secrets-for-node.ts";
 
 export interface NodeGatewayOptions {
   readonly nodeId: string;
@@ -176,6 +177,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       return options.volumes.change(volume && nameOf(volumeKind, volume), change, { nodeId, timeMs: clock.now() });
     },
     findLogDestination: async (vmId) => planLogDestination(cache.snapshot(), vmId, nodeId),
+    readVmSecrets: async (vmId, generation) => secretsForNode(cache.snapshot(), nodeId, vmId, generation),
     async resolveImage(name) {
       const image = (await needsImage(name)) ? await images.get(name) : undefined;
       if (image === undefined) throw imageNotFound(name);

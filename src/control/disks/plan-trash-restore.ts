@@ -27,6 +27,8 @@ import { type AdmittedOperation, vmOperationOf } from "../admission.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { checkGoingBack, planGoingBack, renewReleasedFiles } from "./go-back.ts";
+import { secretKind } from "#kinds/secret/secret.ts";
+import { secretNamesOf } from "#model/secret/vm-secrets.ts";
 
 export interface TrashRestore extends AdmittedOperation {
   readonly principal: Principal | undefined;
@@ -131,9 +133,15 @@ function pendingSettingsOf(
   if (pending?.imageDigest !== deleted.imageDigest || pending.rootResetTimeMs !== deleted.rootResetTimeMs)
     return undefined;
   if (refusalOfPorts(view, restored.project, pending.spec.network) !== undefined) return undefined;
+  if (!secretNamesOf(pending.spec).every((name) => view.object(secretKind, restored.project, name))) return undefined;
   const { image, volumes } = restored.spec;
   const network = withPossibleAddress(view, restored.project, pending.spec.network);
-  return { ...pending, isImageShared: restored.isImageShared, spec: { ...pending.spec, image, volumes, network } };
+  return {
+    ...pending,
+    secretVersions: undefined,
+    isImageShared: restored.isImageShared,
+    spec: { ...pending.spec, image, volumes, network },
+  };
 }
 
 /** The VM's successor may have its fixed address by now. That must not keep a user from the old data. */

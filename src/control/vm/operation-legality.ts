@@ -3,6 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import { isBeingDeleted, isSuspended } from "#model/vm/vm-intent.ts";
 import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
 import type { Vm, VmIntent, VmOperationKind, VmState } from "#model/vm/vm.ts";
+import { cannotBeSuspended, hasSecrets } from "#model/secret/vm-secrets.ts";
 
 /** Sets the desired state. */
 export type ChangeKind = Exclude<VmOperationKind, "create" | "adopt" | "update">;
@@ -19,6 +20,7 @@ export function checkOperation(kind: ChangeKind, vm: Vm, fromDisk = false): void
   refuseWhileRestored(kind, vm.intent);
   if (isBeingDeleted(vm.intent)) throw stateConflict(kind, vm);
   if (kind === "pause" && !(state === "running" || vm.intent.desiredState === "paused")) throw stateConflict(kind, vm);
+  if (kind === "suspend" && hasSecrets(vm.intent.spec)) throw cannotBeSuspended(vm.intent.name);
   const needsMemory = kind === "suspend" || kind === "resume";
   if (needsMemory && vm.intent.desiredState === "stopped" && !isSuspended(vm)) throw stateConflict(kind, vm);
   const mayBeSaved = state === "running" || state === "paused" || isSuspended(vm);

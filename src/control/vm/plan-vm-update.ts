@@ -72,7 +72,9 @@ export interface WantedSpec {
 /** @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT, DISK_WOULD_BE_LOST */
 export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): UpdatedSettings {
   const { intent, placement } = vm;
-  const next = checkVmUpdate(vm, wanted, () => fitToImage(wanted.values, wanted.image));
+  const fitted = checkVmUpdate(vm, wanted, () => fitToImage(wanted.values, wanted.image));
+  // Only a start gives the VM newer values of its secrets.
+  const next = { ...fitted, ...(intent.secretVersions && { secretVersions: intent.secretVersions }) };
   // A VM without a node does not run, and is placed with its new settings.
   if (placement?.nodeId === undefined) return { ...next, pending: undefined };
   if (needsNodeCheck(vm, next, wanted.isWhole)) requirePossibleOnNode(view, vm, next);

@@ -38,6 +38,7 @@ import { releaseAfter } from "./plan-vm-release.ts";
 import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
 import type { SecretVersions } from "#model/secret/vm-secrets.ts";
+import { withNewestSecrets } from "#kinds/secret/vm-secrets.ts";
 
 export interface CreateVmInput
   extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "secretReferences" | "restoreJobId" | "owner"> {
@@ -67,8 +68,6 @@ export interface UpdateVmInput extends Request, VmChanges, Pick<VmIntent, "appli
   readonly replaceRootDisk?: boolean | undefined;
   /** The spec is complete, as for a new VM: absent fields get their defaults. Default false. */
   readonly isWhole?: boolean | undefined;
-  /** The VM gets these values of its secrets. Default: the newest. */
-  readonly secretVersions?: SecretVersions | undefined;
 }
 
 export interface VmAdmission {
@@ -159,7 +158,7 @@ async function changeVm(
 ): Promise<Vm> {
   const { vms, cache } = options;
   const accept = (current: VmIntent, next: VmIntent): VmIntent => {
-    const vm = viewOf(cache.snapshot(), current);
+    const vm = viewOf(cache.snapshot(), withNewestSecrets(cache.snapshot(), current));
     if (input.onlyIf?.(current) === false)
       throw new BlixardError("VM_STATE_CONFLICT", `VM ${current.name} has changed`);
     if (options.isForOwner !== true) refuseIfOwned(kind, current);
@@ -172,7 +171,9 @@ async function changeVm(
       const project = cache.snapshot().object(projectKind, current.project, current.project);
       return { ...next, release: undefined, trashProjectId: project?.metadata.id };
     }
-    const started = startsWithPendingSettings(cache.snapshot(), kind, vm) ? withPendingSettings(next, current) : next;
+    const started = startsWithPendingSettings(cache.snapshot(), kind, vm)
+      ? withPendingSettings({ ...next, pending: vm.intent.pending }, current)
+      : next;
     const release = releaseAfter(kind, vm, started);
     return release === started.release ? started : { ...started, release };
   };

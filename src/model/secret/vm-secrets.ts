@@ -1,4 +1,5 @@
 /** Which secrets a VM gets, and where. Its settings have only their names and the numbers of their values. Pure. */
+import { BlixardError } from "#base/errors.ts";
 import { describe, invalid, parseObjectName } from "../names.ts";
 
 /** The name of a secret for each target. A target is the name of a variable, or the absolute path of a file. */
@@ -7,7 +8,12 @@ export type VmSecrets = Readonly<Record<string, string>>;
 /** The number of a value for each name of a secret. */
 export type SecretVersions = Readonly<Record<string, number>>;
 
+/** The value for each target. Nodes keep it only in memory. */
+export type SecretValues = Readonly<Record<string, Uint8Array>>;
+
 const MAXIMUM_VM_SECRETS = 32;
+/** The values of all targets of one VM have at most this size. */
+export const MAXIMUM_VM_SECRET_BYTES = 512 * 1024;
 
 export const secretTargetRule = {
   // Messages cannot have the key `__proto__`.
@@ -27,6 +33,20 @@ export function secretNamesOf({ secrets }: { readonly secrets: VmSecrets }): rea
 
 export function hasSecrets({ secrets }: { readonly secrets: VmSecrets }): boolean {
   return Object.keys(secrets).length > 0;
+}
+
+export function cannotBeTemplate(vmName: string): BlixardError {
+  return new BlixardError("TEMPLATE_UNSUPPORTED", `VM ${vmName} has secrets, which the template would contain`, {
+    hint: "Make the template from a VM without secrets. VMs and groups from the template can have them.",
+  });
+}
+
+export function cannotBeSuspended(vmName: string): BlixardError {
+  const message = `cannot suspend VM ${vmName}: its secrets would be written to the node's disk with its memory`;
+  return new BlixardError("VM_STATE_CONFLICT", message, {
+    field: "vm",
+    hint: `Use \`blixard vm pause ${vmName}\` or \`blixard vm stop ${vmName}\`.`,
+  });
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */

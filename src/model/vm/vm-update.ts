@@ -36,6 +36,13 @@ export function differingFields(before: Partial<VmSpecValues>, after: Partial<Vm
   return vmFieldEntries.flatMap(([name]) => (isSameValue(before[name], after[name]) ? [] : name));
 }
 
+/** Unlike `differingFields`, it also counts another value of a secret. */
+export function differingSettings(before: VmSettings, after: VmSettings): readonly VmFieldName[] {
+  const fields = differingFields(before.spec, after.spec);
+  const isComplete = fields.includes("secrets") || isSameValue(before.secretVersions, after.secretVersions);
+  return isComplete ? fields : [...fields, "secrets"];
+}
+
 /** The order of keys does not count, and an absent property is the same as an undefined one. */
 function isSameValue(left: unknown, right: unknown): boolean {
   if (left === right) return true;

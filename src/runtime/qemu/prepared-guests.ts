@@ -69,7 +69,7 @@ export function withPreparedGuests(runtime: QemuRuntime, options: PreparedGuests
     await telemetry.tracing.span(vmPrepare, { attributes, parent: null }, async () => {
       let machine: Machine | undefined;
       const names = { vmId, vmName: vmId, instanceId: randomUUID(), trace: telemetry.tracing.active() };
-      const source = { ...request, ...names, image, spec: unreachable(request.spec) };
+      const source = { ...request, ...names, image, spec: unreachable(request.spec), secrets: undefined };
       try {
         await withDeadline(clock, BOOT_TIMEOUT_MS, stopping.signal, async (signal) => {
           machine = await runtime.launch(source, signal);
@@ -172,6 +172,7 @@ function unreachable(spec: VmSpec): VmSpec {
   return {
     ...spec,
     hostname: "",
+    secrets: {},
     readyPort: 0,
     onNodeLoss: "hold",
     network: network.kind === "user" ? { ...network, ports: [] } : network,

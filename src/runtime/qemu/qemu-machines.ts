@@ -19,6 +19,7 @@ import { createQemuMachine, type QemuMachine } from "./machine/qemu-machine.ts";
 import { connectAgain } from "./monitor/stay-connected.ts";
 import { invalidateResumeSource } from "./saved/resume-source.ts";
 import { vmDirectoryOf } from "./host/vm-directory.ts";
+import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 export interface QemuMachinesOptions extends MachineEnvironment {
   readonly vmsDir: string;
@@ -28,7 +29,7 @@ export interface QemuMachinesOptions extends MachineEnvironment {
 
 export interface QemuMachines {
   /** Creates the machine of a guest that the guardian has. */
-  add(report: GuestReport, note: InstanceNote): QemuMachine;
+  add(report: GuestReport, note: InstanceNote, secrets: SecretValues | undefined): QemuMachine;
   /** Finds what earlier daemons left. */
   recover(client: GuardianClient, reports: readonly GuestReport[]): Promise<readonly RecoveredMachine[]>;
   onExited(report: GuestReport): void;
@@ -57,10 +58,10 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
     return machines.values().find((machine) => machine.vmId === vmId);
   }
 
-  function add(report: GuestReport, note: InstanceNote): QemuMachine {
+  function add(report: GuestReport, note: InstanceNote, secrets: SecretValues | undefined): QemuMachine {
     const directory = vmDirectoryOf(vmsDir, report.vmId);
     const beforeRunning = (): Promise<void> => invalidateResumeSource(directory, note);
-    const machine = createQemuMachine({ ...options, report, note, directory, beforeRunning, session });
+    const machine = createQemuMachine({ ...options, report, note, secrets, directory, beforeRunning, session });
     machines.set(report.instanceId, machine);
     onStderr(report);
     const early = earlyEnds.get(report.vmId);
@@ -100,7 +101,8 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
 
   async function recoverMachine(report: GuestReport, client: GuardianClient): Promise<RecoveredMachine> {
     const note = noteOf(report);
-    const machine = add(report, note);
+    const secrets = note.machine.plan.hasSecrets ? await client.readSecrets(report.instanceId) : undefined;
+    const machine = add(report, note, secrets);
     if (note.isEgressGuarded) await closeEgressAgain(report, note, client, options);
     let isWatched = false;
     const connect = async (): Promise<void> => {

@@ -26,7 +26,7 @@ export function createMachine(daemon: Daemon, guest: Guest, idle: () => Promise<
   const { clock, host } = daemon;
   const { vmId, instanceId, spec } = guest.request;
   const stream = createMachineEvents();
-  const channel = createSimulatedChannel(clock, spec.memoryBytes, guest.lifetime);
+  const channel = createSimulatedChannel(clock, spec.memoryBytes, guest.lifetime, guest.request.secrets);
   const ports = publishedPortsOf(spec.network);
   guest.observe({ report: stream.push, connectTelemetry: channel.connectTelemetry });
 

@@ -16,6 +16,8 @@ import type {
   GuestProcessExit,
   TerminalSize,
 } from "../guest-channel.ts";
+import { SecretMask } from "#model/secret/secret-mask.ts";
+import { isFileTarget, type SecretValues } from "#model/secret/vm-secrets.ts";
 
 export interface SimulatedChannel extends GuestChannel {
   /** The program's end of a connection to an OTLP port. Undefined: nobody accepts it. */
@@ -25,14 +27,23 @@ export interface SimulatedChannel extends GuestChannel {
 const MAXIMUM_COMMANDS = 128;
 
 /** @param lifetime aborted when the guest ends */
-export function createSimulatedChannel(clock: Clock, memoryBytes: number, lifetime: AbortSignal): SimulatedChannel {
-  const files = createFiles(clock);
+export function createSimulatedChannel(
+  clock: Clock,
+  memoryBytes: number,
+  lifetime: AbortSignal,
+  secrets: SecretValues = {},
+): SimulatedChannel {
+  const files = createFiles(clock, secrets);
+  const variables = Object.entries(secrets).flatMap(([target, value]) =>
+    isFileTarget(target) ? [] : [[target, Buffer.from(value).toString()] as const],
+  );
   let accept: ((connection: Duplex) => void) | undefined;
   let commands = 0;
   let hasSentTelemetry = false;
   return {
     bootId: "simulated",
     clockOffsetMs: 0,
+    secretMask: new SecretMask(secrets),
     get hasSentTelemetry() {
       return hasSentTelemetry;
     },
@@ -41,7 +52,8 @@ export function createSimulatedChannel(clock: Clock, memoryBytes: number, lifeti
       if (lifetime.aborted) throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the simulated guest has ended");
       if (commands >= MAXIMUM_COMMANDS) throw new BlixardError("TOO_MANY_REQUESTS", "the guest runs 128 commands");
       commands++;
-      const process = startCommand(command, { clock, files, lifetime, signal });
+      const environment = { ...Object.fromEntries(variables), ...command.environment };
+      const process = startCommand({ ...command, environment }, { clock, files, lifetime, signal });
       const forget = (): number => commands--;
       process.exit.then(forget, forget);
       return process;
@@ -142,7 +154,7 @@ interface Entry extends GuestFileInfo {
   readonly content?: Buffer;
 }
 
-function createFiles(clock: Clock): GuestFiles {
+function createFiles(clock: Clock, secrets: SecretValues): GuestFiles {
   const entries = new Map<string, Entry>();
   const resolve = (path: string): string => posix.resolve("/", path);
   const refuse = (path: string, why: string): Error => new BlixardError("GUEST_REQUEST_FAILED", `${path}: ${why}`);
@@ -183,6 +195,10 @@ function createFiles(clock: Clock): GuestFiles {
   }
 
   makeDirectory("/tmp", 0o1777);
+  for (const [path, value] of Object.entries(secrets).filter(([target]) => isFileTarget(target))) {
+    makeDirectory(posix.dirname(path), 0o755);
+    if (!entries.has(path)) put(path, { kind: "file", mode: 0o400, content: Buffer.from(value) });
+  }
   return {
     async *read(path) {
       const { content } = find(follow(path), "file");

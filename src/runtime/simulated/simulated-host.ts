@@ -9,7 +9,7 @@ import type { Clock } from "#base/clock.ts";
 import type { PartDestination, PartSource } from "#model/backup/archive.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import type { MemoryLogFiles } from "../log-files.ts";
-import type { DiskFault, Runtime } from "../runtime.ts";
+import type { DiskFault, LaunchRequest, Runtime } from "../runtime.ts";
 
 /** A new disk has this content. */
 export const EMPTY = 0;
@@ -74,6 +74,7 @@ export interface GuestDisk {
 }
 
 export interface SimulatedGuest {
+  readonly request: LaunchRequest;
   readonly vmId: string;
   /** `halted`: it is paused or saved, or has been sent to another host. `arriving`: it has not run here yet. */
   readonly state: "booting" | "ready" | "halted" | "arriving";

@@ -1,6 +1,7 @@
 /**
  * Sends the transactions that store a VM's intent. It adds what they all need: the IDs of its volumes, its address in its
- * network, the keys that keep these from being deleted, and the check of its project's quotas.
+ * network, the versions of its secrets, the keys that keep these from being deleted, and the check of its project's
+ * quotas.
  */
 import { isDeepStrictEqual } from "node:util";
 import { refuseBusyVolumes } from "#kinds/busy-volumes.ts";
@@ -14,6 +15,7 @@ import type { CallOptions, Transaction, TransactionResult } from "../kv/key-valu
 import { planLinks } from "./link-writes.ts";
 import type { QuotaGate } from "./quota-gate.ts";
 import { withVolumes } from "#kinds/volume-changes.ts";
+import { withPinnedSecrets } from "#kinds/secret/vm-secrets.ts";
 
 /**
  * The result fails only because of the comparisons of `transactionOf`, which must include the VM's own record.
@@ -42,7 +44,7 @@ export function createVmWriter({ withinQuota, ...cached }: WriterOptions): VmWri
       const intent = withAddress(
         overrideView(view, { reservedAddresses: options?.reservedAddresses }),
         before,
-        withVolumes(view, before, next),
+        withVolumes(view, before, withPinnedSecrets(view, before, next)),
       );
       return { intent, ...planLinks(view, { ...intent, kind: "vm" }, linksOfVm(before), linksOfVm(intent)) };
     }

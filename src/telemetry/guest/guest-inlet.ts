@@ -1,8 +1,8 @@
 /**
  * The telemetry of one machine, from its requests to the destinations. Every limit here is the VM's own.
  *
- *   rate ─► unpack ─► JSON to protobuf ─► stamp ─┬──────────────────────┬─► kept for `vm trace`
- *                                                └─► the host's spans ──┴─► forwarded
+ *   rate ─► unpack ─► JSON to protobuf ─► mask ─► stamp ─┬──────────────────────┬─► kept for `vm trace`
+ *                                                        └─► the host's spans ──┴─► forwarded
  */
 import { promisify } from "node:util";
 import { gunzip, zstdDecompress } from "node:zlib";
@@ -113,7 +113,8 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
 
   /** @throws MalformedError, TooLargeError */
   function* pass(signal: GuestSignal, bytes: Buffer): Steps<StampedRequest> {
-    const stamped = yield* stampRequest(signal, bytes, {
+    const masked = source.secretMask === undefined ? bytes : yield* source.secretMask.applyInSteps(bytes);
+    const stamped = yield* stampRequest(signal, masked, {
       attributes: { ...identity, "host.id": source.vmId, "host.name": source.vmName },
       instance: `${source.vmId}/${source.bootId()}`,
       serviceName: (claimed) => serviceNameOf(withDefaultName(claimed, source), environment.resource),

@@ -10,6 +10,7 @@ import {
   type VmSpecSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { networkKind } from "#kinds/network.ts";
+import { secretKind } from "#kinds/secret/secret.ts";
 import { userOf, volumeKind } from "#kinds/volume.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import type { DesiredVmState, Vm } from "#model/vm/vm.ts";
@@ -45,6 +46,7 @@ export function randomSpec(scene: Scene, project: string): Spec {
   const data = { name: "data", sizeBytes: MEBIBYTE, kind: { case: "persistent", value: {} } } as const;
   const scratch = { name: "scratch", sizeBytes: MEBIBYTE, kind: { case: "ephemeral", value: {} } } as const;
   const network = pickAny(random, cluster.view().objects(networkKind, { project }));
+  const secret = pickAny(random, cluster.view().objects(secretKind, { project }));
   const ports = [{ hostPort: 8000 + random.below(3), guestPort: 80 }];
   const protection = random.pick<Spec>([
     {},
@@ -68,6 +70,7 @@ export function randomSpec(scene: Scene, project: string): Spec {
         },
       }),
     ...(random.chance(0.1) && { antiAffinity: ["app=web"] }),
+    ...(secret && random.chance(0.4) && { secrets: { "/run/secrets/key": secret.metadata.name } }),
     labels: { app: random.pick(["web", "db"]) },
     restartPolicy: random.pick([
       RestartPolicy.ALWAYS,

@@ -1,8 +1,8 @@
 /**
  * Connects a machine with Blixard's agent in its guest, and decides what each session begins with:
  *
- *   a guest from a template   renew its identity ─► run the command after the renewal ─► report
- *   any other guest           thaw, correct the clock, wait until it is ready ─► report
+ *   a guest from a template   renew its identity ─► send its secrets ─► run the command after the renewal ─► report
+ *   any other guest           thaw, correct the clock, send its secrets if it boots, wait until it is ready ─► report
  *
  * Then it accepts connections for telemetry. The programs of a guest from a template only run after the renewal.
  */
@@ -12,6 +12,8 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
+import { SecretMask } from "#model/secret/secret-mask.ts";
+import type { SecretValues } from "#model/secret/vm-secrets.ts";
 import { gracePeriodOf } from "#model/vm/guest-timeouts.ts";
 import type { GuestChannel, GuestFigures } from "../../guest-channel.ts";
 import type { GuestBoot, MachineConsole } from "../../runtime.ts";
@@ -21,6 +23,7 @@ import { type OpenStream, requireSuccess, runCommand } from "../channel/guest-co
 import { acceptConnections } from "../channel/guest-connections.ts";
 import { createGuestFiles } from "../channel/guest-files.ts";
 import { parseFigures, parseReady, parseStatus } from "../channel/guest-reports.ts";
+import { sendSecrets } from "../channel/guest-secrets.ts";
 import { connectSsh } from "../channel/guest-ssh.ts";
 import type { InstanceMachine, InstanceNote } from "../plan/instance-note.ts";
 import { GuestAgent } from "./guest-agent.ts";
@@ -30,6 +33,7 @@ import { describeContinuation, renewalRequest } from "./guest-identity.ts";
 export interface AgentLinkOptions {
   readonly vmId: string;
   readonly note: InstanceNote;
+  readonly secrets?: SecretValues | undefined;
   /** The highest possible uptime. */
   readonly ageSeconds: () => number;
   readonly clock: Clock;
@@ -43,6 +47,8 @@ export interface AgentLinkOptions {
   readonly onReport: (boot: GuestBoot | undefined) => void;
   /** Users can log in. */
   readonly onSsh: () => void;
+  /** The guest has its secrets, or has refused them. */
+  readonly onSecrets: (areAccepted: boolean) => void;
   /** The agent refused the new identity. */
   readonly onRenewalFailed: (error: unknown) => void;
   readonly onFault: (fault: ChannelFault) => void;
@@ -66,6 +72,7 @@ const EXACT_RENEWAL_MS = 100;
 export class AgentLink implements GuestChannel {
   bootId: string | undefined;
   hasSentTelemetry = false;
+  readonly secretMask: SecretMask;
   readonly #options: AgentLinkOptions;
   readonly #agent: GuestAgent;
   readonly #clock: GuestClock;
@@ -74,12 +81,14 @@ export class AgentLink implements GuestChannel {
   /** The session in which the guest's identity is known. */
   #identified: AgentSession | undefined;
   #isGreeted = false;
+  #hasSentSecrets = false;
   /** Its programs are frozen, and the agent may be blocked. */
   #isFrozen = false;
 
   constructor(options: AgentLinkOptions) {
     const { note, clock } = options;
     this.#options = options;
+    this.secretMask = new SecretMask(options.secrets);
     this.#agent = new GuestAgent({
       clock,
       isExpected: note.expectsAgent,
@@ -240,7 +249,7 @@ export class AgentLink implements GuestChannel {
       }
       if (!this.#isAllowed) return;
       await this.#identify(session);
-      if (!readiness.isReady) await this.#awaitReadiness(session);
+      if (!readiness.isReady && (await this.#sendSecrets(session))) await this.#awaitReadiness(session);
     } catch (error) {
       if (session.signal.aborted) return;
       if (isRenewal) onRenewalFailed(error);
@@ -277,8 +286,20 @@ export class AgentLink implements GuestChannel {
     // A guest that an earlier daemon has renewed says which ID it got then.
     this.#setIdentity(session, bootId === undefined ? newBootId : parseStatus([bootId, "0"]).bootId);
     if (clock.monotonicMs() - askedMs > EXACT_RENEWAL_MS) this.correctClock();
+    if (!(await this.#sendSecrets(session))) return;
     await this.#runRenewCommand(session);
     onReport(describeContinuation(this.bootId ?? newBootId, machine, this.#bootTimes()));
+  }
+
+  /** Returns whether the guest has all that it needs. One that comes from another host has them in its memory. */
+  async #sendSecrets(session: AgentSession): Promise<boolean> {
+    const { secrets, onSecrets } = this.#options;
+    if (secrets === undefined || this.#hasSentSecrets || this.#origin === "arriving") return true;
+    const areAccepted = await succeeds(sendSecrets(session, secrets));
+    session.signal.throwIfAborted();
+    this.#hasSentSecrets = areAccepted;
+    onSecrets(areAccepted);
+    return areAccepted;
   }
 
   /** The guest works even if the command fails, so that is only a warning. The boot timeout limits its time. */

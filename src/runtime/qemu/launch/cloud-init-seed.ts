@@ -5,20 +5,18 @@
 import { gunzipSync } from "node:zlib";
 import { isCompressed, MAXIMUM_UNPACKED_USER_DATA_BYTES, parsePlainUserData } from "#model/vm/cloud-init.ts";
 import { userNetworkAddresses } from "#model/vm/vm-network.ts";
-import { agentServiceScript } from "../seed/guest-agent-service.ts";
+import { type AgentService, agentServiceScript } from "../seed/guest-agent-service.ts";
 import { SETTINGS_SCRIPT, settingsScript } from "../seed/guest-settings-service.ts";
 import type { QemuNetwork } from "../plan/qemu-plan.ts";
 import { buildSeedVolume } from "../seed/seed-volume.ts";
 
-export interface SeedOptions {
+export interface SeedOptions extends AgentService {
   readonly vmId: string;
   readonly hostname: string;
   readonly sshKeys: readonly string[];
   /** "": no user data. */
   readonly userData: string;
   readonly network: QemuNetwork | undefined;
-  /** The agent relays the telemetry of the guest's programs. */
-  readonly hasTelemetry: boolean;
 }
 
 // cloud-init and tiny-cloud look for this label.
@@ -26,14 +24,14 @@ const LABEL = "cidata";
 
 /** The same VM gives the same bytes, so a restarted guest does not repeat the work of its first boot. */
 export function buildCloudInitSeed(options: SeedOptions): Buffer {
-  const { vmId, hostname, sshKeys, userData, network, hasTelemetry } = options;
+  const { vmId, hostname, sshKeys, userData, network } = options;
   const metaData = { "instance-id": vmId, "local-hostname": hostname, "public-keys": sshKeys };
   return buildSeedVolume(LABEL, {
     // JSON is valid YAML.
     "meta-data": `${JSON.stringify(metaData, null, 2)}\n`,
     // The file must exist.
     "user-data": userData === "" ? "#cloud-config\n{}\n" : `${plainTextOf(userData)}\n`,
-    "vendor-data": `#cloud-boothook\n#!/bin/sh\n${agentServiceScript(hasTelemetry, { hostname, ...ownAddressOf(network) })}`,
+    "vendor-data": `#cloud-boothook\n#!/bin/sh\n${agentServiceScript(options, { hostname, ...ownAddressOf(network) })}`,
     [SETTINGS_SCRIPT]: settingsScript(hostname, sshKeys),
     ...(network === undefined ? {} : { "network-config": `${JSON.stringify(planNetworkConfig(network), null, 2)}\n` }),
   });

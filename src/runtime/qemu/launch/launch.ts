@@ -223,7 +223,7 @@ async function startMachine(launch: Launch, made: MadeParts): Promise<QemuMachin
     span.setAttributes({ "process.pid": guardian.hello.identity.pid, "blixard.guardian.adopted": true });
     return { client: guardian, report: await spawnOrEnd(guardian, command, host) };
   });
-  const machine = host.addMachine(report, note);
+  const machine = host.addMachine(report, note, request.secrets);
   try {
     const attributes = { ...vmAttributes(request), ...describe(request, host, plan), "process.pid": machine.pid };
     await tracing.span(qemuSpawn, { attributes }, () => connectOrFail(launch, machine, client));

@@ -1,5 +1,5 @@
 /** Plans the launch of a VM: the machine that QEMU creates, and the guardian's command. Starts nothing. */
-import type { GuestCommand, PowerOff } from "#guardian/protocol.ts";
+import { encodeSecrets, type GuestCommand, type PowerOff } from "#guardian/protocol.ts";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { MaterializedImage, SavedMachine } from "#model/image/image.ts";
@@ -37,6 +37,7 @@ import type { VmDirectory } from "../host/vm-directory.ts";
 import { hasOwnNetwork, type VmNetworkPlan } from "../network/vm-network.ts";
 import { hideNesting } from "#model/cluster/processor.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
+import { hasSecrets } from "#model/secret/vm-secrets.ts";
 
 /** Every step of a launch gets this. */
 export interface Launch {
@@ -110,6 +111,7 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),
     hasReadyCommand: spec.readyCommand !== "",
     hasContainerSettings: containerSettings(spec) !== undefined,
+    hasSecrets: hasSecrets(spec),
     guestDisks: spec.disks.map((disk, index) => guestDiskWord(disk, disk.volume?.slot ?? index)),
     hasBaggage: hardware.hasBaggage,
     hasSeed: hasSeed(request),
@@ -138,12 +140,12 @@ function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): In
         })
       : undefined,
     memoryBytes: spec.memoryBytes,
-    expectsAgent: spec.guestAgent ?? image.guestAgent,
+    expectsAgent: spec.guestAgent ?? (image.guestAgent || hasSecrets(spec)),
     expectsSsh: spec.sshKeys.length > 0,
     hasSsh: hasSsh(request),
     mayReport: hasSeed(request) && spec.guestAgent !== false,
     readyPort: spec.readyPort === 0 ? undefined : spec.readyPort,
-    mustReport: spec.readyPort !== 0 || (image.guestAgent && spec.guestAgent !== false),
+    mustReport: spec.readyPort !== 0 || hasSecrets(spec) || (image.guestAgent && spec.guestAgent !== false),
     renewCommand: spec.renewCommand,
     publishedPorts: network.publishedPorts,
     disks: disks.map((disk) => disk.name),
@@ -198,6 +200,7 @@ function planCommand(input: LaunchInput, plan: QemuPlan, note: InstanceNote): Gu
     files: planOpenedFiles(plan).flatMap((file) => paths[file] ?? []),
     fenced: mayStartElsewhere(spec),
     limits: note.groupLimits,
+    secrets: request.secrets && encodeSecrets(request.secrets),
     metadata: note,
   };
 }
@@ -229,9 +232,9 @@ function hasSsh(request: LaunchRequest): boolean {
   return hasSeed(request) || (request.image.guestAgent && request.spec.guestAgent !== false);
 }
 
-/** The user requested Blixard's agent, and the image does not contain it. */
+/** The user requested Blixard's agent or secrets, and the image does not contain the agent. */
 function needsAgent({ image, spec }: LaunchRequest): boolean {
-  return spec.guestAgent === true && !image.guestAgent;
+  return (spec.guestAgent ?? hasSecrets(spec)) && !image.guestAgent;
 }
 
 /** A guest that continues would otherwise write to the wrong disk. */

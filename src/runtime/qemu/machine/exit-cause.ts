@@ -36,6 +36,7 @@ function findQemuReason(output: string): string {
 
 const reasons: Readonly<Record<Exclude<ExitReason, "">, Verdict>> = {
   forced: { cause: "killed", detail: "it was ended by force" },
+  secrets_refused: { cause: "start_failed", detail: "the guest could not take its secrets; its log says why" },
   boot_timeout: { cause: "boot_timeout", detail: "its agent did not report" },
   not_bootable: {
     cause: "no_bootable_device",

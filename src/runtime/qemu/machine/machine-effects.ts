@@ -34,6 +34,7 @@ import {
 } from "./machine-state.ts";
 import { query } from "../monitor/qmp-query.ts";
 import type { MachineVolumes } from "./machine-volumes.ts";
+import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 /** All machines of a host have this in common. */
 export interface MachineEnvironment {
@@ -48,6 +49,7 @@ export interface MachineEnvironment {
 export interface QemuMachineOptions extends MachineEnvironment {
   readonly report: GuestReport;
   readonly note: InstanceNote;
+  readonly secrets?: SecretValues | undefined;
   readonly directory: VmDirectory;
   /** Called each time before the virtual CPUs run. */
   readonly beforeRunning: () => Promise<void>;

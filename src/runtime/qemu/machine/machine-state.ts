@@ -35,6 +35,7 @@ export type MachineInput =
   | { readonly kind: "adopted"; readonly known: Readiness | undefined }
   | { readonly kind: "sign"; readonly source: ReadinessSource }
   | { readonly kind: "agent_reported"; readonly boot: GuestBoot | undefined }
+  | { readonly kind: "got_secrets" }
   | { readonly kind: "channel_opened"; readonly label: unknown }
   /** The guest runs again. Its clock stopped while it was halted. */
   | { readonly kind: "continued" }
@@ -82,6 +83,8 @@ export function stepMachine(state: MachineState, input: MachineInput, timeMs: nu
       const awaitsPort = originOf(state) === "template" && next.state.ready === undefined;
       return followedBy(next, awaitsPort && { kind: "watch_port" });
     }
+    case "got_secrets":
+      return stepTo(state, originOf(state) === "boot" && { kind: "watch_port" });
     case "channel_opened":
       if (input.label !== QEMU_AGENT_CHANNEL || state.ready !== undefined) return stepTo(state);
       return stepTo(state, { kind: "watch_qemu_agent" });
@@ -141,11 +144,13 @@ function watch(state: MachineState, known: Readiness | undefined, timeMs: number
   // A guest from a template is only watched when it has its own identity.
   if (origin === "template" && known === undefined) return stepTo(state);
   const next = known === undefined ? see(state, "hypervisor", timeMs) : becomeReady(state, known);
+  // A guest is never ready without its secrets.
+  const awaitsSecrets = origin === "boot" && state.note.machine.plan.hasSecrets === true;
   const bootsFromDisk = origin === "boot" && state.note.kernelCommandLine === undefined;
   return followedBy(
     next,
     bootsFromDisk && { kind: "watch_firmware" },
-    next.state.ready === undefined && { kind: "watch_port" },
+    next.state.ready === undefined && !awaitsSecrets && { kind: "watch_port" },
   );
 }
 

@@ -291,6 +291,8 @@ function createParts(
     isHalted: () => pause.isHalted || hasEnded(),
     onReport: (boot) => dispatch({ kind: "agent_reported", boot }),
     onSsh: () => dispatch({ kind: "sign", source: "ssh" }),
+    onSecrets: (areAccepted) =>
+      dispatch(areAccepted ? { kind: "got_secrets" } : { kind: "failed", reason: "secrets_refused" }),
     onFault: createFaultCounter(options.telemetry, attributes),
     onWarning: (message) => events.push({ kind: "warned", message, timeMs: clock.now() }),
     onRenewalFailed(cause) {

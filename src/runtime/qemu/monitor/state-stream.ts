@@ -6,7 +6,7 @@ import { type FileHandle, open } from "node:fs/promises";
 import type { Socket } from "node:net";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { atMost, pause, unlessAborted } from "#base/waiting.ts";
+import { atMost, pause, unlessAborted, withDeadline } from "#base/waiting.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
@@ -35,6 +35,7 @@ export interface SaveStateOptions extends StateOptions, QemuDirectory {
 export const MAXIMUM_DEVICE_BYTES = 256 * 2 ** 20;
 const SOCKET = "state.sock";
 const POLL_MS = 2;
+const CANCEL_TIMEOUT_MS = 10_000;
 const FLUSH_INTERVAL_MS = 20;
 
 /** The processors must be halted. @throws BlixardError HYPERVISOR_FAILED, DISK_FULL; the signal's reason */
@@ -59,11 +60,21 @@ export async function saveState(options: SaveStateOptions): Promise<void> {
     await unlessAborted(connected.promise, signal);
     await writing;
   } catch (error) {
-    await execute("migrate_cancel").catch(() => undefined);
+    await cancelSave(options).catch(() => undefined);
     // If the file has failed, QEMU only knows that its socket broke.
     await writing;
     throw error;
   }
+}
+
+/** QEMU answers before its migration has ended. Until then, it may refuse `cont`, or halt the guest again after it. */
+async function cancelSave({ execute, clock }: StateOptions): Promise<void> {
+  await execute("migrate_cancel");
+  // The caller's signal may be the reason for this.
+  await withDeadline(clock, CANCEL_TIMEOUT_MS, undefined, async (signal) => {
+    while ((await query(execute, "query-migrate")).status === "cancelling") await clock.delay(POLL_MS, signal);
+    await settleRunState({ execute, clock, signal });
+  });
 }
 
 /**

@@ -207,8 +207,9 @@ function firmwareArguments(plan: QemuPlan): string[] {
     plan.hasContainerSettings && `container,file=${openedFile(plan, "container")}`,
     // A guest that moves may have got its first volume since it booted. So this name sorts after the files that it reads later.
     guestDisks.length > 0 && `volumes,string=${guestDisks.join(" ")}`,
-    // So does this one, which the guest of a template did not have.
+    // So do these, which the guest of a template did not have.
     plan.hasFrequentMetrics && "with-frequent-metrics,string=yes",
+    plan.hasSecrets && "with-secrets,string=yes",
   ];
   return entries.flatMap((entry) => (entry ? ["-fw_cfg", `name=opt/org.blixard/${entry}`] : []));
 }

@@ -45,6 +45,8 @@ export interface QemuPlan {
   readonly hasReadyCommand?: boolean;
   /** One of the opened files contains settings for the program of a container image. */
   readonly hasContainerSettings?: boolean;
+  /** The guest waits until its agent has received its secrets. */
+  readonly hasSecrets?: boolean;
   /** The disks that the guest has to find or mount when it boots, as `guestDiskWord` writes them. */
   readonly guestDisks?: readonly string[];
   /** One of the opened files contains data for cloud-init. Such guests may also have the QEMU guest agent. */

@@ -41,6 +41,7 @@ import { OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
 import { commandForTap } from "../network/vm-network.ts";
 import { query } from "../monitor/qmp-query.ts";
 import { saveWholeGuest } from "./suspended-guest.ts";
+import { cannotBeTemplate } from "#model/secret/vm-secrets.ts";
 
 export interface CaptureOptions {
   readonly machine: QemuMachine;
@@ -104,6 +105,7 @@ export async function discardCapture(
 
 function requireCapturable({ machine: { note }, host }: CaptureOptions): void {
   const { machine, expectsAgent, vmName } = note;
+  if (machine.plan.hasSecrets) throw cannotBeTemplate(vmName);
   if (!expectsAgent) {
     throw new BlixardError("TEMPLATE_UNSUPPORTED", `the guest of VM ${vmName} has no agent`, {
       hint: "Only Blixard's guest agent can give the clones identities of their own. Create the VM with --guest-agent yes.",

@@ -9,6 +9,7 @@ import { sharedSettings } from "#model/image/template.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import { type BareMachine, findDifferences, type MachineHost } from "../plan/machine-compatibility.ts";
 import { agentBuildSum } from "../seed/agent-program.ts";
+import { hasSecrets } from "#model/secret/vm-secrets.ts";
 
 export interface PreparedGuestInput {
   readonly image: MaterializedImage;
@@ -27,8 +28,8 @@ export function planPreparedGuest({ image, spec, host, offered, warmStart }: Pre
   const { guest } = image;
   const isWanted =
     guest === undefined
-      ? // User data may do something different in each VM.
-        warmStart && spec.userData === ""
+      ? // User data may do something different in each VM, and programs expect their secrets when they start.
+        warmStart && spec.userData === "" && !hasSecrets(spec)
       : guest.fromImage && findDifferences(guest.machine, host).length > 0;
   if (!isWanted || !canBeSaved(image, spec)) return undefined;
   // The clock is compared later, with a tolerance.

@@ -15,6 +15,7 @@ import { readResidentBytes } from "../machine/machine-usage.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { hasRoom, withStorageErrors } from "../disks/vm-disks.ts";
+import { cannotBeSuspended } from "#model/secret/vm-secrets.ts";
 
 export type Suspension = Pick<SavedGuest, "machine" | "bootMs">;
 /** `sizeBytes` is that of the file with the state. */
@@ -24,6 +25,7 @@ type SuspensionRecord = Suspension & { readonly sizeBytes: number };
 export async function suspendGuest(machine: QemuMachine, directory: VmDirectory, host: LaunchHost): Promise<void> {
   const { note, bootMs } = machine;
   const { machine: instance, vmName } = note;
+  if (instance.plan.hasSecrets) throw cannotBeSuspended(vmName);
   // It has not run since.
   if ((await readSuspension(directory)) !== undefined) return;
   // An interrupted attempt may have left a part of it.

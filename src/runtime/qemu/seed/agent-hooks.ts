@@ -8,6 +8,9 @@
  *   run_script SCRIPT     runs a user's shell command
  *   power_off SECONDS     programs have this time to end; it may be empty
  *   become_another        renews what the agent does not
+ *   as_root COMMAND…      runs a tool as root, in the file system that programs see
+ *   share_secret FILE     lets programs read a file that only root can read so far
+ *   use_secrets           is called when all secrets are there
  *   await_ssh, describe_ssh, serve_ssh
  */
 export const agentHooksScript = String.raw`
@@ -37,6 +40,36 @@ remove_balloon() {
 	done
 }
 
+# The node sends calls of the next two functions, with the values as formats of printf. /run is in memory.
+receive_secrets() {
+	script=$(cat)
+	[ ! -e "$state/has-secrets" ] || return 0
+	exec </dev/null >/dev/console 2>&1
+	umask 077
+	: >"$state/secret-variables" >"$state/secrets.env"
+	count=0
+	[ -n "$script" ] && eval "$script" && use_secrets && : >"$state/has-secrets"
+}
+
+add_secret_variable() { printf "$1" >>"$state/secret-variables" && printf "$2" >>"$state/secrets.env"; }
+
+# The path may be on a disk, so the file is mounted over it.
+add_secret_file() {
+	count=$((count + 1))
+	secret=/run/blixard/secret-$count
+	place='umask 022; [ -e "$2" ] || { mkdir -p "$(dirname "$2")" && : >"$2"; }; [ "$1" -ef "$2" ] || mount --bind "$1" "$2"'
+	[ -d /run/blixard ] || mkdir -m 755 /run/blixard
+	printf "$2" >$secret && share_secret $secret && as_root sh -c "$place" sh $secret "$1" && return
+	echo "the secret cannot be mounted at $1"
+	return 1
+}
+
+export_secrets() {
+	set -a
+	[ ! -e "$state/secrets.env" ] || . "$state/secrets.env"
+	set +a
+}
+
 case $1 in
 await-ready)
 	await_boot
@@ -45,6 +78,7 @@ await-ready)
 	announced
 	echo "$marks agent=$now" >"$state/ready"
 	;;
+receive-secrets) receive_secrets ;;
 before-save)
 	# The agent does this again. Most of it is done here, while the programs still run.
 	sync

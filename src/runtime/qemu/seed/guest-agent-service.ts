@@ -13,8 +13,17 @@ interface OwnName {
   readonly domain: string;
 }
 
-/** @param hasTelemetry the agent listens on the OTLP ports, and programs learn of them */
-export function agentServiceScript(hasTelemetry: boolean, { hostname, address, domain }: OwnName): string {
+export interface AgentService {
+  /** The agent listens on the OTLP ports, and programs learn of them. */
+  readonly hasTelemetry: boolean;
+  /** The boot waits for them, so that services and user data find them. */
+  readonly hasSecrets?: boolean;
+}
+
+export function agentServiceScript(
+  { hasTelemetry, hasSecrets = false }: AgentService,
+  { hostname, address, domain }: OwnName,
+): string {
   const naming = `${OWN_NAME}\nname_self() { write_own_name ${quoteWordsForShell([hostname, address, domain])}; }`;
   return `# Blixard's agent: reports that the guest is ready, runs commands, serves ssh and relays telemetry, without a network.
 state=/run/blixard telemetry=${hasTelemetry ? "4317,4318" : ""}
@@ -27,6 +36,7 @@ ${naming}
 ${HOOKS}${agentHooksScript}END
 ${naming}
 ${START}
+${hasSecrets ? "until [ -e $state/has-secrets ]; do sleep 0.1; done" : ""}
 `;
 }
 
@@ -126,7 +136,14 @@ await_boot() {
 
 # Otherwise, a service that restarts weeks later would join the trace of the boot.
 announced() { ! has_systemd || systemctl unset-environment TRACEPARENT; }
-run_script() { env $(cat $state/variables) sh -c "$1"; }
+run_script() (
+	for variable in $(cat $state/variables); do export "$variable"; done
+	export_secrets
+	exec /bin/sh -c "$1"
+)
+as_root() { "$@"; }
+share_secret() { :; }
+use_secrets() { :; }
 power_off() { systemctl poweroff 2>/dev/null || poweroff; }
 
 # All other programs are frozen meanwhile, also systemd.

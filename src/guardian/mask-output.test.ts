@@ -1,0 +1,41 @@
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { PassThrough, Readable } from "node:stream";
+import { text } from "node:stream/consumers";
+import { test } from "node:test";
+import { SecretMask } from "#model/secret/secret-mask.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { maskChannelTail, maskConsole } from "./mask-output.ts";
+
+const clock = createSystemClock();
+const long = randomBytes(250).toString("hex");
+const values = ["password", "wordless", " first line\nsecond line\n", "short", long];
+const mask = new SecretMask(Object.fromEntries(values.map((value, index) => [`V${index}`, Buffer.from(value)])));
+
+test("secrets are hidden wherever the blocks end, and all other output stays", async () => {
+  const printed = `pass password! passwordless short\r\nfirst line\r\nsecond line\r\n<${long}> passwo`;
+  const shown = `pass ********! ************ short\r\n**********\r\n***********\r\n<${"*".repeat(500)}> ******`;
+  for (const size of [1, 2, 3, 5, 7, 199, 200, 201, 1000]) {
+    const blocks = printed.match(new RegExp(`[^]{1,${size}}`, "g"))?.map((part) => Buffer.from(part)) ?? [];
+    assert.equal(await text(maskConsole(Readable.from(blocks), mask, clock)), shown, `in blocks of ${size}`);
+  }
+});
+
+test("the echo of a key appears without further output, and the rest of a secret is still hidden", async () => {
+  const guest = new PassThrough();
+  const output = maskConsole(guest, mask, clock);
+  guest.write("p");
+  assert.equal(String((await output.next()).value), "p");
+  guest.end("assword\n");
+  assert.equal(await text(output), "*******\n");
+});
+
+test("a long file does not keep a password from being hidden", () => {
+  const file = Buffer.from(Array.from({ length: 1000 }, (_, index) => `line number ${index}`).join("\n"));
+  assert.equal(new SecretMask({ "/file": file, KEY: Buffer.from("password") }).applyToText("password"), "********");
+});
+
+test("of a channel, only the last JSON lines are kept", () => {
+  const tail = 'assword\n{"key":"password"}\n{"type":"exit"}\n';
+  assert.equal(maskChannelTail(tail, mask), '{"key":"********"}\n{"type":"exit"}\n');
+});

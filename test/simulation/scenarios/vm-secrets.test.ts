@@ -1,0 +1,80 @@
+/** Which values of its secrets a VM has, after changes and faults. */
+import assert from "node:assert/strict";
+import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
+import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { scenario, type Scene, WITH_DISK } from "./scene.ts";
+
+const secrets = { PASSWORD: "password" };
+
+async function setPassword(scene: Scene, verb: "create" | "update", value: string): Promise<void> {
+  await scene.client(SecretService)[`${verb}Secret`]({ name: "password", spec: { value } });
+}
+
+/** Returns the password of each guest in the cluster. */
+function passwordsIn({ machines }: Scene): readonly string[] {
+  const guests = machines.flatMap(({ host }) => [...host.guests.values()]);
+  return guests.map(({ request }) => new TextDecoder().decode(request.secrets?.["PASSWORD"]));
+}
+
+scenario("a VM keeps its value through updates, crashes and moves, until a user restarts it", async (scene) => {
+  await setPassword(scene, "create", "first");
+  await scene.createVm("web", { secrets });
+  await setPassword(scene, "update", "second");
+  await scene.vms.updateVm({ vm: "web", spec: { labels: { tier: "front" } } });
+  // The leader removes the values that nothing pins.
+  await scene.pass(180_000);
+  await scene.settle(scene.vms.migrateVm({ vm: "web" }));
+  await scene.settle(scene.endGuest("web", "panic"));
+  assert.deepEqual(passwordsIn(scene), ["first"]);
+  await scene.expectVm("web", { state: "running", pending: { fields: ["secrets"] } });
+
+  await setPassword(scene, "update", "third");
+  await scene.change("restart", "web");
+  assert.deepEqual(passwordsIn(scene), ["third"]);
+  assert.equal((await scene.vm("web")).pending, undefined);
+
+  const remove = () => scene.client(SecretService).deleteSecret({ name: "password" });
+  await scene.vms.updateVm({ vm: "web", removedSecrets: ["PASSWORD"] });
+  await assert.rejects(remove(), /web/);
+  await scene.change("restart", "web");
+  await scene.pass(180_000);
+  assert.deepEqual(passwordsIn(scene), [""]);
+  await remove();
+});
+
+scenario("a VM that fails with a new value returns to the earlier one", async (scene) => {
+  await setPassword(scene, "create", "right");
+  await scene.createVm("web", { secrets });
+  await setPassword(scene, "update", "wrong");
+  await scene.vms.restartVm({ vm: "web" });
+  await scene.until("the new value", () => passwordsIn(scene).includes("wrong"));
+  await scene.settle(scene.endGuest("web", "program_failed"));
+  assert.deepEqual(passwordsIn(scene), ["right"]);
+});
+
+scenario("what a guest could not get, or would leave on a disk, is refused", async (scene) => {
+  await assert.rejects(scene.createVm("web", { secrets }), { code: "OBJECT_NOT_FOUND", field: "spec.secrets" });
+  await setPassword(scene, "create", "a\0b");
+  await assert.rejects(scene.createVm("web", { secrets }), /has a zero byte/);
+  await scene.createVm("web", { secrets: { "/run/key": "password" } });
+  await assert.rejects(scene.vms.suspendVm({ vm: "web" }), /secrets would be written/);
+  await assert.rejects(scene.client(TemplateService).createTemplate({ name: "warm", vm: "web" }), /has secrets/);
+  await setPassword(scene, "update", "x".repeat(64 * 1024));
+  const many = Object.fromEntries(Array.from({ length: 9 }, (_, index) => [`KEY_${index}`, "password"]));
+  await assert.rejects(scene.createVm("large", { secrets: many }), /larger than 512KiB/);
+});
+
+scenario("a VM from the trash needs its secret, and gets the present value", async (scene) => {
+  await setPassword(scene, "create", "first");
+  await setPassword(scene, "update", "second");
+  await scene.createVm("db", { ...WITH_DISK, secrets });
+  await scene.change("delete", "db");
+  await scene.client(SecretService).deleteSecret({ name: "password" });
+  const restore = () => scene.client(TrashService).restoreFromTrash({ item: "db" });
+  await assert.rejects(restore(), { code: "OBJECT_NOT_FOUND" });
+  await setPassword(scene, "create", "new");
+  await scene.settle(restore());
+  await scene.change("start", "db");
+  assert.deepEqual(passwordsIn(scene), ["new"]);
+});
