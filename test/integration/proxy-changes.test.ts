@@ -156,7 +156,7 @@ describe("a change of the proxy", { skip: skipWithoutRoot() }, () => {
     scene.web.finish();
     assert.equal(await slow, "web");
     await waitFor("its end", () => scene.proxy.processes().length === 0);
-    assert.equal(existsSync(join(scene.runDir, "proxy", "goal.json")), false);
+    assert.equal(existsSync(join(scene.runDir, "proxy", "keys")), false);
   });
 
   test("is not forgotten when the proxy dies, even by a daemon without its cluster", async () => {

@@ -1,7 +1,7 @@
 /** What clients and applications see of the real proxy. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { globSync, readFileSync, statSync } from "node:fs";
+import { globSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { Agent } from "node:http";
 import { connect } from "node:net";
 import { buffer } from "node:stream/consumers";
@@ -14,6 +14,7 @@ import { runIn } from "#test/support/network-lab.ts";
 import { createProxyScene, OWN_NETWORK, type ProxyScene } from "#test/support/proxy-scene.ts";
 import { get, HTTP_PORT, HTTPS_PORT, openHttp2, openWebSocket, PORTS, send } from "#test/support/proxy-traffic.ts";
 import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
+import { isInMemory } from "#process/memory-folder.ts";
 
 let scene: ProxyScene;
 const times = (count: number, ask: () => Promise<string>) => Array.fromAsync({ length: count }, () => ask());
@@ -42,14 +43,18 @@ describe("the proxy", { skip: skipWithoutRoot() }, () => {
   });
   after(() => scene[Symbol.asyncDispose]());
 
-  test("has its own user and no capability, and nobody else can read its keys", () => {
+  test("has its own user and no capability, and its keys are in memory, where nobody else can read them", () => {
     const status = readFileSync(`/proc/${scene.newest().identity.pid}/status`, "utf8");
     assert.match(status, /^Uid:(\t[1-9]\d+){4}$/m);
     for (const set of ["Prm", "Eff", "Amb"]) assert.match(status, new RegExp(`^Cap${set}:\t0+$`, "m"));
     assert.match(status, /^NoNewPrivs:\t1\nSeccomp:\t2$/m);
-    const withKeys = globSync(`${scene.runDir}/proxy/**`).filter(
+    const keys = realpathSync(`${scene.runDir}/proxy/keys`);
+    const paths = new Set(globSync([`${scene.runDir}/proxy/**`, `${keys}/**`]).map((path) => realpathSync(path)));
+    const withKeys = [...paths].filter(
       (path) => statSync(path).isFile() && readFileSync(path, "utf8").includes("PRIVATE KEY"),
     );
+    assert.ok(withKeys.every(isInMemory));
+    assert.equal(statSync(keys).mode & 0o077, 0);
     assert.deepEqual(
       withKeys.map((path) => statSync(path).mode & 0o007),
       [0, 0],

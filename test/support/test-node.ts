@@ -12,6 +12,7 @@ import { basename, join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { runCli as runInProcess } from "#cli/run-cli.ts";
 import { unlessAborted } from "#base/waiting.ts";
+import { removeMemoryFolder } from "#process/memory-folder.ts";
 import { daemonFaultSignal, DaemonWatch } from "./daemon-watch.ts";
 import { BACKUP_ROOT } from "./backup-root.ts";
 import { FakeCliIo } from "./fake-cli-io.ts";
@@ -221,6 +222,7 @@ export class TestNode implements AsyncDisposable {
     await this.endDaemon("SIGTERM");
     this.watch[Symbol.dispose]();
     await killMentioning(this.dataDirectory, await this.runDirectory());
+    removeMemoryFolder(join(await this.runDirectory(), "proxy", "keys"));
     await rm(await this.runDirectory(), { recursive: true, force: true });
     await rm(this.directory, { recursive: true, force: true, maxRetries: 5 });
   }

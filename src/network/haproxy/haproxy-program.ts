@@ -1,5 +1,5 @@
 /** Runs HAProxy in the jail, as a program of the keeper. It can write no file, and gets its runtime socket from us. */
-import { chownSync, statSync } from "node:fs";
+import { chownSync, rmSync, statSync, symlinkSync } from "node:fs";
 import { join, relative } from "node:path";
 import { listenAtPath } from "#process/child-listener.ts";
 import { replaceVolatileFileSync } from "#process/durable-file.ts";
@@ -7,7 +7,7 @@ import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { type JailRules, jailProgram } from "#process/jail/jail.ts";
 import type { JailUser } from "#process/jail/user-ids.ts";
 import type { ProgramProcess, StartProcess } from "#process/keeper/kept-program.ts";
-import { planProgramRules } from "#process/keeper/program-directory.ts";
+import { makeProgramDirectory, planProgramRules } from "#process/keeper/program-directory.ts";
 import { askHaproxy } from "./runtime-socket.ts";
 
 export interface HaproxyLaunch {
@@ -16,6 +16,8 @@ export interface HaproxyLaunch {
   readonly configuration: string;
   /** The texts of further files, by the names that the configuration uses. */
   readonly files?: ReadonlyMap<string, string>;
+  /** Files that end with `.pem` go into this folder, which is in memory. Each launch empties it first. */
+  readonly keyDir?: string;
   readonly user: JailUser;
   readonly rules: Pick<JailRules, "network" | "opensHostPorts" | "limits">;
   readonly tools: FindToolOptions;
@@ -53,15 +55,23 @@ export function startHaproxy(start: StartProcess, launch: HaproxyLaunch): Promis
 }
 
 /** Writes the files, and returns the command that reads them. */
-export function prepareHaproxy({ dir, configuration, files, user, rules, tools, previous }: HaproxyLaunch) {
+export function prepareHaproxy({ dir, configuration, files, keyDir, user, rules, tools, previous }: HaproxyLaunch) {
+  if (keyDir !== undefined) {
+    rmSync(keyDir, { recursive: true, force: true });
+    makeProgramDirectory(keyDir, user.gid);
+  }
   for (const [name, text] of new Map(files).set(CONFIGURATION_NAME, configuration)) {
-    replaceVolatileFileSync(join(dir, name), text, 0o640);
-    chownSync(join(dir, name), -1, user.gid);
+    const isKey = keyDir !== undefined && name.endsWith(".pem");
+    const path = join(isKey ? keyDir : dir, name);
+    replaceVolatileFileSync(path, text, 0o640);
+    chownSync(path, -1, user.gid);
+    if (isKey) symlinkSync(path, join(dir, name));
   }
   const sockets = previous === undefined ? [] : [runtimeSocketOf(previous)];
+  const reads = [dir, ...(keyDir === undefined ? [] : [keyDir]), ...sockets];
   const limits = [...planProgramRules(user, dir).limits, ...(rules.limits ?? [])];
   return {
-    ...jailProgram(findTool("haproxy", tools), { ...rules, user, limits, reads: [dir, ...sockets] }, tools),
+    ...jailProgram(findTool("haproxy", tools), { ...rules, user, limits, reads }, tools),
     args: ["-db", "-C", dir, "-f", CONFIGURATION_NAME, ...sockets.flatMap((path) => ["-x", relative(dir, path)])],
   };
 }

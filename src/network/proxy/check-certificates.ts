@@ -12,6 +12,7 @@ import { section } from "../haproxy/quote.ts";
 import { TLS_LINES } from "./plan-configuration.ts";
 import type { ProxyCertificate, ProxyGoal, ProxyProblem } from "./proxy-goal.ts";
 
+/** Its folder must be in memory. */
 type Place = Pick<HaproxyLaunch, "dir" | "user" | "tools">;
 /** Why HAProxy refuses each PEM text, or undefined. */
 type Verdicts = Map<string, string | undefined>;

@@ -5,7 +5,7 @@
  *               ▲                 │                               └─► a new process: ports, services, upgrades
  *               └── goal.json ◄───┘  for a daemon that starts without its cluster
  */
-import { chmodSync, readFileSync, rmSync } from "node:fs";
+import { chmodSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
@@ -21,6 +21,7 @@ import { isAlive } from "#process/identity.ts";
 import type { JailUser, UserIds } from "#process/jail/user-ids.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
 import type { Metrics, Observer } from "#telemetry/port.ts";
+import { ensureMemoryFolder, findMemoryFolder, removeMemoryFolder } from "#process/memory-folder.ts";
 import { readHaproxyVersion } from "../haproxy/haproxy-program.ts";
 import type { EdgeLinks } from "../links/edge-links.ts";
 import type { MemberUses } from "../network-plane.ts";
@@ -59,6 +60,7 @@ const CORES_PER_THREAD = 4;
 const MAXIMUM_THREADS = 8;
 /** For listeners and checks. */
 const SPARE_DESCRIPTORS = 512;
+const GOAL_NAME = "goal.json";
 const MUST_WAIT =
   "A new port or service waits for the proxy, which has too many old processes with open connections. It follows within an hour.";
 
@@ -90,7 +92,8 @@ export class KeptProxy {
     this.#dir = proxyDirOf(options.runDir);
     this.#wake = createWakeSignal(clock);
     this.#program = new ProxyProgram(proxyProgramDirOf(options.runDir), options, () => this.#applySoon());
-    this.#stored = matchJson(goalSchema, readOrEmptySync(this.#goalPath));
+    const keys = findMemoryFolder(this.#keysPath);
+    this.#stored = keys === undefined ? undefined : matchJson(goalSchema, readOrEmptySync(join(keys, GOAL_NAME)));
     this.#wanted = this.#stored && { goal: this.#stored, problems: [] };
     const task = { name: "proxy", warning: "cannot update the proxy; trying again", clock } as const;
     this.#loop = tasks.repeat({ ...task, backoff: RETRY_MS, wake: this.#wake }, async (signal) => {
@@ -161,8 +164,9 @@ export class KeptProxy {
     await (this.#wanted !== undefined && isEmpty(this.#wanted.goal) ? this.#remove() : this.#program.release());
   }
 
-  get #goalPath(): string {
-    return join(this.#dir, "goal.json");
+  /** The goal and HAProxy's certificates have private keys, so they are in a folder in memory. */
+  get #keysPath(): string {
+    return join(this.#dir, "keys");
   }
 
   #observe(observer: Observer): void {
@@ -220,13 +224,14 @@ export class KeptProxy {
     if (!isEmpty(wanted)) this.#unneededSinceMs = undefined;
     else if (!(await this.#hasLastRequests())) return this.#remove().then(() => Infinity);
     const user = this.#prepareFolders();
-    const place = { dir: join(this.#dir, "haproxy", "check"), user, tools };
+    const keys = ensureMemoryFolder(this.#keysPath);
+    const place = { dir: join(keys, "haproxy", "check"), user, tools };
     const { goal, problems: ofCertificates } = await this.#checkCertificates(
       wanted,
       this.#stored?.certificates ?? [],
       place,
     );
-    if (!isDeepStrictEqual(goal, this.#stored)) replaceVolatileFileSync(this.#goalPath, JSON.stringify(goal));
+    if (!isDeepStrictEqual(goal, this.#stored)) replaceVolatileFileSync(join(keys, GOAL_NAME), JSON.stringify(goal));
     this.#stored = goal;
     const { namespacePath, namespaceId, sources } = await links.hold(
       "proxy",
@@ -247,7 +252,8 @@ export class KeptProxy {
     };
     if (this.#plan === undefined || !isDeepStrictEqual(plan, this.#plan)) this.#plan = plan;
     const isNeeded = plan.frontends.length + bound.length > 0;
-    const waiting = isNeeded ? await program.apply({ plan: this.#plan, user, namespacePath }) : [];
+    const keyDir = join(keys, "haproxy", "start");
+    const waiting = isNeeded ? await program.apply({ plan: this.#plan, user, namespacePath, keyDir }) : [];
 
     const failure = program.problem();
     const lacking = program.serving() === undefined ? plan.frontends : waiting;
@@ -269,7 +275,7 @@ export class KeptProxy {
 
   #prepareFolders(): JailUser {
     makeProxyStatusDir(this.#options.runDir);
-    // The files in it have keys. A jail shows a program only its own folder.
+    // A jail shows a program only its own folder.
     chmodSync(this.#dir, 0o700);
     return this.#options.users.userOf(this.#dir);
   }
@@ -279,7 +285,8 @@ export class KeptProxy {
   }
 
   async #remove(): Promise<void> {
-    rmSync(this.#goalPath, { force: true });
+    await this.#program.release();
+    removeMemoryFolder(this.#keysPath);
     await this.#program.remove();
     await this.#options.links.release("proxy");
     this.#stored = undefined;

@@ -55,6 +55,7 @@ export interface ProxyTarget {
   readonly plan: ProxyPlan;
   readonly user: JailUser;
   readonly namespacePath: string;
+  readonly keyDir: string;
 }
 
 const MAXIMUM_MISSED_ANSWERS = 3;
@@ -202,11 +203,11 @@ export class ProxyProgram {
   async #launch(
     start: StartProcess,
     { dir, previous }: Launch,
-    { plan, user, namespacePath }: ProxyTarget,
+    { plan, user, namespacePath, keyDir }: ProxyTarget,
   ): Promise<unknown> {
     recordStart(dir, plan);
     const launch = {
-      ...{ ...planFiles(plan), dir, user, tools: this.#options.tools },
+      ...{ ...planFiles(plan), dir, keyDir, user, tools: this.#options.tools },
       rules: { network: { namespacePath }, opensHostPorts: { descriptor: DESCRIPTORS.hostNetwork } },
       // After a crash, new sockets beside the old ones would get only a part of the clients.
       previous: previous ?? this.#replaced().findLast((process) => process.keepsSockets()),
