@@ -8,6 +8,7 @@ import type { Field } from "#kinds/kind.ts";
 import type { FieldValue } from "#kinds/spec.ts";
 import { MAXIMUM_PEM_LENGTH } from "#model/certificate/pem.ts";
 import { describeField } from "#model/vm/vm-field-kinds.ts";
+import { textForField } from "#kinds/secret/secret-value.ts";
 import {
   anyText,
   choiceOption,
@@ -53,11 +54,7 @@ export function fieldOption(field: Field, description = describeField(field)): O
 
 const MAXIMUM_SECRET_BYTES = 8192;
 
-/**
- * A line of printable ASCII without its line break, as `${file:PATH}` gives it in a file for `apply`. Other content
- * becomes `base64:` and its encoding, unless the field takes PEM.
- * @throws BlixardError FILE_UNUSABLE, USAGE
- */
+/** @throws BlixardError FILE_UNUSABLE, USAGE */
 export async function readSecretFile(
   { workingDirectory }: CliIo,
   name: string,
@@ -75,8 +72,7 @@ export async function readSecretFile(
       `--${name}: ${path} is ${content.length === 0 ? "empty" : "too large"}`,
       "Check that it is the right file.",
     );
-  if (isPem) return content.toString("latin1");
-  return /^([ -~]+)(?:\r?\n)?$/.exec(content.toString("latin1"))?.[1] ?? `base64:${content.toString("base64")}`;
+  return textForField(content, isPem);
 }
 
 /** The help of an update names no default, because an absent option keeps its value. */

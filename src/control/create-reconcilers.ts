@@ -11,6 +11,7 @@ import { createNodeHistoryReconciler } from "./cluster/node-history-reconciler.t
 import { createOperationReconciler } from "./loop/operation-reconciler.ts";
 import { createPlacementReconciler } from "./scheduler/placement-reconciler.ts";
 import { createVolumeReconciler } from "./disks/volume-reconciler.ts";
+import { createSecretReconciler } from "./secret/secret-reconciler.ts";
 
 export function createReconcilers(options: Omit<ReconcilerOptions, "placements"> & { readonly store: KeyValueStore }) {
   const { store, clock, telemetry } = options;
@@ -22,6 +23,7 @@ export function createReconcilers(options: Omit<ReconcilerOptions, "placements">
     createDrainReconciler({ ...shared, nodes }),
     createDiskCopyReconciler(shared),
     createVolumeReconciler(shared),
+    createSecretReconciler(store, clock),
     createNodeHistoryReconciler(nodes, clock),
     createOperationReconciler({ clock, logger: telemetry.logger, operations: createOperationRepository(store) }),
   ];

@@ -13,7 +13,8 @@ import { reaches } from "#model/backup/endpoint-reach.ts";
 import { invalid } from "#model/names.ts";
 import { choiceField, flagField, textField } from "#model/vm/vm-field-kinds.ts";
 import { countFutureBackups, futureWarnings, minuteText, newest } from "./backup-view.ts";
-import { defineKind, type Kind } from "./kind.ts";
+import { defineKind, type Kind, type ObjectOf } from "./kind.ts";
+import { referenceText } from "./secret/secret-references.ts";
 
 const S3_URL = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/([\w./-]*))?$/;
 const CONNECTION = [
@@ -131,6 +132,12 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
   },
   required: ["url"],
   changeable: CONNECTION,
+  secretPurposes: {
+    key: "backup-key",
+    accessKeyId: "s3-key-id",
+    secretAccessKey: "s3-secret-key",
+    sessionToken: "s3-session-token",
+  },
   fromEnvironment: (spec, environment) =>
     spec.url.startsWith("s3:")
       ? {
@@ -160,7 +167,7 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     ];
   },
   // Each can lead to another place, or make all backups fail.
-  weakensBackups: (before, after) => CONNECTION.find((name) => before[name] !== after[name]),
+  weakensBackups: (before, after) => [...CONNECTION, "key" as const].find((name) => before[name] !== after[name]),
   status({ metadata }, { backups }, nowMs) {
     const inside = backups.inTargets.get(metadata.id);
     const { readTime, problem = "", unreadable = [] } = backups.listings.get(metadata.id) ?? {};
@@ -170,7 +177,7 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
   },
   columns: [
     { title: "URL", text: ({ spec }) => spec.url },
-    { title: "Key", text: ({ spec }) => (spec.noEncryption ? "none" : "set") },
+    { title: "Key", text: keyText },
     { title: "Backups", text: ({ status }) => String(status?.backupCount ?? 0) },
     { title: "Last backup", text: ({ status }) => minuteText(status?.lastBackupTime) },
     { title: "Problem", text: ({ status }) => status?.problem ?? "" },
@@ -208,6 +215,12 @@ export function accessOf(spec: BackupTargetSpec, project: string): TargetAccess 
             sseKmsKeyId: spec.sseKmsKeyId || undefined,
           },
   };
+}
+
+function keyText({ metadata, spec }: ObjectOf<BackupTarget>): string {
+  const named = metadata.secretReferences.find(({ field }) => field === "key");
+  if (named !== undefined) return referenceText(named);
+  return spec.noEncryption ? "none" : "set";
 }
 
 /** A token belongs to one access key, so the shell's token is not added to another key. */

@@ -48,6 +48,7 @@ export const certificateKind: Kind<Certificate> = defineKind({
     key: pemField("Key", "The certificate's private key, in PEM and without a passphrase"),
   },
   changeable: ["hosts", "chain", "key"],
+  secretPurposes: { key: "tls-key" },
   normalize,
   assign: (certificate, view) =>
     certificate.spec.chain === "" ? assignOrdered(certificate, view) : assignGiven(certificate, view),

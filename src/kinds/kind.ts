@@ -38,6 +38,7 @@ import type {
 import type { VmFieldName, VmSpecValues } from "#model/vm/vm-fields.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import type { BackupView } from "./backup-view.ts";
+import type { SecretPurpose } from "./secret/secret-value.ts";
 
 export interface KindMessage extends Message {
   metadata?: Metadata | undefined;
@@ -214,6 +215,8 @@ interface KindRules<T extends KindMessage> {
   settle?(spec: SpecOf<T>, request: SpecRequest<T>): SpecOf<T>;
   /** A recovery without the cluster's key has emptied the secret fields. This removes what is useless without them. */
   afterKeyLoss?(object: ObjectOf<T>): ObjectOf<T>;
+  /** These secret fields can name a secret of this purpose instead of a value: see `secret/secret-references.ts`. */
+  readonly secretPurposes?: Readonly<Record<string, SecretPurpose>>;
   /** The object's project is used without being named here. */
   uses?(spec: SpecOf<T>): readonly Use[];
   /** Returns what the part `assigned` still uses, although the spec may no longer name it. */
@@ -324,8 +327,11 @@ export function defineKind<T extends KindMessage>(declaration: KindDeclaration<T
   return {
     ...rules,
     warnings(object) {
-      const { project } = object.metadata;
-      const texts = rules.warnings?.(object) ?? [];
+      const { project, secretReferences } = object.metadata;
+      const outdated = secretReferences.flatMap(({ secret: name, version, problem }) =>
+        problem === "" ? [] : `It keeps version ${version} of secret ${name}, and cannot use the newest: ${problem}.`,
+      );
+      const texts = [...(rules.warnings?.(object) ?? []), ...outdated];
       return project === DEFAULT_PROJECT ? texts : texts.map((text) => addProjectToCommands(text, project));
     },
     specSchema,

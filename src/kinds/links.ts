@@ -1,6 +1,7 @@
 /** Finds the links of an object or a VM: the objects that it uses, and the unique values that it holds. Pure. */
 import { type Claim, type Kind, type ObjectName, type ObjectOf, TRASH } from "./kind.ts";
 import { projectKind } from "./project.ts";
+import { usesOfReferences } from "./secret/secret-references.ts";
 import { imageOfPinned, usesOfVm, vmOf } from "./vm-settings.ts";
 
 export interface UsedObject extends ObjectName {
@@ -27,9 +28,9 @@ export function usesOf(kind: Kind, project: string, spec: ObjectOf["spec"]): rea
 
 export function linksOf(kind: Kind, object: ObjectOf | undefined): Links {
   if (object === undefined || object.metadata.project === TRASH) return noLinks;
-  const { project } = object.metadata;
+  const { project, secretReferences } = object.metadata;
   const pinned = kind.vm?.pinned(object).flatMap(({ vm }) => usesOfVm(vm)) ?? [];
-  const kept = [...pinned, ...(kind.keeps?.(object) ?? [])].map((use) => ({ ...use, project }));
+  const kept = [...pinned, ...usesOfReferences(secretReferences), ...(kind.keeps?.(object) ?? [])].map((use) => ({ ...use, project }));
   return { uses: [...usesOf(kind, project, object.spec), ...kept], claims: kind.claims?.(object) ?? [] };
 }
 

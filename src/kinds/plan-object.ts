@@ -14,10 +14,10 @@ import {
   nounOf,
   type ObjectOf,
   type SpecField,
-  type SpecOf,
 } from "./kind.ts";
 import { usesOf } from "./links.ts";
 import { objectChanged, objectInUse, objectNameTaken, objectNotFound } from "./object-errors.ts";
+import { resolveReferences, withReferences } from "./secret/secret-references.ts";
 import { buildSpec, changedFields, type FieldValue, isSet, parseSpec, readField } from "./spec.ts";
 import { changedVmFields, mergeVmSettings, namesStartSetting, vmOf } from "./vm-settings.ts";
 
@@ -77,11 +77,11 @@ export function planCreate<T extends KindMessage>(
   const name = parseObjectName(nounOf(kind.name), input.name);
   const project = projectOf(kind, input);
   const labels = parseLabels(input.labels);
-  const spec = planSpec(view, kind, { ...input, replace: true }, undefined);
+  const { spec, secretReferences } = planSpec(view, kind, { ...input, replace: true }, undefined);
   if (view.object(kind, project, name) !== undefined) throw objectNameTaken({ kind: kind.name, project, name });
   const { appliedFrom = "" } = input;
   const history = { generation: 1, created: change, updated: change, appliedFrom };
-  const metadata = create(MetadataSchema, { id, name, project, labels, ...history });
+  const metadata = create(MetadataSchema, { id, name, project, labels, secretReferences, ...history });
   const object = { ...create(kind.schema), metadata, spec };
   return { before: undefined, after: complete(view, kind, object, { before: undefined, restatesVm: true }) };
 }
@@ -95,11 +95,12 @@ export function planUpdate<T extends KindMessage>(
 ): ObjectPlan<T> {
   const before = findGeneration(view, kind, changes);
   const { metadata } = before;
-  const spec = planSpec(view, kind, changes, before);
+  const { spec, secretReferences } = planSpec(view, kind, changes, before);
   const labels = parseLabels(changes.replace ? changes.labels : mergeLabels(metadata.labels, changes));
   const { appliedFrom = metadata.appliedFrom } = changes;
   const changed = changedFields(kind, before.spec, spec);
-  const fixed = changed.find(({ isChangeable }) => !isChangeable);
+  // A recovery without the cluster's key empties secret fields.
+  const fixed = changed.find((field) => !field.isChangeable && (!field.isSecret || isSet(before.spec, field)));
   if (fixed !== undefined) {
     throw invalid(
       `spec.${fixed.name}`,
@@ -109,12 +110,12 @@ export function planUpdate<T extends KindMessage>(
   }
   const isSame =
     changed.length + changedVmFields(before.spec, spec).length === 0 &&
-    hasSameContent(metadata.labels, labels) &&
+    hasSameContent(metadata.labels, labels) && hasSameContent(metadata.secretReferences, secretReferences) &&
     appliedFrom === metadata.appliedFrom;
   // The same settings can have another result than last time, for example after a failed release.
   const restatesVm = kind.vm !== undefined && (changes.replace === true || namesStartSetting(changes.spec));
   if (isSame && !restatesVm) return { before, after: before };
-  const next = { ...metadata, labels, appliedFrom, generation: metadata.generation + 1, updated: change };
+  const next = { ...metadata, labels, secretReferences, appliedFrom, generation: metadata.generation + 1, updated: change };
   // The fields of a newer release stay.
   const unknown = before.spec.$unknown === undefined ? {} : { $unknown: before.spec.$unknown };
   const object = { ...before, metadata: next, spec: { ...spec, ...unknown } };
@@ -145,10 +146,12 @@ function planSpec<T extends KindMessage>(
   kind: Kind<T>,
   changes: ObjectChanges,
   before: ObjectOf<T> | undefined,
-): SpecOf<T> {
+) {
   const { name, spec: given, replace: isComplete = false } = changes;
-  const spec = parseSpec(kind, isComplete || before === undefined ? given : mergeSpec(kind, before.spec, changes));
-  return kind.settle?.(spec, { name, given, before, isComplete, view }) ?? spec;
+  const written = isComplete || before === undefined ? given : mergeSpec(kind, withReferences(kind, before), changes);
+  const resolved = resolveReferences(view, kind, before?.metadata.project ?? projectOf(kind, changes), written);
+  const spec = parseSpec(kind, resolved.spec);
+  return { ...resolved, spec: kind.settle?.(spec, { name, given, before, isComplete, view }) ?? spec };
 }
 
 /** @throws BlixardError OBJECT_CHANGED; as `findObject` */

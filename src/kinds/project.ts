@@ -80,7 +80,7 @@ export const projectKind = defineKind({
     }),
     otlpHeaders: wordsField({
       title: "OTLP headers",
-      summary: "Header for this destination, such as a token",
+      summary: "Header for this destination, such as a token. `${secret:NAME}` as its value names a secret",
       option: "otlp-header",
       placeholder: "NAME=VALUE",
       pattern: /^(?!(content-(type|length|encoding)|host|te|connection|grpc-[\w.-]*|[\w.-]*-bin)=)[\w.-]+=[ -~]*$/i,
@@ -100,6 +100,7 @@ export const projectKind = defineKind({
     "otlpProtocol",
     "otlpHeaders",
   ],
+  secretPurposes: { otlpHeaders: "otlp-header" },
   normalize(spec) {
     if (spec.otlpEndpoint === "" || URL.canParse(spec.otlpEndpoint)) return spec;
     throw invalid("spec.otlpEndpoint", "this is not a URL", "Write it like this: https://otlp.example.com:4318.");

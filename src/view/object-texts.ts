@@ -11,6 +11,7 @@ import { isSet, readField } from "#kinds/spec.ts";
 import { readGivenVm, vmOf } from "#kinds/vm-settings.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
+import { referencesIn } from "#kinds/secret/secret-references.ts";
 import { labelsText } from "./labels-text.ts";
 import { objectPath, vmPath } from "./paths.ts";
 import type { Property } from "./property.ts";
@@ -62,9 +63,12 @@ function pathsByTitle(kind: Kind, object: ObjectOf): ReadonlyMap<string, string>
   return paths;
 }
 
-function fieldText({ spec }: ObjectOf, specField: SpecField): string {
+function fieldText(object: ObjectOf, specField: SpecField): string {
+  const { spec } = object;
   const { field, isSecret } = specField;
   const value = readField(spec, specField);
+  const named = [...referencesIn(object, specField).values()];
+  if (named.length > 0) return named.join(", ");
   if (field.isPem === true) return "";
   if (isSecret) return "not shown";
   if (typeof value === "boolean") return value ? "yes" : "no";

@@ -13,8 +13,18 @@ import { describeField } from "#model/vm/vm-field-kinds.ts";
 import { labelsText } from "#view/labels-text.ts";
 import { objectProperties } from "#view/object-texts.ts";
 import { ageText } from "#view/time.ts";
+import { referenceText } from "#kinds/secret/secret-references.ts";
 import { pagesOf } from "../client/node-connection.ts";
-import { anyText, type Command, defineCommand, flag, optionName, type Options, repeated } from "../command.ts";
+import {
+  anyText,
+  type Command,
+  defineCommand,
+  flag,
+  optionName,
+  type Options,
+  repeated,
+  textOption,
+} from "../command.ts";
 import type { CommandContext } from "../context.ts";
 import { describeWithoutDefault, fieldOption, readSecretFile } from "../field-options.ts";
 import { allProjectsOption, changeOptions, nodeOptions } from "../node-options.ts";
@@ -63,6 +73,7 @@ function createCommand(kind: Kind, sequel?: Sequel): Command {
     options: {
       ...specOptions(kind.fields.filter((field) => field !== argument)),
       ...vmSettingsOptions(kind),
+      ...secretOptions(kind),
       label: labelOption("Label to add."),
       ...(sequel && waitOptions),
       ...changeOptions,
@@ -87,6 +98,8 @@ function createCommand(kind: Kind, sequel?: Sequel): Command {
 function updateCommand(kind: Kind, sequel?: Sequel): Command {
   const noun = nounOf(kind.name);
   const changeable = kind.fields.filter(({ isChangeable }) => isChangeable);
+  // A fixed secret can be given again: by its name, or after a recovery has lost it.
+  const settable = kind.fields.filter(({ isChangeable, isSecret }) => isChangeable || isSecret);
   const resettable = new Map(
     changeable.filter(({ isRequired }) => !isRequired).map((field) => [optionName(propertyOf(field)), field.name]),
   );
@@ -102,7 +115,8 @@ function updateCommand(kind: Kind, sequel?: Sequel): Command {
     description: `Settings that are not given stay as they are.${sequel ? ` ${sequel.description}` : ""}`,
     arguments: { name: nameArgument(kind), ...(kind.vm && { command: containerCommand }) },
     options: {
-      ...specOptions(changeable, describeWithoutDefault),
+      ...specOptions(settable, describeWithoutDefault),
+      ...secretOptions(kind),
       ...vmSettingsOptions(kind, describeWithoutDefault),
       ...(kind.vm && removalOptions),
       ...(values.length > 0 && { reset }),
@@ -124,7 +138,7 @@ function updateCommand(kind: Kind, sequel?: Sequel): Command {
       const vm = kind.vm && (await vmFromOptions(given, context.io.environment, readVm));
       const hasSetting =
         (vm !== undefined && !equals(VmSpecSchema, vm, create(VmSpecSchema))) ||
-        changeable.some((field) => given[propertyOf(field)] !== undefined);
+        settable.some((field) => (given[propertyOf(field)] ?? given[secretPropertyOf(field)]) !== undefined);
       if (!hasSetting && Object.keys(label).length + removedLabels.length + resetFields.length === 0)
         usageError("there is nothing to change", `\`blixard ${noun} update --help\` shows the settings.`);
       const spec = await specOf(context, kind, options, vm);
@@ -265,6 +279,20 @@ function specOptions(fields: readonly SpecField[], describe = describeField): Op
   );
 }
 
+function secretPropertyOf({ name }: SpecField): string {
+  return `${name}Secret`;
+}
+
+function secretOptions({ fields, secretPurposes }: Kind): Options {
+  const entries = fields.flatMap((each) => {
+    const purpose = secretPurposes?.[each.name];
+    if (purpose === undefined || each.field.kind !== "text") return [];
+    const description = `A secret with the purpose ${purpose}, in place of --${optionName(propertyOf(each))}.`;
+    return [[secretPropertyOf(each), textOption("SECRET", description, { complete: { kind: "secret" } })] as const];
+  });
+  return Object.fromEntries(entries);
+}
+
 async function specOf(
   { io }: CommandContext,
   kind: Kind,
@@ -276,7 +304,11 @@ async function specOf(
     const value = given[propertyOf(each)] as FieldValue;
     const isPath = each.field.isFromFile === true && typeof value === "string";
     const name = optionName(propertyOf(each));
-    values.set(each, isPath ? await readSecretFile(io, name, value, each.field) : value);
+    const secret = given[secretPropertyOf(each)];
+    if (secret !== undefined && value !== undefined)
+      usageError(`--${name} and --${optionName(secretPropertyOf(each))} exclude each other`);
+    if (typeof secret === "string") values.set(each, referenceText({ prefix: "", secret }));
+    else values.set(each, isPath ? await readSecretFile(io, name, value, each.field) : value);
   }
   return buildSpec(kind, (field) => values.get(field), vm);
 }

@@ -17,6 +17,7 @@ import { fixedAddressOf } from "#model/vm/vm-network.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { referencesIn } from "#kinds/secret/secret-references.ts";
 import { declareObject } from "./plan-objects.ts";
 
 /**
@@ -66,10 +67,11 @@ function exportObject(kind: Kind, object: ObjectOf): readonly Declaration[] {
       if (!isSet(spec, each) || (each.isSecret && kind.settle !== undefined)) return undefined;
       const owner = nameOf(kind, object);
       const field = each.descriptor.name;
+      const named = referencesIn(object, each);
       if (each.isSecret)
         return Array.isArray(value)
-          ? value.map((_, index) => variableFor(owner, `${field}_${index + 1}`))
-          : variableFor(owner, field);
+          ? value.map((_, index) => named.get(index) ?? variableFor(owner, `${field}_${index + 1}`))
+          : (named.get(0) ?? variableFor(owner, field));
       const mayBeLeftOut = !each.isRequired && !each.descriptor.proto.proto3Optional;
       return mayBeLeftOut && value === each.field.default ? undefined : value;
     }),

@@ -6,7 +6,7 @@ import { BlixardError } from "#base/errors.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
 import { timeOf } from "#kinds/backup-view.ts";
 import { type Kind, type ObjectOf, pathOf, type SpecField } from "#kinds/kind.ts";
-import { usesOf } from "#kinds/links.ts";
+import { type UsedObject, usesOf } from "#kinds/links.ts";
 import { describeObject, titleOfObject } from "#kinds/object-errors.ts";
 import { planCreate, planUpdate } from "#kinds/plan-object.ts";
 import { buildSpec, changedFields, type FieldValue, parseSpec, readField } from "#kinds/spec.ts";
@@ -18,6 +18,7 @@ import { claimOfVolume } from "#kinds/vm-links.ts";
 import { requireRoomToGrow, userOf, volumeKind } from "#kinds/volume.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
+import { findReferences, hasOwnSecret, usesOfReferences, withReferences } from "#kinds/secret/secret-references.ts";
 import { heldByObject, wantedByObject } from "./claims.ts";
 import { hasGuest } from "./give-way.ts";
 import { servesClients } from "./handovers.ts";
@@ -69,9 +70,18 @@ export function inOrderOfUse(
   return [...ordered];
 }
 
+function usesOfInput(kind: Kind, { project, spec }: Input): readonly UsedObject[] {
+  const secrets = usesOfReferences(findReferences(kind, spec)).map((use) => ({ ...use, project }));
+  // A spec that names secrets is parsed later, with their values. A project cannot wait for the secrets that are in it.
+  return [
+    ...usesOf(kind, project, secrets.length > 0 ? spec : parseSpec(kind, spec)),
+    ...(kind.isProject ? [] : secrets),
+  ];
+}
+
 function declaredUses(target: Target) {
   const { kind, input } = inputOf(target);
-  const uses = usesOf(kind, target.project, parseSpec(kind, input.spec));
+  const uses = usesOfInput(kind, input);
   return uses.map((used) => ({ path: pathOf(used), field: used.field }));
 }
 
@@ -86,7 +96,7 @@ export function planObject(
 ): Transition | undefined {
   const { view, planned, pools } = planning;
   const { kind, input } = inputOf(target);
-  const uses = usesOf(kind, target.project, parseSpec(kind, input.spec));
+  const uses = usesOfInput(kind, input);
   for (const used of uses) planning.use(target, used);
   if (uses.some((used) => !planned.object(kindNamed(used.kind) ?? kind, used.project, used.name))) return undefined;
   const before = view.object(kind, target.project, target.name);
@@ -189,16 +199,19 @@ function requireMovingGuests(planning: Planning, target: Target, kind: Kind, bef
 }
 
 function differenceOf(kind: Kind, before: ObjectOf, after: ObjectOf) {
-  const changed = changedFields(kind, before.spec, after.spec);
+  const written = (object: ObjectOf): Message => withReferences(kind, object);
+  const rewritten = changedFields(kind, written(before), written(after));
+  const changed = [...new Set([...rewritten, ...changedFields(kind, before.spec, after.spec)])];
+  const isHidden = (field: SpecField): boolean => [before, after].some((object) => hasOwnSecret(object, field));
   const labelsOf = ({ metadata }: ObjectOf): string =>
     JSON.stringify(Object.entries(metadata.labels).map(String).toSorted());
   const shown = (object: ObjectOf): Declaration =>
     declareObject(kind, object, (field) =>
-      changed.includes(field) && !field.isSecret ? readField(object.spec, field) : undefined,
+      changed.includes(field) && !isHidden(field) ? readField(written(object), field) : undefined,
     );
   const fields = [
     ...(labelsOf(before) === labelsOf(after) ? [] : [{ name: "labels", cost: "at-once" }]),
-    ...changed.map(({ name, isSecret }) => ({ name, cost: "at-once", secret: isSecret })),
+    ...changed.map((field) => ({ name: field.name, cost: "at-once", secret: isHidden(field) })),
     ...(before.metadata.appliedFrom === after.metadata.appliedFrom ? [] : [LEAVES_SET]),
   ];
   return { fields, before: shown(before), after: shown(after) };

@@ -23,6 +23,7 @@ import { changedFields, isSet, readField } from "#kinds/spec.ts";
 import { readGivenVm, vmOf } from "#kinds/vm-settings.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { ObjectRepository, ObjectWrite } from "#store/repositories/object-repository.ts";
+import { requireSecretRights } from "#kinds/secret/secret-rights.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import type { Request } from "../request.ts";
 import { checkVmSettings, type ObjectRequester } from "./check-vm-settings.ts";
@@ -193,6 +194,7 @@ export function checkPowers<T extends KindMessage>(
   const powersOf = (object: ObjectOf<T> | undefined) => (object && kind.powers?.(object.spec)) ?? [];
   requirePowers(requester, powersOf(plan.after), powersOf(plan.before));
   checkVmSettings(kind, requester, plan);
+  if (requester.principal !== undefined) requireSecretRights(requester.principal, requester.view, kind, plan);
   if (requester.principal !== undefined && plan.before !== undefined)
     requireRightToWeaken(kind, requester.principal, plan.before, plan.after);
   return plan;

@@ -41,6 +41,20 @@ export function valueOfBytes(bytes: Uint8Array): SecretValue {
     const hint = "Keep large data on a volume in encrypted form, and only its key in a secret.";
     throw invalid("spec.value", `the value is larger than ${formatSize(MAXIMUM_SECRET_BYTES)}`, hint);
   }
-  const binary = Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
+  const binary = binaryOf(bytes);
   return /^[ -~\t\r\n]*$/.test(binary) ? { value: binary, valueBase64: "" } : { value: "", valueBase64: btoa(binary) };
+}
+
+/**
+ * Returns the text for a secret field of a kind. A line of printable ASCII loses its line break, as with `${file:PATH}` in
+ * a file for `apply`. Other content becomes `base64:` and its encoding, unless the field takes PEM.
+ */
+export function textForField(bytes: Uint8Array, isPem: boolean): string {
+  const binary = binaryOf(bytes);
+  return isPem ? binary : (/^([ -~]+)(?:\r?\n)?$/.exec(binary)?.[1] ?? `base64:${btoa(binary)}`);
+}
+
+/** Returns one character for each byte. This also runs in browsers, which have no `Buffer`. */
+function binaryOf(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
 }

@@ -140,15 +140,16 @@ function settle(spec: SecretSpec, { name, given, before, isComplete, view }: Spe
   const { value = "", valueBase64 = "", generate = false } = given ?? {};
   if ([value, valueBase64, generate].filter(Boolean).length > 1)
     throw invalid("spec.value", "the value is given in several ways", "Give one of value, value_base64 and generate.");
-  if (generate && spec.purpose !== "vms") {
+  const { purpose } = given?.purpose ? spec : (before?.spec ?? spec);
+  if (generate && purpose !== "vms") {
     const hint = "Nobody can read a generated value, and this one is needed outside the cluster. Give it yourself.";
-    throw invalid("spec.generate", `a secret with the purpose ${spec.purpose} cannot be generated`, hint);
+    throw invalid("spec.generate", `a secret with the purpose ${purpose} cannot be generated`, hint);
   }
   const isGenerated = generate && !(isComplete && before !== undefined);
   const wanted = { value: isGenerated ? view.generateSecret() : value, valueBase64 };
   const source = hasValue(wanted) ? wanted : before?.spec;
-  if (source !== undefined) return { ...spec, ...valueOfBytes(bytesOf(source)), generate: false };
-  const option = spec.purpose === "vms" ? "" : ` --purpose ${spec.purpose}`;
+  if (source !== undefined) return { ...spec, ...valueOfBytes(bytesOf(source)), generate: false, purpose };
+  const option = purpose === "vms" ? "" : ` --purpose ${purpose}`;
   const hint = `Someone who knows the value must run \`blixard secret create ${name}${option}\` first.`;
   throw invalid("spec.value", `secret ${name} does not exist, and no value is given`, hint);
 }
@@ -158,10 +159,14 @@ function assign(secret: StoredSecret, view: KindView): SecretAssigned {
   const before = view.object(secretKind, metadata.project, metadata.name);
   if (before?.spec.value === spec.value && before.spec.valueBase64 === spec.valueBase64) return earlier;
   const version = { number: versionOf(secret) + 1, change: metadata.updated };
-  const mayBePinned = spec.purpose === "vms" && view.usersOf(nameOf(secretKind, secret)).size > 0;
+  const isInUse = before !== undefined && hasValue(before.spec) && view.usersOf(nameOf(secretKind, secret)).size > 0;
+  if (isInUse && spec.purpose === "backup-key") {
+    const hint = "Its backups need this key. Create another target with another secret.";
+    throw invalid("spec.value", "the key of a backup target cannot change", hint);
+  }
   const assigned = create(
     SecretAssignedSchema,
-    before !== undefined && hasValue(before.spec) && mayBePinned
+    isInUse && spec.purpose === "vms"
       ? {
           versions: [version, ...earlier.versions],
           olderValues: { ...earlier.olderValues, [versionOf(before)]: bytesOf(before.spec) },

@@ -4,6 +4,8 @@ import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { CertificateService } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
+import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { certificateKind } from "#kinds/certificate.ts";
 import { groupKind } from "#kinds/group/group.ts";
@@ -214,6 +216,13 @@ function planApply(scene: Scene): Plan<typeof ApplyService.method.apply> {
 }
 
 export const objectOperations: readonly Operation[] = [
+  operation(SecretService.method.createSecret, 0.5, (scene) => ({
+    request: { name: "vendor", project: pickProject(scene), spec: { value: "first", purpose: "otlp-header" } },
+  })),
+  operation(ProjectService.method.updateProject, 0.5, (scene) => {
+    const named = { spec: { otlpHeaders: ["authorization=${secret:vendor}"] } };
+    return { request: { name: pickProject(scene), ...scene.random.pick([named, { resetFields: ["otlpHeaders"] }]) } };
+  }),
   ...allKinds.flatMap(operationsOf),
   operation(CertificateService.method.renewCertificate, 0.5, (scene) => {
     const metadata = pickObject(scene, certificateKind)?.metadata;

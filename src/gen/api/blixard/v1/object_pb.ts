@@ -24,7 +24,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/object.proto.
  */
 export const file_blixard_v1_object: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL29iamVjdC5wcm90bxIKYmxpeGFyZC52MSKKAgoITWV0YWRhdGESCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEjAKBmxhYmVscxgEIAMoCzIgLmJsaXhhcmQudjEuTWV0YWRhdGEuTGFiZWxzRW50cnkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIjCgdjcmVhdGVkGAYgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USIwoHdXBkYXRlZBgHIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEhQKDGFwcGxpZWRfZnJvbRgIIAEoCRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIoEBCgZDaGFuZ2USKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGY2FsbGVyGAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRInCgV0cmFjZRgEIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0IkoKD09iamVjdFJlZmVyZW5jZRIMCgRraW5kGAEgASgJEg8KB3Byb2plY3QYAiABKAkSDAoEbmFtZRgDIAEoCRIKCgJpZBgEIAEoCSIxChBHZXRPYmplY3RSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCSLjAQoSTGlzdE9iamVjdHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEjoKBmxhYmVscxgFIAMoCzIqLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0LkxhYmVsc0VudHJ5EhQKDGhhc193YXJuaW5ncxgGIAEoCBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIqgBChNXYXRjaE9iamVjdHNSZXF1ZXN0Eg8KB3Byb2plY3QYASABKAkSFAoMYWxsX3Byb2plY3RzGAIgASgIEjsKBmxhYmVscxgDIAMoCzIrLmJsaXhhcmQudjEuV2F0Y2hPYmplY3RzUmVxdWVzdC5MYWJlbHNFbnRyeRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIl4KE0RlbGV0ZU9iamVjdFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRISCgpnZW5lcmF0aW9uGAQgASgNYgZwcm90bzM", [file_blixard_v1_common, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL29iamVjdC5wcm90bxIKYmxpeGFyZC52MSLCAgoITWV0YWRhdGESCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEjAKBmxhYmVscxgEIAMoCzIgLmJsaXhhcmQudjEuTWV0YWRhdGEuTGFiZWxzRW50cnkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIjCgdjcmVhdGVkGAYgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USIwoHdXBkYXRlZBgHIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEhQKDGFwcGxpZWRfZnJvbRgIIAEoCRI2ChFzZWNyZXRfcmVmZXJlbmNlcxgJIAMoCzIbLmJsaXhhcmQudjEuU2VjcmV0UmVmZXJlbmNlGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEicQoPU2VjcmV0UmVmZXJlbmNlEg0KBWZpZWxkGAEgASgJEg0KBWluZGV4GAIgASgNEg4KBnByZWZpeBgDIAEoCRIOCgZzZWNyZXQYBCABKAkSDwoHdmVyc2lvbhgFIAEoDRIPCgdwcm9ibGVtGAYgASgJIoEBCgZDaGFuZ2USKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGY2FsbGVyGAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRInCgV0cmFjZRgEIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0IkoKD09iamVjdFJlZmVyZW5jZRIMCgRraW5kGAEgASgJEg8KB3Byb2plY3QYAiABKAkSDAoEbmFtZRgDIAEoCRIKCgJpZBgEIAEoCSIxChBHZXRPYmplY3RSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCSLjAQoSTGlzdE9iamVjdHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEjoKBmxhYmVscxgFIAMoCzIqLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0LkxhYmVsc0VudHJ5EhQKDGhhc193YXJuaW5ncxgGIAEoCBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIqgBChNXYXRjaE9iamVjdHNSZXF1ZXN0Eg8KB3Byb2plY3QYASABKAkSFAoMYWxsX3Byb2plY3RzGAIgASgIEjsKBmxhYmVscxgDIAMoCzIrLmJsaXhhcmQudjEuV2F0Y2hPYmplY3RzUmVxdWVzdC5MYWJlbHNFbnRyeRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIl4KE0RlbGV0ZU9iamVjdFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRISCgpnZW5lcmF0aW9uGAQgASgNYgZwcm90bzM", [file_blixard_v1_common, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Metadata
@@ -81,6 +81,13 @@ export type Metadata = Message<"blixard.v1.Metadata"> & {
    * @generated from field: string applied_from = 8;
    */
   appliedFrom: string;
+
+  /**
+   * The secret fields of the spec that a request has written as "${secret:NAME}".
+   *
+   * @generated from field: repeated blixard.v1.SecretReference secret_references = 9;
+   */
+  secretReferences: SecretReference[];
 };
 
 /**
@@ -89,6 +96,58 @@ export type Metadata = Message<"blixard.v1.Metadata"> & {
  */
 export const MetadataSchema: GenMessage<Metadata> = /*@__PURE__*/
   messageDesc(file_blixard_v1_object, 0);
+
+/**
+ * @generated from message blixard.v1.SecretReference
+ */
+export type SecretReference = Message<"blixard.v1.SecretReference"> & {
+  /**
+   * The field's name in JSON. If it is a list, `index` is the place in it.
+   *
+   * @generated from field: string field = 1;
+   */
+  field: string;
+
+  /**
+   * @generated from field: uint32 index = 2;
+   */
+  index: number;
+
+  /**
+   * This text comes before the value, for example "authorization=Bearer ".
+   *
+   * @generated from field: string prefix = 3;
+   */
+  prefix: string;
+
+  /**
+   * The name of a secret in the same project.
+   *
+   * @generated from field: string secret = 4;
+   */
+  secret: string;
+
+  /**
+   * The object has this version of the secret.
+   *
+   * @generated from field: uint32 version = 5;
+   */
+  version: number;
+
+  /**
+   * Says why the object cannot use the newest version.
+   *
+   * @generated from field: string problem = 6;
+   */
+  problem: string;
+};
+
+/**
+ * Describes the message blixard.v1.SecretReference.
+ * Use `create(SecretReferenceSchema)` to create a new message.
+ */
+export const SecretReferenceSchema: GenMessage<SecretReference> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_object, 1);
 
 /**
  * A request that changed an object.
@@ -124,7 +183,7 @@ export type Change = Message<"blixard.v1.Change"> & {
  * Use `create(ChangeSchema)` to create a new message.
  */
 export const ChangeSchema: GenMessage<Change> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 1);
+  messageDesc(file_blixard_v1_object, 2);
 
 /**
  * Names an object of any kind, or a VM.
@@ -160,7 +219,7 @@ export type ObjectReference = Message<"blixard.v1.ObjectReference"> & {
  * Use `create(ObjectReferenceSchema)` to create a new message.
  */
 export const ObjectReferenceSchema: GenMessage<ObjectReference> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 2);
+  messageDesc(file_blixard_v1_object, 3);
 
 /**
  * @generated from message blixard.v1.GetObjectRequest
@@ -186,7 +245,7 @@ export type GetObjectRequest = Message<"blixard.v1.GetObjectRequest"> & {
  * Use `create(GetObjectRequestSchema)` to create a new message.
  */
 export const GetObjectRequestSchema: GenMessage<GetObjectRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 3);
+  messageDesc(file_blixard_v1_object, 4);
 
 /**
  * @generated from message blixard.v1.ListObjectsRequest
@@ -238,7 +297,7 @@ export type ListObjectsRequest = Message<"blixard.v1.ListObjectsRequest"> & {
  * Use `create(ListObjectsRequestSchema)` to create a new message.
  */
 export const ListObjectsRequestSchema: GenMessage<ListObjectsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 4);
+  messageDesc(file_blixard_v1_object, 5);
 
 /**
  * @generated from message blixard.v1.WatchObjectsRequest
@@ -271,7 +330,7 @@ export type WatchObjectsRequest = Message<"blixard.v1.WatchObjectsRequest"> & {
  * Use `create(WatchObjectsRequestSchema)` to create a new message.
  */
 export const WatchObjectsRequestSchema: GenMessage<WatchObjectsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 5);
+  messageDesc(file_blixard_v1_object, 6);
 
 /**
  * @generated from message blixard.v1.DeleteObjectRequest
@@ -309,5 +368,5 @@ export type DeleteObjectRequest = Message<"blixard.v1.DeleteObjectRequest"> & {
  * Use `create(DeleteObjectRequestSchema)` to create a new message.
  */
 export const DeleteObjectRequestSchema: GenMessage<DeleteObjectRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 6);
+  messageDesc(file_blixard_v1_object, 7);
 
