@@ -30,7 +30,10 @@ export function linksOf(kind: Kind, object: ObjectOf | undefined): Links {
   if (object === undefined || object.metadata.project === TRASH) return noLinks;
   const { project, secretReferences } = object.metadata;
   const pinned = kind.vm?.pinned(object).flatMap(({ vm }) => usesOfVm(vm)) ?? [];
-  const kept = [...pinned, ...usesOfReferences(secretReferences), ...(kind.keeps?.(object) ?? [])].map((use) => ({ ...use, project }));
+  const kept = [...pinned, ...usesOfReferences(secretReferences), ...(kind.keeps?.(object) ?? [])].map((use) => ({
+    ...use,
+    project,
+  }));
   return { uses: [...usesOf(kind, project, object.spec), ...kept], claims: kind.claims?.(object) ?? [] };
 }
 

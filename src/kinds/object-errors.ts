@@ -31,10 +31,10 @@ function titleOf(kind: string): string {
 }
 
 export function objectNotFound(object: ObjectName, field = "name"): BlixardError {
-  const creation = object.kind === "secret" ? ` ${commandFor(object, `create ${object.name}`)} creates it.` : "";
+  const creation = object.kind === "secret" ? `, and ${commandFor(object, `create ${object.name}`)} creates it` : "";
   return new BlixardError("OBJECT_NOT_FOUND", `there is no ${describeObject(object)}`, {
     field,
-    hint: `${commandFor(object, "list")} shows those that exist.${creation}`,
+    hint: `${commandFor(object, "list")} shows those that exist${creation}.`,
   });
 }
 

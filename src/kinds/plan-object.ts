@@ -110,12 +110,20 @@ export function planUpdate<T extends KindMessage>(
   }
   const isSame =
     changed.length + changedVmFields(before.spec, spec).length === 0 &&
-    hasSameContent(metadata.labels, labels) && hasSameContent(metadata.secretReferences, secretReferences) &&
+    hasSameContent(metadata.labels, labels) &&
+    hasSameContent(metadata.secretReferences, secretReferences) &&
     appliedFrom === metadata.appliedFrom;
   // The same settings can have another result than last time, for example after a failed release.
   const restatesVm = kind.vm !== undefined && (changes.replace === true || namesStartSetting(changes.spec));
   if (isSame && !restatesVm) return { before, after: before };
-  const next = { ...metadata, labels, secretReferences, appliedFrom, generation: metadata.generation + 1, updated: change };
+  const next = {
+    ...metadata,
+    labels,
+    secretReferences,
+    appliedFrom,
+    generation: metadata.generation + 1,
+    updated: change,
+  };
   // The fields of a newer release stay.
   const unknown = before.spec.$unknown === undefined ? {} : { $unknown: before.spec.$unknown };
   const object = { ...before, metadata: next, spec: { ...spec, ...unknown } };

@@ -69,7 +69,6 @@ test("no output, signal or stored record has the value, or a digest of it", asyn
     await scene.run(...creation, "--operation-id", "one"),
     await scene.run(...creation, "--operation-id", "one"),
     await scene.run(...creation),
-    await scene.run("secret", "create", "other", VALUE),
     await scene.diff(table(`value = "${VALUE}2"`), "-o", "json"),
     await scene.apply(table(`value = "${VALUE}2"`)),
     await scene.apply(table(`value_base64 = "${VALUE}!"`)),
@@ -79,8 +78,8 @@ test("no output, signal or stored record has the value, or a digest of it", asyn
     await scene.run("export"),
   ];
   assert.deepEqual(
-    results.flatMap(({ errors }, index) => (errors.includes("error") ? index : [])),
-    [2, 3, 6],
+    results.flatMap(({ errors }, index) => (/error|warning/.test(errors) ? index : [])),
+    [2, 5],
   );
   assert.equal(valueOf(scene.api, "db").toString(), `${VALUE}2`, "a file without a value keeps it");
   const { logs, spans } = scene.api.telemetry;

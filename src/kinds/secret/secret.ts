@@ -63,10 +63,16 @@ export const secretKind: Kind<Secret> = defineKind({
   changeable: ["value", "valueBase64", "generate"],
   settle,
   assign,
+  afterKeyLoss: (secret) => ({
+    ...secret,
+    assigned: create(SecretAssignedSchema, { versions: secret.assigned?.versions.slice(0, 1) ?? [] }),
+  }),
   status(secret, view) {
     const users = view.usersOf(nameOf(secretKind, secret));
     const shown = users.values().take(MAXIMUM_USERS_SHOWN).map(titleOfObject).toArray();
-    return { users: shown.toSorted(), userCount: users.size, isLost: !hasValue(secret.spec) };
+    // The answer to a change has been stored without the value.
+    const { spec } = view.objectById(secretKind, secret.metadata.id) ?? secret;
+    return { users: shown.toSorted(), userCount: users.size, isLost: !hasValue(spec) };
   },
   columns: [
     { title: "Version", text: (secret) => String(versionOf(secret)) },
@@ -80,11 +86,10 @@ export const secretKind: Kind<Secret> = defineKind({
       `${number}, set at ${minuteText(change?.time)} by ${change?.caller}`,
     ]),
   explain: (secret) => `Its value has version ${versionOf(secret)}, and is used by ${usersText(secret) || "nothing"}.`,
-  warnings: ({ metadata, status }) => [
-    ...(status?.isLost
+  warnings: ({ metadata, status }) =>
+    status?.isLost
       ? [`A recovery without the key has lost its value. Set it with \`blixard secret update ${metadata.name}\`.`]
-      : []),
-  ],
+      : [],
   isFailing: ({ status }) => status?.isLost === true,
 });
 
