@@ -4,6 +4,7 @@ import { fileKeys, type TableFormat, tableFormats } from "#cli/file/file-format.
 import type { FileKey } from "#cli/file/file-keys.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { requestFieldName, vmFieldEntries } from "#model/vm/vm-fields.ts";
+import { needsRelease } from "#kinds/group/versions.ts";
 import { escapeCell } from "./markdown.ts";
 import type { GeneratedFiles } from "./output.ts";
 
@@ -17,7 +18,6 @@ A file is TOML, with one table for each object, in any order. A folder stands fo
 \`\`\`toml objects=example.toml
 [[vm]]
 name = "web"
-count = 2
 image = "demo"
 memory = "128MiB"
 labels = { app = "web" }
@@ -69,12 +69,16 @@ function keyTable(keys: readonly FileKey[], changeOf: (key: FileKey) => string):
 
 function costOf({ kind }: TableFormat, { field }: FileKey): string {
   if (field === "name" || field === "project") return "";
-  if (kind === "image" || kind === "template" || field === "template") return costTexts.never;
-  if (kind !== "vm")
-    return kindNamed(kind)?.fields.find(({ name }) => name === field)?.isChangeable === false
-      ? costTexts.never
-      : costTexts["at-once"];
-  return costTexts[vmFieldEntries.find(([name]) => requestFieldName(name) === field)?.[1].change ?? "at-once"];
+  if (kind === "image" || kind === "template") return costTexts.never;
+  const declared = kindNamed(kind);
+  const [ofVm, { change = "at-once" } = {}] = vmFieldEntries.find(([name]) => requestFieldName(name) === field) ?? [];
+  if (declared === undefined) return costTexts[field === "template" ? "never" : change];
+  if (declared.vm !== undefined && field !== "labels" && (ofVm !== undefined || field === "template")) {
+    if (ofVm !== undefined && ofVm in declared.vm.fixed) return costTexts.never;
+    if (kind !== "group") return "next run";
+    if (ofVm === undefined || needsRelease(ofVm)) return "release";
+  }
+  return costTexts[declared.fields.find(({ name }) => name === field)?.isChangeable === false ? "never" : "at-once"];
 }
 
 function schemaOfFile(): JsonObject {

@@ -25,14 +25,17 @@ interface Repeatable {
 
 /** `proto/blixard/v1/project.proto` describes the requests. */
 export interface ObjectCalls<Context = CallOptions> {
-  create(request: Omit<ObjectInput, "appliedFrom"> & Repeatable, context: Context): Promise<ObjectOf>;
+  create(request: Omit<ObjectInput, "appliedFrom" | "valueSources"> & Repeatable, context: Context): Promise<ObjectOf>;
   get(request: ObjectTarget, context: Context): Promise<ObjectOf>;
   list(
     request: ObjectFilter & { pageSize?: number; pageToken?: string; hasWarnings?: boolean },
     context: Context,
   ): Promise<ObjectPage>;
   watch(request: ObjectFilter, context: Context): AsyncIterable<{ readonly event: ObjectEvent }>;
-  update(request: Omit<ObjectChanges, "appliedFrom" | "replace"> & Repeatable, context: Context): Promise<ObjectOf>;
+  update(
+    request: Omit<ObjectChanges, "appliedFrom" | "valueSources" | "replace"> & Repeatable,
+    context: Context,
+  ): Promise<ObjectOf>;
   delete(request: ObjectTarget & Repeatable, context: Context): Promise<ObjectOf>;
 }
 

@@ -1,7 +1,7 @@
 /** Applies a request to an object of any kind. Pure. */
 import { create, type Message } from "@bufbuild/protobuf";
 import { hasSameContent } from "#base/same-content.ts";
-import { type Change, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { type Change, MetadataSchema, type ValueSources } from "#gen/api/blixard/v1/object_pb.ts";
 import { describe, invalid, isObjectId, parseLabels, parseObjectName } from "#model/names.ts";
 import { kindNamed } from "./all-kinds.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
@@ -35,6 +35,8 @@ export interface ObjectInput extends ObjectTarget {
   readonly spec?: Message | undefined;
   /** See `Metadata.applied_from`. Absent in an update: it stays. */
   readonly appliedFrom?: string | undefined;
+  /** Only an apply gives these. Absent in an update: they stay. */
+  readonly valueSources?: ValueSources | undefined;
 }
 
 /** Fields that are set in `spec` change, and `labels` are added. Everything else stays. */
@@ -79,8 +81,8 @@ export function planCreate<T extends KindMessage>(
   const labels = parseLabels(input.labels);
   const { spec, secretReferences } = planSpec(view, kind, { ...input, replace: true }, undefined);
   if (view.object(kind, project, name) !== undefined) throw objectNameTaken({ kind: kind.name, project, name });
-  const { appliedFrom = "" } = input;
-  const history = { generation: 1, created: change, updated: change, appliedFrom };
+  const { appliedFrom = "", valueSources } = input;
+  const history = { generation: 1, created: change, updated: change, appliedFrom, valueSources };
   const metadata = create(MetadataSchema, { id, name, project, labels, secretReferences, ...history });
   const object = { ...create(kind.schema), metadata, spec };
   return { before: undefined, after: complete(view, kind, object, { before: undefined, restatesVm: true }) };
@@ -97,7 +99,7 @@ export function planUpdate<T extends KindMessage>(
   const { metadata } = before;
   const { spec, secretReferences } = planSpec(view, kind, changes, before);
   const labels = parseLabels(changes.replace ? changes.labels : mergeLabels(metadata.labels, changes));
-  const { appliedFrom = metadata.appliedFrom } = changes;
+  const { appliedFrom = metadata.appliedFrom, valueSources = metadata.valueSources } = changes;
   const changed = changedFields(kind, before.spec, spec);
   // A recovery without the cluster's key empties secret fields.
   const fixed = changed.find((field) => !field.isChangeable && (!field.isSecret || isSet(before.spec, field)));
@@ -121,6 +123,7 @@ export function planUpdate<T extends KindMessage>(
     labels,
     secretReferences,
     appliedFrom,
+    valueSources,
     generation: metadata.generation + 1,
     updated: change,
   };

@@ -1,6 +1,7 @@
 /** Validates, compares and shows the spec of any kind, field by field. Pure. */
 import { clearField, create, getOption, isMessage, type Message } from "@bufbuild/protobuf";
 import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
+import { ValueSourcesSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { secret } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { type VmSpec, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { invalid } from "#model/names.ts";
@@ -90,6 +91,7 @@ export function withoutSecrets<T extends KindMessage>(kind: Kind<T>, object: Obj
 function withoutSecretsOfVms<T>(value: T): T {
   if (Array.isArray(value)) return value.map(withoutSecretsOfVms) as T;
   if (isMessage(value, VmSpecSchema)) return vmWithoutSecrets(value) as T;
+  if (isMessage(value, ValueSourcesSchema)) return undefined as T;
   if (!isMessage(value)) return value;
   return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, withoutSecretsOfVms(part)])) as T;
 }

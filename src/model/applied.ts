@@ -4,12 +4,19 @@ import { describe, hasControlCharacter, invalid } from "./names.ts";
 const MAXIMUM_LENGTH = 300;
 const MAXIMUM_REFERENCES = 257;
 
-/** An apply took the secrets of a VM from these references. */
-export interface SecretReferences {
+/** Says where an apply has got the settings of VMs that may be secrets. */
+export interface ValueSources {
   /** This caller applied the file. Only their exports repeat the references. */
   readonly author: string;
-  /** See `VmDeclaration`. */
-  readonly byField: Readonly<Record<string, string>>;
+  /** See `Declaration.secretReferences`. */
+  readonly references: Readonly<Record<string, string>>;
+  /** Digests of the variables that the file had without a reference. */
+  readonly plainVariables: readonly string[];
+}
+
+/** Text that looks like a reference gets a second `$`, so that a file has it literally. */
+export function escapeReferences(text: string): string {
+  return text.replaceAll(/\$\{(?:env|file):[^}]*\}/g, (reference) => `$${reference}`);
 }
 
 /** Returns whether the whole text stands for a variable or a file. It then contains no secret. */

@@ -1,7 +1,7 @@
 /** The slow tests of `blixard apply`. test/e2e/apply.test.ts and test/integration/apply.test.ts have the others. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { applyAt, vmTable } from "#test/support/apply-scene.ts";
+import { applyAt, vmTable, vmTables } from "#test/support/apply-scene.ts";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -23,7 +23,7 @@ test("after the server was killed halfway, a second run finishes the apply", asy
   await using node = await TestNode.start({ toml: SIMULATED_NODE });
   await node.importDisk("app");
   const { apply, list } = applyAt(node);
-  const text = vmTable("web", "count = 500", "stopped = true");
+  const text = vmTables("web", 500, "stopped = true");
   const first = apply(text);
   await waitFor("the first VMs exist", async () => (await list()).length > 0);
   await node.endDaemon("SIGKILL");

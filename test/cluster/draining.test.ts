@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import { applyAt, vmTable } from "#test/support/apply-scene.ts";
+import { applyAt, groupTable, vmTables } from "#test/support/apply-scene.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { withCluster } from "./support/test-cluster.ts";
@@ -136,12 +136,14 @@ test("a member stops when its requests have ended on every node, or when its dra
     await cluster.waitForReturn(other);
     // These guests are ready some seconds before their application listens.
     const late = `(sleep 5; nc -ll -p 7000 -e sh -c '${ANSWER}') >/dev/null 2>&1 &`;
-    async function apply(memory: string, option: string): Promise<void> {
-      const settings = { image: "demo", count: 2, memory, network: "shop", ready_command: late };
+    const pair = (...lines: readonly string[]) => vmTables("pair", 2, ...lines);
+    const group = (...lines: readonly string[]) => groupTable("pair", "count = 2", ...lines);
+    async function apply(table: typeof pair, memory: string, ...options: readonly string[]): Promise<void> {
+      const settings = { image: "demo", memory, network: "shop", ready_command: late };
       const lines = Object.entries(settings).map(([key, value]) => `${key} = ${JSON.stringify(value)}`);
       const { exitCode, stderr } = await applyAt(home.node).apply(
-        vmTable("pair", ...lines, 'labels = { app = "web" }'),
-        option,
+        table(...lines, 'labels = { app = "web" }'),
+        ...options,
       );
       assert.equal(exitCode, 0, stderr);
     }
@@ -152,9 +154,12 @@ test("a member stops when its requests have ended on every node, or when its dra
       }
       await Promise.all([work.finally(() => done.abort()), keepAsking(), keepAsking()]);
     }
-    await apply("96MiB", "--wait");
+    await apply(pair, "96MiB", "--wait");
     await waitFor("both members", async () => (await blixard("service list")).includes("2 of 2"));
-    await step("apply --restart loses no request", () => losesNothing(apply("104MiB", "--restart")));
+    await step("apply --restart loses no request", () => losesNothing(apply(pair, "104MiB", "--restart")));
     await blixard(`node uncordon ${entrance.id}`);
     await step("node drain loses no request", () => losesNothing(blixard(`node drain ${home.id} --wait`)));
+    await step("a group replaces the VMs, and loses no request", () =>
+      losesNothing(apply(group, "104MiB", "--prune", "--wait")),
+    );
   }));

@@ -5,7 +5,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { runCli } from "#cli/run-cli.ts";
-import { applyAt, vmTable } from "#test/support/apply-scene.ts";
+import { applyAt, vmTable, vmTables } from "#test/support/apply-scene.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { freePort } from "#test/support/free-port.ts";
@@ -18,28 +18,24 @@ test("a new image is rolled out one VM at a time, and the old one is pruned last
   const { apply, list } = applyAt(node);
   for (const [index, name] of ["v1", "v2"].entries())
     await writeFile(join(node.directory, name), aKernel(5000 + index));
-  const service = (image: string, ...lines: readonly string[]) =>
-    `[[image]]\nname = "${image}"\nkernel = "${image}"\n${vmTable("web", `image = "${image}"`, ...lines)}`;
-  const first = await apply(service("v1", "count = 4", 'on_node_loss = "hold"'), "--wait");
+  const service = (image: string, count: number, ...lines: readonly string[]) =>
+    `[[image]]\nname = "${image}"\nkernel = "${image}"\n${vmTables("web", count, `image = "${image}"`, ...lines)}`;
+  const first = await apply(service("v1", 3, 'on_node_loss = "hold"'), "--wait");
   assert.equal(first.exitCode, 0, first.stderr);
   assert.deepEqual(new Set((await list()).map(({ status }) => status.state)), new Set(["VM_STATE_RUNNING"]));
 
-  const pending = await apply(service("v2", "count = 3"), "--prune");
+  const pending = await apply(service("v2", 2), "--prune");
   assert.match(
     pending.stdout,
-    /^- vm web-4$.*pending until the next start of web-1, web-2, web-3.*image v1 is still in use/ms,
+    /^- vm web-3$.*pending until the next start of web-1, web-2.*image v1 is still in use/ms,
   );
   assert.deepEqual(
     (await list()).map(({ spec }) => spec.image),
-    ["v1", "v1", "v1"],
+    ["v1", "v1"],
   );
 
-  const rolled = await apply(service("v2", "count = 3"), "--restart", "--prune");
-  assert.match(
-    rolled.stdout,
-    /^web-1 is restarted\nweb-2 is restarted\nweb-3 is restarted\n- image v1\n/,
-    rolled.stderr,
-  );
+  const rolled = await apply(service("v2", 2), "--restart", "--prune");
+  assert.match(rolled.stdout, /^web-1 is restarted\nweb-2 is restarted\n- image v1\n/, rolled.stderr);
   assert.match((await node.cli(["explain", "vm", "web-1"])).stdout, /owner \(shop\.toml\) +started web-1/);
   const vms = await list();
   assert.ok(vms.every((vm) => vm.spec.image === "v2" && vm.pending === undefined));
@@ -103,7 +99,7 @@ test("with real guests, restarts stop at the first VM that does not become ready
   await using node = await TestNode.start();
   const { apply, list } = applyAt(node);
   const service = (...lines: readonly string[]) =>
-    `[[image]]\nname = "demo"\n${vmTable("web", 'image = "demo"', "count = 2", 'memory = "128MiB"', 'restart = "never"', ...lines)}`;
+    `[[image]]\nname = "demo"\n${vmTables("web", 2, 'image = "demo"', 'memory = "128MiB"', 'restart = "never"', ...lines)}`;
   const first = await apply(service(), "--wait");
   assert.equal(first.exitCode, 0, first.stderr);
   const untouched = (await list())[1]?.status;

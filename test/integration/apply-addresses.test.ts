@@ -1,7 +1,7 @@
 /** Fixed addresses in the files of `apply`, against the real API. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createApplyScene, vmTable } from "#test/support/apply-scene.ts";
+import { createApplyScene, vmTable, vmTables } from "#test/support/apply-scene.ts";
 
 const NETWORK = '[[network]]\nname = "shop"\nrange = "10.9.0.0/28"\n';
 const fixed = (name: string, last: number, ...more: readonly string[]): string =>
@@ -16,7 +16,7 @@ test("services and VMs that a file creates first leave its fixed addresses free,
   const text = [
     NETWORK,
     ...services,
-    vmTable("web", 'network = "shop"', "count = 4"),
+    vmTables("web", 4, 'network = "shop"'),
     ...lasts.map((last) => fixed(`db-${last - 1}`, last)),
   ];
   await scene.succeed("apply", "-f", await scene.write("shop.toml", text.join("")));
@@ -29,7 +29,6 @@ test("`diff` refuses an address that a VM cannot have, and a VM that has one can
   const scene = await createApplyScene(t);
   for (const [vms, reason] of [
     [fixed("a", 2) + fixed("b", 2), /10.9.0.2 is already used by VM a/],
-    [fixed("a", 2, "count = 2"), /address: each VM needs its own address/],
     [fixed("a", 99), /address: 10.9.0.99 is not in the range/],
   ] as const)
     assert.match((await scene.diff(NETWORK + vms)).errors, reason);

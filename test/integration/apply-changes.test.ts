@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { test } from "node:test";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
-import { type ApplyScene, createApplyScene, vmTable } from "#test/support/apply-scene.ts";
+import { type ApplyScene, createApplyScene, groupTable, vmTable } from "#test/support/apply-scene.ts";
 import { aKernel } from "#test/support/image-files.ts";
 
 const NETWORK = '[[network]]\nname = "shop"\nencryption = "off"\n';
@@ -78,59 +78,54 @@ test("an apply gives the warnings of the objects that it has changed, as they ar
   assert.equal((await scene.apply(text)).errors, "");
 });
 
-test("a count keeps the VM that had none, names those that stay without --prune, and may be 0", async (t) => {
+test("a warning names the VMs that stay without --prune, and a count belongs to a group", async (t) => {
   const scene = await createApplyScene(t);
-  await prune(scene, vmTable("web"));
-  assert.match(
-    await prune(scene, vmTable("web", "count = 3")),
-    /^\+ vm web-2\n\+ vm web-3\n2 created, 0 updated, 0 deleted/,
-  );
+  await prune(scene, vmTable("web") + vmTable("old"));
   for (const run of [scene.diff, scene.apply])
-    assert.match((await run(vmTable("web", "count = 2"))).errors, /VM web-3 is no longer declared, but stays. --prune/);
-  await prune(scene, vmTable("web", "count = 0"));
-  assert.deepEqual(scene.vmNames(), []);
-  assert.match(
-    (await scene.run("vm", "create", "-f", await scene.write("none.toml", vmTable("job", "count = 0")))).errors,
-    /no VM to create/,
-  );
+    assert.match((await run(vmTable("web"))).errors, /VM old is no longer declared, but stays. --prune/);
+  assert.match((await scene.diff(vmTable("web", "count = 2"))).errors, /shop\.toml:4:1: .*write \[\[group\]\]/);
 });
 
-test("diff shows plain values of variables, but nothing that may be a secret", async (t) => {
-  const scene = await createApplyScene(t);
-  const file = (...variables: string[]) => vmTable("web", `environment = ${JSON.stringify(variables)}`);
-  Object.assign(scene.environment, { X: "42" });
-  await prune(scene, file("VERSION=1.2", "DB_PASSWORD=hidden", "WAS=${env:X}"));
-  const text = file(
-    "VERSION=1.3.0-rc1",
-    "DB_PASSWORD=hiddentoo",
-    "WAS=30s",
-    "LOG=debug",
-    "REF=1${env:X}",
-    "ADMIN=hidden",
-    "LOGIN=12hidden34",
-    "URL=pg://a:hidden@db",
-  );
-  const lines = (await scene.diff(text)).output.matchAll(/environment: (.*) \(/g).map(([, line]) => line);
-  assert.deepEqual(
-    [...lines],
-    [
-      'VERSION: "1.2" → "1.3.0-rc1"',
-      'WAS: not shown → "30s"',
-      'LOG: not set → "debug"',
-      "DB_PASSWORD REF ADMIN LOGIN URL changed, not shown",
-    ],
-  );
-  assert.doesNotMatch((await scene.diff(text, "-o", "json")).output, /hidden/);
-});
+for (const [kind, table] of [
+  ["vm", vmTable],
+  ["group", groupTable],
+] as const) {
+  test(`diff and export show the variables that a [[${kind}]] has plainly, and no others`, async (t) => {
+    const scene = await createApplyScene(t);
+    const file = (...variables: string[]) => table("web", `environment = ${JSON.stringify(variables)}`);
+    Object.assign(scene.environment, { X: "hush" });
+    await prune(scene, file("URL=pg://db/one", "GONE=soon", "WAS=${env:X}", "BY_HAND=1"));
+    await scene.succeed(kind, "update", "web", "--env", "BY_HAND=hush");
+    const text = file("URL=pg://db/two", "WAS=$${env:X}", "BY_HAND=2", "NEW=${env:X}");
+    const { output, errors } = await scene.diff(text);
+    assert.deepEqual(
+      Array.from(output.matchAll(/environment: (.*) \(/g), ([, line]) => line),
+      [
+        'URL: "pg://db/one" → "pg://db/two"',
+        'GONE: "soon" → not set',
+        'WAS: not shown → "${env:X}"',
+        'BY_HAND: not shown → "2"',
+        "NEW: not set → not shown",
+      ],
+    );
+    assert.match(errors, /shop\.toml:4:1: .*A password belongs in one/);
+    assert.doesNotMatch((await scene.diff(text, "-o", "json")).output + (await scene.succeed("export")), /hush/);
+    await prune(scene, text);
+    assert.ok(
+      (await scene.succeed("export")).includes('["URL=pg://db/two", "WAS=$${env:X}", "BY_HAND=2", "NEW=${env:X}"]'),
+    );
+    assert.doesNotMatch(await scene.succeed(kind, "get", "web", "-o", "json"), /env:X|hush/);
+  });
+}
 
 test("diff hides old words that came from a reference or from `vm update`", async (t) => {
   const scene = await createApplyScene(t);
-  Object.assign(scene.environment, { X: "hidden", Y: "WHOLE=hidden" });
+  Object.assign(scene.environment, { X: "hush", Y: "WHOLE=hush" });
   await prune(scene, vmTable("web", 'environment = ["PART=a${env:X}", "${env:Y}", "BY_HAND=1"]'));
-  await scene.succeed("vm", "update", "web", "--env", "BY_HAND=hidden");
+  await scene.succeed("vm", "update", "web", "--env", "BY_HAND=hush");
   const { output } = await scene.diff(vmTable("web", 'environment = ["PART=1", "WHOLE=1", "BY_HAND=1"]'), "-o", "json");
   assert.match(output, /BY_HAND/);
-  assert.doesNotMatch(output, /hidden/);
+  assert.doesNotMatch(output, /hush/);
 });
 
 test("--prune keeps what has moved to another file", async (t) => {

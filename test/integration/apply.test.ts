@@ -9,7 +9,14 @@ import { dirname, join } from "node:path";
 import { describe, test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
-import { addImages, type ApplyScene, createApplyScene, vmTable } from "#test/support/apply-scene.ts";
+import {
+  addImages,
+  type ApplyScene,
+  createApplyScene,
+  groupTable,
+  vmTable,
+  vmTables,
+} from "#test/support/apply-scene.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { startProjects } from "#test/support/project-scene.ts";
 
@@ -36,7 +43,7 @@ describe("apply", () => {
   test("creates what is declared in any order, and a second run writes nothing", async (t) => {
     const scene = await createApplyScene(t);
     await scene.write("vmlinux", aKernel(5000));
-    const text = `default_project = "shop"\n${vmTable("web", 'image = "tiny"', "count = 2")}
+    const text = `default_project = "shop"\n${vmTables("web", 2, 'image = "tiny"')}
       [[image]]\nname = "tiny"\nkernel = "vmlinux"\n[[project]]\nname = "shop"\nmax_memory = "1GiB"`;
     const { exitCode, output } = await scene.diff(text);
     const changes = "+ project shop\n+ image shop/tiny\n+ vm shop/web-1\n+ vm shop/web-2\n";
@@ -104,7 +111,7 @@ The apply needs --replace-root-disk, because it loses data.
       await scene.succeed("export"),
       (await scene.apply(vmTable("web", 'environment = "PASSWORD=third-secret"'))).errors,
     ];
-    assert.doesNotMatch(shown.join(""), /-secret|fast/);
+    assert.doesNotMatch(shown.join(""), /-secret/);
   });
 
   test("replaces a persistent root disk only with its flag, and never removes or shrinks another disk", async (t) => {
@@ -166,7 +173,7 @@ describe("networks in a file", () => {
   const network = (...lines: readonly string[]) => `${['[[network]]\nname = "shop"', ...lines].join("\n")}\n`;
   const members = `[[service]]\nname = "web"\nnetwork = "shop"\nselect = "app=web"\nport = 80
     [[rule]]\nname = "web-to-db"\nnetwork = "shop"\nfrom = "app=web"\nto = "app=db"\nports = [5432]
-    ${vmTable("web", 'network = "shop"', "count = 2")}`;
+    ${vmTables("web", 2, 'network = "shop"')}`;
 
   test("may follow what uses them, and are pruned after it", async (t) => {
     const scene = await createApplyScene(t);
@@ -190,8 +197,8 @@ describe("networks in a file", () => {
       await refused(scene, members + elsewhere),
       /shop\.toml:3:1: service web: network: there is no network shop/,
     );
-    const crowded = network('range = "10.9.0.0/28"') + vmTable("web", 'network = "shop"', "count = 20");
-    assert.match(await refused(scene, crowded), /shop\.toml:7:1: vm web: network: all \d+ addresses/);
+    const crowded = network('range = "10.9.0.0/28"') + vmTables("web", 20, 'network = "shop"');
+    assert.match(await refused(scene, crowded), /shop\.toml:\d+:1: vm web-\d+: network: all \d+ addresses/);
   });
 
   test("exist before the VM of a template boots in them", async (t) => {
@@ -262,21 +269,21 @@ describe("bad input", () => {
     assert.match(unknown, /shop\.toml:7:9: vcpus: expected an integer/);
     const tables = [
       vmTable("good"),
-      vmTable("web", "count = 2"),
+      vmTables("web", 2),
       vmTable("web-2"),
       vmTable("lost", 'image = "nowhere"'),
       vmTable("foreign", 'image = "other/app"'),
-      vmTable("ports", "count = 2", 'publish = ["8080:80"]'),
+      vmTables("ports", 2, 'publish = ["8080:80"]'),
       vmTable("away", 'project = "missing"'),
     ];
     const errors = await refused(scene, tables.join(""));
     for (const expected of [
       /shop\.toml has 5 problems/,
-      /:9:1: vm web-2: name: VM web-2 is declared twice/,
-      /:13:1: vm lost: image: there is no image named nowhere/,
-      /:16:1: vm foreign: image: "other\/app" is not/,
-      /:21:1: vm ports: publish: the port 8080\/tcp is already used by VM ports-1/,
-      /:25:1: vm away: project: there is no project missing/,
+      /:11:1: vm web-2: name: VM web-2 is declared twice/,
+      /:15:1: vm lost: image: there is no image named nowhere/,
+      /:18:1: vm foreign: image: "other\/app" is not/,
+      /:26:1: vm ports-2: publish: the port 8080\/tcp is already used by VM ports-1/,
+      /:30:1: vm away: project: there is no project missing/,
       /Nothing was changed/,
     ]) {
       assert.match(errors, expected);
@@ -296,10 +303,10 @@ describe("bad input", () => {
     await scene.succeed("project", "create", "shop", "--max-vms", "3");
     await addImages(scene.api, "shop");
     await scene.succeed("vm", "create", "old", "--image", "app", "--project", "shop");
-    const text = `default_project = "shop"\n${vmTable("web", "count = 3")}`;
+    const text = `default_project = "shop"\n${vmTables("web", 3)}`;
     assert.match(
       await refused(scene, text),
-      /shop\.toml:2:3: vm web: with VM web-3, the apply exceeds the quota.*VM old/,
+      /shop\.toml:8:3: vm web-3: with VM web-3, the apply exceeds the quota.*VM old/,
     );
     await applied(scene, `${text}[[project]]\nname = "shop"\nmax_vms = 4`);
     assert.equal(scene.vmNames("shop").length, 4);
@@ -308,7 +315,7 @@ describe("bad input", () => {
   test("two applies at once leave one version of the file, also through two servers", async (t) => {
     const one = await createApplyScene(t);
     const other = await createApplyScene(t, { store: one.api.store });
-    const version = (n: number) => vmTable("web", "count = 40", `labels = { version = "${n}" }`);
+    const version = (n: number) => vmTables("web", 40, `labels = { version = "${n}" }`);
     await Promise.all([applied(one, version(1)), applied(other, version(2))]);
     const exitCodes = async () => [(await one.diff(version(1))).exitCode, (await one.diff(version(2))).exitCode];
     await one.api.cache.waitForRevision((await one.api.store.range(STORE_PREFIX)).revision);
@@ -326,11 +333,11 @@ describe("bad input", () => {
     const failing = t.mock.method(vms, "create", (...args: Parameters<typeof create>) =>
       ++calls > 5 ? Promise.reject(new BlixardError("QUORUM_LOST", "no majority")) : create(...args),
     );
-    const { exitCode, errors } = await scene.apply(vmTable("web", "count = 30"));
+    const { exitCode, errors } = await scene.apply(vmTables("web", 30));
     assert.deepEqual([exitCode, scene.vmNames().length], [3, 5]);
     assert.match(errors, /A part of the file may be applied\. Run the same command again/);
     failing.mock.restore();
-    assert.match(await applied(scene, vmTable("web", "count = 30")), /25 created, 0 updated, 0 deleted, 5 unchanged/);
+    assert.match(await applied(scene, vmTables("web", 30)), /25 created, 0 updated, 0 deleted, 5 unchanged/);
   });
 });
 
@@ -342,8 +349,8 @@ describe("--prune", () => {
     const scene = await createApplyScene(t);
     await scene.succeed("vm", "create", "by-hand", "--image", "app");
     await prune(scene, "blog/vms.toml", vmTable("blog"));
-    await prune(scene, "shop/vms.toml", vmTable("web", "count = 3") + vmTable("by-hand", "vcpus = 2"));
-    await scene.succeed("apply", "-f", await scene.write("shop/vms.toml", vmTable("web", "count = 1")));
+    await prune(scene, "shop/vms.toml", vmTables("web", 3) + vmTable("by-hand", "vcpus = 2"));
+    await scene.succeed("apply", "-f", await scene.write("shop/vms.toml", vmTables("web", 1)));
     assert.equal(scene.vmNames().length, 5, "nothing is deleted without the flag");
     await prune(scene, "shop/vms.toml", vmTable("renamed"));
     assert.deepEqual(scene.vmNames(), ["blog", "by-hand", "renamed"]);
@@ -378,19 +385,21 @@ describe("--prune", () => {
     assert.deepEqual(scene.vmNames(), ["a", "b", "c", "d", "e", "f"]);
   });
 
-  test("lowers a count from another checkout", async (t) => {
+  test("recognises another checkout by its groups", async (t) => {
     const scene = await createApplyScene(t);
-    await prune(scene, "ada/shop.toml", vmTable("web", "count = 5"));
-    await prune(scene, "bob/shop.toml", vmTable("web", "count = 1"));
-    assert.deepEqual(scene.vmNames(), ["web-1"]);
+    await prune(scene, "ada/shop.toml", groupTable("web") + groupTable("old"));
+    assert.match(
+      await prune(scene, "bob/shop.toml", groupTable("web")),
+      /^- group old\n0 created, 0 updated, 1 deleted/,
+    );
   });
 
   test("stays in its project when one file is applied to several", async (t) => {
     const scene = await createApplyScene(t);
     await scene.succeed("project", "create", "test");
     await addImages(scene.api, "test");
-    await prune(scene, "shop.toml", vmTable("web", "count = 2"));
-    await prune(scene, "shop.toml", vmTable("web", "count = 1"), "--project", "test");
+    await prune(scene, "shop.toml", vmTables("web", 2));
+    await prune(scene, "shop.toml", vmTables("web", 1), "--project", "test");
     assert.deepEqual([scene.vmNames(), scene.vmNames("test")], [["web-1", "web-2"], ["web-1"]]);
   });
 
@@ -430,13 +439,11 @@ test("an export writes the references of the applied file, and one that cannot b
   await scene.write("cloud.yaml", "#cloud-config\n{}\n");
   await applied(
     scene,
-    vmTable("web", "count = 2", 'environment = ["PASSWORD=${env:DB_PASSWORD}"]', 'user_data = "${file:cloud.yaml}"'),
+    vmTable("web", 'environment = ["PASSWORD=${env:DB_PASSWORD}"]', 'user_data = "${file:cloud.yaml}"'),
   );
   const text = await scene.succeed("export");
   assert.ok(
-    text.endsWith(
-      'count = 2\nimage = "app"\nuser_data = "${file:cloud.yaml}"\nenvironment = ["PASSWORD=${env:DB_PASSWORD}"]\n',
-    ),
+    text.endsWith('image = "app"\nuser_data = "${file:cloud.yaml}"\nenvironment = ["PASSWORD=${env:DB_PASSWORD}"]\n'),
     text,
   );
   assert.equal((await scene.diff(text)).exitCode, 0);
@@ -455,14 +462,6 @@ test("an export of several projects keeps the secrets of VMs with the same name 
     await scene.succeed("vm", "create", "db", "--image", "app", "--env", `KEY=${project}`, "--project", project);
   Object.assign(scene.environment, { SECRET_DEFAULT_vm_DB_env_KEY: "default", SECRET_SHOP_vm_DB_env_KEY: "shop" });
   assert.equal((await scene.diff(await scene.succeed("export", "--all-projects"))).exitCode, 0);
-});
-
-test("an export does not give numbered VMs the secrets of a VM with their name", async (t) => {
-  const scene = await createApplyScene(t);
-  for (const name of ["db", "db-1", "db-2"])
-    await scene.succeed("vm", "create", name, "--image", "app", "--env", name === "db" ? "KEY=own" : "KEY=other");
-  const references = (await scene.succeed("export")).match(/SECRET_\w+/g) ?? [];
-  assert.equal(new Set(references).size, 3);
 });
 
 test("the name of a variable does not become a reference in an export", async (t) => {

@@ -6,7 +6,7 @@ import { createClient } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import fc from "fast-check";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { allKinds as declaredKinds } from "#kinds/all-kinds.ts";
+import { allKinds } from "#kinds/all-kinds.ts";
 import type { Field, Kind } from "#kinds/kind.ts";
 import { networkKind } from "#kinds/network.ts";
 import { callsOf } from "#kinds/object-calls.ts";
@@ -19,6 +19,8 @@ import { type ApplyScene, createApplyScene } from "#test/support/apply-scene.ts"
 import { followsFileSchema } from "#test/support/file-schema.ts";
 import { anyVmSpecInput } from "#test/support/vm-spec-arbitrary.ts";
 import { secretKind } from "#kinds/secret/secret.ts";
+import { vmOf } from "#kinds/vm-settings.ts";
+import { anImage } from "#test/support/store-fixtures.ts";
 
 /** Also texts that look like TOML or like references. */
 const anyText = fc.oneof(
@@ -47,8 +49,6 @@ function anyValue(field: Field): fc.Arbitrary<FieldValue> {
       return fc.array(fc.oneof(fc.constantFrom("app=web", "!gpu", "80", "53/udp"), anyText), { maxLength: 2 });
   }
 }
-
-const allKinds = declaredKinds.filter(({ vm }) => vm === undefined);
 
 /** Differs from the kind's example in some fields. */
 const anyObject = fc.oneof(
@@ -85,11 +85,10 @@ async function provideSecrets(from: ApplyScene, to: ApplyScene): Promise<void> {
     to.environment[parts.join("_").replaceAll(/\W/g, "_")] = value;
   };
   for (const { intent } of view.vms().toArray()) {
-    for (const name of [intent.name, intent.name.replace(/-\d+$/, "")]) {
-      await to.write(`${intent.project}.vm.${name}.user-data`, `${intent.spec.userData}\n`);
-      for (const [key = "", ...value] of intent.spec.environment.map((each) => each.split("=")))
-        setVariable(value.join("="), intent.project, "vm", name, "env", key);
-    }
+    const { name } = intent;
+    await to.write(`${intent.project}.vm.${name}.user-data`, `${intent.spec.userData}\n`);
+    for (const [key = "", ...value] of intent.spec.environment.map((each) => each.split("=")))
+      setVariable(value.join("="), intent.project, "vm", name, "env", key);
   }
   // An export only names the secrets.
   for (const { metadata, spec } of from === to ? [] : view.objects(secretKind)) {
@@ -119,6 +118,9 @@ test("an export follows the JSON Schema, changes nothing when it is applied, and
         typeof createApplyScene
       >[0];
       const [scene, fresh] = [await createApplyScene(context), await createApplyScene(context)];
+      // The examples of groups and jobs use it.
+      for (const { api } of [scene, fresh])
+        await api.cache.waitForRevision((await api.manifests.create(anImage({ name: "demo" }))).revision);
       const baseUrl = "http://localhost";
       const sessionManager = new Http2SessionManager(
         baseUrl,
@@ -132,7 +134,11 @@ test("an export follows the JSON Schema, changes nothing when it is applied, and
       for (const kind of allKinds) await scene.succeed(...kind.name.split("-"), "create", ...kind.example);
       for (const [index, { kind, labels, values }] of objects.entries()) {
         const example = await callsFor(kind).get({ name: kind.example[0] }, {});
-        const spec = buildSpec(kind, (field) => values[field.name] ?? readField(example.spec, field));
+        const spec = buildSpec(
+          kind,
+          (field) => values[field.name] ?? readField(example.spec, field),
+          vmOf(example.spec),
+        );
         await unlessRefused(() => callsFor(kind).create({ name: `object${index}`, labels, spec }, {}));
       }
       for (const [index, { input, image, preferred, command, labels, stopped, count }] of vms.entries()) {

@@ -70,6 +70,15 @@ export function vmTable(name: string, ...lines: readonly string[]): string {
   return `${["[[vm]]", `name = "${name}"`, ...image, ...lines].join("\n")}\n`;
 }
 
+/** Equal tables for the VMs NAME-1 to NAME-N. */
+export function vmTables(name: string, count: number, ...lines: readonly string[]): string {
+  return Array.from({ length: count }, (_, index) => vmTable(`${name}-${index + 1}`, ...lines)).join("");
+}
+
+export function groupTable(name: string, ...lines: readonly string[]): string {
+  return vmTable(name, ...lines).replace("[[vm]]", "[[group]]");
+}
+
 interface ListedVm {
   readonly name: string;
   readonly spec: { readonly image: string };

@@ -59,7 +59,8 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
     const changes = steps.map(({ change }) => change);
     const notes = { problems: [...problems], waits: [...waits], warnings: [...warnings], restartReason };
     const missingCopies = findMissingCopies(view, targets, vms);
-    return { plan: { ...notes, changes, unchanged, missingCopies, appliedFrom, unsettledVms } };
+    const groups = { versions: plan.versions, leavingMembers: [...plan.leavingMembers] };
+    return { plan: { ...notes, ...groups, changes, unchanged, missingCopies, appliedFrom, unsettledVms } };
   }
 
   return {

@@ -10,7 +10,7 @@ import { buildSpec, type FieldValue, isSet, readField } from "#kinds/spec.ts";
 import { templateFields } from "#model/image/template.ts";
 import { requestFieldName, vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { MAXIMUM_PUBLISHED_PORTS, type VmNetwork } from "#model/vm/vm-network.ts";
-import { isAbsent, MAXIMUM_COUNT, secretFields } from "#model/vm/vm-spec.ts";
+import { isAbsent, secretFields } from "#model/vm/vm-spec.ts";
 import { vmSpecFromMessage, vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { resolveSource } from "../registry/image-name.ts";
 import { mergeNetworks, type VmDraft } from "../vm/vm-draft.ts";
@@ -19,6 +19,7 @@ import { networkOf } from "../vm/vm-options.ts";
 import * as keys from "./file-keys.ts";
 import { anyText, type FileKey, fileKey, flagValue } from "./file-keys.ts";
 import { MAXIMUM_EGRESS_RANGES } from "#model/vm/egress-ranges.ts";
+import { vmOf } from "#kinds/vm-settings.ts";
 
 /** The values of a table by key. A value that was not given is absent or undefined. */
 export type TableValues = Readonly<Record<string, unknown>>;
@@ -113,16 +114,15 @@ export function vmDraftOf(values: TableValues): VmDraft {
 
 function vmContentOf(values: TableValues) {
   const { network = {}, ...draft } = vmDraftOf(values);
-  const { template = "", stopped = false, count } = values as Partial<VmDeclaration>;
+  const { template = "", stopped = false } = values as Partial<VmDeclaration>;
   return {
     spec: vmSpecToMessage({ ...draft, network: mergeNetworks(network, {}) }),
     template,
     stopped,
-    ...(count !== undefined && { count }),
   };
 }
 
-function vmValuesOf({ spec = vmSpecToMessage({}), template, stopped, count }: VmDeclaration): TableValues {
+function vmValuesOf({ spec = vmSpecToMessage({}), template, stopped }: Partial<VmDeclaration>): TableValues {
   const given = vmSpecInputFromMessage(spec);
   const complete = vmSpecFromMessage(spec);
   const plain = keysOfFields.filter(({ name }) => name !== "network" && !isAbsent(given, name));
@@ -131,7 +131,6 @@ function vmValuesOf({ spec = vmSpecToMessage({}), template, stopped, count }: Vm
     ...(given.network && networkValuesOf(complete.network)),
     template: template || undefined,
     stopped: stopped || undefined,
-    count,
   };
 }
 
@@ -157,14 +156,9 @@ function networkValuesOf(network: VmNetwork): TableValues {
 
 const vmFormat: TableFormat = {
   kind: "vm",
-  description: "A VM, or several equal ones. The keys are the options of `vm create`.",
+  description: "A single VM. The keys are the options of `vm create`. For several equal ones, use `[[group]]`.",
   keys: [
     ...commonKeys,
-    fileKey(
-      "count",
-      keys.integerValue({ minimum: 0, maximum: MAXIMUM_COUNT }),
-      "Number of equal VMs, named NAME-1 to NAME-N. If only NAME exists, it stays as the first of them.",
-    ),
     fileKey("template", anyText, "Template whose guest the VM continues, instead of an image."),
     ...keysOfFields.flatMap(({ own }) => own),
     fileKey("stopped", flagValue, "The VM should be stopped (default: it should run)."),
@@ -241,16 +235,22 @@ const imageFormat: TableFormat = {
 
 function formatOfKind(kind: Kind): TableFormat {
   const own = new Map(kind.fields.map((each) => [each, keys.keyOfField(each.name, each.field, each.isSecret)]));
+  const { vm } = kind;
+  const vmKeys = keysOfFields.flatMap(({ name, own: ofField }) =>
+    vm === undefined || name === "labels" ? [] : ofField.map((key) => withFixed(key, vm.fixed[name])),
+  );
   return {
     kind: kind.name,
     description: kind.summary,
     keys: [
       ...(kind.isProject ? [nameKey] : commonKeys),
-      fileKey("labels", keys.labelsValue, `Labels of the ${kind.name}.`),
+      fileKey("labels", keys.labelsValue, `Labels of the ${kind.name}${vm ? " and of its VMs" : ""}.`),
       ...own.values(),
+      ...vmKeys,
     ],
     toContent(values) {
-      const spec = buildSpec(kind, (field) => values[own.get(field)?.name ?? ""] as FieldValue);
+      const settings = vm && vmContentOf({ ...values, labels: undefined }).spec;
+      const spec = buildSpec(kind, (field) => values[own.get(field)?.name ?? ""] as FieldValue, settings);
       const labels = (values["labels"] ?? {}) as Record<string, string>;
       return { case: "object", value: { kind: kind.name, labels, spec: toJson(kind.specSchema, spec) as JsonObject } };
     },
@@ -260,11 +260,17 @@ function formatOfKind(kind: Kind): TableFormat {
       const spec = fromJson(kind.specSchema, content.value.spec ?? {});
       const given = [...own].filter(([field]) => isSet(spec, field));
       return {
+        ...vmValuesOf({ spec: vmOf(spec) }),
         labels: Object.keys(labels).length === 0 ? undefined : labels,
         ...Object.fromEntries(given.map(([field, key]) => [key.name, readField(spec, field)])),
       };
     },
   };
+}
+
+/** The key stays, so that the node can say why it refuses the value. */
+function withFixed(key: FileKey, fixed: { readonly hint: string } | undefined): FileKey {
+  return fixed === undefined ? key : { ...key, description: `This cannot be chosen. ${fixed.hint}` };
 }
 
 export const tableFormats: readonly TableFormat[] = [

@@ -22,6 +22,7 @@ import { diskSizeLimits, MAXIMUM_DISKS, type VmDisk } from "#model/vm/vm-disk.ts
 import { describeField, MAXIMUM_TERMS, MAXIMUM_WORDS } from "#model/vm/vm-field-kinds.ts";
 import type { VmField } from "#model/vm/vm-fields.ts";
 import { secretTargetRule } from "#model/secret/vm-secrets.ts";
+import { escapeReferences } from "#model/applied.ts";
 
 /** A type of value in a file. */
 export interface FileValue {
@@ -42,9 +43,8 @@ export function fileKey(name: string, value: FileValue, description: string, fie
   return { ...value, name, field, description };
 }
 
-/** Text that looks like a reference gets a second `$`, so that it is read literally. */
 function writeText(value: string): string {
-  return quote(value.replaceAll(/\$\{(?:env|file):[^}]*\}/g, (reference) => `$${reference}`));
+  return quote(escapeReferences(value));
 }
 
 /** The node checks the limits of strings, together with the rest of the object. */
@@ -218,7 +218,10 @@ function asSecret(value: FileValue): FileValue {
 export function keyOfField(name: string, field: PlainField, isSecret: boolean): FileKey {
   const plain = name.replace(/(Ms|Bytes)$/, "").replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
   const value = valueOf(field);
-  const note = isSecret ? " It is a secret: `${env:NAME}` and `${file:PATH}` keep it out of the file." : "";
+  const note =
+    isSecret && name !== "environment"
+      ? " It is a secret: `${env:NAME}` and `${file:PATH}` keep it out of the file."
+      : "";
   const key = ("fileKey" in field ? field.fileKey : undefined) ?? plain;
   return fileKey(key, isSecret ? asSecret(value) : value, `${describeField(field)}${note}`, name);
 }

@@ -10,7 +10,7 @@ import { readTable } from "#config/read-section.ts";
 import { optional, type SectionKeys } from "#config/schema-types.ts";
 import { readSubstituteOrGzip, readTextFile } from "#config/text-files.ts";
 import { parseTomlDocument, type Position, type TomlNode, type TomlTable } from "#config/toml-document.ts";
-import { isSecretReference } from "#model/applied.ts";
+import { escapeReferences, isSecretReference } from "#model/applied.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
@@ -45,6 +45,8 @@ export interface LoadedFiles {
 
 export const STANDARD_INPUT = "standard input";
 const MAXIMUM_FILES = 1000;
+const USE_A_SECRET =
+  'a variable from a reference is not shown, but it is not protected like a secret. A password belongs in one: secrets = { NAME = "name-of-the-secret" }';
 
 const sectionOf = (keys: readonly FileKey[]): SectionKeys =>
   Object.fromEntries(keys.map((key) => [key.name, optional(key.kind, key.description)]));
@@ -85,6 +87,7 @@ async function listFolder(path: string): Promise<readonly string[]> {
 export function parseFile(file: string, text: string, environment: Environment): ParsedFile {
   const document = parseTomlDocument(file, text);
   const problems = [...document.problems];
+  const warnings = document.warnings.map(formatProblem);
   const baseDirectory = dirname(resolve(file));
   const reading = { file, baseDirectory, environment, readSubstitute: readSubstituteOrGzip, subject: "", problems };
   const read = (node: TomlTable, keys: SectionKeys, where: string): TableValues => {
@@ -99,19 +102,31 @@ export function parseFile(file: string, text: string, environment: Environment):
   const { set, default_project: defaultProject } = topValues as Partial<Record<string, string>>;
 
   function readObject(format: TableFormat, node: TomlTable): readonly Table[] {
+    const count = format.kind === "vm" ? node.entries.get("count") : undefined;
+    if (count !== undefined) {
+      problems.push({
+        place: at(file, count.keyAt),
+        message: "a [[vm]] is one VM. For a count, write [[group]] in its place",
+      });
+      return [];
+    }
     const known = problems.length;
     const values = read(node, sections.get(format) ?? {}, `in [[${format.kind}]]`);
     if (problems.length > known) return [];
     try {
       const { name = "", project = defaultProject ?? "" } = values as Partial<Declaration>;
       const content = format.toContent(values, baseDirectory);
-      const declaration = create(DeclarationSchema, { name, project, content, file: basename(file) });
-      if (declaration.content.case === "vm" || declaration.content.case === "template") {
-        declaration.content.value.secretReferences = secretReferencesOf(node);
-        declaration.content.value.literalVariables = variablesOf(node)
-          .filter(({ value }) => !value.includes("${"))
-          .map((variable) => variable.name);
-      }
+      const variables = variablesOf(node, values);
+      const declaration = create(DeclarationSchema, {
+        name,
+        project,
+        content,
+        file: basename(file),
+        secretReferences: secretReferencesOf(node, variables),
+        literalVariables: variables.filter(({ isLiteral }) => isLiteral).map((variable) => variable.name),
+      });
+      if (variables.some(({ isLiteral }) => !isLiteral))
+        warnings.push(formatProblem({ place: placeOf({ file, format, node }, "environment"), message: USE_A_SECRET }));
       return [{ file, format, node, values, declaration }];
     } catch (error) {
       const { message, hint } = toBlixardError(error);
@@ -130,7 +145,7 @@ export function parseFile(file: string, text: string, environment: Environment):
     problems.push({ place: at(file, keyAt), message: `expected [[${name}]], one table for each ${name}${other}` });
     return [];
   });
-  return { set, defaultProject, tables, problems, warnings: document.warnings.map(formatProblem) };
+  return { set, defaultProject, tables, problems, warnings };
 }
 
 export function withHint(message: string, hint: string | undefined): string {
@@ -139,7 +154,7 @@ export function withHint(message: string, hint: string | undefined): string {
 
 /** The key that a field of the request comes from, if the table has it. @param field for example `spec.disks[0].name` */
 export function keyOf({ format, node }: Pick<Table, "format" | "node">, field: string): FileKey | undefined {
-  const [name] = field.replace(/^spec\./, "").split(/[.[]/, 1);
+  const [name] = field.replace(/^spec\.(?:vm\.)?/, "").split(/[.[]/, 1);
   const given = format.keys.filter((key) => key.field === name && node.entries.has(key.name));
   const part = field.includes(".ports") ? "publish" : field.split(".").at(-1);
   return given.find((key) => key.name === part) ?? given[0];
@@ -156,18 +171,28 @@ function at(file: string, position: Position): Place {
 }
 
 /** Returns only values that are one whole reference, because text around a reference may be a secret too. */
-function secretReferencesOf(table: TomlTable): Record<string, string> {
-  const variables = variablesOf(table).map(({ name, value }) => [`environment.${name}`, value] as const);
-  const all = [["userData", written(table.entries.get("user_data")?.node)] as const, ...variables];
+function secretReferencesOf(table: TomlTable, variables: readonly Variable[]): Record<string, string> {
+  const named = variables.filter(({ name, text }) => text.startsWith(`${name}=`));
+  const all = [
+    ["userData", written(table.entries.get("user_data")?.node)] as const,
+    ...named.map(({ name, text }) => [`environment.${name}`, text.slice(name.length + 1)] as const),
+  ];
   return Object.fromEntries(all.filter(([, value]) => isSecretReference(value)));
 }
 
-/** Returns them as they are written, with their references. */
-function variablesOf({ entries }: TomlTable): readonly { readonly name: string; readonly value: string }[] {
-  const environment = entries.get("environment")?.node;
-  return (environment?.kind === "array" ? environment.items : []).flatMap((item) => {
-    const [, name, value = ""] = /^([^=$]+)=(.*)$/.exec(written(item)) ?? [];
-    return name === undefined ? [] : { name, value };
+interface Variable {
+  readonly name: string;
+  /** `NAME=value` as the file has it, with its references. */
+  readonly text: string;
+  readonly isLiteral: boolean;
+}
+
+function variablesOf({ entries }: TomlTable, values: TableValues): readonly Variable[] {
+  const node = entries.get("environment")?.node;
+  const items = node?.kind === "array" ? node.items : [];
+  return ((values["environment"] ?? []) as readonly string[]).map((variable, index) => {
+    const text = written(items[index]);
+    return { name: variable.split("=", 1)[0] ?? "", text, isLiteral: text === escapeReferences(variable) };
   });
 }
 

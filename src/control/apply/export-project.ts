@@ -3,8 +3,8 @@ import { create } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { type Kind, nameOf, type ObjectName, type ObjectOf } from "#kinds/kind.ts";
-import { isSet, readField } from "#kinds/spec.ts";
+import { type Kind, nameOf, type ObjectName, type ObjectOf, type SpecField } from "#kinds/kind.ts";
+import { type FieldValue, isSet, readField } from "#kinds/spec.ts";
 import { describePrincipal, type Principal } from "#model/access/principal.ts";
 import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
 import { templateFields } from "#model/image/template.ts";
@@ -12,13 +12,16 @@ import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import type { VmFieldName } from "#model/vm/vm-fields.ts";
 import { isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
-import { decideVmSpec, MAXIMUM_COUNT, parseVmSpecValues } from "#model/vm/vm-spec.ts";
-import { fixedAddressOf } from "#model/vm/vm-network.ts";
+import { decideVmSpec, parseVmSpecValues } from "#model/vm/vm-spec.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { referencesIn } from "#kinds/secret/secret-references.ts";
+import { type GivenVm, readGivenVm, templateOf, vmOf } from "#kinds/vm-settings.ts";
+import { escapeReferences, type ValueSources } from "#model/applied.ts";
+import { lookUpImage } from "#store/cache/find.ts";
 import { declareObject } from "./plan-objects.ts";
+import { isPlain, nameOfVariable } from "./variables.ts";
 
 /**
  * The reader's apply sends the variables and files that the export names to the project. So nobody else may choose those
@@ -31,20 +34,20 @@ export async function exportProject(
   turns: Turns,
 ): Promise<readonly Declaration[]> {
   const vms = view.vmsByName(project).map(({ intent }) => ({ ...intent, ...wantedSettings(intent) }));
-  const kept = vms.filter((intent) => !isBeingDeleted(intent) && !intent.restoreJobId).toArray();
+  const kept = vms.filter((intent) => !isBeingDeleted(intent) && !intent.restoreJobId && !intent.owner).toArray();
   const imageOf = (vm: VmIntent): ImageManifest | undefined => view.images.get(imageOfVm(vm))?.value;
   // The export includes the shared images that its VMs use, because another cluster may lack them.
   const own = view.images.values().flatMap(({ value }) => (value.project === project ? [value] : []));
-  const images = new Map([...kept.flatMap((vm) => imageOf(vm) ?? []), ...own].map((image) => [image.name, image]));
+  const objects = allKinds.flatMap((kind) =>
+    Array.from(view.objects(kind, { project }), (object) => ({ kind, object })),
+  );
+  const named = objects.flatMap(({ object: { spec } }) => templateOf(spec) || (vmOf(spec)?.image ?? []));
+  const used = [...kept.map(imageOf), ...named.map((name) => lookUpImage(view, { project, name })?.value)];
+  const images = new Map([...used.filter((image) => image !== undefined), ...own].map((image) => [image.name, image]));
   return [
-    ...allKinds.flatMap((kind) =>
-      view
-        .objects(kind, { project })
-        .flatMap((object) => exportObject(kind, object))
-        .toArray(),
-    ),
+    ...objects.flatMap(({ kind, object }) => exportObject(kind, object, reader)),
     ...[...images.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1)).map((image) => exportImage(project, image)),
-    ...(await flatMapInTurns(inSeries(kept), turns, (series) => exportVms(series, imageOf(series.first), reader))),
+    ...(await flatMapInTurns(kept, turns, (vm) => exportVm(vm, imageOf(vm), reader))),
   ];
 }
 
@@ -57,25 +60,25 @@ function variableFor({ project, kind, name }: ObjectName, field: string): string
   return `\${env:${parts.join("_").replaceAll(/\W/g, "_")}}`;
 }
 
-function exportObject(kind: Kind, object: ObjectOf): readonly Declaration[] {
+function exportObject(kind: Kind, object: ObjectOf, reader: Principal): readonly Declaration[] {
   const { spec, metadata } = object;
   const isDefault = kind.fields.every((field) => !isSet(spec, field)) && Object.keys(metadata.labels).length === 0;
   if (metadata.name === kind.builtIn && isDefault) return [];
-  return [
-    declareObject(kind, object, (each) => {
-      const value = readField(spec, each);
-      if (!isSet(spec, each) || (each.isSecret && kind.settle !== undefined)) return undefined;
-      const owner = nameOf(kind, object);
-      const field = each.descriptor.name;
-      const named = referencesIn(object, each);
-      if (each.isSecret)
-        return Array.isArray(value)
-          ? value.map((_, index) => named.get(index) ?? variableFor(owner, `${field}_${index + 1}`))
-          : (named.get(0) ?? variableFor(owner, field));
-      const mayBeLeftOut = !each.isRequired && !each.descriptor.proto.proto3Optional;
-      return mayBeLeftOut && value === each.field.default ? undefined : value;
-    }),
-  ];
+  const owner = nameOf(kind, object);
+  const vm = kind.vm && specWith(owner, readGivenVm(vmOf(spec)), sourcesFor(reader, metadata.valueSources));
+  const valueOf = (each: SpecField): FieldValue => {
+    const value = readField(spec, each);
+    if (!isSet(spec, each) || (each.isSecret && kind.settle !== undefined)) return undefined;
+    const field = each.descriptor.name;
+    const named = referencesIn(object, each);
+    if (each.isSecret)
+      return Array.isArray(value)
+        ? value.map((_, index) => named.get(index) ?? variableFor(owner, `${field}_${index + 1}`))
+        : (named.get(0) ?? variableFor(owner, field));
+    const mayBeLeftOut = !each.isRequired && !each.descriptor.proto.proto3Optional;
+    return mayBeLeftOut && value === each.field.default ? undefined : value;
+  };
+  return [declareObject(kind, object, valueOf, vm)];
 }
 
 function exportImage(project: string, { name, source, guest }: ImageManifest): Declaration {
@@ -89,43 +92,15 @@ function exportImage(project: string, { name, source, guest }: ImageManifest): D
   return create(DeclarationSchema, {
     name,
     project,
-    content: { case: "template", value: { spec: specWith({ kind: "template", project, name }, guest.spec, fields) } },
+    content: {
+      case: "template",
+      value: { spec: specWith({ kind: "template", project, name }, pick(guest.spec, fields)) },
+    },
   });
 }
 
-interface Series {
-  readonly name: string;
-  /** 0: one VM with this name. */
-  readonly count: number;
-  readonly first: VmIntent;
-}
-
-/** Equal VMs named NAME-1 to NAME-N become one declaration. */
-function inSeries(vms: readonly VmIntent[]): readonly Series[] {
-  const byName = new Map(vms.map((vm) => [vm.name, vm]));
-  const taken = new Set<VmIntent>();
-  const areEqual = (one: VmIntent, other: VmIntent): boolean =>
-    (one.desiredState === "stopped") === (other.desiredState === "stopped") &&
-    (one.spec === other.spec || differingFields(one.spec, other.spec).length === 0);
-  return vms.flatMap((first) => {
-    if (taken.has(first)) return [];
-    const name = first.name.slice(0, -2);
-    const { network } = wantedSettings(first).spec;
-    // A file cannot give one address to several VMs at once.
-    const mayRepeat = (network.kind === "bridge" ? network.macAddress : fixedAddressOf(network)) === undefined;
-    // With the name of another VM, the series would get that VM's secrets.
-    let count = first.name.endsWith("-1") && mayRepeat && !byName.has(name) ? 1 : 0;
-    for (; count > 0 && count < MAXIMUM_COUNT; count++) {
-      const next = byName.get(`${name}-${count + 1}`);
-      if (next === undefined || !areEqual(first, next)) break;
-      taken.add(next);
-    }
-    return count > 1 ? { name, count, first } : { name: first.name, count: 0, first };
-  });
-}
-
-function exportVms({ name, count, first }: Series, image: ImageManifest | undefined, reader: Principal): Declaration {
-  const { spec, project, imageDiskBytes, isNodeLossDefault, secretReferences } = first;
+function exportVm(vm: VmIntent, image: ImageManifest | undefined, reader: Principal): Declaration {
+  const { name, spec, project, imageDiskBytes, isNodeLossDefault, valueSources } = vm;
   const defaults = decideVmSpec(parseNewVmSpec({ spec: { image: spec.image } }, image), {
     imageHasDisk: imageDiskBytes > 0,
   });
@@ -135,32 +110,30 @@ function exportVms({ name, count, first }: Series, image: ImageManifest | undefi
     ...differingFields(defaults, spec).filter((field) => field !== "onNodeLoss"),
     ...(isNodeLossDefault || spec.diskCopies > 1 ? [] : ["onNodeLoss" as const]),
   ];
-  const own = secretReferences?.author === describePrincipal(reader) ? secretReferences.byField : {};
   const value = {
-    spec: specWith({ kind: "vm", project, name }, spec, fields, own),
+    spec: specWith({ kind: "vm", project, name }, pick(spec, fields), sourcesFor(reader, valueSources)),
     template,
-    ...(count > 0 && { count }),
-    stopped: first.desiredState === "stopped",
+    stopped: vm.desiredState === "stopped",
   };
   return create(DeclarationSchema, { name, project, content: { case: "vm", value } });
 }
 
-/** Returns only these fields, with references in place of secrets. */
-function specWith(
-  owner: ObjectName,
-  spec: VmSpec,
-  fields: readonly VmFieldName[],
-  references: Readonly<Record<string, string>> = {},
-) {
-  const safe: VmSpec = {
-    ...spec,
-    userData: references["userData"] ?? `\${file:${owner.project}.${owner.kind}.${owner.name}.user-data}`,
-    environment: spec.environment.map((variable) => {
-      const [key = ""] = variable.split("=", 1);
-      // A name that looks like a reference must not be read as one.
-      const written = key.replaceAll(/\$\{(?:env|file):[^}]*\}/g, (text) => `$${text}`);
-      return `${written}=${references[`environment.${key}`] ?? variableFor(owner, `env_${key}`)}`;
-    }),
-  };
-  return vmSpecToMessage(Object.fromEntries(fields.map((field) => [field, safe[field]])));
+function pick(spec: VmSpec, fields: readonly VmFieldName[]): GivenVm {
+  return Object.fromEntries(fields.map((field) => [field, spec[field]]));
+}
+
+function sourcesFor(reader: Principal, sources: ValueSources | undefined): ValueSources | undefined {
+  return sources && sources.author !== describePrincipal(reader) ? { ...sources, references: {} } : sources;
+}
+
+/** Returns the settings with references in place of all that may be a secret. */
+function specWith(owner: ObjectName, given: GivenVm, sources?: ValueSources) {
+  const { references = {} } = sources ?? {};
+  const userData = references["userData"] ?? `\${file:${owner.project}.${owner.kind}.${owner.name}.user-data}`;
+  const environment = (given.environment ?? []).map((variable) => {
+    if (isPlain(variable, sources)) return escapeReferences(variable);
+    const key = nameOfVariable(variable);
+    return `${escapeReferences(key)}=${references[`environment.${key}`] ?? variableFor(owner, `env_${key}`)}`;
+  });
+  return vmSpecToMessage({ ...given, ...(given.userData && { userData }), environment });
 }

@@ -4,6 +4,7 @@
  */
 import { addIn } from "#base/maps.ts";
 import { certificateKind } from "#kinds/certificate.ts";
+import { groupKind } from "#kinds/group/group.ts";
 import { type ObjectName, pathOf } from "#kinds/kind.ts";
 import { routeKind } from "#kinds/route.ts";
 import { serviceKind } from "#kinds/service.ts";
@@ -37,12 +38,18 @@ export function planHandovers(all: readonly Transition[], holdersOf: (one: Trans
   });
   // Where VMs are replaced, the new service of a route may have none that is ready.
   const contested = new Set(all.flatMap((one) => (one.isDeleted ? [] : holdersOf(one))));
-  const movers = all.some((one) => one.kind === "vm" && isPruned(one))
+  const replacesVms = all.some((one) => (one.kind === "vm" || one.kind === groupKind.name) && isPruned(one));
+  const movers = replacesVms
     ? transitions
         .filter((one) => one.kind === serviceKind.name && isPruned(one) && !contested.has(one))
         .flatMap(({ displaced = [] }) => displaced)
     : [];
-  const awaiting = reach([...successors, ...movers].map(pathOf), partners, users);
+  // The same holds for a service that turns to the members of a group.
+  const hasGroup = all.some((one) => one.kind === groupKind.name && !one.isDeleted);
+  const selectors = transitions.filter(
+    ({ step }) => replacesVms && hasGroup && step?.change.fields.map(({ name }) => name).join() === "select",
+  );
+  const awaiting = reach([...successors, ...movers, ...selectors].map(pathOf), partners, users);
 
   function joinRow(row: readonly Step[]): readonly Step[] {
     const firstPaths = new Map<string, string>();

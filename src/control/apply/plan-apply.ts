@@ -1,7 +1,7 @@
 /**
  * Compares declarations with the cluster, and validates every change. Changes nothing. The steps come in this order:
  *
- *   objects of declared kinds, each after what it uses ─► images ─► templates ─► VMs ─► deletions, in reverse
+ *   most objects, each after what it uses ─► images ─► templates ─► VMs ─► jobs, groups ─► deletions, in reverse
  *
  * A step that needs what another one frees comes later (`plan-order.ts`).
  */
@@ -31,15 +31,13 @@ import { projectKind } from "#kinds/project.ts";
 import { requireRole } from "#model/access/principal.ts";
 import { parseOrigin } from "#model/applied.ts";
 import { parseProjectName } from "#model/project.ts";
-import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
-import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import { planImageOrTemplate } from "./plan-images.ts";
 import { inOrderOfUse, planObject } from "./plan-objects.ts";
 import { checkClaims, type Order, planOrder } from "./plan-order.ts";
 import {
-  type ApplySet,
   findUndeclared,
   planDeletion,
   recogniseOtherSets,
@@ -52,6 +50,7 @@ import { createPlannedView } from "./planned-view.ts";
 import { createPools } from "./pools.ts";
 import { reserveAddresses } from "./reserve-addresses.ts";
 import type { Attempt, Caller, Planning, Target, Transition } from "./steps.ts";
+import { declaredVersions, isOnItsWayOut, ownerOf, ownsVms } from "./plan-owners.ts";
 
 export const MAXIMUM_OBJECTS = 10_000;
 const MAXIMUM_PROBLEMS = 100;
@@ -74,6 +73,9 @@ export interface Plan extends Order {
   readonly appliedFrom: string;
   /** The set has created these VMs, and no longer declares them. Their deletion may have begun earlier. */
   readonly prunedVmIds: readonly string[];
+  readonly versions: ReturnType<typeof declaredVersions>;
+  /** See `ApplyPlan.leavingMembers`. */
+  readonly leavingMembers: readonly string[];
 }
 
 export function problemOf(error: BlixardError, declaration: number | undefined): ApplyProblem {
@@ -86,7 +88,7 @@ export function problemOf(error: BlixardError, declaration: number | undefined):
 export async function planApply(view: StoreView, input: ApplyInput, timeMs: number, turns: Turns): Promise<Plan> {
   const { header, declarations } = input;
   const problems = new Map<string, ApplyProblem>();
-  /** Goes on after a refusal, so that the user gets all problems at once. Equal VMs report theirs once. */
+  /** Goes on after a refusal, so that the user gets all problems at once. */
   function attempt<T>(index: number | undefined, work: () => readonly T[]): readonly T[] {
     try {
       return problems.size < MAXIMUM_PROBLEMS ? work() : [];
@@ -97,27 +99,23 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     }
   }
 
-  const named = new Map<string, Target>();
-  /** Each has the name of its declaration, without a number. */
+  const targets = new Map<string, Target>();
   const declared = await flatMapInTurns([...declarations.entries()], turns, ([index, declaration]) =>
     attempt(index, () => {
       const target = targetOf(input, declaration, index);
-      for (const each of numbered(target)) addTarget(named, each);
+      addTarget(targets, target);
       return [target];
     }),
   );
-  const series = declared.filter((target) => countOf(target) !== undefined);
-  const set = recogniseSet(view, header, [...named.values(), ...series, ...series.map((each) => withNumber(each, 1))]);
-  const all = [...named.values()].map((target) => keepUnnumbered(view, set, named, target));
-  const targets = new Map(all.map((target) => [pathOf(target), target]));
+  const set = recogniseSet(view, header, declared);
   const projects = new Set(declared.map(({ project }) => project));
   const { undeclared, otherProjects } = findUndeclared({ ...input, view, targets }, set, projects);
   const pruned = header.prune ? undeclared : [];
-  const deleting = findDeleting(view, projects.union(new Set(pruned.map(({ project }) => project))));
+  const deleting = findDeleting(view, projects.union(new Set(pruned.map(({ project }) => project))), pruned);
   const leaving = new Map([...deleting, ...pruned].map((object) => [pathOf(object), object]));
   const isInApply = (object: ObjectName): boolean => targets.has(pathOf(object)) || leaving.has(pathOf(object));
   const uses = new Map<string, { readonly target: Target; readonly used: UsedObject }>();
-  const { view: planned, add } = createPlannedView(view, isInApply, reserveAddresses(input));
+  const { view: planned, add } = createPlannedView(view, targets, isInApply, reserveAddresses(input));
   let restartReason = "";
   const planning: Planning = {
     ...input,
@@ -129,7 +127,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     pools: createPools(view, planned),
     appliedFrom: set.own,
     leavingVms: [...leaving.values()].flatMap(({ vm }) => vm ?? []),
-    isOfOtherSet: recogniseOtherSets(view, header, set, all),
+    isOfOtherSet: recogniseOtherSets(view, header, set, declared),
     requireRestart(reason) {
       if (!header.restart)
         throw new BlixardError("VM_STATE_CONFLICT", reason, { hint: "To restart it, add --restart." });
@@ -152,11 +150,14 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
       }),
     );
   const ofCase = (name: Declaration["content"]["case"]) =>
-    all.filter(({ declaration }) => declaration.content.case === name);
+    declared.filter(({ declaration }) => declaration.content.case === name);
+  const objects = inOrderOfUse(ofCase("object"), attempt);
+  const planObjects = (some: readonly Target[]) => plan(some, (target) => planObject(planning, target, add));
   const staying = [
-    ...(await plan(inOrderOfUse(ofCase("object"), attempt), (target) => planObject(planning, target, add))),
+    ...(await planObjects(objects.filter((each) => !ownsVms(each)))),
     ...(await plan([...ofCase("image"), ...ofCase("template")], (target) => planImageOrTemplate(planning, target))),
     ...(await plan(ofCase("vm"), createVmPlanner(planning))),
+    ...(await planObjects(objects.filter(ownsVms))),
   ];
   checkClaims(planning, staying, attempt);
   if (header.prune && declarations.length === 0) attempt(undefined, refuseEmptyFile);
@@ -181,10 +182,12 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     warnings: describeLeft(left, header.prune ? otherProjects : []),
     restartReason,
     problems: [...problems.values()].toSorted((a, b) => (a.declaration ?? Infinity) - (b.declaration ?? Infinity) || 0),
-    targets: all,
+    targets: declared,
     unchanged: problems.size === 0 ? staying.filter(({ step }) => step === undefined).length : 0,
     appliedFrom: set.own,
     prunedVmIds: pruned.flatMap(({ vm }) => vm?.intent.id ?? []),
+    versions: declaredVersions(planning),
+    leavingMembers: planning.leavingVms.filter((vm) => isMemberInApply(planning, vm)).map(({ intent }) => intent.name),
   };
 }
 
@@ -199,14 +202,29 @@ function refuseEmptyFile(): never {
 }
 
 /** These VMs are about to free what they hold, also if another request has deleted them. */
-function findDeleting(view: StoreView, projects: ReadonlySet<string>): readonly StoredObject[] {
+function findDeleting(
+  view: StoreView,
+  projects: ReadonlySet<string>,
+  pruned: readonly ObjectName[],
+): readonly StoredObject[] {
+  const prunedOwners = new Set(pruned.filter(ownsVms).map(pathOf));
+  function isLeaving(vm: Vm): boolean {
+    const owner = ownerOf(view, vm);
+    return isOnItsWayOut(view, vm) || (owner !== undefined && prunedOwners.has(pathOf(owner)));
+  }
   return [...projects].flatMap((project) =>
     view
       .vmsByName(project)
-      .filter(({ intent }) => isBeingDeleted(intent))
+      .filter(isLeaving)
       .map((vm) => ({ kind: "vm", project, name: vm.intent.name, appliedFrom: "", vm }))
       .toArray(),
   );
+}
+
+/** A deleted owner has left no record of its file, so all of them count. */
+function isMemberInApply({ view, isInApply }: Planning, vm: Vm): boolean {
+  const owner = ownerOf(view, vm);
+  return owner === undefined ? vm.intent.owner !== undefined : isInApply(owner);
 }
 
 /** A VM without a node may need the place of one whose deletion is deferred, so the caller has to ask again. */
@@ -272,33 +290,6 @@ function targetOf({ principal, project: given }: ApplyInput, declaration: Declar
   const target = { kind, project, index, declaration };
   if (content.case === "object") return { ...target, name: parseObjectName(kind, name) };
   return { ...target, name: content.case === "vm" ? parseVmName(name) : parseImageName(name) };
-}
-
-function countOf({ declaration: { content } }: Target): number | undefined {
-  return content.case === "vm" ? content.value.count : undefined;
-}
-
-function withNumber(target: Target, number: number): Target {
-  return { ...target, name: `${target.name}-${number}` };
-}
-
-/** @throws BlixardError INVALID_ARGUMENT */
-function numbered(target: Target): readonly Target[] {
-  const count = countOf(target);
-  if (count === undefined) return [target];
-  if (count > MAXIMUM_COUNT) throw invalid("count", `${count} VMs are too many`, `Use at most ${MAXIMUM_COUNT}.`);
-  parseVmName(withNumber(target, count).name);
-  return Array.from({ length: count }, (_, index) => withNumber(target, index + 1));
-}
-
-/** A VM whose declaration gets a count stays as the first of them, with its name and its data. */
-function keepUnnumbered(view: StoreView, set: ApplySet, named: ReadonlyMap<string, Target>, target: Target): Target {
-  const { name } = target.declaration;
-  if (target.name !== `${name}-1` || view.findVm(target.name, target.project) !== undefined) return target;
-  const first = { ...target, name };
-  const intent = view.findVm(name, target.project)?.intent;
-  if (intent?.name !== name || isBeingDeleted(intent) || named.has(pathOf(first))) return target;
-  return !intent.appliedFrom || set.all.has(intent.appliedFrom) ? first : target;
 }
 
 function projectOf(declaration: Declaration, given: string | undefined): string {

@@ -1,6 +1,8 @@
 /** Plans an apply for the objects of every declared kind. Changes nothing. */
 import { create, fromJson, isMessage, type JsonObject, type Message, toJson } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
+import { GroupSchema } from "#gen/api/blixard/v1/group_pb.ts";
+import type { VmSpec as VmSpecMessage } from "#gen/api/blixard/v1/vm_pb.ts";
 import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
@@ -19,12 +21,15 @@ import { requireRoomToGrow, userOf, volumeKind } from "#kinds/volume.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import { findReferences, hasOwnSecret, usesOfReferences, withReferences } from "#kinds/secret/secret-references.ts";
+import { vmOf } from "#kinds/vm-settings.ts";
 import { heldByObject, wantedByObject } from "./claims.ts";
 import { hasGuest } from "./give-way.ts";
 import { servesClients } from "./handovers.ts";
 import { withoutVms } from "./planned-view.ts";
 import { growthBetween } from "./pools.ts";
 import { type Attempt, LEAVES_SET, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
+import { differenceOfVms, releaseNotesOf, useImageAndVolumes, withMembers } from "./plan-owners.ts";
+import { sourcesOf } from "./variables.ts";
 
 /** @throws BlixardError INVALID_ARGUMENT */
 function inputOf({ project, name, declaration: { content } }: Target) {
@@ -95,9 +100,12 @@ export function planObject(
   add: (kind: Kind, object: ObjectOf) => void,
 ): Transition | undefined {
   const { view, planned, pools } = planning;
-  const { kind, input } = inputOf(target);
-  const uses = usesOfInput(kind, input);
+  const { kind, input: given } = inputOf(target);
+  const uses = usesOfInput(kind, given);
   for (const used of uses) planning.use(target, used);
+  const vm = vmOf(given.spec);
+  if (vm !== undefined) useImageAndVolumes(planning, target, given.spec);
+  const input = { ...given, valueSources: vm && sourcesOf(planning.principal, target.declaration, vm.environment) };
   if (uses.some((used) => !planned.object(kindNamed(used.kind) ?? kind, used.project, used.name))) return undefined;
   const before = view.object(kind, target.project, target.name);
   const { after, ...steps } =
@@ -105,7 +113,7 @@ export function planObject(
       ? planCreation(planning, target, kind, input)
       : planChange(planning, target, kind, input, before);
   add(kind, after);
-  return {
+  const transition = {
     ...target,
     ...steps,
     uses,
@@ -114,6 +122,7 @@ export function planObject(
     withdrawn: before && kind.withdraws?.(before, after, view),
     growth: growthBetween(pools.ofObject(kind, before), pools.ofObject(kind, after)),
   };
+  return isMessage(after, GroupSchema) ? withMembers(planning, transition, after) : transition;
 }
 
 type Input = ReturnType<typeof inputOf>["input"];
@@ -163,6 +172,7 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
     after,
     step: stepFor("update", target, writing(input.spec), {
       ...difference,
+      notes: releaseNotesOf(before, after),
       warnings: [...(kind.warnings?.(after) ?? [])],
     }),
     borrowed:
@@ -205,13 +215,19 @@ function differenceOf(kind: Kind, before: ObjectOf, after: ObjectOf) {
   const isHidden = (field: SpecField): boolean => [before, after].some((object) => hasOwnSecret(object, field));
   const labelsOf = ({ metadata }: ObjectOf): string =>
     JSON.stringify(Object.entries(metadata.labels).map(String).toSorted());
+  const ofVms = kind.vm && differenceOfVms(before, after);
+  const costOf = (field: string): string => (ofVms && field === "template" ? ofVms.costOfStart : "at-once");
   const shown = (object: ObjectOf): Declaration =>
-    declareObject(kind, object, (field) =>
-      changed.includes(field) && !isHidden(field) ? readField(written(object), field) : undefined,
+    declareObject(
+      kind,
+      object,
+      (field) => (changed.includes(field) && !isHidden(field) ? readField(written(object), field) : undefined),
+      ofVms?.shownOf(object),
     );
   const fields = [
     ...(labelsOf(before) === labelsOf(after) ? [] : [{ name: "labels", cost: "at-once" }]),
-    ...changed.map((field) => ({ name: field.name, cost: "at-once", secret: isHidden(field) })),
+    ...changed.map((field) => ({ name: field.name, cost: costOf(field.name), secret: isHidden(field) })),
+    ...(ofVms?.fields ?? []),
     ...(before.metadata.appliedFrom === after.metadata.appliedFrom ? [] : [LEAVES_SET]),
   ];
   return { fields, before: shown(before), after: shown(after) };
@@ -221,9 +237,10 @@ export function declareObject(
   kind: Kind,
   { metadata }: ObjectOf,
   valueOf: (field: SpecField) => FieldValue,
+  vm?: VmSpecMessage,
 ): Declaration {
   const { name, project, labels } = metadata;
-  const spec = toJson(kind.specSchema, buildSpec(kind, valueOf)) as JsonObject;
+  const spec = toJson(kind.specSchema, buildSpec(kind, valueOf, vm)) as JsonObject;
   return create(DeclarationSchema, {
     name,
     project,

@@ -10,7 +10,7 @@ import { projectKind } from "#kinds/project.ts";
 import { hasRole, type Principal } from "#model/access/principal.ts";
 import { parseOrigin } from "#model/applied.ts";
 import { invalid } from "#model/names.ts";
-import { type ProjectObject, qualifiedName } from "#model/project.ts";
+import { qualifiedName } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { requireRightToWeaken } from "../objects/object-admission.ts";
@@ -18,6 +18,7 @@ import { type Planning, type Step, stepFor, type Target, type Transition } from 
 import { heldByObject, heldByVm } from "./claims.ts";
 import { withoutVms } from "./planned-view.ts";
 import { growthBetween } from "./pools.ts";
+import { ownerOf, ownsVms } from "./plan-owners.ts";
 import { claimOfVolume } from "#kinds/vm-links.ts";
 import { withVolumes } from "#kinds/volume-changes.ts";
 import { noUsage, usageOfImage } from "#model/quota.ts";
@@ -56,8 +57,8 @@ export function recogniseSet(
 }
 
 /**
- * They have the same name, and have created mostly the VMs that are declared now. One common VM is no proof: it may have
- * been moved from another service's file. A place that has created VMs itself is such another service.
+ * They have the same name, and have created mostly the VMs, groups and jobs that are declared now. One in common is no
+ * proof: it may come from another service's file. A place that has created some itself is such another service.
  */
 function findOtherCheckouts(
   view: StoreView,
@@ -65,22 +66,15 @@ function findOtherCheckouts(
   here: string,
   targets: readonly ObjectName[],
 ): readonly string[] {
-  // VMs with a count are one declaration, whatever their number.
-  const seriesOf = (vm: ProjectObject): string => qualifiedName(vm).replace(/-\d+$/, "");
-  const declared = new Set(targets.filter(({ kind }) => kind === "vm").map(seriesOf));
-  const created = new Map<string, Set<string>>();
-  for (const project of new Set(targets.map((target) => target.project))) {
-    for (const { intent } of view.vmsByName(project)) {
-      const { appliedFrom = "" } = intent;
-      if (appliedFrom === here) return [];
-      if (appliedFrom.startsWith(`${name}#`) && !isBeingDeleted(intent))
-        created.getOrInsertComputed(appliedFrom, () => new Set()).add(seriesOf(intent));
-    }
-  }
-  const declaresOneOf = (from: string): boolean =>
-    targets.some((vm) => vm.kind === "vm" && view.findVm(vm.name, vm.project)?.intent.appliedFrom === from);
-  return [...created]
-    .filter(([from, series]) => 2 * series.intersection(declared).size >= series.size && declaresOneOf(from))
+  const declared = new Set(targets.map(pathOf));
+  const projects = [...new Set(targets.map(({ project }) => project))];
+  const all = projects.flatMap((project) => objectsIn(view, project)).filter((each) => each.vm || ownsVms(each));
+  if (all.some(({ appliedFrom }) => appliedFrom === here)) return [];
+  const others = all.filter(
+    ({ appliedFrom, vm }) => appliedFrom.startsWith(`${name}#`) && !(vm && isBeingDeleted(vm.intent)),
+  );
+  return [...Map.groupBy(others, ({ appliedFrom }) => appliedFrom)]
+    .filter(([, created]) => 2 * created.filter((each) => declared.has(pathOf(each))).length >= created.length)
     .map(([from]) => from);
 }
 
@@ -130,7 +124,7 @@ function objectsIn(view: StoreView, project: string): readonly StoredObject[] {
       .map((object) => ({ ...nameOf(kind, object), appliedFrom: object.metadata.appliedFrom }))
       .toArray(),
   );
-  return [...vms, ...images, ...objects];
+  return [...vms, ...objects.filter(ownsVms), ...images, ...objects.filter((each) => !ownsVms(each))];
 }
 
 /**
@@ -174,7 +168,15 @@ export function transitionOfDeletion(
   const deleted = { ...object, step, isDeleted: true, wanted: [] };
   if (vm !== undefined) {
     const giveWay = () => ({ step, wait: `the deletion of VM ${name}` });
-    return { ...deleted, held: heldByVm(vm), growth: growthBetween(pools.ofStoredVm(vm.intent), []), giveWay };
+    // A member gives way by the deletion of its group.
+    const owner = isBeingDeleted(vm.intent) ? undefined : ownerOf(view, vm);
+    return {
+      ...deleted,
+      displaced: owner ? [owner] : [],
+      held: heldByVm(vm),
+      growth: growthBetween(pools.ofStoredVm(vm.intent), []),
+      giveWay,
+    };
   }
   const kind = kindNamed(object.kind);
   const found = kind && view.object(kind, project, name);
@@ -208,7 +210,7 @@ export function planDeletion(planning: Planning, object: StoredObject): readonly
   if (object.vm !== undefined) return planVmDeletion(planning, object, object.vm);
   const { view, header } = planning;
   // Declared users are about to use something else, or the plan would have a problem already.
-  const staying = usersOf(view, object).filter((user) => !planning.isInApply(user));
+  const staying = usersOf(view, object).filter((user) => !followsApply(planning, user));
   if (staying.length > 0) {
     const { code, message } = objectInUse(object, staying);
     throw new BlixardError(code, `--prune cannot delete it: ${message}`, {
@@ -230,9 +232,15 @@ export function planDeletion(planning: Planning, object: StoredObject): readonly
   return [stepFor("delete", object, { verb: "delete", kind, input }, { lostDisks })];
 }
 
+function followsApply({ view, isInApply }: Planning, user: ObjectName): boolean {
+  const vm = user.kind === "vm" ? view.findVm(user.name, user.project) : undefined;
+  const owner = vm && ownerOf(view, vm);
+  return isInApply(user) || (owner !== undefined && isInApply(owner));
+}
+
 function planVmDeletion({ view, header }: Planning, object: ObjectName, { intent }: Vm): readonly Step[] {
   const { id, spec, imageDiskBytes } = intent;
-  if (isBeingDeleted(intent)) return [];
+  if (isBeingDeleted(intent) || intent.owner !== undefined) return [];
   requireUnprotected(intent);
   // Refuses a VM that has the last data of a volume.
   withVolumes(view, intent, { ...intent, desiredState: "deleted", force: false });

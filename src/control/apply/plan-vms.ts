@@ -12,8 +12,7 @@ import { type ObjectName, pathOf } from "#kinds/kind.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { linksOfVm, withAddress } from "#kinds/vm-links.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
-import { describePrincipal } from "#model/access/principal.ts";
-import { parseSecretReferences, type SecretReferences } from "#model/applied.ts";
+import type { ValueSources } from "#model/applied.ts";
 import { type ImageManifest, imageOfVm, isContainerImage, minimumMemoryBytesOf } from "#model/image/image.ts";
 import { checkFitsTemplate } from "#model/image/template.ts";
 import { fitToImage, imageNameOf, parseNewVmSpec } from "#model/image/vm-from-image.ts";
@@ -41,13 +40,12 @@ import { findUsedImage } from "./plan-images.ts";
 import { heldByVm, wantedByVm } from "./claims.ts";
 import { findOwnNeeds, waysOfVm } from "./give-way.ts";
 import { growthBetween } from "./pools.ts";
-import { describeVariables } from "./shown-variables.ts";
 import { LEAVES_SET, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
+import { changedVariables, sourcesOf } from "./variables.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import { findWantedVolume, type GivesWay, withVolumes } from "#kinds/volume-changes.ts";
 import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
 
-/** All VMs of one declaration share these values. */
 interface Wanted {
   readonly declared: VmDeclaration;
   readonly input: VmSpecInput;
@@ -56,8 +54,7 @@ interface Wanted {
   readonly image: ImageManifest | undefined;
   readonly settings: VmSettings;
   readonly uses: readonly ObjectName[];
-  /** The cache shares equal specs, so each is compared once. */
-  readonly differences: Map<VmSpec, readonly VmFieldName[]>;
+  readonly valueSources: ValueSources;
 }
 
 interface VmPlanning extends Planning {
@@ -68,9 +65,6 @@ interface VmPlanning extends Planning {
 export function createVmPlanner(common: Planning): (target: Target) => Transition | undefined {
   const { view, planned } = common;
   const planning = { ...common, whyNoRoom: createRoomCheck(planned) };
-  const parsed = new Map<string, Wanted>();
-  /** Equal VMs would all choose the same place, so each plan makes room for one of them. */
-  const searched = new Set<Wanted>();
   const exists = ({ kind, project, name }: ObjectName): boolean => {
     const found = kindNamed(kind);
     return found !== undefined && planned.object(found, project, name) !== undefined;
@@ -81,16 +75,13 @@ export function createVmPlanner(common: Planning): (target: Target) => Transitio
     const vm = found?.intent.name === target.name ? found : undefined;
     // An image of the project may hide the shared one that a VM has, and keeps.
     const own = vm && view.images.get(imageOfVm({ ...vm.intent, ...wantedSettings(vm.intent) }))?.value;
-    const wanted = parsed.getOrInsertComputed(`${target.index} ${own?.digest}`, () =>
-      parseWanted(planning, target, own),
-    );
+    const wanted = parseWanted(planning, target, own);
     // What is missing here is declared, and has a problem of its own.
     if (!wanted.uses.every(exists)) return undefined;
     if (vm === undefined) return planCreation(planning, target, wanted);
     const transition = planChange(planning, target, vm, wanted);
     const needsNode = vm.placement?.nodeId === undefined && transition.step === undefined;
-    if (!needsNode || !planning.header.deferPruning || searched.has(wanted)) return transition;
-    searched.add(wanted);
+    if (!needsNode || !planning.header.deferPruning) return transition;
     return { ...transition, displaced: namesOf(findDisplaced(planning, vm, vm.intent)) };
   };
 }
@@ -144,7 +135,7 @@ function claimsOf(
 function planCreation(
   planning: Planning,
   target: Target,
-  { declared, input, values, image, settings, uses }: Wanted,
+  { declared, input, values, image, settings, uses, valueSources }: Wanted,
 ): Transition {
   if (image !== undefined) checkFitsTemplate(values, image);
   checkUserData(values.userData);
@@ -161,7 +152,7 @@ function planCreation(
     spec: input,
     template,
     stopped,
-    secretReferences: referencesOf(planning, declared),
+    valueSources,
     appliedFrom: planning.appliedFrom,
   };
   return {
@@ -178,10 +169,16 @@ function planCreation(
 function planChange(planning: VmPlanning, target: Target, vm: Vm, wanted: Wanted): Transition {
   const { intent } = vm;
   if (isBeingDeleted(intent)) throw stateConflict("update", vm);
+  if (intent.owner !== undefined)
+    throw invalid(
+      "name",
+      `VM ${intent.name} belongs to ${intent.owner.kind} ${intent.owner.name}`,
+      "Choose another name.",
+    );
   const { view, planned, pools, header, timeMs, whyNoRoom } = planning;
-  const { declared, values, settings, differences, uses } = wanted;
+  const { declared, values, settings, uses } = wanted;
   const before = wantedSettings(intent);
-  const changed = differences.getOrInsertComputed(before.spec, () => differingFields(before.spec, settings.spec));
+  const changed = differingFields(before.spec, settings.spec);
   const step = planStep(planning, target, vm, wanted, changed);
   const givesWay = givesWayIn(planning);
   const asked: VmIntent = {
@@ -228,7 +225,7 @@ function planStep(
   planning: Planning,
   target: Target,
   vm: Vm,
-  { declared, input, values, settings }: Wanted,
+  { declared, input, values, settings, valueSources }: Wanted,
   changed: readonly VmFieldName[],
 ): Step | undefined {
   const { intent } = vm;
@@ -237,12 +234,11 @@ function planStep(
   const leavesSet = planning.isOfOtherSet(intent.appliedFrom);
   if (changed.length === 0 && wasStopped === declared.stopped && !leavesSet) return undefined;
   const { replaceRootDisk } = planning.header;
-  const secretReferences = referencesOf(planning, declared);
   const write: Step["write"] = async ({ vms }, request, signal) => {
     const named = { ...request, vm: intent.id };
     const whole = { spec: { ...input, image: values.image }, removedLabels: [], isWhole: true, replaceRootDisk };
     if (changed.length > 0 || leavesSet)
-      await vms.updateVm({ ...named, ...whole, secretReferences, ...(leavesSet && { appliedFrom: "" }) }, signal);
+      await vms.updateVm({ ...named, ...whole, valueSources, ...(leavesSet && { appliedFrom: "" }) }, signal);
     if (wasStopped !== declared.stopped) await vms.changeVm(wasStopped ? "start" : "stop", named, signal);
   };
   const immediate = selectImmediate(changed, vm, settings);
@@ -250,8 +246,12 @@ function planStep(
     fields: [
       ...changed.map((name) => ({
         ...fieldChangeOf(name, vm, immediate.includes(name), settings),
-        ...(name === "environment" &&
-          describeVariables(intent, settings.spec.environment, declared, secretReferences.author)),
+        ...(name === "environment" && {
+          variables: changedVariables(
+            { environment: before.spec.environment, sources: intent.valueSources },
+            { environment: settings.spec.environment, sources: valueSources },
+          ),
+        }),
       })),
       ...(leavesSet ? [LEAVES_SET] : []),
       ...(wasStopped === declared.stopped ? [] : [{ name: "stopped", cost: "at-once" }]),
@@ -278,31 +278,20 @@ function refuseSwap({ name, spec }: VmIntent, next: VmSpec): void {
   }
 }
 
-function referencesOf({ principal }: Planning, { secretReferences }: Wanted["declared"]): SecretReferences {
-  return { author: describePrincipal(principal), byField: secretReferences };
-}
-
 function parseWanted(planning: Planning, target: Target, own: ImageManifest | undefined): Wanted {
   const { content } = target.declaration;
   const declared = content.case === "vm" ? content.value : create(VmDeclarationSchema);
-  const { template, count = 1 } = declared;
-  parseSecretReferences(declared.secretReferences);
+  const { template } = declared;
   const input = vmSpecInputFromMessage(declared.spec);
   const name = imageNameOf({ spec: input, template });
   const named = findUsedImage(planning, target, name, template === "" ? "spec.image" : "template");
   const image = own?.name === name ? own : named;
   const values = parseNewVmSpec({ spec: input, template }, image);
-  const { network } = values;
   const { uses } = linksOfVm({ project: target.project, spec: values });
   for (const used of uses) planning.use(target, used);
-  if (count > 1 && network.kind === "bridge" && network.macAddress !== undefined) {
-    throw invalid("spec.network.bridge.macAddress", "each VM needs its own MAC address", "Leave it out.");
-  }
-  if (count > 1 && network.kind === "private" && network.address !== undefined) {
-    throw invalid("spec.network.private.address", "each VM needs its own address", "Leave it out.");
-  }
   const settings = image === undefined ? guessSettings(planning, target, values, own) : fitToImage(values, image);
-  return { declared, input, values, image, settings, uses, differences: new Map() };
+  const valueSources = sourcesOf(planning.principal, target.declaration, values.environment);
+  return { declared, input, values, image, settings, uses, valueSources };
 }
 
 /** The source of a missing image says what kind it is. Without a source, it is like the VM's present image. */

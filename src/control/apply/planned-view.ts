@@ -12,10 +12,12 @@ import {
   overrideView,
   pathOf,
 } from "#kinds/kind.ts";
+import { lookUpImage } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 export function createPlannedView(
   stored: StoreView,
+  declared: ReadonlyMap<string, unknown>,
   isInApply: (object: ObjectName) => boolean,
   reservedAddresses: ReadonlySet<string>,
 ) {
@@ -30,6 +32,9 @@ export function createPlannedView(
   const claims = new Map<string, ReadonlyMap<string, ObjectReference>>();
   const view = overrideView(stored, {
     reservedAddresses,
+    isImageExpected: (project, name) =>
+      lookUpImage(stored, { project, name }) === undefined &&
+      ["image", "template"].some((kind) => declared.has(pathOf({ kind, project, name }))),
     object: <T extends KindMessage>(kind: Kind<T>, project: string, name: string) =>
       (byPath.get(pathOf({ kind: kind.name, project, name })) as ObjectOf<T> | undefined) ??
       stored.object(kind, project, name),

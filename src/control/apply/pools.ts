@@ -44,7 +44,8 @@ export type Pools = ReturnType<typeof createPools>;
 
 /** The amount is negative where `after` is less. */
 export function growthBetween(before: Amounts, after: Amounts): ReadonlyMap<Pool, number> {
-  const growth = new Map(after);
+  const growth = new Map<Pool, number>();
+  for (const [pool, amount] of after) growth.set(pool, (growth.get(pool) ?? 0) + amount);
   for (const [pool, amount] of before) growth.set(pool, (growth.get(pool) ?? 0) - amount);
   return growth;
 }

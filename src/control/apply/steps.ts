@@ -17,7 +17,7 @@ import type { Request } from "../request.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
 import type { Pool, Pools } from "./pools.ts";
 
-/** One declared object. A declaration with a count has several. */
+/** One declared object. */
 export interface Target extends ObjectName {
   /** Position of the declaration in the request. */
   readonly index: number;
@@ -129,7 +129,7 @@ export function stepFor(
   write: Step["write"],
   details: Pick<
     MessageInitShape<typeof PlannedChangeSchema>,
-    "fields" | "before" | "after" | "lostDisks" | "warnings"
+    "fields" | "before" | "after" | "lostDisks" | "warnings" | "notes"
   > = {},
 ): Step {
   const change = { action, kind, project, name, ...(index !== undefined && { declaration: index }), ...details };

@@ -97,7 +97,7 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
     ...fresh,
     pending,
     appliedFrom: hasSameName(item, fresh) ? deleted.appliedFrom : undefined,
-    secretReferences: deleted.secretReferences,
+    valueSources: deleted.valueSources,
     isNodeLossDefault: deleted.isNodeLossDefault,
     generation: deleted.generation + 1,
     origin: deleted.origin,

@@ -41,7 +41,7 @@ import type { SecretVersions } from "#model/secret/vm-secrets.ts";
 import { withNewestSecrets } from "#kinds/secret/vm-secrets.ts";
 
 export interface CreateVmInput
-  extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "secretReferences" | "restoreJobId" | "owner"> {
+  extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "valueSources" | "restoreJobId" | "owner"> {
   readonly name: string;
   readonly stopped?: boolean | undefined;
   /** The VM gets these values of its secrets. Default: the newest. */
@@ -61,7 +61,7 @@ export interface ChangeVmInput extends Request {
   readonly onlyIf?: (current: VmIntent) => boolean;
 }
 
-export interface UpdateVmInput extends Request, VmChanges, Pick<VmIntent, "appliedFrom" | "secretReferences"> {
+export interface UpdateVmInput extends Request, VmChanges, Pick<VmIntent, "appliedFrom" | "valueSources"> {
   /** This is the VM's name or ID. */
   readonly vm: string;
   /** Accepts that the content of a persistent root disk is lost. Default false. */
@@ -109,7 +109,7 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
   checkUserData(spec.userData);
   requireHostAccess({ principal: input.principal, view: cache.snapshot() }, spec);
   const desiredState = input.stopped === true ? "stopped" : "running";
-  const { appliedFrom, secretReferences, restoreJobId, owner, reservedAddresses } = input;
+  const { appliedFrom, valueSources, restoreJobId, owner, reservedAddresses } = input;
   return admit(options, input, signal, {
     action: "create VM",
     content: contentOfCreate(input),
@@ -129,7 +129,7 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
         spec,
         desiredState,
         appliedFrom,
-        secretReferences,
+        valueSources,
         restoreJobId,
         owner,
       } as const;
@@ -210,10 +210,10 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
     requireHostAccess({ principal: input.principal, view: cache.snapshot() }, values, wantedSettings(current).spec);
     requireSamePolicies(cache.snapshot(), input.principal, current, values.labels);
     const wanted = { values, image, replaceRootDisk, isWhole, timeMs: clock.now() };
-    const { secretReferences = current.secretReferences, appliedFrom = current.appliedFrom } = input;
+    const { valueSources = current.valueSources, appliedFrom = current.appliedFrom } = input;
     return {
       ...planVmUpdate(cache.snapshot(), viewOf(cache.snapshot(), current), wanted),
-      secretReferences,
+      valueSources,
       appliedFrom,
     };
   };

@@ -32,7 +32,7 @@ export interface NewVmSpecInput {
 
 export interface NewVm extends Pick<
   VmIntent,
-  "appliedFrom" | "secretReferences" | "restoreJobId" | "secretVersions" | "owner"
+  "appliedFrom" | "valueSources" | "restoreJobId" | "secretVersions" | "owner"
 > {
   readonly project: string;
   readonly name: string;
@@ -113,7 +113,7 @@ export function newIntent(id: string, request: NewVm, image: ImageManifest | und
     createOperationId: operationId,
     ...(request.secretVersions && { secretVersions: request.secretVersions }),
     ...(request.appliedFrom && { appliedFrom: request.appliedFrom }),
-    ...(request.secretReferences && { secretReferences: request.secretReferences }),
+    ...(request.valueSources && { valueSources: request.valueSources }),
     ...(request.restoreJobId && { restoreJobId: request.restoreJobId }),
     ...(request.owner && { owner: request.owner }),
   };

@@ -31,7 +31,7 @@ export function isEnding({ intent, placement }: Pick<Vm, "intent" | "placement">
   return isBeingDeleted(intent) && (placement?.volumes ?? []).every(isOwn);
 }
 
-export interface UpdatedSettings extends VmSettings, Pick<VmIntent, "appliedFrom" | "secretReferences"> {
+export interface UpdatedSettings extends VmSettings, Pick<VmIntent, "appliedFrom" | "valueSources"> {
   readonly pending: VmSettings | undefined;
 }
 

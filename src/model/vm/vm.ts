@@ -3,7 +3,7 @@
  * node (`VmAssignment`), and the observed state (`VmStatus`). Plain values. The messages are in proto/ and are converted
  * by the store and the API.
  */
-import type { SecretReferences } from "../applied.ts";
+import type { ValueSources } from "../applied.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { DiskSet } from "../disks/disk-set.ts";
 import type { VolumeReport, WantedVolume } from "./vm-disk.ts";
@@ -149,8 +149,7 @@ export interface VmIntent extends VmSettings {
   readonly trashProjectId?: string | undefined;
   /** The set of the `blixard apply` that created it. */
   readonly appliedFrom?: string | undefined;
-  /** The last apply took its secrets from these references. */
-  readonly secretReferences?: SecretReferences | undefined;
+  readonly valueSources?: ValueSources | undefined;
   /**
    * The job that has created it from a backup, until its disks are complete. Meanwhile, users can only delete it. A VM
    * that tests a backup keeps this. The leader deletes every VM whose job has ended.

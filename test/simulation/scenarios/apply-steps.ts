@@ -3,12 +3,13 @@ import assert from "node:assert/strict";
 import { type ApplyHeader, type ApplyPlan, ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { parseFile } from "#cli/file/read-file.ts";
 import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
+import { groupKind } from "#kinds/group/group.ts";
 import type { Scene } from "./scene.ts";
 
 type Flags = Partial<Pick<ApplyHeader, "restart" | "deferPruning">>;
 
 export function table(kind: string, name: string, values: Readonly<Record<string, unknown>> = {}): string {
-  const given = Object.entries({ name, ...(kind === "vm" && { image: "small" }), ...values });
+  const given = Object.entries({ name, ...(["vm", "group", "job"].includes(kind) && { image: "small" }), ...values });
   return `[[${kind}]]\n${given.map(([key, value]) => (value === undefined ? "" : `${key} = ${JSON.stringify(value)}\n`)).join("")}`;
 }
 
@@ -59,7 +60,7 @@ export function filesIn(scene: Scene) {
         await scene.pass(300);
       }
     }
-    const { unsettledVms } = await repeat({ deferPruning });
+    const { unsettledVms, versions } = await repeat({ deferPruning });
     const isSettled = () =>
       scene.cluster
         .view()
@@ -74,6 +75,10 @@ export function filesIn(scene: Scene) {
       if (pending === undefined || !isWanted) continue;
       if (pending.needsStop) await scene.change("stop", id);
       await scene.vms[pending.needsStop ? "startVm" : "restartVm"]({ vm: id });
+    }
+    for (const { project, group, number } of versions) {
+      const read = () => scene.cluster.view().object(groupKind, project, group);
+      await scene.until("the release", () => read()?.assigned?.goodVersion === number, { stepMs: 1000 });
     }
     // The second call deletes what the pruned VMs have used.
     for (let left = 2; left > 0; left--) {

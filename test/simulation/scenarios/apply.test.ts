@@ -155,7 +155,7 @@ scenario("a quota costs as few VMs as possible before their time, and first thos
   const { apply } = filesIn(scene);
   const db = `${table("vm", "db")}disks = [{ name = "own", size = "1MiB", persistent = true }]\n`;
   await apply(quota({ max_vms: 3 }) + db + table("vm", "old"));
-  const done = await apply(quota({ max_vms: 3 }) + table("vm", "web", { count: 2 }));
+  const done = await apply(quota({ max_vms: 3 }) + table("vm", "web-1") + table("vm", "web-2"));
   assert.deepEqual(done, ["create vm web-1", "delete vm old", "create vm web-2", "delete vm db"]);
 });
 

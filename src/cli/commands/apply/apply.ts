@@ -35,7 +35,7 @@ import {
   summaryLine,
   warningLines,
 } from "./plan-view.ts";
-import { awaitDeletions, rollOut } from "./roll-out.ts";
+import { awaitDeletions, awaitGroups, rollOut } from "./roll-out.ts";
 import { fileOptions, type FileRequest, messagesOf, readRequest, throwProblems } from "./send-files.ts";
 
 const AGAIN = "Run the same command again: it does only what is left.";
@@ -45,7 +45,7 @@ const NAMED_WAITS = 3;
 export const apply = defineCommand({
   summary: "Makes the cluster match a file.",
   description:
-    "Everything is validated before anything is written. Missing images are imported. Most changes of a running VM are pending until its next start. With --wait, the command waits until all VMs of the file are ready and all data has its copies, and prunes only then. An object is deleted earlier only if another one needs what it has. If the command ends early, run it again: it does only what is left.",
+    "Everything is validated before anything is written. Missing images are imported. A group starts a release by itself, but most changes of a single VM are pending until its next start. With --wait, the command waits until all VMs of the file are ready, all releases have succeeded, and all data has its copies, and prunes only then. An object is deleted earlier only if another one needs what it has. If the command ends early, run it again: it does only what is left.",
   options: {
     ...waitOptions,
     restart: flag(
@@ -98,6 +98,7 @@ export const apply = defineCommand({
       const steps = { wait, restart, timeoutMs: timeout, file: header.name };
       plan = { ...plan, unsettledVms: await rollOut(context, plan.unsettledVms, steps) };
     }
+    if (wait || restart) await awaitGroups(context, plan.versions, options.timeout);
     // A VM gets its second copy only when it runs.
     if (wait && (wasUnsettled || plan.missingCopies.length > 0)) await run.awaitCopies(header);
     const pruning = { ...header, deferPruning: false };
@@ -110,8 +111,10 @@ export const apply = defineCommand({
     }
     if (header.prune && (wait || isUnfinished(plan))) {
       // The objects that pruned VMs use can only be deleted when those VMs are gone.
-      if ((await awaitDeletions(context, plan.unsettledVms, timeout)) && isUnfinished(plan))
-        plan = await run.apply(pruning);
+      const hadMembers = plan.leavingMembers.length > 0;
+      if (hadMembers) await run.awaitMembers(pruning);
+      const hadVms = await awaitDeletions(context, plan.unsettledVms, timeout);
+      if ((hadVms || hadMembers) && isUnfinished(plan)) plan = await run.apply(pruning);
     }
     const left = plan.changes.filter(({ done }) => !done);
     const response = create(ApplyResponseSchema, { plan: { ...plan, unchanged, changes: [...run.done, ...left] } });
@@ -212,6 +215,10 @@ function createRun(context: CommandContext, request: FileRequest, timeoutMs: num
     report,
     countUnchanged: () => unchanged ?? 0,
     awaitCopies: (header: ApplyHeader) => awaitDiff(header, startLimit(timeoutMs), (plan) => plan.missingCopies),
+    awaitMembers: (header: ApplyHeader) =>
+      awaitDiff(header, startLimit(timeoutMs), (plan) =>
+        plan.leavingMembers.map((name) => `the deletion of VM ${name}`),
+      ),
     /** Applies until no change waits for a node, or until an image is missing. */
     async apply(header: ApplyHeader): Promise<ApplyPlan> {
       const limit = startLimit(timeoutMs);

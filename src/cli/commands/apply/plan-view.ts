@@ -1,5 +1,5 @@
 /** Shows what an apply changes, and what each change costs. Pure. */
-import type { ApplyPlan, FieldChange, PlannedChange } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { ApplyPlan, FieldChange, PlannedChange, VariableValue } from "#gen/api/blixard/v1/apply_pb.ts";
 import { qualifiedName } from "#model/project.ts";
 import { someNames } from "#view/counts.ts";
 import { releaseText } from "#view/vm-texts.ts";
@@ -21,6 +21,8 @@ const costTexts: Readonly<Record<string, string>> = {
   resume: "when the VM is resumed",
   "next-start": "at the next start",
   "new-root-disk": "new root disk at the next start",
+  release: "with a release",
+  "next-run": "at the next run",
 };
 
 export function subjectOf({ kind, project, name }: Pick<PlannedChange, "kind" | "project" | "name">): string {
@@ -38,6 +40,7 @@ export function changeLines(change: PlannedChange, style: Style): readonly strin
         (text) => `    ${printable(text)} ${style("dim", `(${costTexts[field.cost] ?? field.cost})`)}`,
       ),
     ),
+    ...change.notes.map((note) => `    ${printable(note)}`),
   ];
 }
 
@@ -58,13 +61,13 @@ function fieldTexts(change: PlannedChange, fieldChange: FieldChange): readonly s
   return texts.length === 0 ? [`${name}: changed`] : texts;
 }
 
-function secretTexts({ variables, shownVariables }: FieldChange): readonly string[] {
-  const shown = shownVariables.map(({ name, before, after, isNew }) => {
-    const old = before === undefined ? (isNew ? "not set" : "not shown") : JSON.stringify(before);
-    return `${name}: ${old} → ${JSON.stringify(after)}`;
-  });
-  const hidden = variables.filter((variable) => !shownVariables.some(({ name }) => name === variable));
-  return hidden.length === 0 && shown.length > 0 ? shown : [...shown, `${[...hidden, "changed"].join(" ")}, not shown`];
+function secretTexts({ variables }: FieldChange): readonly string[] {
+  if (variables.length === 0) return ["changed, not shown"];
+  const show = (value: VariableValue | undefined): string =>
+    value === undefined ? "not set" : value.hidden ? "not shown" : JSON.stringify(value.text);
+  return variables.map(({ name, before, after }) =>
+    before?.hidden && after?.hidden ? `${name} changed, not shown` : `${name}: ${show(before)} → ${show(after)}`,
+  );
 }
 
 /** An object may take several changes to get its declared state. Returns the first that is not only a preparation. */

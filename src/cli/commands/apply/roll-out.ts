@@ -1,4 +1,6 @@
 /** `blixard apply --wait` and `--restart` */
+import type { DeclaredVersion } from "#gen/api/blixard/v1/apply_pb.ts";
+import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { DesiredVmState, type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { SilenceError } from "../../client/follow-states.ts";
 import { requireVm } from "../../client/read-vm-states.ts";
@@ -6,6 +8,7 @@ import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
 import { judgeVm, waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
 import { startLimit, waitForAnswer } from "../../wait.ts";
+import { followRelease } from "../group/follow-release.ts";
 import { awaitOtherMembers } from "./await-checks.ts";
 
 export interface RollOut {
@@ -46,6 +49,19 @@ export async function rollOut(context: CommandContext, vms: readonly Vm[], optio
     throw error;
   }
   return others.filter((vm) => vm.pending !== undefined || goalOf(vm) === "deleted");
+}
+
+/** The releases run side by side. @throws as `followRelease`, for the first that fails */
+export async function awaitGroups(
+  context: CommandContext,
+  versions: readonly DeclaredVersion[],
+  timeout: number | undefined,
+): Promise<void> {
+  const groups = context.node.client(GroupService);
+  for (const { group: name, project, number } of versions) {
+    const group = await waitForAnswer(context, name, (call) => groups.getGroup({ name, project }, call));
+    await followRelease(context, group, { timeout, version: number });
+  }
 }
 
 /** Returns whether any VM was being deleted. */

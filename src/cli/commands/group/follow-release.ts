@@ -20,15 +20,16 @@ const INTERVAL_MS = 500;
  * Resolves when the release in progress has succeeded, and the group has its count of serving members and no others.
  * @param answer the group as the request has left it
  * @param timeout a release has its own deadlines, so by default only the wait after it has a limit
+ * @param version it is needed if the group was read after the request, because its release may have failed by then
  * @throws BlixardError RELEASE_FAILED; as `waitFor`
  */
 export async function followRelease(
   context: CommandContext,
   answer: Group,
-  { timeout }: Partial<WaitOptions>,
+  { timeout, version: wanted }: Partial<WaitOptions> & { readonly version?: number },
 ): Promise<Group> {
   const { id = "", name = "", project = "", generation = 0 } = answer.metadata ?? {};
-  const number = (targetOf(answer) ?? assignedOf(answer).versions[0])?.number ?? 0;
+  const number = wanted ?? (targetOf(answer) ?? assignedOf(answer).versions[0])?.number ?? 0;
   const limit = startLimit(timeout);
   const work = {
     name: `group ${name}`,

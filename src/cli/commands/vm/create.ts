@@ -77,8 +77,7 @@ export const vmCreate = defineCommand({
     const draft = vmDraftFromOptions({ ...options, command }, io.environment);
     const templateOfFile = file?.template || undefined;
     const template = options.template ?? (draft.image === undefined ? templateOfFile : undefined);
-    const count = options.count ?? file?.count;
-    if (count === 0) usageError("the file has count = 0, so there is no VM to create", "Raise it, or give --count.");
+    const { count } = options;
     const request = create(CreateVmRequestSchema, {
       name: chosenName,
       operationId,

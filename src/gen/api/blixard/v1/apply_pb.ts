@@ -16,7 +16,7 @@ import type { JsonObject, Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/apply.proto.
  */
 export const file_blixard_v1_apply: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2FwcGx5LnByb3RvEgpibGl4YXJkLnYxIoYBCgtEaWZmUmVxdWVzdBIpCgZoZWFkZXIYASABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVySAASMAoMZGVjbGFyYXRpb25zGAIgASgLMhguYmxpeGFyZC52MS5EZWNsYXJhdGlvbnNIABIPCgdwcm9qZWN0GAMgASgJQgkKB21lc3NhZ2UiMwoMRGlmZlJlc3BvbnNlEiMKBHBsYW4YASABKAsyFS5ibGl4YXJkLnYxLkFwcGx5UGxhbiKHAQoMQXBwbHlSZXF1ZXN0EikKBmhlYWRlchgBIAEoCzIXLmJsaXhhcmQudjEuQXBwbHlIZWFkZXJIABIwCgxkZWNsYXJhdGlvbnMYAiABKAsyGC5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uc0gAEg8KB3Byb2plY3QYAyABKAlCCQoHbWVzc2FnZSI0Cg1BcHBseVJlc3BvbnNlEiMKBHBsYW4YASABKAsyFS5ibGl4YXJkLnYxLkFwcGx5UGxhbiLrAQoLQXBwbHlIZWFkZXISDAoEbmFtZRgBIAEoCRILCgNzZXQYAiABKAkSEAoIbG9jYXRpb24YAyABKAkSDQoFcHJ1bmUYBCABKAgSFQoNZGVmZXJfcHJ1bmluZxgFIAEoCBIZChFyZXBsYWNlX3Jvb3RfZGlzaxgGIAEoCBIUCgxkZWxldGVfZGlza3MYByABKAgSGAoQb25seV9pZl9jb21wbGV0ZRgIIAEoCBIUCgxzd2FwX3ZvbHVtZXMYCSABKAgSDwoHcmVzdGFydBgKIAEoCBIXCg9mb2xkZXJfbG9jYXRpb24YCyABKAkiNgoMRGVjbGFyYXRpb25zEiYKBWl0ZW1zGAEgAygLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbiL4AQoLRGVjbGFyYXRpb24SDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEicKAnZtGAMgASgLMhkuYmxpeGFyZC52MS5WbURlY2xhcmF0aW9uSAASKAoFaW1hZ2UYBCABKAsyFy5ibGl4YXJkLnYxLkltYWdlU291cmNlSAASLQoIdGVtcGxhdGUYBSABKAsyGS5ibGl4YXJkLnYxLlZtRGVjbGFyYXRpb25IABIvCgZvYmplY3QYBiABKAsyHS5ibGl4YXJkLnYxLk9iamVjdERlY2xhcmF0aW9uSAASDAoEZmlsZRgHIAEoCUIJCgdjb250ZW50IpICCg1WbURlY2xhcmF0aW9uEiAKBHNwZWMYASABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIQCgh0ZW1wbGF0ZRgCIAEoCRIPCgdzdG9wcGVkGAMgASgIEhIKBWNvdW50GAQgASgNSACIAQESSgoRc2VjcmV0X3JlZmVyZW5jZXMYBSADKAsyLy5ibGl4YXJkLnYxLlZtRGVjbGFyYXRpb24uU2VjcmV0UmVmZXJlbmNlc0VudHJ5EhkKEWxpdGVyYWxfdmFyaWFibGVzGAYgAygJGjcKFVNlY3JldFJlZmVyZW5jZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQggKBl9jb3VudCKyAQoRT2JqZWN0RGVjbGFyYXRpb24SDAoEa2luZBgBIAEoCRI5CgZsYWJlbHMYAiADKAsyKS5ibGl4YXJkLnYxLk9iamVjdERlY2xhcmF0aW9uLkxhYmVsc0VudHJ5EiUKBHNwZWMYAyABKAsyFy5nb29nbGUucHJvdG9idWYuU3RydWN0Gi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEihAIKCUFwcGx5UGxhbhIqCgdjaGFuZ2VzGAEgAygLMhkuYmxpeGFyZC52MS5QbGFubmVkQ2hhbmdlEhEKCXVuY2hhbmdlZBgCIAEoDRIqCghwcm9ibGVtcxgDIAMoCzIYLmJsaXhhcmQudjEuQXBwbHlQcm9ibGVtEiUKDXVuc2V0dGxlZF92bXMYBCADKAsyDi5ibGl4YXJkLnYxLlZtEhQKDGFwcGxpZWRfZnJvbRgFIAEoCRINCgV3YWl0cxgGIAMoCRIWCg5taXNzaW5nX2NvcGllcxgHIAMoCRIQCgh3YXJuaW5ncxgIIAMoCRIWCg5yZXN0YXJ0X3JlYXNvbhgJIAEoCSLHAgoNUGxhbm5lZENoYW5nZRIOCgZhY3Rpb24YASABKAkSDAoEa2luZBgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEgwKBG5hbWUYBCABKAkSGAoLZGVjbGFyYXRpb24YBSABKA1IAIgBARInCgZmaWVsZHMYBiADKAsyFy5ibGl4YXJkLnYxLkZpZWxkQ2hhbmdlEicKBmJlZm9yZRgHIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24SJgoFYWZ0ZXIYCCABKAsyFy5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uEhIKCmxvc3RfZGlza3MYCSADKAkSDAoEZG9uZRgKIAEoCBIOCgZyZWFzb24YCyABKAkSEQoJd2FpdHNfZm9yGAwgASgJEhAKCHdhcm5pbmdzGA0gAygJQg4KDF9kZWNsYXJhdGlvbiKBAQoLRmllbGRDaGFuZ2USDAoEbmFtZRgBIAEoCRIMCgRjb3N0GAIgASgJEg4KBnNlY3JldBgDIAEoCBIRCgl2YXJpYWJsZXMYBCADKAkSMwoPc2hvd25fdmFyaWFibGVzGAUgAygLMhouYmxpeGFyZC52MS5WYXJpYWJsZUNoYW5nZSJdCg5WYXJpYWJsZUNoYW5nZRIMCgRuYW1lGAEgASgJEhMKBmJlZm9yZRgCIAEoCUgAiAEBEg0KBWFmdGVyGAMgASgJEg4KBmlzX25ldxgEIAEoCEIJCgdfYmVmb3JlInQKDEFwcGx5UHJvYmxlbRIYCgtkZWNsYXJhdGlvbhgBIAEoDUgAiAEBEg0KBWZpZWxkGAIgASgJEgwKBGNvZGUYAyABKAkSDwoHbWVzc2FnZRgEIAEoCRIMCgRoaW50GAUgASgJQg4KDF9kZWNsYXJhdGlvbiI2Cg1FeHBvcnRSZXF1ZXN0Eg8KB3Byb2plY3QYASABKAkSFAoMYWxsX3Byb2plY3RzGAIgASgIIj8KDkV4cG9ydFJlc3BvbnNlEi0KDGRlY2xhcmF0aW9ucxgBIAMoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24y7gEKDEFwcGx5U2VydmljZRJFCgREaWZmEhcuYmxpeGFyZC52MS5EaWZmUmVxdWVzdBoYLmJsaXhhcmQudjEuRGlmZlJlc3BvbnNlIgj6yhgECAMoAigBEkwKBUFwcGx5EhguYmxpeGFyZC52MS5BcHBseVJlcXVlc3QaGS5ibGl4YXJkLnYxLkFwcGx5UmVzcG9uc2UiDPrKGAgIAxABIAEoAigBEkkKBkV4cG9ydBIZLmJsaXhhcmQudjEuRXhwb3J0UmVxdWVzdBoaLmJsaXhhcmQudjEuRXhwb3J0UmVzcG9uc2UiBvrKGAIIAzABYgZwcm90bzM", [file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_struct]);
+  fileDesc("ChZibGl4YXJkL3YxL2FwcGx5LnByb3RvEgpibGl4YXJkLnYxIoYBCgtEaWZmUmVxdWVzdBIpCgZoZWFkZXIYASABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVySAASMAoMZGVjbGFyYXRpb25zGAIgASgLMhguYmxpeGFyZC52MS5EZWNsYXJhdGlvbnNIABIPCgdwcm9qZWN0GAMgASgJQgkKB21lc3NhZ2UiMwoMRGlmZlJlc3BvbnNlEiMKBHBsYW4YASABKAsyFS5ibGl4YXJkLnYxLkFwcGx5UGxhbiKHAQoMQXBwbHlSZXF1ZXN0EikKBmhlYWRlchgBIAEoCzIXLmJsaXhhcmQudjEuQXBwbHlIZWFkZXJIABIwCgxkZWNsYXJhdGlvbnMYAiABKAsyGC5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uc0gAEg8KB3Byb2plY3QYAyABKAlCCQoHbWVzc2FnZSI0Cg1BcHBseVJlc3BvbnNlEiMKBHBsYW4YASABKAsyFS5ibGl4YXJkLnYxLkFwcGx5UGxhbiLrAQoLQXBwbHlIZWFkZXISDAoEbmFtZRgBIAEoCRILCgNzZXQYAiABKAkSEAoIbG9jYXRpb24YAyABKAkSDQoFcHJ1bmUYBCABKAgSFQoNZGVmZXJfcHJ1bmluZxgFIAEoCBIZChFyZXBsYWNlX3Jvb3RfZGlzaxgGIAEoCBIUCgxkZWxldGVfZGlza3MYByABKAgSGAoQb25seV9pZl9jb21wbGV0ZRgIIAEoCBIUCgxzd2FwX3ZvbHVtZXMYCSABKAgSDwoHcmVzdGFydBgKIAEoCBIXCg9mb2xkZXJfbG9jYXRpb24YCyABKAkiNgoMRGVjbGFyYXRpb25zEiYKBWl0ZW1zGAEgAygLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbiKWAwoLRGVjbGFyYXRpb24SDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEicKAnZtGAMgASgLMhkuYmxpeGFyZC52MS5WbURlY2xhcmF0aW9uSAASKAoFaW1hZ2UYBCABKAsyFy5ibGl4YXJkLnYxLkltYWdlU291cmNlSAASLQoIdGVtcGxhdGUYBSABKAsyGS5ibGl4YXJkLnYxLlZtRGVjbGFyYXRpb25IABIvCgZvYmplY3QYBiABKAsyHS5ibGl4YXJkLnYxLk9iamVjdERlY2xhcmF0aW9uSAASDAoEZmlsZRgHIAEoCRJIChFzZWNyZXRfcmVmZXJlbmNlcxgIIAMoCzItLmJsaXhhcmQudjEuRGVjbGFyYXRpb24uU2VjcmV0UmVmZXJlbmNlc0VudHJ5EhkKEWxpdGVyYWxfdmFyaWFibGVzGAkgAygJGjcKFVNlY3JldFJlZmVyZW5jZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgkKB2NvbnRlbnQiVAoNVm1EZWNsYXJhdGlvbhIgCgRzcGVjGAEgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSEAoIdGVtcGxhdGUYAiABKAkSDwoHc3RvcHBlZBgDIAEoCCKyAQoRT2JqZWN0RGVjbGFyYXRpb24SDAoEa2luZBgBIAEoCRI5CgZsYWJlbHMYAiADKAsyKS5ibGl4YXJkLnYxLk9iamVjdERlY2xhcmF0aW9uLkxhYmVsc0VudHJ5EiUKBHNwZWMYAyABKAsyFy5nb29nbGUucHJvdG9idWYuU3RydWN0Gi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEizAIKCUFwcGx5UGxhbhIqCgdjaGFuZ2VzGAEgAygLMhkuYmxpeGFyZC52MS5QbGFubmVkQ2hhbmdlEhEKCXVuY2hhbmdlZBgCIAEoDRIqCghwcm9ibGVtcxgDIAMoCzIYLmJsaXhhcmQudjEuQXBwbHlQcm9ibGVtEiUKDXVuc2V0dGxlZF92bXMYBCADKAsyDi5ibGl4YXJkLnYxLlZtEhQKDGFwcGxpZWRfZnJvbRgFIAEoCRINCgV3YWl0cxgGIAMoCRIWCg5taXNzaW5nX2NvcGllcxgHIAMoCRIQCgh3YXJuaW5ncxgIIAMoCRIWCg5yZXN0YXJ0X3JlYXNvbhgJIAEoCRItCgh2ZXJzaW9ucxgKIAMoCzIbLmJsaXhhcmQudjEuRGVjbGFyZWRWZXJzaW9uEhcKD2xlYXZpbmdfbWVtYmVycxgLIAMoCSJBCg9EZWNsYXJlZFZlcnNpb24SDwoHcHJvamVjdBgBIAEoCRINCgVncm91cBgCIAEoCRIOCgZudW1iZXIYAyABKA0i1gIKDVBsYW5uZWRDaGFuZ2USDgoGYWN0aW9uGAEgASgJEgwKBGtpbmQYAiABKAkSDwoHcHJvamVjdBgDIAEoCRIMCgRuYW1lGAQgASgJEhgKC2RlY2xhcmF0aW9uGAUgASgNSACIAQESJwoGZmllbGRzGAYgAygLMhcuYmxpeGFyZC52MS5GaWVsZENoYW5nZRInCgZiZWZvcmUYByABKAsyFy5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uEiYKBWFmdGVyGAggASgLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbhISCgpsb3N0X2Rpc2tzGAkgAygJEgwKBGRvbmUYCiABKAgSDgoGcmVhc29uGAsgASgJEhEKCXdhaXRzX2ZvchgMIAEoCRIQCgh3YXJuaW5ncxgNIAMoCRINCgVub3RlcxgOIAMoCUIOCgxfZGVjbGFyYXRpb24iaAoLRmllbGRDaGFuZ2USDAoEbmFtZRgBIAEoCRIMCgRjb3N0GAIgASgJEg4KBnNlY3JldBgDIAEoCBItCgl2YXJpYWJsZXMYBCADKAsyGi5ibGl4YXJkLnYxLlZhcmlhYmxlQ2hhbmdlInMKDlZhcmlhYmxlQ2hhbmdlEgwKBG5hbWUYASABKAkSKQoGYmVmb3JlGAIgASgLMhkuYmxpeGFyZC52MS5WYXJpYWJsZVZhbHVlEigKBWFmdGVyGAMgASgLMhkuYmxpeGFyZC52MS5WYXJpYWJsZVZhbHVlIi0KDVZhcmlhYmxlVmFsdWUSDAoEdGV4dBgBIAEoCRIOCgZoaWRkZW4YAiABKAgidAoMQXBwbHlQcm9ibGVtEhgKC2RlY2xhcmF0aW9uGAEgASgNSACIAQESDQoFZmllbGQYAiABKAkSDAoEY29kZRgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEgwKBGhpbnQYBSABKAlCDgoMX2RlY2xhcmF0aW9uIjYKDUV4cG9ydFJlcXVlc3QSDwoHcHJvamVjdBgBIAEoCRIUCgxhbGxfcHJvamVjdHMYAiABKAgiPwoORXhwb3J0UmVzcG9uc2USLQoMZGVjbGFyYXRpb25zGAEgAygLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbjLuAQoMQXBwbHlTZXJ2aWNlEkUKBERpZmYSFy5ibGl4YXJkLnYxLkRpZmZSZXF1ZXN0GhguYmxpeGFyZC52MS5EaWZmUmVzcG9uc2UiCPrKGAQIAygCKAESTAoFQXBwbHkSGC5ibGl4YXJkLnYxLkFwcGx5UmVxdWVzdBoZLmJsaXhhcmQudjEuQXBwbHlSZXNwb25zZSIM+soYCAgDEAEgASgCKAESSQoGRXhwb3J0EhkuYmxpeGFyZC52MS5FeHBvcnRSZXF1ZXN0GhouYmxpeGFyZC52MS5FeHBvcnRSZXNwb25zZSIG+soYAggDMAFiBnByb3RvMw", [file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_struct]);
 
 /**
  * @generated from message blixard.v1.DiffRequest
@@ -289,6 +289,21 @@ export type Declaration = Message<"blixard.v1.Declaration"> & {
    * @generated from field: string file = 7;
    */
   file: string;
+
+  /**
+   * The file takes settings of VMs from these references, for example "${env:PASSWORD}". Only this caller's exports
+   * repeat them. Keys are "userData" and "environment.NAME".
+   *
+   * @generated from field: map<string, string> secret_references = 8;
+   */
+  secretReferences: { [key: string]: string };
+
+  /**
+   * The file has the values of these variables without any reference. Plans and exports show no values of others.
+   *
+   * @generated from field: repeated string literal_variables = 9;
+   */
+  literalVariables: string[];
 };
 
 /**
@@ -303,7 +318,7 @@ export const DeclarationSchema: GenMessage<Declaration> = /*@__PURE__*/
  */
 export type VmDeclaration = Message<"blixard.v1.VmDeclaration"> & {
   /**
-   * Absent fields have their defaults. In an export, `user_data` and the values in `environment` are references.
+   * Absent fields have their defaults. In an export, `user_data` and `environment` are written as in a file.
    *
    * @generated from field: blixard.v1.VmSpec spec = 1;
    */
@@ -320,28 +335,6 @@ export type VmDeclaration = Message<"blixard.v1.VmDeclaration"> & {
    * @generated from field: bool stopped = 3;
    */
   stopped: boolean;
-
-  /**
-   * 0 to 1,000: the VMs are NAME-1 to NAME-N. If only NAME exists, it takes the place of NAME-1. Absent: one VM, NAME.
-   *
-   * @generated from field: optional uint32 count = 4;
-   */
-  count?: number | undefined;
-
-  /**
-   * The file takes its secrets from these references, for example "${env:PASSWORD}". Only this caller's exports repeat
-   * them. Keys are "userData" and "environment.NAME".
-   *
-   * @generated from field: map<string, string> secret_references = 5;
-   */
-  secretReferences: { [key: string]: string };
-
-  /**
-   * The file has the values of these variables without any reference. The plan shows no values of others.
-   *
-   * @generated from field: repeated string literal_variables = 6;
-   */
-  literalVariables: string[];
 };
 
 /**
@@ -446,6 +439,20 @@ export type ApplyPlan = Message<"blixard.v1.ApplyPlan"> & {
    * @generated from field: string restart_reason = 9;
    */
   restartReason: string;
+
+  /**
+   * The declared groups match the file when all their members serve with these versions.
+   *
+   * @generated from field: repeated blixard.v1.DeclaredVersion versions = 10;
+   */
+  versions: DeclaredVersion[];
+
+  /**
+   * Names of the VMs of groups and jobs that are on their way out. What they use can only be pruned afterwards.
+   *
+   * @generated from field: repeated string leaving_members = 11;
+   */
+  leavingMembers: string[];
 };
 
 /**
@@ -454,6 +461,33 @@ export type ApplyPlan = Message<"blixard.v1.ApplyPlan"> & {
  */
 export const ApplyPlanSchema: GenMessage<ApplyPlan> = /*@__PURE__*/
   messageDesc(file_blixard_v1_apply, 9);
+
+/**
+ * @generated from message blixard.v1.DeclaredVersion
+ */
+export type DeclaredVersion = Message<"blixard.v1.DeclaredVersion"> & {
+  /**
+   * @generated from field: string project = 1;
+   */
+  project: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: uint32 number = 3;
+   */
+  number: number;
+};
+
+/**
+ * Describes the message blixard.v1.DeclaredVersion.
+ * Use `create(DeclaredVersionSchema)` to create a new message.
+ */
+export const DeclaredVersionSchema: GenMessage<DeclaredVersion> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 10);
 
 /**
  * @generated from message blixard.v1.PlannedChange
@@ -545,6 +579,13 @@ export type PlannedChange = Message<"blixard.v1.PlannedChange"> & {
    * @generated from field: repeated string warnings = 13;
    */
   warnings: string[];
+
+  /**
+   * For example "this starts a release of version 7".
+   *
+   * @generated from field: repeated string notes = 14;
+   */
+  notes: string[];
 };
 
 /**
@@ -552,7 +593,7 @@ export type PlannedChange = Message<"blixard.v1.PlannedChange"> & {
  * Use `create(PlannedChangeSchema)` to create a new message.
  */
 export const PlannedChangeSchema: GenMessage<PlannedChange> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 10);
+  messageDesc(file_blixard_v1_apply, 11);
 
 /**
  * @generated from message blixard.v1.FieldChange
@@ -566,8 +607,8 @@ export type FieldChange = Message<"blixard.v1.FieldChange"> & {
   name: string;
 
   /**
-   * The change takes effect "at-once", when a paused VM is resumed ("resume"), at the "next-start", or with a
-   * "new-root-disk".
+   * The change takes effect "at-once", when a paused VM is resumed ("resume"), at the "next-start", with a
+   * "new-root-disk", with a "release" of a group, or at the "next-run" of a job.
    *
    * @generated from field: string cost = 2;
    */
@@ -581,16 +622,9 @@ export type FieldChange = Message<"blixard.v1.FieldChange"> & {
   /**
    * If the field is the environment, these variables differ.
    *
-   * @generated from field: repeated string variables = 4;
+   * @generated from field: repeated blixard.v1.VariableChange variables = 4;
    */
-  variables: string[];
-
-  /**
-   * These are among them, and neither their names nor their values look like secrets.
-   *
-   * @generated from field: repeated blixard.v1.VariableChange shown_variables = 5;
-   */
-  shownVariables: VariableChange[];
+  variables: VariableChange[];
 };
 
 /**
@@ -598,7 +632,7 @@ export type FieldChange = Message<"blixard.v1.FieldChange"> & {
  * Use `create(FieldChangeSchema)` to create a new message.
  */
 export const FieldChangeSchema: GenMessage<FieldChange> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 11);
+  messageDesc(file_blixard_v1_apply, 12);
 
 /**
  * @generated from message blixard.v1.VariableChange
@@ -610,21 +644,16 @@ export type VariableChange = Message<"blixard.v1.VariableChange"> & {
   name: string;
 
   /**
-   * It is absent if the variable is new, or if its value may have been a secret.
+   * Absent: the variable is not set.
    *
-   * @generated from field: optional string before = 2;
+   * @generated from field: blixard.v1.VariableValue before = 2;
    */
-  before?: string | undefined;
+  before?: VariableValue | undefined;
 
   /**
-   * @generated from field: string after = 3;
+   * @generated from field: blixard.v1.VariableValue after = 3;
    */
-  after: string;
-
-  /**
-   * @generated from field: bool is_new = 4;
-   */
-  isNew: boolean;
+  after?: VariableValue | undefined;
 };
 
 /**
@@ -632,7 +661,31 @@ export type VariableChange = Message<"blixard.v1.VariableChange"> & {
  * Use `create(VariableChangeSchema)` to create a new message.
  */
 export const VariableChangeSchema: GenMessage<VariableChange> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 12);
+  messageDesc(file_blixard_v1_apply, 13);
+
+/**
+ * @generated from message blixard.v1.VariableValue
+ */
+export type VariableValue = Message<"blixard.v1.VariableValue"> & {
+  /**
+   * @generated from field: string text = 1;
+   */
+  text: string;
+
+  /**
+   * No file has had the value without a reference, so it may be a secret.
+   *
+   * @generated from field: bool hidden = 2;
+   */
+  hidden: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.VariableValue.
+ * Use `create(VariableValueSchema)` to create a new message.
+ */
+export const VariableValueSchema: GenMessage<VariableValue> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 14);
 
 /**
  * @generated from message blixard.v1.ApplyProblem
@@ -675,7 +728,7 @@ export type ApplyProblem = Message<"blixard.v1.ApplyProblem"> & {
  * Use `create(ApplyProblemSchema)` to create a new message.
  */
 export const ApplyProblemSchema: GenMessage<ApplyProblem> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 13);
+  messageDesc(file_blixard_v1_apply, 15);
 
 /**
  * @generated from message blixard.v1.ExportRequest
@@ -701,7 +754,7 @@ export type ExportRequest = Message<"blixard.v1.ExportRequest"> & {
  * Use `create(ExportRequestSchema)` to create a new message.
  */
 export const ExportRequestSchema: GenMessage<ExportRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 14);
+  messageDesc(file_blixard_v1_apply, 16);
 
 /**
  * @generated from message blixard.v1.ExportResponse
@@ -718,7 +771,7 @@ export type ExportResponse = Message<"blixard.v1.ExportResponse"> & {
  * Use `create(ExportResponseSchema)` to create a new message.
  */
 export const ExportResponseSchema: GenMessage<ExportResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 15);
+  messageDesc(file_blixard_v1_apply, 17);
 
 /**
  * Makes the cluster match a list of declarations. The CLI reads them from files.

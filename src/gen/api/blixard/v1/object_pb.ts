@@ -24,7 +24,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/object.proto.
  */
 export const file_blixard_v1_object: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL29iamVjdC5wcm90bxIKYmxpeGFyZC52MSLCAgoITWV0YWRhdGESCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEjAKBmxhYmVscxgEIAMoCzIgLmJsaXhhcmQudjEuTWV0YWRhdGEuTGFiZWxzRW50cnkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIjCgdjcmVhdGVkGAYgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USIwoHdXBkYXRlZBgHIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEhQKDGFwcGxpZWRfZnJvbRgIIAEoCRI2ChFzZWNyZXRfcmVmZXJlbmNlcxgJIAMoCzIbLmJsaXhhcmQudjEuU2VjcmV0UmVmZXJlbmNlGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEicQoPU2VjcmV0UmVmZXJlbmNlEg0KBWZpZWxkGAEgASgJEg0KBWluZGV4GAIgASgNEg4KBnByZWZpeBgDIAEoCRIOCgZzZWNyZXQYBCABKAkSDwoHdmVyc2lvbhgFIAEoDRIPCgdwcm9ibGVtGAYgASgJIoEBCgZDaGFuZ2USKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGY2FsbGVyGAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRInCgV0cmFjZRgEIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0IkoKD09iamVjdFJlZmVyZW5jZRIMCgRraW5kGAEgASgJEg8KB3Byb2plY3QYAiABKAkSDAoEbmFtZRgDIAEoCRIKCgJpZBgEIAEoCSIxChBHZXRPYmplY3RSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCSLjAQoSTGlzdE9iamVjdHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEjoKBmxhYmVscxgFIAMoCzIqLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0LkxhYmVsc0VudHJ5EhQKDGhhc193YXJuaW5ncxgGIAEoCBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIqgBChNXYXRjaE9iamVjdHNSZXF1ZXN0Eg8KB3Byb2plY3QYASABKAkSFAoMYWxsX3Byb2plY3RzGAIgASgIEjsKBmxhYmVscxgDIAMoCzIrLmJsaXhhcmQudjEuV2F0Y2hPYmplY3RzUmVxdWVzdC5MYWJlbHNFbnRyeRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIl4KE0RlbGV0ZU9iamVjdFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRISCgpnZW5lcmF0aW9uGAQgASgNYgZwcm90bzM", [file_blixard_v1_common, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL29iamVjdC5wcm90bxIKYmxpeGFyZC52MSLzAgoITWV0YWRhdGESCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEjAKBmxhYmVscxgEIAMoCzIgLmJsaXhhcmQudjEuTWV0YWRhdGEuTGFiZWxzRW50cnkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIjCgdjcmVhdGVkGAYgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USIwoHdXBkYXRlZBgHIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEhQKDGFwcGxpZWRfZnJvbRgIIAEoCRI2ChFzZWNyZXRfcmVmZXJlbmNlcxgJIAMoCzIbLmJsaXhhcmQudjEuU2VjcmV0UmVmZXJlbmNlEi8KDXZhbHVlX3NvdXJjZXMYCiABKAsyGC5ibGl4YXJkLnYxLlZhbHVlU291cmNlcxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBInEKD1NlY3JldFJlZmVyZW5jZRINCgVmaWVsZBgBIAEoCRINCgVpbmRleBgCIAEoDRIOCgZwcmVmaXgYAyABKAkSDgoGc2VjcmV0GAQgASgJEg8KB3ZlcnNpb24YBSABKA0SDwoHcHJvYmxlbRgGIAEoCSKoAQoMVmFsdWVTb3VyY2VzEg4KBmF1dGhvchgBIAEoCRI8CgpyZWZlcmVuY2VzGAIgAygLMiguYmxpeGFyZC52MS5WYWx1ZVNvdXJjZXMuUmVmZXJlbmNlc0VudHJ5EhcKD3BsYWluX3ZhcmlhYmxlcxgDIAMoCRoxCg9SZWZlcmVuY2VzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKBAQoGQ2hhbmdlEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmNhbGxlchgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSJwoFdHJhY2UYBCABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dCJKCg9PYmplY3RSZWZlcmVuY2USDAoEa2luZBgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEgwKBG5hbWUYAyABKAkSCgoCaWQYBCABKAkiMQoQR2V0T2JqZWN0UmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAki4wEKEkxpc3RPYmplY3RzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEhQKDGFsbF9wcm9qZWN0cxgEIAEoCBI6CgZsYWJlbHMYBSADKAsyKi5ibGl4YXJkLnYxLkxpc3RPYmplY3RzUmVxdWVzdC5MYWJlbHNFbnRyeRIUCgxoYXNfd2FybmluZ3MYBiABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKoAQoTV2F0Y2hPYmplY3RzUmVxdWVzdBIPCgdwcm9qZWN0GAEgASgJEhQKDGFsbF9wcm9qZWN0cxgCIAEoCBI7CgZsYWJlbHMYAyADKAsyKy5ibGl4YXJkLnYxLldhdGNoT2JqZWN0c1JlcXVlc3QuTGFiZWxzRW50cnkaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJeChNEZWxldGVPYmplY3RSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSEgoKZ2VuZXJhdGlvbhgEIAEoDWIGcHJvdG8z", [file_blixard_v1_common, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Metadata
@@ -88,6 +88,13 @@ export type Metadata = Message<"blixard.v1.Metadata"> & {
    * @generated from field: repeated blixard.v1.SecretReference secret_references = 9;
    */
   secretReferences: SecretReference[];
+
+  /**
+   * Only the store has this, for groups and jobs. Answers omit it.
+   *
+   * @generated from field: blixard.v1.ValueSources value_sources = 10;
+   */
+  valueSources?: ValueSources | undefined;
 };
 
 /**
@@ -150,6 +157,41 @@ export const SecretReferenceSchema: GenMessage<SecretReference> = /*@__PURE__*/
   messageDesc(file_blixard_v1_object, 1);
 
 /**
+ * Says where the last apply has got the settings of VMs that may be secrets.
+ *
+ * @generated from message blixard.v1.ValueSources
+ */
+export type ValueSources = Message<"blixard.v1.ValueSources"> & {
+  /**
+   * This caller has applied the file.
+   *
+   * @generated from field: string author = 1;
+   */
+  author: string;
+
+  /**
+   * See `Declaration.secret_references`.
+   *
+   * @generated from field: map<string, string> references = 2;
+   */
+  references: { [key: string]: string };
+
+  /**
+   * Digests of the variables that the file had without a reference.
+   *
+   * @generated from field: repeated string plain_variables = 3;
+   */
+  plainVariables: string[];
+};
+
+/**
+ * Describes the message blixard.v1.ValueSources.
+ * Use `create(ValueSourcesSchema)` to create a new message.
+ */
+export const ValueSourcesSchema: GenMessage<ValueSources> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_object, 2);
+
+/**
  * A request that changed an object.
  *
  * @generated from message blixard.v1.Change
@@ -183,7 +225,7 @@ export type Change = Message<"blixard.v1.Change"> & {
  * Use `create(ChangeSchema)` to create a new message.
  */
 export const ChangeSchema: GenMessage<Change> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 2);
+  messageDesc(file_blixard_v1_object, 3);
 
 /**
  * Names an object of any kind, or a VM.
@@ -219,7 +261,7 @@ export type ObjectReference = Message<"blixard.v1.ObjectReference"> & {
  * Use `create(ObjectReferenceSchema)` to create a new message.
  */
 export const ObjectReferenceSchema: GenMessage<ObjectReference> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 3);
+  messageDesc(file_blixard_v1_object, 4);
 
 /**
  * @generated from message blixard.v1.GetObjectRequest
@@ -245,7 +287,7 @@ export type GetObjectRequest = Message<"blixard.v1.GetObjectRequest"> & {
  * Use `create(GetObjectRequestSchema)` to create a new message.
  */
 export const GetObjectRequestSchema: GenMessage<GetObjectRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 4);
+  messageDesc(file_blixard_v1_object, 5);
 
 /**
  * @generated from message blixard.v1.ListObjectsRequest
@@ -297,7 +339,7 @@ export type ListObjectsRequest = Message<"blixard.v1.ListObjectsRequest"> & {
  * Use `create(ListObjectsRequestSchema)` to create a new message.
  */
 export const ListObjectsRequestSchema: GenMessage<ListObjectsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 5);
+  messageDesc(file_blixard_v1_object, 6);
 
 /**
  * @generated from message blixard.v1.WatchObjectsRequest
@@ -330,7 +372,7 @@ export type WatchObjectsRequest = Message<"blixard.v1.WatchObjectsRequest"> & {
  * Use `create(WatchObjectsRequestSchema)` to create a new message.
  */
 export const WatchObjectsRequestSchema: GenMessage<WatchObjectsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 6);
+  messageDesc(file_blixard_v1_object, 7);
 
 /**
  * @generated from message blixard.v1.DeleteObjectRequest
@@ -368,5 +410,5 @@ export type DeleteObjectRequest = Message<"blixard.v1.DeleteObjectRequest"> & {
  * Use `create(DeleteObjectRequestSchema)` to create a new message.
  */
 export const DeleteObjectRequestSchema: GenMessage<DeleteObjectRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_object, 7);
+  messageDesc(file_blixard_v1_object, 8);
 

@@ -1,0 +1,142 @@
+/** Plans what groups and jobs have beyond other objects: the settings of their VMs, and what these need. Changes nothing. */
+import { isMessage, type Message } from "@bufbuild/protobuf";
+import { type Group, GroupSchema, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
+import { kindNamed } from "#kinds/all-kinds.ts";
+import { groupKind } from "#kinds/group/group.ts";
+import { assignedOf, needsRelease, targetOf } from "#kinds/group/versions.ts";
+import { type KindView, nameOf, type ObjectName, type ObjectOf } from "#kinds/kind.ts";
+import { claimOfVolume } from "#kinds/vm-links.ts";
+import { changedVmFields, imageOfPinned, readGivenVm, templateOf, vmOf } from "#kinds/vm-settings.ts";
+import { volumeKind } from "#kinds/volume.ts";
+import { fitToImage } from "#model/image/vm-from-image.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
+import { requestFieldName } from "#model/vm/vm-fields.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import { parseVmSpecValues, secretFields } from "#model/vm/vm-spec.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { findUsedImage } from "./plan-images.ts";
+import { type Amounts, growthBetween } from "./pools.ts";
+import type { Planning, Target, Transition } from "./steps.ts";
+import { changedVariables } from "./variables.ts";
+
+export function ownsVms({ kind }: Pick<ObjectName, "kind">): boolean {
+  return kindNamed(kind)?.vm !== undefined;
+}
+
+/** Returns undefined for a single VM, and after its owner was deleted. */
+export function ownerOf(view: KindView, { intent: { owner } }: Vm): ObjectName | undefined {
+  const kind = owner && kindNamed(owner.kind);
+  const object = kind && view.objectById(kind, owner.id);
+  return object && nameOf(kind, object);
+}
+
+/** The leader is about to delete a VM whose owner is gone. */
+export function isOnItsWayOut(view: KindView, vm: Vm): boolean {
+  return isBeingDeleted(vm.intent) || (vm.intent.owner !== undefined && ownerOf(view, vm) === undefined);
+}
+
+/** Keeps the image and the volumes of the object's VMs from being pruned. @throws BlixardError if one is missing */
+export function useImageAndVolumes(planning: Planning, target: Target, spec: Message): void {
+  const template = templateOf(spec);
+  findUsedImage(planning, target, template || (vmOf(spec)?.image ?? ""), template ? "template" : "spec.vm.image");
+  for (const name of volumeNamesOf(vmOf(spec)))
+    planning.use(target, { kind: volumeKind.name, project: target.project, name, field: "spec.vm.volumes" });
+}
+
+function volumeNamesOf(vm: { readonly volumes: readonly string[] } | undefined): readonly string[] {
+  return vm?.volumes.map((text) => splitVolume(text).name) ?? [];
+}
+
+/** Compares the settings of the VMs. */
+export function differenceOfVms(before: ObjectOf, after: ObjectOf) {
+  const changed = changedVmFields(before.spec, after.spec);
+  const variablesOf = ({ spec, metadata }: ObjectOf) => ({
+    environment: vmOf(spec)?.environment ?? [],
+    sources: metadata.valueSources,
+  });
+  const isGroup = isMessage(after, GroupSchema);
+  // The file may return to the settings that the members still have.
+  const costOfStart = isGroup ? (newVersionOf(before, after) === undefined ? "at-once" : "release") : "next-run";
+  return {
+    costOfStart,
+    fields: changed.map((name) => ({
+      name: requestFieldName(name),
+      cost: isGroup && !needsRelease(name) ? "at-once" : costOfStart,
+      secret: secretFields.includes(name),
+      variables: name === "environment" ? changedVariables(variablesOf(before), variablesOf(after)) : [],
+    })),
+    shownOf({ spec }: ObjectOf) {
+      const given = readGivenVm(vmOf(spec));
+      const shown = changed.filter((name) => !secretFields.includes(name));
+      return vmSpecToMessage(Object.fromEntries(shown.map((name) => [name, given[name]])));
+    },
+  };
+}
+
+/** Returns the `DeclaredVersion`s. The newest version may be a failed one that the file no longer has. */
+export function declaredVersions({ planned, targets }: Planning) {
+  return [...targets.values()].flatMap(({ kind, project, name }) => {
+    const group = kind === groupKind.name ? planned.object(groupKind, project, name) : undefined;
+    return group ? { project, group: name, number: targetOf(group)?.number ?? 0 } : [];
+  });
+}
+
+function newestVersionOf(object: ObjectOf) {
+  return isMessage(object, GroupSchema) ? assignedOf(object).versions[0] : undefined;
+}
+
+function newVersionOf(before: ObjectOf, after: ObjectOf) {
+  const version = newestVersionOf(after);
+  return version?.number === newestVersionOf(before)?.number ? undefined : version;
+}
+
+/** A release can start although no key has changed, so these sentences also say what has happened to the last one. */
+export function releaseNotesOf(before: ObjectOf, after: ObjectOf): string[] {
+  const [last, next] = [newestVersionOf(before), newVersionOf(before, after)];
+  if (last?.release === undefined || next === undefined) return [];
+  const { state, message } = last.release;
+  const secrets = Object.entries(next.secretVersions).filter(
+    ([name, number]) => (last.secretVersions[name] ?? number) !== number,
+  );
+  return [
+    ...(state === ReleaseState.FAILED ? [`the release of version ${last.number} has failed: ${message}`] : []),
+    ...(state === ReleaseState.CANCELLED ? [`the release of version ${last.number} was cancelled: ${message}`] : []),
+    ...(last.cause === "undo" ? [`${last.created?.caller} has returned it to version ${last.restores}`] : []),
+    ...secrets.map(([name]) => `secret ${name} has a new value`),
+    `this starts a release of version ${next.number}`,
+  ];
+}
+
+/**
+ * Adds what the members of a group need in the end, so that quotas are checked, and others make way. The extra member of
+ * a release is left out: without room for it, the release says so, and the old version keeps serving.
+ */
+export function withMembers(planning: Planning, transition: Transition, group: ObjectOf<Group>): Transition {
+  const { view, pools } = planning;
+  const { id, project, name } = group.metadata;
+  const members = view.vmsOwnedBy(id).map(({ intent }) => intent);
+  const present = members.filter((member) => !isBeingDeleted(member)).flatMap((member) => pools.ofStoredVm(member));
+  // A group that already waits for room must not keep the rest of the file from being applied.
+  const growth = [...growthBetween(present, wantedByMembers(planning, group))].filter(
+    ([, amount]) => amount < 0 || transition.step !== undefined,
+  );
+  const attached = members.flatMap(({ spec }) => volumeNamesOf(spec));
+  const missing = volumeNamesOf(group.spec.vm).filter((volume) => !attached.includes(volume));
+  return {
+    ...transition,
+    wanted: missing.map((volume) => claimOfVolume(project, volume)),
+    growth: growthBetween([], [...transition.growth, ...growth]),
+    giveWay: (need) => ("resource" in need ? { wait: `the end of the old members of group ${name}` } : undefined),
+  };
+}
+
+function wantedByMembers({ view, pools }: Planning, group: ObjectOf<Group>): Amounts {
+  const { project } = group.metadata;
+  const version = targetOf(group);
+  const image = version && view.images.get(imageOfPinned(project, version))?.value;
+  // A missing template decides the size of its VMs. The next call has it.
+  if (version === undefined || (image === undefined && version.template !== "")) return [];
+  const settings = fitToImage(parseVmSpecValues(vmSpecInputFromMessage(version.vm)), image);
+  return pools.ofVm({ ...settings, project }).map(([pool, amount]) => [pool, amount * assignedOf(group).count]);
+}

@@ -1,0 +1,53 @@
+/**
+ * Plans and exports show a variable only if a file has had it without a reference. Every other one may be a secret. Pure.
+ *
+ * An object remembers these variables by their digests, not by their names. So a value that comes in any other way, such
+ * as an update, an undo or a restore, is hidden without further rules.
+ */
+import { hash } from "node:crypto";
+import { create } from "@bufbuild/protobuf";
+import { ValueSourcesSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import type { Declaration } from "#gen/api/blixard/v1/apply_pb.ts";
+import { describePrincipal, type Principal } from "#model/access/principal.ts";
+import { parseSecretReferences, type ValueSources } from "#model/applied.ts";
+
+interface Variables {
+  /** `NAME=value` each. */
+  readonly environment: readonly string[];
+  readonly sources: ValueSources | undefined;
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function sourcesOf(author: Principal, declaration: Declaration, environment: readonly string[]) {
+  const literal = new Set(declaration.literalVariables);
+  return create(ValueSourcesSchema, {
+    author: describePrincipal(author),
+    references: parseSecretReferences(declaration.secretReferences),
+    plainVariables: environment.filter((variable) => literal.has(nameOfVariable(variable))).map(digestOf),
+  });
+}
+
+export function isPlain(variable: string, sources: ValueSources | undefined): boolean {
+  return sources?.plainVariables.includes(digestOf(variable)) === true;
+}
+
+export function nameOfVariable(variable: string): string {
+  return variable.slice(0, variable.indexOf("="));
+}
+
+/** Returns the `VariableChange`s. */
+export function changedVariables(before: Variables, after: Variables) {
+  const byName = ({ environment }: Variables) => new Map(environment.map((each) => [nameOfVariable(each), each]));
+  const [old, next] = [byName(before), byName(after)];
+  const names = [...new Set([...old.keys(), ...next.keys()])].filter((name) => old.get(name) !== next.get(name));
+  return names.map((name) => ({ name, before: show(old.get(name), before), after: show(next.get(name), after) }));
+}
+
+function show(variable: string | undefined, { sources }: Variables) {
+  if (variable === undefined) return undefined;
+  return isPlain(variable, sources) ? { text: variable.slice(variable.indexOf("=") + 1) } : { hidden: true };
+}
+
+function digestOf(variable: string): string {
+  return hash("sha256", variable, "base64url").slice(0, 12);
+}
