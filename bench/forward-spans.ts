@@ -48,6 +48,7 @@ export async function benchForwardSpans(): Promise<BenchmarkRow[]> {
       ...{ vmId: crypto.randomUUID(), vmName: "web", project: "shop", bootId: () => "0a1b2c3d" },
       causes: () => [{ relation: "boot", context: boot, startTimeMs: 0, endTimeMs: 1 }],
       interruptions: () => [],
+      keepRecords: () => Promise.resolve(),
       interruptionLagMs: () => 0,
     },
   );

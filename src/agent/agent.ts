@@ -21,9 +21,11 @@ import type { AgentRegistration, AssignmentEvent, ControlPlane, PeerNodes, Heart
 import { type AssignedVms, createAssignedVms } from "./assigned-vms.ts";
 import { createHeartbeats } from "./node/heartbeat.ts";
 import type { ImageSource } from "./image-source.ts";
+import { createRecordKeeper } from "./log/keep-records.ts";
 import { createLogCourier, type LogCourier } from "./log/log-courier.ts";
 import { readVmLog } from "./log/read-log.ts";
-import type { Guests, Machines } from "./machines.ts";
+import { createLogSearch } from "./log/search-logs.ts";
+import type { Guests, Machines, SearchLogs } from "./machines.ts";
 import { createLaunchGate, type LaunchGate } from "./node/launch-gate.ts";
 import type { NodeServices } from "./node/node-networks.ts";
 import { createSlots } from "#base/slots.ts";
@@ -85,6 +87,7 @@ export interface Agent extends Machines, Guests {
    */
   receiveGuest(vmId: string, epoch: number, state: GuestState): Promise<void>;
   readonly appendLog: LogCourier["receive"];
+  readonly searchLogs: SearchLogs;
   /** Connections of another node to the machine for its guest, or to the copy of its disks. @throws BlixardError VM_NOT_ON_NODE */
   openChannel(vmId: string, fromNodeId: string, channel: number): Promise<Duplex>;
 }
@@ -135,6 +138,7 @@ export function createAgent(options: AgentOptions): Agent {
     peerNodes: options.peerNodes,
     openGuestEndpoint: options.openGuestEndpoint,
     logs,
+    keepRecords: createRecordKeeper(logFiles, clock, telemetry.metrics),
     services: options.services ?? { checksOf: () => undefined, drainOf: () => Promise.resolve(undefined) },
     reporter,
     clock,
@@ -177,6 +181,7 @@ export function createAgent(options: AgentOptions): Agent {
       return link.lastHeartbeat();
     },
     appendLog: logs.receive,
+    searchLogs: createLogSearch({ logFiles, logs, clock }),
     usage,
   };
 }

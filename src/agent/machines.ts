@@ -2,6 +2,7 @@
  * Declares what the API needs from the node of a VM. The agent implements it for the VMs of its own node, and
  * `peer/remote-machines.ts` for those of another node. Every method throws VM_NOT_ON_NODE if the VM is not there.
  */
+import type { LogQuery, NodeLogPage } from "#model/log/log-query.ts";
 import type { NodeUsage, UsagePoint, VmUsage } from "#model/usage.ts";
 import type { EarlierStay, LogPosition } from "#model/vm/vm-log.ts";
 import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
@@ -44,6 +45,9 @@ export interface LogChunk {
   /** This node has not handed over the output that belongs here. */
   readonly missingNodeId?: string | undefined;
 }
+
+/** Reads one page from the logs of the present and deleted VMs of one node. */
+export type SearchLogs = (query: LogQuery, signal: AbortSignal) => Promise<NodeLogPage>;
 
 /** Commands and files in the guests of one node. `runCommand` and `files` throw VM_NOT_ON_NODE, VM_STATE_CONFLICT, and as `GuestChannel`. */
 export interface Guests {

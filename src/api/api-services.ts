@@ -7,6 +7,7 @@ import type { ServiceImpl } from "@connectrpc/connect";
 import { NodeBackupService } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { NodeGuestService } from "#gen/api/blixard/node/v1/guest_pb.ts";
+import { NodeLogService } from "#gen/api/blixard/node/v1/log_pb.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
@@ -19,6 +20,7 @@ import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
@@ -38,6 +40,7 @@ import { createExplainHandler } from "./handlers/explain-handler.ts";
 import { createGroupHandler } from "./handlers/group/group-handler.ts";
 import { createGuestHandler, createNodeGuestHandler } from "./handlers/guest/guest-handler.ts";
 import { createImageHandler } from "./handlers/image-handler.ts";
+import { createLogHandler, createNodeLogHandler } from "./handlers/log/log-handler.ts";
 import { createMachineHandler } from "./handlers/machine-handler.ts";
 import { createMembershipHandler } from "./handlers/membership-handler.ts";
 import { createNodeHandler } from "./handlers/node-handler.ts";
@@ -79,6 +82,7 @@ export const apiServices: readonly ApiService[] = [
   service(VmService, createVmHandler),
   service(GuestService, createGuestHandler),
   service(UsageService, createUsageHandler),
+  service(LogService, createLogHandler),
   service(ImageService, createImageHandler),
   service(TemplateService, createTemplateHandler),
   ...allKinds.map((kind) =>
@@ -99,6 +103,7 @@ export const apiServices: readonly ApiService[] = [
   service(MachineService, createMachineHandler, createMachineHandler),
   service(NodeGuestService, createNodeGuestHandler, createNodeGuestHandler),
   service(NodeUsageService, createNodeUsageHandler, createNodeUsageHandler),
+  service(NodeLogService, createNodeLogHandler, createNodeLogHandler),
   service(NodeNetworkService, createNodeNetworkHandler, createNodeNetworkHandler),
   service(NodeBackupService, createNodeBackupHandler, createNodeBackupHandler),
   service(TelemetryService, createTelemetryHandler, createNodeTelemetryHandler),

@@ -13,6 +13,7 @@ export type CompletionKind =
   | "image"
   | "template"
   | "node"
+  | "logs"
   | "context"
   | "file"
   | "directory"

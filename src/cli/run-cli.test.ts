@@ -37,7 +37,7 @@ test("a mistyped word causes a suggestion and exit code 2, and starts nothing", 
 test("words of similar tools lead to the equivalent command", async () => {
   const cases = {
     start: "vm start",
-    logs: "vm logs",
+    "group logs": "logs group/NAME",
     ps: "vm list",
     import: "image import",
     drain: "node drain",

@@ -1,5 +1,6 @@
 /** Suggests a command for words that do not exist: mistyped ones, and those of similar tools. */
 import { suggest } from "#config/suggest.ts";
+import { logSourceKinds } from "#model/log/log-query.ts";
 import { firstWords, verbsAfter } from "./all-commands.ts";
 import { usageError } from "./usage-error.ts";
 
@@ -22,6 +23,9 @@ const OTHER_WORDS: Readonly<Record<string, readonly string[]>> = {
 export function refuseUnknownCommand([noun = "", verb = "", next = ""]: readonly string[]): never {
   const verbs = verbsAfter([noun]);
   if (verbs.length === 0) return refuse("command", noun, suggestCommand(noun), "blixard");
+  if (verb === "logs" && logSourceKinds.some((kind) => kind === noun)) {
+    return refuse(`verb of ${noun}`, verb, `logs ${noun}/NAME`, "blixard");
+  }
   const typed = verbsAfter([noun, verb]).length > 0 ? `${verb} ${next}` : verb;
   const meant = verbs.find((each) => OTHER_WORDS[each]?.includes(typed)) ?? suggest(typed, verbs);
   return refuse(`verb of ${noun}`, typed, meant, `blixard ${noun}`);

@@ -18,6 +18,7 @@ import {
   type GuestReport,
   type HelloReply,
   parseMessage,
+  type LogRecords,
   PROTOCOL_VERSION,
   readFrames,
   resultOf,
@@ -48,6 +49,8 @@ export interface GuardianClient {
    */
   openChannel(instanceId: string, channel: string): Promise<Socket>;
   openSerial(options: OpenSerialOptions): Promise<SerialStream>;
+  /** @throws BlixardError GUEST_CHANNEL_UNAVAILABLE if the VM has no guest */
+  writeRecords(records: LogRecords): Promise<void>;
   /** Stops the guardian. @throws BlixardError VM_STATE_CONFLICT if guests run, unless `force` is set */
   shutdown(options: { readonly force: boolean }): Promise<void>;
   close(): void;
@@ -109,6 +112,7 @@ export async function connectGuardian(options: GuardianClientOptions): Promise<G
       const { socket, result } = await openStream(options, { op: "open-serial", ...serial });
       return { offset: Number(result), frames: readFrames(socket), socket };
     },
+    writeRecords: (records) => request({ op: "write-records", ...records }),
     shutdown: ({ force }) => request({ op: "shutdown", force }),
     close: () => socket.destroy(),
   };

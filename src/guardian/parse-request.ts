@@ -8,6 +8,7 @@ const ID = /^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/;
 const CHANNEL_NAME = /^[a-z][a-z0-9.-]{0,63}$/;
 const MAXIMUM_ARGUMENTS = 512;
 const MAXIMUM_CHANNELS = 8;
+const MAXIMUM_RECORDS = 8_192;
 const MAXIMUM_FILES = 16;
 const MAXIMUM_METADATA_BYTES = 32 * 1024;
 
@@ -51,6 +52,13 @@ function parseOperation(value: JsonObject): GuardianRequest {
       const deadline = value["deadlineUptimeSeconds"];
       return { op: "fence", deadlineUptimeSeconds: deadline === null ? null : asNumber(deadline, "deadline") };
     }
+    case "write-records":
+      return {
+        op: "write-records",
+        vmId: asId(value["vmId"], "vmId"),
+        logDir: asAbsolutePath(value["logDir"], "logDir"),
+        records: asList(value["records"], "records", MAXIMUM_RECORDS).map((record) => asText(record, "records")),
+      };
     case "open-channel":
       return {
         op: "open-channel",

@@ -107,8 +107,9 @@ export type GuardianRequest =
   | { readonly op: "read-secrets"; readonly instanceId: string }
   /** Seconds of the host's uptime. Null removes the deadline. */
   | { readonly op: "fence"; readonly deadlineUptimeSeconds: number | null }
+  | ({ readonly op: "write-records" } & LogRecords)
   | { readonly op: "open-channel"; readonly instanceId: string; readonly channel: string }
-  /** With `instanceId`, input is accepted, and the stream ends with that instance. */
+  /** Follows the log. With `instanceId`, it is a console: it gets plain output, accepts input, and ends with the instance. */
   | {
       readonly op: "open-serial";
       readonly vmId: string;
@@ -117,6 +118,13 @@ export type GuardianRequest =
     }
   /** Refused while guests run, unless `force` is set. */
   | { readonly op: "shutdown"; readonly force: boolean };
+
+/** OTLP log records for the log of a running guest. */
+export interface LogRecords {
+  readonly vmId: string;
+  readonly logDir: string;
+  readonly records: readonly string[];
+}
 
 export const controllers = ["cpu", "memory"] as const;
 export type Controller = (typeof controllers)[number];
@@ -202,7 +210,7 @@ const FRAME_HEADER_BYTES = 12;
 const MAXIMUM_FRAME_BYTES = 1024 * 1024;
 
 export interface SerialFrame {
-  /** Offset of the first byte in the VM's whole output. A gap shows how much was skipped. */
+  /** Offset of the first byte in the VM's log, or in the output to consoles. A gap shows how much was skipped. */
   readonly offset: number;
   readonly data: Buffer;
 }

@@ -1,11 +1,14 @@
 /**
- * Serial console of one VM. Output first goes to the size-limited log, then to all followers. The guest only waits for
- * the log. A follower that is too slow misses bytes; the offsets of its frames show how many.
+ * Serial console of one VM. Consoles get its output at once. The size-limited log gets it as frames with times, and so
+ * do the log's followers. The guest only waits for the log. A reader that is too slow misses bytes, which its offsets show.
  */
 import type { Socket } from "node:net";
 import type { Writable } from "node:stream";
+import { BlixardError } from "#base/errors.ts";
+import { encodeRecords } from "#model/log/log-frames.ts";
 import type { ConsoleOutput } from "./console-output.ts";
 import { forwardInput } from "./guest-channel.ts";
+import { createLineWriter } from "./line-writer.ts";
 import { encodeFrameHeader } from "./protocol.ts";
 import { openSerialLog, serialLogLimits } from "./serial-log.ts";
 
@@ -23,7 +26,9 @@ export interface SerialHub {
   readonly endOffset: number;
   /** Connects a guest's console. */
   attachGuest(instanceId: string, output: ConsoleOutput, input: Writable): AttachedConsole;
-  /** Sends frames to the socket until it closes. With an instance: also forwards input, and ends with the instance. */
+  /** Adds OTLP records to the log. @throws BlixardError GUEST_CHANNEL_UNAVAILABLE if no guest runs */
+  writeRecords(records: readonly string[]): Promise<void>;
+  /** Sends the log to the socket until it closes. With an instance, the socket is its console, and ends with it. */
   follow(socket: Socket, instanceId: string | undefined): void;
 }
 
@@ -38,16 +43,34 @@ export async function openSerialHub(logDir: string): Promise<SerialHub> {
   /** The keys are the IDs of instances. */
   const inputs = new Map<string, Writable>();
   let drained = Promise.resolve();
+  /** The last guest closes the log, so nothing may be written without one. */
+  let guestCount = 0;
+  let written = Promise.resolve();
+  let consoleOffset = 0;
+  const lines = createLineWriter(append);
+
+  function send(to: "consoles" | "log", offset: number, data: Buffer): void {
+    for (const [socket, instanceId] of followers) {
+      if ((instanceId === undefined) !== (to === "log") || socket.writableLength > FOLLOWER_QUEUE_BYTES) continue;
+      socket.write(encodeFrameHeader(offset, data.length));
+      socket.write(data);
+    }
+  }
+
+  function append(frames: Buffer): void {
+    written = written.then(async () => {
+      const offset = log.endOffset;
+      await log.append(frames);
+      send("log", offset, frames);
+    });
+  }
 
   /** Waits for the log before more is read, so that output of a flooding guest does not accumulate. */
   async function publish(block: Buffer): Promise<void> {
-    const offset = log.endOffset;
-    await log.append(block);
-    for (const socket of followers.keys()) {
-      if (socket.writableLength > FOLLOWER_QUEUE_BYTES) continue;
-      socket.write(encodeFrameHeader(offset, block.length));
-      socket.write(block);
-    }
+    send("consoles", consoleOffset, block);
+    consoleOffset += block.length;
+    lines.write(block);
+    await written;
   }
 
   return {
@@ -56,13 +79,17 @@ export async function openSerialHub(logDir: string): Promise<SerialHub> {
     },
     attachGuest(instanceId, output, input) {
       inputs.set(instanceId, input);
+      guestCount++;
       let tail = Buffer.alloc(0);
       async function drain(): Promise<void> {
         for await (const block of output.blocks) {
           tail = Buffer.concat([tail, block]).subarray(-TAIL_BYTES);
           await publish(block);
         }
-        await log.close();
+        guestCount--;
+        lines.flush();
+        written = written.then(() => log.close());
+        await written;
         for (const [socket, followed] of followers) if (followed === instanceId) socket.end();
       }
       // The output of the VM's previous guest comes first.
@@ -75,6 +102,11 @@ export async function openSerialHub(logDir: string): Promise<SerialHub> {
           setTimeout(() => output.close(), LAST_OUTPUT_WAIT_MS).unref();
         },
       };
+    },
+    async writeRecords(records) {
+      if (guestCount === 0) throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the guest has ended");
+      append(encodeRecords(Date.now(), records));
+      await written;
     },
     follow(socket, instanceId) {
       followers.set(socket, instanceId);

@@ -1,6 +1,6 @@
 /**
  * Serial log of a VM on disk, in segments. A segment's name contains the offset of its first byte in the VM's whole
- * output (`serial-0.log`, `serial-8388608.log`). Readers need no index, and a gap between segments is output that was
+ * log (`serial-0.log`, `serial-8388608.log`). Readers need no index, and a gap between segments is output that was
  * rotated away or could not be written. The last segment is empty if the log ends with such a gap.
  *
  * The guardian writes, even without a daemon; the daemon reads. The log never exceeds `capacityBytes`.
@@ -8,6 +8,7 @@
 import { constants, type FileHandle, open, readdir, stat, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import { unlessMissing } from "#base/system-error.ts";
+import { outputOf, parseFrames } from "#model/log/log-frames.ts";
 
 export interface SerialLogLimits {
   /** Maximum size of all segments together. */
@@ -77,8 +78,9 @@ const TAIL_BYTES = 4 * 1024;
 /** The last stored output, at most 4 KiB. */
 export async function readSerialTail(dir: string): Promise<string> {
   const end = endOffsetOf(await listSegments(dir));
-  const pieces = await Array.fromAsync(readSerialLog(dir, Math.max(0, end - TAIL_BYTES), end));
-  return Buffer.concat(pieces.map(({ data }) => data)).toString("utf8");
+  const pieces = await Array.fromAsync(readSerialLog(dir, Math.max(0, end - READ_BYTES), end));
+  const frames = parseFrames(Buffer.concat(pieces.map(({ data }) => data)));
+  return outputOf(frames).subarray(-TAIL_BYTES).toString("utf8");
 }
 
 export interface SerialLogWriter {

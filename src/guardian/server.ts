@@ -195,6 +195,10 @@ async function perform(request: Exclude<GuardianRequest, { op: `open-${string}` 
       return guests.acknowledge(request.instanceId);
     case "read-secrets":
       return guests.secretsOf(request.instanceId);
+    case "write-records": {
+      using lease = new DisposableStack();
+      return await (await options.lendHub(request, lease)).writeRecords(request.records);
+    }
     case "fence":
       if (request.deadlineUptimeSeconds === null) fence.disarm();
       else fence.arm(request.deadlineUptimeSeconds);

@@ -1,6 +1,11 @@
 /** Declares where a runtime keeps serial logs. `model/vm/vm-log.ts` names the files, and `agent/log/` uses them. */
+import type { Clock } from "#base/clock.ts";
 import { unlessAborted } from "#base/waiting.ts";
+import { encodeOutput, encodeRecords } from "#model/log/log-frames.ts";
 import { type StoredLogFile, vmLogLimits } from "#model/vm/vm-log.ts";
+
+/** The records of one write have at most this size together, so that they fit into a request to the guardian. */
+export const MAXIMUM_RECORDS_BYTES = 96 * 1024;
 
 /** A VM's own files go with `Runtime.remove`. The others stay until they are removed here. */
 export interface LogFiles {
@@ -13,7 +18,9 @@ export interface LogFiles {
   append(vmId: string, name: string, data: Uint8Array): Promise<void>;
   rename(vmId: string, name: string, newName: string): Promise<void>;
   remove(vmId: string, name: string): Promise<void>;
-  /** The VM's own output from this offset on, and then new output, until the signal is aborted. */
+  /** Adds OTLP records to the VM's own files. @throws BlixardError if its guest has ended, or the guardian is away */
+  writeRecords(vmId: string, records: readonly string[]): Promise<void>;
+  /** The VM's own files from this offset on, and then what is added, until the signal is aborted. */
   follow(vmId: string, offset: number, signal: AbortSignal): AsyncIterable<{ offset: number; data: Uint8Array }>;
 }
 
@@ -25,7 +32,7 @@ export interface MemoryLogFiles extends LogFiles {
 
 const OWN = "serial-0.log";
 
-export function createMemoryLogFiles(): MemoryLogFiles {
+export function createMemoryLogFiles(clock: Pick<Clock, "now">): MemoryLogFiles {
   const folders = new Map<string, Map<string, Uint8Array>>();
   const contentOf = (vmId: string, name: string): Uint8Array => folders.get(vmId)?.get(name) ?? new Uint8Array();
   let written = Promise.withResolvers<void>();
@@ -38,6 +45,12 @@ export function createMemoryLogFiles(): MemoryLogFiles {
   function remove(vmId: string, name: string): void {
     folders.get(vmId)?.delete(name);
     if (folders.get(vmId)?.size === 0) folders.delete(vmId);
+  }
+
+  function write(vmId: string, frames: Uint8Array): void {
+    if (contentOf(vmId, OWN).length + frames.length <= vmLogLimits.bytes) append(vmId, OWN, frames);
+    written.resolve();
+    written = Promise.withResolvers();
   }
 
   return {
@@ -58,11 +71,8 @@ export function createMemoryLogFiles(): MemoryLogFiles {
         offset += data.length;
       }
     },
-    write(vmId, text) {
-      if (contentOf(vmId, OWN).length + text.length <= vmLogLimits.bytes) append(vmId, OWN, Buffer.from(text));
-      written.resolve();
-      written = Promise.withResolvers();
-    },
+    write: (vmId, text) => write(vmId, encodeOutput(clock.now(), Buffer.from(text))),
+    writeRecords: async (vmId, records) => write(vmId, encodeRecords(clock.now(), records)),
     removeOwn: (vmId) => remove(vmId, OWN),
   };
 }

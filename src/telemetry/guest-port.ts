@@ -8,6 +8,7 @@ import type { httpServer } from "#gen/telemetry/spans.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { CountSource, MemberReading, RequestCounts } from "#model/group/request-counts.ts";
 import type { OwnerIdentity, VmIdentity } from "#model/telemetry/vm-attributes.ts";
+import type { LogRecord } from "#model/log/log-query.ts";
 import type { AttributesOf } from "./port.ts";
 import type { SecretMask } from "#model/secret/secret-mask.ts";
 
@@ -80,6 +81,8 @@ export interface GuestSource extends VmIdentity {
   interruptions(): readonly Interruption[];
   /** Some interruptions are only measured now and then, and may be missing for this long. */
   interruptionLagMs(): number;
+  /** Adds log records to the VM's log. A record without a time has 0. It never rejects. */
+  keepRecords(records: readonly LogRecord[]): Promise<void>;
 }
 
 /** A boot or a command. Traces that begin during it are linked to it. */

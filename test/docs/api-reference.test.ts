@@ -12,6 +12,7 @@ import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
+import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
@@ -23,6 +24,7 @@ const document = readFileSync(resolve(import.meta.dirname, "../../docs/reference
 const services = [
   VmService,
   GuestService,
+  LogService,
   UsageService,
   ImageService,
   TemplateService,

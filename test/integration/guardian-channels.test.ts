@@ -4,7 +4,8 @@ import { once } from "node:events";
 import { readFile, readdir, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { endOffsetOf, listSegments } from "#guardian/serial-log.ts";
+import { listSegments, readSerialTail } from "#guardian/serial-log.ts";
+import { contentOf, outputOf, parseFrames } from "#model/log/log-frames.ts";
 import { useGuardianBench } from "#test/support/guardian-bench.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -20,13 +21,29 @@ describe("under a guardian", () => {
       const logDir = join(bench.root, "vms/vm-a");
       const console = await client.openSerial({ vmId: "vm-a", logDir, instanceId: "vm-a-1" });
       const follower = await client.openSerial({ vmId: "vm-a", logDir });
-      assert.equal(console.offset, 6);
       console.socket.write("this\n");
-      for (const stream of [console, follower]) {
-        const frame = await stream.frames[Symbol.asyncIterator]().next();
-        assert.deepEqual([frame.value?.offset, frame.value?.data.toString()], [6, "got this\n"]);
-      }
+      const { value: shown } = await console.frames[Symbol.asyncIterator]().next();
+      assert.equal(String(shown.data), "got this\n");
+      const { value: logged } = await follower.frames[Symbol.asyncIterator]().next();
+      assert.deepEqual([logged.offset, String(outputOf(parseFrames(logged.data)))], [follower.offset, "got this\n"]);
       follower.socket.destroy();
+    });
+
+    it("are logged with times and beside records, also a prompt and last words without a line break", async () => {
+      const { client } = await ensure();
+      const startTimeMs = Date.now();
+      const command = await guest("vm-a", "printf 'login: '; read line; printf bye");
+      const { vmId, logDir, instanceId } = command;
+      await client.spawn(command);
+      await waitFor("the prompt", async () => (await logText(vmId)) === "login: ");
+      await client.writeRecords({ vmId, logDir, records: ["paid"] });
+      (await client.openSerial({ vmId, logDir, instanceId })).socket.write("\n");
+      await exitOf(instanceId);
+      await assert.rejects(client.writeRecords({ vmId, logDir, records: ["late"] }), /the guest has ended/);
+      const frames = parseFrames(await readFile(join(logDir, "serial-0.log")));
+      const texts = frames.map((frame) => `${frame.kind} ${contentOf(frame).toString()}`);
+      assert.deepEqual(texts, ["output login: ", "record paid", "output bye"]);
+      assert.ok(frames.every(({ timeMs }) => startTimeMs <= timeMs && timeMs <= Date.now()));
     });
 
     it("end with the instance, while readers of the log continue with the next one", async () => {
@@ -37,7 +54,8 @@ describe("under a guardian", () => {
       const follower = await client.openSerial({ vmId: "vm-a", logDir });
       const texts: string[] = [];
       const following = (async () => {
-        for await (const frame of follower.frames) texts.push(`${frame.offset}:${frame.data.toString()}`);
+        for await (const frame of follower.frames)
+          texts.push(`${frame.offset}:${outputOf(parseFrames(frame.data)).toString()}`);
       })().catch(() => "closed");
       for (const instanceId of ["vm-a-1", "vm-a-2"]) {
         await client.spawn({ ...command, instanceId });
@@ -49,7 +67,7 @@ describe("under a guardian", () => {
         await exitOf(instanceId);
       }
       await waitFor("both", () => texts.length === 2);
-      assert.deepEqual(texts, ["0:vm-a-1\n", "7:vm-a-2\n"]);
+      assert.deepEqual(texts, ["0:vm-a-1\n", "24:vm-a-2\n"]);
       follower.socket.destroy();
       assert.equal(await following, "closed");
     });
@@ -63,7 +81,7 @@ describe("under a guardian", () => {
         (await listSegments(dir)).reduce((sum, segment) => sum + segment.sizeBytes, 0);
       await waitFor("the end of the flood", async () => {
         assert.ok((await size()) <= 16 * 1024 * 1024);
-        return endOffsetOf(await listSegments(dir)) === 24_000_009;
+        return (await readSerialTail(dir)).endsWith("the end\n");
       });
       assert.ok((await size()) >= 8 * 1024 * 1024, "the newest half is kept");
       assert.match((await logText("vm-a")).slice(-20), /\nthe end\n$/);
@@ -73,11 +91,13 @@ describe("under a guardian", () => {
     it("skip bytes for slow readers, report how many, and do not slow the guest down", async () => {
       const { client } = await ensure();
       const total = 12_000_000;
-      await client.spawn(await guest("vm-a", `read line; yes | head -c ${total}; while read line; do echo done; done`));
+      await client.spawn(
+        await guest("vm-a", `read line; yes | head -c ${total - 4}; echo end; while read line; do echo done; done`),
+      );
       const logDir = join(bench.root, "vms/vm-a");
       const slow = await client.openSerial({ vmId: "vm-a", logDir, instanceId: "vm-a-1" });
       slow.socket.write("go\n");
-      await waitFor("the whole output", async () => endOffsetOf(await listSegments(logDir)) === total);
+      await waitFor("the whole output", async () => (await readSerialTail(logDir)).endsWith("end\n"));
       let end = 0;
       let skipped = 0;
       const reading = (async () => {

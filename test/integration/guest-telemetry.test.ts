@@ -12,6 +12,7 @@ import { gzipSync, zstdCompressSync } from "node:zlib";
 import { Client, credentials, type ServiceError, status } from "@grpc/grpc-js";
 import { createOtlpReceiver } from "#api/guest/otlp-receiver.ts";
 import { Secret } from "#base/secret.ts";
+import type { LogRecord } from "#model/log/log-query.ts";
 import { createTelemetry } from "#telemetry/create-telemetry.ts";
 import type { GuestSignal, Interruption } from "#telemetry/guest-port.ts";
 import { encodeJson } from "#telemetry/otlp/encode/encode-json.ts";
@@ -50,11 +51,13 @@ async function startNode(t: TestContext, guests?: GuestOptions) {
 
   async function startGuest(vmName: string, project = "shop", lagMs = 0) {
     const interruptions: Interruption[] = [];
+    const records: LogRecord[] = [];
     const vm = { vmId: `id-${vmName}`, vmName, project };
     const history = {
       bootId: () => "boot",
       causes: () => [],
       interruptions: () => interruptions,
+      keepRecords: async (more: readonly LogRecord[]) => void records.push(...more),
       interruptionLagMs: () => lagMs,
     };
     const inlet = cleanup.use(telemetry.guests.open({ ...vm, ...history }));
@@ -79,7 +82,7 @@ async function startNode(t: TestContext, guests?: GuestOptions) {
       );
       return answer.promise.finally(() => client.close());
     }
-    return { inlet, interruptions, port, post, call };
+    return { inlet, interruptions, records, port, post, call };
   }
 
   async function counted(pattern: RegExp): Promise<number> {
@@ -93,6 +96,26 @@ async function startNode(t: TestContext, guests?: GuestOptions) {
 const named = (name: string): Buffer => tracesRequest([aGuestSpan({ name })]);
 
 describe("a program in a guest", () => {
+  test("has its log records in the VM's log before it gets the answer", async (t) => {
+    const { post, records } = await (await startNode(t)).startGuest("web");
+    const ids = { traceId: "ab".repeat(16), spanId: "cd".repeat(8) };
+    const timeMs = Date.now() - 1000;
+    const attributes = [{ key: "order", value: { intValue: "7" } }];
+    const logRecords = [
+      { ...ids, timeUnixNano: `${timeMs}000000`, severityNumber: 17, body: { stringValue: "failed" }, attributes },
+      { severityText: "WARNING", body: { kvlistValue: { values: attributes } } },
+      ...Array.from({ length: 600 }, () => ({ eventName: "tick" })),
+    ];
+    const request = JSON.stringify({ resourceLogs: [{ scopeLogs: [{ logRecords }] }] });
+    await post("logs", request, { "content-type": "application/json" });
+    assert.partialDeepStrictEqual(records.slice(0, 3), [
+      { ...ids, severity: "error", text: "failed", attributes: { order: "7", "service.name": "web" } },
+      { severity: "warn", text: "{order: 7}", traceId: "" },
+      { severity: "", text: "tick" },
+    ]);
+    assert.deepEqual([records.length, Math.round(records[0]?.timeMs ?? 0)], [602, timeMs]);
+  });
+
   test("may use gRPC, protobuf or JSON on the same port, with or without gzip", async (t) => {
     const { site, startGuest, counted } = await startNode(t);
     const { post, call } = await startGuest("web");

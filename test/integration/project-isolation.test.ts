@@ -68,6 +68,8 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["MachineService", DENIED],
   ["NodeNetworkService", DENIED],
   ["NodeGuestService", DENIED],
+  ["NodeLogService", DENIED],
+  ["LogService/ReadLogs", ({ vm, objects }) => [vm, `vm/${vm}`, ...objects.values()].map((name) => ({ name }))],
   ["NodeUsageService", DENIED],
   ...withNames("UsageService", "GetNodeUsage ListNodeUsage", DENIED),
   ["UsageService/GetVmUsage", aboutVm()],

@@ -7,7 +7,7 @@ import { type ApiAddresses, type ApiLimits, type ApiServer, createApiServer } fr
 import { loadImageCatalog } from "#config/image-catalog.ts";
 import { createApiServices } from "#api/api-services.ts";
 import type { Guests, Machines, UsageReader } from "#agent/machines.ts";
-import type { ConsensusReader, GuestReceiver, NodeClients, NodePorts, TraceReader } from "#api/ports.ts";
+import type { ConsensusReader, NodeClients, NodePorts, TraceReader } from "#api/ports.ts";
 import type { TlsFrontOptions } from "#api/transport/tls-front.ts";
 import { type Access, createAccess } from "#control/access/access.ts";
 import { createAuthorityReplacer } from "#control/access/authority-replacer.ts";
@@ -111,7 +111,7 @@ export interface ApiFixtureOptions extends BackupFixtureOptions {
   readonly trust?: boolean;
 }
 
-export const noMachines: Machines & GuestReceiver = {
+export const noMachines: NodePorts["localMachines"] = {
   readLog: () => {
     throw new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node");
   },
@@ -121,6 +121,7 @@ export const noMachines: Machines & GuestReceiver = {
   listSnapshots: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   changeSnapshots: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   appendLog: async () => [],
+  searchLogs: async () => ({ readings: [], missingNodeIds: [], omittedVmCount: 0, hasDeletedVms: false }),
   receiveGuest: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
 };
 

@@ -18,6 +18,7 @@ import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { type Span, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
@@ -32,6 +33,7 @@ export interface FakeServices {
   readonly guests?: Partial<ServiceImpl<typeof GuestService>>;
   readonly images?: Partial<ServiceImpl<typeof ImageService>>;
   readonly nodes?: Partial<ServiceImpl<typeof NodeService>>;
+  readonly logs?: Partial<ServiceImpl<typeof LogService>>;
   readonly trash?: Partial<ServiceImpl<typeof TrashService>>;
   readonly explain?: Partial<ServiceImpl<typeof ExplainService>>;
   readonly cluster?: Partial<ServiceImpl<typeof ClusterService>>;
@@ -122,6 +124,7 @@ export class FakeNode implements AsyncDisposable {
     router.service(TemplateService, services.templates ?? {}, options);
     router.service(ProjectService, { listProjects: () => ({}) }, options);
     router.service(NodeService, services.nodes ?? {}, options);
+    router.service(LogService, services.logs ?? {}, options);
     router.service(TrashService, services.trash ?? {}, options);
     router.service(ClusterService, services.cluster ?? {}, options);
     router.service(ApplyService, services.apply ?? {}, options);

@@ -8,6 +8,7 @@ import { type EnsuredGuardian, ensureGuardian } from "#guardian/ensure-guardian.
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestCommand, GuestReport } from "#guardian/protocol.ts";
 import { readSerialLog } from "#guardian/serial-log.ts";
+import { outputOf, parseFrames } from "#model/log/log-frames.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { waitFor } from "./wait-for.ts";
@@ -67,7 +68,7 @@ export function useGuardianBench() {
 
   async function logText(vmId: string): Promise<string> {
     const pieces = await Array.fromAsync(readSerialLog(join(root, "vms", vmId), 0, Infinity));
-    return Buffer.concat(pieces.map((piece) => piece.data)).toString();
+    return outputOf(parseFrames(Buffer.concat(pieces.map((piece) => piece.data)))).toString();
   }
 
   function identityOf(report: GuestReport): ProcessIdentity {

@@ -26,6 +26,7 @@ const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<
     "/snapshots",
     "/backups",
     "/trash",
+    "/vms/db/logs",
     "/traces",
     "/nodes",
     "/nodes/node-1",

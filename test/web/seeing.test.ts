@@ -53,6 +53,18 @@ for (const path of ["/vms/db", "/nodes/node-1"]) {
   });
 }
 
+test("the logs of a service can be searched, and a record leads to its trace", async () => {
+  const { page } = console;
+  await console.open("/services/web");
+  const lines = page.getByRole("log");
+  await lines.getByText("listening on <b>port 80</b>").waitFor();
+  await page.getByLabel("Search logs").fill("payment");
+  await lines.getByText("listening").waitFor({ state: "detached" });
+  assert.match(page.url(), /log-search=payment/);
+  await lines.getByRole("link", { name: "trace" }).click();
+  await page.waitForURL(new RegExp(`/traces/${TRACE_ID}`));
+});
+
 test("the page of a service has charts, and its VMs with their checks and figures", async () => {
   const { page } = console;
   await console.open("/services/web");

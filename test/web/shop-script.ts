@@ -2,6 +2,7 @@
 
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import type { ReadLogsRequest } from "#gen/api/blixard/v1/log_pb.ts";
 import { BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeState } from "#gen/api/blixard/v1/node_pb.ts";
@@ -22,6 +23,10 @@ const [MIB, GIB] = [2 ** 20, 2 ** 30];
 export const TRACE_ID = "6b2fbf5816224f5d75a0be00e2710891";
 const startMs = Date.now();
 const ago = (minutes: number) => timestampFromMs(Math.round(startMs - minutes * 60_000));
+const logEntries = [
+  { time: ago(2), vmName: "web-1", origin: "output", text: "listening on <b>port 80</b>" },
+  { time: ago(1), vmName: "web-2", origin: "otlp", severity: "error", text: "payment failed", traceId: TRACE_ID },
+];
 const olderDisks = { id: "5f0c2a9be417", state: "older", reason: "node-3 was drained", time: ago(3) };
 
 export function shopVm(name: string, status: MessageInitShape<typeof VmStatusSchema> = {}): Vm {
@@ -226,6 +231,10 @@ export const shopScript: Script = {
     ],
   }),
   ReadVmLog: () => [{ data: Buffer.from("Debian GNU/Linux 13 db ttyS0\n\ndb login: ") }],
+  ReadLogs({ cursor, filter }: ReadLogsRequest) {
+    const entries = cursor.length > 0 ? [] : logEntries.filter(({ text }) => text.includes(filter?.search ?? ""));
+    return { entries, cursor: Uint8Array.of(1), followCursor: Uint8Array.of(1) };
+  },
   ExplainVm: () => ({ entries }),
   ExplainNode: () => ({ summary: "node-1 is ready, and has 5 VMs", entries }),
   GetVmUsage: () => ({

@@ -13,6 +13,7 @@ import type { GuestFigures } from "#runtime/guest-channel.ts";
 import type { Machine, MachineEvent } from "#runtime/runtime.ts";
 import type { GuestInlet, GuestSource } from "#telemetry/guest-port.ts";
 import type { Telemetry } from "#telemetry/port.ts";
+import type { KeepRecords } from "../log/keep-records.ts";
 import { followJournal } from "./follow-journal.ts";
 import { createGuestHistory, type GuestHistory, reasonOfFault } from "./guest-history.ts";
 
@@ -26,6 +27,7 @@ export interface GuestSignalsEnvironment {
   readonly identity: { readonly nodeId: string };
   /** Absent: the telemetry of guests is not received. */
   readonly openGuestEndpoint?: ((source: GuestSource) => GuestEndpoint) | undefined;
+  readonly keepRecords: KeepRecords;
   readonly clock: Clock;
 }
 
@@ -89,6 +91,7 @@ export function createGuestSignals(
       secretMask: machine.guest.secretMask,
       causes: () => history.causes(clock.now()),
       interruptions: () => history.interruptions(clock.now()),
+      keepRecords: (records) => environment.keepRecords(vmId, records, machine.guest.clockOffsetMs ?? 0),
       interruptionLagMs() {
         const { cpuLimit, diskCopies } = (assignment() ?? current).spec;
         return cpuLimit === undefined && diskCopies === 1 ? 0 : MEASURING_LAG_MS;

@@ -5,9 +5,10 @@
  *   the VM is here ──► its log is trimmed; during a migration, or with a disk copy, the other node gets new output
  *   the VM leaves  ──► its own files become a part that has ended, and outlive its disks
  *   the VM is gone ──► all parts go to its node, and are deleted here when that node has stored them
+ *   it is deleted  ──► its parts stay here for a while (`log-archive.ts`)
  */
-import type { Clock } from "#base/clock.ts";
 import { atMost, backoffMs } from "#base/waiting.ts";
+import type { FormerVm } from "#model/log/kept-logs.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import {
   type LogFile,
@@ -20,10 +21,10 @@ import {
   planTrim,
   successorAddressOf,
 } from "#model/vm/vm-log.ts";
-import type { LogFiles } from "#runtime/log-files.ts";
 import { createVmQueues } from "#runtime/vm-queues.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AssignmentEvent, ControlPlane, PeerNodes } from "../control-plane.ts";
+import { createLogArchive, type LogArchiveOptions } from "./log-archive.ts";
 import { readFrom } from "./read-log.ts";
 
 export interface LogCourier {
@@ -35,16 +36,16 @@ export interface LogCourier {
   receive(vmId: string, piece: LogPiece | undefined): Promise<readonly LogPart[]>;
   /** Drops the oldest output if the log is beyond its limits. */
   trim(vmId: string): Promise<void>;
+  /** No file of the log is renamed or handed over while `read` runs. */
+  withFiles(vmId: string, read: (files: readonly LogFile[]) => Promise<void>, signal: AbortSignal): Promise<void>;
+  /** Returns the deleted VMs of a project whose logs are here. */
+  deletedVms(projectId: string): Promise<readonly FormerVm[]>;
 }
 
-export interface LogCourierOptions {
-  readonly logFiles: LogFiles;
-  /** Undefined: the node has nothing of the VM but its log. An orphan may have no assignment. */
-  readonly findVm: (vmId: string) => { readonly assignment: VmAssignment | undefined } | undefined;
+export interface LogCourierOptions extends LogArchiveOptions {
   readonly controlPlane: Pick<ControlPlane, "findLogDestination">;
   readonly peerNodes: Pick<PeerNodes, "appendLog">;
-  readonly clock: Clock;
-  readonly telemetry: Pick<Telemetry, "logger" | "tasks">;
+  readonly telemetry: Pick<Telemetry, "logger" | "metrics" | "tasks">;
   readonly stopped: AbortSignal;
 }
 
@@ -52,6 +53,7 @@ type NextPass = "never" | "retry" | { readonly delayMs: number };
 
 const MIRROR_INTERVAL_MS = 1_000;
 const TRIM_INTERVAL_MS = 60_000;
+const SWEEP_INTERVAL_MS = 10 * 60_000;
 const RETRY = { initialMs: 100, maximumMs: 5_000 };
 /** A drained node should be done before it reports that the VM has left. After this time, it goes on in the background. */
 const LEAVE_MS = 30_000;
@@ -61,12 +63,16 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
   const { logFiles, findVm, controlPlane, clock, stopped } = options;
   const { logger, tasks } = options.telemetry;
   const stored = createStoredLogs(options);
+  const { archive } = stored;
   const passes = createVmQueues();
   const followed = new Map<string, { readonly replaced: AbortController; isInPass: boolean }>();
   /** Remembers what the successor of each VM was sent last. */
   const mirrored = new Map<string, string>();
   /** VMs about which another node has asked since their hand-over began. That node relies on the answer. */
   const asked = new Set<string>();
+  const sweepTask = { name: "vm_log", warning: "could not drop the logs of deleted VMs" } as const;
+  const sweep = (): Promise<number> => archive.sweep().then(() => SWEEP_INTERVAL_MS);
+  tasks.repeat({ ...sweepTask, clock, backoff: SWEEP_INTERVAL_MS, signal: stopped }, sweep).start(SWEEP_INTERVAL_MS);
 
   async function keep(vmId: string, assignment: VmAssignment | undefined): Promise<NextPass> {
     if (assignment?.role === "former") return "retry";
@@ -88,14 +94,15 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
     mirrored.delete(vmId);
     asked.delete(vmId);
     const files = await stored.list(vmId);
-    if (files.length === 0) return "never";
-    const destination = await controlPlane.findLogDestination(vmId);
+    const destination =
+      files.length === 0 ? ({ kind: "discard" } as const) : await controlPlane.findLogDestination(vmId);
     if ("address" in destination) await send(options, vmId, files, destination.address);
     if (destination.kind === "later" || destination.kind === "relay") return "retry";
     return stored.change(vmId, async () => {
       // The VM may be coming back, and two nodes must not both delete what the other one has.
       if (asked.has(vmId)) return "retry";
-      await stored.remove(vmId, files);
+      if (destination.kind === "discard" && (await archive.keep(vmId))) tasks.run(sweepTask, archive.sweep);
+      else await stored.discard(vmId, files);
       return "never";
     });
   }
@@ -130,7 +137,8 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
   }
 
   async function resume(): Promise<void> {
-    for (const vmId of await logFiles.vmIds()) follow(vmId);
+    await archive.sweep();
+    for (const vmId of await logFiles.vmIds()) if (archive.filesOf(vmId) === undefined) follow(vmId);
   }
 
   return {
@@ -141,12 +149,15 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
       }
       if (event.kind === "snapshot") tasks.run({ name: "vm_log", warning: "could not list the logs of VMs" }, resume);
     },
-    async leave({ vmId, epoch, operationKind }) {
+    async leave(assignment) {
+      const { vmId } = assignment;
       // A full disk must not keep the VM here.
-      await stored.close(vmId, epoch, operationKind === "delete").catch((error: unknown) => {
+      await stored.close(assignment).catch((error: unknown) => {
         logger.warn("could not keep the log of a VM that leaves this node", { "blixard.vm.id": vmId }, error);
       });
-      if (!stopped.aborted) await atMost(clock, LEAVE_MS, new Promise<void>((resolve) => follow(vmId, 0, resolve)));
+      if (archive.filesOf(vmId) !== undefined) tasks.run(sweepTask, archive.sweep);
+      else if (!stopped.aborted)
+        await atMost(clock, LEAVE_MS, new Promise<void>((resolve) => follow(vmId, 0, resolve)));
     },
     async receive(vmId, piece) {
       asked.add(vmId);
@@ -155,12 +166,19 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
       return stored.append(vmId, piece);
     },
     trim: stored.trim,
+    withFiles(vmId, read, signal) {
+      const archived = () => (findVm(vmId) === undefined ? archive.filesOf(vmId) : undefined);
+      return stored.change(vmId, async () => read(archived() ?? (await stored.listWithOwn(vmId))), signal);
+    },
+    deletedVms: async (projectId) => (await archive.vms()).filter((vm) => vm.projectId === projectId),
   };
 }
 
 /** Changes the log files on this node, one change at a time for each VM. */
-function createStoredLogs({ logFiles, findVm }: LogCourierOptions) {
+function createStoredLogs(options: LogCourierOptions) {
+  const { logFiles, findVm } = options;
   const change = createVmQueues();
+  const archive = createLogArchive(options, change);
   const epochHere = (vmId: string) => findVm(vmId)?.assignment?.epoch;
   const list = async (vmId: string, ownEpoch?: number) => orderLogFiles(await logFiles.list(vmId), ownEpoch);
   const listWithOwn = (vmId: string) => list(vmId, epochHere(vmId));
@@ -178,8 +196,18 @@ function createStoredLogs({ logFiles, findVm }: LogCourierOptions) {
     await logFiles.append(vmId, logFileName(end, "end"), new Uint8Array());
   }
 
-  function close(vmId: string, epoch: number, isDeleted: boolean): Promise<void> {
-    return change(vmId, async () => (isDeleted ? remove(vmId, await list(vmId)) : endOwnPart(vmId, epoch)));
+  async function discard(vmId: string, files: readonly LogFile[]): Promise<void> {
+    await remove(vmId, files);
+    await archive.forget(vmId);
+  }
+
+  function close(assignment: VmAssignment): Promise<void> {
+    const { vmId, epoch, operationKind } = assignment;
+    return change(vmId, async () => {
+      await endOwnPart(vmId, epoch);
+      await archive.describe(assignment);
+      if (operationKind === "delete" && !(await archive.keep(vmId))) await discard(vmId, await list(vmId));
+    });
   }
 
   async function append(vmId: string, piece: LogPiece | undefined): Promise<readonly LogPart[]> {
@@ -193,7 +221,7 @@ function createStoredLogs({ logFiles, findVm }: LogCourierOptions) {
     return partsOf(await list(vmId, ownEpoch));
   }
 
-  return { change, list, listWithOwn, trim, remove, close, append };
+  return { archive, change, list, listWithOwn, trim, discard, close, append };
 }
 
 async function send(

@@ -1,17 +1,19 @@
-/** Reads the serial log of a VM on its node: the parts from earlier nodes, then what its guests have written here. */
+/** Reads the console's output from the log of a VM: the parts from earlier nodes, then what its guests have written here. */
 import type { Clock } from "#base/clock.ts";
 import { pause } from "#base/waiting.ts";
+import { MAXIMUM_FRAME_BYTES, outputOf, parseFrames } from "#model/log/log-frames.ts";
 import {
   type EarlierStay,
   endOf,
   type LogFile,
   type LogPosition,
+  missingStays,
   orderLogFiles,
   ownBaseOf,
-  partsOf,
 } from "#model/vm/vm-log.ts";
 import type { LogFiles } from "#runtime/log-files.ts";
 import type { LogChunk, ReadLogOptions } from "../machines.ts";
+import { framesBefore } from "./read-frames.ts";
 
 export interface VmLogSource {
   readonly logFiles: LogFiles;
@@ -19,6 +21,11 @@ export interface VmLogSource {
   /** The VM has this epoch on this node. */
   readonly epoch: number;
   readonly clock: Clock;
+}
+
+interface TailStart extends LogPosition {
+  /** The tail begins after this much output of the frame at this position. */
+  readonly unwantedBytes?: number;
 }
 
 const BLOCK_BYTES = 256 * 1024;
@@ -36,12 +43,16 @@ export async function* readVmLog(
 ): AsyncGenerator<LogChunk> {
   const { logFiles, vmId, epoch } = source;
   const { files, missing } = await awaitParts(source, options.earlier ?? [], signal);
-  let position = options.after ?? (await startOfTail(source, files, options));
+  const start = options.after ?? (await startOfTail(source, files, options));
+  const decode = createOutputDecoder(start);
+  let position: LogPosition = start;
 
   function chunkOf(at: LogPosition, data: Uint8Array): LogChunk {
     const skippedBytes = Math.max(0, at.offset - (at.epoch === position.epoch ? position.offset : 0));
+    const continues = at.epoch === position.epoch && at.offset === position.offset;
     position = { epoch: at.epoch, offset: at.offset + data.length };
-    return { data, skippedBytes, end: position };
+    const { output, pendingBytes } = decode(data, continues);
+    return { data: output, skippedBytes, end: { ...position, offset: position.offset - pendingBytes } };
   }
 
   for (const part of [...new Set([...files, ...missing].map((each) => each.epoch))].toSorted((a, b) => a - b)) {
@@ -59,12 +70,28 @@ export async function* readVmLog(
     yield chunkOf(last, NOTHING);
   if (!options.follow) return;
   const base = ownBaseOf(files, epoch);
-  if (position.epoch < epoch) position = { epoch, offset: base };
+  if (position.epoch < epoch) {
+    position = { epoch, offset: base };
+    decode(NOTHING, false);
+  }
   // The reader must know where it is, even if the VM moves before there is new output.
   yield chunkOf(position, NOTHING);
   for await (const { offset, data } of logFiles.follow(vmId, Math.max(0, position.offset - base), signal)) {
     yield chunkOf({ epoch, offset: base + offset }, data);
   }
+}
+
+/** The beginning of a frame is pending until the data that continues it. */
+function createOutputDecoder({ unwantedBytes = 0 }: TailStart) {
+  let pending: Uint8Array = NOTHING;
+  return (data: Uint8Array, continues: boolean) => {
+    const piece = Buffer.concat([continues ? pending : NOTHING, data]);
+    const frames = parseFrames(piece);
+    const output = outputOf(frames).subarray(unwantedBytes);
+    if (frames.length > 0) unwantedBytes = 0;
+    pending = piece.subarray(frames.at(-1)?.endOffset ?? 0).subarray(-MAXIMUM_FRAME_BYTES);
+    return { output, pendingBytes: pending.length };
+  };
 }
 
 /** The content of one part after a position, in blocks. If the part has ended, the last block is empty. */
@@ -91,8 +118,7 @@ async function awaitParts(
   const untilMs = clock.monotonicMs() + PATIENCE_MS;
   for (;;) {
     const files = orderLogFiles(await logFiles.list(vmId), epoch).filter((file) => file.epoch <= epoch);
-    const complete = partsOf(files).flatMap((part) => (part.isComplete ? part.epoch : []));
-    const missing = earlier.filter((stay) => !complete.includes(stay.epoch));
+    const missing = missingStays(files, earlier);
     const isWorthWaiting = missing.some(({ isExpected }) => isExpected) && clock.monotonicMs() < untilMs;
     if (!isWorthWaiting || !(await pause(clock, POLL_MS, signal))) return { files, missing };
   }
@@ -102,27 +128,27 @@ async function startOfTail(
   { logFiles, vmId, epoch: ownEpoch }: VmLogSource,
   files: readonly LogFile[],
   { tailBytes, tailLines }: ReadLogOptions,
-): Promise<LogPosition> {
+): Promise<TailStart> {
   const last = files.at(-1);
   if (tailLines === 0) return last?.epoch === ownEpoch ? endOf(last) : { epoch: ownEpoch, offset: 0 };
   let left = tailLines ?? tailBytes;
   if (left === 0) return BEGINNING;
   // A line break at the very end begins no line.
   let ignoredBytes = 1;
-  for (const { name, epoch, offset, sizeBytes } of files.toReversed()) {
-    if (tailLines === undefined) {
-      if (sizeBytes >= left) return { epoch, offset: offset + sizeBytes - left };
-      left -= sizeBytes;
-      continue;
-    }
-    for (let end = sizeBytes - ignoredBytes; end > 0; end -= BLOCK_BYTES) {
-      const start = Math.max(0, end - BLOCK_BYTES);
-      const block = await logFiles.read(vmId, name, start, end - start);
-      for (let at = block.length - 1; at >= 0; at--) {
-        if (block[at] === NEWLINE && --left === 0) return { epoch, offset: offset + start + at + 1 };
+  for (const [epoch, part] of [...Map.groupBy(files, (file) => file.epoch)].toReversed()) {
+    for await (const frame of framesBefore({ logFiles, vmId, files: part }, Infinity)) {
+      const output = outputOf([frame]);
+      const { offset } = frame;
+      if (tailLines === undefined) {
+        if (output.length >= left) return { epoch, offset, unwantedBytes: output.length - left };
+        left -= output.length;
+        continue;
       }
+      for (let at = output.length - 1 - ignoredBytes; at >= 0; at--) {
+        if (output[at] === NEWLINE && --left === 0) return { epoch, offset, unwantedBytes: at + 1 };
+      }
+      if (output.length > 0) ignoredBytes = 0;
     }
-    if (sizeBytes > 0) ignoredBytes = 0;
   }
   return BEGINNING;
 }

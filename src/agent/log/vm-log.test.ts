@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test, type TestContext } from "node:test";
+import { encodeOutput } from "#model/log/log-frames.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { vmLogLimits } from "#model/vm/vm-log.ts";
 import { createMemoryLogFiles } from "#runtime/log-files.ts";
@@ -10,12 +11,15 @@ import type { ReadLogOptions } from "../machines.ts";
 import { createLogCourier } from "./log-courier.ts";
 import { readVmLog } from "./read-log.ts";
 
+/** A frame has five bytes more than its text. */
+const framed = (text: string): string => encodeOutput(1, Buffer.from(text)).toString();
+
 /** The node of a VM in its third placement. */
 async function aNode(t: TestContext, files: Readonly<Record<string, string>> = {}) {
   const clock = createManualClock();
-  const logFiles = createMemoryLogFiles();
+  const logFiles = createMemoryLogFiles(clock);
   const assignment = { vmId: "vm", epoch: 3 } as VmAssignment;
-  for (const [name, text] of Object.entries(files)) await logFiles.append("vm", name, Buffer.from(text));
+  for (const [name, text] of Object.entries(files)) await logFiles.append("vm", name, Buffer.from(framed(text)));
   const courier = createLogCourier({
     ...{ logFiles, clock, peerNodes: noPeerNodes, telemetry: createMemoryTelemetry(), stopped: t.signal },
     findVm: () => ({ assignment }),
@@ -47,42 +51,44 @@ describe("a VM's log", () => {
   });
 
   test("contains the stored output, and the number of dropped bytes", async (t) => {
-    const { read } = await aNode(t, { "1-100.log": "hello ", "serial-0.log": "world", "serial-14.log": "!" });
+    const { read } = await aNode(t, { "1-100.log": "hello ", "serial-0.log": "world", "serial-19.log": "!" });
     assert.equal(await read(), "[100]hello world[9]!");
     assert.equal(await read({ tailBytes: 1 }), "!");
     assert.equal(await read({ tailBytes: 8 }), "o world[9]!");
   });
 
   test("says how much could not be written at its end, but only once to a reader that continues", async (t) => {
-    const { read } = await aNode(t, { "serial-0.log": "hello", "serial-14.log": "" });
+    const { read } = await aNode(t, { "serial-0.log": "hello", "serial-19.log": "" });
     assert.equal(await read(), "hello[9]");
     assert.equal(await read({ tailLines: 1 }), "hello[9]");
-    assert.equal(await read({ after: { epoch: 3, offset: 14 } }), "");
+    assert.equal(await read({ after: { epoch: 3, offset: 19 } }), "");
   });
 
   test("has the right last lines, however they are split over files and nodes", async (t) => {
-    const { read, logFiles } = await aNode(t, { "1-0.log": "one\ntwo\nth", "1-10.end": "", "2-0.log": "ree\n\n" });
+    const { read, logFiles } = await aNode(t, { "1-0.log": "one\ntwo\nth", "1-15.end": "", "2-0.log": "ree\n\n" });
     assert.equal(await read({ tailLines: 0 }), "");
     assert.equal(await read({ tailLines: 1 }), "\n");
     assert.equal(await read({ tailLines: 2 }), "three\n\n");
     assert.equal(await read({ tailLines: 3 }), "two\nthree\n\n");
     for (const tailLines of [4, 5, 1000]) assert.equal(await read({ tailLines }), "one\ntwo\nthree\n\n");
     logFiles.write("vm", "login: ");
+    await logFiles.writeRecords("vm", ["a record is no output"]);
     assert.equal(await read({ tailLines: 1 }), "login: ");
   });
 
   test("repeats nothing that another node sends twice, or sends back", async (t) => {
     const { read, receive } = await aNode(t, { "serial-0.log": "here" });
+    const frame = framed("abcde");
     for (const [offset, text] of [
-      [0, "abc"],
-      [0, "abc"],
-      [2, "cde"],
+      [0, frame.slice(0, 6)],
+      [0, frame.slice(0, 6)],
+      [2, frame.slice(2)],
     ] as const)
       await receive(1, offset, text);
     await receive(3, 0, "he");
     // That node lost the end of its file with its power.
     const [part] = await receive(1, 4, "", true);
-    assert.deepEqual(part, { epoch: 1, offset: 5, isComplete: true });
+    assert.deepEqual(part, { epoch: 1, offset: 10, isComplete: true });
     assert.equal(await read(), "abcdehere");
   });
 
@@ -94,7 +100,7 @@ describe("a VM's log", () => {
     assert.equal(await early, "[node-2]new");
     const patient = read({ earlier });
     await clock.advance(1_000);
-    await receive(2, 0, "old ", true);
+    await receive(2, 0, framed("old "), true);
     await clock.advance(100);
     assert.equal(await patient, "old new");
   });
@@ -110,15 +116,18 @@ describe("a VM's log", () => {
 
   test("loses its oldest output beyond 16 MiB, on whichever node that was written", async (t) => {
     const mebibyte = 2 ** 20;
-    const { read, receive, logFiles } = await aNode(t, { "serial-0.log": "c".repeat(6 * mebibyte) });
-    await receive(1, 0, "a".repeat(mebibyte), true);
-    for (let index = 0; index < 12; index++) await receive(2, index * mebibyte, "b".repeat(mebibyte), index === 11);
+    const textOf = (letter: string, mebibytes: number): string => letter.repeat(1019 * 1024 * mebibytes);
+    const logOf = (letter: string): string => framed(letter.repeat(1019)).repeat(1024);
+    const { read, receive, logFiles } = await aNode(t);
+    await logFiles.append("vm", "serial-0.log", Buffer.from(logOf("c").repeat(6)));
+    await receive(1, 0, logOf("a"), true);
+    for (let index = 0; index < 12; index++) await receive(2, index * mebibyte, logOf("b"), index === 11);
     const sizes = (await logFiles.list("vm")).map(({ sizeBytes }) => sizeBytes);
     assert.equal(
       sizes.reduce((sum, size) => sum + size),
       vmLogLimits.bytes,
     );
     const log = await read({ earlier: [{ epoch: 1, nodeId: "node-1", isExpected: false }] });
-    assert.ok(log === `[${mebibyte}][${2 * mebibyte}]${"b".repeat(10 * mebibyte)}${"c".repeat(6 * mebibyte)}`);
+    assert.ok(log === `[${mebibyte}][${2 * mebibyte}]${textOf("b", 10)}${textOf("c", 6)}`);
   });
 });

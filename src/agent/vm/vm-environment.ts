@@ -11,7 +11,7 @@ import type { NodeServices } from "../node/node-networks.ts";
 import type { StatusReporter } from "../node/status-reporter.ts";
 import type { VmTelemetry } from "./vm-telemetry.ts";
 
-export interface VmEnvironment extends Pick<GuestSignalsEnvironment, "openGuestEndpoint"> {
+export interface VmEnvironment extends Pick<GuestSignalsEnvironment, "openGuestEndpoint" | "keepRecords"> {
   readonly identity: { readonly nodeId: string; readonly driver: RuntimeDriver; readonly accelerator: Accelerator };
   readonly capabilities: RuntimeCapabilities;
   readonly runtime: Runtime;

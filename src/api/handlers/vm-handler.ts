@@ -18,7 +18,7 @@ import { vmSnapshotMapping } from "#wire/vm-snapshot-codec.ts";
 import { principalOf, requestOf } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";
 import { attachConsole } from "./attach-console.ts";
-import { followVmLog, readStoredLog } from "./follow-vm-log.ts";
+import { followVmLog, readStoredLog } from "./log/follow-vm-log.ts";
 import { type Page, pageNameOf, type PageRequest, parsePageRequest, readPage, selectPage } from "./pages.ts";
 import { type Candidates, searchVms, summarizeVms } from "./search-vms.ts";
 import { candidatesOf, parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";

@@ -10,6 +10,7 @@ const names = {
   image: ["demo"],
   template: ["web-ready"],
   node: ["node-1"],
+  logs: ["web"],
   context: ["local"],
 } as const;
 const complete = (...words: string[]): Promise<readonly string[]> =>

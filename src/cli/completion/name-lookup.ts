@@ -11,6 +11,7 @@ import { CommandTrace } from "../trace/command-trace.ts";
 import { LOCAL_CONTEXT, openContextFiles } from "../client/contexts.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { callsOf } from "#kinds/object-calls.ts";
+import { logSourceKinds } from "#model/log/log-query.ts";
 
 export type NameKind = Exclude<CompletionKind, "file" | "directory">;
 export type NameLookup = (kind: NameKind, words: readonly string[]) => Promise<readonly string[]>;
@@ -50,6 +51,10 @@ async function listNames(node: NodeConnection, kind: Exclude<NameKind, "context"
   switch (kind) {
     case "vm":
       return (await node.client(VmService).listVms({})).vms.map(({ name }) => name);
+    case "logs": {
+      const lists = logSourceKinds.map((each) => listNames(node, each === "vm" ? each : { kind: each }));
+      return [...new Set((await Promise.all(lists)).flat())];
+    }
     case "image":
       return (await node.client(ImageService).listImages({})).images.map(({ name }) => name);
     case "template":

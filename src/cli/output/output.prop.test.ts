@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { type Column, renderProperties, renderTable } from "./table.ts";
-import { createTerminalFilter } from "#view/terminal-filter.ts";
+import { createTerminalFilter } from "#model/log/terminal-filter.ts";
 import { displayWidth, fit, printable, truncate } from "./text.ts";
 import { shortDuration } from "#view/time.ts";
 import { anyCharacter } from "#test/support/any-character.ts";

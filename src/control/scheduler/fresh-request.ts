@@ -1,5 +1,6 @@
 /** Turns a user's last request into one for the VM's node. Pure. */
 import type { TraceContext } from "#base/trace-context.ts";
+import { projectKind } from "#kinds/project.ts";
 import { planRequest } from "#model/vm/vm-assignments.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmCompletion, VmIntent, VmRequest } from "#model/vm/vm.ts";
@@ -13,9 +14,11 @@ export function freshRequest(
   placement: VmPlacement,
   cause: TraceContext | undefined,
 ): VmRequest {
+  const project = view.object(projectKind, intent.project, intent.project);
   return {
     ...planRequest({ intent, placement }, cause),
     ...commonCpuOf(view, intent.spec, placement.nodeId ?? ""),
+    projectId: intent.desiredState === "deleted" ? intent.trashProjectId : project?.metadata.id,
     completion: completionOf(view, intent),
   };
 }

@@ -2427,6 +2427,19 @@ export const vmTelemetryDropped = {
   seriesLimit: 50000,
 } as const;
 
+/** Logs of deleted VMs that were dropped because of `expired` or `no_room`, and OTLP records that were `not_written` to the log of their VM. */
+export const nodeVmLogDropped = {
+  name: "blixard.node.vm_log.dropped",
+  prometheusName: "blixard_node_vm_log_dropped_bytes_total",
+  instrument: "counter",
+  unit: "By",
+  valueType: "int",
+  brief: "Logs of deleted VMs that were dropped because of `expired` or `no_room`, and OTLP records that were `not_written` to the log of their VM.",
+  attributes: {
+    "error.type": { type: "string", requirement: "required" },
+  },
+} as const;
+
 /** Requests of a guest that were refused, because of `rate_limited`, `unavailable`, `too_large`, `malformed` or `unsupported`. */
 export const vmTelemetryRefused = {
   name: "blixard.vm.telemetry.refused",

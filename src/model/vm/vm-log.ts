@@ -5,6 +5,8 @@
  *   serial-<offset>.log     what guests write on this node, with offsets of their own
  *   <epoch>-<offset>.log    a piece of a part. A gap between pieces is output that was dropped
  *   <epoch>-<offset>.end    empty: the VM left the node of this part when the part had this length
+ *
+ * `log/log-frames.ts` has the format of their content.
  */
 import { isWithinLast } from "#base/clock.ts";
 import { outgoingCopyOf } from "./disk-copy.ts";
@@ -105,6 +107,12 @@ export function endOf({ epoch, offset, sizeBytes }: LogFile): LogPosition {
 export function partsOf(files: readonly LogFile[]): readonly LogPart[] {
   const lastFiles = new Map(files.map((file) => [file.epoch, file]));
   return [...lastFiles.values()].map((last) => ({ ...endOf(last), isComplete: last.kind === "end" }));
+}
+
+/** Returns the stays whose parts are not completely among the files. */
+export function missingStays(files: readonly LogFile[], earlier: readonly EarlierStay[]): readonly EarlierStay[] {
+  const complete = partsOf(files).flatMap((part) => (part.isComplete ? part.epoch : []));
+  return earlier.filter((stay) => !complete.includes(stay.epoch));
 }
 
 /** Returns the bytes to append to each file. It skips those that the node already has, so a piece may be sent again. */

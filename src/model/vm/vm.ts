@@ -195,6 +195,8 @@ export interface NodePart {
 export interface VmRequest {
   readonly vmId: string;
   readonly project: string;
+  /** The VM's log outlives the VM, and a later project with the same name must not read it. */
+  readonly projectId?: string | undefined;
   readonly vmName: string;
   readonly owner?: VmOwner | undefined;
   readonly spec: VmSpec;

@@ -20,7 +20,7 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
     happens: options.happens ?? (() => false),
     onEvent: options.onEvent ?? (() => undefined),
     files: new HostFiles(clock),
-    logFiles: createMemoryLogFiles(),
+    logFiles: createMemoryLogFiles(clock),
     guests: new Map(),
     exits: new Map(),
     copyServers: new Map(),

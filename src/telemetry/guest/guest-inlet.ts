@@ -1,7 +1,7 @@
 /**
  * The telemetry of one machine, from its requests to the destinations. Every limit here is the VM's own.
  *
- *   rate ─► unpack ─► JSON to protobuf ─► mask ─► stamp ─┬──────────────────────┬─► kept for `vm trace`
+ *   rate ─► unpack ─► JSON to protobuf ─► mask ─► stamp ─┬──────────────────────┬─► kept for `vm trace` and `logs`
  *                                                        └─► the host's spans ──┴─► forwarded
  */
 import { promisify } from "node:util";
@@ -42,6 +42,7 @@ import type { GuestTraces } from "./guest-traces.ts";
 import { planInterruptionSpans } from "./interruption-spans.ts";
 import { createJournalParser, encodeJournal } from "./journal.ts";
 import { jsonToProtobuf } from "./json-request.ts";
+import { readRecords } from "./read-records.ts";
 import { looseName } from "./reserved-names.ts";
 import { createSeriesLimit } from "./series-limit.ts";
 import { type DropReason, type StampedRequest, stampRequest, TooLargeError } from "./stamp-request.ts";
@@ -96,18 +97,23 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
   const admitSeries = createSeriesLimit(environment.maximumSeries, () => clock.monotonicMs());
   const closed = new AbortController();
 
-  /** Others work between its steps. Adds the CPU time of the steps to `spent`, also if one throws. */
-  async function inTurns<T>(steps: Steps<T>, spent = { cpuMs: 0 }): Promise<T> {
+  /** Adds the CPU time of the step to `spent`, also if it throws. */
+  async function inTurn<T>(step: () => T, spent = { cpuMs: 0 }): Promise<T> {
+    await environment.turns.enter();
+    const before = process.threadCpuUsage();
+    try {
+      return step();
+    } finally {
+      const { user, system } = process.threadCpuUsage(before);
+      spent.cpuMs += (user + system) / 1000;
+    }
+  }
+
+  /** Others work between its steps. */
+  async function inTurns<T>(steps: Steps<T>, spent?: { cpuMs: number }): Promise<T> {
     for (;;) {
-      await environment.turns.enter();
-      const before = process.threadCpuUsage();
-      try {
-        const step = steps.next();
-        if (step.done === true) return step.value;
-      } finally {
-        const { user, system } = process.threadCpuUsage(before);
-        spent.cpuMs += (user + system) / 1000;
-      }
+      const step = await inTurn(() => steps.next(), spent);
+      if (step.done === true) return step.value;
     }
   }
 
@@ -135,6 +141,16 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
     if (lagMs === 0) yield* addHostSpans(stamped);
     else addHostSpansLater(stamped, lagMs).catch(refuseFor);
     return stamped;
+  }
+
+  /** The guest waits for this. So no records pile up, and a program that flushes them before it ends loses none. */
+  async function keepRecords({ bytes }: StampedRequest, spent?: { cpuMs: number }): Promise<void> {
+    const batches = readRecords(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
+    for (;;) {
+      const { value: records } = await inTurn(() => batches.next(), spent);
+      if (records === undefined) return;
+      await inTurn(() => source.keepRecords(records), spent);
+    }
   }
 
   /** The VM's rate limits what waits here. */
@@ -178,12 +194,12 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
     counters.remove();
   }
 
-  return { identity, counters, rate, admitSeries, inTurns, pass, refuse, refuseFor, close };
+  return { identity, counters, rate, admitSeries, inTurns, pass, keepRecords, refuse, refuseFor, close };
 }
 
 export function openGuestInlet(environment: InletEnvironment, source: GuestSource): GuestInlet {
   const { routes, scope, clock } = environment;
-  const { identity, counters, rate, admitSeries, inTurns, pass, refuse, refuseFor, close } = openPipeline(
+  const { identity, counters, rate, admitSeries, inTurns, pass, keepRecords, refuse, refuseFor, close } = openPipeline(
     environment,
     source,
   );
@@ -202,6 +218,7 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
       costBytes = Math.max(plain.length, body.length);
       const bytes = encoding === "json" ? await inTurns(jsonToProtobuf(signal, plain), spent) : plain;
       const stamped = await inTurns(pass(signal, bytes), spent);
+      if (signal === "logs") await keepRecords(stamped, spent);
       const droppedItems = stamped.dropped.values().reduce((sum, count) => sum + count, 0);
       costBytes = Math.max(costBytes, stamped.bytes.length, (stamped.items + droppedItems) * LEAST_ITEM_BYTES);
       return { kind: "accepted", droppedItems, message: describeLosses(stamped) };
@@ -248,7 +265,9 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
         const entries = parse(data);
         rate.charge(Math.max(data.length, LEAST_REQUEST_BYTES));
         for (const { bytes } of encodeJournal(entries, scope, clock.now())) {
-          rate.charge((await inTurns(pass("logs", Buffer.from(bytes)))).bytes.length);
+          const stamped = await inTurns(pass("logs", Buffer.from(bytes)));
+          await keepRecords(stamped);
+          rate.charge(stamped.bytes.length);
         }
         const cursor = entries.at(-1)?.get("__CURSOR");
         if (cursor !== undefined) onCursor(cursor);

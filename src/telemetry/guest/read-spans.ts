@@ -38,7 +38,7 @@ export function* readSpanHeads(request: Buffer): Generator<SpanHead> {
 }
 
 /** Reads only the resource's service, and its VM if a guest sent it. */
-function resourceOf(group: WireReader): SpanResource {
+export function resourceOf(group: WireReader): SpanResource {
   const attributes = { "service.name": "" };
   if (!group.find(1)) return { attributes };
   for (const attribute = group.message(); attribute.find(1);) {
@@ -97,7 +97,7 @@ function attributesOf(attributes: readonly KeyValue[]): SpanAttributes {
   return Object.fromEntries(attributes.map(({ key, value }) => [harmless(key), valueOf(value)]));
 }
 
-function valueOf(anyValue: AnyValue | undefined): SpanAttributeValue {
+export function valueOf(anyValue: AnyValue | undefined): SpanAttributeValue {
   const value = anyValue?.value;
   switch (value?.case) {
     case undefined:

@@ -11,6 +11,7 @@ import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
@@ -64,6 +65,7 @@ const unaryMethods: readonly DescMethodUnary[] = [
   TemplateService.method.getTemplate,
   TemplateService.method.listTemplates,
   TemplateService.method.createTemplate,
+  LogService.method.readLogs,
   UsageService.method.getVmUsage,
   UsageService.method.getServiceTraffic,
   UsageService.method.listVmUsage,

@@ -89,6 +89,16 @@ groups:
       - { ref: blixard.telemetry.signal, requirement_level: required }
       - { ref: error.type, requirement_level: required }
 
+  - id: metric.blixard.node.vm_log.dropped
+    type: metric
+    metric_name: blixard.node.vm_log.dropped
+    stability: development
+    brief: Logs of deleted VMs that were dropped because of `expired` or `no_room`, and OTLP records that were `not_written` to the log of their VM.
+    instrument: counter
+    unit: By
+    attributes:
+      - { ref: error.type, requirement_level: required }
+
   - id: metric.blixard.vm.telemetry.refused
     type: metric
     metric_name: blixard.vm.telemetry.refused

@@ -64,8 +64,6 @@ describe("the log of a VM", () => {
     assert.equal(whole(), lines.join(""));
     assert.equal(fresh(), lines.slice(before).join(""));
     assert.deepEqual(await logHolders(scene), ["node-1"]);
-    await scene.change("delete", "web");
-    assert.deepEqual(await logHolders(scene), []);
   });
 
   scenario("has left a drained node when the VM has, even if the VM is stopped there", async (scene) => {

@@ -12,6 +12,7 @@ import {
 import { assignedOf, isInProgress, targetOf, versionOf } from "#kinds/group/versions.ts";
 import { addProjectToCommands, DEFAULT_PROJECT } from "#model/project.ts";
 import type { CommandContext } from "../../context.ts";
+import { showLastLines } from "../../log/last-lines.ts";
 import { startLimit, type Unfinished, VM_TIMEOUT_MS, waitFor, type WaitOptions } from "../../wait.ts";
 
 const INTERVAL_MS = 500;
@@ -48,6 +49,9 @@ export async function followRelease(
     judge: (group) => judgeRelease(versionOf(group, number)),
   });
   const version = versionOf(ended, number);
+  if (version?.release?.state === ReleaseState.FAILED) {
+    await showLastLines(context, { source: `group/${name}`, version: number, project });
+  }
   if (version?.release?.state !== ReleaseState.SUCCEEDED) throw releaseFailed(ended, number);
   return waitFor(context, timeout === undefined ? startLimit(VM_TIMEOUT_MS) : limit, {
     ...work,

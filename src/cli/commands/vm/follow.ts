@@ -13,8 +13,8 @@ import {
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError, isPassing } from "#base/errors.ts";
 import { qualifiedName } from "#model/project.ts";
-import { describeLogGap } from "#view/log-gap.ts";
-import { createTerminalFilter } from "#view/terminal-filter.ts";
+import { describeLogGap } from "#view/log/log-gap.ts";
+import { createTerminalFilter } from "#model/log/terminal-filter.ts";
 import { vmSentence } from "#view/vm-texts.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { defineCommand, flag, option } from "../../command.ts";

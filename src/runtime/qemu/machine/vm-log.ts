@@ -58,6 +58,7 @@ export function createDiskLogFiles({ vmsDir, logsDir, client, clock }: DiskLogFi
       await rm(pathOf(vmId, name), { force: true });
       await succeeds(rmdir(otherDirOf(vmId)));
     },
+    writeRecords: async (vmId, records) => (await client()).writeRecords({ vmId, logDir: ownDirOf(vmId), records }),
     // Offsets connect the files and the guardian's stream without gaps or repetitions.
     async *follow(vmId, from, signal) {
       for (let position = from; !signal.aborted; await pause(clock, RETRY_MS, signal)) {

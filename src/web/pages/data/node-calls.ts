@@ -8,6 +8,7 @@ import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
@@ -65,6 +66,7 @@ export function createNodeCalls(project: string, onSessionEnd: () => void) {
     templates: createClient(TemplateService, transport),
     backups: createClient(BackupService, transport),
     trash: createClient(TrashService, transport),
+    logs: createClient(LogService, transport),
     usage: createClient(UsageService, transport),
     connections: createClient(ConnectionService, transport),
     objects: (kind: Kind): ObjectCalls => callsOf(kind, createClient(kind.service, transport)),

@@ -4,6 +4,7 @@ import type { ComponentChildren } from "preact";
 import { BackupPolicySchema } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
 import { type Kind, nounOf, type ObjectOf } from "#kinds/kind.ts";
+import { logSourceKinds } from "#model/log/log-query.ts";
 import { countText } from "#view/counts.ts";
 import { labelsText } from "#view/labels-text.ts";
 import { kindTitle, objectProperties } from "#view/object-texts.ts";
@@ -11,6 +12,7 @@ import { objectPath } from "#view/paths.ts";
 import { commandInProject, navigate } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
+import { Logs } from "../log/logs.tsx";
 import { ServiceDetails } from "../network/service-details.tsx";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import { Link } from "../parts/link.tsx";
@@ -119,6 +121,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
     // The request has the ID, because another object may have got the name meanwhile.
     run: ({ objects }, { operationId }) => objects(kind).delete({ name: metadata.id, operationId }, {}),
   });
+  const hasLogs = logSourceKinds.some((each) => each === kind.name);
   const isDeletable = object !== undefined && object.metadata.name !== kind.builtIn;
   return (
     <>
@@ -143,6 +146,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
             <Warnings of={kind.warnings?.(known) ?? []} isFailure={kind.isFailing?.(known) === true} />
             {details}
             {isMessage(known, ServiceSchema) && <ServiceDetails service={known} />}
+            {hasLogs && <Logs source={`${kind.name}/${known.metadata.name}`} />}
             <Section title={`Settings of the ${noun}`}>
               <Properties of={objectProperties(isMessage(known, ServiceSchema) ? withoutDetails(kind) : kind, known)} />
             </Section>

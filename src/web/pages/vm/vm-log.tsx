@@ -1,8 +1,8 @@
 /** The end of a VM's serial log, which follows new output. */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { BlixardError } from "#base/errors.ts";
-import { describeLogGap } from "#view/log-gap.ts";
-import { createTerminalFilter } from "#view/terminal-filter.ts";
+import { describeLogGap } from "#view/log/log-gap.ts";
+import { createTerminalFilter } from "#model/log/terminal-filter.ts";
 import { followStream, useWhileVisible } from "../data/live-data.ts";
 import { useCalls } from "../data/node-calls.ts";
 import { LoadFailure, Section } from "../parts/parts.tsx";

@@ -1,4 +1,4 @@
-/** One VM: its state and why, and tabs for what it uses, its terminal, its traces, its data and its settings. */
+/** One VM: its state and why, and tabs for what it uses, its terminal, its logs and traces, its data and its settings. */
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { projectOrDefault } from "#model/project.ts";
 import { vmPath } from "#view/paths.ts";
@@ -26,6 +26,7 @@ import {
   Warnings,
 } from "../parts/parts.tsx";
 import { PAGE_LENGTH } from "../parts/table.tsx";
+import { Logs } from "../log/logs.tsx";
 import { TraceSearch } from "../trace/trace-pages.tsx";
 import { Trace } from "../trace/waterfall.tsx";
 import { changeVm } from "./several-vms.tsx";
@@ -34,7 +35,14 @@ import { VmOverview } from "./vm-overview.tsx";
 import { VmStorage } from "./vm-storage.tsx";
 import { VmLink } from "./vm-table.tsx";
 
-const tabs = { "": "Overview", terminal: "Terminal", traces: "Traces", storage: "Storage", settings: "Settings" };
+const tabs = {
+  "": "Overview",
+  terminal: "Terminal",
+  logs: "Logs",
+  traces: "Traces",
+  storage: "Storage",
+  settings: "Settings",
+};
 type Tab = keyof typeof tabs;
 
 export function isVmTab(text: string): text is Tab {
@@ -81,6 +89,7 @@ function VmDetails({ vm, tab, search }: VmAddress & { readonly vm: Vm }) {
       <div hidden={tab !== "terminal"}>
         <VmTerminal vm={vm} />
       </div>
+      {tab === "logs" ? <Logs source={`vm/${vm.name}`} /> : null}
       {tab === "traces" ? <VmTraces search={search} vm={vm} revision={revision} /> : null}
       {tab === "storage" ? <VmStorage vm={vm} /> : null}
       {tab === "settings" ? <Settings vm={vm} /> : null}

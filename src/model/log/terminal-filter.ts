@@ -11,8 +11,13 @@ export function createTerminalFilter(): (data: Uint8Array) => string {
     const complete =
       start === -1 || text.length - start > MAXIMUM_SEQUENCE_LENGTH || ESCAPE_SEQUENCE_AT_START.test(text.slice(start));
     inSequence = complete ? "" : text.slice(start);
-    return (complete ? text : text.slice(0, start)).replaceAll(ESCAPE_SEQUENCE, "").replaceAll(CONTROL, "");
+    return withoutControls(complete ? text : text.slice(0, start));
   };
+}
+
+/** Tabs, line breaks and carriage returns stay. */
+export function withoutControls(text: string): string {
+  return text.replaceAll(ESCAPE_SEQUENCE, "").replaceAll(CONTROL, "");
 }
 
 const MAXIMUM_SEQUENCE_LENGTH = 256;

@@ -1,0 +1,142 @@
+import assert from "node:assert/strict";
+import { describe, test, type TestContext } from "node:test";
+import fc from "fast-check";
+import { nodeVmLogDropped } from "#gen/telemetry/metrics.ts";
+import { type KeptLogLimits, keptLogLimits } from "#model/log/kept-logs.ts";
+import { cursorAfter, entriesOfPage } from "#model/log/log-page.ts";
+import type { LogCursor, LogFilter } from "#model/log/log-query.ts";
+import { createMemoryLogFiles } from "#runtime/log-files.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { anAssignment, noPeerNodes } from "#test/support/agent-fixtures.ts";
+import { createManualClock } from "#test/support/manual-clock.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { createLogCourier } from "./log-courier.ts";
+import { createLogSearch } from "./search-logs.ts";
+
+interface Wanted extends Partial<LogFilter> {
+  readonly name?: string;
+  readonly projectId?: string;
+  readonly isBackward?: boolean;
+  readonly pageSize?: number;
+}
+
+function aNode(t: TestContext, limits: Partial<KeptLogLimits> = {}) {
+  const clock = createManualClock();
+  const telemetry = createMemoryTelemetry();
+  let writeTimeMs = 1;
+  const logFiles = createMemoryLogFiles({ now: () => writeTimeMs });
+  const logs = createLogCourier({
+    ...{ logFiles, clock, telemetry, peerNodes: noPeerNodes, stopped: t.signal },
+    keptLimits: { ...keptLogLimits, ...limits },
+    findVm: () => undefined,
+    controlPlane: { findLogDestination: async () => ({ kind: "discard" }) },
+  });
+  const search = createLogSearch({ logFiles, logs, clock: createSystemClock() });
+
+  function write(vmId: string, line: string, timeMs = writeTimeMs + 1): void {
+    writeTimeMs = timeMs;
+    logFiles.write(vmId, `${line}\n`);
+  }
+
+  async function remove(vmId: string, name = "web", projectId = "shop"): Promise<void> {
+    const owner = { kind: "group", id: name, name, version: 1 } as const;
+    await logs.leave(anAssignment({ vmId, vmName: vmId, projectId, owner, operationKind: "delete" }));
+    await clock.advance(1);
+  }
+
+  async function pages({ name = "web", projectId = "shop", isBackward = false, pageSize = 1000, ...rest }: Wanted) {
+    const filter = { sinceMs: 0, search: "", version: 0, severity: "", traceId: "", origins: [], ...rest };
+    const query = {
+      projectId,
+      present: [],
+      deleted: { kind: "", name, select: [] },
+      deletedLimit: 9,
+      filter,
+      pageSize,
+    };
+    const all: string[][] = [];
+    for (let cursor: LogCursor = { isBackward, hasBegun: false, startTimeMs: 0, offsets: [] }; ;) {
+      const page = await search({ ...query, cursor }, t.signal);
+      all.push(entriesOfPage(page, cursor).map(({ text }) => text));
+      if (page.horizon === undefined) return isBackward ? all.toReversed() : all;
+      cursor = cursorAfter(page, cursor);
+    }
+  }
+
+  const dropped = (reason: string) =>
+    telemetry.series(nodeVmLogDropped).find(({ attributes }) => attributes["error.type"] === reason)?.value;
+  return {
+    clock,
+    logFiles,
+    write,
+    remove,
+    pages,
+    dropped,
+    read: async (wanted: Wanted = {}) => (await pages(wanted)).flat(),
+  };
+}
+
+describe("the pages of a search", () => {
+  const someLines = fc.array(
+    fc.record({ vmId: fc.constantFrom("a", "b", "c"), length: fc.constantFrom(0, 16_000), timeMs: fc.nat(9) }),
+    { maxLength: 60, size: "max" },
+  );
+  const aPaging = fc.record({ isBackward: fc.boolean(), pageSize: fc.integer({ min: 1, max: 50 }) });
+
+  for (const clockJumps of [false, true]) {
+    test(`have each line once, ${clockJumps ? "also if the clock jumps" : "in the order of time"}`, (t) =>
+      fc.assert(
+        fc.asyncProperty(someLines, aPaging, fc.nat(40), async (lines, paging, skipped) => {
+          const { write, remove, read } = aNode(t);
+          const sinceMs = clockJumps ? 0 : skipped;
+          for (const [index, { vmId, length, timeMs }] of lines.entries()) {
+            write(vmId, `${index}${" ".repeat(length)}`, clockJumps ? timeMs : index);
+          }
+          for (const vmId of ["a", "b", "c"]) await remove(vmId);
+          const found = (await read({ ...paging, sinceMs })).map(Number);
+          assert.deepEqual(clockJumps ? found.toSorted((a, b) => a - b) : found, [...lines.keys()].slice(sinceMs));
+        }),
+      ));
+  }
+
+  test("each take a limited amount of work, and together find a line behind a flood", async (t) => {
+    const { write, remove, pages } = aNode(t);
+    write("a", `${"y\n".repeat(100_000)}needle`);
+    await remove("a");
+    assert.deepEqual(await pages({ search: "needle" }), [[], [], ["needle"]]);
+  });
+});
+
+describe("the logs of deleted VMs", () => {
+  test("expire, and leave no file", async (t) => {
+    const { write, remove, read, clock, logFiles, dropped } = aNode(t, { ageMs: 3_600_000 });
+    write("a", "last");
+    await remove("a");
+    await clock.advance(3_500_000);
+    assert.deepEqual(await read(), ["last"]);
+    await clock.advance(800_000);
+    assert.deepEqual([await read(), await logFiles.vmIds(), dropped("expired")], [[], [], 10]);
+  });
+
+  test("lose their beginning before any is dropped, and only in the largest project", async (t) => {
+    const { write, remove, read, dropped } = aNode(t, { bytes: 5_000, tailBytes: 100 });
+    for (const line of ["x".repeat(500), "end"]) write("other", line);
+    await remove("other", "web", "blog");
+    for (const line of ["x".repeat(6_000), "last words"]) write("flood", line);
+    await remove("flood");
+    assert.deepEqual(await read(), ["6006 bytes of the log are no longer available", "last words"]);
+    assert.deepEqual(await read({ projectId: "blog" }), ["x".repeat(500), "end"]);
+    assert.equal(dropped("no_room"), 6_022 - 100);
+  });
+
+  test("of a failed release are not displaced by the many VMs of another owner", async (t) => {
+    const { write, remove, read } = aNode(t, { count: 3 });
+    write("canary", "failed");
+    await remove("canary");
+    for (const run of ["1", "2", "3", "4"]) {
+      write(run, run);
+      await remove(run, "often");
+    }
+    assert.deepEqual([await read(), await read({ name: "often" })], [["failed"], ["3", "4"]]);
+  });
+});

@@ -1,0 +1,67 @@
+/** Finds the VMs that a name such as `group/web` means. Pure. */
+import { BlixardError } from "#base/errors.ts";
+import { allKinds } from "#kinds/all-kinds.ts";
+import { findNetwork, vmsIn } from "#kinds/network.ts";
+import { serviceKind } from "#kinds/service.ts";
+import { type DeletedVmChoice, logSourceKinds } from "#model/log/log-query.ts";
+import { invalid } from "#model/names.ts";
+import { readSelector } from "#model/network/network-texts.ts";
+import { selects } from "#model/network/plan-connection.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+
+export interface LogSource {
+  readonly name: string;
+  /** If it does not exist, nodes may still have its logs. */
+  readonly exists: boolean;
+  readonly vms: readonly Vm[];
+  readonly deleted?: DeletedVmChoice | undefined;
+}
+
+const SOURCE = new RegExp(String.raw`^(?:(${logSourceKinds.join("|")})/)?([\w.-]{1,64})$`);
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function findLogSource(view: StoreView, project: string, text: string): LogSource {
+  const [, kind = "", name] = SOURCE.exec(text) ?? [];
+  if (name === undefined) {
+    throw invalid("name", "the name is not valid", "Write NAME, group/NAME, job/NAME, service/NAME or vm/NAME.");
+  }
+  for (const candidate of kind === "" ? logSourceKinds : [kind]) {
+    const found = findVms(view, project, candidate, name);
+    if (found !== undefined) return { ...found, name: `${candidate}/${name}`, exists: true };
+  }
+  // Nobody knows what a deleted service has selected.
+  return { name: text, exists: false, vms: [], deleted: kind === "service" ? undefined : { kind, name, select: [] } };
+}
+
+function findVms(view: StoreView, project: string, kind: string, name: string) {
+  if (kind === "vm") {
+    const vm = view.findVm(name, project);
+    return vm && { vms: [vm] };
+  }
+  if (kind === "service") {
+    const spec = view.object(serviceKind, project, name)?.spec;
+    if (spec === undefined) return undefined;
+    const selector = readSelector(spec.select);
+    const inNetwork = vmsIn(view, findNetwork(view, project, spec.network));
+    const vms = inNetwork.filter(({ intent }) => selects(selector, intent.spec.labels)).toArray();
+    return { vms, deleted: { kind, name: spec.network, select: spec.select } };
+  }
+  const ownerKind = allKinds.find((each) => each.name === kind);
+  const ownerId = ownerKind && view.object(ownerKind, project, name)?.metadata.id;
+  if (ownerId === undefined) return undefined;
+  return { vms: view.vmsOwnedBy(ownerId), deleted: { kind, name, ownerId, select: [] } };
+}
+
+export function logSourceNotFound(
+  { name }: LogSource,
+  project: string,
+  silentNodeIds: readonly string[],
+): BlixardError {
+  const subject = name.includes("/") ? name.replace("/", " ") : `group, job, service or VM ${name}`;
+  const hint =
+    silentNodeIds.length === 0
+      ? "Check the name and the project. The logs of deleted VMs are kept only for a limited time."
+      : `If it was deleted, its logs may be on a node that did not answer: ${silentNodeIds.slice(0, 10).join(", ")}.`;
+  return new BlixardError("OBJECT_NOT_FOUND", `project ${project} has no ${subject}, and no logs of one`, { hint });
+}

@@ -1,0 +1,125 @@
+/** `blixard logs`. */
+import { setTimeout as delay } from "node:timers/promises";
+import type { MessageInitShape } from "@bufbuild/protobuf";
+import { isPassing } from "#base/errors.ts";
+import { parseDuration } from "#base/quantity.ts";
+import { type LogEntry, LogEntrySchema, type LogFilterSchema, LogService } from "#gen/api/blixard/v1/log_pb.ts";
+import { logOrigins, logSeverities } from "#model/log/log-query.ts";
+import { FOLLOW_INTERVAL_MS, type ReadPage, readTail, readToEnd } from "#view/log/log-pages.ts";
+import { describeLacks } from "#view/log/log-texts.ts";
+import { optionalTimeToMessage } from "#wire/common-codec.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
+import { choiceOption, defineCommand, flag, option, textOption } from "../command.ts";
+import type { CommandContext } from "../context.ts";
+import { entryLines } from "../log/entry-lines.ts";
+import { nodeOptions } from "../node-options.ts";
+import { usageError } from "../usage-error.ts";
+import { wholeNumber } from "../values.ts";
+
+const MAXIMUM_TAIL = 100_000;
+/** These attempts outlast the restart of the only server's machine. */
+const ATTEMPTS = 300;
+
+export const logs = defineCommand({
+  summary: "Prints the logs of a group, a job, a service or a VM.",
+  description:
+    "Prints the programs' output and their OTLP log records from all nodes, in the order of time. It includes VMs that were deleted in the last 14 days, as far as the nodes had room. With -o json, it prints one LogEntry per line.",
+  arguments: {
+    name: {
+      description:
+        "Name of a group, a job, a service or a VM, which are tried in this order. Write service/NAME or vm/NAME to choose.",
+      complete: "logs",
+    },
+  },
+  options: {
+    follow: flag("Keep printing new lines until Ctrl-C, also those of new VMs.", { short: "f" }),
+    tail: option("LINES", "Print only the last lines that match.", parseTail, { short: "n" }),
+    since: option("TIME", "Print only lines of the last 10m, or since a time such as 2027-01-31T14:00Z.", parseSince),
+    search: textOption("TEXT", "Print only lines that contain this text, in upper or lower case.", { short: "s" }),
+    severity: choiceOption(logSeverities, "Print only lines of at least this severity.", { placeholder: "LEVEL" }),
+    trace: textOption("ID", "Print only the lines of this trace."),
+    version: option("NUMBER", "Print only the lines of this version of a group.", wholeNumber),
+    run: option("NUMBER", "Print only the lines of this run of a job.", wholeNumber),
+    only: choiceOption(logOrigins, "Print only the programs' output, their OTLP records, or the kernel's lines."),
+    kernel: flag("Also print the lines of the kernel and of the boot. By default, only their errors are printed."),
+    ...nodeOptions,
+  },
+  examples: {
+    "Print the last 100 lines of a group, and follow it": "blixard logs web --tail 100 -f",
+    "See why version 7 failed": "blixard logs group/web --version 7 --severity warn",
+    "Search the last hour of a service": "blixard logs service/shop --since 1h --search timeout",
+    "Print one run of a job": "blixard logs job/migrate --run 3",
+  },
+  readOnly: true,
+  async run(context, { name }, options) {
+    const { io, printer, signal } = context;
+    const { follow, tail, since, search = "", severity = "", trace: traceId = "", version, run, only } = options;
+    if (version !== undefined && run !== undefined) usageError("--version and --run exclude each other");
+    if (only !== undefined && options.kernel) usageError("--only and --kernel exclude each other");
+    const readPage = createPageReader(context, name, follow, {
+      ...{ search, severity, traceId },
+      since: optionalTimeToMessage(since?.(io.now())),
+      version: version ?? run ?? 0,
+      origins: logOrigins.filter((origin) => options.kernel || origin === only),
+    });
+    let count = 0;
+
+    async function show(entries: readonly LogEntry[]): Promise<void> {
+      count += entries.length;
+      if (printer.format === "table") await printer.lines(entries.flatMap((entry) => entryLines(entry, printer.style)));
+      else for (const entry of entries) await printer.streamed(LogEntrySchema, entry, () => []);
+    }
+
+    const last = tail === undefined ? undefined : await readTail(readPage, tail);
+    await show(last?.entries ?? []);
+    let cursor = last?.cursor ?? (await readToEnd(readPage, new Uint8Array(), show));
+    if (!follow) return count === 0 && tail !== 0 ? printer.note("No lines were found.") : undefined;
+    for (;;) {
+      await delay(FOLLOW_INTERVAL_MS, undefined, { signal });
+      cursor = await readToEnd(readPage, cursor, show);
+    }
+  },
+});
+
+/** It warns once of what the pages lack. A follower that has begun waits for a server that is away. */
+function createPageReader(
+  { node, printer, signal }: CommandContext,
+  name: string,
+  follows: boolean,
+  filter: MessageInitShape<typeof LogFilterSchema>,
+): ReadPage {
+  /** The name keeps its meaning if an object of another kind gets it meanwhile. */
+  let fullName: string | undefined;
+  let lacks: readonly string[] = [];
+  return async (wanted) => {
+    for (let failures = 0; ; failures++) {
+      try {
+        const page = await node.client(LogService).readLogs({ ...wanted, name: fullName ?? name, filter });
+        await printer.note(...describeLacks(page).filter((lack) => !lacks.includes(lack)));
+        lacks = describeLacks(page);
+        fullName = page.name;
+        return page;
+      } catch (error) {
+        const failure = fromRpcError(error);
+        const mayRetry = follows && fullName !== undefined && isPassing(failure) && failures < ATTEMPTS;
+        if (signal.aborted || !mayRetry) throw error;
+        if (failures === 0) await printer.note(`${failure.message}; trying again.`);
+        await delay(FOLLOW_INTERVAL_MS, undefined, { signal });
+      }
+    }
+  };
+}
+
+function parseTail(text: string): number {
+  const lines = wholeNumber(text);
+  if (lines <= MAXIMUM_TAIL) return lines;
+  return usageError(`${lines} lines are too many`, `Ask for at most ${MAXIMUM_TAIL}, or leave --tail out to get all.`);
+}
+
+function parseSince(text: string): (nowMs: number) => number {
+  const durationMs = parseDuration(text);
+  if (durationMs !== undefined) return (nowMs) => nowMs - durationMs;
+  const timeMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
+  if (!Number.isNaN(timeMs)) return () => timeMs;
+  return usageError(`"${text}" is neither a duration nor a time`, "Write it as 10m, 2h or 2027-01-31T14:00Z.");
+}

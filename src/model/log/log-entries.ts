@@ -1,0 +1,97 @@
+/** Turns the frames of a log into entries that are safe to show, and decides which of them a filter selects. Pure. */
+import * as z from "zod/mini";
+import { matchJson } from "#base/json.ts";
+import { contentOf, type LogFrame, MAXIMUM_CONTENT_BYTES } from "./log-frames.ts";
+import { type LogEntry, type LogFilter, type LogRecord, logSeverities, NOTICE, type PresentVm } from "./log-query.ts";
+import { withoutControls } from "./terminal-filter.ts";
+
+const hexId = z.string().check(z.regex(/^[\da-f]{0,32}$/));
+const storedRecord = z.tuple([
+  z.number(),
+  z.enum(["", ...logSeverities]),
+  z.string(),
+  hexId,
+  hexId,
+  z.array(z.tuple([z.string(), z.string()])),
+]);
+
+/** systemd gives the output of services the same prefix, but adds `name[pid]:`. */
+const KERNEL_LINE = /^\[ {0,8}\d{1,9}\.\d{6}\](?! (?!systemd)[\w.@-]{1,64}\[\d{1,9}\]: (?!segfault))/;
+const BOOT_STATUS = /^(?:\[ {2}OK {2}\] | {9}(?:Starting|Stopping|Mounting|Unmounting|Expecting) )/;
+/** These lines say why a program has ended. */
+const KERNEL_ERROR = /Kernel panic|[Oo]ut of memory|segfault|traps: |BUG: |I\/O error|-fs error/;
+const LEVELS = "trace|debug|info|warn|warning|error|fatal|critical|panic";
+const NAMED_LEVEL = new RegExp(String.raw`(?:\b(?:level|severity)"?[=:] ?"?|\[|^(?=\w{4,8}:))(${LEVELS})\b`, "i");
+const CAPITAL_LEVEL = new RegExp(String.raw`\b(${LEVELS.toUpperCase()})\b`);
+/** Later in a line, such a word is more likely a part of the message. */
+const LEVEL_COLUMNS = 80;
+const otherLevels: Readonly<Record<string, string>> = { warning: "warn", critical: "fatal", panic: "fatal" };
+const TRACE_ID = /trace[_.-]?id"?[=:] ?"?(?!0{32})([\da-f]{32})\b/i;
+
+/** Cuts the longest texts until the record fits into a frame. */
+export function encodeRecord({ timeMs, severity, text, traceId, spanId, attributes }: LogRecord): string {
+  for (let length = MAXIMUM_CONTENT_BYTES; ; length >>= 1) {
+    const cut = (value: string): string => (value.length > length ? `${value.slice(0, length)}…` : value);
+    const pairs = Object.entries(attributes).slice(0, length);
+    const values = [Math.round(timeMs), severity, cut(text), traceId, spanId, pairs.map((pair) => pair.map(cut))];
+    const encoded = JSON.stringify(values);
+    if (Buffer.byteLength(encoded) <= MAXIMUM_CONTENT_BYTES) return encoded;
+  }
+}
+
+/** Returns the severity that a word such as "WARNING" means, or an empty text. */
+export function severityOfWord(word: string): string {
+  const level = word.toLowerCase();
+  return logSeverities.find((severity) => severity === level || severity === otherLevels[level]) ?? "";
+}
+
+/** Empty lines are left out. */
+export function entriesOfFrame(frame: LogFrame, vm: PresentVm): readonly LogEntry[] {
+  const content = contentOf(frame).toString();
+  if (frame.kind === "record") return entriesOfRecord(content, vm);
+  return withoutControls(content)
+    .split(/[\r\n]+/)
+    .filter((line) => line.trim() !== "")
+    .map((line) => entryOfLine(line, frame.timeMs, vm));
+}
+
+export function noticeOfGap(bytes: number, timeMs: number, vm: PresentVm): LogEntry {
+  const text = `${bytes} bytes of the log are no longer available`;
+  return { ...entryOfLine(text, timeMs, vm), origin: NOTICE, severity: "warn" };
+}
+
+function entryOfLine(text: string, timeMs: number, { id, name, version }: PresentVm): LogEntry {
+  const isKernel = KERNEL_LINE.test(text) || BOOT_STATUS.test(text);
+  const origin = isKernel ? "kernel" : "output";
+  const severity = !isKernel ? severityOfLine(text) : KERNEL_ERROR.test(text) ? "error" : "";
+  const traceId = TRACE_ID.exec(text)?.[1]?.toLowerCase() ?? "";
+  return { timeMs, vmId: id, vmName: name, version, origin, severity, text, traceId, spanId: "", attributes: {} };
+}
+
+function severityOfLine(text: string): string {
+  return severityOfWord((NAMED_LEVEL.exec(text) ?? CAPITAL_LEVEL.exec(text.slice(0, LEVEL_COLUMNS)))?.[1] ?? "");
+}
+
+function entriesOfRecord(content: string, { id, name, version }: PresentVm): readonly LogEntry[] {
+  const record = matchJson(storedRecord, content);
+  if (record === undefined) return [];
+  const [timeMs, severity, body, traceId, spanId, pairs] = record;
+  const clean = (text: string): string => withoutControls(text.toWellFormed()).replaceAll(/\r\n?/g, "\n").trimEnd();
+  const attributes = Object.fromEntries(pairs.map(([key, value]) => [clean(key), clean(value)]));
+  const text = clean(body);
+  return [{ timeMs, vmId: id, vmName: name, version, origin: "otlp", severity, text, traceId, spanId, attributes }];
+}
+
+/** The search is for plain text, because a user's regular expression could take any time. */
+export function matcherOf({ sinceMs, search, severity, traceId, origins }: LogFilter): (entry: LogEntry) => boolean {
+  const wanted = search.toLowerCase();
+  const isFoundIn = (text: string): boolean => wanted === "" || text.toLowerCase().includes(wanted);
+  const rankOf = (word: string): number => logSeverities.findIndex((each) => each === word);
+  const leastRank = rankOf(severity);
+  return (entry) =>
+    entry.timeMs >= sinceMs &&
+    (origins.length > 0 ? origins.includes(entry.origin) : entry.origin !== "kernel" || entry.severity !== "") &&
+    rankOf(entry.severity || "info") >= leastRank &&
+    (traceId === "" || entry.traceId === traceId || entry.text.includes(traceId)) &&
+    (isFoundIn(entry.text) || Object.entries(entry.attributes).some((pair) => isFoundIn(pair.join("="))));
+}
