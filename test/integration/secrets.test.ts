@@ -13,6 +13,7 @@ import { pinSecret, readSecretForVm, secretLimits } from "#kinds/secret/secret.t
 import { MAXIMUM_SECRET_BYTES } from "#kinds/secret/secret-value.ts";
 import { kindPrefix, STORE_PREFIX } from "#store/kv/keys.ts";
 import { operationCodec } from "#store/records/codecs.ts";
+import { acceptLoss } from "#store/secret/change-key.ts";
 import { createSealingStore } from "#store/secret/sealing-store.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import type { ApiFixture } from "#test/support/api-server.ts";
@@ -29,6 +30,12 @@ const VALUE = randomBytes(24).toString("hex");
 function valueOf({ cache }: ApiFixture, name: string): Buffer {
   const view = cache.snapshot();
   return Buffer.from(readSecretForVm(view, "default", name, pinSecret(view, "default", name, "")) ?? []);
+}
+
+async function startSealed(context: TestContext) {
+  const raw = createMemoryKeyValueStore({ clock: createSystemClock() });
+  const store = { ...raw, ...createSealingStore(raw, createMemoryKeyring()) };
+  return { raw, ...(await createApplyScene(context, { store })) };
 }
 
 test("a value arrives as it was given: from a file, a pipe or a terminal", async (context) => {
@@ -59,10 +66,7 @@ test("a value arrives as it was given: from a file, a pipe or a terminal", async
 });
 
 test("no output, signal or stored record has the value, or a digest of it", async (context) => {
-  const raw = createMemoryKeyValueStore({ clock: createSystemClock() });
-  const scene = await createApplyScene(context, {
-    store: { ...raw, ...createSealingStore(raw, createMemoryKeyring()) },
-  });
+  const { raw, ...scene } = await startSealed(context);
   const creation = ["secret", "create", "db", "--from-file", await scene.write("value", VALUE), "-o", "json"];
   const table = (line: string): string => `[[secret]]\nname = "db"\n${line}\n`;
   const results = [
@@ -160,6 +164,11 @@ test("secrets give an operator no way to read, change or redirect what only othe
   assert.match(await ada.fail(`secret update s3-secret-key ${other}`), /right delete-backups/);
   assert.match(await ada.fail(`secret update otlp-header ${other}`), /PERMISSION_DENIED/);
   assert.match(await owner.fail(`secret update backup-key ${other}`), /key of a backup target cannot change/);
+  await logIn("vic", "--role operator --project default");
+  const viewer = await logIn("vic", "--role viewer --project shop");
+  const guess = await fileWith(`[[secret]]\nname = "vms"\nproject = "shop"\nvalue = "${VALUE}\\n"`);
+  await ada.run(`diff -f ${guess}`);
+  assert.match(await viewer.fail(`diff -f ${guess} --project default`), /may not/, "a viewer cannot test guesses");
   const purpose = await fileWith('[[secret]]\nname = "backup-key"\npurpose = "vms"');
   assert.match(await ada.fail(`apply -f ${purpose}`), /"Purpose" is decided when/);
   assert.throws(() => pinSecret(api.cache.snapshot(), "shop", "backup-key", ""), /has the purpose backup-key/);
@@ -172,6 +181,20 @@ test("secrets give an operator no way to read, change or redirect what only othe
   const keeper = await logIn("kim", "--role operator --project shop --allow delete-backups");
   await keeper.run(`${target} --access-key-id-secret s3-key-id`);
   await keeper.run(`secret update s3-secret-key ${other}`);
+});
+
+test("a backup target takes its key again after a recovery has lost it, and then no other", async (context) => {
+  const { raw, api, run, succeed, write } = await startSealed(context);
+  const key = ["--key-file", await write("key", VALUE)];
+  await succeed("backup", "target", "create", "nas", "/mnt/backups", ...key);
+  await acceptLoss(raw, new Map());
+  await api.cache.waitForRevision(raw.revision);
+  const storedKey = () => api.cache.snapshot().object(backupTargetKind, "default", "nas")?.spec.key;
+  assert.equal(storedKey(), "");
+  await succeed("backup", "target", "update", "nas", ...key);
+  await write("key", `${VALUE}2`);
+  assert.match((await run("backup", "target", "update", "nas", ...key)).errors, /"Key" is decided when/);
+  assert.equal(storedKey(), VALUE);
 });
 
 test("the cluster's key does not pass through an agent", async (context) => {

@@ -5,12 +5,30 @@ import { CertificateService } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { certificateKind } from "#kinds/certificate.ts";
 import { projectKind } from "#kinds/project.ts";
+import { readSecretForVm } from "#kinds/secret/secret.ts";
 import { makeCertificate } from "#test/support/web-certificates.ts";
+import { MINUTE_MS } from "./backup-steps.ts";
 import { scenario } from "./scene.ts";
 
 const ONE = { nodes: 1, servers: 1 };
+
+scenario("an older value stays while a VM pins it, and then goes", ONE, async (scene) => {
+  const [secrets, vms] = [scene.client(SecretService), scene.client(VmService)];
+  const kept = () => [1, 2, 3].filter((version) => readSecretForVm(scene.cluster.view(), "default", "db", version));
+  await scene.importImage("disk");
+  await secrets.createSecret({ name: "db", spec: { value: "one" } });
+  await scene.settle(vms.createVm({ name: "web", spec: { image: "disk", secrets: { PASSWORD: "db" } } }));
+  for (const value of ["two", "three"]) await secrets.updateSecret({ name: "db", spec: { value } });
+  await assert.rejects(secrets.deleteSecret({ name: "db" }), /is used by VM web/);
+  await scene.pass(2 * MINUTE_MS);
+  assert.deepEqual(kept(), [1, 3]);
+  await vms.restartVm({ vm: "web" });
+  await scene.pass(3 * MINUTE_MS);
+  assert.deepEqual(kept(), [3]);
+});
 
 scenario(
   "a changed secret reaches a project, also after the key was replaced",

@@ -55,7 +55,8 @@ export const clusterReplaceAuthorities = defineCommand({
       intervalMs: 500,
       judge: (state) => (state.step === 0 && state.revision >= revision ? undefined : unfinished(state)),
     });
-    return show(context, done);
+    await show(context, done);
+    await context.printer.note("A server also has the key of the secrets. `blixard cluster key replace` replaces it.");
   },
 });
 
