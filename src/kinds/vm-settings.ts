@@ -89,7 +89,8 @@ export function parseVmSettings({ name: noun, vm: rules }: Kind, spec: Message |
   }
   const kept = given.disks?.find(({ kind }) => kind === "persistent");
   if (kept !== undefined) throw invalid("spec.vm.disks", `disk "${kept.name}" cannot be persistent`, USE_A_VOLUME);
-  return vmSpecToMessage(given);
+  // Another order of the variables is no reason to replace VMs.
+  return vmSpecToMessage({ ...given, environment: given.environment?.toSorted() });
 }
 
 /** @throws BlixardError INVALID_ARGUMENT if a value can belong to one VM only */

@@ -24,6 +24,10 @@ export function objectPath({ plural }: { readonly plural: string }, name = ""): 
   return `/${plural}${name === "" ? "" : `/${encodeURIComponent(name)}`}`;
 }
 
+export function releasePath(group: string, version: number): string {
+  return `/groups/${encodeURIComponent(group)}/${version}`;
+}
+
 /** Adds the project to a path, unless it names one already. An empty project adds nothing. */
 export function inProject(path: string, project: string): string {
   if (project === "" || /[?&]project=/.test(path)) return path;

@@ -1,5 +1,6 @@
 /** The texts and charts of a service's traffic, and the rows of its VMs. Pure. */
 import { durationMs } from "@bufbuild/protobuf/wkt";
+import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { Service, ServiceMember } from "#gen/api/blixard/v1/service_pb.ts";
 import type { GetServiceTrafficResponse, MemberTraffic } from "#gen/api/blixard/v1/usage_pb.ts";
 import {
@@ -15,7 +16,7 @@ import {
 import { someNames } from "./counts.ts";
 import type { Property } from "./property.ts";
 import { timestampMs } from "./time.ts";
-import { type Chart, type Charts, SHORTEST_AXIS_MS } from "./usage-charts.ts";
+import { type Chart, type Charts, planMarks, SHORTEST_AXIS_MS } from "./usage-charts.ts";
 import { bytesText, latencyText } from "./usage-texts.ts";
 
 export const RECENT_TEXT = `the last ${RECENT_TRAFFIC_MS / 60_000} minutes`;
@@ -78,7 +79,10 @@ export function checkText({ check, problem }: ServiceMember, { spec }: Service):
 }
 
 /** The axis begins just before the first traffic in the range. */
-export function planTrafficCharts({ points: steps, step }: GetServiceTrafficResponse): Charts {
+export function planTrafficCharts(
+  { points: steps, step }: GetServiceTrafficResponse,
+  events: readonly TimelineEntry[] = [],
+): Charts {
   // The last step has not ended, so its rates would be too low.
   const ended = steps.slice(0, -1);
   const stepMs = step === undefined ? SHORTEST_AXIS_MS : durationMs(step);
@@ -115,7 +119,8 @@ export function planTrafficCharts({ points: steps, step }: GetServiceTrafficResp
     charts.push({ title: "Data", unit: "bytesPerSecond", series });
   }
   const timesMs = points.map(({ time }) => timestampMs(time) ?? 0);
-  return { startMs: timesMs[0] ?? 0, endMs: timesMs.at(-1) ?? 0, timesMs, charts, marks: [] };
+  const [startMs, endMs] = [timesMs[0] ?? 0, timesMs.at(-1) ?? 0];
+  return { startMs, endMs, timesMs, charts, marks: planMarks(events, startMs, endMs) };
 }
 
 function secondsOf(traffic: Traffic, quantile: number): number | undefined {

@@ -50,7 +50,6 @@ const MARKS_PER_AXIS = 12;
  * @param steps oldest first
  */
 export function planCharts(steps: readonly Usage[], entries: readonly TimelineEntry[], rangeMs: number): Charts {
-  const timeOf = ({ time }: Usage | TimelineEntry): number => timestampMs(time) ?? 0;
   const hasFigures = (point: Usage): boolean => figures.some((figure) => point[figure] !== undefined);
   // The last step is the present one, which may not have been measured yet.
   const points = steps.filter((point, index) => index < steps.length - 1 || hasFigures(point));
@@ -68,6 +67,14 @@ export function planCharts(steps: readonly Usage[], entries: readonly TimelineEn
       .filter(({ values }) => values.some((value) => value !== null));
     return series.length === 0 ? [] : { title, unit, series };
   });
+  return { startMs, endMs, timesMs: shown.map(timeOf), charts, marks: planMarks(events, startMs, endMs) };
+}
+
+/** Leaves out the entries that are not on the axis. */
+export function planMarks(entries: readonly TimelineEntry[], startMs: number, endMs: number): readonly ChartMark[] {
+  const events = entries
+    .filter((entry) => timeOf(entry) >= startMs && timeOf(entry) <= endMs)
+    .toSorted((left, right) => timeOf(left) - timeOf(right));
   const marks: { number: number; timeMs: number; entries: TimelineEntry[] }[] = [];
   for (const entry of events) {
     const last = marks.at(-1);
@@ -75,7 +82,11 @@ export function planCharts(steps: readonly Usage[], entries: readonly TimelineEn
       last.entries.push(entry);
     else marks.push({ number: marks.length + 1, timeMs: timeOf(entry), entries: [entry] });
   }
-  return { startMs, endMs, timesMs: shown.map(timeOf), charts, marks };
+  return marks;
+}
+
+function timeOf({ time }: Usage | TimelineEntry): number {
+  return timestampMs(time) ?? 0;
 }
 
 export const figureTexts: Readonly<Record<ChartUnit, (value: number) => string>> = {

@@ -48,8 +48,10 @@ const actionsByState: Readonly<Partial<Record<VmState, readonly VmAction[]>>> = 
   [VmState.STARTING]: [actions.stop],
 };
 
-export function vmActions({ status }: Vm): readonly VmAction[] {
-  return [...(actionsByState[status?.state ?? VmState.UNSPECIFIED] ?? []), actions.delete];
+export function vmActions({ status, owner }: Vm): readonly VmAction[] {
+  const all = [...(actionsByState[status?.state ?? VmState.UNSPECIFIED] ?? []), actions.delete];
+  // The group decides how many of its members run.
+  return owner?.kind === "group" ? all.filter((action) => action !== actions.stop) : all;
 }
 
 /** Returns each action that applies to some of the VMs, with those VMs. The others are left as they are. */

@@ -32,6 +32,8 @@ const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<
     "/nodes/node-1",
     "/cluster",
     "/services/web",
+    ...["/groups/web/7", "/groups/web/8", "/groups/web/1"],
+    "/groups/web",
     "/routes/shop",
     "/certificates/shop",
     "/volumes/pgdata",
@@ -43,6 +45,7 @@ const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<
 const revealed: typeof views = [
   ["/vms", (page) => page.getByLabel("Select db").check()],
   ["/vms/db/storage", (page) => press(page, "Create a snapshot")],
+  ["/groups/web", (page) => press(page, "Scale")],
   ["/trash", (page) => press(page, "Restore db")],
   [`/traces/${TRACE_ID}`, (page) => press(page, /vm\.wait/)],
   ["/networks/shop", (page) => press(page, /^Why/).then(() => page.getByText("No rule allows").waitFor())],

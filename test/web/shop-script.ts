@@ -17,6 +17,7 @@ import {
   VmTroubleKind,
   type WatchVmsRequest,
 } from "#gen/api/blixard/v1/vm_pb.ts";
+import { shopGroup } from "./group-script.ts";
 import type { Script } from "./scripted-console.ts";
 
 const [MIB, GIB] = [2 ** 20, 2 ** 30];
@@ -338,6 +339,8 @@ export const shopScript: Script = {
   GetTemplate: () => ({ template: { name: "web-ready", spec: shopVm("web").spec, createTime: ago(60) } }),
   ListNetworks: () => ({ items: [network] }),
   GetNetwork: () => network,
+  ListGroups: () => ({ items: [shopGroup] }),
+  GetGroup: () => shopGroup,
   ListServices: () => ({ items: [service] }),
   ListRoutes: () => ({ items: [route] }),
   GetRoute: () => route,

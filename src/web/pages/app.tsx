@@ -11,6 +11,7 @@ import { Calls, createNodeCalls } from "./data/node-calls.ts";
 import { rememberPage } from "./data/session.ts";
 import { Navigation, titleOfPath } from "./frame/navigation.tsx";
 import { NodeStanding } from "./frame/node-standing.tsx";
+import { ReleasePage } from "./group/release-page.tsx";
 import { ImagesPage, TemplatePage, TemplatesPage } from "./image/image-pages.tsx";
 import { NetworkDetails } from "./network/network-details.tsx";
 import { ClusterPage } from "./node/cluster-page.tsx";
@@ -92,6 +93,8 @@ function pageOf({ parts, search }: Address): ComponentChildren {
   const [noun = "", name, tab = "", ...rest] = parts;
   if (noun === "vms" && name !== undefined && isVmTab(tab) && rest.length === 0)
     return <VmPage name={name} tab={tab} search={search} />;
+  if (noun === "groups" && name !== undefined && /^\d{1,10}$/.test(tab) && rest.length === 0)
+    return <ReleasePage name={name} number={Number(tab)} />;
   if (tab !== "") return undefined;
   const kind = allKinds.find((each) => objectPath(each) === `/${noun}`);
   if (name !== undefined) {

@@ -10,6 +10,7 @@ import { BackupPolicyService } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
@@ -59,6 +60,10 @@ const unaryMethods: readonly DescMethodUnary[] = [
   TrashService.method.listTrash,
   TrashService.method.restoreFromTrash,
   TrashService.method.purgeFromTrash,
+  GroupService.method.scaleGroup,
+  GroupService.method.undoGroup,
+  GroupService.method.promoteGroup,
+  GroupService.method.restartGroup,
   ImageService.method.listImages,
   ImageService.method.listCatalogImages,
   ImageService.method.deleteImage,

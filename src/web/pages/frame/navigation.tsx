@@ -15,6 +15,7 @@ type Entry = readonly [group: Group, path: string, title: string];
 
 /** Other kinds are listed under "Cluster". */
 const kindGroups: Readonly<Record<string, Group>> = {
+  group: "Compute",
   volume: "Storage",
   "backup-target": "Storage",
   "backup-policy": "Storage",

@@ -1,10 +1,12 @@
 /** Shows the traffic of a service, and its VMs with their checks and their part of that traffic. */
 import { useMemo } from "preact/hooks";
+import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { Service, ServiceMember } from "#gen/api/blixard/v1/service_pb.ts";
 import type { GetServiceTrafficResponse, MemberTraffic } from "#gen/api/blixard/v1/usage_pb.ts";
 import { countText } from "#view/counts.ts";
 import { vmPath } from "#view/paths.ts";
 import { checkText, memberFigures, planTrafficCharts, RECENT_TEXT, trafficProperties } from "#view/service-traffic.ts";
+import { useEventsOfService } from "../data/group-events.ts";
 import { Link } from "../parts/link.tsx";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, Properties, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
@@ -15,18 +17,24 @@ export function ServiceDetails({ service }: { readonly service: Service }) {
   const { loading, choices } = useHistory(({ usage }, history, call) =>
     usage.getServiceTraffic({ service: service.metadata?.name ?? "", history }, call),
   );
+  const events = useEventsOfService(service.metadata?.name ?? "");
   return (
     <>
       <Section title="Traffic" aside={choices}>
-        <Loaded of={loading}>{(traffic) => <TrafficCharts traffic={traffic} />}</Loaded>
+        <Loaded of={loading}>{(traffic) => <TrafficCharts traffic={traffic} events={events} />}</Loaded>
       </Section>
       <Members service={service} traffic={loading.value?.members ?? []} />
     </>
   );
 }
 
-function TrafficCharts({ traffic }: { readonly traffic: GetServiceTrafficResponse }) {
-  const all = useMemo(() => planTrafficCharts(traffic), [traffic]);
+interface TrafficChartsProps {
+  readonly traffic: GetServiceTrafficResponse;
+  readonly events: readonly TimelineEntry[] | undefined;
+}
+
+export function TrafficCharts({ traffic, events }: TrafficChartsProps) {
+  const all = useMemo(() => planTrafficCharts(traffic, events), [traffic, events]);
   const properties = trafficProperties(traffic);
   const note = "The nodes count what comes through routes and published TCP ports, but not what other VMs send.";
   return (

@@ -2,6 +2,7 @@
 import { isMessage } from "@bufbuild/protobuf";
 import type { ComponentChildren } from "preact";
 import { BackupPolicySchema } from "#gen/api/blixard/v1/backup_policy_pb.ts";
+import { GroupSchema } from "#gen/api/blixard/v1/group_pb.ts";
 import { ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
 import { type Kind, nounOf, type ObjectOf } from "#kinds/kind.ts";
 import { logSourceKinds } from "#model/log/log-query.ts";
@@ -13,6 +14,8 @@ import { commandInProject, navigate } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
 import { Logs } from "../log/logs.tsx";
+import { GroupActions } from "../group/group-actions.tsx";
+import { GroupDetails } from "../group/group-details.tsx";
 import { ServiceDetails } from "../network/service-details.tsx";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import { Link } from "../parts/link.tsx";
@@ -92,9 +95,9 @@ function NameCell({ kind, object }: { readonly kind: Kind; readonly object: Obje
   );
 }
 
-/** The details of a service are its VMs, which its page shows in a table. */
-function withoutDetails(kind: Kind): Kind {
-  return { ...kind, details: () => [] };
+/** The details of a service or a group are its VMs, which its page shows in a table. */
+function withoutVms(kind: Kind): Kind {
+  return ["service", "group"].includes(kind.name) ? { ...kind, details: () => [] } : kind;
 }
 
 interface ObjectPageProps {
@@ -131,6 +134,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
           isDeletable ? (
             <>
               {isMessage(object, BackupPolicySchema) && <PausePolicy policy={object} />}
+              {isMessage(object, GroupSchema) && <GroupActions group={object} />}
               <ChangeButton changes={changes} change={deleting(object)} />
             </>
           ) : undefined
@@ -145,10 +149,11 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
           <>
             <Warnings of={kind.warnings?.(known) ?? []} isFailure={kind.isFailing?.(known) === true} />
             {details}
+            {isMessage(known, GroupSchema) && <GroupDetails group={known} />}
             {isMessage(known, ServiceSchema) && <ServiceDetails service={known} />}
             {hasLogs && <Logs source={`${kind.name}/${known.metadata.name}`} />}
             <Section title={`Settings of the ${noun}`}>
-              <Properties of={objectProperties(isMessage(known, ServiceSchema) ? withoutDetails(kind) : kind, known)} />
+              <Properties of={objectProperties(withoutVms(kind), known)} />
             </Section>
           </>
         )}

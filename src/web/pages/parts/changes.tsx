@@ -17,6 +17,8 @@ export interface Change {
   readonly isDangerous?: boolean;
   /** Asks for the name of what the change creates. */
   readonly nameLabel?: string;
+  /** Asks for a whole number instead of a name. */
+  readonly range?: { readonly min: number; readonly max: number };
   readonly run: (
     calls: NodeCalls,
     request: { readonly operationId: string; readonly name: string },
@@ -125,6 +127,7 @@ function Question({ change, failure, isBusy, onConfirm, onClose }: QuestionProps
             {change.nameLabel}
             <input
               required
+              {...(change.range && { type: "number", ...change.range })}
               autocomplete="off"
               value={name}
               onInput={({ currentTarget }) => setName(currentTarget.value)}
@@ -132,7 +135,8 @@ function Question({ change, failure, isBusy, onConfirm, onClose }: QuestionProps
           </label>
         )}
         <p class="same">
-          In the terminal: <CommandLine>{change.command(name || "NAME")}</CommandLine>
+          In the terminal:{" "}
+          <CommandLine>{change.command(name || (change.range === undefined ? "NAME" : "N"))}</CommandLine>
         </p>
         {failure === undefined ? null : <Failure error={failure} />}
         <footer>

@@ -1,4 +1,5 @@
 /** The first tab of a VM: what it uses, what happened to it, and its log. */
+import { useMemo } from "preact/hooks";
 import type { GetVmUsageResponse } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
@@ -9,6 +10,7 @@ import { objectPath } from "#view/paths.ts";
 import type { Property } from "#view/property.ts";
 import { timestampText } from "#view/time.ts";
 import { pendingText, roomHint, vmProperties, waitsForRoom } from "#view/vm-texts.ts";
+import { useEventsOfOwner } from "../data/group-events.ts";
 import { usePolled } from "../data/live-data.ts";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Paragraph, Properties, Section, Sentence } from "../parts/parts.tsx";
@@ -27,6 +29,8 @@ export function VmOverview({ vm, revision }: { readonly vm: Vm; readonly revisio
     revision,
     intervalMs: EXPLAIN_INTERVAL_MS,
   });
+  const events = useEventsOfOwner(vm);
+  const entries = useMemo(() => [...(explained.value?.entries ?? []), ...(events ?? [])], [explained.value, events]);
   const isPlaced = (status?.nodeId ?? "") !== "";
   return (
     <>
@@ -34,7 +38,7 @@ export function VmOverview({ vm, revision }: { readonly vm: Vm; readonly revisio
       {isPlaced ? (
         <UsageSection
           load={({ usage }, history, call) => usage.getVmUsage({ vm: id, history }, call)}
-          entries={explained.value?.entries}
+          entries={entries}
         >
           {presentUsage}
         </UsageSection>
