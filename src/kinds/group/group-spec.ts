@@ -72,7 +72,7 @@ export const groupFields = {
   deadline: durationField({
     title: "Deadline",
     summary: "Maximum time until a new member serves. After it, the release fails",
-    otherwise: "10m",
+    otherwise: "10m, or a longer boot timeout",
     minimum: 1000,
     maximum: DAY_MS,
   }),

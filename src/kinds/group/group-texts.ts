@@ -33,9 +33,11 @@ export function servingMembersOf({ status }: Group): readonly GroupMember[] {
   return status?.members.filter(({ problem }) => problem === "") ?? [];
 }
 
-/** `2 of 3` */
+/** `2 of 3 members serve`. During a release, there can be more than the count. */
 export function servingText(group: Group): string {
-  return `${servingMembersOf(group).length} of ${assignedOf(group).count}`;
+  const [serving, { count }] = [servingMembersOf(group).length, assignedOf(group)];
+  if (serving < count) return `${serving} of ${count} members serve`;
+  return serving === 1 ? "1 member serves" : `${serving} members serve`;
 }
 
 /** `6`, or `6 → 7` during a release. */
@@ -62,7 +64,7 @@ export function detailsOfGroup(group: Group): readonly Detail[] {
 
 export function explainGroup(group: Group): string {
   const [newest] = assignedOf(group).versions;
-  const serving = `${servingText(group)} members serve.`;
+  const serving = `${servingText(group)}.`;
   if (newest === undefined || !isInProgress(newest)) return `${serving} Its version is ${versionText(group)}.`;
   return `${serving} Version ${newest.number} is being released (${releaseText(newest)}).`;
 }
@@ -92,5 +94,5 @@ function warnOfVersion(group: ObjectOf<Group>): string | undefined {
 function warnOfMembers(group: ObjectOf<Group>): string | undefined {
   if (group.status?.isShort !== true) return undefined;
   const member = group.status.members.find(({ problem, isLeaving }) => problem !== "" && !isLeaving);
-  return `${servingText(group)} members serve.${member ? ` ${member.name} does not: ${member.problem}.` : ""}`;
+  return `${servingText(group)}.${member ? ` ${member.name} does not: ${member.problem}.` : ""}`;
 }

@@ -5,16 +5,9 @@ import { defineKind, type Kind, type Use } from "../kind.ts";
 import { sharedFixed } from "../vm-settings.ts";
 import { groupFields, normalizeGroup } from "./group-spec.ts";
 import { statusOfGroup } from "./group-status.ts";
-import {
-  detailsOfGroup,
-  releaseStateName,
-  servingMembersOf,
-  servingText,
-  versionText,
-  warningsOfGroup,
-} from "./group-texts.ts";
+import { detailsOfGroup, releaseStateName, servingMembersOf, versionText, warningsOfGroup } from "./group-texts.ts";
 import { planAssigned } from "./plan-assigned.ts";
-import { assignedOf, isInProgress, neededVersionsOf } from "./versions.ts";
+import { assignedOf, goodOf, isInProgress, neededVersionsOf } from "./versions.ts";
 
 /** The name of a member also has the version and a suffix, and at most 63 characters. */
 const MAXIMUM_NAME_LENGTH = 48;
@@ -58,8 +51,10 @@ export const groupKind: Kind<Group> = defineKind({
   assign: (group, view, request) => planAssigned(groupKind, group, view, request),
   status: (group, view, nowMs) => statusOfGroup(groupKind, group, view, nowMs),
   columns: [
-    { title: "Serving", text: servingText },
+    { title: "Count", text: (group) => String(assignedOf(group).count) },
+    { title: "Serving", text: (group) => String(servingMembersOf(group).length) },
     { title: "Version", text: versionText },
+    { title: "Runs", text: (group) => goodOf(group)?.vm?.image ?? "" },
     { title: "Release", text: (group) => releaseStateName(assignedOf(group).versions[0]?.release?.state) },
   ],
   details: detailsOfGroup,

@@ -11,6 +11,7 @@ import {
 import { msOf } from "#kinds/backup-view.ts";
 import { releaseReason, releaseStateName } from "#kinds/group/group-texts.ts";
 import { assignedOf, isInProgress, versionOf } from "#kinds/group/versions.ts";
+import { durationQuantileMs } from "#model/network/traffic.ts";
 import { vmFieldEntries, type VmFieldName } from "#model/vm/vm-fields.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import type { Property } from "../property.ts";
@@ -78,7 +79,7 @@ const sourceTitles: Readonly<Record<string, string>> = {
   spans: "the application's spans",
 };
 
-export interface EvidenceRow extends Pick<RequestCounts, "requests" | "failures"> {
+export interface EvidenceRow extends Pick<RequestCounts, "requests" | "failures" | "durations"> {
   readonly source: string;
   readonly version: number;
 }
@@ -91,13 +92,26 @@ export function evidenceRows({ number, baseVersion, release }: GroupVersion): re
       version,
       requests: Math.round(counts?.requests ?? 0),
       failures: Math.round(counts?.failures ?? 0),
+      durations: counts?.durations ?? [],
     });
     return [rowOf(number, newTotal), rowOf(baseVersion, oldTotal)];
   });
 }
 
+export const evidenceFigures: readonly (readonly [title: string, text: (row: EvidenceRow) => string])[] = [
+  ["Requests", ({ requests }) => String(requests)],
+  ["Failed", failuresText],
+  ["Median", (row) => quantileText(row, 0.5)],
+  ["p90", (row) => quantileText(row, 0.9)],
+];
+
+function quantileText(row: EvidenceRow, quantile: number): string {
+  const durationMs = durationQuantileMs(row, quantile);
+  return durationMs === undefined ? "" : shortDuration(durationMs);
+}
+
 /** `41 (20.5%)` */
-export function failuresText({ requests, failures }: EvidenceRow): string {
+function failuresText({ requests, failures }: EvidenceRow): string {
   return failures === 0 ? "0" : `${failures} (${((100 * failures) / Math.max(requests, failures)).toFixed(1)}%)`;
 }
 

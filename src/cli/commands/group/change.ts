@@ -32,7 +32,7 @@ async function finish(
   const target = targetOf(answer);
   const released = isInProgress(target) ? versionOf(group, target?.number ?? 0) : undefined;
   const verdict = released?.release?.evidence === undefined ? "" : ` (${releaseReason(released)})`;
-  const result = `runs version ${assignedOf(group).goodVersion}, and ${servingText(group)} members serve${verdict}`;
+  const result = `runs version ${assignedOf(group).goodVersion}, and ${servingText(group)}${verdict}`;
   await report(context, groupKind, group as ObjectOf, result);
 }
 

@@ -75,10 +75,12 @@ function judgeMembers(group: Group, number: number): Unfinished | undefined {
   const { count, problem } = assignedOf(group);
   const members = group.status?.members ?? [];
   const serving = servingMembersOf(group).filter(({ version }) => version === number);
-  if (serving.length === count && members.length === count) return undefined;
+  // A member on a lost node may stay beside its replacement.
+  const isChanging = members.some(({ version, isLeaving }) => isLeaving || version !== number);
+  if (serving.length === count && !isChanging) return undefined;
   const other = members.find((member) => !serving.includes(member));
   const why = problem || (other && `${other.name}: ${other.problem || "it has another version"}`);
-  const reason = `${servingText(group)} members serve${why ? `; ${why}` : ""}`;
+  const reason = `${servingText(group)}${why ? `; ${why}` : ""}`;
   return { state: "waiting", detail: reason, reason };
 }
 

@@ -16,8 +16,8 @@ import { assignedOf, MAXIMUM_VERSIONS, versionOf } from "#kinds/group/versions.t
 import type { ObjectOf } from "#kinds/kind.ts";
 import {
   changeTexts,
+  evidenceFigures,
   evidenceRows,
-  failuresText,
   groupTimeline,
   releaseProperties,
   releaseTimeline,
@@ -92,8 +92,7 @@ function versionLines(group: Group, version: GroupVersion, layout: TableLayout):
     ...tableBelow(evidenceRows(version), layout, [
       { title: "COUNTED BY", value: ({ source }) => source },
       { title: "VERSION", align: "right", value: (row) => String(row.version) },
-      { title: "REQUESTS", align: "right", value: ({ requests }) => String(requests) },
-      { title: "FAILED", align: "right", value: failuresText },
+      ...evidenceFigures.map(([title, value]) => ({ title: title.toUpperCase(), align: "right" as const, value })),
     ]),
     ...tableBelow(releaseTimeline(group, version), layout, [
       { title: "TIME", value: ({ time }) => secondText(time) },

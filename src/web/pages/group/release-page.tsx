@@ -6,8 +6,8 @@ import { MAXIMUM_VERSIONS, versionOf } from "#kinds/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import {
   type EvidenceRow,
+  evidenceFigures,
   evidenceRows,
-  failuresText,
   releaseProperties,
   releaseTimeline,
 } from "#view/group/release-texts.ts";
@@ -37,7 +37,7 @@ export function ReleasePage({ name, number }: { readonly name: string; readonly 
         aside={group && version && <ReleaseActions group={group} version={version} />}
       >
         <p class="muted">
-          {version && <ReleaseMark version={version} />} <Link href={objectPath(groupKind, name)}>Group {name}</Link>
+          {version && <ReleaseMark version={version} />} · <Link href={objectPath(groupKind, name)}>Group {name}</Link>
         </p>
       </PageHeader>
       <Loaded of={{ value: group, failure }}>
@@ -57,8 +57,13 @@ export function ReleasePage({ name, number }: { readonly name: string; readonly 
 
 const evidenceColumns: readonly Column<EvidenceRow>[] = [
   { title: "Counted by", kind: "prose", cell: ({ source, version }) => `${source}, for version ${version}` },
-  { title: "Requests", kind: "number", cell: ({ requests }) => requests },
-  { title: "Failed", kind: "number", cell: failuresText },
+  // A phone has room for two figures.
+  ...evidenceFigures.map(([title, cell], index): Column<EvidenceRow> => ({
+    title,
+    kind: "number",
+    shownFrom: index < 2 ? undefined : "medium",
+    cell,
+  })),
 ];
 
 function Release({ group, version }: { readonly group: ObjectOf<Group>; readonly version: GroupVersion }) {

@@ -117,7 +117,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
   const noun = nounOf(kind.name);
   const deleting = ({ metadata }: ObjectOf): Change => ({
     title: `Delete the ${noun} ${metadata.name}?`,
-    consequence: `The cluster refuses this while something uses it. ${kind.remains === undefined ? "It cannot be undone." : "If it has data, that stays in the trash for a day."}`,
+    consequence: `${kind.vm === undefined ? "The cluster refuses this while something uses it." : "Its VMs are stopped and deleted with it."} ${kind.remains === undefined ? "It cannot be undone." : "If it has data, that stays in the trash for a day."}`,
     command: () => commandOf(kind, "delete", metadata.name),
     answer: "Delete",
     isDangerous: true,
