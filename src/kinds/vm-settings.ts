@@ -30,7 +30,8 @@ import { isAbsent, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { differingFields, requireSingleValues } from "#model/vm/vm-update.ts";
 import { vmSpecFromMessage, vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import type { FixedVmFields, Kind, KindView, ObjectOf, PinnedVm, Use } from "./kind.ts";
-import { pinSecret, useOfSecret } from "./secret/secret.ts";
+import { useOfSecret } from "./secret/secret.ts";
+import { pinSecrets } from "./secret/vm-secrets.ts";
 
 /** An object keeps several copies of its settings, and must fit into one transaction together with its answer. */
 const MAXIMUM_SETTINGS_BYTES = 96 * 1024;
@@ -174,10 +175,7 @@ export function pinVm(kind: Kind, object: ObjectOf, view: KindView): PinnedVm {
     const values = parseNewVmSpec({ spec, template }, image);
     if (image !== undefined) checkFitsTemplate(values, image);
     const { imageDigest, isImageShared = false } = fitToImage(values, image);
-    const pins = Object.values(values.secrets).map(
-      (each) => [each, pinSecret(view, project, each, "spec.secrets")] as const,
-    );
-    const secretVersions = Object.fromEntries(pins);
+    const secretVersions = pinSecrets(view, project, values) ?? {};
     return { vm: requireSmall(vmSpecToMessage(values)), template, imageDigest, isImageShared, secretVersions };
   });
 }

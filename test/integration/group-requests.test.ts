@@ -75,7 +75,10 @@ test("only a change that needs a restart makes a version, and a second release r
     assignedOf(web()).versions.map(({ vm }) => vm?.labels["tier"]),
     ["front", undefined, "front"],
   );
-  assert.match(await run("group history web"), /^version 3, .* by owner\n {2}Image: one → three\n {2}Environment/);
+  assert.match(
+    await run("group history web"),
+    /^version 3, .* by owner\n {2}Image: one → three\n {2}Environment: A, C\n/,
+  );
 
   await run("group update web --image one --reset env -e B=2 -e A=1");
   assert.equal(history()[0], "3 three cancelled", "these are the good settings, in any order");

@@ -5,7 +5,7 @@ import { BlixardError } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import type { KindView, ObjectOf, PinnedVm } from "../kind.ts";
-import { pinSecret } from "../secret/secret.ts";
+import { pinSecrets } from "../secret/vm-secrets.ts";
 import { imageOfPinned, readGivenVm } from "../vm-settings.ts";
 import { groupFields, scalesItself, withCount } from "./group-spec.ts";
 import { requireOneWithVolume, requireVolumes, withFields } from "./plan-assigned.ts";
@@ -105,11 +105,9 @@ function restoreSettings(group: Stored, view: KindView, wanted: GroupVersion, go
     });
   }
   requireVolumes(view, project, wanted);
-  const pins = Object.keys(wanted.secretVersions).map(
-    (name) => [name, good.secretVersions[name] ?? pinSecret(view, project, name, "toVersion")] as const,
-  );
+  const secretVersions = pinSecrets(view, project, { secrets: wanted.vm?.secrets ?? {} }, good.secretVersions) ?? {};
   const staying = vmFieldEntries.flatMap(([name]) => (needsRelease(name) ? [] : name));
-  const settings = { ...withFields(wanted, staying, readGivenVm(good.vm)), secretVersions: Object.fromEntries(pins) };
+  const settings = { ...withFields(wanted, staying, readGivenVm(good.vm)), secretVersions };
   if (changesBetween(settings, good).length > 0 || !changesBetween(wanted, good).includes("secrets")) return settings;
   throw conflict(
     group,

@@ -63,6 +63,11 @@ export function changesBetween(before: PinnedVm, after: PinnedVm): readonly VmFi
   return [...changes];
 }
 
+function namesOfChangedVariables(before: PinnedVm, after: PinnedVm): string[] {
+  const changed = new Set(before.vm?.environment).symmetricDifference(new Set(after.vm?.environment));
+  return [...new Set(changed.values().map((variable) => variable.slice(0, variable.indexOf("="))))].toSorted();
+}
+
 /** A single VM gets disks and volumes while it runs, but it could not give them back if the release failed. */
 export function needsRelease(name: VmFieldName): boolean {
   return vmFields[name].change !== "at-once" || name === "disks" || name === "volumes";
@@ -111,6 +116,7 @@ export function addVersion(group: ObjectOf<Group>, view: KindView, { settings, .
     secretVersions,
     baseVersion: base?.number ?? 0,
     changes: base === undefined ? [] : [...changesBetween(base, settings)],
+    changedVariables: base === undefined ? [] : namesOfChangedVariables(base, settings),
     release: withState(undefined, ReleaseState.PREPARING, origin.created.time),
   });
   const assigned = cancelRelease(group, origin.created, "replaced", `version ${number} has replaced it`);

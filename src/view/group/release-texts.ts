@@ -12,7 +12,7 @@ import { msOf } from "#kinds/backup-view.ts";
 import { releaseReason, releaseStateName } from "#kinds/group/group-texts.ts";
 import { assignedOf, isInProgress, versionOf } from "#kinds/group/versions.ts";
 import { durationQuantileMs } from "#model/network/traffic.ts";
-import { vmFieldEntries, type VmFieldName } from "#model/vm/vm-fields.ts";
+import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import type { Property } from "../property.ts";
 import { changeText, shortDuration } from "../time.ts";
@@ -25,7 +25,7 @@ export function traceIdOfRelease({ release, created }: GroupVersion): string {
 
 /** Each text is like `Image: web-1 → web-2`. It has only the title if answers omit the values. */
 export function changeTexts(group: Group, version: GroupVersion): readonly string[] {
-  const { cause, restores, baseVersion, changes, secretVersions } = version;
+  const { cause, restores, baseVersion, changes, changedVariables, secretVersions } = version;
   const base = versionOf(group, baseVersion);
   if (cause === "create") return [`created from ${version.vm?.image}`];
   const newValues = Object.entries(secretVersions)
@@ -33,24 +33,14 @@ export function changeTexts(group: Group, version: GroupVersion): readonly strin
     .map(([name]) => `new value of secret ${name}`);
   const settings = vmFieldEntries.flatMap(([name, { title }]) => {
     if (!changes.includes(name)) return [];
-    const [before, after] = withoutCommonItems(itemsOf(name, base), itemsOf(name, version));
+    if (name === "environment" && changedVariables.length > 0) return `${title}: ${changedVariables.join(", ")}`;
+    const [before, after] = [base?.vm, version.vm].map((vm) => (vm ? vmFieldText(name, vmSpecFromMessage(vm)) : ""));
     if (before === after) return name === "secrets" && newValues.length > 0 ? [] : title;
     return `${title}: ${base === undefined ? "" : `${before || "none"} → `}${after || "none"}`;
   });
   const origin = cause === "undo" ? [`back to version ${restores}`] : cause === "restart" ? ["restart"] : [];
   const all = [...origin, ...settings, ...newValues];
   return all.length > 0 ? all : ["the same settings again"];
-}
-
-function itemsOf(name: VmFieldName, version: GroupVersion | undefined): readonly string[] {
-  if (version?.vm === undefined) return [];
-  return name === "environment" ? version.vm.environment : [vmFieldText(name, vmSpecFromMessage(version.vm))];
-}
-
-function withoutCommonItems(left: readonly string[], right: readonly string[]): readonly [string, string] {
-  const only = (own: readonly string[], other: readonly string[]) =>
-    own.filter((item) => !other.includes(item)).join(" ");
-  return [only(left, right), only(right, left)];
 }
 
 export function releaseProperties(group: Group, version: GroupVersion): readonly Property[] {
