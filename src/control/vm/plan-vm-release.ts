@@ -31,7 +31,7 @@ export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmReleas
   // The user has taken over, and the leader must not start the VM again.
   if (next.desiredState !== "running") return isProving ? undefined : release;
   const oldFailureTimeMs = failuresOf(vm)[0]?.timeMs;
-  const takesPending = intent.pending !== undefined && next.pending === undefined;
+  const takesPending = intent.pending !== undefined && next.restartGeneration > intent.restartGeneration;
   const { timeMs } = newestOperation(next);
   // Settings that have not proved themselves are never the ones to return to.
   if (isProving) return kind === "restart" || takesPending ? { ...release, oldFailureTimeMs, timeMs } : release;

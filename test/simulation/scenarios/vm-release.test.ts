@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
+import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { allowNewRoot } from "../workload/permits.ts";
@@ -104,4 +105,23 @@ scenario("a VM that its user has stopped keeps the new settings, also if they fa
   await release(scene, { vcpus: 3 });
   await crash(scene);
   await scene.expectVm("db", { spec: { vcpus: 3 }, release: { state: "failed" } });
+});
+
+scenario("the old value of a secret returns, and the new one is pending", ONE, async (scene) => {
+  const secrets = scene.client(SecretService);
+  await secrets.createSecret({ name: "key", spec: { value: "the right one" } });
+  const { id } = await scene.createVm("db", { secrets: { "/run/secrets/key": "key" } });
+  await secrets.updateSecret({ name: "key", spec: { value: "the wrong one" } });
+  assert.equal((await scene.vms.startVm({ vm: "db" })).vm?.release, undefined, "it runs already");
+  scene.quirks.silentGuests = true;
+  await scene.vms.restartVm({ vm: "db" });
+  // The leader would have removed a value that nothing holds.
+  await scene.pass(110_000);
+  scene.quirks.silentGuests = false;
+  await crash(scene);
+  await scene.expectVm("db", { state: "running", release: { state: "undone" } });
+  assert.partialDeepStrictEqual(scene.cluster.view().vm(id)?.intent, {
+    secretVersions: { key: 1 },
+    pending: { secretVersions: { key: 2 } },
+  });
 });
