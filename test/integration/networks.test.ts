@@ -58,7 +58,7 @@ describe("addresses", () => {
     assert.match(await fail("vm create more --image demo --address 10.9.0.6"), /needs a private network/);
   });
 
-  test("a running VM holds its next fixed address until its restart, and gives up the old one then", async (context) => {
+  test("a running VM holds its next fixed address until its restart, and the old one until its release ends", async (context) => {
     const { succeed, fail, run, addressOf } = await prepare(context);
     await succeed("network create shop");
     await succeed("vm create db --image demo --network shop --address 10.150.0.4");
@@ -70,6 +70,8 @@ describe("addresses", () => {
       assert.match(await fail(`${create} ${address}`), /used by VM db/);
     await succeed("vm restart db");
     assert.equal(addressOf("db"), "10.150.0.5");
+    assert.match(await fail(`${create} 10.150.0.4`), /used by VM db/);
+    await succeed("vm stop db");
     await succeed(`${create} 10.150.0.4`);
     assert.match(await fail("vm update db --address 10.150.0.4"), /used by VM other/);
     await succeed("vm update other --address auto");

@@ -50,6 +50,8 @@ test("a port belongs to one VM or service, from the request on", async (context)
   await succeed("vm update web --publish 8081:80");
   for (const port of ["8080:80", "8081:80"]) assert.match(await fail(create("other", port)), /used by VM web/);
   await succeed("vm restart web");
+  assert.match(await fail(create("other", "8080:80")), /used by VM web/, "its earlier settings may return");
+  await succeed("vm stop web");
   await succeed(create("other", "8080:80"));
 });
 
