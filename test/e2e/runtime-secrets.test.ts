@@ -5,7 +5,15 @@ import { test } from "node:test";
 import type { LaunchRequest } from "#runtime/runtime.ts";
 import { findTexts } from "#test/support/find-secrets.ts";
 import { moveGuest } from "#test/support/move-guest.ts";
-import { createQemuScene, launchRequest, never, nextEvent, runInGuest, testImage } from "#test/support/qemu-scene.ts";
+import {
+  createQemuScene,
+  launchRequest,
+  never,
+  nextEvent,
+  runInGuest,
+  saveTemplate,
+  testImage,
+} from "#test/support/qemu-scene.ts";
 
 const password = randomUUID();
 
@@ -34,6 +42,22 @@ test("a guest gets its secrets from the next daemon, is never saved, and has the
   await found.machine.shutdown({ timeoutMs: 0, force: true });
   assert.match(await runInGuest(other, moved, 'echo "<$(cat /run/secrets/password)>"'), /<\*{36}>/);
   assert.deepEqual(await findTexts([password, btoa(password)], [here.root, there.root]), []);
+});
+
+test("a guest from a template has its secrets before its renew command runs", async (context) => {
+  const scene = await createQemuScene();
+  context.after(() => scene.end());
+  const { runtime } = await scene.startRuntime();
+  const plain = launchRequest(await testImage());
+  const original = await runtime.launch(plain, never);
+  await nextEvent(original.events[Symbol.asyncIterator]());
+  const image = await saveTemplate(scene, runtime, original.vmId, plain);
+  await original.shutdown({ timeoutMs: 0, force: true });
+  const request = await requestWith("/run/key");
+  const spec = { ...request.spec, readyCommand: "", renewCommand: `${request.spec.readyCommand} && echo equal >/seen` };
+  const clone = await runtime.launch({ ...request, spec, image }, never);
+  await nextEvent(clone.events[Symbol.asyncIterator]());
+  assert.match(await runInGuest(runtime, clone, "cat /seen"), /equal/);
 });
 
 test("a guest that cannot take a secret ends with the reason", async (context) => {

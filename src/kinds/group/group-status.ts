@@ -48,7 +48,7 @@ function findUnreleased(kind: Kind<Group>, group: ObjectOf<Group>, view: KindVie
     return target === undefined ? [] : changesBetween(target, pinVm(kind, group, view));
   } catch (error) {
     // After an undo, the image of the spec may have been deleted or replaced.
-    if (error instanceof BlixardError) return ["image"];
+    if (error instanceof BlixardError) return [error.field?.endsWith(".secrets") ? "secrets" : "image"];
     throw error;
   }
 }

@@ -22,9 +22,7 @@ export function unpinnedVersions(view: KindView, secret: StoredSecret): readonly
 }
 
 function pinsOfVm(intent: VmIntent | undefined): readonly (SecretPins | undefined)[] {
-  return (intent ? heldSettings(intent) : []).map(
-    (settings) => (settings as { secretVersions?: SecretPins })?.secretVersions,
-  );
+  return (intent ? heldSettings(intent) : []).map(({ secretVersions }) => secretVersions);
 }
 
 export function withoutVersions(secret: StoredSecret, removed: readonly number[]): StoredSecret {

@@ -17,31 +17,36 @@ function passwordsIn({ machines }: Scene): readonly string[] {
   return guests.map(({ request }) => new TextDecoder().decode(request.secrets?.["PASSWORD"]));
 }
 
-scenario("a VM keeps its value through updates, crashes and moves, until a user restarts it", async (scene) => {
-  await setPassword(scene, "create", "first");
-  await scene.createVm("web", { secrets });
-  await setPassword(scene, "update", "second");
-  await scene.vms.updateVm({ vm: "web", spec: { labels: { tier: "front" } } });
-  // The leader removes the values that nothing pins.
-  await scene.pass(180_000);
-  await scene.settle(scene.vms.migrateVm({ vm: "web" }));
-  await scene.settle(scene.endGuest("web", "panic"));
-  assert.deepEqual(passwordsIn(scene), ["first"]);
-  await scene.expectVm("web", { state: "running", pending: { fields: ["secrets"] } });
+scenario(
+  "a VM keeps its value through updates, crashes, moves and a failover, until a user restarts it",
+  async (scene) => {
+    await setPassword(scene, "create", "first");
+    await scene.createVm("web", { secrets });
+    await setPassword(scene, "update", "second");
+    await scene.vms.updateVm({ vm: "web", spec: { labels: { tier: "front" } } });
+    // The leader removes the values that nothing pins.
+    await scene.pass(180_000);
+    await scene.settle(scene.vms.migrateVm({ vm: "web" }));
+    await scene.settle(scene.endGuest("web", "panic"));
+    (await scene.machineOf("web")).powerOff();
+    await scene.pass(120_000);
+    assert.deepEqual(passwordsIn(scene), ["first"]);
+    await scene.expectVm("web", { state: "running", pending: { fields: ["secrets"] } });
 
-  await setPassword(scene, "update", "third");
-  await scene.change("restart", "web");
-  assert.deepEqual(passwordsIn(scene), ["third"]);
-  assert.equal((await scene.vm("web")).pending, undefined);
+    await setPassword(scene, "update", "third");
+    await scene.change("restart", "web");
+    assert.deepEqual(passwordsIn(scene), ["third"]);
+    assert.equal((await scene.vm("web")).pending, undefined);
 
-  const remove = () => scene.client(SecretService).deleteSecret({ name: "password" });
-  await scene.vms.updateVm({ vm: "web", removedSecrets: ["PASSWORD"] });
-  await assert.rejects(remove(), /web/);
-  await scene.change("restart", "web");
-  await scene.pass(180_000);
-  assert.deepEqual(passwordsIn(scene), [""]);
-  await remove();
-});
+    const remove = () => scene.client(SecretService).deleteSecret({ name: "password" });
+    await scene.vms.updateVm({ vm: "web", removedSecrets: ["PASSWORD"] });
+    await assert.rejects(remove(), /web/);
+    await scene.change("restart", "web");
+    await scene.pass(180_000);
+    assert.deepEqual(passwordsIn(scene), [""]);
+    await remove();
+  },
+);
 
 scenario("a VM that fails with a new value returns to the earlier one", async (scene) => {
   await setPassword(scene, "create", "right");

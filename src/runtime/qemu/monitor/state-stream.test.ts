@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { startBareQemu } from "#test/support/bare-qemu.ts";
-import { waitFor } from "#test/support/wait-for.ts";
 import { saveState, settleRunState } from "./state-stream.ts";
 import type { Execute } from "./qmp-client.ts";
 
@@ -38,14 +37,11 @@ test("a hypervisor cannot write more than its limit, and its guest can be saved 
   await assert.rejects(saveState({ ...options, path: cut, maximumBytes: 1000 }), /has more than 1000 bytes/);
   assert.equal((await stat(cut)).size, 1001);
 
-  await waitFor("the end of the attempt", async () =>
-    /failed|cancelled/.test(`${await statusOf(execute, "query-migrate")}`),
-  );
-  // If the stream broke in its last phase, QEMU takes the guest for sent. `GuestPause.halt` does the same then.
-  if ((await settleRunState(options)) === "sent") {
-    await execute("cont");
-    await execute("stop");
-  }
+  // Callers let the guest run at once.
+  assert.notEqual(await statusOf(execute, "query-migrate"), "cancelling");
+  await execute("cont");
+  assert.equal(await statusOf(execute, "query-status"), "running");
+  await execute("stop");
   const whole = join(directory, "whole");
   await saveState({ ...options, path: whole, maximumBytes: 2 ** 30 });
   // QEMU's stream ends with a description of the devices in JSON.
