@@ -174,7 +174,7 @@ export function pinVm(kind: Kind, object: ObjectOf, view: KindView): PinnedVm {
       throw template === "" ? imageNotFound(name, "spec.image") : templateNotFound(name, "template");
     const values = parseNewVmSpec({ spec, template }, image);
     if (image !== undefined) checkFitsTemplate(values, image);
-    const { imageDigest, isImageShared = false } = fitToImage(values, image);
+    const { imageDigest, isImageShared } = fitToImage(values, image);
     const secretVersions = pinSecrets(view, project, values) ?? {};
     return { vm: requireSmall(vmSpecToMessage(values)), template, imageDigest, isImageShared, secretVersions };
   });

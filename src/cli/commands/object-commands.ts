@@ -107,7 +107,8 @@ function updateCommand(kind: Kind, sequel?: Sequel): Command {
   const values = [...resettable.keys()];
   const fieldOf = (text: string): string =>
     resettable.get(text) ?? usageError(`--reset: "${text}" is not one of ${values.join(", ")}`);
-  const reset = repeated("SETTING", `Return a setting to its default. One of ${values.join(", ")}.`, anyText, {
+  const which = kind.vm === undefined ? `One of ${values.join(", ")}` : "Give the name of its option, such as memory";
+  const reset = repeated("SETTING", `Return a setting to its default. ${which}.`, anyText, {
     values,
   });
   return defineCommand({

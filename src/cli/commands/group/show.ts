@@ -50,7 +50,7 @@ function findVersion(group: Group, text: string | undefined): GroupVersion {
 }
 
 export const groupHistory = defineCommand({
-  summary: "Shows the versions of a group: what changed, who changed it, and how each release ended.",
+  summary: "Shows the versions of a group, and how their releases ended.",
   description: `A group keeps up to ${MAXIMUM_VERSIONS} versions, and always the good one.`,
   arguments: {
     name: nameArgument(groupKind),
