@@ -197,6 +197,10 @@ _Noreturn void enter_image(const char *root, const char *directory, const char *
 
 void serve_file(uint32_t stream, char **words);
 
+// --- probe.c
+
+void probe_port(uint32_t stream, char **words);
+
 // --- hosts.c
 
 // Replaces the guest's own line in this /etc/hosts. An empty address stays as it was. The domain may be empty, and

@@ -60,7 +60,7 @@ const request = fc.oneof(
   fc.tuple(
     fc
       .constantFrom(
-        ...["status", "step-clock", "await-ready", "accept", "hook", "power-off", "run", "file", "figures"],
+        ...["status", "step-clock", "await-ready", "accept", "hook", "power-off", "run", "file", "probe", "figures"],
         ...["freeze-file-systems", "freeze", "thaw", "renew", "unknown"],
       )
       .map((name) => [name]),

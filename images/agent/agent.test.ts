@@ -1,9 +1,10 @@
 /** The agent as a process on this machine, with the node's end of the channel. test/e2e has real guests. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { readdir, readFile, writeFile } from "node:fs/promises";
-import { connect } from "node:net";
+import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
 import { buffer, text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
@@ -41,6 +42,18 @@ async function isAlive(pid: string): Promise<boolean> {
 }
 
 const untilEnded = (pid: string): Promise<unknown> => waitFor(`the end of ${pid}`, async () => !(await isAlive(pid)));
+
+test("a probe gets the first line of an answer that does not end, and says why a port refuses it", async () => {
+  const server = createServer((socket) => socket.pipe(socket)).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port: echo } = server.address() as AddressInfo;
+  assert.equal(await guest.probe({ port: echo, request: "first\r\nsecond\r\n" }, never), "first");
+  assert.equal(await guest.probe({ port: echo, request: "" }, never), "");
+  await assert.rejects(guest.probe({ port: echo, request: "no line" }, AbortSignal.timeout(100)));
+  // This also waits until the agent has closed all three connections.
+  await server[Symbol.asyncDispose]();
+  await assert.rejects(guest.probe({ port: echo, request: "" }, never), /port \d+: connection refused/);
+});
 
 describe("a command", () => {
   test("has its arguments as they are, two outputs and an exit code", async () => {

@@ -78,6 +78,7 @@ static const struct {
     {"power-off", 1, accept_power_off},
     {"run", 6, run_command},
     {"file", 4, serve_file},
+    {"probe", 2, probe_port},
     {"figures", 0, report_figures},
     {"freeze-file-systems", 1, freeze_file_systems},
     {"freeze", 0, freeze_programs},

@@ -65,6 +65,8 @@ export interface ControlPlane {
   changeDiskCopy(vmId: string, change: DiskCopyChange): Promise<boolean>;
   /** This node has done its part for a volume. The answer says whether that still counts. */
   changeVolume(change: VolumeChange): Promise<boolean>;
+  /** A member of a group has failed its liveness check for this long. `hold` says why its restart must wait. */
+  readonly askRestartTurn: (vmId: string, failedMs: number) => Promise<{ readonly hold?: string | undefined }>;
   /** Returns where this node sends its parts of the serial log of a VM that is not here. */
   findLogDestination(vmId: string): Promise<LogDestination>;
   /** @param generation of the assignment @throws BlixardError VM_NOT_ON_NODE, SECRET_UNAVAILABLE */

@@ -56,6 +56,7 @@ export type TaskName =
   | "udp_relay"
   | "usage"
   | "vm_events"
+  | "vm_liveness"
   | "vm_log"
   | "vm_snapshots"
   | "vm_supervisor"

@@ -25,6 +25,7 @@ export const exitReasons = [
   "",
   "forced",
   "boot_timeout",
+  "liveness_failed",
   "not_bootable",
   "start_failed",
   "cannot_continue",

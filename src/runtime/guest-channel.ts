@@ -41,12 +41,22 @@ export interface GuestChannel {
    * relays their bytes. There is one listener; until it is set, connections wait. It must handle their `error` events.
    */
   acceptTelemetry(listener: (connection: Duplex) => void): void;
+  /**
+   * Connects to a TCP port of the guest, sends the request, and resolves with the start of the answer's first line. An
+   * empty request waits for no answer.
+   */
+  probe(probe: PortProbe, signal: AbortSignal): Promise<string>;
   figures(signal: AbortSignal): Promise<GuestFigures>;
   /**
    * Writes out and freezes the file systems on the guest's disks. The guest thaws them by itself after `timeoutMs`, and
    * when it loses the node. One freeze at a time.
    */
   freezeFileSystems(timeoutMs: number, signal: AbortSignal): Promise<FrozenFileSystems>;
+}
+
+export interface PortProbe {
+  readonly port: number;
+  readonly request: string;
 }
 
 export interface GuestCommand {

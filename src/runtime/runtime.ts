@@ -233,13 +233,15 @@ export interface Machine {
    * whether it was killed.
    */
   shutdown(options: { readonly timeoutMs: number; readonly force: boolean }): Promise<MachineShutdown>;
-  /** Kills a guest that was not ready in time, which becomes the cause of its exit. Resolves after the exit. */
-  kill(cause: "boot_timeout"): Promise<VmExit>;
+  /** Kills a guest that was not ready in time or hangs, which becomes the cause of its exit. Resolves after the exit. */
+  kill(cause: "boot_timeout" | "liveness_failed"): Promise<VmExit>;
   /** Takes effect at once. Idempotent. If this host cannot enforce the CPU limit, it resolves with the reason. */
   setLimits(limits: VmLimits): Promise<string | undefined>;
   /** Deletes the root disks that the present one has replaced. Until then, earlier settings get theirs again. */
   deletePreviousRoots(): Promise<void>;
   usage(): Promise<MachineUsage>;
+  /** Says what the host does at this moment that may keep the guest from answering. */
+  hindrance(): Promise<Hindrance | undefined>;
   /** `cpuThrottledSeconds` alone, which is cheap enough to read every second. Absent: the driver has no limits. */
   readonly throttledSeconds?: () => Promise<number | undefined>;
   /** Attaches to the serial console. Several clients may be attached. */
@@ -251,6 +253,9 @@ export interface Machine {
    */
   ssh(signal: AbortSignal): Promise<MachineConsole>;
 }
+
+/** `frozen`: its file systems are frozen. `disk`: its hypervisor waits for a disk of the host. */
+export type Hindrance = "halted" | "frozen" | "disk";
 
 /** Moves the guest of a machine to another host, or from there to this one. */
 export interface MachineMigration {

@@ -109,6 +109,14 @@ export function scrubText({ scrub, scrubRequestTime }: VmDiskCopy): string {
   return `compared ${timestampText(scrub.time)}: ${found.join(", ") || "both copies are equal"}`;
 }
 
+/** A check that fails after the start has its reason among the warnings. */
+function livenessText({ status }: Vm): string {
+  if (status?.liveness === undefined) return "";
+  if (status.state !== VmState.RUNNING) return `not checked while the VM is ${stateName(status.state)}`;
+  const { state, message } = status.liveness;
+  return state === "starting" ? `has not passed yet: ${message}` : state;
+}
+
 /** It begins with the ID that the trash accepts. */
 export function olderDisksText(set: DiskSet): string {
   return `${set.id}: ${keptDataText({ ...set, nodeIds: [set.nodeId] })}`;
@@ -138,6 +146,7 @@ export function vmProperties(vm: Vm, nowMs: number, settings: readonly Property[
     ...settings,
     ["Address", vm.address],
     ["Checks", checksText(vm)],
+    ["Liveness", livenessText(vm)],
     ["Ports", portsText(portsOf(vm))],
     ["Ports answer", portPlacesText(vm)],
     ["Moved", moveText(vm)],

@@ -1,5 +1,11 @@
 /** Maps a VM's status to its record, and to the part of it that the API shows. */
-import { GuestMachineSchema, VmCheckSchema, VmExitSchema, VmStatusSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import {
+  GuestMachineSchema,
+  VmCheckSchema,
+  VmExitSchema,
+  VmLivenessSchema,
+  VmStatusSchema,
+} from "#gen/api/blixard/v1/vm_pb.ts";
 import {
   CompletionRecordSchema,
   DiskSetReportRecordSchema,
@@ -20,6 +26,7 @@ import type {
   VmDescription,
   VmStatus,
 } from "#model/vm/vm.ts";
+import { livenessStates, type VmLiveness } from "#model/liveness/liveness.ts";
 import { readinessCodec, vmStateCodec } from "./enum-codec.ts";
 import { omitEmpty, oneOf, orElse, orUndefined, required, unchanged } from "./field-rules.ts";
 import { mapModel } from "./mapping.ts";
@@ -61,6 +68,7 @@ const keptVmMapping = mapModel<KeptVm>().to(KeptVmRecordSchema, {
 });
 
 const publicRules = {
+  liveness: mapModel<VmLiveness>().to(VmLivenessSchema, { state: orElse(oneOf(livenessStates), "excused") }),
   state: orElse(vmStateCodec, "pending"),
   readiness: orUndefined(readinessCodec),
   lastExit: orUndefined(exitMapping),

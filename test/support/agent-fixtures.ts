@@ -119,6 +119,7 @@ export function createFakeControlPlane(image: ImageManifest = anImage()): FakeCo
       check("readVmSecrets");
       return { PASSWORD: Buffer.from("example") };
     },
+    askRestartTurn: async () => ({}),
     findLogDestination: async () => ({ kind: "discard" }),
     listImageDeletions: async () => [],
     listImages: async () => [image],
@@ -223,6 +224,7 @@ export function aMachine(script: MachineScript): Machine {
     mustReport: script.mustReport ?? true,
     readinessSoFar: "qemu_agent",
     deletePreviousRoots: async () => undefined,
+    hindrance: async () => undefined,
     setLimits: script.setLimits ?? (async () => undefined),
     usage: script.usage ?? (() => Promise.reject(new Error("not asked for here"))),
     console: () => Promise.reject(new Error("not asked for here")),

@@ -22,7 +22,9 @@ export function guestEnded(
     consecutiveReboots: observed.consecutiveReboots,
     readyForMs: healthyFromMs === undefined ? undefined : now.monotonicMs - healthyFromMs,
   };
-  const { exit, consecutiveReboots } = judgeReboot(reported, history);
+  // Only the node knows how the check has failed.
+  const detail = (reported.cause === "liveness_failed" && observed.machine?.liveness?.message) || reported.detail;
+  const { exit, consecutiveReboots } = judgeReboot({ ...reported, detail }, history);
   const plan = planRestart({ policy: assignment.spec.restartPolicy, exit, history });
   const generation = observed.observedGeneration;
   const ended: VmObservation = {

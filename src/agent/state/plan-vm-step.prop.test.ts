@@ -98,6 +98,7 @@ function play(goal: VmGoal, world: World): boolean {
     case "stop":
       world.observed = machineStopped(stopBegan(observed, wanted, step.purpose, nowMs), exit("shutdown", nowMs));
       return true;
+    case "end_hung":
     case "give_up":
       world.observed = guestEnded(observed, wanted, exit("boot_timeout", nowMs), at(nowMs));
       return true;

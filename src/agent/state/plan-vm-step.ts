@@ -43,6 +43,8 @@ export type VmAction =
   | { readonly kind: "stop"; readonly purpose: StopPurpose; readonly force: boolean }
   /** Kills a guest that was not ready in time. */
   | { readonly kind: "give_up" }
+  /** Kills a guest that has failed its liveness check for too long. */
+  | { readonly kind: "end_hung" }
   | { readonly kind: "pause" }
   /** Saves the guest's memory, from which it continues at its next start, and ends the machine. */
   | { readonly kind: "suspend" }
@@ -232,6 +234,7 @@ function planMachine(
   // A blocked guest continues by itself when its disks can be written again.
   const isAsWanted = machine.phase === wanted || (machine.phase === "blocked" && wanted === "ready");
   if (!isAsWanted) return { kind: wanted === "paused" ? "pause" : "resume" };
+  if (machine.phase === "ready" && machine.liveness?.state === "hung") return { kind: "end_hung" };
   return isSettled(assignment, observed) ? { kind: "none", reason: "as wanted" } : { kind: "settle", state: undefined };
 }
 

@@ -118,6 +118,7 @@ function withMachine(
   const sameStart =
     status?.startTimeMs !== undefined && Math.abs(status.startTimeMs - machine.startTimeMs) <= SAME_START_TOLERANCE_MS;
   const phase = sameStart ? phaseOf(status) : "booting";
+  const liveness = sameStart ? status.liveness : undefined;
   const bootTimeoutMs = bootTimeoutOf(assignment, status?.accelerator);
   const state = before.state === "stopping" ? "stopping" : stateOfPhase[phase];
   return {
@@ -142,6 +143,8 @@ function withMachine(
       readiness: phase === "booting" ? undefined : status?.readiness,
       publishedPorts: machine.publishedPorts,
       hardware: machine.hardware,
+      // The guest may have recovered while no daemon ran, so it is judged again.
+      liveness: liveness?.state === "hung" ? { ...liveness, state: "failing" } : liveness,
       warnings: sameStart ? status.warnings : undefined,
       cpuLimitWarning: sameStart ? status.cpuLimitWarning : undefined,
     },

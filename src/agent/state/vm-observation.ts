@@ -27,6 +27,7 @@ import {
   type VmCompletion,
   type VmState,
 } from "#model/vm/vm.ts";
+import type { VmLiveness } from "#model/liveness/liveness.ts";
 
 export interface MachineObservation {
   readonly instanceId: string;
@@ -48,6 +49,7 @@ export interface MachineObservation {
   readonly readiness: ReadinessSource | undefined;
   readonly publishedPorts: readonly PublishedPort[];
   readonly hardware?: SavedMachine | undefined;
+  readonly liveness?: VmLiveness | undefined;
   /** These problems do not keep the guest from running. */
   readonly warnings?: readonly string[] | undefined;
   /** This one of the warnings ends when the limits change. */

@@ -33,6 +33,7 @@ import { areDisksMade, markDisksAsMade, markDisksAsRun } from "./claim-disks.ts"
 import { chooseDisks, followDiskSets, keepCopy, removeVm, useOwnDisks } from "./disk-steps.ts";
 import { awaitsVolume, volumeReportsOf, WAITING_FOR_VOLUME, withMachineVolumes } from "../state/volume-observation.ts";
 import { drainGuest } from "./drain-step.ts";
+import { endHungGuest } from "./vm-liveness.ts";
 import { followVolumes } from "./volume-steps.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
@@ -51,6 +52,8 @@ export async function executeStep(
       return stop(context, order, step, superseded);
     case "give_up":
       return giveUp(context);
+    case "end_hung":
+      return endHungGuest(context, order);
     case "pause":
       return pause(context, order, superseded);
     case "suspend":

@@ -75,6 +75,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
     errorCode: observed.errorCode,
     snapshots: observed.snapshots,
     checks: machine === undefined || checks?.length === 0 ? undefined : checks,
+    liveness: machine?.liveness,
     removed: observed.removed,
     diskSets: observed.diskSets.length === 0 ? undefined : observed.diskSets,
     ...(isOrphan && orphan !== undefined ? { orphan } : {}),

@@ -40,6 +40,7 @@ import {
 import { ownTrace } from "./vm-operation.ts";
 import type { StepContext, SupervisedVm } from "./step-context.ts";
 import { createVmImage } from "./vm-image.ts";
+import { createLivenessFollower } from "./vm-liveness.ts";
 import { createVmSignals } from "./vm-signals.ts";
 import { identityOf, olderDiskBytesOf, statusOf, type VmLife } from "./vm-status.ts";
 import { adoptMachine } from "./step-effects.ts";
@@ -187,6 +188,7 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
     onMachineEvent,
     machineEnded,
   };
+  const followLiveness = createLivenessFollower(environment, vm);
   // A user can change the snapshots before the first update, and the copy must follow that change.
   followCopy();
 
@@ -197,6 +199,7 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
     wake.wake();
     followCopy();
     signals.follow(before, life);
+    followLiveness();
   }
 
   function followCopy(): void {
@@ -211,6 +214,7 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
     machine = next;
     followCopy();
     signals.machineChanged(next);
+    followLiveness();
     listen(next, onMachineEvent, tasks);
   }
 

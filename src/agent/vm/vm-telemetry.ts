@@ -5,6 +5,7 @@ import {
   vmDowntime,
   vmExits,
   vmFailed,
+  vmLivenessFailures,
   vmPanics,
   vmPhaseDuration,
   vmReboots,
@@ -61,6 +62,9 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
     metrics.bind(vmDowntime, { "blixard.vm.exit_cause": cause, "blixard.vm.readiness": "guest" }).add(0);
   }
   metrics.bind(vmPanics, {}).add(0);
+  for (const state of vmLivenessFailures.attributes["blixard.vm.liveness"].values) {
+    metrics.bind(vmLivenessFailures, { "blixard.vm.liveness": state }).add(0);
+  }
 
   return {
     telemetry,

@@ -102,6 +102,7 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
       if (change.kind === "taken" || change.kind === "unplugged") parseVmReference(change.vmId);
       return { accepted: await portOf(context).changeVolume(change) };
     },
+    askRestartTurn: ({ vmId, failedMs }, context) => portOf(context).askRestartTurn(vmId, failedMs),
     findLogDestination: ({ vmId }, context) => portOf(context).findLogDestination(vmId),
     async readVmSecrets({ vmId, generation }, context) {
       return { values: await portOf(context).readVmSecrets(vmId, Number(generation)) };

@@ -15,7 +15,7 @@ export function describeGrants(view: StoreView, job: RestoreJob, settings: Setti
   const image = planImage(view, job, settings);
   const spec = planSpec(job, settings, image.name);
   const labels = Object.entries(spec.labels).map(([key, value]) => `${key}=${value}`);
-  const commands = [...spec.entrypoint, ...spec.command, spec.readyCommand, spec.renewCommand];
+  const commands = [...spec.entrypoint, ...spec.command, spec.readyCommand, spec.liveCommand, spec.renewCommand];
   return [
     ...grantsOfNetwork(spec.network),
     spec.cpu !== "" && `the processor ${spec.cpu}`,

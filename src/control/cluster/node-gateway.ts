@@ -29,6 +29,7 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { wantedTrust } from "#trust/authority-replacement.ts";
 import { awaitsTrustReport } from "../access/replacement-progress.ts";
 import { imagesOfAssignment, imagesOfNode, isServer } from "../access/node-rights.ts";
+import { planRestartTurn } from "../liveness/plan-restart-turn.ts";
 import { planLogDestination } from "./plan-log-destination.ts";
 import type { ObjectDelivery } from "../objects/object-delivery.ts";
 import { nameOf } from "#kinds/kind.ts";
@@ -175,6 +176,13 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       const isReplaced = user?.vm.placement?.nodeId === nodeId && user.disk.volume.sourceSetId === change.diskSetId;
       if (change.kind === "found" && isReplaced) return false;
       return options.volumes.change(volume && nameOf(volumeKind, volume), change, { nodeId, timeMs: clock.now() });
+    },
+    async askRestartTurn(vmId, failedMs) {
+      const view = cache.snapshot();
+      const vm = view.vm(vmId);
+      if (vm?.placement?.nodeId !== nodeId) throw new BlixardError("VM_NOT_ON_NODE", `the VM is not on ${nodeId}`);
+      const { owner } = vm.intent;
+      return { hold: owner && planRestartTurn(vm, view.vmsOwnedBy(owner.id), failedMs) };
     },
     findLogDestination: async (vmId) => planLogDestination(cache.snapshot(), vmId, nodeId),
     readVmSecrets: async (vmId, generation) => secretsForNode(cache.snapshot(), nodeId, vmId, generation),

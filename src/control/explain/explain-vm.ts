@@ -14,6 +14,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, fromHistory, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
 import { describeVmDisk, effectiveSpecOf, isLeaving, volumesOf } from "#model/vm/vm-volumes.ts";
+import { livenessWarningOf } from "#model/liveness/liveness.ts";
 
 export type VmHistoryView = Pick<StoreView, "nodeHistories" | "policy" | "status">;
 
@@ -24,7 +25,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
   const { intent } = vm;
   const placements = placementsOf(vm).toReversed();
   return {
-    summary: summarize(vm, placements) + lifetimeSentence(vm),
+    summary: summarize(vm, placements) + livenessSentence(vm) + lifetimeSentence(vm),
     entries: inOrder([
       ...failedRelease(vm),
       ...fromHistory(intent.operations.map(operationEntry)),
@@ -52,6 +53,11 @@ function failedRelease({ intent: { name, release } }: Vm): readonly TimelineEntr
   const message =
     state === "undone" ? `gave ${name} its earlier settings again` : `saw the new settings of ${name} fail`;
   return [{ timeMs, kind: "release_failed", actor: "leader", message, reasons: [reason], trace: undefined }];
+}
+
+function livenessSentence({ status }: Vm): string {
+  const warning = status.state === "running" ? livenessWarningOf(status.liveness) : undefined;
+  return warning === undefined ? "" : ` But ${warning}.`;
 }
 
 const operationVerbs: Readonly<Record<VmOperationKind, string>> = {

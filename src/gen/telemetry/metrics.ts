@@ -2095,6 +2095,19 @@ export const vmReboots = {
   seriesLimit: 50000,
 } as const;
 
+/** Failed probes of liveness checks. */
+export const vmLivenessFailures = {
+  name: "blixard.vm.liveness.failures",
+  prometheusName: "blixard_vm_liveness_failures_total",
+  instrument: "counter",
+  unit: "{probe}",
+  valueType: "int",
+  brief: "Failed probes of liveness checks.",
+  attributes: {
+    "blixard.vm.liveness": { type: "string", requirement: "required", values: attributes["blixard.vm.liveness"].values },
+  },
+} as const;
+
 /** 1 if the guest is paused because the host cannot write to its disks. Otherwise there is no series. */
 export const vmDiskFaults = {
   name: "blixard.vm.disk.faults",

@@ -711,6 +711,21 @@ export const vmAwaitDisk = {
   },
 } as const;
 
+/** The node ends a guest that has failed its liveness check for too long. The span's error says how it failed. */
+export const vmEndHung = {
+  name: "vm.end_hung",
+  kind: "internal",
+  brief: "The node ends a guest that has failed its liveness check for too long. The span's error says how it failed.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
 /** The node prepares a machine for a guest that another node sends. */
 export const vmReceive = {
   name: "vm.receive",

@@ -21,6 +21,7 @@ export const vmExitCauses = [
   "host_out_of_memory",
   "watchdog",
   "boot_timeout",
+  "liveness_failed",
   "guardian_lost",
   /** An operator stopped the guardian, which shut its guests down. */
   "guardian_stopped",
@@ -99,6 +100,7 @@ export const exitMeanings: Readonly<Record<VmExitCause, ExitMeaning>> = {
     message: "the guest was not ready in time",
     errorCode: "GUEST_BOOT_TIMEOUT",
   },
+  liveness_failed: { reason: "liveness_failed", message: "the guest hung", errorCode: "GUEST_HUNG" },
   guardian_lost: {
     reason: "guardian_lost",
     message: "the guest ended together with the node's guardian",
@@ -152,6 +154,7 @@ const CAUSES_WITH_DETAILS = new Set([
   "no_bootable_device",
   "start_failed",
   "boot_timeout",
+  "liveness_failed",
   "crash",
 ]);
 

@@ -7,6 +7,7 @@
  * them.
  */
 import { formatSize } from "#base/quantity.ts";
+import { checkLivenessSettings } from "../liveness/liveness.ts";
 import { describe, invalid } from "../names.ts";
 import type { VmSpec } from "./vm.ts";
 import { MAXIMUM_DISKS, type VmDiskInput, splitVolume } from "./vm-disk.ts";
@@ -79,6 +80,7 @@ interface SpecContext {
  */
 export function completeVmSpec(values: VmSpecValues, context: SpecContext, field = "spec"): VmSpec {
   requireReachablePort(values, field);
+  checkLivenessSettings(values, field);
   if (values.readyCommand !== "" && values.guestAgent === false) {
     throw invalid(`${field}.readyCommand`, "only Blixard's guest agent runs the command", "Leave out `guestAgent`.");
   }

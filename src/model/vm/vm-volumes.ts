@@ -23,6 +23,7 @@ import { newDiskSetId } from "../disks/disk-set.ts";
 import type { DiskVolume, VmDisk, VolumeReport, WantedVolume } from "./vm-disk.ts";
 import type { VmPlacement } from "./vm-placement.ts";
 import type { Vm, VmIntent, VmSpec, VmStatus } from "./vm.ts";
+import { livenessWarningOf } from "../liveness/liveness.ts";
 
 export type VolumeDisk = VmDisk & { readonly volume: DiskVolume };
 
@@ -184,7 +185,9 @@ export function diskProblemsOf(disks: readonly VolumeDisk[], volumes: VmStatus["
 
 /** Users see the problems of a VM's disks after the warnings of its machine. */
 export function warningsOf(vm: Vm): readonly string[] {
-  const { warnings = [], volumes } = vm.status;
+  const { warnings: ofMachine = [], volumes, state, liveness } = vm.status;
+  const ofCheck = state === "running" ? livenessWarningOf(liveness) : undefined;
+  const warnings = ofCheck === undefined ? ofMachine : [ofCheck, ...ofMachine];
   const hasProblem = volumes?.some(({ problem }) => problem !== "");
   const reported = hasProblem ? [...warnings, ...diskProblemsOf(volumesOf(vm), volumes)] : warnings;
   const { release, pending } = vm.intent;

@@ -5,6 +5,7 @@
  */
 import type { ValueSources } from "../applied.ts";
 import type { TraceContext } from "#base/trace-context.ts";
+import type { VmLiveness } from "../liveness/liveness.ts";
 import type { DiskSet } from "../disks/disk-set.ts";
 import type { VolumeReport, WantedVolume } from "./vm-disk.ts";
 import type { VmExit, VmExitCause } from "./vm-exit.ts";
@@ -288,6 +289,8 @@ export interface VmStatus {
   readonly volumes?: readonly VolumeReport[] | undefined;
   /** These are the checks of the services that select the VM. */
   readonly checks?: readonly VmCheck[] | undefined;
+  /** It is absent unless a guest with a liveness check runs. */
+  readonly liveness?: VmLiveness | undefined;
   /** The VM has left the node, which has nothing of it but its disk sets. */
   readonly removed: boolean;
   /** The set that the node uses for its role is left out. */

@@ -55,6 +55,7 @@ export class Guest implements SimulatedGuest {
   fingerprints: CopyAtRest["fingerprints"] | undefined;
   hasBegun = false;
   hasLeft = false;
+  isHung = false;
   /** All its memory has come from the other host. */
   hasArrived = false;
   writeCount = 0;

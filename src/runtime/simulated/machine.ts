@@ -4,7 +4,7 @@ import { atMost } from "#base/waiting.ts";
 import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
 import { publishedPortsOf, suitsEveryNode } from "#model/vm/vm-network.ts";
 import { createMachineEvents } from "../machine-events.ts";
-import type { Machine, MachineEvent } from "../runtime.ts";
+import type { Hindrance, Machine, MachineEvent } from "../runtime.ts";
 import { createDiskCopy } from "./disk-mirror.ts";
 import type { Guest } from "./guest.ts";
 import type { Daemon } from "./daemon.ts";
@@ -26,7 +26,13 @@ export function createMachine(daemon: Daemon, guest: Guest, idle: () => Promise<
   const { clock, host } = daemon;
   const { vmId, instanceId, spec } = guest.request;
   const stream = createMachineEvents();
-  const channel = createSimulatedChannel(clock, spec.memoryBytes, guest.lifetime, guest.request.secrets);
+  const channel = createSimulatedChannel(
+    clock,
+    spec.memoryBytes,
+    guest.lifetime,
+    guest.request.secrets,
+    () => guest.isHung || hindranceOf(guest) !== undefined,
+  );
   const ports = publishedPortsOf(spec.network);
   guest.observe({ report: stream.push, connectTelemetry: channel.connectTelemetry });
 
@@ -94,10 +100,16 @@ export function createMachine(daemon: Daemon, guest: Guest, idle: () => Promise<
       const uptimeSeconds = (host.clock.now() - guest.startTimeMs) / 1000;
       return { uptimeSeconds, cpuSeconds: { user: 0, system: 0 }, memoryResidentBytes: 0, disks: [] };
     },
+    hindrance: async () => hindranceOf(guest),
     console: () => Promise.reject(notSimulated("console")),
     ssh: () => Promise.reject(notSimulated("ssh server")),
     letGo: stream.close,
   };
+}
+
+function hindranceOf({ state, waitingSinceMs }: Guest): Hindrance | undefined {
+  if (state === "halted") return "halted";
+  return waitingSinceMs === undefined ? undefined : "disk";
 }
 
 function notSimulated(part: string): BlixardError {

@@ -32,6 +32,7 @@ export function createSimulatedChannel(
   memoryBytes: number,
   lifetime: AbortSignal,
   secrets: SecretValues = {},
+  isSilent = (): boolean => false,
 ): SimulatedChannel {
   const files = createFiles(clock, secrets);
   const variables = Object.entries(secrets).flatMap(([target, value]) =>
@@ -40,6 +41,11 @@ export function createSimulatedChannel(
   let accept: ((connection: Duplex) => void) | undefined;
   let commands = 0;
   let hasSentTelemetry = false;
+
+  async function awaitAnswer(signal: AbortSignal): Promise<void> {
+    while (isSilent()) await clock.delay(1000, signal);
+  }
+
   return {
     bootId: "simulated",
     clockOffsetMs: 0,
@@ -50,6 +56,7 @@ export function createSimulatedChannel(
     async run(command, signal) {
       signal.throwIfAborted();
       if (lifetime.aborted) throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the simulated guest has ended");
+      if (command.argv[0] === "sh") await awaitAnswer(signal);
       if (commands >= MAXIMUM_COMMANDS) throw new BlixardError("TOO_MANY_REQUESTS", "the guest runs 128 commands");
       commands++;
       const environment = { ...Object.fromEntries(variables), ...command.environment };
@@ -59,6 +66,10 @@ export function createSimulatedChannel(
       return process;
     },
     files: () => files,
+    async probe({ request }, signal) {
+      await awaitAnswer(signal);
+      return request === "" ? "" : "HTTP/1.1 200 OK";
+    },
     acceptTelemetry: (listener) => void (accept = listener),
     connectTelemetry() {
       if (accept === undefined) return undefined;
@@ -102,6 +113,7 @@ function startCommand(command: GuestCommand, { clock, files, lifetime, signal }:
 
   async function imitate([program = "", ...words]: readonly string[]): Promise<number> {
     const variables = Object.entries(command.environment ?? {});
+    if (program === "sh" && words[0] === "-c") return imitate(words[1]?.split(" ") ?? []);
     if (program === "false") return 1;
     if (program === "exit") return Number(words[0]);
     if (program === "echo") await print(`${words.join(" ")}\n`);

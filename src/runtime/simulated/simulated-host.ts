@@ -84,6 +84,8 @@ export interface SimulatedGuest {
    * A write without a sync can be lost when the host loses its power.
    */
   write(contentOf: (disk: GuestDisk) => number, options: { readonly sync: boolean }): void;
+  /** Its ports and its shell do not answer. Otherwise, every port answers with the status 200. */
+  isHung: boolean;
   /** The guest ends by itself. */
   end(cause: VmExitCause): void;
   /** It is halted because it was sent to another host, where it may run already. */

@@ -198,6 +198,16 @@ groups:
       - { ref: blixard.vm.name, requirement_level: required }
       - { ref: blixard.project.name, requirement_level: required }
 
+  - id: metric.blixard.vm.liveness.failures
+    type: metric
+    metric_name: blixard.vm.liveness.failures
+    stability: development
+    brief: Failed probes of liveness checks.
+    instrument: counter
+    unit: "{probe}"
+    attributes:
+      - { ref: blixard.vm.liveness, requirement_level: required }
+
   - id: metric.blixard.vm.disk.faults
     type: metric
     metric_name: blixard.vm.disk.faults

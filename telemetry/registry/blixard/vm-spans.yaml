@@ -278,6 +278,21 @@ groups:
       - { ref: blixard.vm.disk_fault, requirement_level: required }
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
 
+  - id: span.blixard.vm.end_hung
+    type: span
+    span_kind: internal
+    stability: development
+    brief: The node ends a guest that has failed its liveness check for too long. The span's error says how it failed.
+    annotations:
+      blixard: { span_name: vm.end_hung }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.node.id
+      - ref: blixard.error.code
+      - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
+
   - id: span.blixard.vm.receive
     type: span
     span_kind: internal

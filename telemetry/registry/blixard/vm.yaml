@@ -150,12 +150,23 @@ groups:
             - { id: host_out_of_memory, value: host_out_of_memory, brief: The host's kernel killed the hypervisor for lack of memory., stability: development }
             - { id: watchdog, value: watchdog, brief: The guest's watchdog expired., stability: development }
             - { id: boot_timeout, value: boot_timeout, brief: The guest was not ready in time., stability: development }
+            - { id: liveness_failed, value: liveness_failed, brief: The guest failed its liveness check for too long., stability: development }
             - { id: guardian_lost, value: guardian_lost, brief: The guardian died and its guests with it., stability: development }
             - { id: guardian_stopped, value: guardian_stopped, brief: The guardian was stopped and shut its guests down., stability: development }
             - { id: host_shutdown, value: host_shutdown, brief: The machine was shut down in an orderly way., stability: development }
             - { id: host_rebooted, value: host_rebooted, brief: The machine was restarted., stability: development }
             - { id: fenced, value: fenced, brief: The node had lost contact with the cluster., stability: development }
             - { id: start_failed, value: start_failed, brief: The hypervisor did not start., stability: development }
+      - id: blixard.vm.liveness
+        stability: development
+        brief: What follows from a failed probe of a liveness check.
+        type:
+          members:
+            - { id: starting, value: starting, brief: The program still has time to start., stability: development }
+            - { id: failing, value: failing, brief: The guest is ended if this goes on., stability: development }
+            - { id: excused, value: excused, brief: The host is to blame., stability: development }
+            - { id: waiting, value: waiting, brief: The VM's group holds its restart back., stability: development }
+            - { id: hung, value: hung, brief: The node ends the guest., stability: development }
       - id: blixard.vm.disk_fault
         stability: development
         brief: Why the host could not write to a disk of the guest.

@@ -22,6 +22,7 @@ import { unavailable, withoutAgent } from "../channel/channel-errors.ts";
 import { type OpenStream, requireSuccess, runCommand } from "../channel/guest-commands.ts";
 import { acceptConnections } from "../channel/guest-connections.ts";
 import { createGuestFiles } from "../channel/guest-files.ts";
+import { probePort } from "../channel/guest-probe.ts";
 import { parseFigures, parseReady, parseStatus } from "../channel/guest-reports.ts";
 import { sendSecrets } from "../channel/guest-secrets.ts";
 import { connectSsh } from "../channel/guest-ssh.ts";
@@ -186,6 +187,8 @@ export class AgentLink implements GuestChannel {
   readonly run: GuestChannel["run"] = (command, signal) => runCommand(this.#open, command, signal);
 
   readonly files: GuestChannel["files"] = (user) => createGuestFiles(this.#open, user);
+
+  readonly probe: GuestChannel["probe"] = (probe, signal) => probePort(this.#open, probe, this.#options.clock, signal);
 
   acceptTelemetry(listener: (connection: Duplex) => void): void {
     const isFirst = this.#listener === undefined;

@@ -38,6 +38,7 @@ const reasons: Readonly<Record<Exclude<ExitReason, "">, Verdict>> = {
   forced: { cause: "killed", detail: "it was ended by force" },
   secrets_refused: { cause: "start_failed", detail: "the guest could not take its secrets; its log says why" },
   boot_timeout: { cause: "boot_timeout", detail: "its agent did not report" },
+  liveness_failed: { cause: "liveness_failed", detail: "" },
   not_bootable: {
     cause: "no_bootable_device",
     detail: "no bootable device: the disk has nothing that a BIOS can start (images for UEFI alone do not boot here)",

@@ -13,6 +13,7 @@ export interface MachineSnapshots {
   discard(tag: string, around?: AroundSnapshot): Promise<void>;
   /** Does `work`. Resolves with whether Blixard's agent, or else QEMU's, kept the file systems frozen meanwhile. */
   whileFrozen(work: () => Promise<void>): Promise<boolean>;
+  isFreezing(): boolean;
   /** An earlier daemon may have crashed while the guest's file systems were frozen. */
   thaw(): Promise<void>;
 }
@@ -26,6 +27,7 @@ export function createMachineSnapshots(parts: MachineParts): MachineSnapshots {
   const { note, agent, pause } = parts;
   const { execute } = parts.link;
   const lifetime = parts.lifetime.signal;
+  let freezes = 0;
 
   /** Otherwise, nobody would answer. */
   async function hasAgent(): Promise<boolean> {
@@ -33,7 +35,12 @@ export function createMachineSnapshots(parts: MachineParts): MachineSnapshots {
     return devices.some((device) => device.label === QEMU_AGENT_CHANNEL && device["frontend-open"]);
   }
 
-  async function whileFrozen(work: () => Promise<void>): Promise<boolean> {
+  function whileFrozen(work: () => Promise<void>): Promise<boolean> {
+    freezes++;
+    return freezeFor(work).finally(() => freezes--);
+  }
+
+  async function freezeFor(work: () => Promise<void>): Promise<boolean> {
     if (pause.isHalted) return work().then(() => false);
     const signal = AbortSignal.any([lifetime, AbortSignal.timeout(FREEZE_TIMEOUT_MS)]);
     const frozen = await agent.freezeFileSystems(FREEZE_TIMEOUT_MS, signal).catch(() => undefined);
@@ -60,6 +67,7 @@ export function createMachineSnapshots(parts: MachineParts): MachineSnapshots {
 
   return {
     whileFrozen,
+    isFreezing: () => freezes > 0,
     async take(tag, around = atOnce) {
       const actions = note.disks.map(nodeOfDisk).map((device) => ({
         type: "blockdev-snapshot-internal-sync",

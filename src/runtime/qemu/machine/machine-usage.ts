@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { CGROUP_ROOT } from "#guardian/control-groups.ts";
 import { tapNameOf } from "#network/guest-interface.ts";
-import { readProcessStat } from "#process/identity.ts";
+import { parseProcessStat, readProcessStat } from "#process/identity.ts";
 import { readOrEmpty } from "#process/read-file.ts";
-import type { DiskUsage, MachineUsage } from "../../runtime.ts";
+import type { DiskUsage, Hindrance, MachineUsage } from "../../runtime.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { isDiskNode } from "../plan/disk-arguments.ts";
@@ -60,6 +60,16 @@ async function readWaitSeconds({ pid, execute }: MeasuredMachine): Promise<numbe
     if (!threadIds.delete(Number(ownId))) continue;
     nanos += Number((await readOrEmpty(`/proc/${pid}/task/${task}/schedstat`)).split(" ")[1]);
     if (threadIds.size === 0) return Number.isNaN(nanos) ? undefined : nanos / 1e9;
+  }
+  return undefined;
+}
+
+/** QEMU's figures show a request to a disk only when it is complete, so this reads the states of its threads. */
+export async function readHindrance(pid: number | undefined): Promise<Hindrance | undefined> {
+  for (const task of await readdir(`/proc/${pid}/task`).catch(() => [])) {
+    const state = parseProcessStat(await readOrEmpty(`/proc/${pid}/task/${task}/stat`))?.state;
+    if (state === "T") return "halted";
+    if (state === "D") return "disk";
   }
   return undefined;
 }

@@ -47,7 +47,7 @@ import { createMachineEnd } from "./machine-end.ts";
 import { applyLimits } from "./machine-limits.ts";
 import { createMachineSnapshots, type MachineSnapshots } from "./machine-snapshots.ts";
 import { bootMsOf, type MachineInput, type MachineState, newMachineState, stepMachine } from "./machine-state.ts";
-import { readMachineUsage, readThrottledSeconds } from "./machine-usage.ts";
+import { readHindrance, readMachineUsage, readThrottledSeconds } from "./machine-usage.ts";
 import { openConsole } from "./vm-console.ts";
 import { createMachineVolumes, type MachineVolumes } from "./machine-volumes.ts";
 import { deletePreviousRoots } from "../disks/root-disk.ts";
@@ -179,6 +179,10 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     async usage() {
       const pid = state.phase === "ended" ? undefined : report.identity?.pid;
       return { ...(await readMachineUsage({ vmId, pid, note, execute })), uptimeSeconds: ageSecondsOf(report) };
+    },
+    async hindrance() {
+      if (pause.isHalted) return "halted";
+      return snapshots.isFreezing() ? "frozen" : readHindrance(report.identity?.pid);
     },
     throttledSeconds: () => readThrottledSeconds(report.identity?.pid),
     ssh: (signal) => agent.ssh(signal),

@@ -22,6 +22,7 @@ const groups: readonly (readonly [title: string, names: string])[] = [
   ["Network", "egress egressRange address macAddress"],
   ["Placement", "placement constraint affinity antiAffinity onNodeLoss acceptDiskLoss"],
   ["Start and restart", "stopped restart lifetime readyPort readyCommand bootTimeout stopTimeout watchdog"],
+  ["Liveness check", "livePort livePath liveCommand liveTimeout"],
   ["Limits", "cpuLimit diskIops diskBandwidth"],
   ["More", ""],
 ];

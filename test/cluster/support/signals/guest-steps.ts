@@ -6,7 +6,13 @@ import { writeContainerImage } from "#test/support/container-image.ts";
 import type { SignalScene, SignalStep } from "./signal-scene.ts";
 import { APPLICATION_SCOPE } from "./signal-watch.ts";
 
-export const guestSteps: readonly SignalStep[] = [runContainers, measureGuests, sendFromApplication, outliveLifetime];
+export const guestSteps: readonly SignalStep[] = [
+  runContainers,
+  measureGuests,
+  sendFromApplication,
+  outliveLifetime,
+  failLiveness,
+];
 
 async function runContainers({ cluster, watch, blixard }: SignalScene): Promise<void> {
   const { directory } = cluster.machine(1).node;
@@ -81,4 +87,11 @@ async function sendFromApplication({ watch, blixard, inDb }: SignalScene): Promi
 async function outliveLifetime({ watch, blixard }: SignalScene): Promise<void> {
   await blixard("vm create brief --image demo --stopped --lifetime 1s");
   await watch.expect(["event blixard.vm.expired"]);
+}
+
+async function failLiveness({ watch, blixard }: SignalScene): Promise<void> {
+  // The command succeeds only once.
+  const options = "--image demo --memory 128MiB --restart never --constraint machine=node-1 --live-timeout 9s";
+  await blixard(`vm create hangs ${options} --live-command`, "mkdir /tmp/once");
+  await watch.expect(["span vm.end_hung"]);
 }

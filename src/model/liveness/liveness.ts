@@ -1,0 +1,67 @@
+/** A liveness check ends a guest that hangs, so that the restart policy can start it again. Pure. */
+import { invalid } from "../names.ts";
+
+/**
+ * - `starting`: the check has not passed yet, and the program still has time to start.
+ * - `failing`: the guest is ended if this goes on.
+ * - `excused`: it fails, but the host is to blame.
+ * - `waiting`: it has failed for too long, but the VM's group holds its restart back.
+ * - `hung`: the node ends the guest now.
+ */
+export const livenessStates = ["starting", "passing", "failing", "excused", "waiting", "hung"] as const;
+
+export interface VmLiveness {
+  readonly state: (typeof livenessStates)[number];
+  /** Says how the check fails, and why the guest is not ended. It never quotes the guest, because viewers read it. */
+  readonly message: string;
+  /** The check of this guest has passed at least once. */
+  readonly hasPassed: boolean;
+}
+
+/** These are fields of a VM. */
+export interface LivenessSettings {
+  readonly livePort: number;
+  readonly livePath: string;
+  readonly liveCommand: string;
+  readonly liveTimeoutMs: number;
+  readonly guestAgent: boolean | undefined;
+}
+
+/** All HTTP checks send this, so that they can be told apart from requests. */
+export const CHECK_USER_AGENT = "blixard-health-check";
+
+export function hasLivenessCheck({ livePort, liveCommand }: LivenessSettings): boolean {
+  return livePort !== 0 || liveCommand !== "";
+}
+
+export function liveTimeoutOf({ liveTimeoutMs }: LivenessSettings): number {
+  return liveTimeoutMs || 30_000;
+}
+
+/** Says whether the check fails by the guest's own fault. */
+export function failsLiveness({ liveness }: { readonly liveness?: VmLiveness | undefined }): boolean {
+  return liveness?.state === "failing" || liveness?.state === "waiting" || liveness?.state === "hung";
+}
+
+export function livenessWarningOf(liveness: VmLiveness | undefined): string | undefined {
+  if (liveness === undefined || liveness.state === "starting" || liveness.state === "passing") return undefined;
+  return `its liveness check fails: ${liveness.message}`;
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function checkLivenessSettings(settings: LivenessSettings, field: string): void {
+  const { livePort, livePath, liveCommand, liveTimeoutMs, guestAgent } = settings;
+  if (livePath !== "" && livePort === 0) {
+    throw invalid(`${field}.livePath`, "the liveness check has a path, but no port", "Add `--live-port PORT`.");
+  }
+  if (livePort !== 0 && liveCommand !== "") {
+    throw invalid(`${field}.liveCommand`, "the liveness check has both a port and a command", "Leave out one of them.");
+  }
+  if (liveTimeoutMs !== 0 && !hasLivenessCheck(settings)) {
+    const hint = "Add `--live-port PORT` or `--live-command COMMAND`.";
+    throw invalid(`${field}.liveTimeout`, "the VM has no liveness check", hint);
+  }
+  if (guestAgent === false && hasLivenessCheck(settings)) {
+    throw invalid(`${field}.guestAgent`, "a liveness check needs Blixard's guest agent", "Leave out `guestAgent`.");
+  }
+}

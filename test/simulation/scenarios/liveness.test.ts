@@ -1,0 +1,85 @@
+/** A liveness check restarts a guest that hangs, unless the restart could not help. */
+import assert from "node:assert/strict";
+import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { vmRestarts } from "#gen/telemetry/metrics.ts";
+import { type Scene, scenario } from "./scene.ts";
+
+const CHECK = { livePort: 80, livePath: "/health" };
+
+const guestsOf = ({ machines }: Scene) => machines.flatMap(({ host }) => [...host.guests.values()]);
+
+function setHung(scene: Scene, isHung: boolean): void {
+  for (const guest of guestsOf(scene)) guest.isHung = isHung;
+}
+
+scenario("a guest that hangs is restarted after its timeout, and everything says why", { nodes: 1 }, async (scene) => {
+  await scene.createVm("web", CHECK);
+  await scene.expectVm("web", { liveness: { state: "passing" } });
+  setHung(scene, true);
+  await scene.pass(29_000);
+  await scene.expectVm("web", { restarts: 0, warnings: ["its liveness check fails: port 80 does not answer"] });
+  const explain = () => scene.client(ExplainService).explainVm({ vm: "web" });
+  assert.match((await explain()).summary, /But its liveness check fails/);
+
+  await scene.pass();
+  const detail = "its liveness check failed for 30s: port 80 does not answer";
+  const lastExit = { cause: "liveness_failed", detail };
+  await scene.expectVm("web", { state: "running", restarts: 1, lastExit, liveness: { state: "passing" } });
+  assert.ok((await explain()).entries.some(({ reasons }) => reasons.includes(detail)));
+  assert.equal(scene.telemetry.spansNamed("vm.end_hung").length, 1);
+  assert.equal(scene.telemetry.value(vmRestarts, { "blixard.vm.exit_cause": "liveness_failed" }), 1);
+});
+
+scenario("a program has its boot timeout to pass for the first time", { nodes: 1 }, async (scene) => {
+  await scene.createVm("web", { liveCommand: "exit 7", bootTimeout: { seconds: 90n } });
+  await scene.pass(60_000);
+  await scene.expectVm("web", { restarts: 0, liveness: { state: "starting" } });
+  await scene.pass();
+  assert.match((await scene.vm("web")).lastExit?.detail ?? "", /never passed in .*exit code 7/);
+});
+
+const halts: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
+  async "a pause"(scene) {
+    await scene.change("pause", "web");
+    await scene.pass(60_000);
+    await scene.vms.resumeVm({ vm: "web" });
+  },
+  async "a full disk"(scene) {
+    guestsOf(scene)[0]?.failDisk({ reason: "disk_full", disk: "root", message: "no space" });
+    await scene.pass(60_000);
+    guestsOf(scene)[0]?.repairDisk();
+  },
+  async "a frozen node"(scene) {
+    scene.machine("node-1").pauseDaemon(60_000);
+    await scene.pass(60_000);
+  },
+  async "a restart of the daemon"(scene) {
+    scene.machine("node-1").killDaemon();
+    await scene.pass(60_000);
+    scene.machine("node-1").start();
+  },
+};
+
+for (const [name, halt] of Object.entries(halts)) {
+  scenario(`after ${name}, a guest has its whole timeout again, and no more`, { nodes: 1 }, async (scene) => {
+    await scene.createVm("web", CHECK);
+    setHung(scene, true);
+    await scene.pass(29_000);
+    await halt(scene);
+    await scene.pass(28_000);
+    assert.equal(scene.boots, 1);
+    await scene.pass(30_000);
+    assert.equal(scene.boots, 2);
+  });
+}
+
+scenario("the check follows a guest that moves or is suspended", { nodes: 2, servers: 1 }, async (scene) => {
+  await scene.createVm("web", { ...CHECK, liveTimeout: { seconds: 3n } });
+  await scene.settle(scene.vms.migrateVm({ vm: "web" }));
+  await scene.change("suspend", "web");
+  await scene.change("resume", "web");
+  assert.equal(scene.boots, 1);
+  setHung(scene, true);
+  await scene.pass();
+  assert.equal(scene.boots, 2);
+});
