@@ -25,6 +25,7 @@ const subsystems = [
   "volume",
   "certificate",
   "scheduler",
+  "job",
   "telemetry",
 ];
 const NAME = /^[a-z][a-z0-9]*(_[a-z0-9]+)*(\.[a-z][a-z0-9]*(_[a-z0-9]+)*)+$/;

@@ -135,6 +135,7 @@ export function createAgent(options: AgentOptions): Agent {
     endMigration: (vmId, epoch, end) => controlPlane.endMigration(vmId, epoch, end),
     changeDiskCopy: (vmId, change) => controlPlane.changeDiskCopy(vmId, change),
     changeVolume: (change) => controlPlane.changeVolume(change),
+    permitJobStart: (vmId, instanceId) => controlPlane.permitJobStart(vmId, instanceId),
     askRestartTurn: (vmId, failedMs) => controlPlane.askRestartTurn(vmId, failedMs),
     peerNodes: options.peerNodes,
     openGuestEndpoint: options.openGuestEndpoint,

@@ -65,6 +65,8 @@ export interface ControlPlane {
   changeDiskCopy(vmId: string, change: DiskCopyChange): Promise<boolean>;
   /** This node has done its part for a volume. The answer says whether that still counts. */
   changeVolume(change: VolumeChange): Promise<boolean>;
+  /** Resolves with whether the guest of a job may start, which it may only once. Repeat this until there is an answer. */
+  permitJobStart(vmId: string, instanceId: string): Promise<boolean>;
   /** A member of a group has failed its liveness check for this long. `hold` says why its restart must wait. */
   readonly askRestartTurn: (vmId: string, failedMs: number) => Promise<{ readonly hold?: string | undefined }>;
   /** Returns where this node sends its parts of the serial log of a VM that is not here. */

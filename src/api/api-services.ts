@@ -41,6 +41,7 @@ import { createGroupHandler } from "./handlers/group/group-handler.ts";
 import { createGuestHandler, createNodeGuestHandler } from "./handlers/guest/guest-handler.ts";
 import { createImageHandler } from "./handlers/image-handler.ts";
 import { createLogHandler, createNodeLogHandler } from "./handlers/log/log-handler.ts";
+import { createJobHandler } from "./handlers/job/job-handler.ts";
 import { createMachineHandler } from "./handlers/machine-handler.ts";
 import { createMembershipHandler } from "./handlers/membership-handler.ts";
 import { createNodeHandler } from "./handlers/node-handler.ts";
@@ -76,6 +77,7 @@ function service<S extends DescService>(
 const ownMethods: Readonly<Record<string, (ports: ServerPorts) => object>> = {
   certificate: createCertificateHandler,
   group: createGroupHandler,
+  job: createJobHandler,
 };
 
 export const apiServices: readonly ApiService[] = [

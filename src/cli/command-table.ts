@@ -54,6 +54,12 @@ export const commandTable: CommandTable = {
 
   "certificate renew": async () => (await import("./commands/certificate.ts")).certificateRenew,
 
+  "job create": async () => (await import("./commands/job.ts")).jobCreate,
+  "job run": async () => (await import("./commands/job.ts")).jobRun,
+  "job wait": async () => (await import("./commands/job.ts")).jobWait,
+  "job cancel": async () => (await import("./commands/job.ts")).jobCancel,
+  "job history": async () => (await import("./commands/job.ts")).jobHistory,
+
   "volume attach": async () => (await import("./commands/volume/attach.ts")).volumeAttach,
   "volume detach": async () => (await import("./commands/volume/attach.ts")).volumeDetach,
   "volume delete": async () => (await import("./commands/volume/delete.ts")).volumeDelete,

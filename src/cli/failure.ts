@@ -18,6 +18,16 @@ export const exitCodes = {
   outputClosed: 141,
 } as const;
 
+/** The command ends with the exit code of a job's program. */
+export class ProgramFailedError extends BlixardError {
+  readonly exitCode: number;
+
+  constructor(message: string, hint: string, exitCode: number) {
+    super("JOB_FAILED", message, { hint });
+    this.exitCode = exitCode;
+  }
+}
+
 /** `--wait` exceeded `--timeout`. The work continues. */
 export class WaitTimeoutError extends BlixardError {
   constructor(message: string, hint: string) {
@@ -40,6 +50,7 @@ export function exitCodeOf(thrown: unknown): number {
   if (error instanceof InterruptedError) return exitCodes.interrupted;
   if (error instanceof OutputClosedError) return exitCodes.outputClosed;
   if (error instanceof WaitTimeoutError) return exitCodes.timedOut;
+  if (error instanceof ProgramFailedError) return error.exitCode;
   const { code, fault } = toBlixardError(error);
   if (code === "USAGE") return exitCodes.usage;
   if (code === "NODE_UNREACHABLE") return exitCodes.ourFault;

@@ -21,7 +21,7 @@ export const waitOptions = {
   wait: flag("Wait until the work is done, and show progress on stderr.", { short: "w" }),
   timeout: option(
     "DURATION",
-    "Maximum time to wait (default: 15m, but no limit for backup jobs, drains and releases of groups). After it the exit code is 4, and the work continues.",
+    "Maximum time to wait (default: 15m, but no limit for jobs, backup jobs, drains and releases of groups). After it the exit code is 4, and the work continues.",
     durationMs,
   ),
 };

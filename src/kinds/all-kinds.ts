@@ -3,6 +3,7 @@ import { backupPolicyKind } from "./backup-policy.ts";
 import { backupTargetKind } from "./backup-target.ts";
 import { certificateKind } from "./certificate.ts";
 import { groupKind } from "./group/group.ts";
+import { jobKind } from "./job/job.ts";
 import type { DerivedKind, Kind } from "./kind.ts";
 import { networkKind } from "./network.ts";
 import { memberKind, nodeAddressesKind, peerKind } from "./network-members.ts";
@@ -26,6 +27,7 @@ export const allKinds: readonly Kind[] = [
   volumeKind,
   backupTargetKind,
   backupPolicyKind,
+  jobKind,
   groupKind,
 ];
 

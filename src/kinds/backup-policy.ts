@@ -8,7 +8,7 @@ import {
 import type { Backup, BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { isInFuture } from "#base/clock.ts";
 import type { Retention } from "#model/backup/plan-retention.ts";
-import { nextRunMs, parseSchedule } from "#model/backup/schedule.ts";
+import { nextRunMs, parseSchedule, scheduleField, timeZoneField } from "#model/schedule.ts";
 import { readSelector } from "#model/network/network-texts.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -45,21 +45,8 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
       pattern: /^[a-z][a-z0-9-]*$/,
       expectation: "the name of a backup target",
     }),
-    schedule: textField({
-      title: "Schedule",
-      summary: "When it runs, as a cron expression (minute, hour, day, month and weekday), @daily or '@every 6h'",
-      placeholder: "CRON",
-      maximumLength: 128,
-      expectation: "a cron expression such as '0 3 * * *'",
-    }),
-    timeZone: textField({
-      title: "Time zone",
-      summary: "Time zone of the schedule and of the days that are kept",
-      otherwise: "UTC",
-      placeholder: "ZONE",
-      maximumLength: 63,
-      expectation: "a name such as Europe/Berlin",
-    }),
+    schedule: scheduleField,
+    timeZone: { ...timeZoneField, summary: "Time zone of the schedule and of the days that are kept" },
     keepLast: integerField({
       ...keep,
       title: "Keeps last",
@@ -154,12 +141,14 @@ export function backupsOfPolicy(view: KindView, { metadata, spec }: ObjectOf<Bac
   return { own, earlier };
 }
 
-/** A policy never selects a VM that is being restored, or that tests a backup. */
+/** A policy never selects a VM that is being restored, that tests a backup, or that runs a job. */
 export function selectedVms(view: KindView, { metadata, spec }: ObjectOf<BackupPolicy>): IteratorObject<Vm> {
   const selector = readSelector(spec.select);
   return view
     .vmsByName(metadata.project)
-    .filter(({ intent }) => !isBeingDeleted(intent) && intent.restoreJobId === undefined)
+    .filter(
+      ({ intent }) => !isBeingDeleted(intent) && intent.restoreJobId === undefined && intent.owner?.kind !== "job",
+    )
     .filter(({ intent }) => selects(selector, intent.spec.labels));
 }
 

@@ -105,6 +105,7 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     },
     reportStatus: (report, signal) => call((controlPlane) => controlPlane.reportStatus(report, signal)),
     endMigration: (vmId, epoch, end) => call((controlPlane) => controlPlane.endMigration(vmId, epoch, end)),
+    permitJobStart: (vmId, instanceId) => call((controlPlane) => controlPlane.permitJobStart(vmId, instanceId)),
     changeVolume: (change) => call((controlPlane) => controlPlane.changeVolume(change)),
     changeDiskCopy: (vmId, change) => call((controlPlane) => controlPlane.changeDiskCopy(vmId, change)),
     readVmSecrets: (vmId, generation) => read((controlPlane) => controlPlane.readVmSecrets(vmId, generation)),

@@ -67,6 +67,7 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
     async changeVolume(change) {
       return (await client.changeVolume(volumeChangeMapping.toWire(change))).accepted;
     },
+    permitJobStart: async (vmId, instanceId) => (await client.permitJobStart({ vmId, instanceId })).permitted,
     askRestartTurn: (vmId, failedMs) => client.askRestartTurn({ vmId, failedMs }),
     async findLogDestination(vmId) {
       const { kind, address } = await client.findLogDestination({ vmId });

@@ -164,6 +164,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["BackupService/DeleteBackup", () => [{ name: theBackup.id }]],
   ["BackupService/PruneBackups", ({ objects }) => [{ name: objects.get("backup-target") }]],
   ...withNames("BackupService", "WatchBackupJob CancelBackupJob", ({ jobId }) => [{ name: jobId }]),
+  ...withNames("JobService", "RunJob CancelJob", ({ objects }) => [{ name: objects.get("job") }]),
   ["ApplyService/Export", nothing],
   ...withNames("GroupService", "ScaleGroup UndoGroup PromoteGroup RestartGroup", ({ objects }) => [
     { name: objects.get("group") },

@@ -41,6 +41,7 @@ const OPEN_METHODS = {
     "EndMigration",
     "ChangeDiskCopy",
     "ChangeVolume",
+    "PermitJobStart",
     "AskRestartTurn",
     "FindLogDestination",
     "ReadVmSecrets",

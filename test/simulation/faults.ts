@@ -181,7 +181,7 @@ export const faults: Readonly<Record<string, Fault>> = {
         random,
         machine.host.guests.values().filter(({ state }) => state === "ready"),
       );
-      const cause = random.pick(["reboot", "reboot", "shutdown", "panic"] as const);
+      const cause = random.pick(["reboot", "reboot", "shutdown", "panic", "completed", "program_failed"] as const);
       guest?.end(cause);
       return guest && { text: `guest ${guest.vmId} ends by itself: ${cause}` };
     },

@@ -14,6 +14,7 @@ import { volumeKind } from "#kinds/volume.ts";
 import { createSeededRandom, type SeededRandom } from "#test/support/seeded-random.ts";
 import { auditCluster } from "./audit/audit.ts";
 import { checkData } from "./checker/data-checker.ts";
+import { checkJobs } from "./checker/job-checker.ts";
 import { createLedger } from "./checker/ledger.ts";
 import { checkMoments } from "./checker/moment-checker.ts";
 import { checkRecords } from "./checker/record-checker.ts";
@@ -67,6 +68,7 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
     storeSnapshot: undefined,
   };
   checkStore(cluster);
+  checkJobs(cluster);
   const crash = (error: unknown): void =>
     history.violate(`nothing has handled this error: ${error instanceof Error ? error.stack : String(error)}`);
   process.on("unhandledRejection", crash).on("uncaughtException", crash);

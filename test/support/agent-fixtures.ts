@@ -119,6 +119,7 @@ export function createFakeControlPlane(image: ImageManifest = anImage()): FakeCo
       check("readVmSecrets");
       return { PASSWORD: Buffer.from("example") };
     },
+    permitJobStart: async () => true,
     askRestartTurn: async () => ({}),
     findLogDestination: async () => ({ kind: "discard" }),
     listImageDeletions: async () => [],

@@ -62,6 +62,7 @@ import { createTrash } from "#control/disks/trash.ts";
 import { createPlacementRequests } from "#control/moves/placement-requests.ts";
 import { type CardinalityReader, inspectTelemetry } from "#daemon/node-services.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
+import { createJobRepository } from "#store/repositories/job-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 import type { Doctor } from "#telemetry/doctor/doctor.ts";
 import { createKeyCustody } from "#control/secret/key-custody.ts";
@@ -370,6 +371,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
         statuses: createStatusRepository(store),
         images: manifests,
         placements,
+        jobs: createJobRepository(store),
         volumes: createVolumeRepository(store),
         clock,
         objects: parts.delivery,

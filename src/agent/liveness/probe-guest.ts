@@ -2,7 +2,8 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { withDeadline } from "#base/waiting.ts";
-import { CHECK_USER_AGENT, type LivenessSettings } from "#model/liveness/liveness.ts";
+import type { LivenessSettings } from "#model/liveness/liveness.ts";
+import { CHECK_USER_AGENT } from "#model/network/network.ts";
 import type { GuestChannel } from "#runtime/guest-channel.ts";
 import type { ProbeFailure } from "./count-failure.ts";
 

@@ -12,6 +12,7 @@ import { DRAINING, type VmAssignment, type VmState, type VmStatus } from "#model
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { endedAt, guestEnded } from "./guest-end.ts";
 import {
+  acknowledge,
   type MachineObservation,
   newObservation,
   type NewMachine,
@@ -36,6 +37,10 @@ export function restoreObservation(
   const reported = status === undefined ? newObservation(now.timeMs) : fromStatus(status, assignment, now);
   const before = { ...reported, hasDisks: reported.hasDisks || found.kind !== "nothing" };
   if (found.kind === "machine") return withMachine(before, assignment, status, found.machine, now);
+  // The VM of a job has only one guest. So this exit is its result, even if its start was never reported.
+  const isUnreported = before.state === "scheduled" || before.state === "preparing";
+  if (found.kind === "exit" && assignment.owner?.kind === "job" && assignment.role === "primary" && isUnreported)
+    return guestEnded(acknowledge(before, assignment), assignment, found.exit, now);
   // The plan continues a launch or a stop that was interrupted. The guest has not ended by itself.
   if (status === undefined || !ranByItself(status.state)) return { ...before, machine: undefined };
   const exit = found.kind === "exit" ? found.exit : unexplainedExit(now.timeMs);

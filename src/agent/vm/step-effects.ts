@@ -13,7 +13,9 @@ import {
   vmSuspend,
   vmWait,
 } from "#gen/telemetry/spans.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
+import { retryWhile, unlessAborted } from "#base/waiting.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { isSender } from "#model/vm/vm-migration.ts";
 import { outgoingCopyOf } from "#model/vm/disk-copy.ts";
@@ -26,6 +28,8 @@ import type { VmImage } from "./vm-image.ts";
 import type { StopPurpose } from "../state/machine-observation.ts";
 import type { StepTrace } from "./vm-operation.ts";
 import { guestSpecOf } from "#model/vm/vm-volumes.ts";
+
+const PERMIT_RETRY = { initialMs: 100, maximumMs: 2000 };
 
 /** The assignment behind a step, and the trace of its span. */
 export interface StepOrder {
@@ -56,12 +60,21 @@ export async function launchMachine(
     if (wait !== undefined) tracing.recordSpan(vmWait, wait);
     const files = await image.materialize(assignment, trace, both);
     const instanceId = newInstanceId();
+    if (assignment.owner?.kind === "job" && arriving === undefined)
+      await awaitPermit(environment, vmId, instanceId, both);
     const forgetsMemory = assignment.operationKind === "restart";
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
     const ofCluster = { commonCpu: assignment.commonCpu, hasFrequentMetrics: assignment.owner?.kind === "group" };
     return runtime.launch({ ...request, ...ofCluster, project, secrets, rootResetTimeMs, copy }, both);
   };
   return tracing.run(boot, () => launches.run(signal, launch, project));
+}
+
+/** It comes as late as possible, because a run whose start is interrupted afterwards has an unknown result. */
+async function awaitPermit(environment: VmEnvironment, vmId: string, instanceId: string, signal: AbortSignal) {
+  const ask = () => unlessAborted(environment.permitJobStart(vmId, instanceId), signal);
+  const isPermitted = await retryWhile({ clock: environment.clock, backoff: PERMIT_RETRY, signal }, () => true, ask);
+  if (!isPermitted) throw new BlixardError("JOB_START_REFUSED", "the run of a job starts only once");
 }
 
 /** A machine for a guest that another node sends. */

@@ -21,6 +21,7 @@ export interface VmEnvironment extends Pick<GuestSignalsEnvironment, "openGuestE
   readonly endMigration: ControlPlane["endMigration"];
   readonly changeDiskCopy: ControlPlane["changeDiskCopy"];
   readonly changeVolume: ControlPlane["changeVolume"];
+  readonly permitJobStart: ControlPlane["permitJobStart"];
   readonly askRestartTurn: ControlPlane["askRestartTurn"];
   readonly peerNodes: PeerNodes;
   readonly logs: Pick<LogCourier, "leave">;

@@ -102,6 +102,9 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
       if (change.kind === "taken" || change.kind === "unplugged") parseVmReference(change.vmId);
       return { accepted: await portOf(context).changeVolume(change) };
     },
+    async permitJobStart({ vmId, instanceId }, context) {
+      return { permitted: await portOf(context).permitJobStart(vmId, instanceId) };
+    },
     askRestartTurn: ({ vmId, failedMs }, context) => portOf(context).askRestartTurn(vmId, failedMs),
     findLogDestination: ({ vmId }, context) => portOf(context).findLogDestination(vmId),
     async readVmSecrets({ vmId, generation }, context) {

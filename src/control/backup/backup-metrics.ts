@@ -12,7 +12,7 @@ import { isInFuture } from "#base/clock.ts";
 import { backupPolicyKind, selectedVms } from "#kinds/backup-policy.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { countFutureBackups, kindOfJob, lastResult, msOf, newest } from "#kinds/backup-view.ts";
-import { lastRunMs, nextRunMs } from "#model/backup/schedule.ts";
+import { lastRunMs, nextRunMs } from "#model/schedule.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Observer } from "#telemetry/port.ts";

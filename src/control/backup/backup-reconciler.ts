@@ -9,7 +9,7 @@ import { pause } from "#base/waiting.ts";
 import { backupJobsOf, backupPolicyKind, lastTurnMs } from "#kinds/backup-policy.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { BACKUP_JOBS, hasEnded, kindOfJob, newest, nextSequence, timeOf } from "#kinds/backup-view.ts";
-import { nextRunMs } from "#model/backup/schedule.ts";
+import { nextRunMs } from "#model/schedule.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";

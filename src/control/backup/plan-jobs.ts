@@ -18,7 +18,7 @@ import { type BackupJobKind, hasEnded, kindOfJob, msOf, oldestFirst } from "#kin
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import { planExpiry, type Present, type RetainedBackup } from "#model/backup/plan-retention.ts";
-import { lastRunMs } from "#model/backup/schedule.ts";
+import { lastRunMs } from "#model/schedule.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { filesOf } from "./detached-volumes.ts";
 

@@ -22,6 +22,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createNodeGateway } from "./node-gateway.ts";
 import { createObjectDelivery } from "../objects/object-delivery.ts";
+import { createJobRepository } from "#store/repositories/job-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 import { newRecords, toPlacementWrite } from "#store/writes/placement-write.ts";
 import { putRecord, readRecord } from "#store/writes/transaction-parts.ts";
@@ -56,6 +57,7 @@ async function aStore(context: TestContext, arrival?: Promise<void>) {
       statuses: createStatusRepository(store),
       images: createImageRepository(store),
       placements: createPlacementRepository(store),
+      jobs: createJobRepository(store),
       volumes: createVolumeRepository(store),
       clock,
       objects: createObjectDelivery({ store, cache, clock }),

@@ -21,6 +21,7 @@ import { checkRelease } from "#model/cluster/release.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { nodeIdsWithMember } from "#store/cache/node-members.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
+import type { JobRepository } from "#store/repositories/job-repository.ts";
 import type { NodeLease, NodeRepository } from "#store/repositories/node-repository.ts";
 import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
 import type { StatusRepository } from "#store/repositories/status-repository.ts";
@@ -45,6 +46,7 @@ export interface NodeGatewayOptions {
   readonly statuses: StatusRepository;
   readonly images: Pick<ImageRepository, "get" | "list" | "deletions">;
   readonly placements: Pick<PlacementRepository, "change" | "assignmentsOf">;
+  readonly jobs: JobRepository;
   readonly volumes: Pick<VolumeRepository, "change">;
   readonly objects: Pick<ObjectDelivery, "watch">;
   readonly clock: Pick<Clock, "now">;
@@ -53,6 +55,7 @@ export interface NodeGatewayOptions {
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
 }
 
+const MAXIMUM_ID_LENGTH = 64;
 const MAXIMUM_ABSENCE_MS = 300_000;
 
 export function liveNodes(view: Pick<StoreView, "nodes">): readonly Node[] {
@@ -86,6 +89,13 @@ function requireReportedDisks(view: StoreView, vmId: string, epoch: number): voi
  */
 function withoutContent({ project, name, digest, createTimeMs, operationId }: ImageManifest): ImageManifest {
   return { project, name, digest, createTimeMs, operationId, files: [], commandLine: "", guestAgent: false };
+}
+
+/** The cache may be behind, so the node asks again after this error. @throws BlixardError VM_NOT_ON_NODE */
+function ownVm(view: StoreView, nodeId: string, vmId: string) {
+  const vm = view.vm(vmId);
+  if (vm?.placement?.nodeId === nodeId) return vm;
+  throw new BlixardError("VM_NOT_ON_NODE", `the VM is not on ${nodeId}`);
 }
 
 export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
@@ -177,10 +187,13 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       if (change.kind === "found" && isReplaced) return false;
       return options.volumes.change(volume && nameOf(volumeKind, volume), change, { nodeId, timeMs: clock.now() });
     },
+    async permitJobStart(vmId, guestId) {
+      const { intent: vm } = ownVm(cache.snapshot(), nodeId, vmId);
+      return options.jobs.permitStart({ vm, instanceId: guestId.slice(0, MAXIMUM_ID_LENGTH), timeMs: clock.now() });
+    },
     async askRestartTurn(vmId, failedMs) {
       const view = cache.snapshot();
-      const vm = view.vm(vmId);
-      if (vm?.placement?.nodeId !== nodeId) throw new BlixardError("VM_NOT_ON_NODE", `the VM is not on ${nodeId}`);
+      const vm = ownVm(view, nodeId, vmId);
       const { owner } = vm.intent;
       return { hold: owner && planRestartTurn(vm, view.vmsOwnedBy(owner.id), failedMs) };
     },

@@ -41,6 +41,12 @@ export function refuseWhileRestored(verb: string, { name, restoreJobId }: VmInte
 
 /** Refuses what the VM's owner would undo at once. @throws BlixardError VM_STATE_CONFLICT */
 export function refuseIfOwned(kind: ChangeKind | "update", { name, owner }: VmIntent): void {
+  if (owner?.kind === "job" && (kind === "start" || kind === "restart" || kind === "suspend")) {
+    throw new BlixardError("VM_STATE_CONFLICT", `cannot ${kind} VM ${name}: the run of a job starts only once`, {
+      field: "vm",
+      hint: `Use \`blixard job cancel ${owner.name}\` and \`blixard job run ${owner.name}\`.`,
+    });
+  }
   const stopsMember = owner?.kind === "group" && (kind === "stop" || kind === "suspend");
   if (owner === undefined || (kind !== "update" && !stopsMember)) return;
   throw new BlixardError("VM_STATE_CONFLICT", `cannot ${kind} VM ${name}: it belongs to ${owner.kind} ${owner.name}`, {

@@ -11,6 +11,8 @@ import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createVmReleaseReconciler } from "#control/vm/vm-release-reconciler.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
 import { createOwnerReconciler } from "#control/owner/owner-reconciler.ts";
+import { createOwnerWrites } from "#control/owner/owner-writes.ts";
+import { createJobReconciler } from "#control/job/job-reconciler.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
 import type { Reconciler } from "#control/loop/reconciler.ts";
@@ -55,6 +57,7 @@ import { createPlacementRepository } from "#store/repositories/placement-reposit
 import { createTrash } from "#control/disks/trash.ts";
 import { createRemoteMachines } from "#peer/remote-machines.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
+import { createJobRepository } from "#store/repositories/job-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 import type { OwnServer, ServerLink } from "../cluster/server-link.ts";
 import type { StartEnvironment } from "../node-environment.ts";
@@ -164,6 +167,7 @@ function createControlPlanes(
     statuses: createStatusRepository(requestStore, (nodeId, vmId) => cache.snapshot().status(nodeId, vmId)),
     images: createImageRepository(store),
     placements: createPlacementRepository(store),
+    jobs: createJobRepository(store),
     volumes: createVolumeRepository(store),
   };
   const shared = { ...repositories, objects, clock, cache, turns: createTurns(clock) };
@@ -306,6 +310,7 @@ function startControl(
     vms,
     images: createImageRepository(store),
   });
+  const ownerWrites = createOwnerWrites({ store, cache, clock, telemetry, newOperationId: newId });
   const loop = createControlLoop({
     cache,
     clock,
@@ -316,6 +321,7 @@ function startControl(
       createVmReleaseReconciler({ vms, clock, logger: telemetry.logger }),
       createLifetimeReconciler({ admission, clock, logger: telemetry.logger }),
       createOwnerReconciler(admission),
+      createJobReconciler({ ownerWrites, clock, telemetry }),
       ...(own === undefined
         ? []
         : [createVotersReconciler({ ...own, servers: createServerRepository(store), clock, telemetry })]),

@@ -35,6 +35,7 @@ export const attributes = {
   "blixard.image.chunk_count": { type: "int", brief: "Chunks of the image." },
   "blixard.image.cache_result": { type: "string", brief: "Whether the assembled files already existed.", values: ["hit","miss"] },
   "blixard.image.storage_kind": { type: "string", brief: "What the space is used for.", values: ["chunks","files"] },
+  "blixard.job.result": { type: "string", brief: "How a run has ended.", values: ["succeeded","failed","timed_out","cancelled","unknown"] },
   "blixard.network.rule.name": { type: "string", brief: "Name of the rule." },
   "blixard.network.drop_reason": { type: "string", brief: "Why packets were dropped.", values: ["spoofed","limited","refused"] },
   "blixard.network.path.state": { type: "string", brief: "What passes through the tunnel to another node and back.", values: ["good","small_mtu","blocked"] },

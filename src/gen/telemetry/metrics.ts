@@ -480,6 +480,33 @@ export const imageStorageUsage = {
   },
 } as const;
 
+/** 1 if the last run of a job has failed, has timed out or has an unknown result, otherwise 0. Only the leader reports it. */
+export const jobFailed = {
+  name: "blixard.job.failed",
+  prometheusName: "blixard_job_failed",
+  instrument: "gauge",
+  unit: "{job}",
+  valueType: "int",
+  brief: "1 if the last run of a job has failed, has timed out or has an unknown result, otherwise 0. Only the leader reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.job.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Runs of jobs that have ended while this node was the leader. */
+export const jobRuns = {
+  name: "blixard.job.runs",
+  prometheusName: "blixard_job_runs_total",
+  instrument: "counter",
+  unit: "{run}",
+  valueType: "int",
+  brief: "Runs of jobs that have ended while this node was the leader.",
+  attributes: {
+    "blixard.job.result": { type: "string", requirement: "required", values: attributes["blixard.job.result"].values },
+  },
+} as const;
+
 /** Packets from or to the guest that its private network dropped. It returns to 0 after an hour without a drop. */
 export const vmNetworkDrops = {
   name: "blixard.vm.network.drops",

@@ -197,6 +197,34 @@ export const imageMaterialize = {
   },
 } as const;
 
+/** The leader begins a scheduled run of a job. It is the root of that run's trace. */
+export const jobSchedule = {
+  name: "job.schedule",
+  kind: "internal",
+  brief: "The leader begins a scheduled run of a job. It is the root of that run's trace.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.job.name": { type: "string", requirement: "required" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
+/** One run of a job, from its request to its result. */
+export const jobRun = {
+  name: "job.run",
+  kind: "internal",
+  brief: "One run of a job, from its request to its result.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.job.name": { type: "string", requirement: "required" },
+    "blixard.job.run": { type: "int", requirement: "required" },
+    "blixard.job.result": { type: "string", requirement: "required", values: attributes["blixard.job.result"].values },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
 /** A node is lost, and its VMs start on other nodes. The traces of these moves link to this span. */
 export const nodeLost = {
   name: "node.lost",

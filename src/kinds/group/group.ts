@@ -1,6 +1,7 @@
 /** A group keeps a number of equal VMs running. This folder has what requests make of it, and the leader does the rest. */
 import { type Group, GroupSchema, GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { invalid } from "#model/names.ts";
+import { jobKind, refuseSecondRun } from "../job/job.ts";
 import { defineKind, type Kind, type Use } from "../kind.ts";
 import { sharedFixed } from "../vm-settings.ts";
 import { groupFields, normalizeGroup } from "./group-spec.ts";
@@ -43,7 +44,8 @@ export const groupKind: Kind<Group> = defineKind({
   normalize: normalizeGroup,
   uses: usesOfJob,
   keeps: (group) => assignedOf(group).versions.filter(isInProgress).flatMap(usesOfJob),
-  validate({ metadata: { name } }) {
+  validate({ metadata: { name, project }, spec }, view) {
+    refuseSecondRun(view.object(jobKind, project, spec.before));
     if (name.length <= MAXIMUM_NAME_LENGTH) return;
     const hint = `Use at most ${MAXIMUM_NAME_LENGTH} characters.`;
     throw invalid("name", "the name is too long, because the names of the members begin with it", hint);

@@ -27,9 +27,6 @@ export interface LivenessSettings {
   readonly guestAgent: boolean | undefined;
 }
 
-/** All HTTP checks send this, so that they can be told apart from requests. */
-export const CHECK_USER_AGENT = "blixard-health-check";
-
 export function hasLivenessCheck({ livePort, liveCommand }: LivenessSettings): boolean {
   return livePort !== 0 || liveCommand !== "";
 }

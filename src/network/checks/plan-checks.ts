@@ -14,7 +14,6 @@ import {
   type NetworkService,
 } from "#model/network/network.ts";
 import { selects } from "#model/network/plan-connection.ts";
-import { CHECK_USER_AGENT } from "#model/liveness/liveness.ts";
 import { RUNTIME_SOCKET_LINE } from "../haproxy/haproxy-program.ts";
 import { quote, section } from "../haproxy/quote.ts";
 import type { StatisticsRow } from "../haproxy/runtime-socket.ts";

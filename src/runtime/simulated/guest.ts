@@ -35,6 +35,7 @@ interface Observer {
 }
 
 const CLEAN_CAUSES: ReadonlySet<VmExitCause> = new Set(["shutdown", "reboot", "completed", "program_failed"]);
+const EXIT_CODES: Partial<Record<VmExitCause, number>> = { completed: 0, program_failed: 1 };
 const RESEND_MS = 1000;
 
 export class Guest implements SimulatedGuest {
@@ -298,7 +299,7 @@ export class Guest implements SimulatedGuest {
     const host = this.#host;
     const isRunning = this.hasBegun && this.state !== "halted";
     const isClean = CLEAN_CAUSES.has(cause) && isRunning && this.#waiting === undefined;
-    const exit = { cause, exitCode: undefined, signal: undefined, timeMs: host.clock.now(), detail: "" };
+    const exit = { cause, exitCode: EXIT_CODES[cause], signal: undefined, timeMs: host.clock.now(), detail: "" };
     this.#waiting = undefined;
     for (const mirror of this.mirrors) mirror.waiting = undefined;
     this.#lifetime.abort(NOT_NEEDED);

@@ -8,6 +8,7 @@ import { newPlacement } from "#model/vm/move-vm.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmAssignment } from "#model/vm/vm.ts";
+import { distrustJobs } from "./job-repository.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
 import {
@@ -104,6 +105,7 @@ export function createPlacementRepository(
     async distrustAll(cause) {
       await keepDeletedVolumes(store);
       await distrustRestores(store);
+      await distrustJobs(store, cause.timeMs);
       const { timeMs } = cause;
       for (const entry of (await store.range(kindPrefix("vms"))).entries) {
         const { id, purgeTimeMs } = vmIntentCodec.decode(entry).value;

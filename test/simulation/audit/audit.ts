@@ -8,6 +8,7 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { backupPolicyKind } from "#kinds/backup-policy.ts";
 import { projectKind } from "#kinds/project.ts";
 import { hasArrived, volumesOf } from "#model/vm/vm-volumes.ts";
+import { jobKind } from "#kinds/job/job.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { aboutVm, ask, IMAGES, PROJECTS, type Scene } from "../workload/operation.ts";
 import { deleteEverything } from "./delete-everything.ts";
@@ -44,12 +45,16 @@ async function repairNodes(scene: Scene): Promise<void> {
   }
 }
 
-/** Quotas and missing images would refuse the audit's requests, and policies never stop. */
+/** Quotas and missing images would refuse the audit's requests, and policies and schedules never stop. */
 async function removeObstacles(scene: Scene): Promise<void> {
   const resetFields = ["maxVms", "maxVcpus", "maxDiskBytes"];
   for (const name of PROJECTS) await ask(scene, projectKind.methods.update, { name, resetFields });
   for (const { metadata } of scene.cluster.view().objects(backupPolicyKind).toArray())
     await ask(scene, backupPolicyKind.methods.delete, { name: metadata.name, project: metadata.project });
+  for (const { metadata } of scene.cluster.view().objects(jobKind).toArray()) {
+    const change = { spec: { onDemand: true }, resetFields: ["schedule"] };
+    await ask(scene, jobKind.methods.update, { name: metadata.name, project: metadata.project, ...change });
+  }
   const imports = PROJECTS.flatMap((project) => IMAGES.map((name) => importRequests(name, project)));
   await Promise.all(imports.map((requests) => ask(scene, ImageService.method.importImage, requests)));
 }

@@ -10,6 +10,8 @@ import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
+import { jobKind } from "#kinds/job/job.ts";
+import { activeRunOf } from "#kinds/job/runs.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 
 export interface Debt {
@@ -29,6 +31,11 @@ export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boo
   for (const vm of view.vms()) owe(vm.intent.id, debtOfVm(cluster, vm, isHurt(vm.intent.id)));
   for (const vmId of view.provingVmIds)
     if (view.vm(vmId)?.status.state === "running") owe(vmId, `the release of VM ${vmId} has not ended`);
+  for (const job of view.objects(jobKind)) {
+    const { id, name } = job.metadata;
+    if (activeRunOf(job) !== undefined) owe(id, `the run of job ${name} has not ended`);
+    if (view.vmsOwnedBy(id).some(({ intent }) => !isBeingDeleted(intent))) owe(id, `job ${name} still has a VM`);
+  }
   for (const { id, host } of cluster.machines) {
     for (const vmId of host.guests.keys()) {
       const isOrphan = view.orphans().some((status) => status.vmId === vmId && status.nodeId === id);

@@ -21,6 +21,7 @@ import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memor
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import { translateRpcErrors } from "#wire/rpc-error.ts";
 import { checkData, type DataChecker } from "../checker/data-checker.ts";
+import { checkJobs } from "../checker/job-checker.ts";
 import { createLedger } from "../checker/ledger.ts";
 import { checkMoments } from "../checker/moment-checker.ts";
 import { checkCopiedSnapshots } from "../checker/snapshot-checker.ts";
@@ -143,6 +144,7 @@ export class Scene {
     this.data = checkData(cluster, this.ledger);
     checkMoments(cluster, this.ledger);
     checkStore(cluster);
+    checkJobs(cluster);
     cluster.observers.add({
       onHostEvent: (_machine, event) => void (event.kind === "disks_opened" && this.#openings.push(event)),
     });

@@ -12,6 +12,8 @@ import { groupKind } from "#kinds/group/group.ts";
 import type { Kind } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/project.ts";
 import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
+import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
+import { jobKind } from "#kinds/job/job.ts";
 import type { Request } from "./calls.ts";
 import {
   IMAGES,
@@ -103,6 +105,17 @@ const workloads: Readonly<Record<string, KindWorkload>> = {
     }),
     update: ({ random }) => ({ keepLast: 1 + random.below(2) }),
   },
+  job: {
+    weight: 1.5,
+    names: ["migrate", "report"],
+    create: ({ random }) => ({
+      vm: { image: random.pick(IMAGES) },
+      ...random.pick([{}, { onDemand: true }, { onDemand: true }, { schedule: "@every 2m" }]),
+      timeLimit: { seconds: random.pick([30n, 90n]) },
+      retries: random.below(2),
+    }),
+    update: ({ random }) => ({ vm: { commandLine: `v${random.below(4)}` } }),
+  },
   group: {
     weight: 1.5,
     names: ["front", "worker"],
@@ -174,6 +187,13 @@ function aboutGroup(method: DescMethod, fieldsOf: (scene: Scene) => object = () 
   });
 }
 
+function aboutJob(method: DescMethod, weight: number): Operation {
+  return operation(method, weight, (scene) => {
+    const metadata = pickObject(scene, jobKind)?.metadata;
+    return metadata && { request: { name: metadata.id, project: metadata.project } };
+  });
+}
+
 /** The file changes from call to call, and shares the names of its VMs with the other operations. */
 function planApply(scene: Scene): Plan<typeof ApplyService.method.apply> {
   const { random, cluster } = scene;
@@ -232,6 +252,8 @@ export const objectOperations: readonly Operation[] = [
   aboutGroup(GroupService.method.undoGroup, ({ random }) => ({ toVersion: random.below(3) })),
   aboutGroup(GroupService.method.promoteGroup),
   aboutGroup(GroupService.method.restartGroup),
+  aboutJob(JobService.method.runJob, 2),
+  aboutJob(JobService.method.cancelJob, 0.4),
   operation(ImageService.method.importImage, 1, (scene) => ({
     request: importRequests(scene.random.pick(IMAGES), pickProject(scene)),
   })),

@@ -19,7 +19,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/control_plane.proto.
  */
 export const file_blixard_node_v1_control_plane: GenFile = /*@__PURE__*/
-  fileDesc("CiNibGl4YXJkL25vZGUvdjEvY29udHJvbF9wbGFuZS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxInIKE1JlZ2lzdGVyTm9kZVJlcXVlc3QSEwoLaW5zdGFuY2VfaWQYASABKAkSMgoMcmVnaXN0cmF0aW9uGAIgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Ob2RlUmVjb3JkEhIKCmFic2VuY2VfbXMYAyABKAQiQgoUUmVnaXN0ZXJOb2RlUmVzcG9uc2USKgoFZ3JhbnQYASABKAsyGy5ibGl4YXJkLm5vZGUudjEuTGVhc2VHcmFudCIlChFSZW5ld0xlYXNlUmVxdWVzdBIQCghsZWFzZV9pZBgBIAEoCSJAChJSZW5ld0xlYXNlUmVzcG9uc2USKgoFZ3JhbnQYASABKAsyGy5ibGl4YXJkLm5vZGUudjEuTGVhc2VHcmFudCKlAgoKTGVhc2VHcmFudBIQCghsZWFzZV9pZBgBIAEoCRIOCgZ0dGxfbXMYAiABKAQSEgoKbXVzdF9mZW5jZRgDIAEoCBIPCgdzZXJ2ZXJzGAQgAygJEjcKC3NlcnZlcl9wYXJ0GAUgASgLMiIuYmxpeGFyZC5zdG9yZS52MS5TZXJ2ZXJQYXJ0UmVjb3JkEhYKDnJlZ2lzdGVyX2FnYWluGAcgASgIEhcKD2FjY2Vzc19yZXZpc2lvbhgIIAEoBBIsCgV0cnVzdBgJIAEoCzIdLmJsaXhhcmQuc3RvcmUudjEuVHJ1c3RSZWNvcmQSIAoTYXdhaXRzX3RydXN0X3JlcG9ydBgKIAEoCEgAiAEBQhYKFF9hd2FpdHNfdHJ1c3RfcmVwb3J0IhkKF1dhdGNoQXNzaWdubWVudHNSZXF1ZXN0IqkBChhXYXRjaEFzc2lnbm1lbnRzUmVzcG9uc2USNwoIc25hcHNob3QYASABKAsyIy5ibGl4YXJkLm5vZGUudjEuQXNzaWdubWVudFNuYXBzaG90SAASNgoIYXNzaWduZWQYAiABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLkFzc2lnbm1lbnRSZWNvcmRIABITCgl3aXRoZHJhd24YAyABKAlIAEIHCgVldmVudCKTAQoSQXNzaWdubWVudFNuYXBzaG90EjcKC2Fzc2lnbm1lbnRzGAEgAygLMiIuYmxpeGFyZC5zdG9yZS52MS5Bc3NpZ25tZW50UmVjb3JkEjIKCHN0YXR1c2VzGAIgAygLMiAuYmxpeGFyZC5zdG9yZS52MS5WbVN0YXR1c1JlY29yZBIQCghjb21wbGV0ZRgDIAEoCCJwChNSZXBvcnRTdGF0dXNSZXF1ZXN0EjAKBnN0YXR1cxgBIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQSJwoFdHJhY2UYAiABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dCJVChRSZXBvcnRTdGF0dXNSZXNwb25zZRImCgVlcnJvchgBIAEoCzIXLmJsaXhhcmQudjEuRXJyb3JEZXRhaWwSFQoNZXJyb3JfbWVzc2FnZRgCIAEoCSJfChNFbmRNaWdyYXRpb25SZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEg0KBWVwb2NoGAIgASgEEioKA2VuZBgDIAEoCzIdLmJsaXhhcmQubm9kZS52MS5NaWdyYXRpb25FbmQiXAoMTWlncmF0aW9uRW5kEgwKBGtpbmQYASABKAkSLQoJaGFsdF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdmYWlsdXJlGAMgASgJIiUKFEVuZE1pZ3JhdGlvblJlc3BvbnNlEg0KBXN0YXlzGAEgASgIIlcKFUNoYW5nZURpc2tDb3B5UmVxdWVzdBINCgV2bV9pZBgBIAEoCRIvCgZjaGFuZ2UYAiABKAsyHy5ibGl4YXJkLm5vZGUudjEuRGlza0NvcHlDaGFuZ2UiyAEKDkRpc2tDb3B5Q2hhbmdlEgwKBGtpbmQYASABKAkSDQoFZXBvY2gYAiABKAQSDgoGcmVhc29uGAMgASgJEhcKCmhhc19mYWlsZWQYBCABKAhIAIgBARIvCgtkaWZmZXJlbmNlcxgFIAMoCzIaLmJsaXhhcmQudjEuRGlza0RpZmZlcmVuY2USHAoPcmVxdWVzdF90aW1lX21zGAYgASgDSAGIAQFCDQoLX2hhc19mYWlsZWRCEgoQX3JlcXVlc3RfdGltZV9tcyIqChZDaGFuZ2VEaXNrQ29weVJlc3BvbnNlEhAKCGFjY2VwdGVkGAEgASgIIjkKFFJlYWRWbVNlY3JldHNSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEhIKCmdlbmVyYXRpb24YAiABKAQiigEKFVJlYWRWbVNlY3JldHNSZXNwb25zZRJCCgZ2YWx1ZXMYASADKAsyMi5ibGl4YXJkLm5vZGUudjEuUmVhZFZtU2VjcmV0c1Jlc3BvbnNlLlZhbHVlc0VudHJ5Gi0KC1ZhbHVlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDDoCOAEiKgoZRmluZExvZ0Rlc3RpbmF0aW9uUmVxdWVzdBINCgV2bV9pZBgBIAEoCSI7ChpGaW5kTG9nRGVzdGluYXRpb25SZXNwb25zZRIMCgRraW5kGAEgASgJEg8KB2FkZHJlc3MYAiABKAkiIwoTUmVzb2x2ZUltYWdlUmVxdWVzdBIMCgRuYW1lGAEgASgJIhsKGUxpc3RJbWFnZURlbGV0aW9uc1JlcXVlc3QiSwoaTGlzdEltYWdlRGVsZXRpb25zUmVzcG9uc2USLQoGaW1hZ2VzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkRlbGV0ZWRJbWFnZSI9CgxEZWxldGVkSW1hZ2USDAoEbmFtZRgBIAEoCRIOCgZkaWdlc3QYAiABKAkSDwoHcHJvamVjdBgDIAEoCSITChFMaXN0SW1hZ2VzUmVxdWVzdCJCChJMaXN0SW1hZ2VzUmVzcG9uc2USLAoFaW1hZ2UYASABKAsyHS5ibGl4YXJkLnN0b3JlLnYxLkltYWdlUmVjb3JkIkQKFFJlc29sdmVJbWFnZVJlc3BvbnNlEiwKBWltYWdlGAEgASgLMh0uYmxpeGFyZC5zdG9yZS52MS5JbWFnZVJlY29yZCIVChNXYXRjaE9iamVjdHNSZXF1ZXN0IlsKFFdhdGNoT2JqZWN0c1Jlc3BvbnNlEjEKB29iamVjdHMYASADKAsyIC5ibGl4YXJkLm5vZGUudjEuRGVsaXZlcmVkT2JqZWN0EhAKCGNvbXBsZXRlGAIgASgIIkkKD0RlbGl2ZXJlZE9iamVjdBIMCgRraW5kGAEgASgJEgoKAmlkGAIgASgJEhIKBXZhbHVlGAMgASgMSACIAQFCCAoGX3ZhbHVlImkKE0NoYW5nZVZvbHVtZVJlcXVlc3QSEQoJdm9sdW1lX2lkGAEgASgJEgwKBGtpbmQYAiABKAkSEwoLZGlza19zZXRfaWQYAyABKAkSDQoFdm1faWQYBCABKAkSDQoFZXBvY2gYBSABKAQiKAoUQ2hhbmdlVm9sdW1lUmVzcG9uc2USEAoIYWNjZXB0ZWQYASABKAgy+woKE0NvbnRyb2xQbGFuZVNlcnZpY2USYwoMUmVnaXN0ZXJOb2RlEiQuYmxpeGFyZC5ub2RlLnYxLlJlZ2lzdGVyTm9kZVJlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuUmVnaXN0ZXJOb2RlUmVzcG9uc2UiBvrKGAIIBRJjCgpSZW5ld0xlYXNlEiIuYmxpeGFyZC5ub2RlLnYxLlJlbmV3TGVhc2VSZXF1ZXN0GiMuYmxpeGFyZC5ub2RlLnYxLlJlbmV3TGVhc2VSZXNwb25zZSII+soYBAgFGAEoATABEnMKEFdhdGNoQXNzaWdubWVudHMSKC5ibGl4YXJkLm5vZGUudjEuV2F0Y2hBc3NpZ25tZW50c1JlcXVlc3QaKS5ibGl4YXJkLm5vZGUudjEuV2F0Y2hBc3NpZ25tZW50c1Jlc3BvbnNlIgj6yhgECAUYATABEmkKDFJlcG9ydFN0YXR1cxIkLmJsaXhhcmQubm9kZS52MS5SZXBvcnRTdGF0dXNSZXF1ZXN0GiUuYmxpeGFyZC5ub2RlLnYxLlJlcG9ydFN0YXR1c1Jlc3BvbnNlIgj6yhgECAUYASgBMAESYwoMRW5kTWlncmF0aW9uEiQuYmxpeGFyZC5ub2RlLnYxLkVuZE1pZ3JhdGlvblJlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuRW5kTWlncmF0aW9uUmVzcG9uc2UiBvrKGAIIBRJpCg5DaGFuZ2VEaXNrQ29weRImLmJsaXhhcmQubm9kZS52MS5DaGFuZ2VEaXNrQ29weVJlcXVlc3QaJy5ibGl4YXJkLm5vZGUudjEuQ2hhbmdlRGlza0NvcHlSZXNwb25zZSIG+soYAggFEmMKDENoYW5nZVZvbHVtZRIkLmJsaXhhcmQubm9kZS52MS5DaGFuZ2VWb2x1bWVSZXF1ZXN0GiUuYmxpeGFyZC5ub2RlLnYxLkNoYW5nZVZvbHVtZVJlc3BvbnNlIgb6yhgCCAUSdwoSRmluZExvZ0Rlc3RpbmF0aW9uEiouYmxpeGFyZC5ub2RlLnYxLkZpbmRMb2dEZXN0aW5hdGlvblJlcXVlc3QaKy5ibGl4YXJkLm5vZGUudjEuRmluZExvZ0Rlc3RpbmF0aW9uUmVzcG9uc2UiCPrKGAQIBRgBEmYKDVJlYWRWbVNlY3JldHMSJS5ibGl4YXJkLm5vZGUudjEuUmVhZFZtU2VjcmV0c1JlcXVlc3QaJi5ibGl4YXJkLm5vZGUudjEuUmVhZFZtU2VjcmV0c1Jlc3BvbnNlIgb6yhgCCAUSYwoMUmVzb2x2ZUltYWdlEiQuYmxpeGFyZC5ub2RlLnYxLlJlc29sdmVJbWFnZVJlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuUmVzb2x2ZUltYWdlUmVzcG9uc2UiBvrKGAIIBRJ1ChJMaXN0SW1hZ2VEZWxldGlvbnMSKi5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlRGVsZXRpb25zUmVxdWVzdBorLmJsaXhhcmQubm9kZS52MS5MaXN0SW1hZ2VEZWxldGlvbnNSZXNwb25zZSIG+soYAggFEl8KCkxpc3RJbWFnZXMSIi5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlc1JlcXVlc3QaIy5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlc1Jlc3BvbnNlIgb6yhgCCAUwARJnCgxXYXRjaE9iamVjdHMSJC5ibGl4YXJkLm5vZGUudjEuV2F0Y2hPYmplY3RzUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5XYXRjaE9iamVjdHNSZXNwb25zZSII+soYBAgFGAEwAWIGcHJvdG8z", [file_blixard_store_v1_records, file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_timestamp]);
+  fileDesc("CiNibGl4YXJkL25vZGUvdjEvY29udHJvbF9wbGFuZS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxInIKE1JlZ2lzdGVyTm9kZVJlcXVlc3QSEwoLaW5zdGFuY2VfaWQYASABKAkSMgoMcmVnaXN0cmF0aW9uGAIgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Ob2RlUmVjb3JkEhIKCmFic2VuY2VfbXMYAyABKAQiQgoUUmVnaXN0ZXJOb2RlUmVzcG9uc2USKgoFZ3JhbnQYASABKAsyGy5ibGl4YXJkLm5vZGUudjEuTGVhc2VHcmFudCIlChFSZW5ld0xlYXNlUmVxdWVzdBIQCghsZWFzZV9pZBgBIAEoCSJAChJSZW5ld0xlYXNlUmVzcG9uc2USKgoFZ3JhbnQYASABKAsyGy5ibGl4YXJkLm5vZGUudjEuTGVhc2VHcmFudCKlAgoKTGVhc2VHcmFudBIQCghsZWFzZV9pZBgBIAEoCRIOCgZ0dGxfbXMYAiABKAQSEgoKbXVzdF9mZW5jZRgDIAEoCBIPCgdzZXJ2ZXJzGAQgAygJEjcKC3NlcnZlcl9wYXJ0GAUgASgLMiIuYmxpeGFyZC5zdG9yZS52MS5TZXJ2ZXJQYXJ0UmVjb3JkEhYKDnJlZ2lzdGVyX2FnYWluGAcgASgIEhcKD2FjY2Vzc19yZXZpc2lvbhgIIAEoBBIsCgV0cnVzdBgJIAEoCzIdLmJsaXhhcmQuc3RvcmUudjEuVHJ1c3RSZWNvcmQSIAoTYXdhaXRzX3RydXN0X3JlcG9ydBgKIAEoCEgAiAEBQhYKFF9hd2FpdHNfdHJ1c3RfcmVwb3J0IhkKF1dhdGNoQXNzaWdubWVudHNSZXF1ZXN0IqkBChhXYXRjaEFzc2lnbm1lbnRzUmVzcG9uc2USNwoIc25hcHNob3QYASABKAsyIy5ibGl4YXJkLm5vZGUudjEuQXNzaWdubWVudFNuYXBzaG90SAASNgoIYXNzaWduZWQYAiABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLkFzc2lnbm1lbnRSZWNvcmRIABITCgl3aXRoZHJhd24YAyABKAlIAEIHCgVldmVudCKTAQoSQXNzaWdubWVudFNuYXBzaG90EjcKC2Fzc2lnbm1lbnRzGAEgAygLMiIuYmxpeGFyZC5zdG9yZS52MS5Bc3NpZ25tZW50UmVjb3JkEjIKCHN0YXR1c2VzGAIgAygLMiAuYmxpeGFyZC5zdG9yZS52MS5WbVN0YXR1c1JlY29yZBIQCghjb21wbGV0ZRgDIAEoCCJwChNSZXBvcnRTdGF0dXNSZXF1ZXN0EjAKBnN0YXR1cxgBIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQSJwoFdHJhY2UYAiABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dCJVChRSZXBvcnRTdGF0dXNSZXNwb25zZRImCgVlcnJvchgBIAEoCzIXLmJsaXhhcmQudjEuRXJyb3JEZXRhaWwSFQoNZXJyb3JfbWVzc2FnZRgCIAEoCSJfChNFbmRNaWdyYXRpb25SZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEg0KBWVwb2NoGAIgASgEEioKA2VuZBgDIAEoCzIdLmJsaXhhcmQubm9kZS52MS5NaWdyYXRpb25FbmQiXAoMTWlncmF0aW9uRW5kEgwKBGtpbmQYASABKAkSLQoJaGFsdF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdmYWlsdXJlGAMgASgJIiUKFEVuZE1pZ3JhdGlvblJlc3BvbnNlEg0KBXN0YXlzGAEgASgIIlcKFUNoYW5nZURpc2tDb3B5UmVxdWVzdBINCgV2bV9pZBgBIAEoCRIvCgZjaGFuZ2UYAiABKAsyHy5ibGl4YXJkLm5vZGUudjEuRGlza0NvcHlDaGFuZ2UiyAEKDkRpc2tDb3B5Q2hhbmdlEgwKBGtpbmQYASABKAkSDQoFZXBvY2gYAiABKAQSDgoGcmVhc29uGAMgASgJEhcKCmhhc19mYWlsZWQYBCABKAhIAIgBARIvCgtkaWZmZXJlbmNlcxgFIAMoCzIaLmJsaXhhcmQudjEuRGlza0RpZmZlcmVuY2USHAoPcmVxdWVzdF90aW1lX21zGAYgASgDSAGIAQFCDQoLX2hhc19mYWlsZWRCEgoQX3JlcXVlc3RfdGltZV9tcyIqChZDaGFuZ2VEaXNrQ29weVJlc3BvbnNlEhAKCGFjY2VwdGVkGAEgASgIIjkKFFJlYWRWbVNlY3JldHNSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEhIKCmdlbmVyYXRpb24YAiABKAQiigEKFVJlYWRWbVNlY3JldHNSZXNwb25zZRJCCgZ2YWx1ZXMYASADKAsyMi5ibGl4YXJkLm5vZGUudjEuUmVhZFZtU2VjcmV0c1Jlc3BvbnNlLlZhbHVlc0VudHJ5Gi0KC1ZhbHVlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDDoCOAEiOwoVUGVybWl0Sm9iU3RhcnRSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEhMKC2luc3RhbmNlX2lkGAIgASgJIisKFlBlcm1pdEpvYlN0YXJ0UmVzcG9uc2USEQoJcGVybWl0dGVkGAEgASgIIjkKFUFza1Jlc3RhcnRUdXJuUmVxdWVzdBINCgV2bV9pZBgBIAEoCRIRCglmYWlsZWRfbXMYAiABKAEiNAoWQXNrUmVzdGFydFR1cm5SZXNwb25zZRIRCgRob2xkGAEgASgJSACIAQFCBwoFX2hvbGQiKgoZRmluZExvZ0Rlc3RpbmF0aW9uUmVxdWVzdBINCgV2bV9pZBgBIAEoCSI7ChpGaW5kTG9nRGVzdGluYXRpb25SZXNwb25zZRIMCgRraW5kGAEgASgJEg8KB2FkZHJlc3MYAiABKAkiIwoTUmVzb2x2ZUltYWdlUmVxdWVzdBIMCgRuYW1lGAEgASgJIhsKGUxpc3RJbWFnZURlbGV0aW9uc1JlcXVlc3QiSwoaTGlzdEltYWdlRGVsZXRpb25zUmVzcG9uc2USLQoGaW1hZ2VzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkRlbGV0ZWRJbWFnZSI9CgxEZWxldGVkSW1hZ2USDAoEbmFtZRgBIAEoCRIOCgZkaWdlc3QYAiABKAkSDwoHcHJvamVjdBgDIAEoCSITChFMaXN0SW1hZ2VzUmVxdWVzdCJCChJMaXN0SW1hZ2VzUmVzcG9uc2USLAoFaW1hZ2UYASABKAsyHS5ibGl4YXJkLnN0b3JlLnYxLkltYWdlUmVjb3JkIkQKFFJlc29sdmVJbWFnZVJlc3BvbnNlEiwKBWltYWdlGAEgASgLMh0uYmxpeGFyZC5zdG9yZS52MS5JbWFnZVJlY29yZCIVChNXYXRjaE9iamVjdHNSZXF1ZXN0IlsKFFdhdGNoT2JqZWN0c1Jlc3BvbnNlEjEKB29iamVjdHMYASADKAsyIC5ibGl4YXJkLm5vZGUudjEuRGVsaXZlcmVkT2JqZWN0EhAKCGNvbXBsZXRlGAIgASgIIkkKD0RlbGl2ZXJlZE9iamVjdBIMCgRraW5kGAEgASgJEgoKAmlkGAIgASgJEhIKBXZhbHVlGAMgASgMSACIAQFCCAoGX3ZhbHVlImkKE0NoYW5nZVZvbHVtZVJlcXVlc3QSEQoJdm9sdW1lX2lkGAEgASgJEgwKBGtpbmQYAiABKAkSEwoLZGlza19zZXRfaWQYAyABKAkSDQoFdm1faWQYBCABKAkSDQoFZXBvY2gYBSABKAQiKAoUQ2hhbmdlVm9sdW1lUmVzcG9uc2USEAoIYWNjZXB0ZWQYASABKAgy0wwKE0NvbnRyb2xQbGFuZVNlcnZpY2USYwoMUmVnaXN0ZXJOb2RlEiQuYmxpeGFyZC5ub2RlLnYxLlJlZ2lzdGVyTm9kZVJlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuUmVnaXN0ZXJOb2RlUmVzcG9uc2UiBvrKGAIIBRJjCgpSZW5ld0xlYXNlEiIuYmxpeGFyZC5ub2RlLnYxLlJlbmV3TGVhc2VSZXF1ZXN0GiMuYmxpeGFyZC5ub2RlLnYxLlJlbmV3TGVhc2VSZXNwb25zZSII+soYBAgFGAEoATABEnMKEFdhdGNoQXNzaWdubWVudHMSKC5ibGl4YXJkLm5vZGUudjEuV2F0Y2hBc3NpZ25tZW50c1JlcXVlc3QaKS5ibGl4YXJkLm5vZGUudjEuV2F0Y2hBc3NpZ25tZW50c1Jlc3BvbnNlIgj6yhgECAUYATABEmkKDFJlcG9ydFN0YXR1cxIkLmJsaXhhcmQubm9kZS52MS5SZXBvcnRTdGF0dXNSZXF1ZXN0GiUuYmxpeGFyZC5ub2RlLnYxLlJlcG9ydFN0YXR1c1Jlc3BvbnNlIgj6yhgECAUYASgBMAESYwoMRW5kTWlncmF0aW9uEiQuYmxpeGFyZC5ub2RlLnYxLkVuZE1pZ3JhdGlvblJlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuRW5kTWlncmF0aW9uUmVzcG9uc2UiBvrKGAIIBRJpCg5DaGFuZ2VEaXNrQ29weRImLmJsaXhhcmQubm9kZS52MS5DaGFuZ2VEaXNrQ29weVJlcXVlc3QaJy5ibGl4YXJkLm5vZGUudjEuQ2hhbmdlRGlza0NvcHlSZXNwb25zZSIG+soYAggFEmMKDENoYW5nZVZvbHVtZRIkLmJsaXhhcmQubm9kZS52MS5DaGFuZ2VWb2x1bWVSZXF1ZXN0GiUuYmxpeGFyZC5ub2RlLnYxLkNoYW5nZVZvbHVtZVJlc3BvbnNlIgb6yhgCCAUSaQoOUGVybWl0Sm9iU3RhcnQSJi5ibGl4YXJkLm5vZGUudjEuUGVybWl0Sm9iU3RhcnRSZXF1ZXN0GicuYmxpeGFyZC5ub2RlLnYxLlBlcm1pdEpvYlN0YXJ0UmVzcG9uc2UiBvrKGAIIBRJrCg5Bc2tSZXN0YXJ0VHVybhImLmJsaXhhcmQubm9kZS52MS5Bc2tSZXN0YXJ0VHVyblJlcXVlc3QaJy5ibGl4YXJkLm5vZGUudjEuQXNrUmVzdGFydFR1cm5SZXNwb25zZSII+soYBAgFGAESdwoSRmluZExvZ0Rlc3RpbmF0aW9uEiouYmxpeGFyZC5ub2RlLnYxLkZpbmRMb2dEZXN0aW5hdGlvblJlcXVlc3QaKy5ibGl4YXJkLm5vZGUudjEuRmluZExvZ0Rlc3RpbmF0aW9uUmVzcG9uc2UiCPrKGAQIBRgBEmYKDVJlYWRWbVNlY3JldHMSJS5ibGl4YXJkLm5vZGUudjEuUmVhZFZtU2VjcmV0c1JlcXVlc3QaJi5ibGl4YXJkLm5vZGUudjEuUmVhZFZtU2VjcmV0c1Jlc3BvbnNlIgb6yhgCCAUSYwoMUmVzb2x2ZUltYWdlEiQuYmxpeGFyZC5ub2RlLnYxLlJlc29sdmVJbWFnZVJlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuUmVzb2x2ZUltYWdlUmVzcG9uc2UiBvrKGAIIBRJ1ChJMaXN0SW1hZ2VEZWxldGlvbnMSKi5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlRGVsZXRpb25zUmVxdWVzdBorLmJsaXhhcmQubm9kZS52MS5MaXN0SW1hZ2VEZWxldGlvbnNSZXNwb25zZSIG+soYAggFEl8KCkxpc3RJbWFnZXMSIi5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlc1JlcXVlc3QaIy5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlc1Jlc3BvbnNlIgb6yhgCCAUwARJnCgxXYXRjaE9iamVjdHMSJC5ibGl4YXJkLm5vZGUudjEuV2F0Y2hPYmplY3RzUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5XYXRjaE9iamVjdHNSZXNwb25zZSII+soYBAgFGAEwAWIGcHJvdG8z", [file_blixard_store_v1_records, file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.node.v1.RegisterNodeRequest
@@ -525,6 +525,88 @@ export const ReadVmSecretsResponseSchema: GenMessage<ReadVmSecretsResponse> = /*
   messageDesc(file_blixard_node_v1_control_plane, 17);
 
 /**
+ * @generated from message blixard.node.v1.PermitJobStartRequest
+ */
+export type PermitJobStartRequest = Message<"blixard.node.v1.PermitJobStartRequest"> & {
+  /**
+   * @generated from field: string vm_id = 1;
+   */
+  vmId: string;
+
+  /**
+   * It is new for each start, and the same when the call is repeated.
+   *
+   * @generated from field: string instance_id = 2;
+   */
+  instanceId: string;
+};
+
+/**
+ * Describes the message blixard.node.v1.PermitJobStartRequest.
+ * Use `create(PermitJobStartRequestSchema)` to create a new message.
+ */
+export const PermitJobStartRequestSchema: GenMessage<PermitJobStartRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_control_plane, 18);
+
+/**
+ * @generated from message blixard.node.v1.PermitJobStartResponse
+ */
+export type PermitJobStartResponse = Message<"blixard.node.v1.PermitJobStartResponse"> & {
+  /**
+   * @generated from field: bool permitted = 1;
+   */
+  permitted: boolean;
+};
+
+/**
+ * Describes the message blixard.node.v1.PermitJobStartResponse.
+ * Use `create(PermitJobStartResponseSchema)` to create a new message.
+ */
+export const PermitJobStartResponseSchema: GenMessage<PermitJobStartResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_control_plane, 19);
+
+/**
+ * @generated from message blixard.node.v1.AskRestartTurnRequest
+ */
+export type AskRestartTurnRequest = Message<"blixard.node.v1.AskRestartTurnRequest"> & {
+  /**
+   * @generated from field: string vm_id = 1;
+   */
+  vmId: string;
+
+  /**
+   * @generated from field: double failed_ms = 2;
+   */
+  failedMs: number;
+};
+
+/**
+ * Describes the message blixard.node.v1.AskRestartTurnRequest.
+ * Use `create(AskRestartTurnRequestSchema)` to create a new message.
+ */
+export const AskRestartTurnRequestSchema: GenMessage<AskRestartTurnRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_control_plane, 20);
+
+/**
+ * @generated from message blixard.node.v1.AskRestartTurnResponse
+ */
+export type AskRestartTurnResponse = Message<"blixard.node.v1.AskRestartTurnResponse"> & {
+  /**
+   * Says why it must wait. Absent: it is its turn.
+   *
+   * @generated from field: optional string hold = 1;
+   */
+  hold?: string | undefined;
+};
+
+/**
+ * Describes the message blixard.node.v1.AskRestartTurnResponse.
+ * Use `create(AskRestartTurnResponseSchema)` to create a new message.
+ */
+export const AskRestartTurnResponseSchema: GenMessage<AskRestartTurnResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_control_plane, 21);
+
+/**
  * @generated from message blixard.node.v1.FindLogDestinationRequest
  */
 export type FindLogDestinationRequest = Message<"blixard.node.v1.FindLogDestinationRequest"> & {
@@ -539,7 +621,7 @@ export type FindLogDestinationRequest = Message<"blixard.node.v1.FindLogDestinat
  * Use `create(FindLogDestinationRequestSchema)` to create a new message.
  */
 export const FindLogDestinationRequestSchema: GenMessage<FindLogDestinationRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 18);
+  messageDesc(file_blixard_node_v1_control_plane, 22);
 
 /**
  * @generated from message blixard.node.v1.FindLogDestinationResponse
@@ -566,7 +648,7 @@ export type FindLogDestinationResponse = Message<"blixard.node.v1.FindLogDestina
  * Use `create(FindLogDestinationResponseSchema)` to create a new message.
  */
 export const FindLogDestinationResponseSchema: GenMessage<FindLogDestinationResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 19);
+  messageDesc(file_blixard_node_v1_control_plane, 23);
 
 /**
  * @generated from message blixard.node.v1.ResolveImageRequest
@@ -585,7 +667,7 @@ export type ResolveImageRequest = Message<"blixard.node.v1.ResolveImageRequest">
  * Use `create(ResolveImageRequestSchema)` to create a new message.
  */
 export const ResolveImageRequestSchema: GenMessage<ResolveImageRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 20);
+  messageDesc(file_blixard_node_v1_control_plane, 24);
 
 /**
  * @generated from message blixard.node.v1.ListImageDeletionsRequest
@@ -598,7 +680,7 @@ export type ListImageDeletionsRequest = Message<"blixard.node.v1.ListImageDeleti
  * Use `create(ListImageDeletionsRequestSchema)` to create a new message.
  */
 export const ListImageDeletionsRequestSchema: GenMessage<ListImageDeletionsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 21);
+  messageDesc(file_blixard_node_v1_control_plane, 25);
 
 /**
  * @generated from message blixard.node.v1.ListImageDeletionsResponse
@@ -615,7 +697,7 @@ export type ListImageDeletionsResponse = Message<"blixard.node.v1.ListImageDelet
  * Use `create(ListImageDeletionsResponseSchema)` to create a new message.
  */
 export const ListImageDeletionsResponseSchema: GenMessage<ListImageDeletionsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 22);
+  messageDesc(file_blixard_node_v1_control_plane, 26);
 
 /**
  * @generated from message blixard.node.v1.DeletedImage
@@ -642,7 +724,7 @@ export type DeletedImage = Message<"blixard.node.v1.DeletedImage"> & {
  * Use `create(DeletedImageSchema)` to create a new message.
  */
 export const DeletedImageSchema: GenMessage<DeletedImage> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 23);
+  messageDesc(file_blixard_node_v1_control_plane, 27);
 
 /**
  * @generated from message blixard.node.v1.ListImagesRequest
@@ -655,7 +737,7 @@ export type ListImagesRequest = Message<"blixard.node.v1.ListImagesRequest"> & {
  * Use `create(ListImagesRequestSchema)` to create a new message.
  */
 export const ListImagesRequestSchema: GenMessage<ListImagesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 24);
+  messageDesc(file_blixard_node_v1_control_plane, 28);
 
 /**
  * @generated from message blixard.node.v1.ListImagesResponse
@@ -672,7 +754,7 @@ export type ListImagesResponse = Message<"blixard.node.v1.ListImagesResponse"> &
  * Use `create(ListImagesResponseSchema)` to create a new message.
  */
 export const ListImagesResponseSchema: GenMessage<ListImagesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 25);
+  messageDesc(file_blixard_node_v1_control_plane, 29);
 
 /**
  * @generated from message blixard.node.v1.ResolveImageResponse
@@ -689,7 +771,7 @@ export type ResolveImageResponse = Message<"blixard.node.v1.ResolveImageResponse
  * Use `create(ResolveImageResponseSchema)` to create a new message.
  */
 export const ResolveImageResponseSchema: GenMessage<ResolveImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 26);
+  messageDesc(file_blixard_node_v1_control_plane, 30);
 
 /**
  * @generated from message blixard.node.v1.WatchObjectsRequest
@@ -702,7 +784,7 @@ export type WatchObjectsRequest = Message<"blixard.node.v1.WatchObjectsRequest">
  * Use `create(WatchObjectsRequestSchema)` to create a new message.
  */
 export const WatchObjectsRequestSchema: GenMessage<WatchObjectsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 27);
+  messageDesc(file_blixard_node_v1_control_plane, 31);
 
 /**
  * A part of an update. The first update of a call is the snapshot.
@@ -728,7 +810,7 @@ export type WatchObjectsResponse = Message<"blixard.node.v1.WatchObjectsResponse
  * Use `create(WatchObjectsResponseSchema)` to create a new message.
  */
 export const WatchObjectsResponseSchema: GenMessage<WatchObjectsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 28);
+  messageDesc(file_blixard_node_v1_control_plane, 32);
 
 /**
  * @generated from message blixard.node.v1.DeliveredObject
@@ -757,7 +839,7 @@ export type DeliveredObject = Message<"blixard.node.v1.DeliveredObject"> & {
  * Use `create(DeliveredObjectSchema)` to create a new message.
  */
 export const DeliveredObjectSchema: GenMessage<DeliveredObject> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 29);
+  messageDesc(file_blixard_node_v1_control_plane, 33);
 
 /**
  * @generated from message blixard.node.v1.ChangeVolumeRequest
@@ -800,7 +882,7 @@ export type ChangeVolumeRequest = Message<"blixard.node.v1.ChangeVolumeRequest">
  * Use `create(ChangeVolumeRequestSchema)` to create a new message.
  */
 export const ChangeVolumeRequestSchema: GenMessage<ChangeVolumeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 30);
+  messageDesc(file_blixard_node_v1_control_plane, 34);
 
 /**
  * @generated from message blixard.node.v1.ChangeVolumeResponse
@@ -817,7 +899,7 @@ export type ChangeVolumeResponse = Message<"blixard.node.v1.ChangeVolumeResponse
  * Use `create(ChangeVolumeResponseSchema)` to create a new message.
  */
 export const ChangeVolumeResponseSchema: GenMessage<ChangeVolumeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 31);
+  messageDesc(file_blixard_node_v1_control_plane, 35);
 
 /**
  * The agent of a node calls this service on a server. The node is the one that the client certificate names.
@@ -894,6 +976,26 @@ export const ControlPlaneService: GenService<{
     methodKind: "unary";
     input: typeof ChangeVolumeRequestSchema;
     output: typeof ChangeVolumeResponseSchema;
+  },
+  /**
+   * The caller is about to start the guest of a job's run. Each run permits only one start.
+   *
+   * @generated from rpc blixard.node.v1.ControlPlaneService.PermitJobStart
+   */
+  permitJobStart: {
+    methodKind: "unary";
+    input: typeof PermitJobStartRequestSchema;
+    output: typeof PermitJobStartResponseSchema;
+  },
+  /**
+   * A member of a group on the caller has failed its liveness check for too long. Says whether it may be restarted now.
+   *
+   * @generated from rpc blixard.node.v1.ControlPlaneService.AskRestartTurn
+   */
+  askRestartTurn: {
+    methodKind: "unary";
+    input: typeof AskRestartTurnRequestSchema;
+    output: typeof AskRestartTurnResponseSchema;
   },
   /**
    * Returns the node to which the caller sends its parts of the serial log of a VM that is not on the caller.

@@ -1,12 +1,30 @@
-/** Computes when a backup policy runs, from a schedule as Kubernetes and Velero take it, and a time zone. Pure. */
+/** Computes when a job or a backup policy runs, from a schedule as Kubernetes and Velero take it, and a time zone. Pure. */
 import { Cron } from "croner";
 import { unlessThrown } from "#base/errors.ts";
-import { describe, invalid } from "../names.ts";
+import { describe, invalid } from "./names.ts";
+import { textField } from "./vm/vm-field-kinds.ts";
 
 export interface Schedule {
   readonly schedule: string;
   readonly timeZone: string;
 }
+
+export const scheduleField = textField({
+  title: "Schedule",
+  summary: "When it runs, as a cron expression (minute, hour, day, month and weekday), @daily or '@every 6h'",
+  placeholder: "CRON",
+  maximumLength: 128,
+  expectation: "a cron expression such as '0 3 * * *'",
+});
+
+export const timeZoneField = textField({
+  title: "Time zone",
+  summary: "Time zone of the schedule",
+  otherwise: "UTC",
+  placeholder: "ZONE",
+  maximumLength: 63,
+  expectation: "a name such as Europe/Berlin",
+});
 
 /** Any day will do to find out whether a schedule ever runs. */
 const SOME_TIME_MS = Date.UTC(2024, 0, 1);
@@ -24,7 +42,7 @@ export function parseSchedule(input: Schedule): Schedule {
   const words = input.schedule.trim().split(/\s+/);
   const ownZone = /^(?:CRON_)?TZ=(.+)$/.exec(words[0] ?? "")?.[1];
   if (ownZone !== undefined && !["", "UTC", ownZone].includes(input.timeZone)) {
-    const message = `the schedule has the time zone ${describe(ownZone)}, but the policy has ${describe(input.timeZone)}`;
+    const message = `the schedule has the time zone ${describe(ownZone)}, but the setting is ${describe(input.timeZone)}`;
     throw invalid("spec.schedule", message, "Leave it out of the schedule, and use --time-zone.");
   }
   const timeZone = ownZone ?? (input.timeZone || "UTC");
@@ -63,7 +81,7 @@ export function nextRunMs(schedule: Schedule, afterMs: number): number {
 /** The last run at or before this time. -Infinity: there was none. */
 export function lastRunMs(schedule: Schedule, nowMs: number): number {
   const intervalMs = intervalMsOf(schedule.schedule);
-  // Intervals count from the beginning of Unix time, so neither a restart nor a slow backup shifts them.
+  // Intervals count from the beginning of Unix time, so neither a restart nor a slow run shifts them.
   if (intervalMs !== undefined) return Math.floor(nowMs / intervalMs) * intervalMs;
   const runs = cronOf(schedule).previousRuns(2, new Date(nowMs + 1));
   return runs.map((run) => run.getTime()).find((timeMs) => timeMs <= nowMs) ?? -Infinity;
