@@ -56,6 +56,7 @@ scenario("a complete copy has each snapshot, at whatever moment of it the guest 
     await scene.until("a complete copy", async () => (await scene.vm("db")).diskCopy?.state === "complete");
   }
   const copy = scene.machine((await scene.vm("db")).diskCopy?.nodeId);
+  await scene.until("the deletion of the copy that it has replaced", () => copy.host.storedDisks().length === 1);
   assert.deepEqual(
     copy.host.storedDisks().flatMap(({ snapshots }) => snapshots()),
     names,

@@ -9,7 +9,7 @@ import { countText } from "#view/counts.ts";
 import { objectPath } from "#view/paths.ts";
 import type { Property } from "#view/property.ts";
 import { timestampText } from "#view/time.ts";
-import { pendingText, roomHint, vmProperties, waitsForRoom } from "#view/vm-texts.ts";
+import { pendingText, releaseText, roomHint, vmProperties, waitsForRoom } from "#view/vm-texts.ts";
 import { useEventsOfOwner } from "../data/group-events.ts";
 import { usePolled } from "../data/live-data.ts";
 import { NodeLink } from "../parts/node-link.tsx";
@@ -120,6 +120,7 @@ function Status({ vm }: { readonly vm: Vm }) {
       objectPath(volumeKind, volume.name),
     ]),
     ["Pending", pendingText(vm)],
+    ["Release", releaseText(vm)],
   ]).filter(([title]) => !shownElsewhere.has(title));
   return (
     <Section title="Status">
