@@ -21,6 +21,7 @@ const subsystems = [
   "network",
   "edge",
   "project",
+  "group",
   "backup",
   "volume",
   "certificate",

@@ -141,7 +141,10 @@ export function backupsOfPolicy(view: KindView, { metadata, spec }: ObjectOf<Bac
   return { own, earlier };
 }
 
-/** A policy never selects a VM that is being restored, that tests a backup, or that runs a job. */
+/**
+ * A policy never selects a VM that is being restored, that tests a backup, or that runs a job. The members of groups have
+ * no data but that on their volumes.
+ */
 export function selectedVms(view: KindView, { metadata, spec }: ObjectOf<BackupPolicy>): IteratorObject<Vm> {
   const selector = readSelector(spec.select);
   return view
@@ -149,6 +152,7 @@ export function selectedVms(view: KindView, { metadata, spec }: ObjectOf<BackupP
     .filter(
       ({ intent }) => !isBeingDeleted(intent) && intent.restoreJobId === undefined && intent.owner?.kind !== "job",
     )
+    .filter(({ intent }) => intent.owner === undefined || intent.spec.volumes.length > 0)
     .filter(({ intent }) => selects(selector, intent.spec.labels));
 }
 

@@ -1,21 +1,66 @@
 /** The plane of a node with the simulated driver. Its guests send no packets, and every report says so. */
+import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { setOrDelete } from "#base/maps.ts";
 import type { EdgeCertificate, TunnelEndpoint } from "#model/network/network.ts";
+import { selects } from "#model/network/plan-connection.ts";
 import type { NetworkPlane } from "./network-plane.ts";
 import { createNetworkState } from "./plan/network-state.ts";
 import { planMemberDrain } from "./plan/plan-member-drain.ts";
 
 const SIMULATED = "The node's guests are simulated, and so is the network. It carries no packets.";
 
-export function createSimulatedPlane(nodeId: string, endpoint: TunnelEndpoint): NetworkPlane {
+export interface SimulatedPlane extends NetworkPlane {
+  /** Checks run by themselves only when the network changes. */
+  repeatChecks(): void;
+}
+
+export interface SimulatedChecks {
+  readonly clock: Pick<Clock, "now">;
+  /** Says why the guest fails its checks. Empty: it passes them, which is the default. */
+  readonly problemOf?: (vmId: string) => string;
+}
+
+/** @param checks without them, no check has a result */
+export function createSimulatedPlane(
+  nodeId: string,
+  endpoint: TunnelEndpoint,
+  checks?: SimulatedChecks,
+): SimulatedPlane {
   const state = createNetworkState(nodeId);
   const certificates = new Map<string, EdgeCertificate>();
   const refuse = (): Promise<never> => Promise.reject(new BlixardError("NETWORK_UNAVAILABLE", SIMULATED));
   const report = { problems: [SIMULATED], flows: [], isTruncated: false, paths: [], floatingAddresses: [] };
+  /** The last results of each VM of this node, as text. */
+  const reported = new Map<string, string>();
+  let onChecks: Parameters<NetworkPlane["onChecks"]>[0] | undefined;
+
+  function check(vmId: string): void {
+    if (checks === undefined) return;
+    const member = state.member(vmId);
+    const isLocal = member?.nodeId === nodeId;
+    const services = isLocal ? [...(state.view(member.networkId)?.services.values() ?? [])] : [];
+    const message = checks.problemOf?.(vmId) ?? "";
+    const results = services
+      .filter((service) => service.check !== undefined && selects(service.selector, member?.labels ?? {}))
+      .map(({ id }) => ({ serviceId: id, isPassing: message === "", message }));
+    const [before = "[]", text] = [reported.get(vmId), JSON.stringify(results)];
+    setOrDelete(reported, vmId, isLocal ? text : undefined);
+    if (text !== before)
+      onChecks?.(
+        vmId,
+        results.map((result) => ({ ...result, timeMs: checks.clock.now() })),
+      );
+  }
+
   return {
+    repeatChecks() {
+      for (const vmId of reported.keys()) check(vmId);
+    },
     start: () => Promise.resolve({ kind: "supported", endpoint }),
     update(change) {
       state.apply(change);
+      for (const vmId of new Set([...reported.keys(), ...change.members.keys()])) check(vmId);
       if (change.isComplete) certificates.clear();
       for (const [id, certificate] of change.certificates) {
         if (certificate === undefined) certificates.delete(id);
@@ -33,7 +78,7 @@ export function createSimulatedPlane(nodeId: string, endpoint: TunnelEndpoint): 
       isListening: refuse,
       remove: () => Promise.resolve(),
     },
-    onChecks: () => undefined,
+    onChecks: (listener) => void (onChecks = listener),
     inspect: (networkId) => Promise.resolve(state.view(networkId) && report),
     probePath: refuse,
     probePort: refuse,

@@ -66,6 +66,8 @@ export interface LaunchRequest {
   readonly hasDisks: boolean;
   /** A root disk from before this time is replaced, if it does not fit the spec. */
   readonly rootResetTimeMs?: number | undefined;
+  /** Every start begins with the image's root disk, or continues the template again, whatever kind of image it is. */
+  readonly startsFresh?: boolean | undefined;
   /** The machine waits for this guest, which another host sends. It runs only after `arrive`. It uses the copy here. */
   readonly arriving?: GuestState | undefined;
   /** This copy still counts as complete. The guest's writes wait until `MachineDiskCopy.begin` or `end`. */

@@ -219,6 +219,8 @@ export interface SpanOptions<D extends SpanDescriptor> {
   readonly links?: readonly SpanLink[];
   /** Whose share of the recorder this span and its descendants in this process use. It is not exported. */
   readonly caller?: string | undefined;
+  /** The span gets the IDs of this context, which `reserve` has returned for the same parent. */
+  readonly reserved?: TraceContext;
   /** Unix time in ms, may have fractions. Default now. */
   readonly startTimeMs?: number;
 }
@@ -264,6 +266,8 @@ export interface Tracing {
       readonly guest?: VmIdentity;
     },
   ): TraceContext;
+  /** Returns the context of a span that is recorded later, maybe by another node. It can have children already. */
+  reserve(parent: TraceContext | undefined): TraceContext;
   /** Context of the active span, if any. */
   active(): TraceContext | undefined;
   /** Runs `fn` with a remote context as the parent of new spans. */

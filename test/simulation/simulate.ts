@@ -18,6 +18,7 @@ import { checkJobs } from "./checker/job-checker.ts";
 import { createLedger } from "./checker/ledger.ts";
 import { checkMoments } from "./checker/moment-checker.ts";
 import { checkRecords } from "./checker/record-checker.ts";
+import { checkReleases } from "./checker/release-checker.ts";
 import { checkCopiedSnapshots } from "./checker/snapshot-checker.ts";
 import { checkStore } from "./checker/store-checker.ts";
 import { type Fault, faults } from "./faults.ts";
@@ -69,6 +70,7 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
   };
   checkStore(cluster);
   checkJobs(cluster);
+  checkReleases(cluster);
   const crash = (error: unknown): void =>
     history.violate(`nothing has handled this error: ${error instanceof Error ? error.stack : String(error)}`);
   process.on("unhandledRejection", crash).on("uncaughtException", crash);

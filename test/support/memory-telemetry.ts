@@ -106,18 +106,22 @@ function createMemoryTracing(
   const active = new AsyncLocalStorage<TraceContext | undefined>();
   const propagation = createPropagation(propagators);
 
-  function start(
-    descriptor: SpanDescriptor,
-    options: SpanOptions<SpanDescriptor>,
-  ): ManualSpan & { fail(error: unknown): void } {
-    const parent = options.parent === null ? undefined : (options.parent ?? active.getStore());
-    const context: TraceContext = {
+  function contextUnder(parent: TraceContext | undefined, options: SpanOptions<SpanDescriptor>): TraceContext {
+    return {
       traceId: parent?.traceId ?? randomBytes(16).toString("hex"),
       spanId: randomBytes(8).toString("hex"),
       sampled: parent?.sampled ?? sampleRoots,
       ...(parent?.traceState === undefined ? {} : { traceState: parent.traceState }),
       ...baggageOf(parent, options),
     };
+  }
+
+  function start(
+    descriptor: SpanDescriptor,
+    options: SpanOptions<SpanDescriptor>,
+  ): ManualSpan & { fail(error: unknown): void } {
+    const parent = options.parent === null ? undefined : (options.parent ?? active.getStore());
+    const context = options.reserved ?? contextUnder(parent, options);
     const startMs = options.startTimeMs ?? now();
     let attributes = definedOnly(options.attributes);
     let status: SpanStatus = { code: "unset" };
@@ -167,6 +171,7 @@ function createMemoryTracing(
   }
 
   return {
+    reserve: (parent) => contextUnder(parent, { attributes: {} }),
     async span(descriptor, options, fn) {
       const span = start(descriptor, options);
       try {

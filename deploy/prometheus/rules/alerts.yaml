@@ -359,6 +359,31 @@ groups:
           run: blixard explain certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/certificate-order-failing.md'
 
+  - name: blixard-groups
+    rules:
+      - alert: BlixardGroupShort
+        expr: |
+          max by (job, blixard_project_name, blixard_group_name) (blixard_group_member_serving)
+            < max by (job, blixard_project_name, blixard_group_name) (blixard_group_member_desired)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Group {{ $labels.blixard_group_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} has too few members that serve'
+          description: 'Its other members get more requests.'
+          run: blixard group get {{ $labels.blixard_group_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/group-short.md'
+
+      - alert: BlixardReleaseFailed
+        expr: |
+          max by (job, blixard_project_name, blixard_group_name) (blixard_group_release_failed) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The last release of group {{ $labels.blixard_group_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} has failed'
+          description: 'The group does not run the settings or secrets that it was given.'
+          run: blixard group history {{ $labels.blixard_group_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/release-failed.md'
+
   - name: blixard-nodes
     rules:
       # A scraped node is missing at once; with remote write, it takes five minutes (Prometheus's lookback).

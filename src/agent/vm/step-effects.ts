@@ -65,7 +65,8 @@ export async function launchMachine(
     const forgetsMemory = assignment.operationKind === "restart";
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
     const ofCluster = { commonCpu: assignment.commonCpu, hasFrequentMetrics: assignment.owner?.kind === "group" };
-    return runtime.launch({ ...request, ...ofCluster, project, secrets, rootResetTimeMs, copy }, both);
+    const startsFresh = assignment.owner !== undefined;
+    return runtime.launch({ ...request, ...ofCluster, project, startsFresh, secrets, rootResetTimeMs, copy }, both);
   };
   return tracing.run(boot, () => launches.run(signal, launch, project));
 }

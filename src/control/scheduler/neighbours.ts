@@ -9,6 +9,7 @@ export interface Neighbours {
   count(project: string, term: string, nodeId?: string): number;
   /** The term by which a VM of the project on the node avoids VMs with these labels. */
   termAgainst(project: string, labels: Labels, nodeId: string): string | undefined;
+  countSiblings(project: string, key: string, nodeId: string): number;
   add(neighbour: Neighbour): void;
 }
 
@@ -38,6 +39,8 @@ export function createNeighbours(current: Pick<NeighbourIndex, "of">, leaving: I
       }
       return undefined;
     },
+    countSiblings: (project, key, nodeId) =>
+      current.of(project).countSiblings(key, nodeId) + planned.of(project).countSiblings(key, nodeId),
     add: (vm) => planned.add(vm),
   };
 }

@@ -1,7 +1,7 @@
 /** Declares the scheduler's view of nodes, and of the VMs that wait for one. */
 import type { Node, NodeResources } from "#model/cluster/node.ts";
 import type { Processor } from "#model/cluster/processor.ts";
-import type { VmSpec } from "#model/vm/vm.ts";
+import type { VmOwner, VmSpec } from "#model/vm/vm.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 
 /** Maximum number of stopped VMs to name in a refusal. */
@@ -35,6 +35,7 @@ export interface PendingVm {
   readonly vmId: string;
   readonly project: string;
   readonly vmName: string;
+  readonly owner?: VmOwner | undefined;
   /** Ports with a fixed number. */
   readonly ports: readonly PublishedPort[];
   readonly vcpus: number;

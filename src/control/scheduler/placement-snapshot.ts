@@ -84,6 +84,7 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
     vmId: intent.id,
     project: intent.project,
     vmName: intent.name,
+    owner: intent.owner,
     ports: fixedPortsOf(intent.spec.network),
     ...resourcesOfVm({ intent, placement }),
     createTimeMs: intent.createTimeMs,

@@ -12,8 +12,8 @@
 import type { PlacementRefusal } from "#model/vm/vm-placement.ts";
 import { vmHistoryLimits } from "#model/vm/vm-history.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
-import type { Neighbour, NeighbourIndex } from "#store/cache/neighbour-index.ts";
-import { createNeighbours } from "./neighbours.ts";
+import { type Neighbour, type NeighbourIndex, siblingKeysOf } from "#store/cache/neighbour-index.ts";
+import { createNeighbours, type Neighbours } from "./neighbours.ts";
 import type { PendingVm, PlacementRules, SchedulableNode } from "./nodes-and-vms.ts";
 import { explainRefusals, nameRefusals } from "./refusals.ts";
 import { createRooms, type Fit, type Room } from "./rooms.ts";
@@ -70,13 +70,13 @@ export function createPlacementPlanner(snapshot: PlacementSnapshot): PlacementPl
     place(vm) {
       const fit = fitOf(vm);
       const { best: usual, choiceCount } = chooseRoom(rooms, fit, vm.rules.placement);
-      const best = findPreferred(rooms, fit, vm) ?? usual;
+      const best = findPreferred(rooms, fit, vm) ?? findApartFromSiblings(rooms, fit, vm, neighbours) ?? usual;
       const room = rooms[best];
       if (room === undefined) return refuse(vm, (fit.explanation ??= explainRefusals(rooms, fit.refusals, vm)));
       const passedOver =
         choiceCount === candidateCount ? [] : nameRefusals(rooms, fit.refusals, vm, vmHistoryLimits.refusals);
       const { labels, antiAffinity } = vm.rules;
-      neighbours.add({ nodeId: room.id, project: vm.project, labels, antiAffinity });
+      neighbours.add({ nodeId: room.id, project: vm.project, labels, antiAffinity, owner: vm.owner });
       take(best, vm);
       return { vmId: vm.vmId, nodeId: room.id, refusals: [], candidateCount, choiceCount, passedOver };
     },
@@ -89,10 +89,29 @@ function findPreferred(rooms: readonly Room[], { shares }: Fit, { preferredNodeI
     .find((index) => !Number.isNaN(shares[index] ?? Number.NaN));
 }
 
+/** The members of a group avoid each other. Those of the same version count first, because the others are about to go. */
+function findApartFromSiblings(
+  rooms: readonly Room[],
+  fit: Fit,
+  { project, owner, rules }: PendingVm,
+  neighbours: Neighbours,
+): number | undefined {
+  if (owner === undefined || rules.placement === "pack") return undefined;
+  let { shares } = fit;
+  for (const key of siblingKeysOf(owner)) {
+    const counts = rooms.map(({ id }, index) =>
+      Number.isNaN(shares[index]) ? Infinity : neighbours.countSiblings(project, key, id),
+    );
+    const fewest = Math.min(...counts);
+    shares = shares.map((share, index) => (counts[index] === fewest ? share : Number.NaN));
+  }
+  return chooseRoom(rooms, { shares }, rules.placement).best;
+}
+
 /** Returns the index of the best node, or -1. */
 function chooseRoom(
   rooms: readonly Room[],
-  { shares }: Fit,
+  { shares }: Pick<Fit, "shares">,
   placement: PlacementRules["placement"],
 ): { readonly best: number; readonly choiceCount: number } {
   const sign = placement === "pack" ? -1 : 1;

@@ -16,7 +16,7 @@ import type { Vm, VmIntent, VmOperation, VmOperationKind } from "#model/vm/vm.ts
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { imageCandidates, imageOfVm } from "#model/image/image.ts";
-import { type ProjectObject, projectOrDefault, qualifiedName } from "#model/project.ts";
+import { type ProjectObject, projectOrDefault, qualifiedName, SHARED } from "#model/project.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { type ChangeIntentOptions, vmIdOf, type VmRepository } from "#store/repositories/vm-repository.ts";
@@ -44,6 +44,8 @@ export interface CreateVmInput
   extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "valueSources" | "restoreJobId" | "owner"> {
   readonly name: string;
   readonly stopped?: boolean | undefined;
+  /** Takes the shared image, even if the project has one with the same name. Default false. */
+  readonly isImageShared?: boolean | undefined;
   /** The VM gets these values of its secrets. Default: the newest. */
   readonly secretVersions?: SecretVersions | undefined;
 }
@@ -104,7 +106,8 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
   const { vms, cache } = options;
   const name = parseVmName(input.name);
   const project = projectOrDefault(input.project);
-  const image = await findImage(options, { project, name: imageNameOf(input) }, signal);
+  const imageProject = input.isImageShared === true ? SHARED : project;
+  const image = await findImage(options, { project: imageProject, name: imageNameOf(input) }, signal);
   const spec = parseNewVmSpec(input, image?.value);
   checkUserData(spec.userData);
   requireHostAccess({ principal: input.principal, view: cache.snapshot() }, spec);
@@ -138,7 +141,7 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
         return describe(
           span,
           await vms.create(
-            { ...vm, secretVersions: input.secretVersions },
+            { ...vm, imageProject, secretVersions: input.secretVersions },
             { signal, knownImage: image, admit: check, reservedAddresses },
           ),
         );

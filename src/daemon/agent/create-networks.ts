@@ -20,11 +20,8 @@ export async function createNetworks(
   const host = config.network.tunnelAddress ?? (ofApi === "localhost" ? "127.0.0.1" : ofApi);
   const tunnel = { ...tunnelPortsOf(config), address: isIPv4(host) ? host : undefined };
   if (config.runtime.driver === "simulated") {
-    return createSimulatedPlane(nodeId, {
-      address: tunnel.address ?? "127.0.0.1",
-      port: tunnel.vxlan,
-      wireGuard: undefined,
-    });
+    const endpoint = { address: tunnel.address ?? "127.0.0.1", port: tunnel.vxlan, wireGuard: undefined };
+    return createSimulatedPlane(nodeId, endpoint, { clock: environment.clock });
   }
   const common = { ...environment, dataDir: resolve(config.node.dataDir), runDir: resolve(environment.runDirectory) };
   const { httpListen, httpsListen, proxyMaxConnections, proxyMaxRequestRate } = config.network;

@@ -10,8 +10,10 @@ import { createPlacementRequests } from "#control/moves/placement-requests.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createVmReleaseReconciler } from "#control/vm/vm-release-reconciler.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
-import { createOwnerReconciler } from "#control/owner/owner-reconciler.ts";
+import { createMemberReader } from "#api/handlers/group/read-members.ts";
+import { createGroupReconciler } from "#control/group/group-reconciler.ts";
 import { createOwnerWrites } from "#control/owner/owner-writes.ts";
+import { createOwnerReconciler } from "#control/owner/owner-reconciler.ts";
 import { createJobReconciler } from "#control/job/job-reconciler.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
@@ -119,7 +121,11 @@ export async function startServer(
     peers: link.peers,
     issuer: options.acmeIssuer,
   });
-  const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler];
+  const members = createMemberReader();
+  const ownerWrites = createOwnerWrites({ store, cache, clock, telemetry, newOperationId });
+  const groups = createGroupReconciler({ ...environment, ownerWrites, readMembers: members.read });
+  const jobs = createJobReconciler({ ownerWrites, clock, telemetry });
+  const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler, groups, jobs];
   const controlLoops = startControl(environment, nodeStore, reconcilers, duties);
   duties.start("silent servers", watchSilentServers({ ...environment, nodes: createNodeRepository(store), view }));
   const figures = telemetry.tracing.run(undefined, () => observeCluster(cache, telemetry));
@@ -129,7 +135,7 @@ export async function startServer(
   startFollower(environment, duties, "objects", (until) => objects.follow(until));
   startFollower(environment, duties, "images", (until) => replicateImages({ ...environment, cache, images }, until));
 
-  const parts = { ...options, requestStore, withinQuota, view, controlPlaneFor, controlLoops, backups };
+  const parts = { ...options, requestStore, withinQuota, view, controlPlaneFor, controlLoops, backups, members };
   return {
     controlPlane: controlPlaneFor(nodeId, instanceId),
     view,
@@ -181,6 +187,7 @@ interface ServerParts extends ServerOptions {
   readonly controlPlaneFor: (nodeId: string, instanceId: string) => ControlPlane;
   readonly controlLoops: () => readonly LoopPass[];
   readonly backups: ServerBackups;
+  readonly members: ReturnType<typeof createMemberReader>;
 }
 
 function createServices(
@@ -266,6 +273,7 @@ function createServices(
       ),
   };
   backups.connect(services);
+  parts.members.connect(services);
   return createApiServices(services);
 }
 
@@ -310,7 +318,6 @@ function startControl(
     vms,
     images: createImageRepository(store),
   });
-  const ownerWrites = createOwnerWrites({ store, cache, clock, telemetry, newOperationId: newId });
   const loop = createControlLoop({
     cache,
     clock,
@@ -321,7 +328,6 @@ function startControl(
       createVmReleaseReconciler({ vms, clock, logger: telemetry.logger }),
       createLifetimeReconciler({ admission, clock, logger: telemetry.logger }),
       createOwnerReconciler(admission),
-      createJobReconciler({ ownerWrites, clock, telemetry }),
       ...(own === undefined
         ? []
         : [createVotersReconciler({ ...own, servers: createServerRepository(store), clock, telemetry })]),

@@ -60,6 +60,32 @@ export const nodeReady = {
   },
 } as const;
 
+/** The leader begins the release of a version. */
+export const groupReleaseStarted = {
+  name: "blixard.group.release.started",
+  severity: "info",
+  brief: "The leader begins the release of a version.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+    "blixard.group.version": { type: "int", requirement: "required" },
+  },
+} as const;
+
+/** A release has succeeded or failed, or was cancelled. */
+export const groupReleaseEnded = {
+  name: "blixard.group.release.ended",
+  severity: "info",
+  brief: "A release has succeeded or failed, or was cancelled.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+    "blixard.group.version": { type: "int", requirement: "required" },
+    "blixard.release.result": { type: "string", requirement: "required", values: attributes["blixard.release.result"].values },
+    "blixard.release.reason": { type: "string", requirement: "required" },
+  },
+} as const;
+
 /** The guardian ended and its guests with it. */
 export const guardianExited = {
   name: "blixard.guardian.exited",

@@ -1408,6 +1408,61 @@ export const raftStorageLimit = {
   attributes: {},
 } as const;
 
+/** The number of members that a group should have. Only the leader reports it. */
+export const groupMemberDesired = {
+  name: "blixard.group.member.desired",
+  prometheusName: "blixard_group_member_desired",
+  instrument: "gauge",
+  unit: "{vm}",
+  valueType: "int",
+  brief: "The number of members that a group should have. Only the leader reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** The number of a group's members that run and pass their checks. Only the leader reports it. */
+export const groupMemberServing = {
+  name: "blixard.group.member.serving",
+  prometheusName: "blixard_group_member_serving",
+  instrument: "gauge",
+  unit: "{vm}",
+  valueType: "int",
+  brief: "The number of a group's members that run and pass their checks. Only the leader reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** 1 if the last release of a group has failed, otherwise 0. Only the leader reports it. */
+export const groupReleaseFailed = {
+  name: "blixard.group.release.failed",
+  prometheusName: "blixard_group_release_failed",
+  instrument: "gauge",
+  unit: "{release}",
+  valueType: "int",
+  brief: "1 if the last release of a group has failed, otherwise 0. Only the leader reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Releases that have ended while this node was the leader. */
+export const groupReleases = {
+  name: "blixard.group.releases",
+  prometheusName: "blixard_group_releases_total",
+  instrument: "counter",
+  unit: "{release}",
+  valueType: "int",
+  brief: "Releases that have ended while this node was the leader.",
+  attributes: {
+    "blixard.release.result": { type: "string", requirement: "required", values: attributes["blixard.release.result"].values },
+  },
+} as const;
+
 /** VMs that wait for a node. */
 export const schedulerQueueSize = {
   name: "blixard.scheduler.queue.size",

@@ -342,6 +342,48 @@ export const objectAdmit = {
   },
 } as const;
 
+/** A whole release, from its request to its end. The leader records it at the end. */
+export const groupRelease = {
+  name: "group.release",
+  kind: "internal",
+  brief: "A whole release, from its request to its end. The leader records it at the end.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+    "blixard.group.version": { type: "int", requirement: "required" },
+    "blixard.release.result": { type: "string", requirement: "required", values: attributes["blixard.release.result"].values },
+    "blixard.release.reason": { type: "string", requirement: "required" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
+/** One state of a release. The span is named `release.prepare`, `release.canary` or `release.roll`. */
+export const releasePhase = {
+  name: "release.phase",
+  kind: "internal",
+  brief: "One state of a release. The span is named `release.prepare`, `release.canary` or `release.roll`.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+    "blixard.group.version": { type: "int", requirement: "required" },
+  },
+} as const;
+
+/** The comparison of new and old members at the end of a release. It links to a request that a new member has failed. */
+export const releaseVerdict = {
+  name: "release.verdict",
+  kind: "internal",
+  brief: "The comparison of new and old members at the end of a release. It links to a request that a new member has failed.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+    "blixard.group.version": { type: "int", requirement: "required" },
+    "blixard.release.verdict": { type: "string", requirement: "required" },
+    "blixard.release.evidence": { type: "string", requirement: "required" },
+  },
+} as const;
+
 /** The node finds its guardian or starts one. */
 export const guardianSpawn = {
   name: "guardian.spawn",

@@ -239,7 +239,7 @@ export function neighbourOf(vm: Vm | undefined): Neighbour | undefined {
   const nodeId = vm?.placement?.nodeId;
   if (vm === undefined || nodeId === undefined) return undefined;
   const { labels, antiAffinity } = vm.intent.spec;
-  return { nodeId, project: vm.intent.project, labels, antiAffinity };
+  return { nodeId, project: vm.intent.project, labels, antiAffinity, owner: vm.intent.owner };
 }
 
 type Named = Pick<VmIntent, "project" | "name" | "id">;

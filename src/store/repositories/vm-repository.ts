@@ -31,6 +31,8 @@ import type { VmWriteOptions, VmWriter } from "../writes/vm-writer.ts";
 import { absent, deleteKey, getKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface CreateVm extends NewVm {
+  /** The image is looked for there first. Default: the VM's project. */
+  readonly imageProject?: string;
   /** Result of `digestRequest`. Distinguishes a retry from another request with the same operation ID. */
   readonly requestDigest: string;
 }
@@ -192,8 +194,12 @@ async function requireVm(store: KeyValueStore, reference: string, options: Chang
   return found;
 }
 
-async function readImage(store: KeyValueStore, { project, spec }: CreateVm, options?: CallOptions) {
-  const [own, shared] = imageCandidates({ project, name: spec.image });
+async function readImage(
+  store: KeyValueStore,
+  { project, imageProject = project, spec }: CreateVm,
+  options?: CallOptions,
+) {
+  const [own, shared] = imageCandidates({ project: imageProject, name: spec.image });
   return (
     (await readRecord(store, imageKey(own), imageCodec, options)) ??
     readRecord(store, imageKey(shared), imageCodec, options)

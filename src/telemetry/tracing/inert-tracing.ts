@@ -26,6 +26,7 @@ export function createInertTracing(policy: ContextPolicy): TracingRuntime {
     },
     startSpan: (_descriptor, options) => inertSpan(passThrough(options)),
     recordSpan: (_descriptor, options) => options.parent,
+    reserve: (parent) => passThrough({ parent: parent ?? null }),
     active: () => contexts.getStore(),
     activeOpen: () => undefined,
     run: (context, fn) => contexts.run(context, fn),

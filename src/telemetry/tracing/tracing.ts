@@ -81,19 +81,19 @@ function createSpanStarter(options: TracingRuntimeOptions) {
   };
 
   function beginContext(spanOptions: SpanOptions<SpanDescriptor>, parent: TraceContext | undefined): OwnContext {
-    const traceId = parent?.traceId ?? ids.generateTraceId();
+    const traceId = (spanOptions.reserved ?? parent)?.traceId ?? ids.generateTraceId();
     applyRules(traceId, spanOptions.attributes);
     // Our decision is final, because continuations of this trace only see the flag.
     const traceState = decidedTraceState(parent?.traceState);
     const isDecided = parent !== undefined && traceState === parent.traceState;
     const sampled = isDecided ? parent.sampled : isSampledByRatio(traceId, options.samplingRatio);
     const baggage = parent?.baggage ?? spanOptions.baggage;
-    const spanId = ids.generateSpanId();
+    const spanId = spanOptions.reserved?.spanId ?? ids.generateSpanId();
     const caller = spanOptions.caller ?? callerOf(parent);
     return createOwnContext({ traceId, spanId, sampled: sampled || isPromoted(traceId), traceState, baggage, caller });
   }
 
-  return function begin(
+  function begin(
     descriptor: SpanDescriptor,
     spanOptions: SpanOptions<SpanDescriptor>,
     parent: SpanParent | undefined,
@@ -119,12 +119,14 @@ function createSpanStarter(options: TracingRuntimeOptions) {
     started[originOf(parent)].add(1);
     live.add(1);
     return span;
-  };
+  }
+
+  return { begin, beginContext };
 }
 
 export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
   const { isPromoted, policy } = options;
-  const begin = createSpanStarter(options);
+  const { begin, beginContext } = createSpanStarter(options);
   const contexts = new AsyncLocalStorage<SpanParent | undefined>();
   const guestResources = new WeakMap<VmIdentity, SpanResource>();
 
@@ -152,6 +154,7 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
       }
     },
     startSpan: (descriptor, spanOptions) => begin(descriptor, spanOptions, parentOf(spanOptions.parent)),
+    reserve: (parent) => beginContext({ attributes: {} }, parent),
     recordSpan(descriptor, spanOptions) {
       const { guest, parent } = spanOptions;
       const resource =

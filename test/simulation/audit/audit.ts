@@ -6,6 +6,7 @@ import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { backupPolicyKind } from "#kinds/backup-policy.ts";
+import { groupKind } from "#kinds/group/group.ts";
 import { projectKind } from "#kinds/project.ts";
 import { hasArrived, volumesOf } from "#model/vm/vm-volumes.ts";
 import { jobKind } from "#kinds/job/job.ts";
@@ -23,10 +24,19 @@ export async function auditCluster(scene: Scene): Promise<void> {
   if (scene.cluster.wasRecovered) await dropForgottenDisks(scene);
   await settle(scene, { quietMs: QUIET_MS });
   scene.records.checkAtRest();
+  await deleteGroups(scene);
   await rescueData(scene);
   await openEveryDisk(scene);
   await deleteEverything(scene);
   await checkRemains(scene);
+}
+
+/** They would replace the VMs that the audit deletes. */
+async function deleteGroups(scene: Scene): Promise<void> {
+  const groups = scene.cluster.view().objects(groupKind).toArray();
+  for (const { metadata } of groups)
+    await ask(scene, groupKind.methods.delete, { name: metadata.name, project: metadata.project });
+  if (groups.length > 0) await settle(scene);
 }
 
 async function checkRemains({ cluster, records }: Scene): Promise<void> {

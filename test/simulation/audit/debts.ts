@@ -1,7 +1,11 @@
 /** Says what the cluster still owes its users. After the faults have ended, that must become nothing. */
 import { BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
+import type { Group } from "#gen/api/blixard/v1/group_pb.ts";
 import { assignedOf, certificateKind } from "#kinds/certificate.ts";
 import { uncoveredHosts } from "#kinds/certificate-schedule.ts";
+import { groupKind } from "#kinds/group/group.ts";
+import { assignedOf as assignedOfGroup, isInProgress } from "#kinds/group/versions.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
 import { dataOf, statusOfVolume, volumeKind } from "#kinds/volume.ts";
 import { isLive } from "#model/disks/disk-set.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
@@ -29,6 +33,7 @@ export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boo
   for (const { id, power } of cluster.machines)
     if (power === "on" && view.node(id)?.alive !== true) owe(id, `${id} runs, but counts as lost`);
   for (const vm of view.vms()) owe(vm.intent.id, debtOfVm(cluster, vm, isHurt(vm.intent.id)));
+  for (const group of view.objects(groupKind)) owe(group.metadata.id, debtOfGroup(cluster, group, isHurt));
   for (const vmId of view.provingVmIds)
     if (view.vm(vmId)?.status.state === "running") owe(vmId, `the release of VM ${vmId} has not ended`);
   for (const job of view.objects(jobKind)) {
@@ -76,6 +81,22 @@ export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boo
   return debts;
 }
 
+function debtOfGroup(
+  cluster: SimulatedCluster,
+  group: ObjectOf<Group>,
+  isHurt: (id: string) => boolean,
+): string | undefined {
+  const { count, versions, goodVersion, problem } = assignedOfGroup(group);
+  const { id, name } = group.metadata;
+  const members = cluster.view().vmsOwnedBy(id);
+  if (members.some((vm) => isHurt(vm.intent.id) || vm.intent.desiredState === "paused" || hasNoPlace(vm)))
+    return undefined;
+  if (isInProgress(versions[0])) return `the release of group ${name} has not ended: ${versions[0]?.release?.message}`;
+  const had = members.map(({ intent }) => intent.owner?.version);
+  if (goodVersion === 0 || (had.length === count && had.every((version) => version === goodVersion))) return undefined;
+  return `group ${name} needs ${count} members of version ${goodVersion}, but has [${had.join()}] ${problem}`;
+}
+
 function debtOfVm(cluster: SimulatedCluster, vm: Vm, isHurt: boolean): string | undefined {
   const { intent, placement, status } = vm;
   const is = (what: string): string =>
@@ -83,6 +104,8 @@ function debtOfVm(cluster: SimulatedCluster, vm: Vm, isHurt: boolean): string | 
   if (currentMigration(placement) !== undefined) return is("still moves");
   if (isHurt) return undefined;
   if (isBeingDeleted(intent)) return is("is not deleted yet");
+  if (intent.owner?.kind === "group" && cluster.view().objectById(groupKind, intent.owner.id) === undefined)
+    return is("has outlived its group");
   if (status.state === "pending") return hasNoPlace(vm) ? undefined : is("has no node");
   if (status.observedGeneration < intent.generation) return is("has not followed its last request");
   if (status.observedRestartGeneration < intent.restartGeneration && status.state === "running")

@@ -24,6 +24,7 @@ import { checkData, type DataChecker } from "../checker/data-checker.ts";
 import { checkJobs } from "../checker/job-checker.ts";
 import { createLedger } from "../checker/ledger.ts";
 import { checkMoments } from "../checker/moment-checker.ts";
+import { checkReleases } from "../checker/release-checker.ts";
 import { checkCopiedSnapshots } from "../checker/snapshot-checker.ts";
 import { checkStore } from "../checker/store-checker.ts";
 import { importRequests } from "../workload/object-operations.ts";
@@ -145,6 +146,7 @@ export class Scene {
     checkMoments(cluster, this.ledger);
     checkStore(cluster);
     checkJobs(cluster);
+    checkReleases(cluster);
     cluster.observers.add({
       onHostEvent: (_machine, event) => void (event.kind === "disks_opened" && this.#openings.push(event)),
     });

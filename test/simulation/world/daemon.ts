@@ -25,6 +25,7 @@ import { createWatchCache } from "#store/cache/watch-cache.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { ensureCluster } from "#store/repositories/cluster-repository.ts";
 import { createTelemetry, type TelemetryRuntime } from "#telemetry/create-telemetry.ts";
+import type { MemberCounts } from "#telemetry/guest-port.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { SeededRandom } from "#test/support/seeded-random.ts";
 import { createSealingStore } from "#store/secret/sealing-store.ts";
@@ -36,6 +37,7 @@ import { createSimulatedImages } from "./images.ts";
 import type { Network } from "./network.ts";
 import { createSimulatedPeers } from "./peer-connections.ts";
 import type { SimulatedProcess } from "./process.ts";
+import { problemOf } from "./programs.ts";
 import { createRemoteStore } from "./remote-store.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -74,6 +76,8 @@ export interface SimulatedDaemon extends StartedAgent {
   readonly link: ServerLink;
   readonly listener: ApiListener;
   readonly lifecycle: Lifecycle;
+  readonly memberCounts: MemberCounts;
+  readonly repeatChecks: () => void;
 }
 
 export const CLUSTER = { id: "00000000-0000-4000-8000-000000000000", name: "simulated", createTimeMs: 0 };
@@ -112,7 +116,11 @@ export async function startDaemon(
     const options = await connectServer(environment, store, machine.keyFile, { ...parts, acmeIssuer });
     await link.setServer(await startServer(environment, options, lifecycle));
   }
-  const networks = createSimulatedPlane(machine.id, { address: machine.ipAddress, port: 4789, wireGuard: undefined });
+  const endpoint = { address: machine.ipAddress, port: 4789, wireGuard: undefined };
+  const networks = createSimulatedPlane(machine.id, endpoint, {
+    clock,
+    problemOf: (vmId) => problemOf(machine.host.guests.get(vmId)),
+  });
   const local = {
     runtime,
     capabilities: await runtime.start(),
@@ -133,7 +141,14 @@ export async function startDaemon(
     identify: (credentials) => surroundings.identify(credentials, link.server?.view()),
     acceptTunnel: (socket, nodeId) => guests.accept(socket as Socket, socket as Socket, nodeId),
   });
-  return { ...started, link, listener, lifecycle };
+  return {
+    ...started,
+    link,
+    listener,
+    lifecycle,
+    memberCounts: telemetry.guests.members,
+    repeatChecks: networks.repeatChecks,
+  };
 }
 
 function createEnvironment(

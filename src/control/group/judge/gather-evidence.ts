@@ -37,7 +37,10 @@ export async function gatherEvidence(
   // The first answer may have counts from the release before.
   const readingsOf = (vmIds: string[]) => (before === undefined ? [] : vmIds.flatMap((id) => members.get(id) ?? []));
   const round = { newMembers: readingsOf(newVmIds), oldMembers: readingsOf(oldVmIds) };
-  return { ...planEvidence(before ?? create(EvidenceSchema), round, comparison), time: timestampFromMs(nowMs) };
+  return {
+    ...planEvidence(before ?? create(EvidenceSchema), round, comparison),
+    time: timestampFromMs(Math.round(nowMs)),
+  };
 }
 
 export function isWorse(evidence: Evidence | undefined): boolean {

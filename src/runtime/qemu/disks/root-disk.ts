@@ -69,9 +69,11 @@ export async function replaceRootDisk(
  * Returns whether a boot begins with the image's files, as a new container does. Other guests reboot to finish an update
  * or their first boot. With two copies, a new root disk would end the complete copy, which also protects the volumes.
  */
-export function bootsFromFreshRoot({ spec, image, arriving, copy }: LaunchRequest): boolean {
+export function bootsFromFreshRoot({ spec, image, arriving, copy, startsFresh = false }: LaunchRequest): boolean {
   const hasOneCopy = spec.diskCopies === 1 && copy === undefined;
-  return spec.rootDisk === "ephemeral" && isContainerImage(image) && hasOneCopy && arriving === undefined;
+  return (
+    spec.rootDisk === "ephemeral" && (startsFresh || isContainerImage(image)) && hasOneCopy && arriving === undefined
+  );
 }
 
 /** The VM must have no saved memory of its own. Its snapshots keep their other disks. */
@@ -84,6 +86,11 @@ export async function discardRootDisk(directory: VmDirectory): Promise<void> {
     // The disk of a prepared guest has the files of a program that ran.
     await rm(directory.base, { force: true });
   });
+}
+
+/** Call it after `discardRootDisk`. The template's memory then matches the disks again, unless the VM has more of them. */
+export async function allowTemplateAgain(directory: VmDirectory, { spec }: LaunchRequest): Promise<void> {
+  if (spec.disks.length === 0) await withStorageErrors(() => rm(directory.continued, { force: true }));
 }
 
 /** Call it when the guest has shown that its root disk is good. */

@@ -20,7 +20,13 @@ import { containerSettings } from "../seed/container-settings.ts";
 import type { QemuDisk, QemuPlan } from "../plan/qemu-plan.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { descriptionOf, readLastDescription, writeVmDescription } from "../disks/vm-description.ts";
-import { bootsFromFreshRoot, discardRootDisk, onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
+import {
+  allowTemplateAgain,
+  bootsFromFreshRoot,
+  discardRootDisk,
+  onOwnBase,
+  replaceRootDisk,
+} from "../disks/root-disk.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { hasHypervisorEgress, type Launch, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
@@ -57,7 +63,11 @@ export async function launchVm(
     const hasNewRoot = await replaceRootDisk({ vmId: asked.vmId, directory, host }, asked, () =>
       giveUpSavedState(directory),
     );
-    if (bootsFromFreshRoot(asked) && (await readSuspension(directory)) === undefined) await discardRootDisk(directory);
+    if (bootsFromFreshRoot(asked) && (await readSuspension(directory)) === undefined) {
+      await discardRootDisk(directory);
+      // The programs of a template may exist only in its memory.
+      if (asked.startsFresh === true) await allowTemplateAgain(directory, asked);
+    }
     const based = await onOwnBase(directory, asked);
     return { request: based, disks: await makeDisks(based, { directory, hasNewRoot }, host, signal) };
   });

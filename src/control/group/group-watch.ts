@@ -1,0 +1,96 @@
+/**
+ * What a leader remembers about a group between passes: how long things have been as they are, and which requests were
+ * refused. All progress is in the store, so another leader can go on without this.
+ */
+import { type Group, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
+import { backoffMs } from "#base/waiting.ts";
+import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
+import { servicesOf, standingOf } from "#kinds/serving.ts";
+import type { NetworkService } from "#model/network/network.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { findObstacle } from "./find-obstacle.ts";
+import { followMember, isServing, type Member } from "./members.ts";
+import type { Obstacle, Reason } from "./release-failure.ts";
+
+/** A number stands for the creation of members with that version. */
+export type Work = number | "remove" | "restart" | "update";
+
+interface Refusal extends Reason {
+  readonly attempts: number;
+  readonly retryAtMs: number;
+}
+
+/** Its times are monotonic. `ReleaseFacts` describes the fields that it shares. */
+export interface GroupWatch {
+  readonly group: ObjectOf<Group>;
+  readonly members: readonly Member[];
+  readonly obstacle: Obstacle | undefined;
+  readonly refusal: Reason | undefined;
+  readonly stateMs: number;
+  readonly blockedMs: number;
+  readonly seenAtMs: number;
+  readonly refusals: Map<Work, Refusal>;
+  judgedAtMs: number;
+}
+
+export const LOOK_INTERVALS_MS = { releasing: 1000, healing: 2000, settled: 15_000 };
+const RETRY = { initialMs: 1000, maximumMs: 15_000 };
+/** After a longer pause, the leader itself was halted or cut off, and nodes may not have been able to report. */
+const MAXIMUM_STEP_MS = 5000;
+
+export function watchGroup(
+  earlier: GroupWatch | undefined,
+  view: StoreView,
+  group: ObjectOf<Group>,
+  nowMs: number,
+): GroupWatch {
+  const elapsedMs = Math.min(nowMs - (earlier?.seenAtMs ?? nowMs), MAXIMUM_STEP_MS);
+  const known = new Map(earlier?.members.map((member) => [member.vm.intent.id, member]));
+  const services = new Map<string, readonly NetworkService[]>();
+  const members = view.vmsOwnedBy(group.metadata.id).map((vm) => {
+    const { id, owner, spec } = vm.intent;
+    const own = services.getOrInsertComputed(JSON.stringify([owner?.version, spec.labels]), () => servicesOf(view, vm));
+    return followMember(known.get(id), vm, standingOf(vm, own), elapsedMs);
+  });
+  const [newest] = assignedOf(group).versions;
+  const before = earlier && assignedOf(earlier.group).versions[0];
+  const same =
+    before?.number === newest?.number && before?.release?.state === newest?.release?.state ? earlier : undefined;
+  const refusals = earlier?.refusals ?? new Map<Work, Refusal>();
+  const refusal = newest && refusals.get(newest.number);
+  const obstacle =
+    newest?.release?.state === ReleaseState.PREPARING ? findObstacle(view, group, newest, members) : undefined;
+  const staysBlocked = same !== undefined && (obstacle ?? refusal) !== undefined && members.length <= known.size;
+  return {
+    group,
+    members,
+    obstacle,
+    refusal,
+    refusals,
+    stateMs: same === undefined ? 0 : same.stateMs + elapsedMs,
+    blockedMs: staysBlocked ? same.blockedMs + elapsedMs : 0,
+    seenAtMs: nowMs,
+    judgedAtMs: earlier?.judgedAtMs ?? -Infinity,
+  };
+}
+
+export function recordRefusal({ refusals }: GroupWatch, work: Work, reason: Reason, nowMs: number): void {
+  const attempts = refusals.get(work)?.attempts ?? 0;
+  refusals.set(work, { ...reason, attempts: attempts + 1, retryAtMs: nowMs + backoffMs(attempts, RETRY) });
+}
+
+/** Returns the time after which the plan may differ although no record has changed. */
+export function lookIntervalMsOf({ group, members, refusals }: GroupWatch): number {
+  const { versions, count, goodVersion } = assignedOf(group);
+  if (isInProgress(versions[0])) return LOOK_INTERVALS_MS.releasing;
+  const isSettled =
+    members.length === count && members.every((member) => isServing(member) && member.version === goodVersion);
+  return isSettled && refusals.size === 0 ? LOOK_INTERVALS_MS.settled : LOOK_INTERVALS_MS.healing;
+}
+
+export function needsLook(watch: GroupWatch, view: StoreView, group: ObjectOf<Group>, nowMs: number): boolean {
+  if (watch.group !== group || nowMs - watch.seenAtMs >= lookIntervalMsOf(watch)) return true;
+  const vms = view.vmsOwnedBy(group.metadata.id);
+  return vms.length !== watch.members.length || vms.some((vm, index) => vm !== watch.members[index]?.vm);
+}

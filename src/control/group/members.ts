@@ -1,0 +1,81 @@
+/**
+ * The members of a group as the leader sees them: whether they serve, and for how long that has been so. Pure.
+ *
+ * The leader measures these times itself, because stored ones come from other clocks, which can jump. A new leader
+ * begins at zero. That delays a release a little, and never fails one.
+ */
+import { type Standing, STEADY_MS } from "#kinds/serving.ts";
+import type { Vm } from "#model/vm/vm.ts";
+
+/** When a whole cluster starts, its nodes are lost for a moment, and their guests may still run. */
+const LOST_GRACE_MS = 15_000;
+
+export interface Member extends Standing {
+  readonly vm: Vm;
+  readonly version: number;
+  /** It has had its phase for this long. */
+  readonly phaseMs: number;
+  /** It has tried to become steady for this long. An interruption that is not its fault resets this. */
+  readonly waitedMs: number;
+  /** Its present guest has served, so a check that fails does not mean that its program still starts. */
+  readonly hasServed: boolean;
+}
+
+/** @param elapsedMs the time since `earlier` was seen */
+export function followMember(earlier: Member | undefined, vm: Vm, standing: Standing, elapsedMs: number): Member {
+  // The scheduler moves such a VM as soon as a node has room.
+  const phase = standing.phase === "lost" && vm.status.reason === "node_lost" ? "unplaced" : standing.phase;
+  const same = earlier?.vm.status.startTimeMs === vm.status.startTimeMs ? earlier : undefined;
+  const goesOnWaiting = earlier !== undefined && !isSteady(earlier) && !isExcused(earlier) && !isExcused(standing);
+  const isStillUnplaced = earlier?.phase === "unplaced" && phase === "unplaced";
+  const hasMoved = (earlier && nodeOf(earlier)) !== undefined && earlier?.vm.placement?.epoch !== vm.placement?.epoch;
+  return {
+    vm,
+    version: vm.intent.owner?.version ?? 0,
+    phase,
+    problem: standing.problem,
+    phaseMs: same?.phase === phase ? same.phaseMs + elapsedMs : 0,
+    waitedMs: (goesOnWaiting || isStillUnplaced) && !hasMoved ? earlier.waitedMs + elapsedMs : 0,
+    hasServed: phase === "serving" || (phase === "unhealthy" && same?.hasServed === true),
+  };
+}
+
+function isExcused({ phase }: Standing): boolean {
+  return phase === "interrupted" || phase === "lost" || phase === "leaving";
+}
+
+export function isServing({ phase }: Member): boolean {
+  return phase === "serving";
+}
+
+export function isSteady(member: Member): boolean {
+  return isServing(member) && member.phaseMs >= STEADY_MS;
+}
+
+export function isStaying({ phase }: Member): boolean {
+  return phase !== "leaving";
+}
+
+/** Nobody knows when its node returns, so another member takes its place. None could take its volume. */
+export function isWrittenOff({ vm, phase, phaseMs }: Member): boolean {
+  if (vm.status.state !== "lost" || vm.intent.spec.volumes.length > 0) return false;
+  return phase === "leaving" || (phase === "lost" && phaseMs >= LOST_GRACE_MS);
+}
+
+/** Such members make up the group's count. */
+export function isCounted(member: Member): boolean {
+  return isStaying(member) && !isWrittenOff(member);
+}
+
+/** It finishes its requests or shuts down, and still needs its room. */
+export function isStopping(member: Member): boolean {
+  return !isStaying(member) && !isWrittenOff(member);
+}
+
+export function nodeOf({ vm }: Member): string | undefined {
+  return vm.placement?.nodeId;
+}
+
+export function nameOfMember({ vm }: Member): string {
+  return vm.intent.name;
+}
