@@ -12,7 +12,8 @@ interface Entry {
 }
 
 const TRACE = "4bf92f3577b34da6a3ce929d0e0e4736";
-const COUNT = "(i=0; while :; do echo count-$i; i=$((i+1)); sleep 0.2; done) >/dev/console 2>&1 </dev/null &";
+/** The first line break ends the prompt of the console. */
+const COUNT = "(echo; i=0; while :; do echo count-$i; i=$((i+1)); sleep 0.2; done) >/dev/console 2>&1 </dev/null &";
 const SEND = 'wget -qO- --header Content-Type:application/json --post-data "$0" http://localhost:4318/v1/logs';
 const RECORD = { severityNumber: 17, body: { stringValue: "\u001B[2Jpayment failed" }, traceId: TRACE };
 
@@ -31,12 +32,12 @@ test("the logs of a service have output and records, also from while a daemon wa
     await importDemoImage(server.node);
     await run("network", "create", "inside");
     await run("service", "create", "web", "--network", "inside", "--select", "app=web", "--port", "80");
-    for (const { id } of [server, agent]) {
+    for (const name of ["web-1", "web-2"]) {
       const settings = ["--image", "demo", "--memory", "128MiB", "--network", "inside", "--label", "app=web"];
-      await run("vm", "create", `on-${id}`, ...settings, "--node", id, "--wait");
-      await run("vm", "exec", `on-${id}`, "--", "sh", "-c", COUNT);
+      await run("vm", "create", name, ...settings, "--wait");
+      await run("vm", "exec", name, "--", "sh", "-c", COUNT);
     }
-    const vm = `on-${agent.id}`;
+    const { name: vm } = (await server.vms()).find(({ status }) => status?.nodeId === agent.id) ?? assert.fail();
 
     const request = JSON.stringify({ resourceLogs: [{ scopeLogs: [{ logRecords: [RECORD] }] }] });
     await run("vm", "exec", vm, "--", "sh", "-c", SEND, request);

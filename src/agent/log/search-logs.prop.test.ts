@@ -45,7 +45,7 @@ function aNode(t: TestContext, limits: Partial<KeptLogLimits> = {}) {
   }
 
   async function pages({ name = "web", projectId = "shop", isBackward = false, pageSize = 1000, ...rest }: Wanted) {
-    const filter = { sinceMs: 0, search: "", version: 0, severity: "", traceId: "", origins: [], ...rest };
+    const filter = { sinceMs: 0, untilMs: 0, search: "", version: 0, severity: "", traceId: "", origins: [], ...rest };
     const query = {
       projectId,
       present: [],

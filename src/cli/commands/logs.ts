@@ -34,7 +34,8 @@ export const logs = defineCommand({
   options: {
     follow: flag("Keep printing new lines until Ctrl-C, also those of new VMs.", { short: "f" }),
     tail: option("LINES", "Print only the last lines that match.", parseTail, { short: "n" }),
-    since: option("TIME", "Print only lines of the last 10m, or since a time such as 2027-01-31T14:00Z.", parseSince),
+    since: option("TIME", "Print only lines of the last 10m, or since a time such as 2027-01-31T14:00Z.", parseTime),
+    until: option("TIME", "Print only lines up to this time, which is written as for --since.", parseTime),
     search: textOption("TEXT", "Print only lines that contain this text, in upper or lower case.", { short: "s" }),
     severity: choiceOption(logSeverities, "Print only lines of at least this severity.", { placeholder: "LEVEL" }),
     trace: textOption("ID", "Print only the lines of this trace."),
@@ -56,9 +57,11 @@ export const logs = defineCommand({
     const { follow, tail, since, search = "", severity = "", trace: traceId = "", version, run, only } = options;
     if (version !== undefined && run !== undefined) usageError("--version and --run exclude each other");
     if (only !== undefined && options.kernel) usageError("--only and --kernel exclude each other");
+    if (options.until !== undefined && follow) usageError("--until and --follow exclude each other");
     const readPage = createPageReader(context, name, follow, {
       ...{ search, severity, traceId },
       since: optionalTimeToMessage(since?.(io.now())),
+      until: optionalTimeToMessage(options.until?.(io.now())),
       version: version ?? run ?? 0,
       origins: logOrigins.filter((origin) => options.kernel || origin === only),
     });
@@ -116,7 +119,7 @@ function parseTail(text: string): number {
   return usageError(`${lines} lines are too many`, `Ask for at most ${MAXIMUM_TAIL}, or leave --tail out to get all.`);
 }
 
-function parseSince(text: string): (nowMs: number) => number {
+function parseTime(text: string): (nowMs: number) => number {
   const durationMs = parseDuration(text);
   if (durationMs !== undefined) return (nowMs) => nowMs - durationMs;
   const timeMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;

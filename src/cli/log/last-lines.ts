@@ -1,7 +1,9 @@
 /** Shows the end of a log, after a release or a run of a job. */
+import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { type ReadPage, readTail } from "#view/log/log-pages.ts";
+import { timestampText } from "#view/time.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../context.ts";
 import { chooseStyle } from "../output/style.ts";
@@ -12,6 +14,7 @@ export interface LogChoice {
   readonly source: string;
   /** The version of the group, or the run of the job. Default: all. */
   readonly version?: number | undefined;
+  readonly until?: Timestamp | undefined;
   readonly project?: string | undefined;
 }
 
@@ -19,14 +22,15 @@ const LINES = 20;
 
 /** Writes to stderr. It never throws, because the caller has a more important result to report. */
 export async function showLastLines({ node, io, printer }: CommandContext, choice: LogChoice): Promise<void> {
-  const { source: name, version = 0, project = "" } = choice;
+  const { source: name, version = 0, until, project = "" } = choice;
   const command = [
     `blixard logs ${name}`,
     ...(version === 0 ? [] : [`${name.startsWith("job/") ? "--run" : "--version"} ${version}`]),
+    ...(until === undefined ? [] : [`--until ${timestampText(until)}`]),
     ...(project === "" || project === DEFAULT_PROJECT ? [] : [`--project ${project}`]),
   ].join(" ");
   const readPage: ReadPage = (page) =>
-    node.client(LogService).readLogs({ ...page, name, project, filter: { version } });
+    node.client(LogService).readLogs({ ...page, name, project, filter: { version, until } });
   try {
     const { entries } = await readTail(readPage, LINES);
     if (entries.length === 0) return;

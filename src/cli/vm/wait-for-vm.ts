@@ -1,10 +1,11 @@
 /** Waits until a VM has reached the requested state. `judgeVm` decides whether it was reached or failed, and is pure. */
-import { type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { type Vm, type VmRelease, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { BlixardError } from "#base/errors.ts";
 import { diskCopyText, releaseText, roomHint, scrubText, stateName, waitsForRoom } from "#view/vm-texts.ts";
 import { readVmStates } from "../client/read-vm-states.ts";
 import type { CommandContext } from "../context.ts";
+import { showLastLines } from "../log/last-lines.ts";
 import { type TimeLimit, type Unfinished, waitFor } from "../wait.ts";
 import { timestampMs } from "#view/time.ts";
 import { DRAINING } from "#model/vm/vm.ts";
@@ -27,6 +28,7 @@ export type WaitGoal =
  */
 export async function waitForVm(context: CommandContext, limit: TimeLimit, goal: WaitGoal, asked: Vm): Promise<Vm> {
   const vms = context.node.client(VmService);
+  let failedRelease: VmRelease | undefined;
   const end = await waitFor(context, limit, {
     name: asked.name,
     goal,
@@ -36,9 +38,15 @@ export async function waitForVm(context: CommandContext, limit: TimeLimit, goal:
       if (vm === undefined && goal === "deleted") return undefined;
       if (vm === undefined) throw deletedMeanwhile(asked);
       const verdict = judgeVm(goal, vm, asked);
+      if (verdict.kind === "failed" && awaitsRelease(goal, asked)) failedRelease = vm.release;
       if (verdict.kind === "failed") throw verdict.error;
       return verdict.kind === "reached" ? undefined : describeUnfinished(goal, vm, verdict.detail);
     },
+  }).catch(async (error: unknown) => {
+    // Later lines are those of the guest with the earlier settings.
+    const log = { source: `vm/${asked.name}`, project: asked.project, until: failedRelease?.time };
+    if (failedRelease !== undefined) await showLastLines(context, log);
+    throw error;
   });
   return end ?? asked;
 }
@@ -51,8 +59,7 @@ function deletedMeanwhile({ name }: Vm): BlixardError {
 
 /** State of a VM during the operation. `asked`: the VM in the response of the call. */
 export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
-  if (goal === "serving") return judgeRelease(vm, asked);
-  if (asked.release?.mayReturn && (goal === "running" || goal === "restarted")) return judgeRelease(vm, asked);
+  if (awaitsRelease(goal, asked)) return judgeRelease(vm, asked);
   if (goal === "migrated") return judgeMigration(vm, asked);
   if (goal === "scrubbed" || goal === "repaired") return judgeScrub(goal, vm, asked);
   if (goal !== "up to date") return judgeState(goal, vm, asked);
@@ -60,6 +67,10 @@ export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
   return isChanging
     ? { kind: "waiting", detail: vm.status?.warnings.at(-1) ?? "its disks are changing" }
     : judgeState("running", vm, asked);
+}
+
+function awaitsRelease(goal: WaitGoal, { release }: Vm): boolean {
+  return goal === "serving" || (release?.mayReturn === true && (goal === "running" || goal === "restarted"));
 }
 
 /** The leader decides. After a failure, this also waits for the guest that has the earlier settings. */

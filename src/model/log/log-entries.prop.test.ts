@@ -11,7 +11,7 @@ const entriesOf = (log: Buffer) =>
   parseFrames(log).flatMap((frame) => entriesOfFrame(frame, { id: "id", name: "web", version: 0, earlier: [] }));
 const linesOf = (...lines: string[]) => entriesOf(encodeOutput(7, Buffer.from(lines.join("\r\n"))));
 const matcher = (filter: Partial<LogFilter>) =>
-  matcherOf({ sinceMs: 0, search: "", version: 0, severity: "", traceId: "", origins: [], ...filter });
+  matcherOf({ sinceMs: 0, untilMs: 0, search: "", version: 0, severity: "", traceId: "", origins: [], ...filter });
 
 describe("frames", () => {
   test("return every byte of any output, and have a limited size", () => {
@@ -91,6 +91,7 @@ describe("entries", () => {
     assert.deepEqual(found({ severity: "warn" }), [0]);
     assert.deepEqual(found({ traceId: TRACE }), [0, 1]);
     assert.deepEqual(found({ sinceMs: 6 }), [1, 2]);
+    assert.deepEqual(found({ untilMs: 6 }), [0]);
     assert.equal(all[1]?.traceId, TRACE);
   });
 });

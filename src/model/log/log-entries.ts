@@ -83,13 +83,15 @@ function entriesOfRecord(content: string, { id, name, version }: PresentVm): rea
 }
 
 /** The search is for plain text, because a user's regular expression could take any time. */
-export function matcherOf({ sinceMs, search, severity, traceId, origins }: LogFilter): (entry: LogEntry) => boolean {
+export function matcherOf(filter: LogFilter): (entry: LogEntry) => boolean {
+  const { sinceMs, untilMs, search, severity, traceId, origins } = filter;
   const wanted = search.toLowerCase();
   const isFoundIn = (text: string): boolean => wanted === "" || text.toLowerCase().includes(wanted);
   const rankOf = (word: string): number => logSeverities.findIndex((each) => each === word);
   const leastRank = rankOf(severity);
   return (entry) =>
     entry.timeMs >= sinceMs &&
+    (untilMs === 0 || entry.timeMs <= untilMs) &&
     (origins.length > 0 ? origins.includes(entry.origin) : entry.origin !== "kernel" || entry.severity !== "") &&
     rankOf(entry.severity || "info") >= leastRank &&
     (traceId === "" || entry.traceId === traceId || entry.text.includes(traceId)) &&

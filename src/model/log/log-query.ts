@@ -42,6 +42,8 @@ export interface LogEntry extends LogRecord {
 export interface LogFilter {
   /** 0: any time. */
   readonly sinceMs: number;
+  /** 0: any time. */
+  readonly untilMs: number;
   readonly search: string;
   readonly version: number;
   readonly severity: string;

@@ -31,7 +31,9 @@ const MAXIMUM_CURSOR_BYTES = 64 * logQueryLimits.parts;
 
 /** @throws BlixardError INVALID_ARGUMENT */
 export function parseFilter(request: ReadLogsRequest): LogFilter {
-  const { sinceMs, search, version, ...words } = filterMapping.fromWire(request.filter ?? create(LogFilterSchema));
+  const { sinceMs, untilMs, search, version, ...words } = filterMapping.fromWire(
+    request.filter ?? create(LogFilterSchema),
+  );
   const { searchLength } = logQueryLimits;
   if (search.length > searchLength) {
     throw invalid("filter.search", "the text to search for is too long", `Use at most ${searchLength} characters.`);
@@ -41,7 +43,7 @@ export function parseFilter(request: ReadLogsRequest): LogFilter {
   }
   const severity = parseChoice(words.severity || undefined, logSeverities, "filter.severity") ?? "";
   const origins = [...new Set(words.origins)].flatMap((word) => parseChoice(word, logOrigins, "filter.origins") ?? []);
-  return { sinceMs, search, version, severity, origins, traceId: words.traceId.toLowerCase() };
+  return { sinceMs, untilMs, search, version, severity, origins, traceId: words.traceId.toLowerCase() };
 }
 
 /** A cursor grants nothing: its offsets apply only to the logs that the request selects. @throws BlixardError INVALID_ARGUMENT */
