@@ -285,6 +285,8 @@ const changes: Readonly<Record<string, Change>> = {
     other: ({ client }, operationId) => client(ClusterService).readmitServer({ node: "node-1", operationId }),
   },
   ReplaceClusterKey: {
+    // A server that is down would keep the key from being replaced.
+    before: ({ client }) => client(NodeService).removeNode({ node: "node-2", force: true }),
     call: ({ client }, operationId) => client(ClusterService).replaceClusterKey({ operationId }),
     other: ({ client }, operationId) => client(ClusterService).readmitServer({ node: "node-1", operationId }),
   },

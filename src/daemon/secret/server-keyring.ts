@@ -21,7 +21,9 @@ const FETCH_TIMEOUT_MS = 3_000;
 
 export function keyFileIn(dataDir: string): OwnKeyFile {
   const path = join(dataDir, "trust", "cluster.key");
-  const fail = (error: unknown): Promise<never> => Promise.reject(toStorageError(error));
+  const fail = (error: unknown): never => {
+    throw toStorageError(error);
+  };
   return {
     path,
     read: async () => new Secret((await unlessMissing(readFile(path, "utf8")).catch(fail)) ?? ""),
