@@ -85,7 +85,7 @@ test("only a change that needs a restart makes a version, and a second release r
 });
 
 test("a failed release ends the wait with its reason, and is tried again only on request", async (context) => {
-  const { owner, run, release, end, history } = await start(context);
+  const { api, owner, run, release, end, history } = await start(context);
   await release("create web --image one");
   const waiting = owner.fail("group update web --image two --wait");
   await waitFor("the request", () => history().length === 2);
@@ -94,6 +94,8 @@ test("a failed release ends the wait with its reason, and is tried again only on
     await waiting,
     new RegExp(`release 2 of group web has failed: it is worse.*returns to version 1.*--id ${TRACE_ID}`, "s"),
   );
+  const traced = api.telemetry.spans.flatMap(({ name }) => /GroupService\/(\w+)/.exec(name)?.[1] ?? []);
+  assert.deepEqual(traced, ["CreateGroup", "UpdateGroup"], "the wait does not fill the trace of the release");
 
   await run("group update web --count 3 --label a=b --cpu-limit 1");
   assert.match(await run("group scale web 0 --wait"), /runs version 1/);

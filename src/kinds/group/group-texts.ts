@@ -52,7 +52,8 @@ export function detailsOfGroup(group: Group): readonly Detail[] {
   const { members = [], services = [] } = group.status ?? {};
   const shown = members.toSorted((a, b) => +(a.problem === "") - +(b.problem === "")).slice(0, MAXIMUM_MEMBERS_SHOWN);
   return [
-    ["Why", newest === undefined ? "" : releaseReason(newest)],
+    // The message of a release that has succeeded has the count of that time.
+    ["Why", newest === undefined || newest === goodOf(group) ? "" : releaseReason(newest)],
     ["Scaled", scaling === undefined ? "" : `from ${scaling.fromCount} to ${scaling.toCount}: ${scaling.message}`],
     ["Services", services.join(" ")],
     ...shown.map(({ name, node, problem }, index): Detail => {

@@ -35,7 +35,7 @@ export type MethodRules = Message<"blixard.v1.MethodRules"> & {
   audited: boolean;
 
   /**
-   * Create no span for the call. Used for methods that read traces.
+   * Create no span for the call. Used for methods that read traces, and for those that a waiting client repeats.
    *
    * @generated from field: bool untraced = 3;
    */
