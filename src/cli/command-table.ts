@@ -59,6 +59,7 @@ export const commandTable: CommandTable = {
   "job wait": async () => (await import("./commands/job.ts")).jobWait,
   "job cancel": async () => (await import("./commands/job.ts")).jobCancel,
   "job history": async () => (await import("./commands/job.ts")).jobHistory,
+  "job trace": async () => (await import("./commands/job.ts")).jobTrace,
 
   "volume attach": async () => (await import("./commands/volume/attach.ts")).volumeAttach,
   "volume detach": async () => (await import("./commands/volume/attach.ts")).volumeDetach,

@@ -6,6 +6,7 @@ import { isFaultOfGuest, type VmExit } from "#model/vm/vm-exit.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import { failsLiveness, hasLivenessCheck } from "#model/liveness/liveness.ts";
 import type { KindView } from "./kind.ts";
 import { objectsIn } from "./network.ts";
 import { serviceKind, serviceOf } from "./service.ts";
@@ -14,7 +15,7 @@ import { serviceKind, serviceOf } from "./service.ts";
 export const STEADY_MS = 10_000;
 
 export type ServingPhase =
-  /** It runs, and passes the checks of all services that select it. */
+  /** It runs, and passes its liveness check and the checks of all services that select it. */
   | "serving"
   /** No node is suitable. */
   | "unplaced"
@@ -57,7 +58,18 @@ export function standingOf(vm: Vm, services: readonly NetworkService[]): Standin
   const problems = services.map((service) => whyNotServing(service, vm)).filter((problem) => problem !== "");
   const failure = problems.find((problem) => problem !== NOT_CHECKED_YET);
   if (failure !== undefined) return { phase: "unhealthy", problem: failure };
-  return problems.length > 0 ? { phase: "starting", problem: NOT_CHECKED_YET } : { phase: "serving", problem: "" };
+  return problems.length > 0 ? { phase: "starting", problem: NOT_CHECKED_YET } : standingByLiveness(vm);
+}
+
+/** Failed probes hold a release up, but only a check whose time is over counts against it. */
+function standingByLiveness({ intent, status }: Vm): Standing {
+  const { liveness, state, migrationPauseMs } = status;
+  const hasBootedHere = state === "running" && migrationPauseMs === undefined;
+  if (liveness === undefined && hasBootedHere && hasLivenessCheck(intent.spec))
+    return { phase: "starting", problem: "its liveness check has not run yet" };
+  if (liveness?.state !== "starting" && !failsLiveness(status)) return { phase: "serving", problem: "" };
+  const isOver = liveness?.state === "waiting" || liveness?.state === "hung";
+  return { phase: isOver ? "unhealthy" : "starting", problem: `its liveness check fails: ${liveness?.message}` };
 }
 
 /** Returns the known exits that the guest itself has caused, on any node. The newest comes first. */

@@ -59,7 +59,7 @@ test("a refused schedule says what is wrong with it", () => {
     ["0 0 3 * * ?", /leave out seconds/],
     ["CRON_TZ=UTC", /not a cron expression/],
     ["CRON_TZ=Berlin @daily", /not a time zone/],
-    ["CRON_TZ=Asia/Tokyo @daily", /but the policy has "Europe.Berlin"/, "Europe/Berlin"],
+    ["CRON_TZ=Asia/Tokyo @daily", /but the setting is "Europe.Berlin"/, "Europe/Berlin"],
   ] as const)
     assert.throws(() => parseSchedule({ schedule, timeZone }), { field: "spec.schedule", message }, schedule);
 });

@@ -27,7 +27,8 @@ test("a job runs once, and keeps its exit code and its whole log after its VM is
   await blixard("image import app", join(node.directory, "layers"));
   const file = join(node.directory, "job.toml");
   await writeFile(file, FILE);
-  await blixard("apply -f", file);
+  await blixard("apply --wait -f", file);
+  assert.match(await blixard("job trace count"), /job\.run/);
   assert.match(await blixard("job wait count"), /run 1 of job count succeeded/);
   await blixard("diff -f", file);
   await blixard("apply -f", file);

@@ -39,7 +39,7 @@ test("a program or a kernel that hangs is restarted, but a guest that the host h
   await until("passing", 0);
 
   await inGuest("killall -STOP httpd");
-  const detail = "its liveness check failed for 9s: port 80 does not answer";
+  const detail = "port 80 does not answer; the check has failed for 9s";
   assert.partialDeepStrictEqual((await until("passing", 1)).lastExit, { cause: "liveness_failed", detail });
   await blixard("vm delete web --force --wait");
 

@@ -186,6 +186,15 @@ export const faults: Readonly<Record<string, Fault>> = {
       return guest && { text: `guest ${guest.vmId} ends by itself: ${cause}` };
     },
   },
+  hang: {
+    weight: 2,
+    begin({ random }, machine) {
+      const guest = pickAny(random, machine.host.guests.values());
+      if (guest === undefined) return undefined;
+      guest.isHung = true;
+      return { text: `guest ${guest.vmId} hangs`, end: () => (guest.isHung = false) };
+    },
+  },
   damage: { weight: 6, begin: damageCopy },
   target: {
     weight: 1,

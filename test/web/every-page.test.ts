@@ -34,6 +34,7 @@ const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<
     "/services/web",
     ...["/groups/web/7", "/groups/web/8", "/groups/web/1"],
     "/groups/web",
+    "/jobs/migrate",
     "/routes/shop",
     "/certificates/shop",
     "/volumes/pgdata",

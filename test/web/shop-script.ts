@@ -18,6 +18,7 @@ import {
   type WatchVmsRequest,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { shopGroup } from "./group-script.ts";
+import { shopJob } from "./job-script.ts";
 import type { Script } from "./scripted-console.ts";
 
 const [MIB, GIB] = [2 ** 20, 2 ** 30];
@@ -341,6 +342,7 @@ export const shopScript: Script = {
   GetNetwork: () => network,
   ListGroups: () => ({ items: [shopGroup] }),
   GetGroup: () => shopGroup,
+  GetJob: () => shopJob,
   ListServices: () => ({ items: [service] }),
   ListRoutes: () => ({ items: [route] }),
   GetRoute: () => route,

@@ -285,6 +285,19 @@ groups:
           run: blixard vm list --state pending
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/placement-failing.md'
   # Only the leader of the control loops reports these metrics, and another one may take over.
+  - name: blixard-jobs
+    rules:
+      - alert: BlixardJobFailed
+        expr: |
+          max by (job, blixard_project_name, blixard_job_name) (blixard_job_failed) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The last run of job {{ $labels.blixard_job_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} has not succeeded'
+          description: 'Its work is not done, or only in part.'
+          run: blixard job history {{ $labels.blixard_job_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/job-failed.md'
+
   - name: blixard-backups
     rules:
       - alert: BlixardBackupFailed

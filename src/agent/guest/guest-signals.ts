@@ -13,6 +13,7 @@ import type { GuestFigures } from "#runtime/guest-channel.ts";
 import type { Machine, MachineEvent } from "#runtime/runtime.ts";
 import type { GuestInlet, GuestSource } from "#telemetry/guest-port.ts";
 import type { Telemetry } from "#telemetry/port.ts";
+import { probeIntervalOf } from "#model/liveness/liveness.ts";
 import type { KeepRecords } from "../log/keep-records.ts";
 import { followJournal } from "./follow-journal.ts";
 import { createGuestHistory, type GuestHistory, reasonOfFault } from "./guest-history.ts";
@@ -89,6 +90,7 @@ export function createGuestSignals(
       owner: current.owner,
       bootId: () => (machine.guest.bootId ?? machine.instanceId).replaceAll(/\W/g, "").slice(0, 8),
       secretMask: machine.guest.secretMask,
+      checks: () => (spec.livePath === "" ? [] : [{ path: spec.livePath, intervalMs: probeIntervalOf(spec) }]),
       causes: () => history.causes(clock.now()),
       interruptions: () => history.interruptions(clock.now()),
       keepRecords: (records) => environment.keepRecords(vmId, records, machine.guest.clockOffsetMs ?? 0),

@@ -9,7 +9,7 @@
 import type { Clock } from "#base/clock.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { atMost, pause } from "#base/waiting.ts";
-import { liveTimeoutOf, type VmLiveness } from "#model/liveness/liveness.ts";
+import { liveTimeoutOf, probeIntervalOf, type VmLiveness } from "#model/liveness/liveness.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { Machine } from "#runtime/runtime.ts";
 import type { ControlPlane } from "../control-plane.ts";
@@ -26,7 +26,6 @@ export interface LivenessWatch extends Pick<ControlPlane, "askRestartTurn"> {
   readonly report: (liveness: VmLiveness) => void;
 }
 
-const MAXIMUM_INTERVAL_MS = 5000;
 /** A program that hangs soon after its start should have passed before. */
 const START_INTERVAL_MS = 1000;
 const CALL_TIMEOUT_MS = 5000;
@@ -38,7 +37,7 @@ export async function watchLiveness(watch: LivenessWatch, signal: AbortSignal): 
   const timeoutMs = liveTimeoutOf(assignment.spec);
   // So one slow answer, or a halt that nobody has noticed, never decides.
   const probing = { clock, timeoutMs: timeoutMs / 3 };
-  const intervalMs = Math.min(MAXIMUM_INTERVAL_MS, timeoutMs / 6);
+  const intervalMs = probeIntervalOf(assignment.spec);
   const plannedMs = probing.timeoutMs + intervalMs;
   const readHost = createHostReader(watch);
   let { hasPassed } = watch;
@@ -68,7 +67,7 @@ export async function watchLiveness(watch: LivenessWatch, signal: AbortSignal): 
     lastHold = hold;
     if (reason !== undefined) return { state: "waiting", message: heldBack(failure.problem, reason) };
     const time = `${hasPassed ? "failed for" : "never passed in"} ${formatDuration(limitMs)}`;
-    return { state: "hung", message: `its liveness check ${time}: ${failure.problem}` };
+    return { state: "hung", message: `${failure.problem}; the check has ${time}` };
   }
 
   do {

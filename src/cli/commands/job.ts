@@ -6,6 +6,8 @@ import { causeText, durationText, runSentence, runStateName } from "#kinds/job/j
 import { activeRunOf, assignedOf, isActive } from "#kinds/job/runs.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { timestampText } from "#view/time.ts";
+import { GetTraceResponseSchema, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { traceLines, waterfallOptions } from "./vm/trace.ts";
 import { defineCommand } from "../command.ts";
 import type { CommandContext } from "../context.ts";
 import { ProgramFailedError } from "../failure.ts";
@@ -88,6 +90,24 @@ export const jobHistory = defineCommand({
   async run({ node, printer }, { name }) {
     const job = await node.client(JobService).getJob({ name });
     await printer.list(JobSchema, job, { rows: assignedOf(job).runs, columns, whenEmpty: "The job has not run yet." });
+  },
+});
+
+export const jobTrace = defineCommand({
+  summary: "Shows the trace of a job's run.",
+  arguments: { ...named, run: { description: "Number of the run (default: the newest).", optional: true } },
+  options: { ...waterfallOptions, ...nodeOptions },
+  examples: { "See where its time went": "blixard job trace migrate" },
+  readOnly: true,
+  async run({ node, io, printer }, { name, run }, options) {
+    const { runs } = assignedOf(await node.client(JobService).getJob({ name }));
+    const value = runs.find(({ number }) => run === undefined || run === String(number))?.requested?.trace?.traceId;
+    if (value === undefined) {
+      const hint = `\`blixard job history ${name}\` lists its runs.`;
+      throw new BlixardError("TRACE_NOT_FOUND", `job ${name} has no trace of such a run`, { hint });
+    }
+    const trace = await node.client(TelemetryService).getTrace({ subject: { case: "traceId", value } });
+    await printer.message(GetTraceResponseSchema, trace, (layout) => traceLines(trace, options, layout, io));
   },
 });
 

@@ -42,7 +42,9 @@ export function cancelled(message: string): RunResult {
 /** A guest that was asked to end, for example by a drain, has no completion, whatever its exit code is. */
 function finalExitOf(run: JobRun, { status, placement }: Vm): VmExit | undefined {
   const exits = [...exitsOf(status), ...(placement?.exits ?? [])];
-  const ofProgram = exits.find(({ cause }) => cause === "completed" || cause === "program_failed");
+  const ofProgram = exits.find(
+    ({ cause, requested }) => !requested && (cause === "completed" || cause === "program_failed"),
+  );
   const exit = ofProgram ?? exits.find(({ cause }) => cause === status.completion?.cause);
   if (exit?.cause !== "start_failed") return exit;
   // A second start that fails says nothing about the first one.

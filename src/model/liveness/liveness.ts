@@ -35,6 +35,10 @@ export function liveTimeoutOf({ liveTimeoutMs }: LivenessSettings): number {
   return liveTimeoutMs || 30_000;
 }
 
+export function probeIntervalOf(settings: LivenessSettings): number {
+  return Math.min(5000, liveTimeoutOf(settings) / 6);
+}
+
 /** Says whether the check fails by the guest's own fault. */
 export function failsLiveness({ liveness }: { readonly liveness?: VmLiveness | undefined }): boolean {
   return liveness?.state === "failing" || liveness?.state === "waiting" || liveness?.state === "hung";

@@ -100,7 +100,11 @@ export const exitMeanings: Readonly<Record<VmExitCause, ExitMeaning>> = {
     message: "the guest was not ready in time",
     errorCode: "GUEST_BOOT_TIMEOUT",
   },
-  liveness_failed: { reason: "liveness_failed", message: "the guest hung", errorCode: "GUEST_HUNG" },
+  liveness_failed: {
+    reason: "liveness_failed",
+    message: "the guest failed its liveness check",
+    errorCode: "GUEST_HUNG",
+  },
   guardian_lost: {
     reason: "guardian_lost",
     message: "the guest ended together with the node's guardian",

@@ -11,6 +11,7 @@ import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
+import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
@@ -64,6 +65,8 @@ const unaryMethods: readonly DescMethodUnary[] = [
   GroupService.method.undoGroup,
   GroupService.method.promoteGroup,
   GroupService.method.restartGroup,
+  JobService.method.runJob,
+  JobService.method.cancelJob,
   ImageService.method.listImages,
   ImageService.method.listCatalogImages,
   ImageService.method.deleteImage,

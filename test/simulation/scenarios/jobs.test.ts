@@ -1,6 +1,7 @@
 /** A run of a job starts at most once, and its result says what is known. `job-checker.ts` watches every story. */
 import assert from "node:assert/strict";
 import type { MessageInitShape } from "@bufbuild/protobuf";
+import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { JobService, type JobSpecSchema } from "#gen/api/blixard/v1/job_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { jobFailed } from "#gen/telemetry/metrics.ts";
@@ -8,6 +9,7 @@ import { runStateName } from "#kinds/job/job-texts.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import { createTrace } from "#test/support/agent-fixtures.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
+import { filesIn, table } from "./apply-steps.ts";
 import { saveStore } from "./recovery.ts";
 import { type Scene, scenario, TRACED } from "./scene.ts";
 
@@ -145,4 +147,29 @@ scenario("a recovered store does not repeat a run that was pending in its snapsh
   await scene.settle(scene.nodes.uncordonNode({ node: "node-1" }));
   assert.deepEqual(await statesOf(scene), ["unknown"]);
   assert.equal(scene.boots, 1);
+});
+
+scenario("each version runs the job of its own file once, and going back runs none", ONE, async (scene) => {
+  const groups = scene.client(GroupService);
+  const newest = async () => (await groups.getGroup({ name: "web" })).assigned?.versions[0]?.release;
+  const fileOf = (vcpus: number, onDemand = true) =>
+    table("group", "web", { vcpus, before: name, canary: "0s" }) + table("job", name, { vcpus, on_demand: onDemand });
+  async function release(vcpus: number, cause: VmExitCause): Promise<void> {
+    const { boots } = scene;
+    assert.deepEqual((await scene.settle(filesIn(scene).call("apply", fileOf(vcpus)))).problems, []);
+    const { vmName, requested } = await lastRun(scene);
+    await scene.expectVm(vmName, { spec: { vcpus } });
+    assert.equal(requested?.trace?.traceId, (await newest())?.trace?.traceId ?? "none");
+    assert.equal(scene.boots, boots + 1);
+    await scene.settle(endRun(scene, cause));
+  }
+
+  assert.match((await filesIn(scene).call("apply", fileOf(1, false))).problems[0]?.message ?? "", /run it again/);
+  await release(1, "completed");
+  await release(2, "program_failed");
+  assert.match((await newest())?.message ?? "", /run 2 of job migrate failed/);
+  await release(2, "completed");
+  await scene.settle(filesIn(scene).call("apply", fileOf(2)));
+  await scene.settle(groups.undoGroup({ name: "web" }));
+  assert.deepEqual(await statesOf(scene), ["succeeded", "failed", "succeeded"]);
 });

@@ -1,7 +1,9 @@
 /** A liveness check restarts a guest that hangs, unless the restart could not help. */
 import assert from "node:assert/strict";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { vmRestarts } from "#gen/telemetry/metrics.ts";
+import { STORE } from "../world/remote-store.ts";
 import { type Scene, scenario } from "./scene.ts";
 
 const CHECK = { livePort: 80, livePath: "/health" };
@@ -22,7 +24,7 @@ scenario("a guest that hangs is restarted after its timeout, and everything says
   assert.match((await explain()).summary, /But its liveness check fails/);
 
   await scene.pass();
-  const detail = "its liveness check failed for 30s: port 80 does not answer";
+  const detail = "port 80 does not answer; the check has failed for 30s";
   const lastExit = { cause: "liveness_failed", detail };
   await scene.expectVm("web", { state: "running", restarts: 1, lastExit, liveness: { state: "passing" } });
   assert.ok((await explain()).entries.some(({ reasons }) => reasons.includes(detail)));
@@ -35,7 +37,7 @@ scenario("a program has its boot timeout to pass for the first time", { nodes: 1
   await scene.pass(60_000);
   await scene.expectVm("web", { restarts: 0, liveness: { state: "starting" } });
   await scene.pass();
-  assert.match((await scene.vm("web")).lastExit?.detail ?? "", /never passed in .*exit code 7/);
+  assert.match((await scene.vm("web")).lastExit?.detail ?? "", /exit code 7; the check has never passed/);
 });
 
 const halts: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
@@ -82,4 +84,70 @@ scenario("the check follows a guest that moves or is suspended", { nodes: 2, ser
   setHung(scene, true);
   await scene.pass();
   assert.equal(scene.boots, 2);
+});
+
+async function createGroup(scene: Scene, count: number): Promise<void> {
+  await scene.client(GroupService).createGroup({ name: "web", spec: { vm: { image: "small", ...CHECK }, count } });
+  await scene.pass(40_000);
+  assert.equal(scene.boots, count);
+}
+
+for (const count of [1, 2]) {
+  scenario(`one member of ${count} that hangs is restarted without a wait`, { nodes: 2, servers: 1 }, async (scene) => {
+    await createGroup(scene, count);
+    for (const guest of guestsOf(scene).slice(-1)) guest.isHung = true;
+    await scene.pass(50_000);
+    assert.equal(scene.boots, count + 1);
+  });
+}
+
+scenario(
+  "members that fail together are spared for a while, and then healed one at a time",
+  { servers: 1 },
+  async (scene) => {
+    await createGroup(scene, 3);
+    setHung(scene, true);
+    await scene.pass(100_000);
+    for (const name of await scene.vmNames())
+      assert.match((await scene.vm(name)).warnings.join(), /held back: no member of group web passes/);
+    setHung(scene, false);
+    await scene.pass();
+    assert.equal(scene.boots, 3);
+
+    setHung(scene, true);
+    await scene.until("three restarts", () => {
+      assert.ok(guestsOf(scene).filter(({ state }) => state === "ready").length >= 2);
+      return scene.boots === 6;
+    });
+  },
+);
+
+scenario("while a restart does not help, no second member is restarted", { nodes: 1 }, async (scene) => {
+  await createGroup(scene, 3);
+  scene.cluster.observers.add({ onHostEvent: () => setHung(scene, true) });
+  setHung(scene, true);
+  await scene.until("a restart", () => scene.boots === 4);
+  await scene.pass(110_000);
+  assert.equal(scene.boots, 4);
+});
+
+scenario("without the store, members that hang wait longer, but heal", { nodes: 1 }, async (scene) => {
+  await createGroup(scene, 2);
+  scene.cluster.network.cut(["node-1"], [STORE]);
+  setHung(scene, true);
+  await scene.pass(280_000);
+  assert.equal(scene.boots, 2);
+  await scene.until("both restarts", () => scene.boots === 4);
+});
+
+scenario("a release does not pass a version whose liveness check never passes", { nodes: 1 }, async (scene) => {
+  const groups = scene.client(GroupService);
+  await createGroup(scene, 2);
+  const spec = { vm: { liveCommand: "false" }, canary: { seconds: 0n }, deadline: { seconds: 60n } };
+  await groups.updateGroup({ name: "web", spec, resetFields: ["vm.livePort", "vm.livePath"] });
+  await scene.pass(90_000);
+  const { assigned } = await groups.getGroup({ name: "web" });
+  assert.match(assigned?.versions[0]?.release?.message ?? "", /its liveness check fails/);
+  assert.equal(assigned?.goodVersion, 1);
+  assert.equal(scene.boots, 3);
 });

@@ -69,6 +69,7 @@ export function randomSpec(scene: Scene, project: string): Spec {
           kind: { case: "private", value: { network: network.metadata.name, ports: random.chance(0.15) ? ports : [] } },
         },
       }),
+    ...(random.chance(0.2) && { livePort: 80, liveTimeout: { seconds: 12n } }),
     ...(random.chance(0.1) && { antiAffinity: ["app=web"] }),
     ...(secret && random.chance(0.4) && { secrets: { "/run/secrets/key": secret.metadata.name } }),
     labels: { app: random.pick(["web", "db"]) },

@@ -35,7 +35,7 @@ import {
   summaryLine,
   warningLines,
 } from "./plan-view.ts";
-import { awaitDeletions, awaitGroups, rollOut } from "./roll-out.ts";
+import { awaitDeletions, awaitGroups, awaitJobs, rollOut } from "./roll-out.ts";
 import { fileOptions, type FileRequest, messagesOf, readRequest, throwProblems } from "./send-files.ts";
 
 const AGAIN = "Run the same command again: it does only what is left.";
@@ -45,7 +45,7 @@ const NAMED_WAITS = 3;
 export const apply = defineCommand({
   summary: "Makes the cluster match a file.",
   description:
-    "Everything is validated before anything is written. Missing images are imported. A group starts a release by itself, but most changes of a single VM are pending until its next start. With --wait, the command waits until all VMs of the file are ready, all releases have succeeded, and all data has its copies, and prunes only then. An object is deleted earlier only if another one needs what it has. If the command ends early, run it again: it does only what is left.",
+    "Everything is validated before anything is written. Missing images are imported. A group starts a release by itself, but most changes of a single VM are pending until its next start. With --wait, the command waits until all VMs of the file are ready, all releases and jobs that run once have succeeded, and all data has its copies, and prunes only then. An object is deleted earlier only if another one needs what it has. If the command ends early, run it again: it does only what is left.",
   options: {
     ...waitOptions,
     restart: flag(
@@ -99,6 +99,7 @@ export const apply = defineCommand({
       plan = { ...plan, unsettledVms: await rollOut(context, plan.unsettledVms, steps) };
     }
     if (wait || restart) await awaitGroups(context, plan.versions, options.timeout);
+    if (wait) await awaitJobs(context, request, options.timeout);
     // A VM gets its second copy only when it runs.
     if (wait && (wasUnsettled || plan.missingCopies.length > 0)) await run.awaitCopies(header);
     const pruning = { ...header, deferPruning: false };

@@ -2,6 +2,11 @@
 import type { DeclaredVersion } from "#gen/api/blixard/v1/apply_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { DesiredVmState, type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { type Job, JobRunState, JobService } from "#gen/api/blixard/v1/job_pb.ts";
+import { runsAtCreation } from "#kinds/job/job-texts.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
+import type { LoadedFiles } from "../../file/read-file.ts";
+import { followRun } from "../job.ts";
 import { SilenceError } from "../../client/follow-states.ts";
 import { requireVm } from "../../client/read-vm-states.ts";
 import type { CommandContext } from "../../context.ts";
@@ -112,4 +117,15 @@ async function restartVm(context: CommandContext, { id, name }: Vm, file: string
   if (!current.pending.needsStop) return reach("serving", await ask("restartVm"));
   await reach("stopped", await ask("stopVm"));
   return reach("serving", await ask("startVm"));
+}
+
+/** Waits for the declared jobs that run once. One that has failed earlier fails each apply, until a run succeeds. */
+export async function awaitJobs(context: CommandContext, { tables }: LoadedFiles, timeout: number | undefined) {
+  const jobs = context.node.client(JobService);
+  for (const { name, project, content } of tables.map(({ declaration }) => declaration)) {
+    if (content.case !== "object" || content.value.kind !== "job") continue;
+    const job = (await waitForAnswer(context, name, (call) => jobs.getJob({ name, project }, call))) as ObjectOf<Job>;
+    const state = job.assigned?.runs[0]?.state ?? JobRunState.SUCCEEDED;
+    if (runsAtCreation(job.spec) && state !== JobRunState.SUCCEEDED) await followRun(context, job, { timeout });
+  }
 }

@@ -8,6 +8,7 @@ import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
+import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
@@ -59,6 +60,7 @@ export function createNodeCalls(project: string, onSessionEnd: () => void) {
   return {
     vms: createClient(VmService, transport),
     groups: createClient(GroupService, transport),
+    jobs: createClient(JobService, transport),
     projects: createClient(ProjectService, transport),
     nodes: createClient(NodeService, transport),
     cluster: createClient(ClusterService, transport),

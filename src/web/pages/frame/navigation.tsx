@@ -16,6 +16,7 @@ type Entry = readonly [group: Group, path: string, title: string];
 /** Other kinds are listed under "Cluster". */
 const kindGroups: Readonly<Record<string, Group>> = {
   group: "Compute",
+  job: "Compute",
   volume: "Storage",
   "backup-target": "Storage",
   "backup-policy": "Storage",

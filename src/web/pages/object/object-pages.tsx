@@ -3,6 +3,7 @@ import { isMessage } from "@bufbuild/protobuf";
 import type { ComponentChildren } from "preact";
 import { BackupPolicySchema } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { GroupSchema } from "#gen/api/blixard/v1/group_pb.ts";
+import { JobSchema } from "#gen/api/blixard/v1/job_pb.ts";
 import { ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
 import { type Kind, nounOf, type ObjectOf } from "#kinds/kind.ts";
 import { logSourceKinds } from "#model/log/log-query.ts";
@@ -13,6 +14,7 @@ import { objectPath } from "#view/paths.ts";
 import { commandInProject, navigate } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
+import { JobActions, JobDetails } from "../job/job-details.tsx";
 import { Logs } from "../log/logs.tsx";
 import { GroupActions } from "../group/group-actions.tsx";
 import { GroupDetails } from "../group/group-details.tsx";
@@ -95,9 +97,9 @@ function NameCell({ kind, object }: { readonly kind: Kind; readonly object: Obje
   );
 }
 
-/** The details of a service or a group are its VMs, which its page shows in a table. */
+/** The details of a service or a group are its VMs, and those of a job its runs. Their pages have tables for them. */
 function withoutVms(kind: Kind): Kind {
-  return ["service", "group"].includes(kind.name) ? { ...kind, details: () => [] } : kind;
+  return ["service", "group", "job"].includes(kind.name) ? { ...kind, details: () => [] } : kind;
 }
 
 interface ObjectPageProps {
@@ -135,6 +137,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
             <>
               {isMessage(object, BackupPolicySchema) && <PausePolicy policy={object} />}
               {isMessage(object, GroupSchema) && <GroupActions group={object} />}
+              {isMessage(object, JobSchema) && <JobActions job={object} />}
               <ChangeButton changes={changes} change={deleting(object)} />
             </>
           ) : undefined
@@ -150,6 +153,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
             <Warnings of={kind.warnings?.(known) ?? []} isFailure={kind.isFailing?.(known) === true} />
             {details}
             {isMessage(known, GroupSchema) && <GroupDetails group={known} />}
+            {isMessage(known, JobSchema) && <JobDetails job={known} />}
             {isMessage(known, ServiceSchema) && <ServiceDetails service={known} />}
             {hasLogs && <Logs source={`${kind.name}/${known.metadata.name}`} />}
             <Section title={`Settings of the ${noun}`}>

@@ -12,6 +12,7 @@ export const guestSteps: readonly SignalStep[] = [
   sendFromApplication,
   outliveLifetime,
   failLiveness,
+  runJob,
 ];
 
 async function runContainers({ cluster, watch, blixard }: SignalScene): Promise<void> {
@@ -94,4 +95,10 @@ async function failLiveness({ watch, blixard }: SignalScene): Promise<void> {
   const options = "--image demo --memory 128MiB --restart never --constraint machine=node-1 --live-timeout 9s";
   await blixard(`vm create hangs ${options} --live-command`, "mkdir /tmp/once");
   await watch.expect(["span vm.end_hung"]);
+}
+
+async function runJob({ watch, blixard }: SignalScene): Promise<void> {
+  await blixard("job create report --image demo --constraint machine=none --time-limit 1s --schedule", "@every 1m");
+  await watch.expect(["span job.schedule", "span job.run", "metric blixard.job.failed"]);
+  await blixard("job delete report");
 }
