@@ -58,11 +58,13 @@ export async function openSerialHub(logDir: string): Promise<SerialHub> {
   }
 
   function append(frames: Buffer): void {
-    written = written.then(async () => {
-      const offset = log.endOffset;
-      await log.append(frames);
-      send("log", offset, frames);
-    });
+    written = written.then(() => writeFrames(frames));
+  }
+
+  async function writeFrames(frames: Buffer): Promise<void> {
+    const offset = log.endOffset;
+    await log.append(frames);
+    send("log", offset, frames);
   }
 
   /** Waits for the log before more is read, so that output of a flooding guest does not accumulate. */

@@ -38,7 +38,7 @@ export async function waitForVm(context: CommandContext, limit: TimeLimit, goal:
       if (vm === undefined && goal === "deleted") return undefined;
       if (vm === undefined) throw deletedMeanwhile(asked);
       const verdict = judgeVm(goal, vm, asked);
-      if (verdict.kind === "failed" && awaitsRelease(goal, asked)) failedRelease = vm.release;
+      if (verdict.kind === "failed" && (goal === "serving" || mayReturn(goal, asked))) failedRelease = vm.release;
       if (verdict.kind === "failed") throw verdict.error;
       return verdict.kind === "reached" ? undefined : describeUnfinished(goal, vm, verdict.detail);
     },
@@ -59,7 +59,7 @@ function deletedMeanwhile({ name }: Vm): BlixardError {
 
 /** State of a VM during the operation. `asked`: the VM in the response of the call. */
 export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
-  if (awaitsRelease(goal, asked)) return judgeRelease(vm, asked);
+  if (goal === "serving" || mayReturn(goal, asked)) return judgeRelease(vm, asked);
   if (goal === "migrated") return judgeMigration(vm, asked);
   if (goal === "scrubbed" || goal === "repaired") return judgeScrub(goal, vm, asked);
   if (goal !== "up to date") return judgeState(goal, vm, asked);
@@ -69,8 +69,8 @@ export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
     : judgeState("running", vm, asked);
 }
 
-function awaitsRelease(goal: WaitGoal, { release }: Vm): boolean {
-  return goal === "serving" || (release?.mayReturn === true && (goal === "running" || goal === "restarted"));
+function mayReturn(goal: WaitGoal, { release }: Vm): boolean {
+  return release?.mayReturn === true && (goal === "running" || goal === "restarted");
 }
 
 /** The leader decides. After a failure, this also waits for the guest that has the earlier settings. */
