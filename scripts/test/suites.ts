@@ -135,6 +135,12 @@ export const SUITES: readonly Suite[] = [
     reads: [...DEPLOYMENT, "test/images/sdk-programs/**"],
     needs: ["mmdebstrap", "pip", "go", "collector", "jaeger", "prometheus"],
   },
+  {
+    ...DISTRIBUTIONS,
+    files: filesIn("test/images", "sdk-counts"),
+    reads: [...PROGRAM, "test/images/sdk-servers/**"],
+    needs: ["mmdebstrap", "pip", "go"],
+  },
   { ...DISTRIBUTIONS, files: ["test/images/**"], needs: ["mmdebstrap", "disk-tools"] },
   { ...DISTRIBUTIONS, files: ["test/fresh/**"], reads: EVERYTHING, slots: Infinity, needs: ["mmdebstrap"] },
   // A host cannot leave its cluster, so these two come in this order.

@@ -6,7 +6,7 @@
  */
 import type { httpServer } from "#gen/telemetry/spans.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import type { CountSource, MemberReading, RequestCounts } from "#model/group/request-counts.ts";
+import type { CountSource, ExampleSpan, MemberReading, RequestCounts } from "#model/group/request-counts.ts";
 import type { OwnerIdentity, VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import type { LogRecord } from "#model/log/log-query.ts";
 import type { AttributesOf } from "./port.ts";
@@ -47,7 +47,7 @@ export interface RequestCounter {
   setWaiting(count: number): void;
   /** If true, keep the request's trace, and call `keepExample`. */
   wantsExample(isFailed: boolean, durationMs: number): boolean;
-  keepExample(isFailed: boolean, durationMs: number, traceId: string): void;
+  keepExample(isFailed: boolean, durationMs: number, span: ExampleSpan): void;
 }
 
 /** The node itself asks a guest for this path. */

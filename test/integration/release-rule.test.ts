@@ -1,6 +1,6 @@
 /**
  * How often and how fast the rule rejects releases, with random traffic. Every limit is so far from the measured rate that
- * chance alone fails a test less than once in a million runs.
+ * the seed does not decide: about 2 of 1,000 good releases are rejected, and 1 of 400 bad ones is found late.
  */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -28,7 +28,7 @@ describe("the rule of releases", () => {
     test(`finds 20 % errors at 10 requests a second within 50 s, by ${source}`, async () => {
       const results = await Array.fromAsync({ length: 200 }, () => play({ failing: 0.2 }, { sources: [source] }));
       const late = results.filter(({ rejectedAfterSeconds }) => rejectedAfterSeconds > 50);
-      assert.ok(late.length <= (source === "metrics" ? 14 : 8), `${late.length} of 200 took longer`);
+      assert.ok(late.length <= 8, `${late.length} of 200 took longer`);
       for (const { evidence } of results)
         assert.match(evidence.message, /^version 7 failed \d+ of \d+ requests, version 6 (none|one|\d+) of \d+/);
     });
@@ -36,8 +36,14 @@ describe("the rule of releases", () => {
 
   const faults: readonly [string, Partial<Behaviour>, Partial<ReleaseStory>, number, RegExp][] = [
     ["requests that hang", { hanging: 1 }, {}, 40, /^version 7 left \d+ requests without an answer, version 6 /],
-    ["slow requests", { medianMs: 400 }, {}, 80, /^version 7 took over .* for \d+ of \d+ requests, version 6 for /],
-    ["a few very slow requests", { stalling: 0.15 }, {}, 300, /^version 7 (took over|left)/],
+    [
+      "slow requests",
+      { medianMs: 400 },
+      {},
+      80,
+      /^version 7 took longer than .* for \d+ of \d+ requests, version 6 for /,
+    ],
+    ["a few very slow requests", { stalling: 0.15 }, {}, 300, /^version 7 (took longer than|left)/],
     ["errors in a short canary time", { failing: 1 }, { canarySeconds: 10 }, 40, /^version 7 failed/],
     ["errors in rare exports", { failing: 1 }, { sources: ["metrics"], exportSeconds: 60 }, 250, /'s metrics$/],
   ];

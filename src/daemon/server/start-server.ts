@@ -12,6 +12,7 @@ import { createVmReleaseReconciler } from "#control/vm/vm-release-reconciler.ts"
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
 import { createMemberReader } from "#api/handlers/group/read-members.ts";
 import { createGroupReconciler } from "#control/group/group-reconciler.ts";
+import { createScaleReconciler } from "#control/group/scale/scale-reconciler.ts";
 import { createOwnerWrites } from "#control/owner/owner-writes.ts";
 import { createOwnerReconciler } from "#control/owner/owner-reconciler.ts";
 import { createJobReconciler } from "#control/job/job-reconciler.ts";
@@ -124,8 +125,9 @@ export async function startServer(
   const members = createMemberReader();
   const ownerWrites = createOwnerWrites({ store, cache, clock, telemetry, newOperationId });
   const groups = createGroupReconciler({ ...environment, ownerWrites, readMembers: members.read });
+  const scaling = createScaleReconciler({ ...environment, ownerWrites, readMembers: members.read });
   const jobs = createJobReconciler({ ownerWrites, clock, telemetry });
-  const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler, groups, jobs];
+  const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler, groups, scaling, jobs];
   const controlLoops = startControl(environment, nodeStore, reconcilers, duties);
   duties.start("silent servers", watchSilentServers({ ...environment, nodes: createNodeRepository(store), view }));
   const figures = telemetry.tracing.run(undefined, () => observeCluster(cache, telemetry));

@@ -18,6 +18,17 @@ export const backupEnded = {
   },
 } as const;
 
+/** A group has changed its count by itself. The message has the counts and the load. */
+export const groupScaled = {
+  name: "blixard.group.scaled",
+  severity: "info",
+  brief: "A group has changed its count by itself. The message has the counts and the load.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
 /** Nothing handled an error, so the daemon exits. Its guests keep running. */
 export const nodeCrashed = {
   name: "blixard.node.crashed",

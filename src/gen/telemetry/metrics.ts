@@ -304,6 +304,20 @@ export const edgeRecordDrops = {
   },
 } as const;
 
+/** Members that the load of a group that scales itself needs at its target. Only the leader reports it. */
+export const groupDemand = {
+  name: "blixard.group.demand",
+  prometheusName: "blixard_group_demand",
+  instrument: "gauge",
+  unit: "{vm}",
+  valueType: "int",
+  brief: "Members that the load of a group that scales itself needs at its target. Only the leader reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
 /** Duration of a call, from its headers to its end. */
 export const grpcServerCallDuration = {
   name: "blixard.grpc.server.call.duration",

@@ -22,9 +22,14 @@ export interface SourceReading extends RequestCounts {
   readonly requestsPerSecond: number;
   /** This many requests have no answer yet. */
   readonly waiting: number;
-  /** The node keeps these traces apart. Empty: it has none. */
-  readonly failedTraceId: string;
-  readonly slowTraceId: string;
+  /** The node keeps the traces of these requests apart from the others. */
+  readonly failedExample?: ExampleSpan | undefined;
+  readonly slowExample?: ExampleSpan | undefined;
+}
+
+export interface ExampleSpan {
+  readonly traceId: string;
+  readonly spanId: string;
 }
 
 export interface MemberReading {

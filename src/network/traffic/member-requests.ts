@@ -41,7 +41,7 @@ export function createMemberRequests(counts: MemberCounts | undefined, spans: Re
         counter?.add(1, Number(isFailed), showsSpeed ? durationMs : undefined);
         const isExample = showsSpeed && counter?.wantsExample(isFailed, durationMs) === true;
         const span = spans.offer(source, endTimeMs, durationMs, sample, isExample);
-        if (isExample && span !== undefined) counter?.keepExample(isFailed, durationMs, span.traceId);
+        if (isExample && span !== undefined) counter?.keepExample(isFailed, durationMs, span);
         return span;
       };
     },
@@ -51,7 +51,7 @@ export function createMemberRequests(counts: MemberCounts | undefined, spans: Re
       counter?.add(count, count);
       if (counter?.wantsExample(true, 0) !== true) return;
       const span = spans.offer({ kind: UNRECORDED, counted, tally }, nowMs, 0, undefined, true);
-      if (span !== undefined) counter.keepExample(true, 0, span.traceId);
+      if (span !== undefined) counter.keepExample(true, 0, span);
     },
     /** Of a TCP connection, the proxy knows only whether the VM has refused it or reset it. */
     addConnections(tally: Tally, server: Changes): void {

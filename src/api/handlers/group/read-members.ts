@@ -86,7 +86,9 @@ async function readMembers(ports: ServerPorts, { vmIds, newVmIds, isOnlyCpu = fa
 /** An agent is not trusted, and what it sends is stored and shown. */
 function isSane(reading: SourceReading): boolean {
   const { requests, failures, durations, durationSumMs, requestsPerSecond, waiting } = reading;
-  const hasIds = [reading.failedTraceId, reading.slowTraceId].every((id) => /^([0-9a-f]{32})?$/.test(id));
+  const hasIds = [reading.failedExample, reading.slowExample].every(
+    (span) => span === undefined || /^[0-9a-f]{32} [0-9a-f]{16}$/.test(`${span.traceId} ${span.spanId}`),
+  );
   return hasIds && [requests, failures, durationSumMs, requestsPerSecond, waiting].concat(durations).every(isAmount);
 }
 

@@ -29,9 +29,9 @@ export function planEvidence(before: Evidence, round: Round, versions: Versions)
     if (finding === undefined) continue;
     const verdict = finding.kind === "errors" ? Verdict.MORE_ERRORS : Verdict.SLOWER;
     const message = describe(finding, evidence, versions);
-    return { ...before, sources, verdict, message, failedTraceId: exampleOf(round, finding.kind) };
+    return { ...before, sources, verdict, message, ...exampleOf(round, finding.kind) };
   }
-  return { ...before, sources, ...judgeHarmless(sources, versions), failedTraceId: exampleOf(round, "errors") };
+  return { ...before, sources, ...judgeHarmless(sources, versions), ...exampleOf(round, "errors") };
 }
 
 function sideOf(members: readonly MemberReading[], source: string): Side {
@@ -65,7 +65,7 @@ function describe(finding: Finding, evidence: SourceEvidence, { newVersion, oldV
   const [ofNew, ofOld] = [`${shareText(finding.ofNew)} ${noun}`, `${shareText(finding.ofOld)}${origin}`];
   if (finding.kind === "errors") return `${young} failed ${ofNew}, ${old} ${ofOld}`;
   const limit = finding.limitMs < 1000 ? `${finding.limitMs} ms` : `${finding.limitMs / 1000} s`;
-  return `${young} took over ${limit} for ${ofNew}, ${old} for ${ofOld}`;
+  return `${young} took longer than ${limit} for ${ofNew}, ${old} for ${ofOld}`;
 }
 
 function shareText({ bad, all }: Share): string {
@@ -77,10 +77,11 @@ function numberText(count: number): string {
 }
 
 /** The application's own trace says why the request has failed, so it comes first. */
-function exampleOf({ newMembers }: Round, kind: Finding["kind"]): string {
+function exampleOf({ newMembers }: Round, kind: Finding["kind"]) {
   const readings = newMembers.flatMap(({ sources }) => sources);
-  const ids = [...readings.filter(({ source }) => source === "spans"), ...readings].map((each) =>
-    kind === "slow" ? each.slowTraceId : each.failedTraceId,
+  const spans = [...readings.filter(({ source }) => source === "spans"), ...readings].map((each) =>
+    kind === "slow" ? each.slowExample : each.failedExample,
   );
-  return ids.find((id) => id !== "") ?? "";
+  const { traceId = "", spanId = "" } = spans.find((span) => span !== undefined) ?? {};
+  return { failedTraceId: traceId, failedSpanId: spanId };
 }

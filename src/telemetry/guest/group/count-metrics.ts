@@ -13,9 +13,10 @@ interface Series extends Pick<RequestPoint, "instrument" | "timeMs" | "requests"
 /** What one export has said about the present. Each process of a guest sends its own. */
 interface Level {
   readonly requestsPerSecond: number;
-  readonly untilMs: number;
+  readonly timeMs: number;
 }
 
+/** Further series are forwarded, but say nothing about a release. */
 const MAXIMUM_SERIES = 1024;
 const MAXIMUM_LEVELS = 256;
 const POINTS_PER_STEP = 16;
@@ -23,8 +24,10 @@ const FORGET_MS = 3 * 60_000;
 const IN_PROGRESS_VALID_MS = 15_000;
 /** No VM serves more between two exports. */
 const MAXIMUM_REQUESTS = 1e8;
-/** Members export at this interval. A rate over less time would be mostly chance. */
-const LEAST_PERIOD_MS = 10_000;
+/** The points of one export have nearly the same time. */
+const JITTER_MS = 250;
+/** A rate over less time would be mostly chance. */
+const LEAST_PERIOD_MS = 1000;
 
 export function createMetricsCounter(clock: Pick<Clock, "monotonicMs">) {
   const known = new Map<string, Series>();
@@ -55,6 +58,7 @@ export function createMetricsCounter(clock: Pick<Clock, "monotonicMs">) {
       else if (known.delete(key)) completeSinceMs = Math.max(completeSinceMs, seenAtMs);
     }
     let [total, periodMs, seen] = [sumCounts([]), LEAST_PERIOD_MS, 0];
+    let [lastMs, endMs] = [0, 0];
     for (const point of readRequestPoints(request)) {
       if (++seen % POINTS_PER_STEP === 0) yield;
       const { series, instrument, timeMs, requests, durations, durationSumMs, served, isDelta } = point;
@@ -71,11 +75,13 @@ export function createMetricsCounter(clock: Pick<Clock, "monotonicMs">) {
       const change = { requests: kept, failures, durations: slowestOf(changes, kept), durationSumMs: sumMs };
       total = sumCounts([total, change]);
       periodMs = Math.max(periodMs, elapsedMs);
+      [lastMs, endMs] = [Math.max(lastMs, base.timeMs), Math.max(endMs, timeMs)];
     }
     if (seen === 0) return;
-    // An export replaces the one before it, even if it comes a little early.
-    const level = { requestsPerSecond: (total.requests * 1000) / periodMs, untilMs: nowMs + 0.9 * periodMs };
-    levels = [...levels.filter(({ untilMs }) => untilMs > nowMs), level].slice(-MAXIMUM_LEVELS);
+    // What has come since this process's last export is that of other processes.
+    const others = levels.filter(({ timeMs }) => timeMs > lastMs + JITTER_MS && timeMs < endMs + JITTER_MS);
+    const level = { requestsPerSecond: (total.requests * 1000) / periodMs, timeMs: endMs };
+    levels = [...others, level].slice(-MAXIMUM_LEVELS);
     counter.addExport(
       total,
       levels.reduce((sum, { requestsPerSecond }) => sum + requestsPerSecond, 0),

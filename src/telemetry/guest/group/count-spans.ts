@@ -36,7 +36,7 @@ export function* countSpans(
     counter.add(1, Number(isFailed), durationMs);
     if (!counter.wantsExample(isFailed, durationMs)) return;
     const traceId = fieldOf(span, 1)?.text("hex") ?? "";
-    counter.keepExample(isFailed, durationMs, traceId);
+    counter.keepExample(isFailed, durationMs, { traceId, spanId: fieldOf(span, 2)?.text("hex") ?? "" });
     examples.push(traceId);
   }
 }

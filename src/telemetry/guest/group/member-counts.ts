@@ -8,6 +8,7 @@ import type { Clock } from "#base/clock.ts";
 import {
   bucketOfDuration,
   type CountSource,
+  type ExampleSpan,
   LEAST_SLOW_MS,
   noDurations,
   type RequestCounts,
@@ -91,7 +92,7 @@ class Counter implements RequestCounter {
   readonly #steps: { readonly step: number; requests: number }[] = [];
   #reportedRate = { value: 0, untilMs: 0 };
   #waiting = { value: 0, untilMs: 0 };
-  readonly #examples = { failedTraceId: "", slowTraceId: "" };
+  readonly #examples: { failedExample?: ExampleSpan; slowExample?: ExampleSpan } = {};
   #slowMs = LEAST_SLOW_MS;
 
   constructor(member: Member, clock: Time) {
@@ -128,13 +129,13 @@ class Counter implements RequestCounter {
   wantsExample(isFailed: boolean, durationMs: number): boolean {
     if (!this.#member.isNew) return false;
     const isWanted = isFailed
-      ? this.#examples.failedTraceId === ""
+      ? this.#examples.failedExample === undefined
       : durationMs > this.#slowMs && this.#isWarm(this.#clock.monotonicMs());
     return isWanted && this.#isCompared();
   }
 
-  keepExample(isFailed: boolean, durationMs: number, traceId: string): void {
-    this.#examples[isFailed ? "failedTraceId" : "slowTraceId"] = traceId;
+  keepExample(isFailed: boolean, durationMs: number, { traceId, spanId }: ExampleSpan): void {
+    this.#examples[isFailed ? "failedExample" : "slowExample"] = { traceId, spanId };
     if (!isFailed) this.#slowMs = durationMs * SLOWER_FACTOR;
   }
 

@@ -11,6 +11,7 @@ export const guestSteps: readonly SignalStep[] = [
   measureGuests,
   sendFromApplication,
   outliveLifetime,
+  scaleGroup,
   failLiveness,
   runJob,
 ];
@@ -101,4 +102,11 @@ async function runJob({ watch, blixard }: SignalScene): Promise<void> {
   await blixard("job create report --image demo --constraint machine=none --time-limit 1s --schedule", "@every 1m");
   await watch.expect(["span job.schedule", "span job.run", "metric blixard.job.failed"]);
   await blixard("job delete report");
+}
+
+async function scaleGroup({ watch, blixard }: SignalScene): Promise<void> {
+  const options = "--image app --memory 128MiB --max 2 --cpu-target 1 --constraint machine=node-1";
+  await blixard(`group create busy ${options} --entrypoint sh --entrypoint=-c --entrypoint`, "while :; do :; done");
+  await watch.expect(["event blixard.group.scaled", "metric blixard.group.demand"]);
+  await blixard("group delete busy");
 }

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/usage.proto.
  */
 export const file_blixard_node_v1_usage: GenFile = /*@__PURE__*/
-  fileDesc("ChtibGl4YXJkL25vZGUvdjEvdXNhZ2UucHJvdG8SD2JsaXhhcmQubm9kZS52MSJnCg5SYW5rVm1zUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSJQoFb3JkZXIYAiABKA4yFi5ibGl4YXJkLnYxLlVzYWdlT3JkZXISDQoFbGltaXQYAyABKA0SDwoHbWluaW11bRgEIAEoASJCCg9SYW5rVm1zUmVzcG9uc2USIAoDdm1zGAEgAygLMhMuYmxpeGFyZC52MS5WbVVzYWdlEg0KBXRvdGFsGAIgASgNIk8KElJlYWRNZW1iZXJzUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSFQoNaXNfY29tcGFyaXNvbhgCIAEoCBISCgpuZXdfdm1faWRzGAMgAygJIkYKE1JlYWRNZW1iZXJzUmVzcG9uc2USLwoHbWVtYmVycxgBIAMoCzIeLmJsaXhhcmQubm9kZS52MS5NZW1iZXJSZWFkaW5nIn8KDU1lbWJlclJlYWRpbmcSDQoFdm1faWQYASABKAkSEAoDY3B1GAIgASgBSACIAQESFAoMaXNfZGlzdHVyYmVkGAMgASgIEi8KB3NvdXJjZXMYBCADKAsyHi5ibGl4YXJkLm5vZGUudjEuU291cmNlUmVhZGluZ0IGCgRfY3B1Is0BCg1Tb3VyY2VSZWFkaW5nEg4KBnNvdXJjZRgBIAEoCRIQCghyZXF1ZXN0cxgCIAEoARIQCghmYWlsdXJlcxgDIAEoARIRCglkdXJhdGlvbnMYBCADKAESGwoTcmVxdWVzdHNfcGVyX3NlY29uZBgFIAEoARIPCgd3YWl0aW5nGAYgASgBEhcKD2ZhaWxlZF90cmFjZV9pZBgHIAEoCRIVCg1zbG93X3RyYWNlX2lkGAggASgJEhcKD2R1cmF0aW9uX3N1bV9tcxgJIAEoATLuAwoQTm9kZVVzYWdlU2VydmljZRJVCgpHZXRWbVVzYWdlEh0uYmxpeGFyZC52MS5HZXRWbVVzYWdlUmVxdWVzdBoeLmJsaXhhcmQudjEuR2V0Vm1Vc2FnZVJlc3BvbnNlIgj6yhgECAYYARJWCgdSYW5rVm1zEh8uYmxpeGFyZC5ub2RlLnYxLlJhbmtWbXNSZXF1ZXN0GiAuYmxpeGFyZC5ub2RlLnYxLlJhbmtWbXNSZXNwb25zZSII+soYBAgGGAESagoRR2V0U2VydmljZVRyYWZmaWMSJC5ibGl4YXJkLnYxLkdldFNlcnZpY2VUcmFmZmljUmVxdWVzdBolLmJsaXhhcmQudjEuR2V0U2VydmljZVRyYWZmaWNSZXNwb25zZSII+soYBAgGGAESYgoLUmVhZE1lbWJlcnMSIy5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlcnNSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJzUmVzcG9uc2UiCPrKGAQIBhgBElsKDEdldE5vZGVVc2FnZRIfLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVxdWVzdBogLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVzcG9uc2UiCPrKGAQIBhgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_usage]);
+  fileDesc("ChtibGl4YXJkL25vZGUvdjEvdXNhZ2UucHJvdG8SD2JsaXhhcmQubm9kZS52MSJnCg5SYW5rVm1zUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSJQoFb3JkZXIYAiABKA4yFi5ibGl4YXJkLnYxLlVzYWdlT3JkZXISDQoFbGltaXQYAyABKA0SDwoHbWluaW11bRgEIAEoASJCCg9SYW5rVm1zUmVzcG9uc2USIAoDdm1zGAEgAygLMhMuYmxpeGFyZC52MS5WbVVzYWdlEg0KBXRvdGFsGAIgASgNIk8KElJlYWRNZW1iZXJzUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSFQoNaXNfY29tcGFyaXNvbhgCIAEoCBISCgpuZXdfdm1faWRzGAMgAygJIkYKE1JlYWRNZW1iZXJzUmVzcG9uc2USLwoHbWVtYmVycxgBIAMoCzIeLmJsaXhhcmQubm9kZS52MS5NZW1iZXJSZWFkaW5nIn8KDU1lbWJlclJlYWRpbmcSDQoFdm1faWQYASABKAkSEAoDY3B1GAIgASgBSACIAQESFAoMaXNfZGlzdHVyYmVkGAMgASgIEi8KB3NvdXJjZXMYBCADKAsyHi5ibGl4YXJkLm5vZGUudjEuU291cmNlUmVhZGluZ0IGCgRfY3B1IocCCg1Tb3VyY2VSZWFkaW5nEg4KBnNvdXJjZRgBIAEoCRIQCghyZXF1ZXN0cxgCIAEoARIQCghmYWlsdXJlcxgDIAEoARIRCglkdXJhdGlvbnMYBCADKAESGwoTcmVxdWVzdHNfcGVyX3NlY29uZBgFIAEoARIPCgd3YWl0aW5nGAYgASgBEjQKDmZhaWxlZF9leGFtcGxlGAcgASgLMhwuYmxpeGFyZC5ub2RlLnYxLkV4YW1wbGVTcGFuEjIKDHNsb3dfZXhhbXBsZRgIIAEoCzIcLmJsaXhhcmQubm9kZS52MS5FeGFtcGxlU3BhbhIXCg9kdXJhdGlvbl9zdW1fbXMYCSABKAEiMAoLRXhhbXBsZVNwYW4SEAoIdHJhY2VfaWQYASABKAkSDwoHc3Bhbl9pZBgCIAEoCTLuAwoQTm9kZVVzYWdlU2VydmljZRJVCgpHZXRWbVVzYWdlEh0uYmxpeGFyZC52MS5HZXRWbVVzYWdlUmVxdWVzdBoeLmJsaXhhcmQudjEuR2V0Vm1Vc2FnZVJlc3BvbnNlIgj6yhgECAYYARJWCgdSYW5rVm1zEh8uYmxpeGFyZC5ub2RlLnYxLlJhbmtWbXNSZXF1ZXN0GiAuYmxpeGFyZC5ub2RlLnYxLlJhbmtWbXNSZXNwb25zZSII+soYBAgGGAESagoRR2V0U2VydmljZVRyYWZmaWMSJC5ibGl4YXJkLnYxLkdldFNlcnZpY2VUcmFmZmljUmVxdWVzdBolLmJsaXhhcmQudjEuR2V0U2VydmljZVRyYWZmaWNSZXNwb25zZSII+soYBAgGGAESYgoLUmVhZE1lbWJlcnMSIy5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlcnNSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJzUmVzcG9uc2UiCPrKGAQIBhgBElsKDEdldE5vZGVVc2FnZRIfLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVxdWVzdBogLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVzcG9uc2UiCPrKGAQIBhgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_usage]);
 
 /**
  * @generated from message blixard.node.v1.RankVmsRequest
@@ -192,14 +192,14 @@ export type SourceReading = Message<"blixard.node.v1.SourceReading"> & {
   waiting: number;
 
   /**
-   * @generated from field: string failed_trace_id = 7;
+   * @generated from field: blixard.node.v1.ExampleSpan failed_example = 7;
    */
-  failedTraceId: string;
+  failedExample?: ExampleSpan | undefined;
 
   /**
-   * @generated from field: string slow_trace_id = 8;
+   * @generated from field: blixard.node.v1.ExampleSpan slow_example = 8;
    */
-  slowTraceId: string;
+  slowExample?: ExampleSpan | undefined;
 
   /**
    * @generated from field: double duration_sum_ms = 9;
@@ -213,6 +213,28 @@ export type SourceReading = Message<"blixard.node.v1.SourceReading"> & {
  */
 export const SourceReadingSchema: GenMessage<SourceReading> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_usage, 5);
+
+/**
+ * @generated from message blixard.node.v1.ExampleSpan
+ */
+export type ExampleSpan = Message<"blixard.node.v1.ExampleSpan"> & {
+  /**
+   * @generated from field: string trace_id = 1;
+   */
+  traceId: string;
+
+  /**
+   * @generated from field: string span_id = 2;
+   */
+  spanId: string;
+};
+
+/**
+ * Describes the message blixard.node.v1.ExampleSpan.
+ * Use `create(ExampleSpanSchema)` to create a new message.
+ */
+export const ExampleSpanSchema: GenMessage<ExampleSpan> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_usage, 6);
 
 /**
  * Returns the usage that the called node has measured.
