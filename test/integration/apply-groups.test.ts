@@ -71,3 +71,16 @@ test("a colleague applies a file without its secret, and a new value starts a re
   const { output } = await scene.apply(file('value = "${env:KEY}"'));
   assert.match(output, /value: changed, not shown.*secret key has a new value\n +this starts a release of version 2/s);
 });
+
+test("a job changes before the group whose release runs it, and is pruned after it", async (t) => {
+  const scene = await createApplyScene(t);
+  const job = (line: string) => vmTable("migrate", "on_demand = true", line).replace("[[vm]]", "[[job]]");
+  const file = (line: string) => groupTable("web", 'before = "migrate"', line) + job(line);
+  assert.match((await scene.apply(file("vcpus = 1"))).output, /^\+ job migrate\n\+ group web\n/);
+  assert.match(
+    (await scene.apply(file("vcpus = 2"))).output,
+    /^~ job migrate\n +vcpus: 1 → 2 \(at the next run\)\n~ group web/,
+  );
+  assert.equal((await scene.diff(await scene.succeed("export"))).exitCode, 0);
+  assert.match((await scene.apply(vmTable("other"), "--prune")).output, /- group web\n- job migrate\n/);
+});

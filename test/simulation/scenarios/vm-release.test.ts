@@ -8,6 +8,8 @@ import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { allowNewRoot } from "../workload/permits.ts";
 import type { Spec } from "../workload/vm-operations.ts";
+import { runPrograms } from "../world/programs.ts";
+import { filesIn, table } from "./apply-steps.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1 };
@@ -125,3 +127,21 @@ scenario("the old value of a secret returns, and the new one is pending", ONE, a
     pending: { secretVersions: { key: 2 } },
   });
 });
+
+for (const [program, reason] of [
+  ["hangs", /^its check fails: no answer/],
+  ["fails-check", /^after 30s, its check fails: status 503/],
+] as const) {
+  scenario(`the earlier settings return if the new program is "${program}"`, ONE, async (scene) => {
+    runPrograms(scene.cluster);
+    const service = table("service", "db", { network: "shop", select: "app=db", port: 80, check: "http:/" });
+    await filesIn(scene).apply(
+      `${table("network", "shop")}${service}${table("vm", "db", { network: "shop" })}labels = { app = "db" }`,
+    );
+    await scene.vms.updateVm({ vm: "db", spec: { commandLine: `program=${program}`, bootTimeout: { seconds: 30n } } });
+    await scene.vms.restartVm({ vm: "db" });
+    await scene.pass(45_000);
+    await scene.expectVm("db", { state: "running", spec: { commandLine: "" } });
+    assert.match((await scene.vm("db")).release?.reason ?? "", reason);
+  });
+}

@@ -213,7 +213,16 @@ function planApply(scene: Scene): Plan<typeof ApplyService.method.apply> {
       content: { case: "vm", value: { spec: random.chance(0.5) ? spec : randomSpec(scene, project) } },
     } as const;
   });
-  const items = [...volumes.map((name) => ({ name, content: { case: "object", value: volume } }) as const), ...vms];
+  const group = {
+    kind: "group",
+    spec: { vm: { image: "small", vcpus: 1 + random.below(2) }, canary: "0s", deadline: "60s" },
+  };
+  const groups = random.chance(0.2) ? [{ name: "front", content: { case: "object", value: group } } as const] : [];
+  const items = [
+    ...volumes.map((name) => ({ name, content: { case: "object", value: volume } }) as const),
+    ...vms,
+    ...groups,
+  ];
   const header = {
     name: "app.toml",
     set: "app",

@@ -49,7 +49,7 @@ export const apply = defineCommand({
   options: {
     ...waitOptions,
     restart: flag(
-      "Restart running VMs with pending changes, one at a time. The first that does not serve returns to its earlier settings, and the command fails. A VM that must give up a port, address, volume or quota may stop first.",
+      "Restart running VMs with pending changes, one at a time. The first that does not serve goes back, and the command fails. A VM that must give something up may stop first.",
     ),
     replaceRootDisk: flag("Accept that the content of persistent root disks is lost, where VMs need new ones."),
     deleteDisks: flag(
