@@ -119,7 +119,8 @@ const workloads: Readonly<Record<string, KindWorkload>> = {
   group: {
     weight: 1.5,
     names: ["front", "worker"],
-    create: ({ random }) => ({
+    create: ({ random, cluster }, project) => ({
+      before: cluster.view().object(jobKind, project, "migrate")?.spec.onDemand === true ? "migrate" : "",
       vm: {
         image: random.pick(IMAGES),
         ...(random.chance(0.3) && { network: { kind: { case: "private", value: { network: "shop" } } } }),
