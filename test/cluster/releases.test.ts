@@ -80,8 +80,8 @@ test("a bad version goes back by itself, reaches only one member, and says why",
     const check = await fails(4, "check", /503/, 'deadline = "2m"\n');
     assert.deepEqual(check.failures, []);
 
-    await fails(5, "slow", /version 5 .*longer than/);
-    await fails(6, "hang", /version 6 /);
+    await fails(5, "slow", /version 5 took over/);
+    await fails(6, "hang", /version 6 left \d+ requests without an answer/);
   }));
 
 /** Collects the names of all VMs that the version ever has. */
