@@ -1,6 +1,7 @@
 /** The logs of several VMs together. All guests write from one sequence of numbers, so the right result is known. */
 import assert from "node:assert/strict";
 import { describe } from "node:test";
+import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
@@ -110,6 +111,23 @@ describe("the logs of a service", () => {
     await scene.pass();
     assert.deepEqual([await read(), (await lastPage()).silentNodeIds], [lines, []]);
   });
+});
+
+scenario("the logs of a group are found by version and after its deletion, but not by its successor", async (scene) => {
+  const groups = scene.client(GroupService);
+  const group = { name: "web", spec: { vm: { image: "small" }, count: 2 } };
+  await scene.settle(groups.createGroup(group));
+  const { lines, write, read } = useLogs(scene, "web");
+  await write();
+  const ofFirst = [...lines];
+  await groups.restartGroup({ name: "web" });
+  await scene.until("the release", async () => (await scene.vmNames()).every((name) => name.startsWith("web-v2")));
+  await write();
+  assert.deepEqual([await read(1), await read(2)], [ofFirst, lines.slice(ofFirst.length)]);
+  await scene.settle(groups.deleteGroup({ name: "web" }));
+  assert.deepEqual(await read(), lines);
+  await scene.settle(groups.createGroup(group));
+  assert.deepEqual(await read(), []);
 });
 
 describe("the logs of a VM", () => {
