@@ -24,7 +24,7 @@ export async function startShop(cluster: TestCluster) {
 
   /** @param fault a word that the shop does not know gives another good version */
   async function apply(fault: string, moreKeys = "") {
-    await writeFile(file, declarations.replace('"none"', `"${fault}"`) + moreKeys);
+    await writeFile(file, declarations.replace("=none", `=${fault}`) + moreKeys);
     const { exitCode, stdout, stderr } = await run(`apply -f ${file} --wait`);
     return { exitCode, output: stdout + stderr };
   }
