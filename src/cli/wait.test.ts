@@ -6,6 +6,8 @@ import { describe, test } from "node:test";
 import type { DescService } from "@bufbuild/protobuf";
 import type { HandlerContext } from "@connectrpc/connect";
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
+import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
+import { JobRunState, JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { fakeVm, runOn } from "#test/support/fake-vm.ts";
@@ -44,8 +46,16 @@ describe(
         assert.equal(options["wait"] ?? waitOptions.wait, waitOptions.wait);
         assert.equal(options["timeout"], waitOptions.timeout);
         let volumeReads = 0;
+        let jobReads = 0;
+        const object = { metadata: { name: "web" }, spec: {} };
+        const job = { ...object, assigned: { runs: [{ number: 1, state: JobRunState.RUNNING }] } };
         await using node = await FakeNode.start({
-          vms: acceptAll(VmService, { vm: fakeVm() }),
+          vms: { ...acceptAll(VmService, { vm: fakeVm() }), ...(name === "group delete" && { listVms: freeze }) },
+          groups: { ...acceptAll(GroupService, object), getGroup: freeze },
+          jobs: {
+            ...acceptAll(JobService, job),
+            getJob: (request, context) => (jobReads++ === 0 && name === "job wait" ? job : freeze(request, context)),
+          },
           backups: acceptAll(BackupService, { id: "1" }),
           nodes: { drainNode: () => ({}), getDrain: freeze },
           cluster: { replaceAuthorities: () => ({}), getAuthorities: freeze },
@@ -59,7 +69,10 @@ describe(
         await writeFile(file, '[[vm]]\nname = "web"\nimage = "demo"\n');
         const words = [
           ...name.split(" "),
-          ...Object.values(expected).flatMap(({ optional, afterDashes }) => (optional || afterDashes ? [] : "web")),
+          ...Object.entries(expected)
+            .filter(([, { optional, afterDashes }]) => !optional && !afterDashes)
+            .map(([argument]) => (argument === "count" ? "2" : "web")),
+          ...(name === "group update" ? ["--count", "2"] : []),
           ...("file" in options ? ["--file", file] : []),
           ...["wait", "yes"].flatMap((flag) => (flag in options ? `--${flag}` : [])),
         ];

@@ -16,8 +16,10 @@ import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
@@ -33,6 +35,8 @@ export interface FakeServices {
   readonly guests?: Partial<ServiceImpl<typeof GuestService>>;
   readonly images?: Partial<ServiceImpl<typeof ImageService>>;
   readonly nodes?: Partial<ServiceImpl<typeof NodeService>>;
+  readonly groups?: Partial<ServiceImpl<typeof GroupService>>;
+  readonly jobs?: Partial<ServiceImpl<typeof JobService>>;
   readonly logs?: Partial<ServiceImpl<typeof LogService>>;
   readonly trash?: Partial<ServiceImpl<typeof TrashService>>;
   readonly explain?: Partial<ServiceImpl<typeof ExplainService>>;
@@ -124,6 +128,8 @@ export class FakeNode implements AsyncDisposable {
     router.service(TemplateService, services.templates ?? {}, options);
     router.service(ProjectService, { listProjects: () => ({}) }, options);
     router.service(NodeService, services.nodes ?? {}, options);
+    router.service(GroupService, services.groups ?? {}, options);
+    router.service(JobService, services.jobs ?? {}, options);
     router.service(LogService, services.logs ?? {}, options);
     router.service(TrashService, services.trash ?? {}, options);
     router.service(ClusterService, services.cluster ?? {}, options);

@@ -57,6 +57,7 @@ import type { RecordCodec } from "./record-codec.ts";
 import fc from "fast-check";
 import * as schemas from "#gen/store/blixard/store/v1/records_pb.ts";
 import { diskSetStates } from "#model/disks/disk-set.ts";
+import { livenessStates } from "#model/liveness/liveness.ts";
 import { diskVolumeStates } from "#model/vm/vm-disk.ts";
 
 const word = fc.string({ minLength: 1, maxLength: 20 });
@@ -99,6 +100,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "VmRecord.spec": encodedSpec,
   "VmSettingsRecord.spec": encodedSpec,
   "VolumeDiskRecord.kind": fc.constant("persistent"),
+  "VmLiveness.state": fc.constantFrom(...livenessStates),
   "VmReleaseRecord.state": fc.constantFrom("proving", "undone", "failed"),
   "VolumeReportRecord.state": fc.constantFrom(...diskVolumeStates),
 };
