@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { PassThrough, Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
+import fc from "fast-check";
 import { SecretMask } from "#model/secret/secret-mask.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { maskChannelTail, maskConsole } from "./mask-output.ts";
@@ -38,4 +39,36 @@ test("a long file does not keep a password from being hidden", () => {
 test("of a channel, only the last JSON lines are kept", () => {
   const tail = 'assword\n{"key":"password"}\n{"type":"exit"}\n';
   assert.equal(maskChannelTail(tail, mask), '{"key":"********"}\n{"type":"exit"}\n');
+});
+
+test("a value is also hidden in a line of JSON", () => {
+  const password = String.raw`a"b\c-grün`;
+  const masked = new SecretMask({ KEY: Buffer.from(password) }).applyToText(JSON.stringify({ password }));
+  assert.equal(masked, '{"password":"*************"}');
+});
+
+test("exactly the bytes of values are hidden, however they overlap", () => {
+  const textOf = (minLength: number, maxLength: number) =>
+    fc.string({ unit: fc.constantFrom("a", "b"), minLength, maxLength, size: "max" });
+  fc.assert(
+    fc.property(fc.array(textOf(6, 9)), textOf(0, 200), (lines, printed) => {
+      const shown = Buffer.from(printed);
+      for (const at of shown.keys())
+        for (const line of lines) if (printed.startsWith(line, at)) shown.fill("*", at, at + line.length);
+      assert.equal(new SecretMask({ KEY: Buffer.from(lines.join("\n")) }).applyToText(printed), String(shown));
+    }),
+  );
+});
+
+test("output that resembles many values takes no more of the guardian's time than with a few", () => {
+  const output = Buffer.alloc(2 ** 20, "a");
+  function microsecondsWith(length: number): number {
+    const lines = Array.from({ length }, (_, index) => `aaaaa${index}`);
+    const similar = new SecretMask({ "/file": Buffer.from(lines.join("\n")) });
+    const before = process.threadCpuUsage();
+    similar.apply(output);
+    const { user, system } = process.threadCpuUsage(before);
+    return user + system;
+  }
+  assert.ok(20 * microsecondsWith(2) > microsecondsWith(256));
 });
