@@ -16,7 +16,7 @@ import type { Jail } from "#process/spawn.ts";
 import { matchObject } from "./json-object.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
-export const PROTOCOL_VERSION = 1;
+export const PROTOCOL_VERSION = 2;
 /** A request to start a guest contains its secrets. */
 export const MAXIMUM_LINE_BYTES = 1024 * 1024;
 

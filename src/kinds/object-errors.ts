@@ -30,8 +30,11 @@ function titleOf(kind: string): string {
   return kind === "vm" ? "VM" : nounOf(kind);
 }
 
-export function objectNotFound(object: ObjectName, field = "name"): BlixardError {
-  const creation = object.kind === "secret" ? `, and ${commandFor(object, `create ${object.name}`)} creates it` : "";
+/** @param purpose of a secret */
+export function objectNotFound(object: ObjectName, field = "name", purpose = "vms"): BlixardError {
+  const option = purpose === "vms" ? "" : ` --purpose ${purpose}`;
+  const creation =
+    object.kind === "secret" ? `, and ${commandFor(object, `create ${object.name}${option}`)} creates it` : "";
   return new BlixardError("OBJECT_NOT_FOUND", `there is no ${describeObject(object)}`, {
     field,
     hint: `${commandFor(object, "list")} shows those that exist${creation}.`,

@@ -176,6 +176,7 @@ test("secrets give an operator no way to read, change or redirect what only othe
 
   const target = "backup target create own s3://other --no-encryption --secret-access-key-secret s3-secret-key";
   assert.match(await ada.fail(`${target} --access-key-id-secret s3-secret-key`), /has the purpose s3-secret-key/);
+  assert.match(await ada.fail(`${target} --access-key-id-secret new`), /secret create new --purpose s3-key-id/);
   assert.match(await ada.fail(`${target} --access-key-id-secret s3-key-id`), /right delete-backups/);
   assert.match(await owner.fail(`${target} --access-key-id id`), /there is no secret s3-secret-key/, "in default");
   const keeper = await logIn("kim", "--role operator --project shop --allow delete-backups");

@@ -113,7 +113,7 @@ export function findSecret(
   purpose: SecretPurpose,
 ): StoredSecret {
   const secret = view.object(secretKind, project, name);
-  if (secret === undefined) throw objectNotFound({ kind: secretKind.name, project, name }, field);
+  if (secret === undefined) throw objectNotFound({ kind: secretKind.name, project, name }, field, purpose);
   if (secret.spec.purpose === purpose) return secret;
   throw invalid(
     field,

@@ -1,6 +1,7 @@
 /** Moves the store to a new key: with its secrets, or without those whose key is lost. All functions take the raw store. */
 import { create } from "@bufbuild/protobuf";
 import { type ClusterKeyRecord, ClusterKeyRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
+import { unlessThrown } from "#base/errors.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import type { CallOptions, KeyValue, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
@@ -9,7 +10,7 @@ import { authoritiesCodec, clusterKeyCodec, objectCodec } from "../records/codec
 import { findAnswer, type Once, type Operation, settleOnce } from "../writes/operations.ts";
 import { deleteKey, putRecord, unchanged } from "../writes/transaction-parts.ts";
 import type { ClusterKeys, Keyring } from "./keyring.ts";
-import { openRecord, parseSealed, prefixesWithSecrets, type StoredRecord } from "./sealed-record.ts";
+import { openRecord, parseSealed, prefixesWithSecrets, publicPartOf, type StoredRecord } from "./sealed-record.ts";
 import { createSealingStore } from "./sealing-store.ts";
 
 /**
@@ -32,9 +33,10 @@ export async function replaceKey(
   const { keyId } = (await settleOnce(store, request, attempt)).answer;
   for await (const entry of recordsWithSecrets(raw, options)) {
     const sealed = parseSealed(entry);
-    if (sealed === undefined || sealed.seal.keyId === keyId) continue;
+    const isDue = sealed ? sealed.seal.keyId !== keyId : unlessThrown(() => publicPartOf(entry)) !== undefined;
+    if (!isDue) continue;
     const { key } = entry;
-    const value = openRecord(sealed, await keyring.find(sealed.seal.keyId));
+    const value = sealed ? openRecord(sealed, await keyring.find(sealed.seal.keyId)) : entry.value;
     // If the record has changed meanwhile, its writer has used the new key.
     if (value)
       await store.transact({ compare: [unchanged(key, entry)], success: [{ kind: "put", key, value }] }, options);

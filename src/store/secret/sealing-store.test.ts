@@ -76,6 +76,15 @@ test("after a replacement, nothing has the old key, not even a write that began 
   assert.deepEqual([await replace()], missingKeyIds, "a repeated request makes no further key");
 });
 
+test("a replacement also encrypts a record that was stored without a key", async () => {
+  const { raw, keyring, store } = await prepare();
+  await write(raw, "old");
+  const operation = { operationId: "one", requestDigest: "00", timeMs: 0 };
+  await replaceKey({ raw, keyring }, operation, () => keyring.create(), {});
+  assert.equal((await readRecord(raw, keyIn("old"), codec))?.value.spec.value, "");
+  assert.deepEqual((await readRecord(store, keyIn("old"), codec))?.value, record);
+});
+
 test("a server takes a missing key only from a server that has the right one", async () => {
   const { raw, keyring } = await prepare();
   const files = [formatKeys(new Map([createKey()]))];
