@@ -66,6 +66,25 @@ test("a guest whose disk takes longer to copy than its memory can become a templ
   await end(source);
 });
 
+test("a member of a group loses what it wrote at each start, and continues its template again", async () => {
+  const path = join(scene.root, "fresh");
+  await writeFile(path, Buffer.alloc(2 ** 20));
+  const withDisk = { ...image, disk: { path, format: "raw", firmware: "bios" } } as const;
+  const request = launchRequest(withDisk, { ...guestSpec, rootDisk: "ephemeral" });
+  const source = await launchReady(request);
+  await runInGuest(runtime, source, "echo disk >/dev/vda; echo memory >/tmp/note; sync");
+  const saved = await saveTemplate(scene, runtime, source.vmId, request);
+  await end(source);
+  const member = { ...request, vmId: randomUUID(), image: saved, startsFresh: true };
+  for (const hasDisks of [false, true]) {
+    const machine = await launchReady({ ...member, instanceId: randomUUID(), hasDisks });
+    const read = "echo 3 >/proc/sys/vm/drop_caches; echo; head -n 1 /dev/vda; cat /tmp/note";
+    assert.match(await runInGuest(runtime, machine, read), /^disk\r\nmemory\r\n/m);
+    await runInGuest(runtime, machine, "echo changed >/dev/vda; sync");
+    await end(machine);
+  }
+});
+
 describe("a guest that continues from a template", () => {
   test("has its own random numbers, names and addresses, and the disk as the saved guest has written it", async () => {
     const path = join(scene.root, "empty");

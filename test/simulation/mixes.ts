@@ -6,6 +6,8 @@ export interface Mix {
   readonly servers: readonly number[];
   /** The run begins with a VM that has a copy and a volume, and its project may have only one more VM. */
   readonly hasFewVms: boolean;
+  /** The run begins with a group that gets good and bad versions. Its faults must not make a good one fail. */
+  readonly hasReleases?: boolean;
   /** Returns the factor for the weight of the operations that call this method. */
   readonly factorOf: (methodName: string) => number;
   readonly steps: number;
@@ -63,6 +65,22 @@ export const mixes = {
     faultFactors: { damage: 8, power: 5, recovery: 30 },
     aimsAtGuests: true,
     faultDurationsMs: [3000, 45_000, 120_000, 120_000],
+  },
+  /** One group gets version after version, while nodes, leaders and links fail. */
+  releases: {
+    nodes: [3, 4],
+    servers: [1, 3, 3],
+    hasFewVms: false,
+    hasReleases: true,
+    factorOf(methodName) {
+      if (/^(Scale|Undo|Promote|Restart|Get)Group$|^UncordonNode$/.test(methodName)) return 1;
+      return /^(DeleteVm|RestartVm|MigrateVm|DrainNode)$/.test(methodName) ? 0.2 : 0;
+    },
+    steps: 40,
+    pauseMs: (random) => random.pick([50, 2000, 10_000, 30_000]),
+    faultChances: [0.05, 0.15, 0.3],
+    faultFactors: { guest: 0, hypervisor: 0, damage: 0, target: 0, authority: 0, recovery: 0 },
+    faultDurationsMs: [500, 3000, 10_000, 25_000],
   },
 } satisfies Record<string, Mix>;
 

@@ -5,8 +5,8 @@ import { describeFailure, explore } from "./explore.ts";
 import { plantedBugs } from "./planted-bugs.ts";
 import type { RunResult } from "./simulate.ts";
 
-/** Two cores try so many seeds in about five minutes. */
-const LAST_SEED = 300;
+/** Two cores try so many seeds in about seven minutes. */
+const LAST_SEED = 400;
 
 /** The seeds begin with 1, so that the result depends only on the code. */
 async function findFailure(bug: string): Promise<RunResult | undefined> {

@@ -1,10 +1,10 @@
-/** Bugs that once lost data. Each can be put back into the code as it is loaded, to prove that the simulator finds it. */
+/** Bugs that lose data or requests. Each can be put into the code as it is loaded, to prove that the simulator finds it. */
 import { readFileSync } from "node:fs";
 import { registerHooks } from "node:module";
 
 export interface PlantedBug {
-  /** This commit has fixed it. */
-  readonly commit: string;
+  /** This commit has fixed it. Absent: Blixard never had it. */
+  readonly commit?: string;
   /** Its path is relative to `src/`. */
   readonly file: string;
   readonly right: string;
@@ -41,6 +41,16 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     file: "model/vm/vm-disk-sets.ts",
     right: 'state: "found", reason, timeMs',
     wrong: 'state: "older", reason, timeMs',
+  },
+  "early-stop": {
+    file: "control/group/plan-members.ts",
+    right: "if (serving <= minimum) return false;",
+    wrong: "",
+  },
+  "blamed-restart": {
+    file: "model/vm/vm-exit.ts",
+    right: "requested !== true && ",
+    wrong: "",
   },
 };
 

@@ -28,8 +28,10 @@ import { createCaller } from "./workload/calls.ts";
 import { planStoreSnapshot } from "./workload/cluster-operations.ts";
 import { importRequests, targetSpecOf } from "./workload/object-operations.ts";
 import { carryOut, IMAGES, MEBIBYTE, type Operation, PROJECTS, type Scene } from "./workload/operation.ts";
+import { createShop, releaseOperation } from "./workload/release-operations.ts";
 import { SHORT_TIMEOUTS } from "./workload/vm-operations.ts";
 import { createSimulatedCluster } from "./world/cluster.ts";
+import { runPrograms } from "./world/run-programs.ts";
 
 export interface RunResult {
   readonly seed: number;
@@ -70,7 +72,7 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
   };
   checkStore(cluster);
   checkJobs(cluster);
-  checkReleases(cluster);
+  checkReleases(cluster, { areGuestsSpared: mix.hasReleases === true });
   const crash = (error: unknown): void =>
     history.violate(`nothing has handled this error: ${error instanceof Error ? error.stack : String(error)}`);
   process.on("unhandledRejection", crash).on("uncaughtException", crash);
@@ -95,13 +97,18 @@ async function live(scene: Scene, mix: Mix): Promise<void> {
   await setUp(scene);
   if (mix.hasFewVms) await createFirstVm(scene);
   const operations = Object.entries(operationGroups).flatMap(([name, group]) => {
-    const factor = name === "vms" ? 1 : random.pick([0, 1, 1, 3]);
+    const factor = name === "vms" || mix.hasReleases === true ? 1 : random.pick([0, 1, 1, 3]);
     const mixed = group.map((each) => ({ ...each, weight: each.weight * mix.factorOf(each.method.name) }));
     return favour(random, mixed, factor);
   });
+  const calmPrograms = mix.hasReleases === true ? runPrograms(cluster) : undefined;
+  if (mix.hasReleases === true) {
+    await createShop(scene);
+    operations.push(releaseOperation);
+  }
   const chosenFaults = Object.entries(faults)
     .flatMap(([name, fault]) => favour(random, [fault], mix.faultFactors?.[name] ?? 1))
-    .filter(() => random.chance(0.7));
+    .filter(({ weight }) => random.chance(0.7) && weight > 0);
   const faultChance = random.pick(mix.faultChances);
   const locks = new Set<string>();
   const calls: Promise<void>[] = [];
@@ -115,6 +122,7 @@ async function live(scene: Scene, mix: Mix): Promise<void> {
   for (const end of ends) end();
   cluster.history.record("fault", "all faults have ended");
   await Promise.all(calls);
+  calmPrograms?.();
   await auditCluster(scene);
 }
 

@@ -5,21 +5,21 @@
 import { type Group, type GroupVersion, type Release, ReleaseState, Verdict } from "#gen/api/blixard/v1/group_pb.ts";
 import { groupReleaseEnded, groupReleaseStarted } from "#gen/telemetry/events.ts";
 import { groupMemberDesired, groupMemberServing, groupReleaseFailed, groupReleases } from "#gen/telemetry/metrics.ts";
-import { groupRelease, releasePhase, releaseVerdict } from "#gen/telemetry/spans.ts";
+import { groupRelease, releaseCanary, releasePrepare, releaseRoll, releaseVerdict } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
-import type { Metrics, Telemetry, Tracing } from "#telemetry/port.ts";
+import type { Metrics, SpanDescriptor, Telemetry, Tracing } from "#telemetry/port.ts";
 import { timeFromMessage, traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import { isServing, type Member } from "./members.ts";
 
 const RESULT = "blixard.release.result";
 
-const phaseNames: Partial<Record<ReleaseState, string>> = {
-  [ReleaseState.PREPARING]: "release.prepare",
-  [ReleaseState.CANARY]: "release.canary",
-  [ReleaseState.ROLLING]: "release.roll",
+const phaseSpans: Partial<Record<ReleaseState, SpanDescriptor>> = {
+  [ReleaseState.PREPARING]: releasePrepare,
+  [ReleaseState.CANARY]: releaseCanary,
+  [ReleaseState.ROLLING]: releaseRoll,
 };
 
 const verdictWords: Partial<Record<Verdict, string>> = {
@@ -87,10 +87,10 @@ function recordSteps(
   attributes: ReturnType<typeof attributesOf> & { readonly "blixard.group.version": number },
 ): void {
   for (const [index, { state, time }] of phases.entries()) {
-    const name = phaseNames[state];
+    const descriptor = phaseSpans[state];
     const startTimeMs = timeFromMessage(time);
     const endTimeMs = Math.max(startTimeMs, timeFromMessage(phases[index + 1]?.time));
-    if (name !== undefined) tracing.recordSpan(releasePhase, { name, attributes, parent, startTimeMs, endTimeMs });
+    if (descriptor !== undefined) tracing.recordSpan(descriptor, { attributes, parent, startTimeMs, endTimeMs });
   }
   if (evidence === undefined) return;
   const { verdict, message, failedTraceId: traceId, failedSpanId: spanId } = evidence;

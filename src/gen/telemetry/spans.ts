@@ -358,11 +358,35 @@ export const groupRelease = {
   },
 } as const;
 
-/** One state of a release. The span is named `release.prepare`, `release.canary` or `release.roll`. */
-export const releasePhase = {
-  name: "release.phase",
+/** A release checks what its version needs, and waits for its job. */
+export const releasePrepare = {
+  name: "release.prepare",
   kind: "internal",
-  brief: "One state of a release. The span is named `release.prepare`, `release.canary` or `release.roll`.",
+  brief: "A release checks what its version needs, and waits for its job.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+    "blixard.group.version": { type: "int", requirement: "required" },
+  },
+} as const;
+
+/** The first member of a version starts, and is compared with the old ones. */
+export const releaseCanary = {
+  name: "release.canary",
+  kind: "internal",
+  brief: "The first member of a version starts, and is compared with the old ones.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+    "blixard.group.version": { type: "int", requirement: "required" },
+  },
+} as const;
+
+/** New members replace the old ones. */
+export const releaseRoll = {
+  name: "release.roll",
+  kind: "internal",
+  brief: "New members replace the old ones.",
   attributes: {
     "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.group.name": { type: "string", requirement: "required" },

@@ -44,13 +44,37 @@ groups:
       - ref: blixard.error.code
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
 
-  - id: span.blixard.group.release.phase
+  - id: span.blixard.group.release.prepare
     type: span
     span_kind: internal
     stability: development
-    brief: One state of a release. The span is named `release.prepare`, `release.canary` or `release.roll`.
+    brief: A release checks what its version needs, and waits for its job.
     annotations:
-      blixard: { span_name: release.phase }
+      blixard: { span_name: release.prepare }
+    attributes:
+      - { ref: blixard.project.name, requirement_level: required }
+      - { ref: blixard.group.name, requirement_level: required }
+      - { ref: blixard.group.version, requirement_level: required }
+
+  - id: span.blixard.group.release.canary
+    type: span
+    span_kind: internal
+    stability: development
+    brief: The first member of a version starts, and is compared with the old ones.
+    annotations:
+      blixard: { span_name: release.canary }
+    attributes:
+      - { ref: blixard.project.name, requirement_level: required }
+      - { ref: blixard.group.name, requirement_level: required }
+      - { ref: blixard.group.version, requirement_level: required }
+
+  - id: span.blixard.group.release.roll
+    type: span
+    span_kind: internal
+    stability: development
+    brief: New members replace the old ones.
+    annotations:
+      blixard: { span_name: release.roll }
     attributes:
       - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.group.name, requirement_level: required }

@@ -1,6 +1,12 @@
 /** A group keeps its members, whatever happens to them. */
 import assert from "node:assert/strict";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
+import { createOwnerWrites } from "#control/owner/owner-writes.ts";
+import { groupKind } from "#kinds/group/group.ts";
+import { createWatchCache } from "#store/cache/watch-cache.ts";
+import { leadershipKey } from "#store/kv/keys.ts";
+import { CONTROL_ROLE } from "#store/writes/leadership.ts";
+import { randomUuid } from "../world/daemon.ts";
 import { loseQuorum } from "../world/cluster.ts";
 import { startWeb } from "./release-steps.ts";
 import { scenario } from "./scene.ts";
@@ -75,4 +81,33 @@ scenario("members get a new label and a new limit while they run", async (scene)
     Array.from({ length: 3 }, () => ["front", 0.5, undefined, 1]),
   );
   assert.equal(scene.boots, boots);
+});
+
+scenario("a write of an earlier pass, for a changed group, or of a deposed leader has no effect", async (scene) => {
+  const web = await startWeb(scene);
+  const { cluster, telemetry } = scene;
+  const { store, clock } = cluster;
+  const cache = createWatchCache({ ...telemetry, store, clock, random: () => 0 });
+  await cache.start();
+  const writes = createOwnerWrites({
+    store,
+    cache,
+    clock,
+    telemetry,
+    newOperationId: () => randomUuid(cluster.random),
+  });
+  const leader = cluster.view().leader(CONTROL_ROLE) ?? assert.fail();
+  const term = { ...leader, key: leadershipKey(CONTROL_ROLE), signal: new AbortController().signal };
+  const cases: readonly (readonly [string, () => Promise<unknown>])[] = [
+    ["STORE_CONFLICT", () => writes.begin(term, "test")],
+    ["STORE_CONFLICT", () => web.update({ surge: 2 })],
+    ["NOT_LEADER", () => web.leader.stopDaemon()],
+  ];
+  for (const [code, overtake] of cases) {
+    const writerOf = await writes.begin(term, "test");
+    const { vms } = writerOf(groupKind, cache.snapshot().object(groupKind, "default", "web") ?? assert.fail());
+    await overtake();
+    await assert.rejects(vms.createVm({ name: "late", spec: { image: "small" } }), { code });
+    await assert.rejects(vms.changeVm("delete", { vm: web.member(1).name }), { code });
+  }
 });

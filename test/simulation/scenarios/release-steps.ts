@@ -10,7 +10,8 @@ import type { Vm } from "#model/vm/vm.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
 import { serves } from "../checker/release-checker.ts";
 import type { Spec } from "../workload/vm-operations.ts";
-import { ailingGuests, type Program, runPrograms } from "../world/programs.ts";
+import { ailingGuests, type Program } from "../world/programs.ts";
+import { runPrograms } from "../world/run-programs.ts";
 import { type Scene, TRACED } from "./scene.ts";
 
 type Settings = Omit<MessageInitShape<typeof GroupSpecSchema>, "$typeName" | "vm">;

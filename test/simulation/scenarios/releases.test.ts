@@ -1,7 +1,9 @@
 /** Good versions arrive whatever happens meanwhile, and bad ones go back by themselves. */
 import assert from "node:assert/strict";
 import { ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
+import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
+import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { createTrace } from "#test/support/agent-fixtures.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { loseQuorum } from "../world/cluster.ts";
@@ -174,3 +176,50 @@ scenario("a volume goes from member to member, also back", async (scene) => {
   await web.expectSuccess();
   assert.equal(web.mostMembers, 1);
 });
+
+scenario("a user can promote a canary, and an undo replaces all members at once", ALONE, async (scene) => {
+  const web = await startWeb(scene, { canary: { seconds: 3600n } });
+  await scene.settle(web.release("good"));
+  await web.groups.promoteGroup({ name: "web" });
+  await web.expectSuccess();
+  await scene.settle(web.groups.undoGroup({ name: "web" }));
+  assert.deepEqual([web.assigned.goodVersion, web.members().length, web.fewestServing], [3, 3, 3]);
+});
+
+scenario("a version gets its first member only after its job has succeeded", ALONE, async (scene) => {
+  const web = await startWeb(scene, NO_CANARY);
+  await scene.client(JobService).createJob({ name: "migrate", spec: { vm: { image: "small" }, onDemand: true } });
+  await web.update({ before: "migrate" });
+  async function releaseWithRun(cause: "program_failed" | "completed"): Promise<void> {
+    await web.release("good");
+    // This is longer than the deadline of members.
+    await scene.pass(70_000);
+    assert.deepEqual([web.newest?.reason, web.members().length], ["job_running", 3]);
+    await scene.endGuest((await scene.vmNames()).find((name) => name.startsWith("migrate-")) ?? "", cause);
+  }
+  await releaseWithRun("program_failed");
+  await web.expectFailure("job_failed", /^run 1 of job migrate/);
+  await releaseWithRun("completed");
+  await web.expectSuccess();
+  assert.equal(web.reachOf(2), 0);
+});
+
+scenario(
+  "a changed secret starts a release, and if that fails, the group heals with the old value",
+  ALONE,
+  async (scene) => {
+    const secrets = scene.client(SecretService);
+    await secrets.createSecret({ name: "password", spec: { value: "the first value" } });
+    const web = await startWeb(scene, {}, { secrets: { PASSWORD: "password" } });
+    const pins = () => web.members().map(({ intent }) => intent.secretVersions?.["password"]);
+    await scene.settle(secrets.updateSecret({ name: "password", spec: { value: "a wrong value" } }));
+    await scene.endGuest(web.member(2).name, "program_failed");
+    await scene.pass(120_000);
+    await scene.vms.deleteVm({ vm: web.member(1).name });
+    await web.untilOnly(1);
+    assert.deepEqual(pins(), [1, 1, 1]);
+    await scene.settle(secrets.updateSecret({ name: "password", spec: { value: "the right value" } }));
+    await web.expectSuccess();
+    assert.deepEqual(pins(), [3, 3, 3]);
+  },
+);

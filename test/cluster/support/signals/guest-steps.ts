@@ -8,6 +8,7 @@ import { APPLICATION_SCOPE } from "./signal-watch.ts";
 
 export const guestSteps: readonly SignalStep[] = [
   runContainers,
+  releaseGroup,
   measureGuests,
   sendFromApplication,
   outliveLifetime,
@@ -28,6 +29,18 @@ async function runContainers({ cluster, watch, blixard }: SignalScene): Promise<
   await blixard("vm update exits --env VERSION=2");
   await blixard("vm restart exits");
   await watch.expect(["event blixard.vm.release_failed"]);
+}
+
+async function releaseGroup({ watch, blixard }: SignalScene): Promise<void> {
+  const options = "--image app --memory 128MiB --constraint machine=node-1 --canary 1s --stop-timeout 1s";
+  await blixard(`group create front ${options} --entrypoint sleep --entrypoint 3600 --wait`);
+  await blixard("group update front --env VERSION=2 --wait");
+  await watch.expect([
+    "span release.verdict",
+    "event blixard.group.release.ended",
+    "metric blixard.group.member.serving",
+  ]);
+  await blixard("group delete front");
 }
 
 async function measureGuests({ cluster, watch, inDb }: SignalScene): Promise<void> {
