@@ -52,7 +52,7 @@ export function refuseIfOwned(kind: ChangeKind | "update", { name, owner }: VmIn
   throw new BlixardError("VM_STATE_CONFLICT", `cannot ${kind} VM ${name}: it belongs to ${owner.kind} ${owner.name}`, {
     field: "vm",
     hint: stopsMember
-      ? `To run fewer members, use \`blixard group scale ${owner.name} COUNT\`. To replace this one, use \`blixard vm delete ${name}\`.`
+      ? `To run fewer members, use \`blixard group scale ${owner.name} COUNT\`. To give this one a fresh start, use \`blixard vm restart ${name}\`.`
       : `Change its settings with \`blixard ${owner.kind} update ${owner.name}\`.`,
   });
 }
