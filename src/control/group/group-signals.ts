@@ -10,13 +10,13 @@ import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
-import type { Metrics, SpanDescriptor, Telemetry, Tracing } from "#telemetry/port.ts";
+import type { Metrics, Telemetry, Tracing } from "#telemetry/port.ts";
 import { timeFromMessage, traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import { isServing, type Member } from "./members.ts";
 
 const RESULT = "blixard.release.result";
 
-const phaseSpans: Partial<Record<ReleaseState, SpanDescriptor>> = {
+const phaseSpans: Partial<Record<ReleaseState, typeof releasePrepare | typeof releaseCanary | typeof releaseRoll>> = {
   [ReleaseState.PREPARING]: releasePrepare,
   [ReleaseState.CANARY]: releaseCanary,
   [ReleaseState.ROLLING]: releaseRoll,

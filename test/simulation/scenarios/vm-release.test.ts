@@ -8,7 +8,7 @@ import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { allowNewRoot } from "../workload/permits.ts";
 import type { Spec } from "../workload/vm-operations.ts";
-import { runPrograms } from "../world/programs.ts";
+import { runPrograms } from "../world/run-programs.ts";
 import { filesIn, table } from "./apply-steps.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
