@@ -1,4 +1,4 @@
-/** A group of real guests follows its load. Most of the time is the five minutes that it waits before it shrinks. */
+/** A group of real guests follows its load. Shrinking takes five minutes, so the simulator tests that. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
@@ -6,7 +6,7 @@ import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { withCluster } from "./support/test-cluster.ts";
 
-test("a group grows while its member is busy, shrinks afterwards, and says why", (context) =>
+test("a group grows while its member is busy, and says why", (context) =>
   withCluster(context, { nodes: 2, driver: "qemu" }, async (cluster) => {
     const machine = cluster.machine(1);
     async function blixard(line: string, ...more: string[]): Promise<string> {
@@ -29,9 +29,4 @@ test("a group grows while its member is busy, shrinks afterwards, and says why",
     await Promise.race([spinning, waitFor("a second member", () => servingMembers(2))]);
     await Promise.all([spinning, blixard(`vm exec ${name} -- touch /tmp/enough`)]);
     assert.match(await blixard("group get web"), /1 member used \d+ % of its vCPUs, and the target is 8 %/);
-
-    await waitFor("one member again", () => servingMembers(1), 10 * 60_000);
-    const shown = await blixard("group get web");
-    assert.match(shown, /at the peak of the last 5 minutes, 2 members used \d+ %/);
-    context.diagnostic(shown);
   }));
