@@ -7,12 +7,14 @@ import { exitsOf } from "#model/vm/vm-history.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { failsLiveness, hasLivenessCheck } from "#model/liveness/liveness.ts";
-import type { KindView } from "./kind.ts";
+import type { KindView, PinnedVm } from "./kind.ts";
 import { objectsIn } from "./network.ts";
 import { serviceKind, serviceOf } from "./service.ts";
 
 /** A new VM has proved that it works when it has served for this long. */
 export const STEADY_MS = 10_000;
+/** The first VM of a version needs this long. A program that hangs after ten seconds fails its checks a little later. */
+export const PROVING_MS = 20_000;
 
 export type ServingPhase =
   /** It runs, and passes its liveness check and the checks of all services that select it. */
@@ -38,10 +40,18 @@ export interface Standing {
 
 /** Returns the services that select the VM. */
 export function servicesOf(view: KindView, { intent: { project, spec } }: Vm): readonly NetworkService[] {
-  if (spec.network.kind !== "private") return [];
-  return objectsIn(view, serviceKind, { project, name: spec.network.network })
+  return spec.network.kind === "private" ? selecting(view, project, spec.network.network, spec.labels) : [];
+}
+
+/** Returns the services that would select a VM with these settings. */
+export function servicesOfPinned(view: KindView, project: string, { vm }: PinnedVm): readonly NetworkService[] {
+  return vm?.network?.kind.case === "private" ? selecting(view, project, vm.network.kind.value.network, vm.labels) : [];
+}
+
+function selecting(view: KindView, project: string, network: string, labels: Readonly<Record<string, string>>) {
+  return objectsIn(view, serviceKind, { project, name: network })
     .map(serviceOf)
-    .filter(({ selector }) => selects(selector, spec.labels));
+    .filter(({ selector }) => selects(selector, labels));
 }
 
 export function standingOf(vm: Vm, services: readonly NetworkService[]): Standing {

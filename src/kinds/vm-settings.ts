@@ -191,8 +191,9 @@ function requireSmall(vm: VmSpecMessage): VmSpecMessage {
 export function newVmOf({
   vm,
   secretVersions,
-}: PinnedVm): { readonly spec: VmSpecInput } & Pick<PinnedVm, "secretVersions"> {
-  return { spec: vmSpecInputFromMessage(vm), secretVersions };
+  isImageShared,
+}: PinnedVm): { readonly spec: VmSpecInput } & Pick<PinnedVm, "secretVersions" | "isImageShared"> {
+  return { spec: vmSpecInputFromMessage(vm), secretVersions, isImageShared };
 }
 
 /** Returns the qualified name of the image or template. */

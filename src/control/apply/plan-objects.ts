@@ -172,7 +172,7 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
     after,
     step: stepFor("update", target, writing(input.spec), {
       ...difference,
-      notes: releaseNotesOf(before, after),
+      notes: releaseNotesOf(planning, before, after),
       warnings: [...(kind.warnings?.(after) ?? [])],
     }),
     borrowed:

@@ -1,14 +1,18 @@
 /** Plans what groups and jobs have beyond other objects: the settings of their VMs, and what these need. Changes nothing. */
 import { isMessage, type Message } from "@bufbuild/protobuf";
 import { type Group, GroupSchema, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
+import { hasSameContent } from "#base/same-content.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { groupKind } from "#kinds/group/group.ts";
-import { assignedOf, needsRelease, targetOf } from "#kinds/group/versions.ts";
+import { assignedOf, goodOf, needsRelease, targetOf } from "#kinds/group/versions.ts";
 import { type KindView, nameOf, type ObjectName, type ObjectOf } from "#kinds/kind.ts";
+import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { servicesOfPinned } from "#kinds/serving.ts";
 import { claimOfVolume } from "#kinds/vm-links.ts";
 import { changedVmFields, imageOfPinned, readGivenVm, templateOf, vmOf } from "#kinds/vm-settings.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import { fitToImage } from "#model/image/vm-from-image.ts";
+import type { NetworkService } from "#model/network/network.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { requestFieldName } from "#model/vm/vm-fields.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
@@ -92,7 +96,7 @@ function newVersionOf(before: ObjectOf, after: ObjectOf) {
 }
 
 /** A release can start although no key has changed, so these sentences also say what has happened to the last one. */
-export function releaseNotesOf(before: ObjectOf, after: ObjectOf): string[] {
+export function releaseNotesOf(planning: Planning, before: ObjectOf, after: ObjectOf): string[] {
   const [last, next] = [newestVersionOf(before), newVersionOf(before, after)];
   if (last?.release === undefined || next === undefined) return [];
   const { state, message } = last.release;
@@ -105,7 +109,24 @@ export function releaseNotesOf(before: ObjectOf, after: ObjectOf): string[] {
     ...(last.cause === "undo" ? [`${last.created?.caller} has returned it to version ${last.restores}`] : []),
     ...secrets.map(([name]) => `secret ${name} has a new value`),
     `this starts a release of version ${next.number}`,
+    ...notesOfServices(planning, before),
   ];
+}
+
+/** A service has the same network, ports and check for all versions. */
+function notesOfServices({ view, planned }: Planning, group: ObjectOf): string[] {
+  const { project } = group.metadata;
+  const good = isMessage(group, GroupSchema) ? goodOf(group) : undefined;
+  if (good === undefined) return [];
+  return servicesOfPinned(view, project, good).flatMap((service) => {
+    const next = planned.object(serviceKind, project, service.name);
+    if (next === undefined || hasSameContent(demandsOf(service), demandsOf(serviceOf(next)))) return [];
+    return `service ${service.name} changes at once, and does not go back: it is down unless version ${good.number} fits its new network, ports and check`;
+  });
+}
+
+function demandsOf({ networkId, ports, check }: NetworkService) {
+  return { networkId, check, targets: ports.map(({ targetPort }) => targetPort) };
 }
 
 /**

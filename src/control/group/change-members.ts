@@ -47,10 +47,7 @@ export function requestsOf(group: ObjectOf<Group>, plan: GroupPlan): Map<Work, r
       const owner = { kind: groupKind.name, id, name, version: version.number };
       const vmName = `${name}-v${version.number}-${newId().slice(-SUFFIX_LENGTH)}`;
       try {
-        await vms.createVm(
-          { ...request, ...newVmOf(version), name: vmName, owner, isImageShared: version.isImageShared },
-          signal,
-        );
+        await vms.createVm({ ...request, ...newVmOf(version), name: vmName, owner }, signal);
       } catch (error) {
         if (!(error instanceof BlixardError)) throw error;
         // Each attempt has another name, and each new message would be a write to the store.

@@ -2,8 +2,10 @@
 import type { Group, GroupVersion } from "#gen/api/blixard/v1/group_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { surgeOf } from "#kinds/group/group-spec.ts";
+import { goodOf } from "#kinds/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { readSecretForVm } from "#kinds/secret/secret.ts";
+import { servicesOfPinned } from "#kinds/serving.ts";
 import { imageOfPinned, newVmOf } from "#kinds/vm-settings.ts";
 import { withVolumes } from "#kinds/volume-changes.ts";
 import { fitToImage, parseNewVmSpec } from "#model/image/vm-from-image.ts";
@@ -19,10 +21,11 @@ import type { Obstacle, Reason } from "./release-failure.ts";
 
 export function findObstacle(
   view: StoreView,
-  { metadata: { project }, spec }: ObjectOf<Group>,
+  group: ObjectOf<Group>,
   version: GroupVersion,
   members: readonly Member[],
 ): Obstacle | undefined {
+  const { project } = group.metadata;
   const image = view.images.get(imageOfPinned(project, version))?.value;
   if (image?.digest !== version.imageDigest) {
     const message = `image ${version.vm?.image} of version ${version.number} is gone, or has other content now`;
@@ -33,13 +36,29 @@ export function findObstacle(
     const message = `secret ${name} no longer has the value that version ${version.number} needs`;
     return { reason: "secret_missing", message, isFinal: true };
   }
+  const unselected = whyUnselected(view, group, version);
+  if (unselected !== undefined) return unselected;
   // With a surge, trying costs nothing, and the scheduler gives the better answer.
-  const replaced = surgeOf(spec, version) === 0 ? members.find(isServing) : undefined;
+  const replaced = surgeOf(group.spec, version) === 0 ? members.find(isServing) : undefined;
   try {
     return replaced && whyNoSuccessor(view, replaced.vm, fitToImage(parseNewVmSpec(newVmOf(version), image), image));
   } catch (error) {
     return reasonOfRefusal(error);
   }
+}
+
+/** Outside its service, a member has no check and no requests. So it would look good, and replace all that serve. */
+function whyUnselected(view: StoreView, group: ObjectOf<Group>, version: GroupVersion): Obstacle | undefined {
+  const good = goodOf(group);
+  if (good === undefined || version.release?.promoted !== undefined) return undefined;
+  const namesOf = (each: GroupVersion) =>
+    new Set(servicesOfPinned(view, group.metadata.project, each).map(({ name }) => name));
+  const [before, after] = [namesOf(good), namesOf(version)];
+  const [left] = before.difference(after);
+  // A service that selects only the new version is the successor.
+  if (left === undefined || !after.isSubsetOf(before)) return undefined;
+  const message = `service ${left} selects version ${good.number}, but not version ${version.number}; correct its labels or its network, or promote the release while it waits`;
+  return { reason: "no_service", message };
 }
 
 /** @throws the error, unless it refuses a request */

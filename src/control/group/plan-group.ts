@@ -49,7 +49,8 @@ export function planGroup(facts: GroupFacts): GroupPlan {
   const { members } = facts;
   const judged = { ...facts.group, assigned: withRound(facts) };
   const group = { ...judged, assigned: withNextState({ ...facts, group: judged }) };
-  const changes = planMembers(goalOf({ ...facts, group }), members);
+  const rejected = group.assigned.versions.filter(hasEndedAtCanary).map(({ number }) => number);
+  const changes = planMembers({ ...goalOf({ ...facts, group }), rejected }, members);
   const kept = [...new Set(members.filter(isCounted)).difference(new Set(changes.remove))];
   return {
     ...changes,
@@ -73,6 +74,11 @@ export function baseOf(group: ObjectOf<Group>, members: readonly Member[]): Grou
   if (isInProgress(versions[0])) return oldestWith(isServing);
   const hasRolled = ({ release }: GroupVersion) => release?.phases.some(({ state }) => state === ReleaseState.ROLLING);
   return oldestWith(isServing) ?? oldestWith(isStaying) ?? ended.find(hasRolled);
+}
+
+function hasEndedAtCanary({ release }: GroupVersion): boolean {
+  const hasEnded = release?.state === ReleaseState.FAILED || release?.state === ReleaseState.CANCELLED;
+  return hasEnded && release.phases.at(-2)?.state === ReleaseState.CANARY;
 }
 
 function withRelease(assigned: GroupAssigned, number: number, release: Release): GroupAssigned {

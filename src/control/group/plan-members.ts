@@ -1,6 +1,7 @@
 /**
  * Decides which members a group creates and deletes. Pure. Healing, scaling, a release and its way back share one rule:
- * a member that serves is deleted only if `count` others serve, or one less with a surge of 0.
+ * a member that serves is deleted only if `count` others serve, or one less with a surge of 0. Only a canary
+ * that was rejected goes as soon as one good member serves, because it may fail its requests.
  */
 import { addCount } from "#base/maps.ts";
 import type { ServingPhase } from "#kinds/serving.ts";
@@ -13,6 +14,8 @@ export interface MemberGoal {
   readonly base: number | undefined;
   /** This version gets one member, or replaces all others. */
   readonly release?: { readonly version: number; readonly isCanary: boolean } | undefined;
+  /** The releases of these versions have ended at their canary. */
+  readonly rejected?: readonly number[];
 }
 
 export interface MemberChanges {
@@ -78,16 +81,21 @@ function planReplacement(
 }
 
 /** Returns the candidates that the group can do without. The guest of a lost one may still serve, or hold a volume. */
-function keepServing({ count, surge }: MemberGoal, members: readonly Member[], candidates: readonly Member[]) {
+function keepServing(goal: MemberGoal, members: readonly Member[], candidates: readonly Member[]) {
+  const { count, surge, base, rejected = [] } = goal;
+  const servesBase = members.some((member) => member.version === base && isServing(member));
+  const isUnwanted = ({ version }: Member): boolean => servesBase && version !== base && rejected.includes(version);
   const minimum = surge === 0 ? count - 1 : count;
   let serving = members.filter(isServing).length;
-  return candidates.filter((member) => {
-    if (member.phase === "lost") return serving >= count;
-    if (!isServing(member)) return true;
-    if (serving <= minimum) return false;
-    serving--;
-    return true;
-  });
+  return candidates
+    .toSorted((a, b) => +isUnwanted(b) - +isUnwanted(a))
+    .filter((member) => {
+      if (member.phase === "lost") return serving >= count;
+      if (!isServing(member)) return true;
+      if (serving <= minimum && !isUnwanted(member)) return false;
+      serving--;
+      return true;
+    });
 }
 
 /** Takes the least useful candidates. Of equal ones, it takes the newest on the node with the most `neighbours`. */

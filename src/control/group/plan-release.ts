@@ -10,6 +10,7 @@ import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type GroupSpec, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { canaryMsOf } from "#kinds/group/group-spec.ts";
+import { PROVING_MS, STEADY_MS } from "#kinds/serving.ts";
 import { isInDoubt } from "./judge/gather-evidence.ts";
 import { isServing, isStaying, isSteady, isStopping, type Member, nameOfMember } from "./members.ts";
 import { deadlineMsOf, findFailure, type Reason, type ReleaseFacts, whyNotServing } from "./release-failure.ts";
@@ -59,7 +60,8 @@ function watchCanary(facts: ReleaseFacts): ReleaseStep {
       state: ReleaseState.CANARY,
       ...(whyWaiting(facts) ?? { reason: "starting", message: "the canary starts" }),
     };
-  if (isSteady(canary) && isComparisonOver(spec, version)) return roll(facts);
+  const neededMs = version.release?.promoted === undefined ? PROVING_MS : STEADY_MS;
+  if (canary.phaseMs >= neededMs && isComparisonOver(spec, version)) return roll(facts);
   const time = canaryMsOf(spec) === 0 ? "" : `, and is watched for ${formatDuration(canaryMsOf(spec))}`;
   return {
     state: ReleaseState.CANARY,

@@ -8,7 +8,7 @@
 import { isPassing } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { hasSameContent } from "#base/same-content.ts";
-import { failuresOf, type Standing } from "#kinds/serving.ts";
+import { failuresOf, PROVING_MS, type Standing } from "#kinds/serving.ts";
 import { healthOf } from "#model/network/service-members.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
@@ -19,9 +19,6 @@ import { fixedAddressOf } from "#model/vm/vm-network.ts";
 import { findRootChange } from "#model/vm/vm-update.ts";
 import type { Vm, VmIntent, VmRelease, VmSettings } from "#model/vm/vm.ts";
 import type { ChangeKind } from "./operation-legality.ts";
-
-/** A program that hangs after ten seconds fails its checks a few seconds later. */
-export const PROVING_MS = 20_000;
 
 /** Returns the release that the VM has after a user's operation. */
 export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmRelease | undefined {

@@ -9,6 +9,7 @@ import { type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import type { AssignRequest, Kind, KindView, ObjectOf, PinnedVm } from "../kind.ts";
 import { objectNotFound } from "../object-errors.ts";
+import { servicesOfPinned } from "../serving.ts";
 import { changedVmFields, type GivenVm, labelsOfVms, pinVm, readGivenVm } from "../vm-settings.ts";
 import { volumeKind } from "../volume.ts";
 import { hasVolume, planCount, scalesItself, withCount } from "./group-spec.ts";
@@ -52,15 +53,28 @@ function release(group: ObjectOf<Group>, view: KindView, settings: PinnedVm, cre
   if (same === undefined) {
     requireVolumes(view, group.metadata.project, settings);
     const cause = group.assigned === undefined ? "create" : "update";
-    return addVersion(group, view, { settings, created, cause, before: group.spec.before });
+    return addVersion(followServices(group, view, settings), view, {
+      settings,
+      created,
+      cause,
+      before: group.spec.before,
+    });
   }
   const message = `${created.caller} has returned to the settings of version ${same.number}`;
   const assigned = same === target ? group.assigned : cancelRelease(group, created, "undone", message);
-  return amend({ assigned }, changesBetween(same, settings), readGivenVm(settings.vm));
+  return amend({ ...group, assigned }, changesBetween(same, settings), readGivenVm(settings.vm));
+}
+
+/** New labels come with the new members. But if the services have turned to them already, the old members need them now. */
+function followServices(group: ObjectOf<Group>, view: KindView, settings: PinnedVm): ObjectOf<Group> {
+  const relabelled = { ...group, assigned: amend(group, ["labels"], readGivenVm(settings.vm)) };
+  const isSelected = (good: GroupVersion | undefined): boolean =>
+    good !== undefined && servicesOfPinned(view, group.metadata.project, good).length > 0;
+  return !isSelected(goodOf(group)) && isSelected(goodOf(relabelled)) ? relabelled : group;
 }
 
 /** The good version changes too, because its members run beside the new ones, and a service may select by a new label. */
-function amend(group: Pick<Group, "assigned">, fields: readonly VmFieldName[], given: GivenVm): GroupAssigned {
+function amend(group: ObjectOf<Group>, fields: readonly VmFieldName[], given: GivenVm): GroupAssigned {
   const assigned = assignedOf(group);
   if (fields.length === 0) return assigned;
   const needed = neededVersionsOf(group);

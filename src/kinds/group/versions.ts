@@ -16,9 +16,9 @@ import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
-import type { KindView, ObjectOf, PinnedVm } from "../kind.ts";
+import type { KindView, ObjectOf, PinnedVm, Use } from "../kind.ts";
 import { secretKind, versionOf as versionOfSecret } from "../secret/secret.ts";
-import { readGivenVm } from "../vm-settings.ts";
+import { readGivenVm, usesOfVm } from "../vm-settings.ts";
 
 /** Versions that are still needed stay beyond both limits. */
 export const MAXIMUM_VERSIONS = 10;
@@ -50,10 +50,19 @@ export function targetOf(group: Versioned): GroupVersion | undefined {
   return isInProgress(newest) ? newest : goodOf(group);
 }
 
-/** Returns the newest version and the good one. What they use cannot be deleted. */
-export function neededVersionsOf(group: Versioned): readonly GroupVersion[] {
+/** Returns the newest version, unless the user has given it up, and the good one. What they use cannot be deleted. */
+export function neededVersionsOf(group: ObjectOf<Group>): readonly GroupVersion[] {
   const { versions, goodVersion } = assignedOf(group);
-  return versions.filter(({ number }, index) => index === 0 || number === goodVersion);
+  return versions.filter((each, index) => each.number === goodVersion || (index === 0 && !isGivenUp(group, each)));
+}
+
+/** Its release has ended, and it uses something that the group's settings no longer name. */
+function isGivenUp(group: ObjectOf<Group>, version: GroupVersion): boolean {
+  if (isInProgress(version) || goodOf(group) === undefined) return false;
+  const { vm, template } = group.spec;
+  const named = [vm, goodOf(group)?.vm].flatMap(usesOfVm);
+  const isNamed = (use: Use): boolean => named.some((each) => hasSameContent(each, use));
+  return version.vm?.image !== (template || vm?.image) || !usesOfVm(version.vm).every(isNamed);
 }
 
 export function changesBetween(before: PinnedVm, after: PinnedVm): readonly VmFieldName[] {
@@ -143,10 +152,8 @@ export function addVersion(group: ObjectOf<Group>, view: KindView, { settings, .
  * @param change gives the time. The caller and the trace are those of the request that has changed the secret
  */
 export function followSecrets(group: ObjectOf<Group>, view: KindView, change: Change): GroupAssigned | undefined {
-  const {
-    versions: [newest],
-    triedSecretVersions,
-  } = assignedOf(group);
+  const { triedSecretVersions } = assignedOf(group);
+  const [newest] = neededVersionsOf(group);
   for (const base of [targetOf(group), newest?.release?.state === ReleaseState.FAILED ? newest : undefined]) {
     const names = Object.keys(base?.secretVersions ?? {});
     const secrets = names.flatMap((name) => view.object(secretKind, group.metadata.project, name) ?? []);

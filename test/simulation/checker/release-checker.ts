@@ -34,8 +34,12 @@ export function checkReleases(cluster: SimulatedCluster, { areGuestsSpared = fal
     for (const { intent } of stopped) lately.delete(intent.id);
     const hadServed = ({ intent, status }: Vm): boolean =>
       serving.some((vm) => vm.intent.id === intent.id) && cluster.clock.now() - status.stateTimeMs > LAG_MS;
-    const needed = stopped.find(hadServed);
     const left = [...lately.values()].filter((timeMs) => scheduler.nowMs - timeMs <= LAG_MS).length;
+    const isRejected = ({ intent }: Vm): boolean =>
+      assignedOf(group).versions.some(
+        (each) => each.number === intent.owner?.version && !isInProgress(each) && !hasPassedCanary(each),
+      );
+    const needed = stopped.find((vm) => hadServed(vm) && !(left > 0 && isRejected(vm)));
     if (needed !== undefined && left < Math.min(minimumOf(before), minimumOf(group)))
       history.violate(`group ${name} has stopped ${needed.intent.name}, although only ${left} others serve`, id);
   }

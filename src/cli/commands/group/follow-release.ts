@@ -2,6 +2,7 @@
 import type { CallOptions } from "@connectrpc/connect";
 import { type Group, GroupService, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { surgeOf } from "#kinds/group/group-spec.ts";
 import {
   releaseReason,
   releaseStateName,
@@ -91,9 +92,12 @@ function releaseFailed(group: Group, number: number): BlixardError {
   const end = state === ReleaseState.FAILED ? "has failed" : "was cancelled";
   const reason = version === undefined ? "newer versions have replaced it" : releaseReason(version);
   const target = targetOf(group);
+  const lacksRoom = ["no_room", "quota_exceeded"].includes(version?.release?.reason ?? "");
+  const lacksSurge = lacksRoom && target && group.spec && surgeOf(group.spec, target) > 0;
   const hints = [
     target === undefined && "The group has no good version to which it could return.",
     target !== undefined && target.number < number && `The group returns to version ${target.number}.`,
+    lacksSurge && "With a surge of 0, an old member makes room for each new one.",
     evidence?.failedTraceId &&
       `\`blixard group trace ${name} --id ${evidence.failedTraceId}\` shows one of these requests.`,
     version && `\`blixard group trace ${name} ${number}\` shows the release.`,

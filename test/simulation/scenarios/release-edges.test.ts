@@ -1,0 +1,102 @@
+/** Releases that meet other things: services that change, members that are missing, and a file that goes back. */
+import assert from "node:assert/strict";
+import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
+import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
+import { EMPTY } from "#runtime/simulated/simulated-host.ts";
+import { MEBIBYTE } from "../workload/operation.ts";
+import { filesIn, table } from "./apply-steps.ts";
+import { startWeb } from "./release-steps.ts";
+import { scenario } from "./scene.ts";
+
+const ALONE = { nodes: 1 };
+const name = "web";
+
+function shop(service: object, group: object, app = "web"): string {
+  return [
+    table("network", "shop"),
+    table("service", name, { network: "shop", select: `app=${app}`, port: 80, check: "tcp", ...service }),
+    table("group", name, { network: "shop", count: 2, canary: "0s", ...group }),
+    `labels = { app = "${app}" }\n`,
+  ].join("");
+}
+
+scenario(
+  "a version that its service would not select replaces nothing, unless it is promoted",
+  ALONE,
+  async (scene) => {
+    const web = await startWeb(scene, { count: 1, canary: {} });
+    const leave = () => web.release("good", { network: { kind: { case: "none", value: {} } } });
+    await leave();
+    await web.expectFailure("no_service", /service web selects version 1, but not version 2/);
+    assert.equal(web.reachOf(2), 0);
+    await leave();
+    await web.groups.promoteGroup({ name });
+    await web.expectSuccess();
+  },
+);
+
+scenario("old members stay in a service whose label changes together with the version", ALONE, async (scene) => {
+  const { apply, call } = filesIn(scene);
+  await apply(shop({}, {}));
+  await scene.settle(call("apply", shop({}, { vcpus: 20 }, "store")));
+  assert.equal((await scene.client(ServiceService).getService({ name })).status?.servingCount, 2);
+});
+
+scenario("diff says that a service's port or check does not wait for a release", ALONE, async (scene) => {
+  const { apply, call } = filesIn(scene);
+  await apply(shop({}, {}));
+  const notesOf = async (service: object) =>
+    (await call("diff", shop(service, { vcpus: 2 }))).changes.flatMap(({ notes }) => notes).join();
+  assert.match(await notesOf({ target_port: 8080, check_port: 80 }), /service web changes at once.*version 1/);
+  assert.match(await notesOf({ check: "http:/ready" }), /service web changes at once/);
+  assert.doesNotMatch(await notesOf({ drain_timeout: "5s" }), /service web/);
+});
+
+scenario("without a comparison, a crash soon after ten seconds still reaches one member", ALONE, async (scene) => {
+  const web = await startWeb(scene, { count: 1, canary: {} });
+  await web.release("good");
+  await web.untilServing(2, 1);
+  await scene.pass(15_000);
+  await scene.endGuest(web.member(2).name, "program_failed");
+  await web.expectFailure("member_exited", /^version 2 ended/);
+  assert.deepEqual([web.reachOf(1), web.fewestServing], [1, 1]);
+});
+
+scenario("a canary that fails requests goes at once, also if the group is short of members", ALONE, async (scene) => {
+  const web = await startWeb(scene);
+  await scene.vms.pauseVm({ vm: web.member(1).name });
+  await web.release("fails-requests");
+  await web.expectFailure("more_errors", /^version 2 failed/);
+  await scene.pass(5000);
+  assert.equal(web.members(2).length, 0);
+});
+
+scenario("a failed version that the file no longer has holds nothing, and never returns", ALONE, async (scene) => {
+  const { apply, call } = filesIn(scene);
+  const secrets = scene.client(SecretService);
+  const group = (values = {}) => table("group", name, { deadline: "5s", ...values });
+  await secrets.createSecret({ name: "key", spec: { value: "the first one" } });
+  await apply(group());
+  const bad = `${group({ network: "new", vcpus: 20 })}secrets = { "/run/secrets/key" = "key" }\n`;
+  assert.deepEqual((await call("apply", table("network", "new") + bad)).problems, []);
+  await scene.pass();
+  const done = await apply(group());
+  await secrets.updateSecret({ name: "key", spec: { value: "the second one" } });
+  await scene.pass(3000);
+  assert.match((await scene.vmNames()).join(), /^web-v1-\w+$/);
+  assert.deepEqual(done, ["update group web", "delete network new"]);
+  await secrets.deleteSecret({ name: "key" });
+});
+
+scenario("a release with a volume of two copies outlasts the loss of the canary's node", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  const web = await startWeb(scene, { count: 1 }, { volumes: ["data"] });
+  await web.release("good");
+  await web.untilServing(2, 1);
+  await scene.pass(15_000);
+  scene.machine(web.member(2).node).powerOff();
+  await web.expectSuccess();
+  await web.release("good");
+  await web.expectSuccess();
+  assert.notEqual(scene.foundOn("data"), EMPTY);
+});
