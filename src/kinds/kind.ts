@@ -226,6 +226,8 @@ interface KindRules<T extends KindMessage> {
     readonly fixed: FixedVmFields;
     /** Returns the settings from which VMs may still be created, newest first. What they use cannot be deleted. */
     pinned(object: ObjectOf<T>): readonly PinnedVm[];
+    /** Returns how many VMs it may have without another request. Absent: one. */
+    largestCount?(object: ObjectOf<T>): number;
   };
   /** Returns what the object takes from the hosts. A caller needs the rights for the powers that its request adds. */
   powers?(spec: SpecOf<T>): readonly Power[];

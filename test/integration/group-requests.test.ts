@@ -209,6 +209,8 @@ test("a caller needs the rights for what members get, also from a template or by
   assert.match(await ada.fail("group create web --template bridged"), /host-bridges/);
   await release("create web --image one --publish 80");
   await ada.run("group update web --image two");
+  for (const more of ["scale web 2", "update web --max 2 --cpu-target 70"])
+    assert.match(await ada.fail(`group ${more}`), /host-ports/);
   assert.match(await ada.fail("group update web --publish 80 --publish 81"), /host-ports/);
   await ada.run("group update web --network none");
   await end(SUCCEEDED);

@@ -16,7 +16,8 @@ export function checkVmSettings<T extends KindMessage>(
   requester: ObjectRequester,
   { before, after }: ObjectPlan<T>,
 ): void {
-  const [wanted] = (after && kind.vm?.pinned(after)) ?? [];
+  const pinned = (after && kind.vm?.pinned(after)) ?? [];
+  const [wanted] = pinned;
   if (after === undefined || wanted?.vm === undefined) return;
   const earlier = (before && kind.vm?.pinned(before)) ?? [];
   // A power that two versions have is held once, or each release could add one more port.
@@ -24,6 +25,10 @@ export function checkVmSettings<T extends KindMessage>(
     .map(powersOfPinned)
     .reduce((all, next) => [...all, ...next.filter(({ value }) => !all.some((each) => each.value === value))], []);
   requirePowers(requester, powersOfPinned(wanted), held);
+  // Each further VM takes further ports of the hosts.
+  const ports = pinned.flatMap(powersOfPinned).filter(({ port }) => port !== undefined);
+  const countOf = (object = after): number => kind.vm?.largestCount?.(object) ?? 1;
+  if (countOf(after) > countOf(before)) requirePowers(requester, ports, []);
   const { userData, labels } = wanted.vm;
   if (userData !== earlier[0]?.vm?.userData) checkUserData(userData, "spec.vm.userData");
   const [latest] = earlier;

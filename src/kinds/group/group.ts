@@ -40,6 +40,7 @@ export const groupKind: Kind<Group> = defineKind({
   vm: {
     fixed: { ...sharedFixed, restartPolicy: { value: "always", hint: "Members return after any exit. Use a job." } },
     pinned: neededVersionsOf,
+    largestCount: (group) => Math.max(assignedOf(group).count, group.spec.max),
   },
   normalize: normalizeGroup,
   uses: usesOfJob,

@@ -48,8 +48,11 @@ function judgeHarmless(sources: readonly SourceEvidence[], versions: Versions) {
   const shown = enough ?? sources.find((each) => sizeOf(each) > 0) ?? sources[0];
   const shares = { ofNew: failedShare(shown?.newTotal), ofOld: failedShare(shown?.oldTotal) };
   const counts = shown ? describe({ kind: "errors", ...shares }, shown, versions) : "no request was seen";
+  // With a volume, for example, the old member has stopped before the new one starts.
+  const isAlone = shares.ofNew.all >= ENOUGH_REQUESTS && shares.ofOld.all === 0;
+  const lack = isAlone ? "nothing to compare with" : "too little traffic";
   return enough === undefined
-    ? { verdict: Verdict.TOO_LITTLE_TRAFFIC, message: `too little traffic, so only the checks judge: ${counts}` }
+    ? { verdict: Verdict.TOO_LITTLE_TRAFFIC, message: `${lack}, so only the checks judge: ${counts}` }
     : { verdict: Verdict.NOT_WORSE, message: counts };
 }
 
