@@ -72,3 +72,10 @@ test("output that resembles many values takes no more of the guardian's time tha
   }
   assert.ok(20 * microsecondsWith(2) > microsecondsWith(256));
 });
+
+test("values are hidden across the steps of a large request", () => {
+  const steps = mask.applyInSteps(Buffer.from(`${long} `.repeat(1000)));
+  let step = steps.next();
+  while (step.done !== true) step = steps.next();
+  assert.equal(String(step.value), `${"*".repeat(500)} `.repeat(1000));
+});
