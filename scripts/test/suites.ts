@@ -96,6 +96,8 @@ export const SUITES: readonly Suite[] = [
     level: "ci",
     reads: [...PROGRAM, "scripts/package{-client.ts,/copyright.ts}"],
   },
+  // Each takes minutes. CI has shorter tests of the same parts: `integration/secrets` and `e2e/runtime-secrets`.
+  { ...PROCESSES, files: filesIn("test/e2e", "cluster-key", "guest-secrets"), level: "gate" },
   { ...PROCESSES, files: filesIn("test/e2e", "guest-calls"), level: "ci" },
   {
     ...GUESTS,
