@@ -151,6 +151,8 @@ test("every kind has a list and a page for each object, which follow changes", a
     await node.json([...noun, "update", name, "--label", "team=web"]);
     await see("team=web");
   }
+  // The VMs of later tests need the room of its members.
+  await node.json(["group", "scale", "web", "0", "--wait"]);
 });
 
 test("an object is deleted on its page, unless something uses it", async () => {
