@@ -31,6 +31,27 @@ describe("an agent", () => {
     assert.ok(bench.launches.some(({ vmId }) => vmId === "own"));
   });
 
+  for (const [call, owner, secrets] of [
+    ["permitJobStart", { kind: "job", id: "job-1", name: "report", version: 1 }, {}],
+    ["readVmSecrets", undefined, { PASSWORD: "password" }],
+  ] as const) {
+    test(`starts a VM while many others wait for ${call}`, async (t) => {
+      const bench = createAgentBench(t);
+      bench.controlPlane.fail(call, new BlixardError("NODE_UNREACHABLE", "no server answers"));
+      const waiting = Array.from({ length: 10 }, (_, index) =>
+        anAssignment({ vmId: `vm-${index}`, owner }, { secrets }),
+      );
+      await bench.start(...waiting, anAssignment({ vmId: "own" }));
+      assert.deepEqual(
+        bench.launches.map(({ vmId }) => vmId),
+        ["own"],
+      );
+      bench.controlPlane.fail(call, undefined);
+      await bench.clock.advance(5_000);
+      assert.equal(bench.launches.length, 11);
+    });
+  }
+
   test("keeps its other VMs working after a bug in the work for one, shows the bug, and tries again", async (t) => {
     let isBroken = true;
     const machine = aMachine({ vmId: "vm-1" });

@@ -104,13 +104,17 @@ export interface AgentVm {
 
 /** A launch lasts from fetching the image until the hypervisor runs. One project gets half of them. */
 export const MAXIMUM_CONCURRENT_LAUNCHES = 8;
+const MAXIMUM_CONCURRENT_JOB_LAUNCHES = 4;
 const WATCH_RETRY = { initialMs: 200, maximumMs: 5000 };
 
 export function createAgent(options: AgentOptions): Agent {
   const { runtime, controlPlane, clock, telemetry, capabilities } = options;
   const { id: nodeId } = options.registration();
   const stopped = new AbortController();
-  const launches = createLaunchGate(createSlots(MAXIMUM_CONCURRENT_LAUNCHES));
+  const launches = createLaunchGate(
+    createSlots(MAXIMUM_CONCURRENT_LAUNCHES),
+    createSlots(MAXIMUM_CONCURRENT_JOB_LAUNCHES),
+  );
   const reporter = createStatusReporter({
     reportStatus: (report, signal) => controlPlane.reportStatus(report, signal),
     clock,

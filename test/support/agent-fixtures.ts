@@ -26,7 +26,7 @@ export interface FakeControlPlane extends ControlPlane {
   changeLease(ttlMs: number): void;
   /** Lets this call fail with the error. Undefined: it succeeds again. */
   fail(
-    call: "register" | "heartbeat" | "reportStatus" | "resolveImage" | "readVmSecrets",
+    call: "register" | "heartbeat" | "reportStatus" | "resolveImage" | "readVmSecrets" | "permitJobStart",
     error: BlixardError | undefined,
   ): void;
 }
@@ -119,7 +119,10 @@ export function createFakeControlPlane(image: ImageManifest = anImage()): FakeCo
       check("readVmSecrets");
       return { PASSWORD: Buffer.from("example") };
     },
-    permitJobStart: async () => true,
+    async permitJobStart() {
+      check("permitJobStart");
+      return true;
+    },
     askRestartTurn: async () => ({}),
     findLogDestination: async () => ({ kind: "discard" }),
     listImageDeletions: async () => [],

@@ -16,7 +16,7 @@ function aLaunch() {
 }
 
 test("a launch that was in progress when the node lost its lease is repeated when the assignments are known", async () => {
-  const gate = createLaunchGate(createSlots(1));
+  const gate = createLaunchGate(createSlots(1), createSlots(1));
   const { attempts, launch } = aLaunch();
   const started = gate.run(new AbortController().signal, launch);
   await nextTurn();
@@ -31,7 +31,7 @@ test("a launch that was in progress when the node lost its lease is repeated whe
 });
 
 test("a VM that was taken from the node while it waited is never started", async () => {
-  const gate = createLaunchGate(createSlots(1));
+  const gate = createLaunchGate(createSlots(1), createSlots(1));
   const { attempts, launch } = aLaunch();
   await gate.close();
   const withdrawn = new AbortController();
@@ -44,7 +44,7 @@ test("a VM that was taken from the node while it waited is never started", async
 });
 
 test("a launch that fails by itself is not repeated", async () => {
-  const gate = createLaunchGate(createSlots(1));
+  const gate = createLaunchGate(createSlots(1), createSlots(1));
   await assert.rejects(
     gate.run(new AbortController().signal, () => Promise.reject(new Error("no disk"))),
     /no disk/,

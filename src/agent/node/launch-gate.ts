@@ -9,13 +9,16 @@
 import { BlixardError } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Slots } from "#base/slots.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
+
+type Launched = Pick<VmAssignment, "project" | "owner">;
 
 export interface LaunchGate {
   /**
    * @param launch must leave nothing behind when its signal is aborted
    * @throws the reason of `signal`, else what `launch` throws
    */
-  run<T>(signal: AbortSignal, launch: (signal: AbortSignal) => Promise<T>, project?: string): Promise<T>;
+  run<T>(signal: AbortSignal, launch: (signal: AbortSignal) => Promise<T>, vm?: Launched): Promise<T>;
   /** Resolves when no launch is in progress. */
   close(): Promise<void>;
   open(): void;
@@ -23,7 +26,8 @@ export interface LaunchGate {
   readmit(): void;
 }
 
-export function createLaunchGate(slots: Slots): LaunchGate {
+/** @param jobSlots a run waits in its slot for the store's permission. Other guests must start without a quorum too */
+export function createLaunchGate(vmSlots: Slots, jobSlots: Slots): LaunchGate {
   const underWay = new Set<Promise<unknown>>();
   let closing = new AbortController();
   let opened = Promise.withResolvers<void>();
@@ -37,13 +41,14 @@ export function createLaunchGate(slots: Slots): LaunchGate {
   }
 
   return {
-    async run(signal, launch, project) {
+    async run(signal, launch, vm) {
+      const slots = vm?.owner?.kind === "job" ? jobSlots : vmSlots;
       for (;;) {
         await unlessAborted(opened.promise, signal);
         const closed = closing.signal;
         const either = AbortSignal.any([signal, closed]);
         try {
-          return await slots.run(either, () => attempt(either, launch), project);
+          return await slots.run(either, () => attempt(either, launch), vm?.project);
         } catch (error) {
           if (signal.aborted) throw error;
           if (closed.aborted) continue;

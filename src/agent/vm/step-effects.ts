@@ -68,7 +68,7 @@ export async function launchMachine(
     const startsFresh = assignment.owner !== undefined;
     return runtime.launch({ ...request, ...ofCluster, project, startsFresh, secrets, rootResetTimeMs, copy }, both);
   };
-  return tracing.run(boot, () => launches.run(signal, launch, project));
+  return tracing.run(boot, () => launches.run(signal, launch, assignment));
 }
 
 /** It comes as late as possible, because a run whose start is interrupted afterwards has an unknown result. */
