@@ -38,8 +38,13 @@ function aNode(t: TestContext, limits: Partial<KeptLogLimits> = {}) {
     logFiles.write(vmId, `${line}\n`);
   }
 
-  async function remove(vmId: string, name = "web", projectId = "shop"): Promise<void> {
-    const owner = { kind: "group", id: name, name, version: 1 } as const;
+  async function remove(
+    vmId: string,
+    name = "web",
+    projectId = "shop",
+    kind: "group" | "job" = "group",
+  ): Promise<void> {
+    const owner = { kind, id: name, name, version: 1 } as const;
     await logs.leave(anAssignment({ vmId, vmName: vmId, projectId, owner, operationKind: "delete" }));
     await clock.advance(1);
   }
@@ -116,6 +121,16 @@ describe("the logs of deleted VMs", () => {
     assert.deepEqual(await read(), ["last"]);
     await clock.advance(800_000);
     assert.deepEqual([await read(), await logFiles.vmIds(), dropped("expired")], [[], [], 10]);
+  });
+
+  test("of a job expire later", async (t) => {
+    const { write, remove, read, clock } = aNode(t, { ageMs: 3_600_000, jobAgeMs: 7_200_000 });
+    write("a", "last");
+    await remove("a", "web", "shop", "job");
+    await clock.advance(7_100_000);
+    assert.deepEqual(await read(), ["last"]);
+    await clock.advance(800_000);
+    assert.deepEqual(await read(), []);
   });
 
   test("lose their beginning before any is dropped, and only in the largest project", async (t) => {

@@ -23,7 +23,7 @@ const ATTEMPTS = 300;
 export const logs = defineCommand({
   summary: "Prints the logs of a group, a job, a service or a VM.",
   description:
-    "Prints the programs' output and their OTLP log records from all nodes, in the order of time. It includes VMs that were deleted in the last 14 days, as far as the nodes had room. With -o json, it prints one LogEntry per line.",
+    "Prints the programs' output and their OTLP log records from all nodes, in the order of time. It includes VMs that were deleted in the last 14 days, and the runs of jobs of the last 400, as far as the nodes had room. With -o json, it prints one LogEntry per line.",
   arguments: {
     name: {
       description:

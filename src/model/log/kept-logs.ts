@@ -8,6 +8,8 @@ import type { DeletedVmChoice } from "./log-query.ts";
 
 export interface KeptLogLimits {
   readonly ageMs: number;
+  /** A job that runs once a year still has its last log. */
+  readonly jobAgeMs: number;
   readonly bytes: number;
   readonly count: number;
   /** A log is cut down to its last bytes before any log of its project is dropped for lack of space. */
@@ -17,6 +19,7 @@ export interface KeptLogLimits {
 /** They apply to each node. */
 export const keptLogLimits: KeptLogLimits = {
   ageMs: 14 * 24 * 3_600_000,
+  jobAgeMs: 400 * 24 * 3_600_000,
   bytes: 256 * 1024 * 1024,
   count: 1_000,
   tailBytes: 256 * 1024,
@@ -63,8 +66,9 @@ export function planEviction<Log extends KeptLog>(
   limits: KeptLogLimits,
   nowMs: number,
 ): Eviction<Log> | undefined {
+  const ageLimitOf = ({ owner }: FormerVm): number => (owner?.kind === "job" ? limits.jobAgeMs : limits.ageMs);
   // A log from a time when the clock was far ahead must not stay forever.
-  const expired = logs.find(({ vm }) => Math.abs(nowMs - vm.leaveTimeMs) > limits.ageMs);
+  const expired = logs.find(({ vm }) => Math.abs(nowMs - vm.leaveTimeMs) > ageLimitOf(vm));
   if (expired !== undefined) return { log: expired, reason: "expired", keptBytes: 0 };
   const isTooLarge = logs.reduce((sum, { bytes }) => sum + bytes, 0) > limits.bytes;
   if (!isTooLarge && logs.length <= limits.count) return undefined;
