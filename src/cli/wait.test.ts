@@ -3,14 +3,14 @@ import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import type { DescService } from "@bufbuild/protobuf";
+import { create, type DescService } from "@bufbuild/protobuf";
 import type { HandlerContext } from "@connectrpc/connect";
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { JobRunState, JobService } from "#gen/api/blixard/v1/job_pb.ts";
-import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { VmReleaseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
-import { fakeVm, runOn } from "#test/support/fake-vm.ts";
+import { fakeVm, runningVm, runOn } from "#test/support/fake-vm.ts";
 import { allCommands } from "./all-commands.ts";
 import { waitOptions } from "./wait.ts";
 
@@ -83,6 +83,26 @@ describe(
     }
   },
 );
+
+test("a repeated apply fails with the reason while a VM runs with settings that have failed", async () => {
+  const vm = { ...runningVm, release: create(VmReleaseSchema, { state: "failed", reason: "its check fails" }) };
+  await using node = await FakeNode.start({
+    vms: {
+      getVm: () => ({ vm }),
+      async *watchVms() {
+        yield { event: { case: "changed", value: vm } };
+      },
+    },
+    apply: { apply: async () => ({ plan: { unsettledVms: [vm] } }) },
+  });
+  const file = join(node.directory, "web.toml");
+  await writeFile(file, '[[vm]]\nname = "web"\nimage = "demo"\n');
+  for (const flag of ["--wait", "--restart"]) {
+    const { exitCode, io } = await runOn(node, ["apply", "--file", file, flag]);
+    assert.match(io.errors, /web: its new settings failed: its check fails/);
+    assert.equal(exitCode, 1);
+  }
+});
 
 test("a wrong limit of silence ends the command before it changes anything", async () => {
   await using node = await FakeNode.start({});

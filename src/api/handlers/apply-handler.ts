@@ -11,6 +11,7 @@ import {
 import { BlixardError } from "#base/errors.ts";
 import { splitFirst } from "#base/streams.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
+import { isUnproved } from "#model/vm/vm-intent.ts";
 import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
 import { createApplier } from "#control/apply/applier.ts";
 import { exportProject } from "#control/apply/export-project.ts";
@@ -88,7 +89,7 @@ function isUnsettled(vm: Vm): boolean {
   return (
     (status.state === "running" && !areVolumesSettled(vm)) ||
     intent.pending !== undefined ||
-    intent.release?.state === "proving" ||
+    isUnproved(intent) ||
     status.state !== intent.desiredState ||
     status.observedGeneration < intent.generation
   );

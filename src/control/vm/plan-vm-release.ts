@@ -4,6 +4,8 @@
  *   proving ─► it serves for `PROVING_MS` ─► no release: the earlier settings are free
  *           └► it ends, or does not serve ─► undone: it restarts with the earlier settings, and the new ones are pending
  *                                         └► failed: it did not serve before either, so it keeps the new ones
+ *   failed ──► it serves for `PROVING_MS` after all ─► no release
+ *           └► a user starts it again ─► proving
  */
 import { isPassing } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
@@ -34,7 +36,8 @@ export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmReleas
   if (isProving) return kind === "restart" || takesPending ? { ...release, oldFailureTimeMs, timeMs } : release;
   const hasChangedWhileStopped = intent.desiredState === "stopped" && intent.operations[0]?.kind === "update";
   const isNew = takesPending || (hasChangedWhileStopped && intent.suspension === undefined);
-  if (!isNew || intent.owner !== undefined) return release;
+  const isRepeated = release?.state === "failed" && (kind === "restart" || intent.desiredState === "stopped");
+  if (!(isNew || isRepeated) || intent.owner !== undefined) return release;
   const { isReady, passingServiceIds, failingServiceIds } = healthOf(vm);
   const serves = isReady && (failingServiceIds.length === 0 || passingServiceIds.length > 0);
   const isReturning = release?.state === "undone" && intent.desiredState === "running";
@@ -45,7 +48,7 @@ export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmReleas
     oldFailureTimeMs,
     ignoredServiceIds: serves ? failingServiceIds : [],
   } as const;
-  if (!serves && !isReturning && !needsStop(vm)) return begun;
+  if (!isNew || (!serves && !isReturning && !needsStop(vm))) return begun;
   const earlierAddress = fixedAddressOf(intent.spec.network) === undefined ? undefined : intent.networkAddress;
   return { ...begun, earlier: settingsOf(intent), earlierAddress };
 }
@@ -62,6 +65,10 @@ export type Verdict = { readonly kind: "open" | "good" } | { readonly kind: "bad
 export function judgeRelease(vm: Vm, { phase, problem, durationMs, hasServed }: Observation): Verdict {
   const { intent, status } = vm;
   if (phase === "lost" || phase === "interrupted") return { kind: "open" };
+  if (intent.release?.state === "failed") {
+    const isDone = status.completion !== undefined && status.lastExit !== undefined && isCleanExit(status.lastExit);
+    return { kind: isDone || (phase === "serving" && durationMs >= PROVING_MS) ? "good" : "open" };
+  }
   const failure = findNewFailure(vm);
   if (failure !== undefined) {
     const mayEnd = intent.spec.restartPolicy === "never" || intent.release?.earlier === undefined;
@@ -87,7 +94,8 @@ function findNewFailure(vm: Vm): VmExit | undefined {
 }
 
 export function withFailedRelease(intent: VmIntent, reason: string, timeMs: number): VmIntent {
-  return { ...intent, release: endedRelease("failed", reason, timeMs) };
+  const { ignoredServiceIds = [] } = intent.release ?? {};
+  return { ...intent, release: { ...endedRelease("failed", reason, timeMs), ignoredServiceIds } };
 }
 
 /** The restart continues the trace of the request that has begun the release. */

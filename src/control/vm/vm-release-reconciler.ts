@@ -8,6 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import { vmReleaseFailed } from "#gen/telemetry/events.ts";
 import { servicesOf, type Standing, standingOf } from "#kinds/serving.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
+import { isUnproved } from "#model/vm/vm-intent.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
@@ -48,13 +49,16 @@ export function createVmReleaseReconciler({ vms, clock, logger }: VmReleaseOptio
   function plan(view: StoreView, vmId: string) {
     const vm = view.vm(vmId);
     const stored = view.intents.get(vmId);
-    if (stored === undefined || vm?.intent.release?.state !== "proving") {
+    if (stored === undefined || vm?.intent.release === undefined || !isUnproved(vm.intent)) {
       watches.delete(vmId);
       return [];
     }
-    const { ignoredServiceIds } = vm.intent.release;
+    const { state, ignoredServiceIds } = vm.intent.release;
     const services = servicesOf(view, vm).filter(({ id }) => !ignoredServiceIds.includes(id));
-    const verdict = judgeRelease(vm, observe(vm, standingOf(vm, services)));
+    const standing = standingOf(vm, services);
+    const verdict = judgeRelease(vm, observe(vm, standing));
+    // This can last for ever, and no time has to be measured until the VM changes.
+    if (state === "failed" && standing.phase !== "serving") watches.delete(vmId);
     return verdict.kind === "open" ? [] : [{ stored, verdict }];
   }
 
@@ -77,7 +81,7 @@ export function createVmReleaseReconciler({ vms, clock, logger }: VmReleaseOptio
     name: "vm-release",
     async reconcile(pass) {
       const { signal } = pass.term;
-      const vmIds = pass.vmIds ?? new Set([...pass.view().provingVmIds, ...watches.keys()]);
+      const vmIds = pass.vmIds ?? new Set([...pass.view().unprovedVmIds, ...watches.keys()]);
       const decided = await planEach(pass, vmIds, (vmId) => plan(pass.view(), vmId));
       const changes = { good: 0, bad: 0 };
       let newest: bigint | undefined;

@@ -184,3 +184,8 @@ export function isStopped(vm: Vm): boolean {
   const staysStopped = intent.desiredState === "stopped" && status.observedGeneration >= intent.generation;
   return status.state === "stopped" && staysStopped && !isSuspended(vm);
 }
+
+/** The VM has settings that have not served yet. */
+export function isUnproved({ release }: Pick<VmIntent, "release">): boolean {
+  return release !== undefined && release.state !== "undone";
+}

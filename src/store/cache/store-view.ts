@@ -61,7 +61,7 @@ export interface StoreView extends KindView {
   /** IDs of the groups and jobs that have VMs. They may be deleted. */
   ownerIds(): Iterable<string>;
   /** IDs of VMs whose new settings have yet to prove themselves. */
-  readonly provingVmIds: ReadonlySet<string>;
+  readonly unprovedVmIds: ReadonlySet<string>;
   /** VMs without a node, oldest first. */
   readonly unplacedVms: SortedItems<VmIntent>;
   /** Placed VMs by their labels. */

@@ -4,6 +4,7 @@ import { addCount, addIn, deleteIn, setOrDelete } from "#base/maps.ts";
 import type { Node, NodeAllocation, NodeResources, VmShare } from "#model/cluster/node.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import { isUnproved } from "#model/vm/vm-intent.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
 import type { Vm, VmIntent, VmState, VmStatus } from "#model/vm/vm.ts";
@@ -24,7 +25,7 @@ export function createVmIndex() {
   const intents = new Map<string, Versioned<VmIntent>>();
   const trashedVms = new Map<string, Versioned<VmIntent>>();
   const expiring = new Set<string>();
-  const proving = new Set<string>();
+  const unproved = new Set<string>();
   const joined = new Map<string, Vm>();
   const names = createNameIndex(joined);
   const owners = createOwnerIndex(joined);
@@ -73,7 +74,7 @@ export function createVmIndex() {
       intents,
       trashedVms,
       expiringVmIds: expiring,
-      provingVmIds: proving,
+      unprovedVmIds: unproved,
       neighbours,
       get roomRevision() {
         return roomRevision;
@@ -89,8 +90,8 @@ export function createVmIndex() {
       setOrDelete(intents, vmId, intent);
       if (intent !== undefined && intent.value.spec.lifetimeMs > 0) expiring.add(vmId);
       else expiring.delete(vmId);
-      if (intent?.value.release?.state === "proving") proving.add(vmId);
-      else proving.delete(vmId);
+      if (intent !== undefined && isUnproved(intent.value)) unproved.add(vmId);
+      else unproved.delete(vmId);
       if (intent === undefined) replace(vmId, undefined);
     },
     /** Combines the VM again. Does nothing if it has no intent yet. */

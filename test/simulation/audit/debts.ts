@@ -34,8 +34,9 @@ export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boo
     if (power === "on" && view.node(id)?.alive !== true) owe(id, `${id} runs, but counts as lost`);
   for (const vm of view.vms()) owe(vm.intent.id, debtOfVm(cluster, vm, isHurt(vm.intent.id)));
   for (const group of view.objects(groupKind)) owe(group.metadata.id, debtOfGroup(cluster, group, isHurt));
-  for (const vmId of view.provingVmIds)
-    if (view.vm(vmId)?.status.state === "running") owe(vmId, `the release of VM ${vmId} has not ended`);
+  for (const vmId of view.unprovedVmIds)
+    if (view.vm(vmId)?.status.state === "running" && view.vm(vmId)?.intent.release?.state === "proving")
+      owe(vmId, `the release of VM ${vmId} has not ended`);
   for (const job of view.objects(jobKind)) {
     const { id, name } = job.metadata;
     if (activeRunOf(job) !== undefined) owe(id, `the run of job ${name} has not ended`);

@@ -105,8 +105,11 @@ scenario("a VM that its user has stopped keeps the new settings, also if they fa
   await scene.change("stop", "db");
   await scene.expectVm("db", { state: "stopped", spec: { vcpus: 2 } });
   await release(scene, { vcpus: 3 });
-  await crash(scene);
+  await scene.endGuest("db", "program_failed");
+  await scene.pass(10_000);
   await scene.expectVm("db", { spec: { vcpus: 3 }, release: { state: "failed" } });
+  await scene.pass(30_000);
+  assert.equal((await scene.vm("db")).release, undefined, "it has served after all");
 });
 
 scenario("the old value of a secret returns, and the new one is pending", ONE, async (scene) => {
@@ -145,3 +148,29 @@ for (const [program, reason] of [
     assert.match((await scene.vm("db")).release?.reason ?? "", reason);
   });
 }
+
+scenario(
+  "each apply learns of failed settings that a VM has kept, and a restart tries them again",
+  ONE,
+  async (scene) => {
+    runPrograms(scene.cluster);
+    const { apply, call } = filesIn(scene);
+    const service = table("service", "db", { network: "shop", select: "app=db", port: 80, check: "http:/" });
+    const fileWith = (vcpus: number) => {
+      const vm = table("vm", "db", {
+        network: "shop",
+        vcpus,
+        command_line: "program=fails-check",
+        boot_timeout: "30s",
+      });
+      return `${table("network", "shop")}${service}${vm}labels = { app = "db" }`;
+    };
+    for (const vcpus of [1, 2]) await scene.settle(apply(fileWith(vcpus)));
+    const readState = async () => (await call("apply", fileWith(2))).unsettledVms[0]?.release?.state;
+    assert.equal(await readState(), "failed");
+    await scene.vms.restartVm({ vm: "db" });
+    assert.equal(await readState(), "proving");
+    await scene.pass(80_000);
+    assert.equal(await readState(), "failed");
+  },
+);

@@ -82,7 +82,8 @@ function needsRestart({ pending, desiredState, status }: Vm): boolean {
 }
 
 function goalOf({ desiredState, generation, status, release }: Vm): WaitGoal | undefined {
-  if (release?.state === "proving") return "serving";
+  const hasFailed = release?.state === "failed" && desiredState === DesiredVmState.RUNNING;
+  if (release?.state === "proving" || hasFailed) return "serving";
   if (desiredState === DesiredVmState.DELETED) return "deleted";
   if (status?.state === VmState.STOPPED && status.observedGeneration >= generation) return undefined;
   if (desiredState === DesiredVmState.STOPPED) return "stopped";
