@@ -18,6 +18,7 @@ import { aGuestSpan, keyValues, tracesRequest } from "#test/support/guest-reques
 import { openMemberInlet } from "#test/support/member-inlet.ts";
 import { createProxyScene } from "#test/support/proxy-scene.ts";
 import { get, openHttp2, openWebSocket } from "#test/support/proxy-traffic.ts";
+import { scrapePage } from "#test/support/scrape-page.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 type Member = Awaited<ReturnType<typeof openMemberInlet>>;
@@ -71,6 +72,17 @@ describe("the histograms of a member", () => {
     await exportTotals(member, [3, 13], ["/cart", 200, 50]);
     await exportTotals(member, [0, 16], ["/cart", 200, 160]);
     assert.equal(member.take("metrics").requestsPerSecond, 15);
+  });
+
+  test("are compared up to a limit of series, and the rest is counted", async (t) => {
+    await using member = await openMemberInlet();
+    await exportTotals(member, [0, 10], ...Array.from({ length: 1030 }, (_, index): Point => [`/${index}`, 200, 1]));
+    assert.equal(member.take("metrics").requests, 1024);
+    const readiness = () => ({ ready: true, checks: [] });
+    const page = await member.telemetry.startMetricsServer({ bind: { host: "127.0.0.1", port: 0 }, readiness });
+    t.after(() => page.close());
+    const text = await scrapePage(`http://127.0.0.1:${page.address.port}/metrics`);
+    assert.match(text, /^blixard_vm_telemetry_dropped_total.*"not_compared".* 6$/m);
   });
 
   test("are not handed over from before a comparison", async () => {

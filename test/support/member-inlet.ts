@@ -12,7 +12,7 @@ export async function openMemberInlet(source: Partial<GuestSource> = {}) {
   const telemetry = createTelemetry({
     resource: { serviceName: "blixard", serviceVersion: "1", clusterName: "a", clusterId: "a", nodeId: "node-1" },
     tracing: { enabled: true, samplingRatio: 0, destinations: [] },
-    metrics: { enabled: false, runtimeMetrics: false, destinations: [] },
+    metrics: { enabled: true, runtimeMetrics: false, destinations: [] },
     logging: { level: "error", format: "json", colour: false, destinations: [] },
     writeLog: (line) => assert.fail(line),
     clock: { ...real, monotonicMs: () => real.monotonicMs() + skippedMs },

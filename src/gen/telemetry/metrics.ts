@@ -2518,14 +2518,14 @@ export const vmTelemetryAccepted = {
   seriesLimit: 50000,
 } as const;
 
-/** Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name`, `invalid_id`, `malformed` or `too_large`. */
+/** Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name`, `invalid_id`, `malformed` or `too_large`. Points that are `not_compared` were forwarded, but releases and scaling ignore them. */
 export const vmTelemetryDropped = {
   name: "blixard.vm.telemetry.dropped",
   prometheusName: "blixard_vm_telemetry_dropped_total",
   instrument: "counter",
   unit: "{item}",
   valueType: "int",
-  brief: "Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name`, `invalid_id`, `malformed` or `too_large`.",
+  brief: "Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name`, `invalid_id`, `malformed` or `too_large`. Points that are `not_compared` were forwarded, but releases and scaling ignore them.",
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },

@@ -90,8 +90,8 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
   const { bytesPerSecond, routes, clock } = environment;
   const identity = { ...vmAttributes(source), ...ownerAttributes(source.owner), "blixard.node.id": environment.nodeId };
   const group = source.owner?.kind === "group" ? source.owner : undefined;
-  const application = group && openApplicationCounter(environment.members, source, clock);
   const counters = createCounters(environment.metrics, source);
+  const application = group && openApplicationCounter(environment.members, source, clock, counters.notCompared);
   const writer = environment.traces.open(source);
   const rate = createTokenBucket(BURST_SECONDS * bytesPerSecond, bytesPerSecond, () => clock.monotonicMs());
   const admitSeries = createSeriesLimit(environment.maximumSeries, () => clock.monotonicMs());
@@ -337,6 +337,14 @@ function createCounters(metrics: Metrics, source: GuestSource) {
         add(count, () => metrics.bind(vmTelemetryDropped, { ...attributes, "error.type": reason }));
       }
     },
+    notCompared: () =>
+      add(1, () =>
+        metrics.bind(vmTelemetryDropped, {
+          ...vm,
+          "blixard.telemetry.signal": "metrics",
+          "error.type": "not_compared",
+        }),
+      ),
     refused: (reason: GuestRefusal) => add(1, () => metrics.bind(vmTelemetryRefused, { ...vm, "error.type": reason })),
     remove(): void {
       isRemoved = true;

@@ -77,7 +77,7 @@ groups:
     type: metric
     metric_name: blixard.vm.telemetry.dropped
     stability: development
-    brief: Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name`, `invalid_id`, `malformed` or `too_large`.
+    brief: Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name`, `invalid_id`, `malformed` or `too_large`. Points that are `not_compared` were forwarded, but releases and scaling ignore them.
     instrument: counter
     unit: "{item}"
     annotations:

@@ -9,9 +9,14 @@ import type { MemberLedger } from "./member-counts.ts";
 /** The requests that a halt has delayed are exported, and then taken by the leader, within this time. */
 const AFTER_HALT_MS = 20_000;
 
-export function openApplicationCounter(members: MemberLedger, source: GuestSource, clock: Clock) {
+export function openApplicationCounter(
+  members: MemberLedger,
+  source: GuestSource,
+  clock: Clock,
+  onIgnored: () => void,
+) {
   const { vmId } = source;
-  const countMetrics = createMetricsCounter(clock);
+  const countMetrics = createMetricsCounter(clock, onIgnored);
   const following = members.follow(vmId, () =>
     source
       .interruptions()

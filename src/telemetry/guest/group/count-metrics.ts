@@ -29,7 +29,8 @@ const JITTER_MS = 250;
 /** A rate over less time would be mostly chance. */
 const LEAST_PERIOD_MS = 1000;
 
-export function createMetricsCounter(clock: Pick<Clock, "monotonicMs">) {
+/** @param onIgnored is called for each point of a series beyond the limit */
+export function createMetricsCounter(clock: Pick<Clock, "monotonicMs">, onIgnored: () => void) {
   const known = new Map<string, Series>();
   /** Every series that has begun since then is known. */
   let completeSinceMs = clock.monotonicMs();
@@ -62,7 +63,11 @@ export function createMetricsCounter(clock: Pick<Clock, "monotonicMs">) {
     for (const point of readRequestPoints(request)) {
       if (++seen % POINTS_PER_STEP === 0) yield;
       const { series, instrument, timeMs, requests, durations, durationSumMs, served, isDelta } = point;
-      if (isCheck(served) || (!known.has(series) && known.size >= MAXIMUM_SERIES)) continue;
+      if (isCheck(served)) continue;
+      if (!known.has(series) && known.size >= MAXIMUM_SERIES) {
+        onIgnored();
+        continue;
+      }
       const base = baseOf(point, exported, nowMs);
       if (!isDelta) known.set(series, { instrument, timeMs, requests, durations, durationSumMs, seenAtMs: nowMs });
       if (base === undefined || durations === undefined || requests - base.requests > MAXIMUM_REQUESTS) continue;
