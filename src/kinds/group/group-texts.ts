@@ -73,7 +73,7 @@ export function explainGroup(group: Group): string {
 export function warningsOfGroup(group: ObjectOf<Group>): readonly string[] {
   const { problem } = assignedOf(group);
   const stuck = problem === "" ? undefined : `The group cannot get the members that it needs: ${problem}.`;
-  return [warnOfVersion(group), stuck, warnOfMembers(group)].filter((text) => text !== undefined);
+  return [warnOfVersion(group), stuck, warnOfMembers(group), warnOfCounts(group)].filter((text) => text !== undefined);
 }
 
 function warnOfVersion(group: ObjectOf<Group>): string | undefined {
@@ -96,4 +96,9 @@ function warnOfMembers(group: ObjectOf<Group>): string | undefined {
   if (group.status?.isShort !== true) return undefined;
   const member = group.status.members.find(({ problem, isLeaving }) => problem !== "" && !isLeaving);
   return `${servingText(group)}.${member ? ` ${member.name} does not: ${member.problem}.` : ""}`;
+}
+
+function warnOfCounts(group: ObjectOf<Group>): string | undefined {
+  if (group.spec.requestTarget === 0 || !assignedOf(group).lacksRequestCounts) return undefined;
+  return "No requests of the group were counted, so it neither follows its request target nor shrinks. Send them through a route, let the application export its metrics or spans, or use only a CPU target.";
 }

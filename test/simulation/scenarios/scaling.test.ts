@@ -1,6 +1,8 @@
 /** A group follows its load, and neither a new leader nor a release lets it shrink too early. */
 import assert from "node:assert/strict";
-import { Verdict } from "#gen/api/blixard/v1/group_pb.ts";
+import { type Group, Verdict } from "#gen/api/blixard/v1/group_pb.ts";
+import { warningsOfGroup } from "#kinds/group/group-texts.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
 import { serves } from "../checker/release-checker.ts";
 import { startWeb } from "./release-steps.ts";
 import { type Scene, scenario } from "./scene.ts";
@@ -66,4 +68,16 @@ scenario("a comparison goes on when the edge and the leader restart, and the gro
   assert.equal(web.assigned.count, 3);
   Object.assign(load, { requestsPerSecond: 40, failing: 0.5 });
   await web.expectFailure("more_errors", /^version 2 failed \d+ of \d+ requests, version 1 none of \d+/);
+});
+
+scenario("a group with a request target warns as long as nothing counts its requests", { nodes: 1 }, async (scene) => {
+  const web = await startWeb(scene, { count: 1, max: 2, requestTarget: 20 }, { commandLine: "version=1" });
+  const readWarnings = async () =>
+    warningsOfGroup((await web.groups.getGroup({ name: "web" })) as ObjectOf<Group>).join();
+  assert.equal(await readWarnings(), "");
+  await scene.pass(110_000);
+  assert.match(await readWarnings(), /^No requests of the group were counted/);
+  for (const { intent } of web.members()) web.leader.daemon?.memberCounts.counterOf(intent.id, "edge").add(1, 0, 5);
+  await scene.pass();
+  assert.equal(await readWarnings(), "");
 });

@@ -57,6 +57,8 @@ const SETTLED_MS = 40_000;
 const TOLERANCE = 1.1;
 /** After a longer time without a look, the load in between is unknown. */
 const LONGEST_GAP_MS = 60_000;
+/** SDKs export every minute by default. */
+const FIRST_COUNTS_MS = 90_000;
 const SATURATED = { percent: 95, growth: 1.25 };
 const UNKNOWN: Need = { least: 0, most: Infinity, figures: "" };
 
@@ -82,6 +84,12 @@ export function planScale(input: ScaleInput): ScalePlan {
   const peak = highest(looks, "most");
   const change = { count: countFor(peak.most), message: `at the peak of the last 5 minutes, ${peak.figures}` };
   return { needed, change, calm: calmBelow(change.count, calm) };
+}
+
+/** Undefined: it is too early to tell, or a node is silent. */
+export function lacksRequestCounts(input: ScaleInput): boolean | undefined {
+  if (input.spec.requestTarget === 0 || requestNeed(input) !== UNKNOWN) return false;
+  return input.isComplete && input.members.some(({ runningMs }) => runningMs >= FIRST_COUNTS_MS) ? true : undefined;
 }
 
 /** The load may have fallen in steps. The time for which it has been below the new count goes on. */

@@ -13,7 +13,7 @@ import type { Vm } from "#model/vm/vm.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { nothingDone, outcomeOf, planEach, type ReconcilePass, type Reconciler } from "../../loop/reconciler.ts";
 import { type OwnerWrites, unlessOutdated } from "../../owner/owner-writes.ts";
-import { planScale, type ScalePlan } from "./plan-scale.ts";
+import { lacksRequestCounts, planScale, type ScalePlan } from "./plan-scale.ts";
 
 export interface ScaleReconcilerOptions {
   readonly readMembers: ReadMembers;
@@ -25,6 +25,7 @@ export interface ScaleReconcilerOptions {
 /** The leader remembers this of a group. Without it, it only waits longer. */
 interface Look extends ScalePlan {
   readonly group: ObjectOf<Group>;
+  readonly lacksCounts: boolean;
   /** The monotonic time at which each run of a member was first seen. */
   readonly runs: ReadonlyMap<string, number>;
 }
@@ -60,25 +61,29 @@ export function createScaleReconciler(options: ScaleReconcilerOptions): Reconcil
       const { vcpus, cpuLimit = vcpus } = intent.spec;
       return { vcpus: Math.min(vcpus, cpuLimit), runningMs, reading: readings.members.get(intent.id) };
     });
-    const { count, versions } = assignedOf(group);
+    const { count, versions, lacksRequestCounts: lacked } = assignedOf(group);
     const state = { spec: group.spec, count, isReleasing: isInProgress(versions[0]), calm: earlier?.calm };
-    return { group, runs, ...planScale({ ...state, members, isComplete: readings.isComplete, monotonicMs }) };
+    const input = { ...state, members, isComplete: readings.isComplete, monotonicMs };
+    return { group, runs, lacksCounts: lacksRequestCounts(input) ?? lacked, ...planScale(input) };
   }
 
   async function write({ term, view }: ReconcilePass): Promise<number> {
-    const due = [...looks.values()].flatMap(({ group, change }) => (change ? { planned: group, ...change } : []));
+    const due = [...looks.values()].filter(
+      ({ group, change, lacksCounts }) => change !== undefined || lacksCounts !== assignedOf(group).lacksRequestCounts,
+    );
     if (due.length === 0) return 0;
     const writerOf = await ownerWrites.begin(term, NAME);
     let scaled = 0;
-    for (const { planned, count, message } of due) {
+    for (const { group: planned, change, lacksCounts } of due) {
       const group = view().objectById(groupKind, planned.metadata.id);
       // A release stores its progress all the time, which changes nothing here. What a user has done meanwhile does.
       if (group === undefined || basisOf(group) !== basisOf(planned)) continue;
-      const before = assignedOf(group);
+      const before = { ...assignedOf(group), lacksRequestCounts: lacksCounts };
+      const { count = before.count, message = "" } = change ?? {};
       const writing = writerOf(groupKind, group).assign(
         withCount(before, count, timestampFromMs(Math.round(clock.now())), message),
       );
-      if ((await unlessOutdated(writing.then(() => true))) === undefined) continue;
+      if ((await unlessOutdated(writing.then(() => true))) === undefined || change === undefined) continue;
       const step = `${count > before.count ? "grows" : "shrinks"} from ${before.count} to ${count}`;
       telemetry.logger.event(groupScaled, `group ${group.metadata.name} ${step}: ${message}`, attributesOf(group));
       scaled++;
