@@ -7,7 +7,9 @@ import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { jobFailed } from "#gen/telemetry/metrics.ts";
 import { runStateName } from "#kinds/job/job-texts.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
+import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import { createTrace } from "#test/support/agent-fixtures.ts";
+import { MEBIBYTE } from "../workload/operation.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { filesIn, table } from "./apply-steps.ts";
 import { saveStore } from "./recovery.ts";
@@ -71,6 +73,18 @@ scenario("a run says why it has no VM, and its time limit includes that wait", O
   await scene.pass(40_000);
   assert.deepEqual(await statesOf(scene), ["timed out"]);
   assert.deepEqual(await scene.vmNames(), []);
+});
+
+scenario("a run waits for its volume, and hands the data on to the next one", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  await scene.createVm("db", { volumes: ["data"] });
+  await createJob(scene, { vm: { image: "small", volumes: ["data"] }, retries: 1 });
+  assert.match((await lastRun(scene)).message, /VM db uses volume data/);
+  await scene.settle(scene.change("delete", "db"));
+  await scene.settle(endRun(scene, "program_failed"));
+  assert.notEqual(scene.foundOn("data") ?? EMPTY, EMPTY);
+  await endRun(scene, "completed");
+  assert.deepEqual([await statesOf(scene), await scene.vmNames()], [["succeeded", "failed"], []]);
 });
 
 scenario("scheduled runs do not overlap, and missed ones become one", ONE, async (scene) => {
