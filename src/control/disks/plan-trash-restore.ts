@@ -1,5 +1,6 @@
 /** Decides how an item of the trash comes back. Pure. */
 import { BlixardError } from "#base/errors.ts";
+import { groupKind } from "#kinds/group/group.ts";
 import { objectNameTaken } from "#kinds/object-errors.ts";
 import { refusalOfAddress, refusalOfPorts } from "#kinds/vm-links.ts";
 import { checkVolumeRestore, continueVolumeFrom } from "#kinds/volume-changes.ts";
@@ -191,7 +192,7 @@ function adoptOrphan(view: StoreView, { item, orphan }: OrphanEntry, restore: Tr
   }
   const isDown = state === "stopped" || state === "failed";
   const desiredState = isDown ? "stopped" : state === "paused" ? "paused" : "running";
-  const intent = { ...intentFrom(view, vmId, description, restore), desiredState } as const;
+  const intent = { ...intentFrom(view, vmId, outsideItsGroup(view, description), restore), desiredState } as const;
   const found = followDiskReports(newPlacement(vmId, timeMs), orphan, { isDeleted: false, timeMs });
   const active = orphan.diskSets?.find((report) => report.state === "active");
   const disks = found.diskSets.find(({ id }) => id === active?.id);
@@ -203,6 +204,14 @@ function adoptOrphan(view: StoreView, { item, orphan }: OrphanEntry, restore: Tr
     intent,
     write,
   };
+}
+
+/** A member comes back as a single VM, which no release replaces. So the services of its group must not select it. */
+function outsideItsGroup(view: StoreView, description: VmDescription): VmDescription {
+  const { project, vmName, spec } = description;
+  const group = spec.labels[groupKind.name] ?? "";
+  const wasMember = vmName.startsWith(`${group}-v`) && view.object(groupKind, project, group) !== undefined;
+  return wasMember ? { ...description, spec: { ...spec, labels: {} } } : description;
 }
 
 /** The VM is like a new one, but has its old ID, by which its node finds the disks. */
