@@ -1,7 +1,7 @@
 /** Releases of a real instrumented application on three nodes, while a client sends ten requests a second. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ReleaseState, Verdict } from "#gen/api/blixard/v1/group_pb.ts";
+import { ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { isFailure, RELEASE_TIMEOUT_MS, type Shop, startShop } from "./support/shop.ts";
@@ -28,9 +28,8 @@ test("a good release fails no request, also with a drain or a new leader in the 
       assert.equal(exitCode, 0, output);
       for (const { name } of await shop.settle(version)) await shop.client.hears(name);
       assert.deepEqual(shop.client.answers.filter(isFailure), [], `version ${version}`);
-      const { evidence } = (await releaseOf(shop, version)) ?? {};
-      assert.notEqual(evidence?.verdict ?? Verdict.UNSPECIFIED, Verdict.UNSPECIFIED);
-      context.diagnostic(`${shop.client.answers.length} answers so far; ${evidence?.message}`);
+      assert.match(output, /^group web: version \d serves on 3 of 3 members; version \d failed none of \d+ requests/m);
+      context.diagnostic(`version ${version}: ${shop.client.answers.length} answers so far`);
     }
 
     await release(2, async () => {});
@@ -80,7 +79,7 @@ test("a bad version goes back by itself, reaches only one member, and says why",
     const check = await fails(4, "check", /503/, 'deadline = "2m"\n');
     assert.deepEqual(check.failures, []);
 
-    await fails(5, "slow", /version 5 took over/);
+    await fails(5, "slow", /version 5 took longer than/);
     await fails(6, "hang", /version 6 left \d+ requests without an answer/);
   }));
 

@@ -64,7 +64,7 @@ describe("the rule of releases", () => {
   test("says when there is too little traffic, and shows the counts", async () => {
     const { evidence } = await play({ failing: 0 }, { requestsPerSecond: 0.4 });
     assert.equal(evidence.verdict, Verdict.TOO_LITTLE_TRAFFIC);
-    assert.match(evidence.message, /^too little traffic, so only the checks judge: version 7 failed none of \d+/);
+    assert.match(evidence.message, /^too little traffic to compare: version 7 failed none of \d+/);
     assert.match((await play({}, { sources: [] })).evidence.message, /no request was seen$/);
   });
 });

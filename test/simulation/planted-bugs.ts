@@ -44,7 +44,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
   "early-stop": {
     file: "control/group/plan-members.ts",
-    right: "if (serving <= minimum) return false;",
+    right: "if (serving <= minimum && !isUnwanted(member)) return false;",
     wrong: "",
   },
   "blamed-restart": {

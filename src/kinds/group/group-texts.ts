@@ -1,5 +1,11 @@
 /** Describes a group in words, for `get`, `explain` and the console. Pure. */
-import { type Group, type GroupMember, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
+import {
+  type Group,
+  type GroupMember,
+  type GroupVersion,
+  ReleaseState,
+  Verdict,
+} from "#gen/api/blixard/v1/group_pb.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import type { ObjectOf } from "../kind.ts";
 import { assignedOf, goodOf, isInProgress } from "./versions.ts";
@@ -19,9 +25,17 @@ export function releaseStateName(state: ReleaseState | undefined): string {
 
 /** Says what a release waits for or why it has ended, with the counts of the comparison. */
 export function releaseReason({ release }: GroupVersion): string {
-  const { message = "", evidence } = release ?? {};
-  const counts = evidence?.message ?? "";
+  const message = release?.message ?? "";
+  const counts = verdictText({ release });
   return message.includes(counts) ? message : [message, counts].filter(Boolean).join("; ");
+}
+
+/** Says how the comparison stands. Empty: there was none, or the release has failed before it could say anything. */
+export function verdictText({ release }: Pick<GroupVersion, "release">): string {
+  const { verdict, message = "" } = release?.evidence ?? {};
+  if (verdict !== Verdict.TOO_LITTLE_TRAFFIC) return message;
+  if (release?.state === ReleaseState.FAILED) return "";
+  return release?.state === ReleaseState.SUCCEEDED ? `only the checks have judged it, with ${message}` : message;
 }
 
 /** `failed: version 7 failed 41 of 200 requests, version 6 one of 610` */

@@ -96,6 +96,6 @@ scenario("a release with a volume of two copies outlasts the loss of the canary'
   await scene.pass(15_000);
   scene.machine(web.member(2).node).powerOff();
   await web.expectSuccess();
-  assert.match(web.newest?.evidence?.message ?? "", /^nothing to compare with, so only the checks judge/);
+  assert.match(web.newest?.evidence?.message ?? "", /^nothing to compare with: /);
   assert.notEqual(scene.foundOn("data"), EMPTY);
 });

@@ -5,6 +5,8 @@ import { DesiredVmState, type Vm, VmService, VmState } from "#gen/api/blixard/v1
 import { type Job, JobRunState, JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { runsAtCreation } from "#kinds/job/job-texts.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
+import { releaseReason } from "#kinds/group/group-texts.ts";
+import { isInProgress, versionOf } from "#kinds/group/versions.ts";
 import type { LoadedFiles } from "../../file/read-file.ts";
 import { followRun } from "../job.ts";
 import { SilenceError } from "../../client/follow-states.ts";
@@ -65,7 +67,9 @@ export async function awaitGroups(
   const groups = context.node.client(GroupService);
   for (const { group: name, project, number } of versions) {
     const group = await waitForAnswer(context, name, (call) => groups.getGroup({ name, project }, call));
-    await followRelease(context, group, { timeout, version: number });
+    const released = versionOf(await followRelease(context, group, { timeout, version: number }), number);
+    if (released !== undefined && isInProgress(versionOf(group, number)))
+      await context.printer.note(printable(`group ${name}: ${releaseReason(released)}`));
   }
 }
 

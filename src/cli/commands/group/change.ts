@@ -3,7 +3,7 @@ import { type Group, GroupSchema, GroupService } from "#gen/api/blixard/v1/group
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { groupKind } from "#kinds/group/group.ts";
 import { groupFields } from "#kinds/group/group-spec.ts";
-import { servingText } from "#kinds/group/group-texts.ts";
+import { servingText, verdictText } from "#kinds/group/group-texts.ts";
 import { assignedOf, isInProgress, targetOf, versionOf } from "#kinds/group/versions.ts";
 import { nameOf, type ObjectOf } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
@@ -31,7 +31,7 @@ async function finish(
   const group = await followRelease(context, answer, options);
   const target = targetOf(answer);
   const released = isInProgress(target) ? versionOf(group, target?.number ?? 0) : undefined;
-  const verdict = released?.release?.evidence === undefined ? "" : ` (${released.release.evidence.message})`;
+  const verdict = released?.release?.evidence === undefined ? "" : ` (${verdictText(released)})`;
   const result = `runs version ${assignedOf(group).goodVersion}, and ${servingText(group)}${verdict}`;
   await report(context, groupKind, group as ObjectOf, result);
 }

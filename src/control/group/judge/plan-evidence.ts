@@ -50,9 +50,9 @@ function judgeHarmless(sources: readonly SourceEvidence[], versions: Versions) {
   const counts = shown ? describe({ kind: "errors", ...shares }, shown, versions) : "no request was seen";
   // With a volume, for example, the old member has stopped before the new one starts.
   const isAlone = shares.ofNew.all >= ENOUGH_REQUESTS && shares.ofOld.all === 0;
-  const lack = isAlone ? "nothing to compare with" : "too little traffic";
+  const lack = isAlone ? "nothing to compare with" : "too little traffic to compare";
   return enough === undefined
-    ? { verdict: Verdict.TOO_LITTLE_TRAFFIC, message: `${lack}, so only the checks judge: ${counts}` }
+    ? { verdict: Verdict.TOO_LITTLE_TRAFFIC, message: `${lack}: ${counts}` }
     : { verdict: Verdict.NOT_WORSE, message: counts };
 }
 

@@ -49,7 +49,7 @@ test("a guest is not halted if there is no room for its memory", async (context)
   const directory = vmDirectoryOf(vmsDir, "vm-1");
   await mkdir(directory.root);
   await writeFile(directory.memory, "a part of it");
-  const note = { vmName: "web", memoryBytes: 2 ** 30, machine: {} };
+  const note = { vmName: "web", memoryBytes: 2 ** 30, machine: { plan: {} } };
   // This process uses as much memory as a small guest.
   const machine = { note, pid: process.pid, halt: () => assert.fail("it was halted") } as unknown as QemuMachine;
   await assert.rejects(suspendGuest(machine, directory, {} as LaunchHost), { code: "DISK_FULL" });
