@@ -101,11 +101,11 @@ for (const [kind, table] of [
     assert.deepEqual(
       Array.from(output.matchAll(/environment: (.*) \(/g), ([, line]) => line),
       [
-        'URL: "pg://db/one" → "pg://db/two"',
-        'GONE: "soon" → not set',
-        'WAS: not shown → "${env:X}"',
         'BY_HAND: not shown → "2"',
+        'GONE: "soon" → not set',
         "NEW: not set → not shown",
+        'URL: "pg://db/one" → "pg://db/two"',
+        'WAS: not shown → "${env:X}"',
       ],
     );
     assert.match(errors, /shop\.toml:4:1: .*A password belongs in one/);

@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { MAXIMUM_CONCURRENT_LAUNCHES } from "#agent/agent.ts";
 import { MAXIMUM_TRANSFERS } from "#agent/backup/node-backups.ts";
+import { CONCURRENT_SEARCHES, WORK_BYTES } from "#agent/log/search-logs.ts";
 import { defaultApiLimits as api } from "#api/api-server.ts";
 import { denialLimits } from "#api/call/audit.ts";
 import { STRANGERS_PART } from "#api/call/call-shares.ts";
@@ -21,6 +22,9 @@ import { MAXIMUM_OPERATION_BYTES } from "#control/loop/operation-reconciler.ts";
 import { httpServerRequestDuration } from "#gen/telemetry/metrics.ts";
 import { serialLogLimits } from "#guardian/serial-log.ts";
 import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
+import { secretLimits } from "#kinds/secret/secret.ts";
+import { MAXIMUM_SECRET_BYTES } from "#kinds/secret/secret-value.ts";
+import { keptLogLimits } from "#model/log/kept-logs.ts";
 import { defaultQuotas } from "#model/quota.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import { traceRuleLimits } from "#model/telemetry/trace-rule.ts";
@@ -66,6 +70,9 @@ const figures: Readonly<Record<string, readonly (number | string)[]>> = {
   "audit records of denied calls": [denialLimits.burst, denialLimits.perSecond],
   "output and input": [guestTrafficLimits.projectBytesPerSecond, guestTrafficLimits.callBytesPerSecond].map(size),
   "commands in a guest": [streamLimits.process],
+  "logs of deleted VMs": [size(keptLogLimits.bytes), keptLogLimits.count],
+  "searches in logs": [CONCURRENT_SEARCHES, size(WORK_BYTES)],
+  "values of secrets": [secretLimits.bytesOfProject, MAXIMUM_SECRET_BYTES].map(size),
   "serial logs": [size(serialLogLimits.capacityBytes)],
   "traces in memory": [telemetryDefaults.recorder.maximumSpans, size(telemetryDefaults.recorder.maximumBytes)],
   "traces of guests": [guestTraceLimits.totalBytes, guestTraceLimits.vmBytes].map(size),

@@ -19,9 +19,9 @@ export interface LogSearchOptions {
 }
 
 /** One project gets half of them. */
-const CONCURRENT_SEARCHES = 4;
+export const CONCURRENT_SEARCHES = 4;
 /** The VMs of one query share this. */
-const WORK_BYTES = 4 * 1024 * 1024;
+export const WORK_BYTES = 4 * 1024 * 1024;
 /** A line costs as much time as this many further bytes. */
 const ENTRY_BYTES = 100;
 

@@ -39,7 +39,9 @@ export function nameOfVariable(variable: string): string {
 export function changedVariables(before: Variables, after: Variables) {
   const byName = ({ environment }: Variables) => new Map(environment.map((each) => [nameOfVariable(each), each]));
   const [old, next] = [byName(before), byName(after)];
-  const names = [...new Set([...old.keys(), ...next.keys()])].filter((name) => old.get(name) !== next.get(name));
+  const names = [...new Set([...old.keys(), ...next.keys()])]
+    .toSorted()
+    .filter((name) => old.get(name) !== next.get(name));
   return names.map((name) => ({ name, before: show(old.get(name), before), after: show(next.get(name), after) }));
 }
 

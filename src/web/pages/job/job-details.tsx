@@ -68,6 +68,7 @@ export function JobActions({ job }: JobProps) {
   const { id, name } = job.metadata;
   const running: Change = {
     title: `Run ${name} now?`,
+    consequence: "Its program runs once more, and may change data.",
     command: () => commandInProject("job", "run", name),
     answer: "Run",
     run: ({ jobs }, { operationId }) => jobs.runJob({ name: id, operationId }),
