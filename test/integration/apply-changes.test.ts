@@ -96,7 +96,7 @@ for (const [kind, table] of [
     Object.assign(scene.environment, { X: "hush" });
     await prune(scene, file("URL=pg://db/one", "GONE=soon", "WAS=${env:X}", "BY_HAND=1"));
     await scene.succeed(kind, "update", "web", "--env", "BY_HAND=hush");
-    const text = file("URL=pg://db/two", "WAS=$${env:X}", "BY_HAND=2", "NEW=${env:X}");
+    const text = file("BY_HAND=2", "NEW=${env:X}", "URL=pg://db/two", "WAS=$${env:X}");
     const { output, errors } = await scene.diff(text);
     assert.deepEqual(
       Array.from(output.matchAll(/environment: (.*) \(/g), ([, line]) => line),
@@ -112,7 +112,7 @@ for (const [kind, table] of [
     assert.doesNotMatch((await scene.diff(text, "-o", "json")).output + (await scene.succeed("export")), /hush/);
     await prune(scene, text);
     assert.ok(
-      (await scene.succeed("export")).includes('["URL=pg://db/two", "WAS=$${env:X}", "BY_HAND=2", "NEW=${env:X}"]'),
+      (await scene.succeed("export")).includes('["BY_HAND=2", "NEW=${env:X}", "URL=pg://db/two", "WAS=$${env:X}"]'),
     );
     assert.doesNotMatch(await scene.succeed(kind, "get", "web", "-o", "json"), /env:X|hush/);
   });

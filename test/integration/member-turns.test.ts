@@ -1,4 +1,4 @@
-/** When a member of a service may be stopped, and how. The tests give the nodes' reports. */
+/** When a member of a service may be stopped, and how. The tests give the nodes' reports and the leader's verdicts. */
 import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -6,6 +6,9 @@ import { test, type TestContext } from "node:test";
 import { serviceKind } from "#kinds/service.ts";
 import { planAssignments } from "#model/vm/vm-assignments.ts";
 import { GUEST_SENT } from "#model/vm/vm-migration.ts";
+import { vmKey } from "#store/kv/keys.ts";
+import { vmIntentCodec } from "#store/records/codecs.ts";
+import { putRecord } from "#store/writes/transaction-parts.ts";
 import { vmTable } from "#test/support/apply-scene.ts";
 import { prepare, prepareShop } from "#test/support/network-api.ts";
 import { aPlacement, primaryAssignment } from "#test/support/placement-fixtures.ts";
@@ -33,7 +36,12 @@ async function prepareService(context: TestContext) {
 }
 
 test("apply --restart stops at a VM that fails its check, also in a second run", async (context) => {
-  const { succeed, fail, vmOf, declare, report, apply } = await prepareService(context);
+  const { api, succeed, fail, vmOf, declare, report, apply } = await prepareService(context);
+  async function endRelease(name: string): Promise<void> {
+    const intent = { ...vmOf(name).intent, release: undefined };
+    await api.store.transact({ compare: [], success: [putRecord(vmKey(intent.id), vmIntentCodec, intent)] });
+    await waitFor(`the end of the release of ${name}`, () => vmOf(name).intent.release === undefined);
+  }
   async function restarts(name: string, isPassing: boolean): Promise<void> {
     await waitFor(`the restart of ${name}`, () => vmOf(name).intent.restartGeneration === 1);
     await report(name, isPassing);
@@ -41,10 +49,12 @@ test("apply --restart stops at a VM that fails its check, also in a second run",
   await declare("160MiB", "a", "b");
   const line = `${apply} --restart --timeout 5s`;
   await Promise.all([fail(line), restarts("a", false)]);
+  assert.match(await fail(line), /a is not serving after 5s: the check of service web fails: status 503/);
+  await endRelease("a");
   assert.match(await fail(line), /service web does not use a, because its check fails: status 503/);
   assert.equal(vmOf("b").intent.restartGeneration, 0);
   await report("a", true);
-  await Promise.all([succeed(`${apply} --restart`), restarts("b", true)]);
+  await Promise.all([succeed(`${apply} --restart`), restarts("b", true).then(() => endRelease("b"))]);
 });
 
 test("apply --prune keeps the old VMs while their successor fails its check", async (context) => {
