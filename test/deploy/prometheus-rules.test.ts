@@ -297,12 +297,9 @@ describe("the runbooks", () => {
       const shell = snippets.filter(({ info }) => info === "sh").map((snippet) => snippet.text);
       const first = (alerts.find(({ alert }) => alert === name)?.annotations?.["run"] ?? "")
         .replaceAll(/\{\{ if .*? end \}\}/g, "")
-        .replaceAll("{{ $labels.blixard_vm_name }}", "VM")
         .replaceAll("{{ $labels.blixard_backup_target }}", "TARGET")
         .replaceAll("{{ $labels.blixard_certificate_name }}", "NAME")
-        .replaceAll("{{ $labels.blixard_network_name }}", "NETWORK")
-        .replaceAll("{{ $labels.blixard_service_name }}", "SERVICE")
-        .replaceAll("{{ $labels.blixard_project_name }}", "PROJECT");
+        .replaceAll(/\{\{ \$labels\.blixard_(\w+)_name \}\}/g, (_, kind: string) => kind.toUpperCase());
       assert.ok(
         shell.some((part) => part.includes(first)),
         `what the alert says to run: ${first}`,

@@ -70,7 +70,7 @@ test("the program of a container image runs as its user, writes to the log, and 
   const tooSmall = await node.cli(["vm", "create", "other", "--image", "app", "--memory", "64MiB"]);
   const minimum = /cannot boot with 64MiB of memory.*at least (\d+MiB)/s.exec(tooSmall.stderr)?.[1];
   assert.ok(minimum, tooSmall.stderr);
-  const settings = ["--env", "GREETING=good morning", "--env", "TOKEN=secret", "--user", "7:8", "--memory", minimum];
+  const settings = ["--env", "GREETING=good morning", "--env", "TOKEN=k3v9q", "--user", "7:8", "--memory", minimum];
   const more = ["--disk", "name=data,size=16MiB", "--entrypoint", "/bin/sh", "--stop-timeout", "30s"];
   more.push("--guest-telemetry", "off");
   // The first run fails, and the next one finds what it has written.
@@ -81,10 +81,10 @@ test("the program of a container image runs as its user, writes to the log, and 
     (await run("logs", "other")).includes("7:8 good morning a  b data sh HOSTNAME=other 65536 ../../sda"),
   );
   await waitFor("it is ready", async () => (await statusOf(node, "other")).state === "VM_STATE_RUNNING");
-  assert.equal(await run("exec", "other", "--", "sh", "-c", "id -u; echo $TOKEN"), "7\nsecret\n");
+  assert.equal(await run("exec", "other", "--", "sh", "-c", "id -u; echo $TOKEN"), "7\nk3v9q\n");
   // Without telemetry, the OTLP ports are free for a Collector.
   await run("exec", "other", "--", "sh", "-c", '[ -z "$OTEL_EXPORTER_OTLP_ENDPOINT" ] && ! grep :10DE /proc/net/tcp');
-  assert.doesNotMatch(await run("get", "other", "-o", "json"), /secret/);
+  assert.doesNotMatch(await run("get", "other", "-o", "json"), /k3v9q/);
   await node.json(["vm", "stop", "other", "--wait"]);
   assert.equal((await statusOf(node, "other")).lastExit?.signal, "SIGKILL", "it ignored its stop signal");
 });

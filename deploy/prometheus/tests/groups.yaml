@@ -60,3 +60,34 @@ tests:
               description: "The group does not run the settings or secrets that it was given."
               run: blixard group history web --project shop
               runbook_url: docs/how-to/runbooks/release-failed.md
+
+  - name: "a group that heals within 14 minutes, or has an extra member, is not reported"
+    interval: 1m
+    input_series:
+      - series: 'blixard_group_member_desired{instance="n1",job="c/blixard",blixard_project_name="shop",blixard_group_name="web"}'
+        values: 3x40
+      - series: 'blixard_group_member_serving{instance="n1",job="c/blixard",blixard_project_name="shop",blixard_group_name="web"}'
+        values: 2x13 4x26
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardGroupShort",alertstate="firing"}
+        eval_time: 13m45s
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardGroupShort",alertstate="firing"}
+        eval_time: 16m
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardGroupShort",alertstate="firing"}
+        eval_time: 35m
+        exp_samples: []
+
+  - name: "a failed release that another one follows within 4 minutes is not reported"
+    interval: 1m
+    input_series:
+      - series: 'blixard_group_release_failed{instance="n1",job="c/blixard",blixard_project_name="shop",blixard_group_name="web"}'
+        values: 1x3 0x10
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardReleaseFailed",alertstate="firing"}
+        eval_time: 3m45s
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardReleaseFailed",alertstate="firing"}
+        eval_time: 6m
+        exp_samples: []

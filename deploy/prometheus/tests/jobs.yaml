@@ -31,3 +31,16 @@ tests:
               description: "Its work is not done, or only in part."
               run: blixard job history report --project shop
               runbook_url: docs/how-to/runbooks/job-failed.md
+
+  - name: "a job that succeeds within 4 minutes of its failure is not reported"
+    interval: 1m
+    input_series:
+      - series: 'blixard_job_failed{instance="n1",job="c/blixard",blixard_project_name="shop",blixard_job_name="report"}'
+        values: 1x3 0x10
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardJobFailed",alertstate="firing"}
+        eval_time: 3m45s
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardJobFailed",alertstate="firing"}
+        eval_time: 6m
+        exp_samples: []
