@@ -11,7 +11,7 @@ export async function benchCreateVms(): Promise<BenchmarkRow[]> {
   await using cluster = await prepareCluster(SIZE);
   await cluster.node.startDaemon();
   const { address, vms } = await connectToCluster(cluster.node);
-  await using agents = await startRemoteNodes(cluster.store, address, SIZE.nodes);
+  await using agents = await startRemoteNodes(cluster.unsealed, address, SIZE.nodes);
   const { acknowledged, running } = await compareCreates(cluster.store, vms, agents, BLOCKS);
   return [
     { ...acknowledged, budget: { atLeast: 0.2 } },

@@ -30,7 +30,7 @@ export async function benchLargeCluster(size: ClusterSize = fullSize): Promise<B
   using loop = createLoopWatch();
   const NODE_OPTIONS = `${LARGE_HEAP} ${loop.environment["NODE_OPTIONS"]}`;
   await using cluster = await prepareCluster(size, { ...loop.environment, NODE_OPTIONS });
-  const { store, node } = cluster;
+  const { store, unsealed, node } = cluster;
   const rows: BenchmarkRow[] = [];
 
   /** Measures a phase. The longest block of the event loop is a separate row. */
@@ -47,7 +47,9 @@ export async function benchLargeCluster(size: ClusterSize = fullSize): Promise<B
   const cpu = (): Promise<number> => readCpuSeconds(pid);
   rows.push(once(`start with ${size.vms} VMs in the store, CPU time`, "s", await cpu()));
   const { address, vms, nodes } = await connectToCluster(node);
-  await using agents = await phase(`${size.nodes} nodes register`, () => startRemoteNodes(store, address, size.nodes));
+  await using agents = await phase(`${size.nodes} nodes register`, () =>
+    startRemoteNodes(unsealed, address, size.nodes),
+  );
 
   await phase("steady state", async () => {
     const before = [await cpu(), await readCpuSeconds(cluster.etcdPid)] as const;

@@ -2,15 +2,20 @@
  * One server of a cluster: the shipped node on a real etcd. Its store already contains the nodes and their VMs. The
  * nodes' agents come from `remote-nodes.ts`, and their guests are simulated.
  */
+import { readFileSync } from "node:fs";
 import { type Client, createClient } from "@connectrpc/connect";
 import { createGrpcTransport } from "@connectrpc/connect-node";
+import { Secret } from "#base/secret.ts";
+import { keyFileIn } from "#daemon/secret/server-keyring.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { createEtcdConnection } from "#store/etcd/client/connection.ts";
 import { createEtcdKeyValueStore } from "#store/etcd/client/etcd-key-value-store.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import { createSealingStore } from "#store/secret/sealing-store.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { startExternalEtcd } from "#test/support/external-etcd.ts";
+import { createMemoryKeyring } from "#test/support/memory-keyring.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { connectToNode } from "./connect-to-node.ts";
 import { type ClusterSize, storeCluster } from "./stored-cluster.ts";
@@ -18,6 +23,8 @@ import { type ClusterSize, storeCluster } from "./stored-cluster.ts";
 export interface SimulatedCluster extends AsyncDisposable {
   /** A client of etcd. */
   readonly store: KeyValueStore;
+  /** The same, with the key of the node. */
+  readonly unsealed: KeyValueStore;
   readonly etcdPid: number;
   /** Not started yet. */
   readonly node: TestNode;
@@ -49,8 +56,13 @@ export async function prepareCluster(
     `[store]\nendpoints = ["http://127.0.0.1:${etcd.port}"]\n` +
     `[observability.metrics.http_server]\nenabled = true\nbind = "127.0.0.1:0"\n`;
   const node = starting.use(await TestNode.prepare({ toml, environment }));
+  const keyPath = keyFileIn(node.dataDirectory).path;
+  const unsealed = createSealingStore(
+    store,
+    createMemoryKeyring(() => [new Secret(readFileSync(keyPath, "utf8"))]),
+  );
   const running = starting.move();
-  return { store, etcdPid: etcd.pid, node, [Symbol.asyncDispose]: () => running.disposeAsync() };
+  return { store, unsealed, etcdPid: etcd.pid, node, [Symbol.asyncDispose]: () => running.disposeAsync() };
 }
 
 export async function connectToCluster(node: TestNode): Promise<ClusterClient> {
