@@ -3,6 +3,7 @@
  * single VMs that boot, in alternating rounds. The VMs run `examples/shop/` on three nodes. Needs root.
  */
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { TestCluster } from "#test/cluster/support/test-cluster.ts";
 import { buildShopImage } from "#test/support/shop-image.ts";
@@ -10,7 +11,8 @@ import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, quantile } from "./statistics.ts";
 
-const ROUNDS = 4;
+const ROUNDS = 5;
+const POLL_MS = 200;
 const SETTINGS = "--image shop --memory 192MiB --network shop --root ephemeral";
 
 export async function benchGroupGrowth(): Promise<BenchmarkRow[]> {
@@ -24,11 +26,14 @@ export async function benchGroupGrowth(): Promise<BenchmarkRow[]> {
   async function measureMs(line: string, name: string, count: number): Promise<number> {
     const startMs = performance.now();
     await blixard(line);
-    await waitFor(`${count} VMs in service ${name}`, async () => {
+    // `waitFor` pauses for up to two seconds on a busy machine, which would count as time of the VMs.
+    for (;;) {
       const members = (await machine.client(ServiceService).getService({ name })).status?.members ?? [];
-      return members.length === count && members.every(({ problem }) => problem === "");
-    });
-    return performance.now() - startMs;
+      const elapsedMs = performance.now() - startMs;
+      if (members.length === count && members.every(({ problem }) => problem === "")) return elapsedMs;
+      assert.ok(elapsedMs < DEADLINE_MS, `service ${name} has not got ${count} VMs`);
+      await delay(POLL_MS);
+    }
   }
 
   await blixard(`image import shop oci:${await buildShopImage()}:shop`);
@@ -40,15 +45,14 @@ export async function benchGroupGrowth(): Promise<BenchmarkRow[]> {
   await measureMs("group create warm --count 2 --template ready --network shop --label app=warm --wait", "warm", 2);
 
   const ratios: number[] = [];
-  // The first round brings the image and the template to the third node.
-  for (let round = 0; round <= ROUNDS; round++) {
+  for (let round = 1; round <= ROUNDS; round++) {
     const coldMs = await measureMs(`vm create more --count 8 ${SETTINGS} --label app=cold`, "cold", 10);
     await blixard(`vm delete ${Array.from({ length: 8 }, (_, index) => `more-${index + 1}`).join(" ")} --force --wait`);
     const warmMs = await measureMs("group scale warm 10", "warm", 10);
     await blixard("group scale warm 2");
     await waitFor("the end of the further members", async () => (await machine.vms()).length === 4);
     console.error(`Round ${round}: ${Math.round(coldMs)} ms with boots, ${Math.round(warmMs)} ms from the template.`);
-    if (round > 0) ratios.push(warmMs / coldMs);
+    ratios.push(warmMs / coldMs);
   }
   return [
     {

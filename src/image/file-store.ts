@@ -2,6 +2,7 @@
 import { createHash, hash } from "node:crypto";
 import { link, open, readFile, rm, stat } from "node:fs/promises";
 import type { FileHandle } from "node:fs/promises";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { BlixardError } from "#base/errors.ts";
 import { unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
@@ -62,11 +63,15 @@ async function joinChunks(folder: ImageFolder, file: ImageFile, signal: AbortSig
   await createSharedFile(folder, pathIn(folder, "files", file.sha256), async (handle) => {
     const sum = createHash("sha256");
     using space = allocateChunkSpace();
-    for (const chunk of chunksOf(file)) {
+    let last: { readonly sha256: string; readonly data: Buffer } | undefined;
+    for (const { sha256, sizeBytes, offset } of chunksOf(file)) {
       signal.throwIfAborted();
-      const data = await readChunk(folder, chunk.sha256, chunk.sizeBytes, space);
+      // The empty parts of a disk are long runs of one chunk. Other work must get its turn also without a read.
+      if (last?.sha256 === sha256 && last.data.length === sizeBytes) await nextTurn();
+      else last = { sha256, data: await readChunk(folder, sha256, sizeBytes, space) };
+      const { data } = last;
       sum.update(data);
-      if (!isZero(data)) await writeAt(handle, data, chunk.offset);
+      if (!isZero(data)) await writeAt(handle, data, offset);
     }
     await handle.truncate(file.sizeBytes);
     if (sum.digest("hex") !== file.sha256) throw mismatch(file);

@@ -93,7 +93,8 @@ async function storeFile(reception: Reception, announced: AnnouncedFile, content
     sum.update(chunk);
     const sha256 = hash("sha256", chunk);
     await reception.hold.add([sha256]);
-    if ((await putChunk(reception, sha256, chunk)) === "replaced") replaced = true;
+    // The empty parts of a disk are long runs of one chunk.
+    if (sha256 !== chunkSha256.at(-1) && (await putChunk(reception, sha256, chunk)) === "replaced") replaced = true;
     chunkSha256.push(sha256);
   }
   await syncDirectory(pathIn(reception, "chunks"));

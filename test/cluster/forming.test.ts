@@ -1,6 +1,8 @@
 /** Forms a cluster as in the guide: `node run`, `cluster token create`, `node run --join`. */
 import assert from "node:assert/strict";
-import { readFile } from "node:fs/promises";
+import { hash } from "node:crypto";
+import { existsSync } from "node:fs";
+import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
@@ -34,11 +36,25 @@ test("three nodes become three voters, share images, accept every call, and repo
     const places = vms.map(({ status }) => status?.nodeId ?? "");
     assert.deepEqual(places.toSorted(), ["node-1", "node-2", "node-3"], "the image is wherever it is needed");
     await Promise.all(cluster.machines.map((machine) => answersEveryCall(machine, names)));
+    await preparesImageOfGroup(cluster);
     await showsLinks(cluster.machine(2));
     await saysThatQuorumIsLost(cluster);
     await startsAfterPowerFailure(cluster);
   });
 });
+
+/** A group can grow to any server, which must not join the files only then. */
+async function preparesImageOfGroup(cluster: TestCluster): Promise<void> {
+  const { node } = cluster.machine(1);
+  const [disk, content] = [join(node.directory, "web.raw"), Buffer.alloc(20 * 2 ** 20)];
+  await writeFile(disk, content);
+  await node.json(["image", "import", "web", "--disk", disk]);
+  await node.json(["group", "create", "web", "--image", "web", "--count", "0"]);
+  for (const machine of cluster.machines) {
+    const path = join(machine.node.dataDirectory, "images", "files", hash("sha256", content));
+    await waitFor(`the disk on node ${machine.number}`, () => existsSync(path));
+  }
+}
 
 /** Users of the CLI must not notice when their node becomes a server. */
 async function askUntil(machines: readonly ClusterMachine[], signal: AbortSignal): Promise<void> {

@@ -1,12 +1,14 @@
 /**
  * Copies every image to every server, so that nodes can get images from any server, and losing the node where an image
- * was imported loses nothing.
+ * was imported loses nothing. It also joins the files of those that a VM may need here at any moment.
  */
 import type { ImageStore } from "#image/image-store.ts";
 import { keyOfImage } from "#image/kept-manifests.ts";
 import type { Clock } from "#base/clock.ts";
 import { type BlixardError, withContext } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
+import { groupKind } from "#kinds/group/group.ts";
+import { neededVersionsOf } from "#kinds/group/versions.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 
@@ -17,6 +19,9 @@ export interface ReplicateImagesOptions {
   readonly tasks: Tasks;
 }
 
+/** What this server has of each image, by `keyOfImage`. */
+type Copies = Map<string, "chunks" | "files">;
+
 const RETRY_MS = 30_000;
 
 /** Resolves when `signal` is aborted. */
@@ -24,9 +29,9 @@ export async function replicateImages(options: ReplicateImagesOptions, signal: A
   const { cache, clock, tasks } = options;
   const warning = "this server does not have a copy of every image yet";
   const task = { name: "image_copies", warning, clock, backoff: RETRY_MS, signal } as const;
-  const done = new Set<string>();
+  const done: Copies = new Map();
   for await (const change of cache.subscribe(signal)) {
-    if (!change.everything && change.images.size === 0) continue;
+    if (!change.everything && change.images.size === 0 && !change.objectIds.has(groupKind.name)) continue;
     await tasks.retry(task, () => replicateMissing(options, done, signal)).catch(() => undefined);
   }
 }
@@ -34,23 +39,33 @@ export async function replicateImages(options: ReplicateImagesOptions, signal: A
 /** @throws the first error, after it has tried all images */
 async function replicateMissing(
   { cache, images }: ReplicateImagesOptions,
-  done: Set<string>,
+  done: Copies,
   signal: AbortSignal,
 ): Promise<void> {
-  const manifests: readonly ImageManifest[] = [...cache.snapshot().images.values()].map(({ value }) => value);
+  const view = cache.snapshot();
+  const manifests: readonly ImageManifest[] = [...view.images.values()].map(({ value }) => value);
+  const ofGroups = new Set(
+    view
+      .objects(groupKind)
+      .flatMap(neededVersionsOf)
+      .map(({ imageDigest }) => imageDigest),
+  );
   // The digest alone would not do: each project's manifest is stored, so that it can be registered again if the store
   // is lost.
   const keys = new Set(manifests.map(keyOfImage));
-  for (const key of done) if (!keys.has(key)) done.delete(key);
+  for (const key of done.keys()) if (!keys.has(key)) done.delete(key);
   let failure: BlixardError | undefined;
   for (const manifest of manifests) {
     if (signal.aborted) return;
-    if (done.has(keyOfImage(manifest))) continue;
+    // A group grows or heals on any node, and VMs without a disk move when their node is lost. Neither should wait.
+    const wanted =
+      ofGroups.has(manifest.digest) || manifest.files.every(({ role }) => role !== "disk") ? "files" : "chunks";
+    const present = done.get(keyOfImage(manifest));
+    if (present === wanted || present === "files") continue;
     try {
       await images.replicate(manifest, signal);
-      // VMs without a disk move when their node is lost. Then users should not wait for the files, which are small.
-      if (manifest.files.every(({ role }) => role !== "disk")) await images.materialize(manifest, signal);
-      done.add(keyOfImage(manifest));
+      if (wanted === "files") await images.materialize(manifest, signal);
+      done.set(keyOfImage(manifest), wanted);
     } catch (error) {
       failure ??= withContext(error, `cannot copy image ${manifest.name}`);
     }
