@@ -33,7 +33,7 @@ async function runContainers({ cluster, watch, blixard }: SignalScene): Promise<
 
 async function releaseGroup({ watch, blixard }: SignalScene): Promise<void> {
   const options = "--image app --memory 128MiB --constraint machine=node-1 --canary 1s --stop-timeout 1s";
-  await blixard(`group create front ${options} --entrypoint sleep --entrypoint 3600 --wait`);
+  await blixard(`group create front ${options} --wait --entrypoint sh --entrypoint=-c --entrypoint`, "sleep 3600");
   await blixard("group update front --env VERSION=2 --wait");
   await watch.expect([
     "span release.verdict",
