@@ -24,6 +24,7 @@ import type { WebCertificate } from "#model/certificate/web-certificate.ts";
 import { addProjectToCommands, DEFAULT_PROJECT } from "#model/project.ts";
 import type { Holdings, Usage } from "#model/quota.ts";
 import type { Node } from "#model/cluster/node.ts";
+import type { SecretVersions } from "#model/secret/vm-secrets.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type {
   ChoiceField,
@@ -106,7 +107,7 @@ export interface PinnedVm {
   readonly template: string;
   readonly imageDigest: string;
   readonly isImageShared: boolean;
-  readonly secretVersions: SecretPins;
+  readonly secretVersions: SecretVersions;
 }
 
 /** The kind decides these settings of its VMs. Without a value, they have their default. Others are refused with the hint. */
@@ -178,9 +179,6 @@ export interface SpecRequest<T extends KindMessage> {
   readonly isComplete: boolean;
   readonly view: KindView;
 }
-
-/** The version of each secret, by its name. */
-export type SecretPins = Readonly<Record<string, number>>;
 
 interface KindRules<T extends KindMessage> {
   /** A part of its keys, and the noun of its commands: one lower-case word, or two with a hyphen (`nounOf`). */

@@ -13,7 +13,7 @@ import { type Power, powersOfVm } from "#model/access/host-access.ts";
 import { imageCandidates } from "#model/image/image.ts";
 import { checkFitsTemplate } from "#model/image/template.ts";
 import { fitToImage, imageNameOf, parseNewVmSpec } from "#model/image/vm-from-image.ts";
-import { describe, invalid, InvalidFieldError } from "#model/names.ts";
+import { describe, invalid, InvalidFieldError, keyOfPair } from "#model/names.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
 import { qualifiedName, SHARED } from "#model/project.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
@@ -124,7 +124,7 @@ export function namesStartSetting(spec: Message | undefined): boolean {
 
 /** An update adds to these fields, item by item. */
 const itemsOfField: Partial<Record<VmFieldName, (vm: GivenVm) => readonly (readonly [string, unknown])[]>> = {
-  environment: ({ environment = [] }) => environment.map((text) => [text.slice(0, text.indexOf("=")), text]),
+  environment: ({ environment = [] }) => environment.map((text) => [keyOfPair(text), text]),
   secrets: ({ secrets = {} }) => Object.entries(secrets),
   volumes: ({ volumes = [] }) => volumes.map((text) => [splitVolume(text).name, text]),
   disks: ({ disks = [] }) => disks.map((disk) => [disk.name, disk]),

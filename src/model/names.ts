@@ -177,9 +177,14 @@ export class InvalidFieldError extends BlixardError {
   }
 }
 
+/** Returns the key of `KEY=VALUE`, such as the name of a variable. */
+export function keyOfPair(pair: string): string {
+  return pair.split("=", 1)[0] ?? "";
+}
+
 /** A key that has different values. @param pairs `KEY=VALUE` each */
 export function findRepeatedKey(pairs: readonly string[]): string | undefined {
-  const keys = [...new Set(pairs)].map((pair) => pair.split("=", 1)[0]);
+  const keys = [...new Set(pairs)].map(keyOfPair);
   return keys.find((key, index) => keys.indexOf(key) !== index);
 }
 

@@ -11,6 +11,7 @@ import { optional, type SectionKeys } from "#config/schema-types.ts";
 import { readSubstituteOrGzip, readTextFile } from "#config/text-files.ts";
 import { parseTomlDocument, type Position, type TomlNode, type TomlTable } from "#config/toml-document.ts";
 import { escapeReferences, isSecretReference } from "#model/applied.ts";
+import { keyOfPair } from "#model/names.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
@@ -192,7 +193,7 @@ function variablesOf({ entries }: TomlTable, values: TableValues): readonly Vari
   const items = node?.kind === "array" ? node.items : [];
   return ((values["environment"] ?? []) as readonly string[]).map((variable, index) => {
     const text = written(items[index]);
-    return { name: variable.split("=", 1)[0] ?? "", text, isLiteral: text === escapeReferences(variable) };
+    return { name: keyOfPair(variable), text, isLiteral: text === escapeReferences(variable) };
   });
 }
 

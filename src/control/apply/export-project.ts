@@ -9,6 +9,7 @@ import { describePrincipal, type Principal } from "#model/access/principal.ts";
 import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
 import { templateFields } from "#model/image/template.ts";
 import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
+import { keyOfPair } from "#model/names.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import type { VmFieldName } from "#model/vm/vm-fields.ts";
 import { isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
@@ -21,7 +22,7 @@ import { type GivenVm, readGivenVm, templateOf, vmOf } from "#kinds/vm-settings.
 import { escapeReferences, type ValueSources } from "#model/applied.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { declareObject } from "./plan-objects.ts";
-import { isPlain, nameOfVariable } from "./variables.ts";
+import { isPlain } from "./variables.ts";
 
 /**
  * The reader's apply sends the variables and files that the export names to the project. So nobody else may choose those
@@ -132,7 +133,7 @@ function specWith(owner: ObjectName, given: GivenVm, sources?: ValueSources) {
   const userData = references["userData"] ?? `\${file:${owner.project}.${owner.kind}.${owner.name}.user-data}`;
   const environment = (given.environment ?? []).map((variable) => {
     if (isPlain(variable, sources)) return escapeReferences(variable);
-    const key = nameOfVariable(variable);
+    const key = keyOfPair(variable);
     return `${escapeReferences(key)}=${references[`environment.${key}`] ?? variableFor(owner, `env_${key}`)}`;
   });
   return vmSpecToMessage({ ...given, ...(given.userData && { userData }), environment });

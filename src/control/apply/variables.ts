@@ -10,6 +10,7 @@ import { ValueSourcesSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import type { Declaration } from "#gen/api/blixard/v1/apply_pb.ts";
 import { describePrincipal, type Principal } from "#model/access/principal.ts";
 import { parseSecretReferences, type ValueSources } from "#model/applied.ts";
+import { keyOfPair } from "#model/names.ts";
 
 interface Variables {
   /** `NAME=value` each. */
@@ -23,7 +24,7 @@ export function sourcesOf(author: Principal, declaration: Declaration, environme
   return create(ValueSourcesSchema, {
     author: describePrincipal(author),
     references: parseSecretReferences(declaration.secretReferences),
-    plainVariables: environment.filter((variable) => literal.has(nameOfVariable(variable))).map(digestOf),
+    plainVariables: environment.filter((variable) => literal.has(keyOfPair(variable))).map(digestOf),
   });
 }
 
@@ -31,13 +32,9 @@ export function isPlain(variable: string, sources: ValueSources | undefined): bo
   return sources?.plainVariables.includes(digestOf(variable)) === true;
 }
 
-export function nameOfVariable(variable: string): string {
-  return variable.slice(0, variable.indexOf("="));
-}
-
 /** Returns the `VariableChange`s. */
 export function changedVariables(before: Variables, after: Variables) {
-  const byName = ({ environment }: Variables) => new Map(environment.map((each) => [nameOfVariable(each), each]));
+  const byName = ({ environment }: Variables) => new Map(environment.map((each) => [keyOfPair(each), each]));
   const [old, next] = [byName(before), byName(after)];
   const names = [...new Set([...old.keys(), ...next.keys()])]
     .toSorted()

@@ -3,7 +3,7 @@ import type { Group, GroupVersion } from "#gen/api/blixard/v1/group_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { groupKind } from "#kinds/group/group.ts";
-import { versionOf } from "#kinds/group/versions.ts";
+import { assignedOf } from "#kinds/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { newVmOf } from "#kinds/vm-settings.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
@@ -55,16 +55,13 @@ export function requestsOf(group: ObjectOf<Group>, plan: GroupPlan): Map<Work, r
       }
     };
 
-  const withVersion = (number: number, requestOf: (version: GroupVersion) => MemberRequest) => {
-    const version = versionOf(group, number);
-    return version === undefined ? [] : [requestOf(version)];
-  };
+  const known = (wanted: number) => assignedOf(group).versions.filter(({ number }) => number === wanted);
   const creations = [...Map.groupBy(plan.create, (number) => number)];
   const all: (readonly [Work, readonly MemberRequest[]])[] = [
     ["remove", plan.remove.map((member) => change("delete", member))],
-    ...creations.map(([number, same]) => [number, same.flatMap(() => withVersion(number, create))] as const),
+    ...creations.map(([number, same]) => [number, same.flatMap(known).map(create)] as const),
     ["restart", plan.restart.map((member) => change("restart", member))],
-    ["update", plan.update.flatMap((member) => withVersion(member.version, (version) => update(version, member)))],
+    ["update", plan.update.flatMap((member) => known(member.version).map((version) => update(version, member)))],
   ];
   return new Map(all.filter(([, requests]) => requests.length > 0));
 }

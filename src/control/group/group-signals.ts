@@ -10,6 +10,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
+import { groupAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { Metrics, Telemetry, Tracing } from "#telemetry/port.ts";
 import { timeFromMessage, traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import { isServing, type Member } from "./members.ts";
@@ -55,7 +56,7 @@ export function reportRelease(
   const reserved = traceContextFromMessage(release?.trace);
   if (release === undefined || reserved === undefined) return;
   const subject = `the release of version ${number} of group ${group.metadata.name}`;
-  const named = { ...attributesOf(group), "blixard.group.version": number };
+  const named = { ...groupAttributes(group.metadata), "blixard.group.version": number };
   if (before?.trace === undefined)
     tracing.run(reserved, () => logger.event(groupReleaseStarted, `${subject} has started`, named));
   if (!release.isReported || before?.isReported === true) return;
@@ -84,7 +85,7 @@ function recordSteps(
   tracing: Tracing,
   { phases, evidence, stateTime }: Release,
   parent: TraceContext,
-  attributes: ReturnType<typeof attributesOf> & { readonly "blixard.group.version": number },
+  attributes: ReturnType<typeof groupAttributes> & { readonly "blixard.group.version": number },
 ): void {
   for (const [index, { state, time }] of phases.entries()) {
     const descriptor = phaseSpans[state];
@@ -120,15 +121,11 @@ export function observeGroups(
     async collect(observer) {
       for (const { group, members } of groups()) {
         const { count, versions } = assignedOf(group);
-        const attributes = attributesOf(group);
+        const attributes = groupAttributes(group.metadata);
         observer.observe(groupMemberDesired, count, attributes);
         observer.observe(groupMemberServing, members.filter(isServing).length, attributes);
         observer.observe(groupReleaseFailed, versions[0]?.release?.state === ReleaseState.FAILED ? 1 : 0, attributes);
       }
     },
   });
-}
-
-function attributesOf({ metadata }: ObjectOf<Group>) {
-  return { "blixard.project.name": metadata.project, "blixard.group.name": metadata.name };
 }

@@ -4,6 +4,7 @@ import { type GroupSpec, type GroupVersion, Verdict } from "#gen/api/blixard/v1/
 import { formatDuration } from "#base/quantity.ts";
 import { failuresOf, STEADY_MS } from "#kinds/serving.ts";
 import { exitMeanings, type VmExit } from "#model/vm/vm-exit.ts";
+import { isWorse } from "./judge/gather-evidence.ts";
 import { isServing, isSteady, type Member, nameOfMember } from "./members.ts";
 
 export interface Reason {
@@ -91,8 +92,8 @@ function describeExit({ cause, exitCode, signal }: VmExit): string {
 
 function findWorseRequests({ version: { release } }: ReleaseFacts): Reason | undefined {
   const { verdict, message = "" } = release?.evidence ?? {};
-  if (verdict === Verdict.MORE_ERRORS) return { reason: "more_errors", message };
-  return verdict === Verdict.SLOWER ? { reason: "slower", message } : undefined;
+  if (!isWorse(release?.evidence)) return undefined;
+  return { reason: verdict === Verdict.SLOWER ? "slower" : "more_errors", message };
 }
 
 /** If the old members fail too, the cause is something that they share. Checks notice that a few seconds apart. */

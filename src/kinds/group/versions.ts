@@ -14,6 +14,7 @@ import {
 } from "#gen/api/blixard/v1/group_pb.ts";
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import { hasSameContent } from "#base/same-content.ts";
+import { keyOfPair } from "#model/names.ts";
 import { type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import type { KindView, ObjectOf, PinnedVm, Use } from "../kind.ts";
@@ -74,7 +75,7 @@ export function changesBetween(before: PinnedVm, after: PinnedVm): readonly VmFi
 
 function namesOfChangedVariables(before: PinnedVm, after: PinnedVm): string[] {
   const changed = new Set(before.vm?.environment).symmetricDifference(new Set(after.vm?.environment));
-  return [...new Set(changed.values().map((variable) => variable.slice(0, variable.indexOf("="))))].toSorted();
+  return [...new Set(changed.values().map(keyOfPair))].toSorted();
 }
 
 /** A single VM gets disks and volumes while it runs, but it could not give them back if the release failed. */

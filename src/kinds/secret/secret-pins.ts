@@ -1,8 +1,9 @@
 /** Finds the values of a secret that its users still need. Pure. */
+import type { SecretVersions } from "#model/secret/vm-secrets.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { heldSettings } from "#model/vm/vm-intent.ts";
 import { kindNamed } from "../all-kinds.ts";
-import { type KindView, nameOf, type SecretPins } from "../kind.ts";
+import { type KindView, nameOf } from "../kind.ts";
 import { secretKind, type StoredSecret } from "./secret.ts";
 
 /** Returns the numbers of the older values that no user pins. */
@@ -21,7 +22,7 @@ export function unpinnedVersions(view: KindView, secret: StoredSecret): readonly
   return [...unpinned];
 }
 
-function pinsOfVm(intent: VmIntent | undefined): readonly (SecretPins | undefined)[] {
+function pinsOfVm(intent: VmIntent | undefined): readonly (SecretVersions | undefined)[] {
   return (intent ? heldSettings(intent) : []).map(({ secretVersions }) => secretVersions);
 }
 

@@ -22,6 +22,10 @@ export function intentAttributes({
   return vmAttributes({ vmId: id, vmName: name, project });
 }
 
+export function groupAttributes({ project, name }: { readonly project: string; readonly name: string }) {
+  return { "blixard.project.name": project, "blixard.group.name": name };
+}
+
 /** The group or the job that a VM belongs to. */
 export interface OwnerIdentity {
   readonly kind: string;

@@ -1,5 +1,5 @@
 /** Changes to the settings of an existing VM. Pure. */
-import { describe, findRepeatedKey, invalid } from "../names.ts";
+import { describe, findRepeatedKey, invalid, keyOfPair } from "../names.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { parseVmDisks, type VmDisk, type VmDiskInput, parseVmVolumes, splitVolume } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
@@ -123,7 +123,7 @@ export function applyVmChanges({ spec: current, isNodeLossDefault }: VmSettings,
     labels: { ...Object.fromEntries(kept), ...spec.labels },
     // A password that becomes a secret must not stay in the store as plain text.
     environment: mergeVariables(current.environment, spec.environment).filter(
-      (variable) => !Object.hasOwn(spec.secrets ?? {}, variable.split("=", 1)[0] ?? ""),
+      (variable) => !Object.hasOwn(spec.secrets ?? {}, keyOfPair(variable)),
     ),
     secrets: mergeSecrets(current.secrets, changes),
     disks: mergeDisks(current.disks, spec.disks),
@@ -183,7 +183,7 @@ export function requireGrowth(field: string, beforeBytes: number, afterBytes: nu
 /** `NAME=value` each. @throws BlixardError INVALID_ARGUMENT if `after` has two values for one name */
 export function mergeVariables(before: readonly string[] = [], after: readonly string[] = []): readonly string[] {
   requireSingleValues(after);
-  const byName = [...before, ...after].map((variable) => [variable.split("=", 1)[0], variable] as const);
+  const byName = [...before, ...after].map((variable) => [keyOfPair(variable), variable] as const);
   return [...new Map(byName).values()];
 }
 

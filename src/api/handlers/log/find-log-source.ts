@@ -1,6 +1,6 @@
 /** Finds the VMs that a name such as `group/web` means. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { allKinds } from "#kinds/all-kinds.ts";
+import { kindNamed } from "#kinds/all-kinds.ts";
 import { findNetwork, vmsIn } from "#kinds/network.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { type DeletedVmChoice, logSourceKinds } from "#model/log/log-query.ts";
@@ -47,7 +47,7 @@ function findVms(view: StoreView, project: string, kind: string, name: string) {
     const vms = inNetwork.filter(({ intent }) => selects(selector, intent.spec.labels)).toArray();
     return { vms, deleted: { kind, name: spec.network, select: spec.select } };
   }
-  const ownerKind = allKinds.find((each) => each.name === kind);
+  const ownerKind = kindNamed(kind);
   const ownerId = ownerKind && view.object(ownerKind, project, name)?.metadata.id;
   if (ownerId === undefined) return undefined;
   return { vms: view.vmsOwnedBy(ownerId), deleted: { kind, name, ownerId, select: [] } };

@@ -9,6 +9,7 @@ import { scalesItself, withCount } from "#kinds/group/group-spec.ts";
 import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import type { MemberReadings, ReadMembers } from "#model/group/request-counts.ts";
+import { groupAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { nothingDone, outcomeOf, planEach, type ReconcilePass, type Reconciler } from "../../loop/reconciler.ts";
@@ -85,7 +86,11 @@ export function createScaleReconciler(options: ScaleReconcilerOptions): Reconcil
       );
       if ((await unlessOutdated(writing.then(() => true))) === undefined || change === undefined) continue;
       const step = `${count > before.count ? "grows" : "shrinks"} from ${before.count} to ${count}`;
-      telemetry.logger.event(groupScaled, `group ${group.metadata.name} ${step}: ${message}`, attributesOf(group));
+      telemetry.logger.event(
+        groupScaled,
+        `group ${group.metadata.name} ${step}: ${message}`,
+        groupAttributes(group.metadata),
+      );
       scaled++;
     }
     return scaled;
@@ -99,7 +104,7 @@ export function createScaleReconciler(options: ScaleReconcilerOptions): Reconcil
       timeoutMs: INTERVAL_MS,
       async collect(observer) {
         for (const { group, needed } of looks.values())
-          if (needed !== undefined) observer.observe(groupDemand, needed, attributesOf(group));
+          if (needed !== undefined) observer.observe(groupDemand, needed, groupAttributes(group.metadata));
       },
     });
   }
@@ -128,8 +133,4 @@ export function createScaleReconciler(options: ScaleReconcilerOptions): Reconcil
 function basisOf(group: ObjectOf<Group>): string {
   const { count, versions } = assignedOf(group);
   return `${group.metadata.generation} ${count} ${versions[0]?.number}`;
-}
-
-function attributesOf({ metadata }: ObjectOf<Group>) {
-  return { "blixard.project.name": metadata.project, "blixard.group.name": metadata.name };
 }
