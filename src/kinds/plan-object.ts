@@ -19,7 +19,7 @@ import { usesOf } from "./links.ts";
 import { objectChanged, objectInUse, objectNameTaken, objectNotFound } from "./object-errors.ts";
 import { resolveReferences, withReferences } from "./secret/secret-references.ts";
 import { buildSpec, changedFields, type FieldValue, isSet, parseSpec, readField } from "./spec.ts";
-import { changedVmFields, mergeVmSettings, namesStartSetting, vmOf } from "./vm-settings.ts";
+import { changedVmFields, MAXIMUM_OWNER_NAME_LENGTH, mergeVmSettings, namesStartSetting, vmOf } from "./vm-settings.ts";
 
 export interface ObjectTarget {
   /** An object that exists can also be named by its ID. */
@@ -77,6 +77,10 @@ export function planCreate<T extends KindMessage>(
   { id, change }: { readonly id: string; readonly change: Change },
 ): ObjectPlan<T> {
   const name = parseObjectName(nounOf(kind.name), input.name);
+  if (kind.vm !== undefined && name.length > MAXIMUM_OWNER_NAME_LENGTH) {
+    const hint = `Use at most ${MAXIMUM_OWNER_NAME_LENGTH} characters.`;
+    throw invalid("name", `the name is too long, because the names of the ${kind.name}'s VMs begin with it`, hint);
+  }
   const project = projectOf(kind, input);
   const labels = parseLabels(input.labels);
   const { spec, secretReferences } = planSpec(view, kind, { ...input, replace: true }, undefined);

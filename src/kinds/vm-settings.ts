@@ -36,6 +36,9 @@ import { pinSecrets } from "./secret/vm-secrets.ts";
 /** An object keeps several copies of its settings, and must fit into one transaction together with its answer. */
 const MAXIMUM_SETTINGS_BYTES = 96 * 1024;
 
+/** The names of its VMs also have a number and a suffix, and at most 63 characters. */
+export const MAXIMUM_OWNER_NAME_LENGTH = 48;
+
 export type GivenVm = Partial<VmSpecValues>;
 
 export const templateField = textField({

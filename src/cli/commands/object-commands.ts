@@ -8,7 +8,7 @@ import { type Kind, nameOf, nounOf, type ObjectOf, type SpecField } from "#kinds
 import { callsOf, type ObjectCalls } from "#kinds/object-calls.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import { buildSpec, type FieldValue } from "#kinds/spec.ts";
-import { vmOf } from "#kinds/vm-settings.ts";
+import { MAXIMUM_OWNER_NAME_LENGTH, vmOf } from "#kinds/vm-settings.ts";
 import { describeField } from "#model/vm/vm-field-kinds.ts";
 import { labelsText } from "#view/labels-text.ts";
 import { objectProperties } from "#view/object-texts.ts";
@@ -62,11 +62,12 @@ export interface Sequel {
 function createCommand(kind: Kind, sequel?: Sequel): Command {
   const noun = nounOf(kind.name);
   const argument = kind.fields.find(({ name }) => name === kind.argument);
+  const longest = kind.vm === undefined ? 63 : MAXIMUM_OWNER_NAME_LENGTH;
   return defineCommand({
     summary: `Creates a ${noun}.`,
     ...(sequel && { description: sequel.description }),
     arguments: {
-      name: { description: "Name: 1 to 63 lower-case letters, digits and '-'." },
+      name: { description: `Name: 1 to ${longest} lower-case letters, digits and '-'.` },
       ...(argument && { [propertyOf(argument)]: { description: `${argument.field.summary}.` } }),
       ...(kind.vm && { command: containerCommand }),
     },

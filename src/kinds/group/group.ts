@@ -1,6 +1,5 @@
 /** A group keeps a number of equal VMs running. This folder has what requests make of it, and the leader does the rest. */
 import { type Group, GroupSchema, GroupService } from "#gen/api/blixard/v1/group_pb.ts";
-import { invalid } from "#model/names.ts";
 import { jobKind, refuseSecondRun } from "../job/job.ts";
 import { defineKind, type Kind, type Use } from "../kind.ts";
 import { sharedFixed } from "../vm-settings.ts";
@@ -9,9 +8,6 @@ import { statusOfGroup } from "./group-status.ts";
 import { detailsOfGroup, releaseStateName, servingMembersOf, versionText, warningsOfGroup } from "./group-texts.ts";
 import { planAssigned } from "./plan-assigned.ts";
 import { assignedOf, goodOf, isInProgress, neededVersionsOf } from "./versions.ts";
-
-/** The name of a member also has the version and a suffix, and at most 63 characters. */
-const MAXIMUM_NAME_LENGTH = 48;
 
 export const groupKind: Kind<Group> = defineKind({
   name: "group",
@@ -45,12 +41,7 @@ export const groupKind: Kind<Group> = defineKind({
   normalize: normalizeGroup,
   uses: usesOfJob,
   keeps: (group) => assignedOf(group).versions.filter(isInProgress).flatMap(usesOfJob),
-  validate({ metadata: { name, project }, spec }, view) {
-    refuseSecondRun(view.object(jobKind, project, spec.before));
-    if (name.length <= MAXIMUM_NAME_LENGTH) return;
-    const hint = `Use at most ${MAXIMUM_NAME_LENGTH} characters.`;
-    throw invalid("name", "the name is too long, because the names of the members begin with it", hint);
-  },
+  validate: ({ metadata, spec }, view) => refuseSecondRun(view.object(jobKind, metadata.project, spec.before)),
   assign: (group, view, request) => planAssigned(groupKind, group, view, request),
   status: (group, view, nowMs) => statusOfGroup(groupKind, group, view, nowMs),
   columns: [

@@ -18,9 +18,6 @@ import { pinVm, sharedFixed, templateField } from "../vm-settings.ts";
 import { detailsOfJob, explainJob, progressOf, runsAtCreation, runStateName, warningsOfJob } from "./job-texts.ts";
 import { activeRunOf, addRun, assignedOf, failedRunOf } from "./runs.ts";
 
-/** The name of a VM also has the run and a suffix, and at most 63 characters. */
-const MAXIMUM_NAME_LENGTH = 48;
-
 export const jobKind: Kind<Job> = defineKind({
   name: "job",
   plural: "jobs",
@@ -64,11 +61,6 @@ export const jobKind: Kind<Job> = defineKind({
     pinned: (job) => [settingsOf(job)],
   },
   normalize: normalizeJob,
-  validate({ metadata: { name } }) {
-    if (name.length <= MAXIMUM_NAME_LENGTH) return;
-    const hint = `Use at most ${MAXIMUM_NAME_LENGTH} characters.`;
-    throw invalid("name", "the name is too long, because the names of the job's VMs begin with it", hint);
-  },
   assign: planAssigned,
   status(job, view, nowMs) {
     const run = activeRunOf(job);
