@@ -1,6 +1,5 @@
 /** Finds out whether a version can get a member, before its job runs and before any old member stops. Pure. */
 import type { Group, GroupVersion } from "#gen/api/blixard/v1/group_pb.ts";
-import { BlixardError } from "#base/errors.ts";
 import { surgeOf } from "#kinds/group/group-spec.ts";
 import { goodOf } from "#kinds/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
@@ -13,6 +12,7 @@ import { growthOfVm } from "#model/quota.ts";
 import type { Vm, VmSettings } from "#model/vm/vm.ts";
 import { checkQuota } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { isRefusal } from "../owner/owner-writes.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { createRoomCheck } from "../vm/plan-vm-update.ts";
@@ -63,8 +63,7 @@ function whyUnselected(view: StoreView, group: ObjectOf<Group>, version: GroupVe
 
 /** @throws the error, unless it refuses a request */
 export function reasonOfRefusal(error: unknown): Reason {
-  const isRefusal = error instanceof BlixardError && error.fault === "user" && error.code !== "CANCELLED";
-  if (!isRefusal) throw error;
+  if (!isRefusal(error)) throw error;
   return { reason: error.code === "QUOTA_EXCEEDED" ? "quota_exceeded" : "refused", message: error.message };
 }
 

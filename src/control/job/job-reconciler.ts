@@ -5,7 +5,6 @@ import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { jobSchedule } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
-import { BlixardError } from "#base/errors.ts";
 import { timeOf } from "#kinds/backup-view.ts";
 import { jobKind, settingsOf } from "#kinds/job/job.ts";
 import { activeRunOf, addRun, assignedOf, changeActiveRun } from "#kinds/job/runs.ts";
@@ -15,7 +14,7 @@ import type { Telemetry } from "#telemetry/port.ts";
 import { traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import { createExpiry, createSteadyClock } from "../loop/expiry.ts";
 import { nothingDone, outcomeOf, planEach, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
-import { type OwnerWriter, type OwnerWrites, unlessOutdated } from "../owner/owner-writes.ts";
+import { isRefusal, type OwnerWriter, type OwnerWrites, unlessOutdated } from "../owner/owner-writes.ts";
 import { attributesOf, observeJobs, reportEnd } from "./job-signals.ts";
 import { type JobStep, planJob } from "./plan-job.ts";
 
@@ -125,7 +124,7 @@ async function createVm({ job, writer, signal }: JobWork, run: JobRun): Promise<
     await writer.vms.createVm({ ...newVmOf(settingsOf(job)), secretVersions: undefined, ...request }, signal);
     return true;
   } catch (error) {
-    if (!(error instanceof BlixardError) || error.fault === "system" || error.code.startsWith("STORE_")) throw error;
+    if (!isRefusal(error)) throw error;
     const message = `its VM cannot be created: ${error.message}`;
     if (message !== run.message) await writer.assign(changeActiveRun(assignedOf(job), { message }));
     return false;

@@ -62,6 +62,12 @@ export async function unlessOutdated<T>(work: Promise<T>): Promise<T | undefined
   }
 }
 
+/** Returns whether the error is about this one request, and not about the store or the leader's term. */
+export function isRefusal(error: unknown): error is BlixardError {
+  if (!(error instanceof BlixardError)) return false;
+  return error.fault !== "system" && error.code !== "CANCELLED" && error.code !== "STORE_FULL";
+}
+
 function createWriter<T extends KindMessage>(
   options: Options,
   term: LeaderTerm,
