@@ -43,6 +43,15 @@ export function servicesOf(view: KindView, { intent: { project, spec } }: Vm): r
   return spec.network.kind === "private" ? selecting(view, project, spec.network.network, spec.labels) : [];
 }
 
+/** Returns the members of a group with their services. Most members are alike, so those are found only once. */
+export function membersWithServices(view: KindView, groupId: string) {
+  const known = new Map<string, readonly NetworkService[]>();
+  return view.vmsOwnedBy(groupId).map((vm) => {
+    const key = JSON.stringify([vm.intent.owner?.version, vm.intent.spec.labels]);
+    return { vm, services: known.getOrInsertComputed(key, () => servicesOf(view, vm)) };
+  });
+}
+
 /** Returns the services that would select a VM with these settings. */
 export function servicesOfPinned(view: KindView, project: string, { vm }: PinnedVm): readonly NetworkService[] {
   return vm?.network?.kind.case === "private" ? selecting(view, project, vm.network.kind.value.network, vm.labels) : [];

@@ -6,8 +6,7 @@ import { type Group, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { backoffMs } from "#base/waiting.ts";
 import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
-import { servicesOf, standingOf } from "#kinds/serving.ts";
-import type { NetworkService } from "#model/network/network.ts";
+import { membersWithServices, standingOf } from "#kinds/serving.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { findObstacle } from "./find-obstacle.ts";
 import { followMember, isServing, type Member } from "./members.ts";
@@ -47,12 +46,9 @@ export function watchGroup(
 ): GroupWatch {
   const elapsedMs = Math.min(nowMs - (earlier?.seenAtMs ?? nowMs), MAXIMUM_STEP_MS);
   const known = new Map(earlier?.members.map((member) => [member.vm.intent.id, member]));
-  const services = new Map<string, readonly NetworkService[]>();
-  const members = view.vmsOwnedBy(group.metadata.id).map((vm) => {
-    const { id, owner, spec } = vm.intent;
-    const own = services.getOrInsertComputed(JSON.stringify([owner?.version, spec.labels]), () => servicesOf(view, vm));
-    return followMember(known.get(id), vm, standingOf(vm, own), elapsedMs);
-  });
+  const members = membersWithServices(view, group.metadata.id).map(({ vm, services }) =>
+    followMember(known.get(vm.intent.id), vm, standingOf(vm, services), elapsedMs),
+  );
   const [newest] = assignedOf(group).versions;
   const before = earlier && assignedOf(earlier.group).versions[0];
   const same =

@@ -4,7 +4,7 @@ import { BlixardError } from "#base/errors.ts";
 import { isWithinLast } from "#base/clock.ts";
 import { msOf } from "../backup-view.ts";
 import type { Kind, KindView, ObjectOf } from "../kind.ts";
-import { servicesOf, standingOf } from "../serving.ts";
+import { membersWithServices, standingOf } from "../serving.ts";
 import { pinVm } from "../vm-settings.ts";
 import { assignedOf, changesBetween, isInProgress, targetOf } from "./versions.ts";
 
@@ -13,8 +13,7 @@ const STARTING_MS = 60_000;
 
 export function statusOfGroup(kind: Kind<Group>, group: ObjectOf<Group>, view: KindView, nowMs: number) {
   const selecting = new Set<string>();
-  const members = view.vmsOwnedBy(group.metadata.id).flatMap((vm) => {
-    const services = servicesOf(view, vm);
+  const members = membersWithServices(view, group.metadata.id).flatMap(({ vm, services }) => {
     const { phase, problem } = standingOf(vm, services);
     const { intent, placement, status } = vm;
     const isLeaving = phase === "leaving";
