@@ -93,7 +93,7 @@ export function parseVmSettings({ name: noun, vm: rules }: Kind, spec: Message |
   }
   const kept = given.disks?.find(({ kind }) => kind === "persistent");
   if (kept !== undefined) throw invalid("spec.vm.disks", `disk "${kept.name}" cannot be persistent`, USE_A_VOLUME);
-  // Another order of the variables is no reason to replace VMs.
+  // Another order of the variables must not replace the VMs.
   return vmSpecToMessage({ ...given, environment: given.environment?.toSorted() });
 }
 
@@ -204,7 +204,7 @@ export function imageOfPinned(project: string, { vm, isImageShared }: PinnedVm):
   return qualifiedName({ project: isImageShared ? SHARED : project, name: vm?.image ?? "" });
 }
 
-/** Volumes are missing, because the only user of a volume is the VM to which it is attached. */
+/** It leaves out volumes, because the only user of a volume is the VM to which it is attached. */
 export function usesOfVm(vm: VmSpecMessage | undefined): readonly Use[] {
   const network = vm?.network?.kind;
   const networks = network?.case === "private" ? [network.value.network] : [];

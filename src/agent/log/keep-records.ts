@@ -27,7 +27,7 @@ export function createRecordKeeper(logFiles: LogFiles, clock: Clock, metrics: Me
     }
 
     for (const record of records) {
-      // A search by time relies on it that no record is newer than its frame.
+      // No record may be newer than its frame, or a search by time would miss it.
       const timeMs = record.timeMs === 0 ? nowMs : Math.min(record.timeMs - clockOffsetMs, nowMs);
       const encoded = encodeRecord({ ...record, timeMs });
       if (bytes + Buffer.byteLength(encoded) > MAXIMUM_RECORDS_BYTES) await write();

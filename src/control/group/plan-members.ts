@@ -69,7 +69,7 @@ function planReplacement(
   const hasCanary = isCanary && members.some((each) => each.version === version && isStaying(each));
   const free = count + surge - fresh.length - old.length - members.filter(isStopping).length;
   const added = repeat(version, hasCanary ? 0 : Math.min(wantedFresh - fresh.length, free));
-  // A new member that was interrupted serves again as soon as an old one could. Only the canary stands for none.
+  // No old member replaces an interrupted new one, which serves again just as soon. A canary is not part of the count.
   const missingOld = isCanary ? wantedOld - old.length : count - old.length - Math.max(fresh.length, wantedFresh);
   return {
     create: [...added, ...repeat(base, surge === 0 ? Math.min(missingOld, free - added.length) : missingOld)],

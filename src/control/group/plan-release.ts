@@ -73,7 +73,7 @@ function watchCanary(facts: ReleaseFacts): ReleaseStep {
 function roll(facts: ReleaseFacts): ReleaseStep {
   const { version, members, fresh, count } = facts;
   const progress = describeProgress(version.number, fresh, count);
-  // Whoever waits for the release may want to delete what the old members use. One that hangs does not matter for long.
+  // An apply then prunes what the old members use, so they must be gone. The deadline limits the wait for each.
   const isAwaited = (member: Member): boolean =>
     member.version !== version.number &&
     (isStaying(member) || (isStopping(member) && member.phaseMs < deadlineMsOf(facts)));

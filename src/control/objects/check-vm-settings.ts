@@ -1,4 +1,4 @@
-/** The leader creates the VMs of a group or a job without a caller. So the request for the object passes their checks. */
+/** The leader creates the VMs of a group or a job without a caller. So the request for the object must pass their checks. */
 import type { Kind, KindMessage, KindView } from "#kinds/kind.ts";
 import type { ObjectPlan } from "#kinds/plan-object.ts";
 import { powersOfPinned } from "#kinds/vm-settings.ts";

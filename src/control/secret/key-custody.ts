@@ -39,7 +39,7 @@ export interface KeyCustody {
 export function createKeyCustody(options: KeyCustodyOptions): KeyCustody {
   const { keyring, view, announce } = options;
   const read = async (): Promise<Secret> => formatKeys(await keyring.all());
-  // The end of time leaves out the minutes in which a former server may still finish its calls.
+  // A former server may finish its calls for some minutes. With an infinite time, it no longer counts.
   const mayHaveKey = (id: string): boolean => isServer(view(), id, Infinity) && view().node(id)?.removed !== true;
 
   async function spreadNewKey(signal: AbortSignal | undefined): Promise<string> {

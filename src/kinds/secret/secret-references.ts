@@ -19,7 +19,7 @@ export function referenceText({ prefix, secret }: Pick<SecretReference, "prefix"
   return `${prefix}${MARK}${secret}}`;
 }
 
-/** Returns those of a request's spec, without versions. @throws BlixardError INVALID_ARGUMENT */
+/** Returns the references in a request's spec, without versions. @throws BlixardError INVALID_ARGUMENT */
 export function findReferences(kind: Kind, spec: Message | undefined): readonly SecretReference[] {
   const fields = kind.fields.filter(({ name }) => kind.secretPurposes?.[name] !== undefined);
   const references = fields.flatMap((field) =>

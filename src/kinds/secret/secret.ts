@@ -118,7 +118,7 @@ export function findSecret(
   throw invalid(
     field,
     `secret ${name} has the purpose ${secret.spec.purpose}, not ${purpose}`,
-    `A secret goes only where it was made for. Create one with \`blixard secret create NAME --purpose ${purpose}\`.`,
+    `A secret can be used only for its purpose. Create one with \`blixard secret create NAME --purpose ${purpose}\`.`,
   );
 }
 

@@ -176,7 +176,7 @@ export function imageOfVm({
   return qualifiedName({ project: isImageShared === true ? SHARED : project, name: spec.image });
 }
 
-/** The same for all settings that it holds. These images must not be deleted. */
+/** Returns the images of all settings that the VM holds. They must not be deleted. */
 export function imagesOf(intent: VmIntent): ReadonlySet<string> {
   return new Set(heldSettings(intent).map((settings) => imageOfVm({ ...intent, ...settings })));
 }

@@ -1,5 +1,5 @@
 /**
- * What a server asks the nodes for one page of logs, and what they answer. Nobody remembers a reader: its cursor has an
+ * Declares a server's query for one page of logs, and the nodes' answers. Nobody remembers a reader: its cursor has an
  * offset for each part of each VM's log (`vm/vm-log.ts`). Offsets are the same on every node, so a reader continues
  * after a move or a restart without a gap or a repetition.
  */

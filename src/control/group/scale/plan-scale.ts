@@ -19,11 +19,11 @@ export interface ScaleInput {
   readonly spec: Pick<GroupSpec, "min" | "max" | "cpuTarget" | "requestTarget">;
   readonly count: number;
   readonly isReleasing: boolean;
-  /** Those that run, also if they fail their checks: too much load can cause that. */
+  /** All running members count, also if they fail their checks: too much load can cause that. */
   readonly members: readonly MemberLoad[];
   /** All nodes have answered. */
   readonly isComplete: boolean;
-  /** That of the last plan. A new leader has none, so it waits the whole time again. */
+  /** It comes from the last plan. A new leader has none, so it waits the whole time again. */
   readonly calm: Calm | undefined;
   readonly monotonicMs: number;
 }

@@ -77,7 +77,7 @@ export function createScaleReconciler(options: ScaleReconcilerOptions): Reconcil
     let scaled = 0;
     for (const { group: planned, change, lacksCounts } of due) {
       const group = view().objectById(groupKind, planned.metadata.id);
-      // A release stores its progress all the time, which changes nothing here. What a user has done meanwhile does.
+      // A user's change makes the plan outdated. The progress of a release does not.
       if (group === undefined || basisOf(group) !== basisOf(planned)) continue;
       const before = { ...assignedOf(group), lacksRequestCounts: lacksCounts };
       const { count = before.count, message = "" } = change ?? {};

@@ -83,7 +83,7 @@ export function createMetricsCounter(clock: Pick<Clock, "monotonicMs">, onIgnore
       [lastMs, endMs] = [Math.max(lastMs, base.timeMs), Math.max(endMs, timeMs)];
     }
     if (seen === 0) return;
-    // What has come since this process's last export is that of other processes.
+    // The levels since this process's last export come from other processes.
     const others = levels.filter(({ timeMs }) => timeMs > lastMs + JITTER_MS && timeMs < endMs + JITTER_MS);
     const level = { requestsPerSecond: (total.requests * 1000) / periodMs, timeMs: endMs };
     levels = [...others, level].slice(-MAXIMUM_LEVELS);

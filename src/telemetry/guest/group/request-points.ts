@@ -20,7 +20,7 @@ export interface RequestPoint {
   readonly timeMs: number;
   readonly served: ServedRequest;
   readonly requests: number;
-  /** Undefined: the point is no histogram, and has the requests in progress. */
+  /** Undefined: the point is not a histogram, and has the requests in progress. */
   readonly durations: readonly number[] | undefined;
   readonly durationSumMs: number;
 }
