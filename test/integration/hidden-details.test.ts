@@ -9,10 +9,17 @@ import { test, type TestContext } from "node:test";
 import { create, type DescMethod, type Message, toJsonString } from "@bufbuild/protobuf";
 import type { Transport } from "@connectrpc/connect";
 import { apiServices } from "#api/api-services.ts";
+import { hideDetails } from "#api/call/hide-details.ts";
 import { rulesOf } from "#api/call/method-rules.ts";
 import { BlixardError, causeChain } from "#base/errors.ts";
+import { ReadLogsResponseSchema } from "#gen/api/blixard/v1/log_pb.ts";
+import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { nameOf } from "#kinds/kind.ts";
+import { groupKind } from "#kinds/group/group.ts";
+import { cancelRelease } from "#kinds/group/versions.ts";
+import { jobKind } from "#kinds/job/job.ts";
+import { assignedOf, changeActiveRun } from "#kinds/job/runs.ts";
+import { type Kind, type KindMessage, nameOf, type ObjectOf } from "#kinds/kind.ts";
 import { volumeKind, withData } from "#kinds/volume.ts";
 import { objectKey, placementKey } from "#store/kv/keys.ts";
 import { objectCodec, placementCodec } from "#store/records/codecs.ts";
@@ -52,6 +59,11 @@ async function startShop(context: TestContext) {
   });
   const { api, owner } = scene;
   const run = (command: string) => owner.run(`${command} --project shop`);
+  function plant<T extends KindMessage>(kind: Kind<T>, change: (object: ObjectOf<T>) => ObjectOf<T>) {
+    const object = api.cache.snapshot().object(kind, "shop", "web") ?? assert.fail();
+    const put = putRecord(objectKey(nameOf(kind, object)), objectCodec(kind), change(object));
+    return api.store.transact({ compare: [], success: [put] });
+  }
   const registration = aRegistration({
     addresses: [IPV4],
     apiAddress: `[${IPV6}]:7001`,
@@ -69,18 +81,18 @@ async function startShop(context: TestContext) {
   await scene.addImage("shop", "saved", { guest: { machine: aSavedMachine(), bootMs: 1, spec, fromImage: false } });
   await run("network create web");
   await run("volume create web --size 1MiB");
-  const volume = api.cache.snapshot().object(volumeKind, "shop", "web") ?? assert.fail();
-  const stored = withData(volume, {
-    hasData: true,
-    diskSets: [aDiskSet()],
-    nodeAddresses: { "node-1": `${IPV4}:7001` },
-  });
-  await api.store.transact({
-    compare: [],
-    success: [putRecord(objectKey(nameOf(volumeKind, volume)), objectCodec(volumeKind), stored)],
-  });
+  await plant(volumeKind, (volume) =>
+    withData(volume, { hasData: true, diskSets: [aDiskSet()], nodeAddresses: { "node-1": `${IPV4}:7001` } }),
+  );
   await run("service create web --network web --select app=web --port 80 --publish 0.0.0.0:8080");
   const options = `--cmdline ${commands.commandLine} --ready-command ${commands.readyCommand} --renew-command ${commands.renewCommand}`;
+  await run(`group create web --image web ${options} --live-command ${MARK}-live`);
+  await run(`job create web --image web ${options}`);
+  await plant(groupKind, (group) => ({
+    ...group,
+    assigned: { ...cancelRelease(group, create(ChangeSchema), "undone", TROUBLE), problem: TROUBLE },
+  }));
+  await plant(jobKind, (job) => ({ ...job, assigned: changeActiveRun(assignedOf(job), { message: TROUBLE }) }));
   await run(`vm create web --image web --network web --label app=web ${options}`);
   const vmId = api.cache.snapshot().findVm("web", "shop")?.intent.id ?? assert.fail();
   const placement = aPlacement({ vmId, diskSets: [aDiskSet({ ownerId: vmId, state: "older", reason: TROUBLE })] });
@@ -166,7 +178,7 @@ test("viewers see no commands and no kernel arguments", async (context) => {
   const operator = await scene.logIn("ada", "--role operator --project shop");
   assertIncludes(
     await sweep(operator.transport(agent), marked, "reads"),
-    "GetVm ListVms SearchVms WatchVms GetImage ListImages GetTemplate GetTrace",
+    "GetVm ListVms SearchVms WatchVms GetImage ListImages GetTemplate GetTrace GetGroup ListJobs",
   );
   const viewer = await scene.logIn("bob", "--role viewer");
   assert.deepEqual(await sweep(viewer.transport(), marked), []);
@@ -199,7 +211,7 @@ test("users of a project see the names of nodes, but not their addresses", async
   const viewer = await scene.logIn("bob", "--role viewer");
   assertIncludes(
     await sweep(viewer.transport(), ADDRESS, "reads"),
-    "GetVm ListVms WatchVms ExplainVm ReadVmLog ListTrash GetTrace ExplainConnection InspectNetwork GetVolume",
+    "GetVm ListVms WatchVms ExplainVm ReadVmLog ListTrash GetTrace ExplainConnection InspectNetwork GetVolume GetGroup GetJob",
   );
   const eve = await scene.logIn("eve", "--role admin --project shop --allow host-ports");
   assert.match(await eve.run("vm get web"), /cannot reach node-1:7001/);
@@ -212,4 +224,18 @@ test("a project sees the address at which an admin has published its port", asyn
   await scene.owner.run(`vm create db --image web --publish ${IPV4}:5432:5432 --project shop`);
   const eve = await scene.logIn("eve", "--role operator --project shop");
   for (const command of ["vm get db", "export"]) assert.match(await eve.run(command), /192\.168\.77\.1:5432/);
+});
+
+test("a project reads its logs as its guests have written them", () => {
+  const principal = {
+    kind: "user",
+    name: "eve",
+    role: undefined,
+    projects: new Map([["shop", "viewer"] as const]),
+  } as const;
+  const page = create(ReadLogsResponseSchema, { entries: [{ text: TROUBLE, attributes: { "client.address": IPV4 } }] });
+  assert.deepEqual(
+    hideDetails(ReadLogsResponseSchema, page, { principal, project: "shop", nodeAt: () => "node-1" }),
+    page,
+  );
 });

@@ -8,6 +8,8 @@
 import { type DescField, type DescMessage, getOption, ScalarType } from "@bufbuild/protobuf";
 import { ConnectError } from "@connectrpc/connect";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
+import { GroupAssignedSchema, ReleaseSchema } from "#gen/api/blixard/v1/group_pb.ts";
+import { JobRunSchema } from "#gen/api/blixard/v1/job_pb.ts";
 import { for_operators as forOperators } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { VolumeAssignedSchema } from "#gen/api/blixard/v1/volume_pb.ts";
 import { hasRight, hasRole, type Principal } from "#model/access/principal.ts";
@@ -29,8 +31,14 @@ interface Place extends Reader {
 const VERBATIM_FIELDS = new Set(["spec", "metadata", "assigned", "address", "hostAddress"]);
 /** Addresses of nodes inside those fields. Clients cannot change them. */
 const NODE_ADDRESS_FIELDS = new Set<DescField>([VolumeAssignedSchema.field.nodeAddresses]);
+/** These texts inside those fields may quote the state of a VM. */
+const QUOTING_FIELDS = new Set<DescField>([
+  GroupAssignedSchema.field.problem,
+  ReleaseSchema.field.message,
+  JobRunSchema.field.message,
+]);
 const isVerbatim = ({ typeName, file }: DescMessage): boolean =>
-  typeName === "blixard.v1.Declaration" || file.name === "blixard/v1/guest";
+  typeName === "blixard.v1.Declaration" || typeName === "blixard.v1.LogEntry" || file.name === "blixard/v1/guest";
 
 const IPV4_ADDRESS = /(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d)/g;
 const IPV6_ADDRESS = /(?<![\da-f:])[\da-f]{0,4}(?::[\da-f]{0,4}){2,7}(?<![\da-f]:)/g;
@@ -81,6 +89,7 @@ function hideInField(field: DescField, value: unknown, outer: Place): unknown {
   const isForOperators = optionOfField.getOrInsertComputed(field, () => getOption(field, forOperators));
   if (isForOperators && !hasRole(outer.principal, "operator", outer.project)) return Array.isArray(value) ? [] : "";
   if (NODE_ADDRESS_FIELDS.has(field) && hidesAddresses(outer.principal)) return {};
+  if (QUOTING_FIELDS.has(field) && hidesAddresses(outer.principal)) return withNames(value as string, outer);
   const place = VERBATIM_FIELDS.has(field.localName) ? { ...outer, hidesAddresses: false } : outer;
   const { message: schema, scalar } = field;
   if (schema === undefined && !(scalar === ScalarType.STRING && place.hidesAddresses)) return value;
