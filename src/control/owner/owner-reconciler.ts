@@ -18,14 +18,16 @@ export function createOwnerReconciler(admission: Pick<VmAdmission, "changeVm">):
       const { term, view, objectIds } = pass;
       const left = await planEach(pass, [...(objectIds ?? view().ownerIds())], (id) => findLeftVms(view(), id));
       let deleted = 0;
-      await forEachConcurrently(left, CONCURRENT_DELETIONS, async ({ id, project, owner }) => {
+      async function remove({ id, project, owner }: VmIntent): Promise<void> {
         try {
           await admission.changeVm("delete", { vm: id, project, caller: `${owner?.kind} ${owner?.name}` }, term.signal);
           deleted++;
         } catch (error) {
           if (!(error instanceof BlixardError) || error.code !== "VM_NOT_FOUND") throw error;
         }
-      });
+      }
+      // A VM with the last data of a volume is refused until a user decides. It must not hold up the others.
+      await forEachConcurrently(left, CONCURRENT_DELETIONS, (intent) => remove(intent).catch(pass.deferError));
       // Admission has waited for the cache.
       return outcomeOf(undefined, { deleted });
     },

@@ -1,5 +1,6 @@
 /** A volume keeps its data while it goes from VM to VM, and while nodes are lost. */
 import assert from "node:assert/strict";
+import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import { volumeCopyMissing, volumeSize } from "#gen/telemetry/metrics.ts";
 import { CLOCK_SETTLING_MS } from "#control/loop/expiry.ts";
@@ -467,3 +468,26 @@ scenario("a VM gets a new copy while its guest does not let a volume go", async 
   await scene.settle(scene.volumes.updateVolume({ name: "data", spec: { copies: 1 } }));
   await assertNextUserFinds(scene, latest[0]);
 });
+
+scenario(
+  "a member with the last data of a volume outlives its group, and holds up no other deletion",
+  async (scene) => {
+    const groups = scene.client(GroupService);
+    const staying = () => [...scene.cluster.view().vms()].filter(({ intent }) => intent.desiredState !== "deleted");
+    await createVolume(scene, 2);
+    await scene.settle(groups.createGroup({ name: "db", spec: { vm: { image: "small", volumes: ["data"] } } }));
+    const [member = ""] = await scene.vmNames();
+    await untilUnprotected(scene, scene.vms.restartVm({ vm: member, force: true }));
+    await destroy(scene, await scene.machineOf(member));
+    await groups.deleteGroup({ name: "db" });
+    const vm = { image: "small", constraints: ["zone=none"] };
+    await scene.settle(groups.createGroup({ name: "web", spec: { count: 50, vm } }));
+    assert.equal(staying().length, 51);
+    await groups.deleteGroup({ name: "web" });
+    await scene.pass(7000);
+    assert.deepEqual(
+      staying().map(({ intent }) => intent.name),
+      [member],
+    );
+  },
+);
