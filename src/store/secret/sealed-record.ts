@@ -7,7 +7,7 @@
  * nobody can change one, or move a secret to another project, without the key.
  */
 import { createCipheriv, createDecipheriv, type KeyObject, randomBytes } from "node:crypto";
-import { create, type DescMessage, fromBinary, getOption, toBinary } from "@bufbuild/protobuf";
+import { create, type DescField, type DescMessage, fromBinary, getOption, toBinary } from "@bufbuild/protobuf";
 import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
 import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { secret } from "#gen/api/blixard/v1/method_rules_pb.ts";
@@ -39,18 +39,29 @@ const WHOLE_TAG = { authTagLength: 16 };
 /** The seal is a field that no record has, so a reader without the key still decodes the public part. */
 const MARK = new BinaryWriter().tag(2047, WireType.LengthDelimited).finish();
 
+const waysOfSchema = new Map<DescMessage, readonly DescField[]>();
+
 /** Returns the record without its secret fields. Undefined: none of them has a value. */
 export function publicPartOf({ key, value }: StoredRecord): Uint8Array | undefined {
   const kind = collectionOf(key) as RecordKind;
   const schema = kind === "objects" ? kindNamed(parseKey(key)?.parts[0] ?? "")?.schema : schemasWithSecrets.get(kind);
-  if (schema === undefined) return undefined;
+  if (schema === undefined || waysToSecrets(schema).length === 0) return undefined;
   const message = fromBinary(schema, value);
   return clearSecrets(reflect(schema, message)) ? toBinary(schema, message) : undefined;
 }
 
+/** Returns the fields that are secret or contain a secret one. Every request asks, and reading an option is slow. */
+function waysToSecrets(schema: DescMessage): readonly DescField[] {
+  return waysOfSchema.getOrInsertComputed(schema, () =>
+    schema.fields.filter(
+      (field) => getOption(field, secret) || (field.message !== undefined && waysToSecrets(field.message).length > 0),
+    ),
+  );
+}
+
 /** Returns whether there were any. */
 function clearSecrets(message: ReflectMessage): boolean {
-  const results = message.fields.flatMap((field) => {
+  const results = waysToSecrets(message.desc).flatMap((field) => {
     if (!message.isSet(field)) return [];
     if (getOption(field, secret)) {
       message.clear(field);
