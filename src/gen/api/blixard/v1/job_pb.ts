@@ -401,7 +401,7 @@ export const CancelJobRequestSchema: GenMessage<CancelJobRequest> = /*@__PURE__*
  */
 export type CreateJobRequest = Message<"blixard.v1.CreateJobRequest"> & {
   /**
-   * 1 to 63 lower-case letters, digits and '-'.
+   * 1 to 48 lower-case letters, digits and '-'.
    *
    * @generated from field: string name = 1;
    */
