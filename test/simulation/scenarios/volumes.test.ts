@@ -481,8 +481,8 @@ scenario(
     await destroy(scene, await scene.machineOf(member));
     await groups.deleteGroup({ name: "db" });
     const vm = { image: "small", constraints: ["zone=none"] };
-    await scene.settle(groups.createGroup({ name: "web", spec: { count: 50, vm } }));
-    assert.equal(staying().length, 51);
+    await scene.settle(groups.createGroup({ name: "web", spec: { count: 100, vm } }));
+    assert.equal(staying().length, 101);
     await groups.deleteGroup({ name: "web" });
     await scene.pass(7000);
     assert.deepEqual(
