@@ -20,7 +20,7 @@ import type { KeyValueStore, Transaction, TransactionResult } from "../kv/key-va
 import { MAXIMUM_OPERATIONS } from "../kv/key-value-limits.ts";
 import { emptyAnswerCodec, imageUserCodec, objectCodec } from "../records/codecs.ts";
 import { joinInSequence, viewAfter } from "../writes/joined-objects.ts";
-import { planLinks, requireUnchanged, requireUnclaimed } from "../writes/link-writes.ts";
+import { planLinks, requireUnclaimed } from "../writes/link-writes.ts";
 import { type Answered, type Once, type Operation, settleOnce } from "../writes/operations.ts";
 import { deleteKey, putRecord, unchanged } from "../writes/transaction-parts.ts";
 import { type Growth, growthOf, noUsage, type Usage } from "#model/quota.ts";
@@ -134,9 +134,8 @@ export function planObjectWrite<T extends KindMessage>(
     compare.push(
       ...(kind.withdraws?.(before, after, view) ?? []).map((claim) => requireUnclaimed(view, holder, claim)),
     );
-    // `validate` has also read the objects that were in use before.
-    if (kind.validate !== undefined)
-      compare.push(...linksOf(kind, after).uses.map((used) => requireUnchanged(view, used)));
+    // `validate` has also read the objects that were in use before. If one is gone, the leader must still store why.
+    if (kind.validate !== undefined) compare.push(...linksOf(kind, after).uses.map(isAsSeen));
   }
   const success = [...links.operations];
   const [hadImages, images] = [imagesOfObject(kind, before), imagesOfObject(kind, after)];

@@ -66,7 +66,7 @@ export function requireUnclaimed(view: LinkView, { id, project }: Holder, claim:
 }
 
 /** @throws BlixardError OBJECT_NOT_FOUND */
-export function requireUnchanged(view: LinkView, used: UsedObject): Compare {
+function requireUnchanged(view: LinkView, used: UsedObject): Compare {
   const modRevision = view.objectRevision(used);
   if (modRevision === undefined) throw objectNotFound(used, used.field);
   return unchanged(objectKey(used), { modRevision });

@@ -24,11 +24,12 @@ scenario("a version whose image or secret does not exist is refused, and nothing
   await web.untilOnly(1);
 });
 
-for (const [kind, name] of [
-  ["image", vm.image],
-  ["secret", password.name],
+for (const [kind, name, part] of [
+  ["image", vm.image, "record"],
+  ["secret", password.name, "record"],
+  ["secret", password.name, "value"],
 ] as const) {
-  scenario(`a release that loses its ${kind} says so, and the old version keeps serving`, ONE, async (scene) => {
+  scenario(`a release that loses its ${kind}'s ${part} says so, and the old version serves`, ONE, async (scene) => {
     const web = await startWeb(scene, { count: 1, surge: 0 });
     await scene.importImage(vm.image);
     await scene.client(SecretService).createSecret(password);
@@ -40,7 +41,7 @@ for (const [kind, name] of [
     // No request can do this. A recovery without the cluster's key leaves only the public part of a secret.
     const { store } = scene.cluster;
     const [record = assert.fail()] = (await store.range(key)).entries;
-    const value = kind === "secret" ? parseSealed(record)?.publicPart : undefined;
+    const value = part === "value" ? parseSealed(record)?.publicPart : undefined;
     await store.transact({ compare: [], success: [value ? { kind: "put", key, value } : { kind: "delete", key }] });
     await web.expectFailure(`${kind}_missing`, new RegExp(`^${kind} ${name} .*version 2`));
     assert.deepEqual([web.fewestServing, web.reachOf(2)], [1, 0]);
