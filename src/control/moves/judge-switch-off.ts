@@ -5,6 +5,10 @@
  * other servers have a majority.
  * Servers that are drained too count as switched off, because somebody may have been told that they can be.
  */
+import type { Job } from "#gen/api/blixard/v1/job_pb.ts";
+import { formatDuration } from "#base/quantity.ts";
+import { jobKind, timeLimitMsOf } from "#kinds/job/job.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
 import { CLOCK_TOLERANCE_MS, isInFuture } from "#base/clock.ts";
 import { quorumOf } from "#model/cluster/consensus.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
@@ -32,6 +36,7 @@ export interface Obstacle {
     | "no_room"
     | "migration_failed"
     | "guest_running"
+    | "job_running"
     | "saved_memory"
     | "disk_copy"
     | "image_copy"
@@ -135,7 +140,7 @@ function findInVms(view: StoreView, node: Node, remaining: readonly RemainingVm[
   const resting: string[] = [];
   const obstacles = remaining.flatMap((left) => {
     const vm = view.vm(left.id);
-    const obstacle = vm === undefined ? undefined : judgeVm(vm, left, node, view.registrations.size === 1);
+    const obstacle = vm === undefined ? undefined : judgeVm(view, vm, left, node);
     if (obstacle === undefined) resting.push(left.name);
     return obstacle ?? [];
   });
@@ -143,7 +148,7 @@ function findInVms(view: StoreView, node: Node, remaining: readonly RemainingVm[
   return [...obstacles, `VMs that do not run stay on ${node.id}: ${listFirst(resting, MAXIMUM_NAMES)}`];
 }
 
-function judgeVm(vm: Vm, left: RemainingVm, node: Node, isOnlyNode: boolean): Obstacle | undefined {
+function judgeVm(view: StoreView, vm: Vm, left: RemainingVm, node: Node): Obstacle | undefined {
   const { name, stays, refusals, failure, failedAttempts } = left;
   const { intent, status } = vm;
   const stop = `shut it down with \`blixard vm stop ${name}\``;
@@ -162,8 +167,11 @@ function judgeVm(vm: Vm, left: RemainingVm, node: Node, isOnlyNode: boolean): Ob
   if (intent.desiredState === "stopped" || intent.desiredState === "deleted") {
     return temporary("guest_running", `${name} is still stopping`);
   }
+  const job = intent.owner && view.objectById(jobKind, intent.owner.id);
+  if (job !== undefined) return waitForRun(job, failure || refusals.join("; ") || `it is ${status.state}`);
   const stopOrSuspend = `${stop}, or save its memory with \`blixard vm suspend ${name}\``;
-  if (isOnlyNode) return lasting("guest_running", `${name} runs on the only node`, `First ${stopOrSuspend}.`);
+  if (view.registrations.size === 1)
+    return lasting("guest_running", `${name} runs on the only node`, `First ${stopOrSuspend}.`);
   if (!stays) {
     const hint = `Make room on another node, or ${stop}.`;
     return temporary("no_room", `${name} cannot move yet: ${refusals.join("; ")}`, hint);
@@ -178,6 +186,12 @@ function judgeVm(vm: Vm, left: RemainingVm, node: Node, isOnlyNode: boolean): Ob
   if (failure === "") return temporary("vm_leaving", `${name} is ${status.state}, and moves when it runs`);
   const hint = `Remove the cause and repeat the drain, or ${stopOrSuspend}.`;
   return lasting("migration_failed", `${name} still runs on ${node.id}, because it could not move: ${failure}`, hint);
+}
+
+function waitForRun({ metadata: { name }, spec }: ObjectOf<Job>, why: string): Obstacle {
+  const limit = formatDuration(timeLimitMsOf(spec));
+  const message = `the drain waits for the run of job ${name}, whose time limit is ${limit}. It cannot move: ${why}`;
+  return temporary("job_running", message, `To end the run now, use \`blixard job cancel ${name}\`.`);
 }
 
 /** It has no guest, and its node will not start one. */

@@ -5,12 +5,14 @@
  * elsewhere are stopped: the node deletes the VM and reports that, then the scheduler places it on another node. VMs that
  * must stay, or that fit on no other node, are not touched. Neither are paused and suspended VMs: they would lose the
  * memory that their user wants to keep. A suspended VM counts as such until its guest runs again, or its user restarts it.
- * A VM whose move a user has cancelled stays until the drain is requested again.
+ * A VM whose move a user has cancelled stays until the drain is requested again. A run of a job starts only once,
+ * so one that cannot move stays until it ends.
  *
  * Even a guest that moves is halted for a moment. So the members of a service leave one by one, and the others answer.
  */
 import { BlixardError } from "#base/errors.ts";
 import { backoffMs } from "#base/waiting.ts";
+import { jobKind } from "#kinds/job/job.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
@@ -116,7 +118,11 @@ function planDeparture(
       return { kind: "migration", planned: { ...planned, migration } };
     }
   }
-  return effectiveSpecOf(vm).onNodeLoss === "restart" ? { kind: "eviction", placement: vm.placement } : undefined;
+  return mayEvict(vm) ? { kind: "eviction", placement: vm.placement } : undefined;
+}
+
+function mayEvict(vm: Vm): boolean {
+  return effectiveSpecOf(vm).onNodeLoss === "restart" && vm.intent.owner?.kind !== jobKind.name;
 }
 
 /** A drain waits for this, unless it has failed. A detach can wait for the drain itself, so other volumes do not count. */
@@ -212,7 +218,7 @@ export function explainDrain(view: StoreView, nodeId: string, maximumVmsPerNode:
       const { id, name } = vm.intent;
       const refusals = refusalsByVm.get(id);
       const failed = lastFailure(view, nodeId, id);
-      const isHeld = effectiveSpecOf(vm).onNodeLoss === "hold";
+      const isHeld = !mayEvict(vm);
       // Another node has room, but the guest may be unable to continue there.
       const refusal = isHeld && refusals?.length === 0 ? refusalOfMigration(view, vm, maximumVmsPerNode) : undefined;
       const mustStay =
@@ -250,7 +256,7 @@ function mayLeave(view: StoreView, nodeId: string, { id, desiredState }: VmInten
     currentMigration(vm.placement) === undefined &&
     !keepsMemory(vm) &&
     !wasCancelled(view, nodeId, id) &&
-    (effectiveSpecOf(vm).onNodeLoss === "restart" || mayMigrate(view, nodeId, vm)) &&
+    (mayEvict(vm) || mayMigrate(view, nodeId, vm)) &&
     desiredState !== "deleted" &&
     assignment?.role === "primary"
   );

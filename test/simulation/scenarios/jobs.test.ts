@@ -123,16 +123,27 @@ scenario("a run continues through a drain and a new leader", async (scene) => {
   assert.deepEqual(await statesOf(scene), ["succeeded"]);
 });
 
+for (const result of ["succeeded", "timed out"]) {
+  scenario(`a drain waits until a run that cannot move has ${result}`, { nodes: 2 }, async (scene) => {
+    await createJob(scene, { timeLimit: { seconds: 180n } });
+    const { id: node, host } = await scene.machineOf((await lastRun(scene)).vmName);
+    scene.quirks.refusedCopies = true;
+    await scene.nodes.drainNode({ node });
+    await scene.pass(100_000);
+    const { switchOff } = await scene.nodes.getDrain({ node });
+    const obstacle = switchOff?.obstacles.find(({ reason, temporary }) => reason === "job_running" && temporary);
+    assert.match(obstacle?.message ?? "", /waits for the run of job migrate, whose time limit is 3m/);
+    await (result === "succeeded" ? endRun(scene, "completed") : scene.pass(100_000));
+    assert.deepEqual([await statesOf(scene), scene.boots, host.guests.size], [[result], 1, 0]);
+  });
+}
+
 const losses: Readonly<Record<string, (scene: Scene, machine: SimulatedMachine) => unknown>> = {
   "was lost": (_scene, machine) => machine.powerOff(),
   "the guest rebooted": (scene) => endRun(scene, "reboot"),
   "the guest ended together with the node"(_scene, machine) {
     machine.powerOff();
     machine.start();
-  },
-  "was drained"(scene, { id }) {
-    scene.quirks.refusedCopies = true;
-    return scene.nodes.drainNode({ node: id });
   },
 };
 
