@@ -244,6 +244,7 @@ test("a snapshot can be piped to another program, which gets nothing else", asyn
   const { exitCode, io } = await runOn(node, ["cluster", "snapshot", "-"]);
   assert.equal(exitCode, 0, io.errors);
   assert.equal(io.output, "one two");
+  assert.match(io.errors, /secrets and private keys are lost.*cluster key save/);
   const terminal = new FakeCliIo({ environment: node.environment, terminal: true });
   assert.equal(await runCli(["cluster", "snapshot", "-"], terminal), 2);
   assert.equal(terminal.output, "");

@@ -101,9 +101,11 @@ export const clusterSnapshot = defineCommand({
       }
       await output.finish();
     }
+    await printer.note(
+      "The snapshot does not contain the cluster's key. If all servers are lost, its secrets and private keys are lost too, unless you have saved the key with `blixard cluster key save FILE`.",
+    );
     if (await isStandardOutput(path)) return;
     if (printer.format === "table") await printer.lines([printable(`${file}: ${approximateSize(bytes)}`)]);
     else await printer.json({ file, sizeBytes: String(bytes) });
-    await printer.note("To restore it on a new machine, you also need the file of `blixard cluster key save`.");
   },
 });
