@@ -14,6 +14,7 @@ import { qualifiedName } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { requireRightToWeaken } from "../objects/object-admission.ts";
+import { ownersOfVolume } from "../objects/volume-owners.ts";
 import { type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
 import { heldByObject, heldByVm } from "./claims.ts";
 import { withoutVms } from "./planned-view.ts";
@@ -264,6 +265,6 @@ function wouldLoseData(what: string): BlixardError {
 function usersOf(view: StoreView, object: ObjectName): readonly ObjectName[] {
   const { kind, project } = object;
   if (kind === projectKind.name) return objectsIn(view, project).filter((each) => each.kind !== kind);
-  if (kindNamed(kind) !== undefined) return [...view.usersOf(object).values()];
+  if (kindNamed(kind) !== undefined) return [...view.usersOf(object).values(), ...ownersOfVolume(view, object)];
   return [...imageUsersOf(view, qualifiedName(object))];
 }

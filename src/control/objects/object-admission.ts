@@ -6,7 +6,7 @@ import { objectAdmit } from "#gen/telemetry/spans.ts";
 import { requirePowers } from "#model/access/host-access.ts";
 import { type Principal, requireRight } from "#model/access/principal.ts";
 import { isObjectId, parseObjectName } from "#model/names.ts";
-import { type Kind, type KindMessage, nounOf, type ObjectOf, overrideView } from "#kinds/kind.ts";
+import { type Kind, type KindMessage, nameOf, nounOf, type ObjectOf, overrideView } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import {
   findGeneration,
@@ -27,6 +27,7 @@ import { requireSecretRights } from "#kinds/secret/secret-rights.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import type { Request } from "../request.ts";
 import { checkVmSettings, type ObjectRequester } from "./check-vm-settings.ts";
+import { refuseOwnedVolume } from "./volume-owners.ts";
 
 /**
  * Resolves with the object, without its secrets and its status.
@@ -130,7 +131,10 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
     return (stored: StoreView, change: Change): ObjectPlan<T> => {
       const view = overrideView(stored, { reservedAddresses: input.reservedAddresses });
       if (verb === "create") return planCreate(view, kind, input, { id, change });
-      return verb === "update" ? planUpdate(view, kind, input, change) : planDelete(view, kind, input, change);
+      if (verb === "update") return planUpdate(view, kind, input, change);
+      // A restore that has failed has no principal, and must remove the volume that it has made.
+      if (input.principal !== undefined) refuseOwnedVolume(view, nameOf(kind, findGeneration(view, kind, input)));
+      return planDelete(view, kind, input, change);
     };
   }
 

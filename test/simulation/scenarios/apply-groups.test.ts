@@ -65,6 +65,16 @@ scenario("a volume goes from a VM to a group, to a renamed group, and back", ONE
   assert.notEqual(scene.foundOn("data"), EMPTY);
 });
 
+scenario("a group or a job without a VM keeps its volume, until both are pruned", ONE, async (scene) => {
+  const { apply } = filesIn(scene);
+  for (const [kind, idle] of Object.entries({ group: { count: 0 }, job: { on_demand: true } })) {
+    await apply(table("volume", "data", { size: "1MiB" }) + table(kind, "db", { volumes: ["data"], ...idle }));
+    await assert.rejects(scene.volumes.deleteVolume({ name: "data" }), new RegExp(`is used by ${kind} db`));
+    await apply(table("network", "shop"));
+    assert.deepEqual((await scene.volumes.listVolumes({})).items, []);
+  }
+});
+
 scenario("a group that shrinks or is pruned makes room in the quota", ONE, async (scene) => {
   const { apply } = filesIn(scene);
   await apply(quota(3) + group("web", { count: 3 }));
