@@ -85,7 +85,7 @@ export const vmIntentMapping = mapModel<VmIntent>().to(VmRecordSchema, {
   secretVersions: omitEmpty(),
   pending: settingsMapping,
   release: mapModel<VmRelease>().to(VmReleaseRecordSchema, {
-    state: orElse(oneOf(["proving", "undone", "failed"]), "failed"),
+    state: orElse(oneOf(["waiting", "proving", "undone", "failed"]), "failed"),
     earlier: settingsMapping,
   }),
   volumes: omitEmpty(),

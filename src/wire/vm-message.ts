@@ -102,6 +102,8 @@ function pendingToMessage({ intent, placement }: Vm) {
 }
 
 function releaseToMessage({ state, timeMs, reason, earlier }: VmRelease) {
+  // For clients, a release begins with the start.
+  if (state === "waiting") return undefined;
   return { state, time: timeToMessage(timeMs), reason, mayReturn: earlier !== undefined };
 }
 

@@ -45,7 +45,7 @@ export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmInt
     .filter((text) => !kept.volumes.includes(text))
     .map((text) => splitVolume(text).name);
   const stop = stepFor("stop", target, ({ vms }, request, signal) =>
-    vms.changeVm("stop", { ...request, vm: id }, signal),
+    vms.changeVm("stop", { ...request, vm: id, beginsRelease: next.desiredState === "running" }, signal),
   );
   const changes = hasGuest(vm)
     ? { spec: {}, removedVolumes }

@@ -48,7 +48,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
 
 /** Only the last release is stored, and only if it has failed. */
 function failedRelease({ intent: { name, release } }: Vm): readonly TimelineEntry[] {
-  if (release === undefined || release.state === "proving") return [];
+  if (release?.state !== "undone" && release?.state !== "failed") return [];
   const { state, timeMs, reason } = release;
   const message =
     state === "undone" ? `gave ${name} its earlier settings again` : `saw the new settings of ${name} fail`;

@@ -1,6 +1,7 @@
 /**
  * Decides about the release of a single VM, which begins when a user starts it with other settings. Pure.
  *
+ *   waiting ─► the apply that has stopped it starts it ─► proving
  *   proving ─► it serves for `PROVING_MS` ─► no release: the earlier settings are free
  *           └► it ends, or does not serve ─► undone: it restarts with the earlier settings, and the new ones are pending
  *                                         └► failed: it did not serve before either, so it keeps the new ones
@@ -16,9 +17,9 @@ import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { describeExit, isCleanExit, type VmExit } from "#model/vm/vm-exit.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
-import { needsStop, planIntentChange, settingsOf, wantedSettings } from "#model/vm/vm-intent.ts";
+import { needsStop, planIntentChange, settingsOf, wantedSettings, withRoomOf } from "#model/vm/vm-intent.ts";
 import { fixedAddressOf } from "#model/vm/vm-network.ts";
-import { findRootChange } from "#model/vm/vm-update.ts";
+import { differingSettings, findRootChange } from "#model/vm/vm-update.ts";
 import type { Vm, VmIntent, VmRelease, VmSettings } from "#model/vm/vm.ts";
 import type { ChangeKind } from "./operation-legality.ts";
 
@@ -27,6 +28,7 @@ export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmReleas
   const { intent } = vm;
   const { release } = intent;
   const isProving = release?.state === "proving";
+  if (release?.state === "waiting") return releaseAfterWait(release, vm, next);
   // The user has taken over, and the leader must not start the VM again.
   if (next.desiredState !== "running") return isProving ? undefined : release;
   const oldFailureTimeMs = failuresOf(vm)[0]?.timeMs;
@@ -38,14 +40,37 @@ export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmReleas
   const isNew = takesPending || (hasChangedWhileStopped && intent.suspension === undefined);
   const isRepeated = release?.state === "failed" && (kind === "restart" || intent.desiredState === "stopped");
   if (!(isNew || isRepeated) || intent.owner !== undefined) return release;
+  return beginRelease(vm, timeMs, isNew);
+}
+
+/** An apply stops the VM on its way to other settings. When it starts again, nothing shows that it has served. */
+export function releaseBeforeWait(vm: Vm, next: VmIntent): VmRelease {
+  const { release } = vm.intent;
+  const hasBegun = release?.state === "proving" || release?.state === "waiting";
+  const begun = hasBegun ? release : beginRelease(vm, newestOperation(next).timeMs, true);
+  return withRoomOf({ ...begun, state: "waiting" }, next);
+}
+
+function releaseAfterWait(release: VmRelease, vm: Vm, next: VmIntent): VmRelease | undefined {
+  if (next.desiredState !== "running") return undefined;
+  const { earlier } = release;
+  // A database that does not find its volume at the usual path would serve without its data.
+  const findsData = earlier?.spec.volumes.every((volume) => next.spec.volumes.includes(volume)) === true;
+  const mayReturn = findsData && differingSettings(returnedSettings(next, earlier), next).length > 0;
+  const times = { timeMs: newestOperation(next).timeMs, oldFailureTimeMs: failuresOf(vm)[0]?.timeMs };
+  return { ...release, ...times, state: "proving", earlier: mayReturn ? earlier : undefined };
+}
+
+function beginRelease(vm: Vm, timeMs: number, isNew: boolean): VmRelease {
+  const { intent } = vm;
   const { isReady, passingServiceIds, failingServiceIds } = healthOf(vm);
   const serves = isReady && (failingServiceIds.length === 0 || passingServiceIds.length > 0);
-  const isReturning = release?.state === "undone" && intent.desiredState === "running";
+  const isReturning = intent.release?.state === "undone" && intent.desiredState === "running";
   const begun = {
     state: "proving",
     timeMs,
     reason: "",
-    oldFailureTimeMs,
+    oldFailureTimeMs: failuresOf(vm)[0]?.timeMs,
     ignoredServiceIds: serves ? failingServiceIds : [],
   } as const;
   if (!isNew || (!serves && !isReturning && !needsStop(vm))) return begun;

@@ -34,7 +34,7 @@ import {
   refuseWhileRestored,
   stateConflict,
 } from "./operation-legality.ts";
-import { releaseAfter } from "./plan-vm-release.ts";
+import { releaseAfter, releaseBeforeWait } from "./plan-vm-release.ts";
 import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
 import type { SecretVersions } from "#model/secret/vm-secrets.ts";
@@ -59,6 +59,8 @@ export interface ChangeVmInput extends Request {
   readonly purge?: boolean | undefined;
   /** A resume is refused unless the VM is suspended. */
   readonly fromDisk?: boolean | undefined;
+  /** After this stop, the VM gets other settings and starts. It returns to the present ones if those fail. */
+  readonly beginsRelease?: boolean;
   /** Checks the stored VM. If it returns false, the request fails with VM_STATE_CONFLICT. */
   readonly onlyIf?: (current: VmIntent) => boolean;
 }
@@ -177,7 +179,7 @@ async function changeVm(
     const started = startsWithPendingSettings(cache.snapshot(), kind, vm)
       ? withPendingSettings({ ...next, pending: vm.intent.pending }, current)
       : next;
-    const release = releaseAfter(kind, vm, started);
+    const release = input.beginsRelease === true ? releaseBeforeWait(vm, started) : releaseAfter(kind, vm, started);
     return release === started.release ? started : { ...started, release };
   };
   return operate(options, kind, input, {}, signal, async (reference, operation, found) => {

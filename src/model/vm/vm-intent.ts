@@ -10,6 +10,7 @@ import {
   type Vm,
   type VmIntent,
   type VmOperation,
+  type VmRelease,
   type VmSettings,
 } from "./vm.ts";
 import { effectiveSpecOf, isOwn } from "./vm-volumes.ts";
@@ -127,8 +128,20 @@ export function changeSettings(current: VmIntent, settings: UpdatedSettings, ope
     ...current,
     ...settings,
     ...(forgetsRelease && { release: undefined }),
+    ...(current.release?.state === "waiting" && { release: withRoomOf(current.release, settings) }),
     updateCount,
     operations: addOperation(operations, operation),
+  };
+}
+
+/** An apply stops a VM to give its ports, its address or its room to others. So its earlier settings cannot hold these. */
+export function withRoomOf(release: VmRelease, { spec }: VmSettings): VmRelease {
+  const { network, readyPort, vcpus, memoryBytes } = spec;
+  const { earlier } = release;
+  return {
+    ...release,
+    earlier: earlier && { ...earlier, spec: { ...earlier.spec, network, readyPort, vcpus, memoryBytes } },
+    earlierAddress: undefined,
   };
 }
 
@@ -187,5 +200,5 @@ export function isStopped(vm: Vm): boolean {
 
 /** The VM has settings that have not served yet. */
 export function isUnproved({ release }: Pick<VmIntent, "release">): boolean {
-  return release !== undefined && release.state !== "undone";
+  return release?.state === "proving" || release?.state === "failed";
 }

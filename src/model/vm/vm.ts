@@ -96,8 +96,11 @@ export interface VmOwner {
 
 /** A user has started a single VM with other settings. A release that has succeeded leaves nothing. */
 export interface VmRelease {
-  /** After `undone`, the VM has its earlier settings again. After `failed`, it has kept the new ones. */
-  readonly state: "proving" | "undone" | "failed";
+  /**
+   * In `waiting`, an apply has stopped the VM, and has yet to start it. After `undone`, the VM has its earlier settings
+   * again. After `failed`, it has kept the new ones.
+   */
+  readonly state: "waiting" | "proving" | "undone" | "failed";
   /** It has its state since this time. */
   readonly timeMs: number;
   /** Says why it has failed. */

@@ -101,7 +101,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "VmSettingsRecord.spec": encodedSpec,
   "VolumeDiskRecord.kind": fc.constant("persistent"),
   "VmLiveness.state": fc.constantFrom(...livenessStates),
-  "VmReleaseRecord.state": fc.constantFrom("proving", "undone", "failed"),
+  "VmReleaseRecord.state": fc.constantFrom("waiting", "proving", "undone", "failed"),
   "VolumeReportRecord.state": fc.constantFrom(...diskVolumeStates),
 };
 

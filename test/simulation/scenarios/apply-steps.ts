@@ -6,7 +6,7 @@ import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
 import { groupKind } from "#kinds/group/group.ts";
 import type { Scene } from "./scene.ts";
 
-type Flags = Partial<Pick<ApplyHeader, "restart" | "deferPruning">>;
+type Flags = Partial<Pick<ApplyHeader, "restart" | "deferPruning" | "replaceRootDisk">>;
 
 export function table(kind: string, name: string, values: Readonly<Record<string, unknown>> = {}): string {
   const given = Object.entries({ name, ...(["vm", "group", "job"].includes(kind) && { image: "small" }), ...values });

@@ -174,3 +174,31 @@ scenario(
     assert.equal(await readState(), "failed");
   },
 );
+
+const database = (values: object, copies = 1) =>
+  table("volume", "data", { size: "1MiB", copies }) + table("vm", "db", { volumes: ["data"], ...values });
+const BAD = { image: "silent" };
+
+for (const [what, file, state] of [
+  ["a second copy", database(BAD, 2), "undone"],
+  ["its port", database(BAD) + table("vm", "web", { publish: ["8080:80"] }), "undone"],
+  [
+    "its port, and loses its volume",
+    database({ ...BAD, volumes: [] }) + table("vm", "web", { publish: ["8080:80"] }),
+    "failed",
+  ],
+] as const) {
+  scenario(`a bad release is ${state} if an apply stops the VM for ${what}`, { nodes: 2 }, async (scene) => {
+    const { apply, call } = filesIn(scene);
+    for (const name of ["disk", "silent"]) await scene.importImage(name);
+    await scene.settle(apply(database({ image: "disk", publish: ["8080:80"] })));
+    allowNewRoot(scene.ledger.ownDisksOf((await scene.vm("db")).id));
+    const isApplied = async () => (await call("apply", file, { replaceRootDisk: true })).waits.length === 0;
+    await scene.until("the apply", isApplied, { stepMs: 1000 });
+    await scene.pass(13_000);
+    await scene.endGuest("db", "program_failed");
+    await scene.pass(10_000);
+    const spec = state === "undone" ? { image: "disk", volumes: ["data"] } : BAD;
+    await scene.expectVm("db", { state: "running", spec, release: { state } });
+  });
+}
