@@ -16,3 +16,23 @@ test("the trace of a move says which node did what, and names the VM's origin on
   );
   assert.equal(toWaterfallSpans([command, onNode("node-1")], false)[1]?.service, "blixard");
 });
+
+const text = (value: string) => ({ value: { case: "stringValue", value } }) as const;
+const ofVm = (vm: string, spanId: string, parentSpanId = "") =>
+  create(SpanSchema, { name: "step", spanId, parentSpanId, attributes: { "blixard.vm.name": text(vm) } });
+
+test("a trace with several VMs names the VM of each branch", () => {
+  const spans = [ofVm("old", "1"), ofVm("old", "2", "1"), ofVm("new", "3")];
+  const names = (count: number) => toWaterfallSpans(spans.slice(0, count), false).map(({ name }) => name);
+  assert.deepEqual(names(3), ["step (old)", "step", "step (new)"]);
+  assert.deepEqual(names(2), ["step", "step"]);
+});
+
+test("a failed request without a message shows its status and its VM", () => {
+  const attributes = { "blixard.vm.name": text("web"), "http.response.status_code": text("500") };
+  const spans = ["", "no price"].map((statusMessage) => create(SpanSchema, { error: true, statusMessage, attributes }));
+  assert.deepEqual(
+    toWaterfallSpans(spans, false).map(({ statusMessage }) => statusMessage),
+    ["HTTP status 500 (VM web)", "no price"],
+  );
+});

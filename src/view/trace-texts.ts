@@ -1,6 +1,7 @@
 /** A trace as people read it, in the terminal and in the browser. */
 import type { AttributeValue, GetTraceResponse, Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { waitReasons } from "#model/telemetry/vm-wait.ts";
+import { countText } from "./counts.ts";
 import type { Timed, WaterfallSpan } from "./span-tree.ts";
 import { shortDuration } from "./time.ts";
 
@@ -9,18 +10,25 @@ export function traceSentence({ traceId, spans }: GetTraceResponse): string {
   const failures = spans.filter((span) => span.error).length;
   const started = new Date(Number(startTimeUnixNano / 1_000_000n)).toISOString();
   const failed = failures === 0 ? "" : `, ${failures} failed`;
-  return `trace ${traceId}: ${spans.length} spans${failed}, ${shortDuration(lengthNano / 1e6)}, from ${started}`;
+  return `trace ${traceId}: ${countText(spans.length, "span")}${failed}, ${shortDuration(lengthNano / 1e6)}, from ${started}`;
 }
 
-/** If several nodes took part, their spans have the node in place of the service. The origin is named once. */
+/**
+ * If several nodes took part, their spans have the node in place of the service. If several VMs did, each branch names
+ * its VM. The origin is named once.
+ */
 export function toWaterfallSpans(spans: readonly Span[], withAttributes: boolean): readonly WaterfallSpan[] {
   const hasSeveralNodes = new Set(spans.map(({ nodeId }) => nodeId).filter(Boolean)).size > 1;
+  const vms = new Map(spans.map((span) => [span.spanId, textOf(span, "blixard.vm.name")]));
+  const hasSeveralVms = new Set(vms.values().filter(Boolean)).size > 1;
   const mentioned = new Set<string>();
   return spans.map((span) => {
     const links = span.links.filter(({ relation, traceId }) => relation !== "origin" || !mentioned.has(traceId));
     for (const { traceId } of links) mentioned.add(traceId);
     const service = (hasSeveralNodes && span.nodeId) || span.service;
-    return toWaterfallSpan({ ...span, links, service }, withAttributes);
+    const vm = vms.get(span.spanId);
+    const name = hasSeveralVms && vm && vm !== vms.get(span.parentSpanId) ? `${nameOf(span)} (${vm})` : nameOf(span);
+    return toWaterfallSpan({ ...span, name, links, service }, withAttributes);
   });
 }
 
@@ -42,7 +50,18 @@ function toWaterfallSpan(span: Span, withAttributes: boolean): WaterfallSpan {
     ...replacedBoot(span),
     ...(withAttributes ? attributeLines(span) : []),
   ];
-  return { ...span, name: nameOf(span), notes };
+  return { ...span, statusMessage: span.statusMessage || failureOf(span), notes };
+}
+
+/** OpenTelemetry gives a failed span no message if its attributes have the reason. */
+function failureOf(span: Span): string {
+  const [status, vm] = [textOf(span, "http.response.status_code"), textOf(span, "blixard.vm.name")];
+  const reason = Number(status) >= 400 ? `HTTP status ${status}` : textOf(span, "error.type");
+  return span.error && reason !== "" ? `${reason}${vm && ` (VM ${vm})`}` : "";
+}
+
+function textOf({ attributes }: Span, name: string): string {
+  return String(attributes[name]?.value.value ?? "");
 }
 
 export interface Axis {

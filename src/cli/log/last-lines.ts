@@ -15,6 +15,7 @@ export interface LogChoice {
   /** The version of the group, or the run of the job. Default: all. */
   readonly version?: number | undefined;
   readonly until?: Timestamp | undefined;
+  readonly traceId?: string;
   readonly project?: string | undefined;
 }
 
@@ -22,15 +23,16 @@ const LINES = 20;
 
 /** Writes to stderr. It never throws, because the caller has a more important result to report. */
 export async function showLastLines({ node, io, printer }: CommandContext, choice: LogChoice): Promise<void> {
-  const { source: name, version = 0, until, project = "" } = choice;
+  const { source: name, version = 0, until, traceId = "", project = "" } = choice;
   const command = [
     `blixard logs ${name}`,
     ...(version === 0 ? [] : [`${name.startsWith("job/") ? "--run" : "--version"} ${version}`]),
     ...(until === undefined ? [] : [`--until ${timestampText(until)}`]),
+    ...(traceId === "" ? [] : [`--trace ${traceId}`]),
     ...(project === "" || project === DEFAULT_PROJECT ? [] : [`--project ${project}`]),
   ].join(" ");
   const readPage: ReadPage = (page) =>
-    node.client(LogService).readLogs({ ...page, name, project, filter: { version, until } });
+    node.client(LogService).readLogs({ ...page, name, project, filter: { version, until, traceId } });
   try {
     const { entries } = await readTail(readPage, LINES);
     if (entries.length === 0) return;

@@ -26,6 +26,7 @@ import {
 import { secondText } from "#view/time.ts";
 import { defineCommand, flag, textOption } from "../../command.ts";
 import { requireWithin } from "../../field-options.ts";
+import { showLastLines } from "../../log/last-lines.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { renderProperties, tableBelow, type TableLayout } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
@@ -119,12 +120,15 @@ export const groupTrace = defineCommand({
     "See a request that version 7 has failed": "blixard group trace web 7 --failed",
   },
   readOnly: true,
-  async run({ node, io, printer }, { name, version }, { id, failed, ...shown }) {
+  async run(context, { name, version }, { id, failed, ...shown }) {
+    const { node, io, printer } = context;
     if (id !== undefined && (failed || version !== undefined))
       usageError("--id already names the trace", "Leave out the version and --failed.");
     const value = id ?? chooseTrace(findVersion(await node.client(GroupService).getGroup({ name }), version), failed);
     const trace = await node.client(TelemetryService).getTrace({ subject: { case: "traceId", value } });
     await printer.message(GetTraceResponseSchema, trace, (layout) => traceLines(trace, shown, layout, io));
+    if (failed || id !== undefined)
+      await showLastLines(context, { source: `group/${name}`, traceId: trace.traceId, project: shown.project });
   },
 });
 
