@@ -4,6 +4,7 @@
  */
 import { vmOperationActive, vmOperationDuration } from "#gen/telemetry/metrics.ts";
 import { guestBoot, guestInit, guestKernel, guestReady, vmRecover, vmStart, vmWait } from "#gen/telemetry/spans.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { ReadinessSource, VmAssignment } from "#model/vm/vm.ts";
@@ -20,11 +21,12 @@ import { errorType } from "./vm-telemetry.ts";
 export interface BootAttempt {
   /** Context of `vm.start`: the parent of all work on this attempt. The guest gets it, too. */
   readonly context: TraceContext;
-  /** True until the guest is ready or the attempt has failed. After that, `ready` and `failed` have no effect. */
+  /** True until the guest is ready or the attempt has ended. After that, `ready`, `exited` and `failed` have no effect. */
   readonly isOpen: boolean;
   launched(machine: Machine): void;
   /** Records the guest's boot. */
   ready(event: GuestReady): void;
+  exited(exit: VmExit): void;
   failed(error: unknown, timeMs: number): void;
 }
 
@@ -100,6 +102,12 @@ export function beginBootAttempt(options: BootAttemptOptions): BootAttempt {
       if (boot !== undefined) recordGuestBoot(options, start.context, source, boot);
       end(timeMs);
       if (recoveryOf !== undefined) vmTelemetry.recovered(recoveryOf.exit, source, downForMs(), start.context);
+    },
+    exited({ cause, timeMs }) {
+      if (!isOpen) return;
+      // A short program, such as that of a job, can succeed before its guest reports that it is ready.
+      if (cause === "completed" && assignment.spec.restartPolicy !== "always") end(timeMs);
+      else end(timeMs, new BlixardError("VM_FAILED", `the guest ended before it was ready: ${cause}`));
     },
     failed(error, timeMs) {
       if (isOpen) end(timeMs, error);

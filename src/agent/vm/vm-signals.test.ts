@@ -87,6 +87,17 @@ describe("the signals of a VM", () => {
     assert.equal(bench.telemetry.value(vmRecoveryDuration, measured) ?? 0, 1.22);
   });
 
+  test("show an early end as a failed start, unless the program has succeeded", async (t) => {
+    for (const cause of ["completed", "program_failed"] as const) {
+      const bench = createAgentBench(t, { bootDelayMs: 5000 });
+      await bench.start(anAssignment());
+      bench.guest("vm-1").end(cause);
+      await bench.clock.advance(100);
+      const failures = bench.telemetry.spansNamed("vm.start").map(({ status }) => status.code === "error");
+      assert.deepEqual(failures, [cause !== "completed"]);
+    }
+  });
+
   test("contain each event in the trace of its cause", async (t) => {
     const bench = createAgentBench(t);
     await bench.start(anAssignment());

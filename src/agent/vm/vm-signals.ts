@@ -167,7 +167,7 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
     },
     exited(life, machine, exit) {
       inCurrentTrace(() => vmTelemetry.exited(identityOf(life), machine.instanceId, exit));
-      boot?.failed(new BlixardError("VM_FAILED", `the guest ended before it was ready: ${exit.cause}`), exit.timeMs);
+      boot?.exited(exit);
     },
     end(life) {
       guest.detach();
