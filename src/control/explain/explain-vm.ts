@@ -4,7 +4,7 @@
  */
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import type { PlacementEvent, VmMove, VmMoveReason } from "#model/vm/vm-placement.ts";
-import { type VmExit, exitMeanings } from "#model/vm/vm-exit.ts";
+import { type VmExit, exitMeanings, isFaultOfGuest } from "#model/vm/vm-exit.ts";
 import type { Vm, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { planRestart } from "#model/vm/restart-policy.ts";
@@ -228,7 +228,8 @@ function whatFollowed(
   const asked = intent.operations.find(
     ({ kind, timeMs }) => endingKinds.has(kind) && timeMs > (before?.timeMs ?? 0) && timeMs <= exit.timeMs,
   );
-  if (asked !== undefined) return [`${actorOf(asked.caller)} had asked for its end`];
+  // A restart of a VM that was down has ended no guest.
+  if (asked !== undefined && !isFaultOfGuest(exit)) return [`${actorOf(asked.caller)} had asked for its end`];
   const { restartPolicy } = intent.spec;
   const history = { readyForMs: undefined, consecutiveEnds: 0 };
   if (planRestart({ policy: restartPolicy, exit, history }).kind !== "restart") return [];

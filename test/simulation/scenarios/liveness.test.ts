@@ -32,6 +32,18 @@ scenario("a guest that hangs is restarted after its timeout, and everything says
   assert.equal(scene.telemetry.value(vmRestarts, { "blixard.vm.exit_cause": "liveness_failed" }), 1);
 });
 
+scenario("an earlier restart is not blamed for the end of a guest that hangs", { nodes: 1 }, async (scene) => {
+  await scene.createVm("web", CHECK);
+  await scene.change("stop", "web");
+  await scene.change("restart", "web");
+  setHung(scene, true);
+  await scene.pass(60_000);
+  const { entries } = await scene.client(ExplainService).explainVm({ vm: "web" });
+  const [stop, hang] = entries.filter(({ kind }) => kind === "exit").map(({ reasons }) => reasons.join());
+  assert.match(stop ?? "", /had asked for its end/);
+  assert.match(hang ?? "", /does not answer.*it was started again/);
+});
+
 scenario("a program has its boot timeout to pass for the first time", { nodes: 1 }, async (scene) => {
   await scene.createVm("web", { liveCommand: "exit 7", bootTimeout: { seconds: 90n } });
   await scene.pass(60_000);
