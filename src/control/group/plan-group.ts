@@ -117,8 +117,9 @@ function withNextState(facts: GroupFacts): GroupAssigned {
     planRelease({ ...facts, spec: group.spec, count, version, base: base?.number, fresh, old }) ??
     (servesAfterAll ? late : undefined);
   if (step === undefined || (step.state === release?.state && step.message === release.message)) return assigned;
+  const next = withState(release, step.state, time, step.reason, step.message);
   return {
-    ...withRelease(assigned, number, withState(release, step.state, time, step.reason, step.message)),
+    ...withRelease(assigned, number, { ...next, jobRun: facts.job?.number ?? next.jobRun }),
     goodVersion: step.state === ReleaseState.SUCCEEDED ? number : goodVersion,
   };
 }

@@ -2,6 +2,7 @@
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type GroupSpec, type GroupVersion, Verdict } from "#gen/api/blixard/v1/group_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
+import type { ReleaseRun } from "#kinds/job/release-run.ts";
 import { failuresOf, STEADY_MS } from "#kinds/serving.ts";
 import { exitMeanings, type VmExit } from "#model/vm/vm-exit.ts";
 import { isWorse } from "./judge/gather-evidence.ts";
@@ -31,7 +32,7 @@ export interface ReleaseFacts {
   /** These members count, and have another one. */
   readonly old: readonly Member[];
   /** The run of the job that must succeed first. */
-  readonly job?: { readonly state: "running" | "succeeded" | "failed"; readonly message: string } | undefined;
+  readonly job?: Omit<ReleaseRun, "assigned"> | undefined;
   /** It is known before anything has changed. */
   readonly obstacle?: Obstacle | undefined;
   /** The admission has refused the last attempt to create a new member. */

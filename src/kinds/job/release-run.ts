@@ -15,6 +15,8 @@ import { activeRunOf, addRun, assignedOf, isActive } from "./runs.ts";
 export interface ReleaseRun {
   readonly state: "running" | "succeeded" | "failed";
   readonly message: string;
+  /** Undefined: the release has no run yet. */
+  readonly number?: number;
   /** The run begins when the caller stores this. */
   readonly assigned?: JobAssigned;
 }
@@ -30,7 +32,7 @@ export function runForRelease(
   );
   if (own !== undefined) {
     const result = own.state === JobRunState.SUCCEEDED ? "succeeded" : "failed";
-    return { state: isActive(own) ? "running" : result, message: runSentence(job, own) };
+    return { state: isActive(own) ? "running" : result, message: runSentence(job, own), number: own.number };
   }
   const other = activeRunOf(job);
   if (other !== undefined)

@@ -68,11 +68,13 @@ export const secretKind: Kind<Secret> = defineKind({
     assigned: create(SecretAssignedSchema, { versions: secret.assigned?.versions.slice(0, 1) ?? [] }),
   }),
   status(secret, view) {
-    const users = view.usersOf(nameOf(secretKind, secret));
-    const shown = users.values().take(MAXIMUM_USERS_SHOWN).map(titleOfObject).toArray();
+    const all = view.usersOf(nameOf(secretKind, secret));
+    // A group or a job stands for its VMs.
+    const users = [...all].filter(([id]) => !all.has(view.vm(id)?.intent.owner?.id ?? ""));
+    const shown = users.slice(0, MAXIMUM_USERS_SHOWN).map(([, user]) => titleOfObject(user));
     // The answer to a change has been stored without the value.
     const { spec } = view.objectById(secretKind, secret.metadata.id) ?? secret;
-    return { users: shown.toSorted(), userCount: users.size, isLost: !hasValue(spec) };
+    return { users: shown.toSorted(), userCount: users.length, isLost: !hasValue(spec) };
   },
   columns: [
     { title: "Version", text: (secret) => String(versionOf(secret)) },
@@ -201,7 +203,7 @@ function storedBytes({ spec, assigned }: StoredSecret): number {
   return values.reduce((sum, { length }) => sum + length, 0);
 }
 
-function usersText({ status }: StoredSecret): string {
+export function usersText({ status }: StoredSecret): string {
   const { users = [], userCount = 0 } = status ?? {};
   return userCount > users.length ? `${userCount} VMs and objects` : listFirst(users, 5);
 }

@@ -11,9 +11,11 @@ import {
 import { msOf } from "#kinds/backup-view.ts";
 import { releaseReason, releaseStateName } from "#kinds/group/group-texts.ts";
 import { assignedOf, isInProgress, versionOf } from "#kinds/group/versions.ts";
+import { jobKind } from "#kinds/job/job.ts";
 import { durationQuantileMs } from "#model/network/traffic.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
+import { objectPath } from "../paths.ts";
 import type { Property } from "../property.ts";
 import { changeText, shortDuration } from "../time.ts";
 import { vmFieldText } from "../vm-texts.ts";
@@ -21,6 +23,14 @@ import { vmFieldText } from "../vm-texts.ts";
 /** The release is a part of the trace of its request, also before it has a span. */
 export function traceIdOfRelease({ release, created }: GroupVersion): string {
   return release?.trace?.traceId ?? created?.trace?.traceId ?? "";
+}
+
+/** Returns the log that says most about a release. A version that has not got past its job has had no member. */
+export function logOfRelease(group: string, { number, before, release }: GroupVersion) {
+  const { jobRun = 0, reason = "" } = release ?? {};
+  return jobRun > 0 && ["job_running", "job_failed"].includes(reason)
+    ? { source: `job/${before}`, version: jobRun }
+    : { source: `group/${group}`, version: number };
 }
 
 /** Each text is like `Image: web-1 → web-2`. It has only the title if answers omit the values. */
@@ -53,7 +63,7 @@ export function releaseProperties(group: Group, version: GroupVersion): readonly
     ["State", releaseStateName(release?.state)],
     ["Why", releaseReason(version)],
     ...changeTexts(group, version).map((text, index): Property => [index === 0 ? "Changes" : "", text]),
-    ["Job before", before],
+    ["Job before", release?.jobRun ? `${before} (run ${release.jobRun})` : before, objectPath(jobKind, before)],
     ["Requested", changeText(created)],
     ["Promoted", changeText(release?.promoted)],
     ["Took", isInProgress(version) ? "" : shortDuration(msOf(release?.stateTime) - msOf(created?.time))],

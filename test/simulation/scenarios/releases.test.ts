@@ -5,6 +5,7 @@ import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { createTrace } from "#test/support/agent-fixtures.ts";
+import { logOfRelease } from "#view/group/release-texts.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { loseQuorum } from "../world/cluster.ts";
 import { startWeb } from "./release-steps.ts";
@@ -199,8 +200,11 @@ scenario("a version gets its first member only after its job has succeeded", ALO
   }
   await releaseWithRun("program_failed");
   await web.expectFailure("job_failed", /^run 1 of job migrate/);
+  const log = () => logOfRelease("web", web.assigned.versions[0] ?? assert.fail("there is no version"));
+  assert.deepEqual(log(), { source: "job/migrate", version: 1 });
   await releaseWithRun("completed");
   await web.expectSuccess();
+  assert.deepEqual([log(), web.newest?.jobRun], [{ source: "group/web", version: 3 }, 2]);
   assert.equal(web.reachOf(2), 0);
 });
 
@@ -221,5 +225,6 @@ scenario(
     await scene.settle(secrets.updateSecret({ name: "password", spec: { value: "the right value" } }));
     await web.expectSuccess();
     assert.deepEqual(pins(), [3, 3, 3]);
+    assert.deepEqual((await secrets.getSecret({ name: "password" })).status?.users, ["group web"]);
   },
 );

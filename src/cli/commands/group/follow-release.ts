@@ -12,6 +12,7 @@ import {
 } from "#kinds/group/group-texts.ts";
 import { assignedOf, isInProgress, targetOf, versionOf } from "#kinds/group/versions.ts";
 import { addProjectToCommands, DEFAULT_PROJECT } from "#model/project.ts";
+import { logOfRelease } from "#view/group/release-texts.ts";
 import type { CommandContext } from "../../context.ts";
 import { showLastLines } from "../../log/last-lines.ts";
 import { startLimit, type Unfinished, VM_TIMEOUT_MS, waitFor, type WaitOptions } from "../../wait.ts";
@@ -51,7 +52,7 @@ export async function followRelease(
   });
   const version = versionOf(ended, number);
   if (version?.release?.state === ReleaseState.FAILED) {
-    await showLastLines(context, { source: `group/${name}`, version: number, project });
+    await showLastLines(context, { ...logOfRelease(name, version), project });
   }
   if (version?.release?.state !== ReleaseState.SUCCEEDED) throw releaseFailed(ended, number);
   return waitFor(context, timeout === undefined ? startLimit(VM_TIMEOUT_MS) : limit, {

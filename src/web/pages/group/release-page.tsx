@@ -8,6 +8,7 @@ import {
   type EvidenceRow,
   evidenceFigures,
   evidenceRows,
+  logOfRelease,
   releaseProperties,
   releaseTimeline,
 } from "#view/group/release-texts.ts";
@@ -95,7 +96,7 @@ function Release({ group, version }: { readonly group: ObjectOf<Group>; readonly
           <MemberTable members={members} />
         </Section>
       )}
-      <Logs source={`group/${group.metadata.name}`} version={version.number} />
+      <Logs {...logOfRelease(group.metadata.name, version)} />
       <Section title="Settings of the version">
         <Properties of={vmSettingsProperties(version.vm)} />
       </Section>
