@@ -71,6 +71,8 @@ export interface Command<A extends Arguments = Arguments, O extends Options = Op
   readonly arguments: A;
   readonly options: O;
   readonly examples: Examples;
+  /** An argument too many is probably a secret. The error does not repeat it, and has this hint. */
+  readonly secretHint?: string;
   /** The command changes nothing, and starts faster because of this: see trace/command-trace.ts. */
   readonly readOnly?: boolean;
   /** Exit code 1 is its answer, as for `diff`. So a refusal has 2. */

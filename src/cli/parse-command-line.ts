@@ -149,6 +149,8 @@ function checkValues(command: Command, values: Readonly<Record<string, ArgumentV
 }
 
 function usageOf(error: CommanderError, name: string, command: Command): BlixardError {
+  if (error.code === "commander.excessArguments" && command.secretHint !== undefined)
+    return new BlixardError("USAGE", "a secret's value cannot be an argument", { hint: command.secretHint });
   const message = error.message.replace(/^error: /, "").split("\n", 1)[0] ?? error.code;
   const unknown = error.code === "commander.unknownOption" ? /'--?([^'=]+)/.exec(message)?.[1] : undefined;
   const suggestion = unknown === undefined ? undefined : suggest(unknown, Object.keys(command.options).map(optionName));

@@ -14,7 +14,7 @@ import { runCli } from "./run-cli.ts";
 test("a mistyped word causes a suggestion and exit code 2, and starts nothing", async () => {
   const cases = [
     [["vn", "list"], /there is no command "vn".*next: Did you mean `blixard vm`\?/s],
-    [["vm", "lst"], /there is no verb of vm "lst".*Did you mean `blixard vm list`\?/s],
+    [["vm", "lst"], /there is no command "vm lst".*Did you mean `blixard vm list`\?/s],
     [["node", "rum", "--config", "x"], /Did you mean `blixard node run`\?/],
     [["vm", "list", "--ouput", "json"], /unknown option '--ouput'.*Did you mean --output\?/s],
     [["completion", "bahs"], /"bahs" is not one of bash, zsh, fish.*Did you mean bash\?/s],
@@ -23,8 +23,11 @@ test("a mistyped word causes a suggestion and exit code 2, and starts nothing", 
       ["vm", "create", "a", "b"],
       /"b" is one word too many \(USAGE\)\n {2}next: Use an option, such as --image, or write a command after `--`\./,
     ],
+    [["secret", "create", "db", "hush"], /^(?!.*hush).*Give the value on standard input/s],
+    [["logs", "web", "--since", "1m", "--until", "5m"], /--until is before --since/],
+    [["logs", "group/web", "--run", "1"], /only a job has runs/],
     [["__proto__"], /there is no command/],
-    [["vm", "constructor"], /there is no verb/],
+    [["vm", "constructor"], /there is no command/],
   ] as const;
   for (const [argv, expected] of cases) {
     const io = new FakeCliIo();

@@ -22,13 +22,13 @@ const OTHER_WORDS: Readonly<Record<string, readonly string[]>> = {
 /** @throws BlixardError USAGE */
 export function refuseUnknownCommand([noun = "", verb = "", next = ""]: readonly string[]): never {
   const verbs = verbsAfter([noun]);
-  if (verbs.length === 0) return refuse("command", noun, suggestCommand(noun), "blixard");
+  if (verbs.length === 0) return refuse(noun, suggestCommand(noun), "blixard");
   if (verb === "logs" && logSourceKinds.some((kind) => kind === noun)) {
-    return refuse(`verb of ${noun}`, verb, `logs ${noun}/NAME`, "blixard");
+    return refuse(`${noun} ${verb}`, `logs ${noun}/NAME`, "blixard");
   }
   const typed = verbsAfter([noun, verb]).length > 0 ? `${verb} ${next}` : verb;
   const meant = verbs.find((each) => OTHER_WORDS[each]?.includes(typed)) ?? suggest(typed, verbs);
-  return refuse(`verb of ${noun}`, typed, meant, `blixard ${noun}`);
+  return refuse(`${noun} ${typed}`, meant, `blixard ${noun}`);
 }
 
 /** The first word of a command line may be a verb without its noun, most likely one of `vm`, or a mistyped noun. */
@@ -39,7 +39,10 @@ function suggestCommand(word: string): string | undefined {
   return meant === undefined ? suggest(word, firstWords) : `${meant.noun} ${meant.verb}`;
 }
 
-function refuse(kind: string, word: string, suggestion: string | undefined, scope: string): never {
+function refuse(typed: string, suggestion: string | undefined, scope: string): never {
   const question = suggestion === undefined ? "" : `Did you mean \`${scope} ${suggestion}\`? `;
-  return usageError(`there is no ${kind} "${word.slice(0, 60)}"`, `${question}\`${scope} --help\` lists all commands.`);
+  return usageError(
+    `there is no command "${typed.slice(0, 60)}"`,
+    `${question}\`${scope} --help\` lists all commands.`,
+  );
 }

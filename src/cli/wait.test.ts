@@ -85,7 +85,11 @@ describe(
 );
 
 test("a repeated apply fails with the reason while a VM runs with settings that have failed", async () => {
-  const vm = { ...runningVm, release: create(VmReleaseSchema, { state: "failed", reason: "its check fails" }) };
+  const vm = {
+    ...runningVm,
+    project: "shop",
+    release: create(VmReleaseSchema, { state: "failed", reason: "its check fails" }),
+  };
   await using node = await FakeNode.start({
     vms: {
       getVm: () => ({ vm }),
@@ -99,7 +103,7 @@ test("a repeated apply fails with the reason while a VM runs with settings that 
   await writeFile(file, '[[vm]]\nname = "web"\nimage = "demo"\n');
   for (const flag of ["--wait", "--restart"]) {
     const { exitCode, io } = await runOn(node, ["apply", "--file", file, flag]);
-    assert.match(io.errors, /web: its new settings failed: its check fails/);
+    assert.match(io.errors, /web: its new settings failed: its check fails.*`blixard --project shop vm logs web`/s);
     assert.equal(exitCode, 1);
   }
 });

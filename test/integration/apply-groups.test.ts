@@ -40,6 +40,7 @@ test("the problems of a group have the line of their key", async (t) => {
     [groupTable("web", 'publish = ["8080:80"]', "count = 2"), /:4:1: group web: publish: .*one VM only/],
     [groupTable("web", 'root = "persistent"'), /:4:1: group web: root: .*Keep data on a volume/],
     [groupTable("web", 'secrets = { KEY = "lost" }'), /:4:1: group web: secrets: there is no secret lost/],
+    [groupTable("web", 'secrets = { A = "a", B = "b", C = "a" }'), /there is no secret a, and no secret b\. /],
     ['[[secret]]\nname = "lost"', /secret lost does not exist.*`blixard secret create lost`/],
     [
       `${groupTable("web", volume)}${vmTable("db", volume)}[[volume]]\nname = "data"\nsize = "64MiB"`,
@@ -70,6 +71,10 @@ test("a colleague applies a file without its secret, and a new value starts a re
   scene.environment["KEY"] = "hush";
   const { output } = await scene.apply(file('value = "${env:KEY}"'));
   assert.match(output, /value: changed, not shown.*secret key has a new value\n +this starts a release of version 2/s);
+  assert.match(
+    (await scene.run("secret", "update", "key", "--generate")).errors,
+    /used by group web\.\nA group releases/,
+  );
 });
 
 test("a job changes before the group whose release runs it, and is pruned after it", async (t) => {

@@ -2,11 +2,17 @@
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
 import { create } from "@bufbuild/protobuf";
-import { EvidenceSchema, type GroupAssigned, GroupService, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
+import {
+  EvidenceSchema,
+  type GroupAssigned,
+  GroupService,
+  GroupVersionSchema,
+  ReleaseState,
+} from "#gen/api/blixard/v1/group_pb.ts";
 import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { groupKind } from "#kinds/group/group.ts";
 import { canaryMsOf } from "#kinds/group/group-spec.ts";
-import { releaseStateName } from "#kinds/group/group-texts.ts";
+import { releaseReason, releaseStateName } from "#kinds/group/group-texts.ts";
 import { assignedOf, followSecrets, targetOf, withState } from "#kinds/group/versions.ts";
 import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
 import { planObjectWrite } from "#store/repositories/object-repository.ts";
@@ -167,6 +173,14 @@ test("each new value of a secret is released once, with the settings that run", 
   await assign(followSecrets());
   await end(SUCCEEDED);
   await refuse("group undo web", /only in the value of a secret/);
+});
+
+test("a promoted release no longer repeats the counts of its comparison", () => {
+  const release = { state: ReleaseState.ROLLING, message: "it rolls", evidence: { message: "none failed" } };
+  const reasons = [{}, { promoted: {} }].map((more) =>
+    releaseReason(create(GroupVersionSchema, { release: { ...release, ...more } })),
+  );
+  assert.deepEqual(reasons, ["it rolls; none failed", "it rolls"]);
 });
 
 test("an update keeps the count of a group that scales itself, within its limits", async (context) => {

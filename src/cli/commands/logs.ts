@@ -34,7 +34,7 @@ export const logs = defineCommand({
   options: {
     follow: flag("Keep printing new lines until Ctrl-C, also those of new VMs.", { short: "f" }),
     tail: option("LINES", "Print only the last lines that match.", parseTail, { short: "n" }),
-    since: option("TIME", "Print only lines of the last 10m, or since a time such as 2027-01-31T14:00Z.", parseTime),
+    since: option("TIME", "Print only lines since this time: an age such as 10m, or 2027-01-31T14:00Z.", parseTime),
     until: option("TIME", "Print only lines up to this time, which is written as for --since.", parseTime),
     search: textOption("TEXT", "Print only lines that contain this text, in upper or lower case.", { short: "s" }),
     severity: choiceOption(logSeverities, "Print only lines of at least this severity.", { placeholder: "LEVEL" }),
@@ -54,14 +54,17 @@ export const logs = defineCommand({
   readOnly: true,
   async run(context, { name }, options) {
     const { io, printer, signal } = context;
-    const { follow, tail, since, search = "", severity = "", trace: traceId = "", version, run, only } = options;
+    const { follow, tail, search = "", severity = "", trace: traceId = "", version, run, only } = options;
     if (version !== undefined && run !== undefined) usageError("--version and --run exclude each other");
     if (only !== undefined && options.kernel) usageError("--only and --kernel exclude each other");
     if (options.until !== undefined && follow) usageError("--until and --follow exclude each other");
-    const readPage = createPageReader(context, name, follow, {
+    const [sinceMs, untilMs] = [options.since?.(io.now()), options.until?.(io.now())];
+    if ((untilMs ?? Infinity) < (sinceMs ?? -Infinity))
+      usageError("--until is before --since", "Durations count back from now, as in --since 1h --until 30m.");
+    const readPage = createPageReader(context, run === undefined ? name : nameOfJob(name), follow, {
       ...{ search, severity, traceId },
-      since: optionalTimeToMessage(since?.(io.now())),
-      until: optionalTimeToMessage(options.until?.(io.now())),
+      since: optionalTimeToMessage(sinceMs),
+      until: optionalTimeToMessage(untilMs),
       version: version ?? run ?? 0,
       origins: logOrigins.filter((origin) => options.kernel || origin === only),
     });
@@ -111,6 +114,12 @@ function createPageReader(
       }
     }
   };
+}
+
+/** Otherwise, the run would be taken for a version of a group with the same name. */
+function nameOfJob(name: string): string {
+  if (!name.includes("/")) return `job/${name}`;
+  return name.startsWith("job/") ? name : usageError("only a job has runs", "For a group, use --version.");
 }
 
 function parseTail(text: string): number {

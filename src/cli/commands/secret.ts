@@ -3,7 +3,7 @@ import { createReadStream } from "node:fs";
 import { resolve } from "node:path";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { secretKind, type StoredSecret, versionOf } from "#kinds/secret/secret.ts";
+import { secretKind, type StoredSecret, usersText, versionOf } from "#kinds/secret/secret.ts";
 import { MAXIMUM_SECRET_BYTES, secretPurposes, valueOfBytes } from "#kinds/secret/secret-value.ts";
 import { anyText, choiceOption, defineCommand, flag, repeated, textOption } from "../command.ts";
 import type { CliIo } from "../io.ts";
@@ -14,6 +14,8 @@ import { nameArgument, report } from "./object-commands.ts";
 
 const SOURCES =
   "The value comes from standard input, from a file, or from the cluster, because other users of a machine can read command lines. A terminal asks for one line, and does not show it. If standard input has only one line of text, its line break is removed.";
+
+const VALUE_HINT = "Give the value on standard input, or use --from-file FILE or --generate.";
 
 const valueOptions = {
   fromFile: textOption("FILE", "Take the value from this file, byte for byte. `-` is standard input.", {
@@ -26,6 +28,7 @@ export const secretCreate = defineCommand({
   summary: "Creates a secret.",
   description: `${SOURCES} No command shows the value again.`,
   arguments: { name: { description: "Name: 1 to 63 lower-case letters, digits and '-'." } },
+  secretHint: VALUE_HINT,
   options: {
     ...valueOptions,
     purpose: choiceOption(secretPurposes, "The only place that may get the value (default: vms).", {
@@ -51,6 +54,7 @@ export const secretUpdate = defineCommand({
   summary: "Gives a secret a new value, or changes its labels.",
   description: `${SOURCES} The same value again changes nothing. With options for labels, standard input is read only with \`--from-file -\`.`,
   arguments: { name: nameArgument(secretKind) },
+  secretHint: VALUE_HINT,
   options: {
     ...valueOptions,
     label: labelOption("Label to add or replace."),
@@ -64,8 +68,14 @@ export const secretUpdate = defineCommand({
     const keepsValue = changesLabels && options.fromFile === undefined && !options.generate;
     const spec = keepsValue ? {} : await readValue(context.io, options);
     const request = { name, labels, removedLabels, spec, operationId };
-    const secret = await context.node.client(SecretService).updateSecret(request);
-    await report(context, secretKind, secret as StoredSecret, `has version ${versionOf(secret)}`);
+    const secret = (await context.node.client(SecretService).updateSecret(request)) as StoredSecret;
+    await report(context, secretKind, secret, `has version ${versionOf(secret)}`);
+    const users = usersText(secret);
+    if (keepsValue || users === "" || secret.spec.purpose !== "vms") return;
+    await context.printer.note(
+      `It is used by ${users}.`,
+      "A group releases a new value by itself. A job gets it at its next run, and a single VM when you restart it.",
+    );
   },
 });
 
@@ -73,8 +83,7 @@ async function readValue(io: CliIo, { fromFile, generate }: { fromFile: string |
   if (generate && fromFile !== undefined) usageError("--generate and --from-file exclude each other");
   if (generate) return { generate };
   const bytes = fromFile === undefined ? await readLine(io) : await readExactly(io, fromFile);
-  if (bytes.length === 0)
-    usageError("the value is empty", "Give it on standard input, or use --from-file FILE or --generate.");
+  if (bytes.length === 0) usageError("the value is empty", VALUE_HINT);
   return valueOfBytes(bytes);
 }
 

@@ -133,12 +133,18 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
         throw new BlixardError("VM_STATE_CONFLICT", reason, { hint: "To restart it, add --restart." });
       restartReason ||= reason;
     },
-    use(target, used) {
-      const path = pathOf(used);
-      const kind = kindNamed(used.kind);
-      if (!uses.has(path)) uses.set(path, { target, used });
-      const exists = kind === undefined || targets.has(path) || view.object(kind, used.project, used.name);
-      if (!exists) throw objectNotFound(used, used.field);
+    use(target, ...all) {
+      for (const used of all) uses.getOrInsert(pathOf(used), { target, used });
+      const missing = all.filter((used) => {
+        const kind = kindNamed(used.kind);
+        return kind !== undefined && !targets.has(pathOf(used)) && !view.object(kind, used.project, used.name);
+      });
+      const [first] = missing;
+      if (first === undefined) return;
+      const error = objectNotFound(first, first.field);
+      const others = [...new Set(missing.map(titleOfObject))].slice(1);
+      if (others.length > 0) error.message += `, and no ${others.join(" or ")}`;
+      throw error;
     },
   };
   const plan = (some: readonly Target[], planOne: (target: Target) => Transition | undefined) =>

@@ -66,7 +66,7 @@ function planTemplate(planning: Planning, target: Target): Step | undefined {
     requireHostAccess(planning, values);
     // A VM with these settings boots for it.
     const { uses } = linksOfVm({ project: target.project, spec: values });
-    for (const used of uses) planning.use(target, used);
+    planning.use(target, ...uses);
     const { project, name } = target;
     const quotas = planning.planned.object(projectKind, project, project)?.spec;
     if (quotas !== undefined)
@@ -93,7 +93,7 @@ export function findUsedImage(
 ): ImageManifest | undefined {
   const { project } = target;
   const used = ["image", "template"].map((kind) => ({ kind, project, name, field }));
-  for (const each of used) planning.use(target, each);
+  planning.use(target, ...used);
   const image = lookUpImage(planning.view, { project, name })?.value;
   if (image !== undefined || used.some((each) => planning.targets.has(pathOf(each)))) return image;
   const { code, message } = field === "template" ? templateNotFound(name, field) : imageNotFound(name, field);

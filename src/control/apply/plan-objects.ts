@@ -102,7 +102,7 @@ export function planObject(
   const { view, planned, pools } = planning;
   const { kind, input: given } = inputOf(target);
   const uses = usesOfInput(kind, given);
-  for (const used of uses) planning.use(target, used);
+  planning.use(target, ...uses);
   const vm = vmOf(given.spec);
   if (vm !== undefined) useImageAndVolumes(planning, target, given.spec);
   const input = { ...given, valueSources: vm && sourcesOf(planning.principal, target.declaration, vm.environment) };

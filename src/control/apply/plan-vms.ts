@@ -288,7 +288,7 @@ function parseWanted(planning: Planning, target: Target, own: ImageManifest | un
   const image = own?.name === name ? own : named;
   const values = parseNewVmSpec({ spec: input, template }, image);
   const { uses } = linksOfVm({ project: target.project, spec: values });
-  for (const used of uses) planning.use(target, used);
+  planning.use(target, ...uses);
   const settings = image === undefined ? guessSettings(planning, target, values, own) : fitToImage(values, image);
   const valueSources = sourcesOf(planning.principal, target.declaration, values.environment);
   return { declared, input, values, image, settings, uses, valueSources };

@@ -114,7 +114,7 @@ export interface Planning extends Caller {
   readonly leavingVms: readonly Vm[];
   readonly timeMs: number;
   /** Records what a declared object needs, so that it is not pruned. */
-  use(target: Target, used: UsedObject): void;
+  use(target: Target, ...used: readonly UsedObject[]): void;
   /** Returns whether the object is declared or on its way out, so that it has a transition. */
   readonly isInApply: (object: ObjectName) => boolean;
   /** Returns whether another file could prune a declared object with this value of `appliedFrom`. */

@@ -26,7 +26,8 @@ export function releaseStateName(state: ReleaseState | undefined): string {
 /** Says what a release waits for or why it has ended, with the counts of the comparison. */
 export function releaseReason({ release }: GroupVersion): string {
   const message = release?.message ?? "";
-  const counts = verdictText({ release });
+  // A promotion ends the comparison, so its counts say nothing about what follows.
+  const counts = release?.promoted === undefined ? verdictText({ release }) : "";
   return message.includes(counts) ? message : [message, counts].filter(Boolean).join("; ");
 }
 

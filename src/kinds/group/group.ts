@@ -48,7 +48,7 @@ export const groupKind: Kind<Group> = defineKind({
     { title: "Count", text: (group) => String(assignedOf(group).count) },
     { title: "Serving", text: (group) => String(servingMembersOf(group).length) },
     { title: "Version", text: versionText },
-    { title: "Runs", text: (group) => goodOf(group)?.vm?.image ?? "" },
+    { title: "Running image", text: (group) => goodOf(group)?.vm?.image ?? "" },
     { title: "Release", text: (group) => releaseStateName(assignedOf(group).versions[0]?.release?.state) },
   ],
   details: detailsOfGroup,

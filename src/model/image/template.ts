@@ -64,7 +64,7 @@ export function checkFitsTemplate(values: VmSpecValues, { name, guest }: Pick<Im
     `spec.${requestFieldName(field)}: template ${name} was saved with another value of "${vmFields[field].title}"`,
     {
       field: `spec.${requestFieldName(field)}`,
-      hint: "Leave it out: the template decides it. Create another template for other values.",
+      hint: "The template decides it, so leave it out, or remove it with --reset. Create another template for other values.",
     },
   );
 }
