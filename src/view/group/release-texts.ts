@@ -46,7 +46,7 @@ export function changeTexts(group: Group, version: GroupVersion): readonly strin
     if (name === "environment" && changedVariables.length > 0) return `${title}: ${changedVariables.join(", ")}`;
     const [before, after] = [base?.vm, version.vm].map((vm) => (vm ? vmFieldText(name, vmSpecFromMessage(vm)) : ""));
     if (before === after) return name === "secrets" && newValues.length > 0 ? [] : title;
-    return `${title}: ${base === undefined ? "" : `${before || "none"} → `}${after || "none"}`;
+    return `${title}: ${base === undefined ? "" : `${before || "not set"} → `}${after || "not set"}`;
   });
   const origin = cause === "undo" ? [`back to version ${restores}`] : cause === "restart" ? ["restart"] : [];
   const all = [...origin, ...settings, ...newValues];
