@@ -261,6 +261,11 @@ groups:
       - { ref: blixard.vm.id, role: descriptive }
       - { ref: blixard.vm.name, role: descriptive }
       - { ref: blixard.node.id, role: descriptive }
+      # Only for a guest of a group or a job.
+      - { ref: blixard.group.name, role: descriptive }
+      - { ref: blixard.group.version, role: descriptive }
+      - { ref: blixard.job.name, role: descriptive }
+      - { ref: blixard.job.run, role: descriptive }
 
   - id: entity.os
     type: entity
