@@ -48,7 +48,9 @@ export function membersWithServices(view: KindView, groupId: string) {
   const known = new Map<string, readonly NetworkService[]>();
   return view.vmsOwnedBy(groupId).map((vm) => {
     const key = JSON.stringify([vm.intent.owner?.version, vm.intent.spec.labels]);
-    return { vm, services: known.getOrInsertComputed(key, () => servicesOf(view, vm)) };
+    const services = known.get(key) ?? servicesOf(view, vm);
+    known.set(key, services);
+    return { vm, services };
   });
 }
 
