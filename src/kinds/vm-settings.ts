@@ -27,7 +27,7 @@ import {
 } from "#model/vm/vm-fields.ts";
 import { fixedAddressOf, fixedPortsOf, portsFieldOf } from "#model/vm/vm-network.ts";
 import { isAbsent, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
-import { differingFields, requireSingleValues } from "#model/vm/vm-update.ts";
+import { checkVariables, differingFields } from "#model/vm/vm-update.ts";
 import { vmSpecFromMessage, vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import type { FixedVmFields, Kind, KindView, ObjectOf, PinnedVm, Use } from "./kind.ts";
 import { useOfSecret } from "./secret/secret.ts";
@@ -84,7 +84,7 @@ export function parseVmSettings({ name: noun, vm: rules }: Kind, spec: Message |
     throw invalid("spec.vm.image", `a ${noun} needs an image or a template`, "`blixard image list` shows all images.");
   withPathsOfObject(() => {
     imageNameOf({ spec: given, template: templateOf(spec) });
-    requireSingleValues(given.environment ?? []);
+    checkVariables(given.environment ?? []);
   });
   for (const [name, { title }] of vmFieldEntries) {
     const fixed = rules?.fixed[name];
@@ -140,7 +140,7 @@ const itemsOfField: Partial<Record<VmFieldName, (vm: GivenVm) => readonly (reado
  */
 export function mergeVmSettings(current: Message, changes: Message | undefined, resets: readonly string[]) {
   const [before, given] = [readGivenVm(vmOf(current)), readGivenVm(vmOf(changes))];
-  withPathsOfObject(() => requireSingleValues(given.environment ?? []));
+  withPathsOfObject(() => checkVariables(given.environment ?? []));
   const unused = new Set(resets);
   const merged = vmFieldEntries.map(([name]) => {
     const path = `vm.${requestFieldName(name)}`;

@@ -371,3 +371,12 @@ test("a new VM with two values for one variable is refused, also through the API
     message: 'spec.environment: "A" has two values',
   });
 });
+
+test("a variable cannot name a secret, because the guest would take that text for its password", async (t) => {
+  const { admission } = await createBench(t);
+  const spec = { ...demo, environment: ["URL=postgres://shop:${secret:db-password}@db"] };
+  await assert.rejects(admission.createVm({ name: "web", spec }), {
+    message: 'spec.environment: "URL" names a secret, but the guest would get only that text',
+    hint: /secrets = \{ NAME = "db-password" \}/,
+  });
+});

@@ -19,7 +19,7 @@ import {
   refuseRestartWithVolumes,
   type VmSpecInput,
 } from "../vm/vm-spec.ts";
-import { requireSingleValues } from "../vm/vm-update.ts";
+import { checkVariables } from "../vm/vm-update.ts";
 import { requireMountableSize } from "../vm/vm-disk.ts";
 import { type ImageManifest, isContainerImage, minimumMemoryBytesOf } from "./image.ts";
 import { checkFitsTemplate, fillFromTemplate } from "./template.ts";
@@ -68,7 +68,7 @@ export function parseNewVmSpec(
   const values = parseVmSpecValues(guest === undefined ? named : fillFromTemplate(named, guest));
   refuseHoldWithCopies(spec, values.diskCopies);
   refuseRestartWithVolumes(values);
-  requireSingleValues(values.environment);
+  checkVariables(values.environment);
   return values;
 }
 

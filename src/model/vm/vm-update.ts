@@ -180,15 +180,25 @@ export function requireGrowth(field: string, beforeBytes: number, afterBytes: nu
   throw invalid(field, "disks cannot shrink", `Use at least ${approximateSize(beforeBytes)}.`);
 }
 
-/** `NAME=value` each. @throws BlixardError INVALID_ARGUMENT if `after` has two values for one name */
+/** `NAME=value` each. @throws BlixardError INVALID_ARGUMENT as `checkVariables` */
 export function mergeVariables(before: readonly string[] = [], after: readonly string[] = []): readonly string[] {
-  requireSingleValues(after);
+  checkVariables(after);
   const byName = [...before, ...after].map((variable) => [keyOfPair(variable), variable] as const);
   return [...new Map(byName).values()];
 }
 
-/** The program would get only one of two values. @throws BlixardError INVALID_ARGUMENT */
-export function requireSingleValues(variables: readonly string[]): void {
+/** Refuses variables that would not reach the program as they are meant. @throws BlixardError INVALID_ARGUMENT */
+export function checkVariables(variables: readonly string[]): void {
   const name = findRepeatedKey(variables);
   if (name !== undefined) throw invalid("spec.environment", `"${name}" has two values`, "Give one value for it.");
+  // Other fields name secrets in this way. Here, a database would take the text as its password.
+  for (const variable of variables) {
+    const secret = /\$\{secret:([a-z0-9-]{1,63})\}/.exec(variable)?.[1];
+    if (secret === undefined) continue;
+    throw invalid(
+      "spec.environment",
+      `${describe(keyOfPair(variable))} names a secret, but the guest would get only that text`,
+      `Put the whole value into the secret, and use --secret NAME=${secret}, or secrets = { NAME = "${secret}" } in a file.`,
+    );
+  }
 }
