@@ -138,10 +138,9 @@ export function addVersion(group: ObjectOf<Group>, view: KindView, { settings, .
     return needed.has(each.number) || (index < MAXIMUM_VERSIONS && bytes <= MAXIMUM_HISTORY_BYTES);
   });
   // An undo or a restart keeps the values that run, which may be older than those that have failed.
-  const tried =
-    version.restores === 0
-      ? { ...assigned.triedSecretVersions, ...secretVersions }
-      : { ...secretVersions, ...assigned.triedSecretVersions };
+  const kept = version.restores === 0 ? [] : Object.keys(goodOf(group)?.secretVersions ?? {});
+  const fresh = Object.entries(secretVersions).filter(([name]) => !kept.includes(name));
+  const tried = { ...assigned.triedSecretVersions, ...Object.fromEntries(fresh) };
   const names = Object.keys({ ...goodOf(group)?.secretVersions, ...secretVersions });
   const triedSecretVersions = Object.fromEntries(Object.entries(tried).filter(([name]) => names.includes(name)));
   return { ...assigned, versions, triedSecretVersions };
