@@ -1,23 +1,34 @@
 /** Finds out whether a version can get a member, before its job runs and before any old member stops. Pure. */
 import type { Group, GroupVersion } from "#gen/api/blixard/v1/group_pb.ts";
 import { surgeOf } from "#kinds/group/group-spec.ts";
-import { goodOf } from "#kinds/group/versions.ts";
+import { assignedOf, goodOf } from "#kinds/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { readSecretForVm } from "#kinds/secret/secret.ts";
-import { servicesOfPinned } from "#kinds/serving.ts";
+import { servicesOfPinned, STEADY_MS } from "#kinds/serving.ts";
 import { imageOfPinned, newVmOf } from "#kinds/vm-settings.ts";
 import { withVolumes } from "#kinds/volume-changes.ts";
-import { fitToImage, parseNewVmSpec } from "#model/image/vm-from-image.ts";
+import { fitToImage, newIntent, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import { growthOfVm } from "#model/quota.ts";
-import type { Vm, VmSettings } from "#model/vm/vm.ts";
+import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
+import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { checkQuota } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { isRefusal } from "../owner/owner-writes.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { createRoomCheck } from "../vm/plan-vm-update.ts";
-import { isServing, type Member } from "./members.ts";
+import { isCounted, isServing, isStopping, type Member, nodeOf } from "./members.ts";
+import { splitByVersion } from "./plan-members.ts";
 import type { Obstacle, Reason } from "./release-failure.ts";
+
+const UNNAMED = {
+  name: "",
+  desiredState: "running",
+  operationId: "",
+  timeMs: 0,
+  trace: undefined,
+  caller: "",
+} as const;
 
 export function findObstacle(
   view: StoreView,
@@ -39,12 +50,32 @@ export function findObstacle(
   const unselected = whyUnselected(view, group, version);
   if (unselected !== undefined) return unselected;
   // With a surge, trying costs nothing, and the scheduler gives the better answer.
-  const replaced = surgeOf(group.spec, version) === 0 ? members.find(isServing) : undefined;
-  try {
-    return replaced && whyNoSuccessor(view, replaced.vm, fitToImage(parseNewVmSpec(newVmOf(version), image), image));
-  } catch (error) {
-    return reasonOfRefusal(error);
-  }
+  if (surgeOf(group.spec, version) > 0 || assignedOf(group).count === 0) return undefined;
+  // The good version is at stake also while none of its members serves, because it could not heal beside the new one.
+  if (goodOf(group) === undefined && !members.some(isServing)) return undefined;
+  return whyNoSuccessor(view, project, version, findReplaced(members.filter(isCounted)));
+}
+
+/** Members that are down must not keep the room or the quota from the version that would mend them. */
+export function mustMakeRoom(
+  view: StoreView,
+  { metadata: { project } }: ObjectOf<Group>,
+  version: GroupVersion,
+  members: readonly Member[],
+  refusal: Reason | undefined,
+): boolean {
+  const { own: fresh, others: old } = splitByVersion(members, version.number);
+  const isUnplaced = ({ phase }: Member): boolean => phase === "unplaced";
+  const isDown = (member: Member): boolean =>
+    !isServing(member) && (isUnplaced(member) || member.waitedMs >= STEADY_MS);
+  const hasQuota = refusal?.reason !== "quota_exceeded";
+  if ((hasQuota && !fresh.some(isUnplaced)) || !old.every(isDown)) return false;
+  if (old.length === 0 && members.some(isStopping)) return true;
+  return whyNoSuccessor(view, project, version, findReplaced(old), hasQuota) === undefined;
+}
+
+function findReplaced(members: readonly Member[]): Vm | undefined {
+  return (members.find(isServing) ?? members.find((member) => nodeOf(member) !== undefined) ?? members[0])?.vm;
 }
 
 /** Outside its service, a member has no check and no requests. So it would look good, and replace all that serve. */
@@ -67,18 +98,38 @@ export function reasonOfRefusal(error: unknown): Reason {
   return { reason: error.code === "QUOTA_EXCEEDED" ? "quota_exceeded" : "refused", message: error.message };
 }
 
-/** @throws BlixardError if the admission would refuse it */
-function whyNoSuccessor(view: StoreView, replaced: Vm, settings: VmSettings): Obstacle | undefined {
-  const { intent, placement } = replaced;
-  const successor = withVolumes(view, intent, { ...intent, ...settings });
-  checkQuota(view, { ...growthOfVm(intent, successor), title: "a new member" });
-  const nodeId = placement?.nodeId ?? "";
+/** @param hasQuota the new member exists, so the quota counts it already */
+function whyNoSuccessor(
+  view: StoreView,
+  project: string,
+  version: GroupVersion,
+  replaced: Vm | undefined,
+  hasQuota = false,
+): Obstacle | undefined {
+  const image = view.images.get(imageOfPinned(project, version))?.value;
+  const before = replaced?.intent;
+  try {
+    const spec = parseNewVmSpec(newVmOf(version), image);
+    const asked = before
+      ? { ...before, ...fitToImage(spec, image) }
+      : newIntent("", { ...UNNAMED, project, spec }, image);
+    const successor = withVolumes(view, before, asked);
+    if (!hasQuota) checkQuota(view, { ...growthOfVm(before, successor), title: "a new member" });
+    return whyNoRoom(view, successor, replaced);
+  } catch (error) {
+    return reasonOfRefusal(error);
+  }
+}
+
+function whyNoRoom(view: StoreView, successor: VmIntent, replaced: Vm | undefined): Obstacle | undefined {
+  const planner = createPlacementPlanner(placementSnapshot(view, replaced ? [replaced.intent] : [], Infinity));
+  const elsewhere = planner.place(pendingOf(view, successor));
+  if (elsewhere.nodeId !== undefined) return undefined;
+  const nodeId = replaced?.placement?.nodeId;
+  if (replaced === undefined || nodeId === undefined)
+    return { reason: "no_room", message: `no node is suitable: ${summarizeRefusals(elsewhere.refusals).join("; ")}` };
   const isCordoned = view.node(nodeId)?.cordoned === true;
   const lack = isCordoned ? `${nodeId} is cordoned` : createRoomCheck(view)(replaced, successor, nodeId);
   if (lack === undefined) return undefined;
-  const elsewhere = createPlacementPlanner(placementSnapshot(view, [intent], Infinity)).place(
-    pendingOf(view, successor),
-  );
-  if (elsewhere.nodeId !== undefined) return undefined;
-  return { reason: "no_room", message: `no node is suitable, even without ${intent.name}: ${lack}` };
+  return { reason: "no_room", message: `no node is suitable, even without ${replaced.intent.name}: ${lack}` };
 }

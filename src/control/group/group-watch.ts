@@ -8,7 +8,7 @@ import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { membersWithServices, standingOf } from "#kinds/serving.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { findObstacle } from "./find-obstacle.ts";
+import { findObstacle, mustMakeRoom } from "./find-obstacle.ts";
 import { followMember, isServing, type Member } from "./members.ts";
 import type { Obstacle, Reason } from "./release-failure.ts";
 
@@ -26,6 +26,8 @@ export interface GroupWatch {
   readonly members: readonly Member[];
   readonly obstacle: Obstacle | undefined;
   readonly refusal: Reason | undefined;
+  /** An old member stops first, whatever the surge is. */
+  readonly makesRoom: boolean;
   readonly stateMs: number;
   readonly blockedMs: number;
   readonly seenAtMs: number;
@@ -64,6 +66,7 @@ export function watchGroup(
     obstacle,
     refusal,
     refusals,
+    makesRoom: newest !== undefined && isInProgress(newest) && mustMakeRoom(view, group, newest, members, refusal),
     stateMs: same === undefined ? 0 : same.stateMs + elapsedMs,
     blockedMs: staysBlocked ? same.blockedMs + elapsedMs : 0,
     seenAtMs: nowMs,

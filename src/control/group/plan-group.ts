@@ -25,6 +25,7 @@ export interface GroupFacts extends Pick<
 > {
   readonly group: ObjectOf<Group>;
   readonly time: Timestamp;
+  readonly makesRoom: boolean;
   readonly round?: Round | undefined;
 }
 
@@ -124,7 +125,7 @@ function withNextState(facts: GroupFacts): GroupAssigned {
   };
 }
 
-function goalOf({ group, members, refusal }: GroupFacts): MemberGoal {
+function goalOf({ group, members, makesRoom }: GroupFacts): MemberGoal {
   const { count, versions } = assignedOf(group);
   const [newest] = versions;
   const baseVersion = baseOf(group, members);
@@ -137,11 +138,7 @@ function goalOf({ group, members, refusal }: GroupFacts): MemberGoal {
   const isCanary = state === ReleaseState.CANARY;
   // Nothing that serves is at stake, so all members start at once.
   if (base === undefined && !isCanary) return { count, surge, base: newest.number };
-  const { own: fresh, others: old } = splitByVersion(members, newest.number);
-  // Members that do not serve must not keep the room or the quota from the version that would mend them.
-  const lacksRoom = refusal?.reason === "quota_exceeded" || fresh.some(({ phase }) => phase === "unplaced");
-  const givesWay = lacksRoom && !old.some(isServing);
-  return { count, base, surge: givesWay ? 0 : surge, release: { version: newest.number, isCanary } };
+  return { count, base, surge: makesRoom ? 0 : surge, release: { version: newest.number, isCanary } };
 }
 
 /** A node starts a member again after every exit, unless its guest cannot boot at all. */

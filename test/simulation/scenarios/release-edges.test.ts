@@ -99,3 +99,46 @@ scenario("a release with a volume of two copies outlasts the loss of the canary'
   assert.match(web.newest?.evidence?.message ?? "", /^nothing to compare with: /);
   assert.notEqual(scene.foundOn("data"), EMPTY);
 });
+
+for (const [surge, vcpus] of [
+  [0, 20],
+  [1, 20],
+  [1, 10],
+] as const) {
+  scenario(
+    `an old member restarts while ${vcpus} vCPUs wait for room, with a surge of ${surge}`,
+    ALONE,
+    async (scene) => {
+      const web = await startWeb(scene, { count: 1, surge }, { vcpus: 10 });
+      await scene.settle(web.release("fails-check", { vcpus }));
+      const old = web.member(1).name;
+      await scene.settle(scene.endGuest(old, "program_failed"));
+      await scene.expectVm(old, { state: "running" });
+      await web.expectFailure("no_room", /no node is suitable/);
+    },
+  );
+}
+
+for (const surge of [0, 1]) {
+  scenario(`a version that fits nowhere does not stop the healing, with a surge of ${surge}`, ALONE, async (scene) => {
+    const web = await startWeb(scene, { count: 1, surge, deadline: { seconds: 600n } });
+    await web.release("good", { vcpus: 20 });
+    const recover = web.ail();
+    await scene.pass(30_000);
+    recover();
+    await scene.settle(scene.vms.deleteVm({ vm: web.member(1).name }));
+    await web.untilServing(1, 1);
+    assert.equal(web.reachOf(1), 2);
+  });
+}
+
+scenario("if a second release has no room, the good version gets the volume back", ALONE, async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  const web = await startWeb(scene, { count: 1 }, { volumes: ["data"] });
+  await web.release("good");
+  await web.untilServing(2, 1);
+  await scene.settle(web.release("good", { vcpus: 20 }));
+  assert.deepEqual([web.members(1).length, web.members().length, web.newest?.reason], [1, 1, "no_room"]);
+  await web.release("good", { vcpus: 2 });
+  await web.expectSuccess();
+});
