@@ -113,7 +113,7 @@ function whyNoSuccessor(
     const asked = before
       ? { ...before, ...fitToImage(spec, image) }
       : newIntent("", { ...UNNAMED, project, spec }, image);
-    const successor = withVolumes(view, before, asked);
+    const successor = withVolumes(view, before, asked, ({ id }) => id === before?.id);
     if (!hasQuota) checkQuota(view, { ...growthOfVm(before, successor), title: "a new member" });
     return whyNoRoom(view, successor, replaced);
   } catch (error) {

@@ -142,3 +142,11 @@ scenario("if a second release has no room, the good version gets the volume back
   await web.release("good", { vcpus: 2 });
   await web.expectSuccess();
 });
+
+scenario("a release can add a volume with two copies to a member that has one copy", { nodes: 2 }, async (scene) => {
+  await scene.volumes.createVolume({ name: "cache", spec: { sizeBytes: MEBIBYTE } });
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  const web = await startWeb(scene, { count: 1, canary: {} }, { volumes: ["cache"] });
+  await web.release("good", { volumes: ["data"] });
+  await web.expectSuccess();
+});
