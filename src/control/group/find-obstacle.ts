@@ -7,10 +7,12 @@ import { readSecretForVm } from "#kinds/secret/secret.ts";
 import { servicesOfPinned, STEADY_MS } from "#kinds/serving.ts";
 import { imageOfPinned, newVmOf } from "#kinds/vm-settings.ts";
 import { withVolumes } from "#kinds/volume-changes.ts";
+import { statusOfVolume, volumeKind } from "#kinds/volume.ts";
 import { fitToImage, newIntent, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import { growthOfVm } from "#model/quota.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
+import { volumesOf } from "#model/vm/vm-volumes.ts";
 import { checkQuota } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { isRefusal } from "../owner/owner-writes.ts";
@@ -53,7 +55,8 @@ export function findObstacle(
   if (surgeOf(group.spec, version) > 0 || assignedOf(group).count === 0) return undefined;
   // The good version is at stake also while none of its members serves, because it could not heal beside the new one.
   if (goodOf(group) === undefined && !members.some(isServing)) return undefined;
-  return whyNoSuccessor(view, project, version, findReplaced(members.filter(isCounted)));
+  const counted = members.filter(isCounted);
+  return whyNoSuccessor(view, project, version, findReplaced(counted)) ?? whyVolumeStays(view, counted);
 }
 
 /** Members that are down must not keep the room or the quota from the version that would mend them. */
@@ -65,13 +68,34 @@ export function mustMakeRoom(
   refusal: Reason | undefined,
 ): boolean {
   const { own: fresh, others: old } = splitByVersion(members, version.number);
-  const isUnplaced = ({ phase }: Member): boolean => phase === "unplaced";
-  const isDown = (member: Member): boolean =>
-    !isServing(member) && (isUnplaced(member) || member.waitedMs >= STEADY_MS);
   const hasQuota = refusal?.reason !== "quota_exceeded";
   if ((hasQuota && !fresh.some(isUnplaced)) || !old.every(isDown)) return false;
   if (old.length === 0 && members.some(isStopping)) return true;
   return whyNoSuccessor(view, project, version, findReplaced(old), hasQuota) === undefined;
+}
+
+function isUnplaced({ phase }: Member): boolean {
+  return phase === "unplaced";
+}
+
+/** A member that only restarts is not down. */
+function isDown(member: Member): boolean {
+  return !isServing(member) && (isUnplaced(member) || member.waitedMs >= STEADY_MS);
+}
+
+/**
+ * A deleted member keeps a volume until that has both copies, and no version could serve meanwhile. A member that is down
+ * is no loss, and may never get its copy.
+ */
+function whyVolumeStays(view: StoreView, members: readonly Member[]): Obstacle | undefined {
+  const ids = members.flatMap((member) => (isDown(member) ? [] : volumesOf(member.vm).map(({ volume }) => volume.id)));
+  for (const volume of ids.flatMap((id) => view.objectById(volumeKind, id) ?? [])) {
+    const { hasAllCopies, message } = statusOfVolume(view, volume);
+    if (hasAllCopies || volume.spec.copies === 1) continue;
+    const need = `volume ${volume.metadata.name} needs both copies to go to a new member`;
+    return { reason: "copy_missing", message: `${need}, but ${message}` };
+  }
+  return undefined;
 }
 
 function findReplaced(members: readonly Member[]): Vm | undefined {

@@ -150,3 +150,21 @@ scenario("a release can add a volume with two copies to a member that has one co
   await web.release("good", { volumes: ["data"] });
   await web.expectSuccess();
 });
+
+scenario("a release stops no member whose volume would wait for its second copy", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  const web = await startWeb(scene, { count: 1, canary: {} }, { volumes: ["data"] });
+  const old = web.member(1);
+  const second = scene.machine((await scene.vm(old.name)).diskCopy?.nodeId);
+  const third = { node: scene.otherThan(scene.machine(old.node), second).id };
+  await scene.nodes.cordonNode(third);
+  second.powerOff();
+  await scene.pass(90_000);
+  await scene.settle(web.release("good"));
+  await scene.settle(scene.endGuest(old.name, "program_failed"));
+  await scene.expectVm(old.name, { state: "running" });
+  await web.expectFailure("copy_missing", /volume data .*second copy/);
+  await web.release("good");
+  await scene.nodes.uncordonNode(third);
+  await web.expectSuccess();
+});
