@@ -4,7 +4,7 @@
  * The leader measures these times itself, because stored ones come from other clocks, which can jump. A new leader
  * begins at zero. That delays a release a little, and never fails one.
  */
-import { type Standing, STEADY_MS } from "#kinds/serving.ts";
+import { PROVING_MS, type Standing, STEADY_MS } from "#kinds/serving.ts";
 import type { Vm } from "#model/vm/vm.ts";
 
 /** When a whole cluster starts, its nodes are lost for a moment, and their guests may still run. */
@@ -15,7 +15,7 @@ export interface Member extends Standing {
   readonly version: number;
   /** It has had its phase for this long. */
   readonly phaseMs: number;
-  /** It has tried to become steady for this long. An interruption that is not its fault resets this. */
+  /** It has tried to prove itself for this long. An interruption that is not its fault resets this. */
   readonly waitedMs: number;
   /** Its present guest has served, so a check that fails does not mean that its program still starts. */
   readonly hasServed: boolean;
@@ -26,7 +26,9 @@ export function followMember(earlier: Member | undefined, vm: Vm, standing: Stan
   // The scheduler moves such a VM as soon as a node has room.
   const phase = standing.phase === "lost" && vm.status.reason === "node_lost" ? "unplaced" : standing.phase;
   const same = earlier?.vm.status.startTimeMs === vm.status.startTimeMs ? earlier : undefined;
-  const goesOnWaiting = earlier !== undefined && !isSteady(earlier) && !isExcused(earlier) && !isExcused(standing);
+  // Being steady is not enough. A canary that drops out again before it has proved itself would be watched for ever.
+  const hasProved = earlier !== undefined && isServing(earlier) && earlier.phaseMs >= PROVING_MS;
+  const goesOnWaiting = earlier !== undefined && !hasProved && !isExcused(earlier) && !isExcused(standing);
   const isStillUnplaced = earlier?.phase === "unplaced" && phase === "unplaced";
   const hasMoved = (earlier && nodeOf(earlier)) !== undefined && earlier?.vm.placement?.epoch !== vm.placement?.epoch;
   return {

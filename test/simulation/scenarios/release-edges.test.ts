@@ -168,3 +168,16 @@ scenario("a release stops no member whose volume would wait for its second copy"
   await scene.nodes.uncordonNode(third);
   await web.expectSuccess();
 });
+
+scenario("a canary that never serves for long enough fails at its deadline", ALONE, async (scene) => {
+  const web = await startWeb(scene, { count: 1 });
+  await web.release("good");
+  await web.untilServing(2, 1);
+  for (let round = 0; round < 5; round++) {
+    await scene.pass(14_000);
+    const recover = web.ail(2);
+    await scene.pass(6000);
+    recover();
+  }
+  assert.equal(web.newest?.reason, "check_failed");
+});

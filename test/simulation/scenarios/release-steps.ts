@@ -95,9 +95,10 @@ class Web {
     return this.update({ vm: { commandLine: `program=${program} after=${this.assigned.versions[0]?.number}`, ...vm } });
   }
 
-  /** The present guests fail their checks until the result is called. */
-  ail(): () => void {
-    const guests = this.#scene.machines.flatMap(({ host }) => [...host.guests.values()]);
+  /** The guests of the present members fail their checks until the result is called. */
+  ail(version?: number): () => void {
+    const ids = this.members(version).map(({ intent }) => intent.id);
+    const guests = this.#scene.machines.flatMap(({ host }) => ids.flatMap((id) => host.guests.get(id) ?? []));
     for (const guest of guests) ailingGuests.add(guest);
     return () => guests.forEach((guest) => void ailingGuests.delete(guest));
   }
