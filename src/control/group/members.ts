@@ -31,13 +31,14 @@ export function followMember(earlier: Member | undefined, vm: Vm, standing: Stan
   const goesOnWaiting = earlier !== undefined && !hasProved && !isExcused(earlier) && !isExcused(standing);
   const isStillUnplaced = earlier?.phase === "unplaced" && phase === "unplaced";
   const hasMoved = (earlier && nodeOf(earlier)) !== undefined && earlier?.vm.placement?.epoch !== vm.placement?.epoch;
+  const getsRoom = earlier?.phase === "unplaced" && phase !== "unplaced";
   return {
     vm,
     version: vm.intent.owner?.version ?? 0,
     phase,
     problem: standing.problem,
     phaseMs: same?.phase === phase ? same.phaseMs + elapsedMs : 0,
-    waitedMs: (goesOnWaiting || isStillUnplaced) && !hasMoved ? earlier.waitedMs + elapsedMs : 0,
+    waitedMs: (goesOnWaiting || isStillUnplaced) && !hasMoved && !getsRoom ? earlier.waitedMs + elapsedMs : 0,
     hasServed: phase === "serving" || (phase === "unhealthy" && same?.hasServed === true),
   };
 }

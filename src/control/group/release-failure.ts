@@ -120,9 +120,9 @@ function findMissedDeadline(facts: ReleaseFacts): Reason | undefined {
   const { version, fresh } = facts;
   const deadlineMs = deadlineMsOf(facts);
   const late = fresh.find((member) => !isServing(member) && member.waitedMs >= deadlineMs);
-  // An undo asks for all members at once. In a full cluster, they get their room one by one.
-  const isAdvancing =
-    version.cause === "undo" && fresh.some((member) => isServing(member) && member.phaseMs < deadlineMs);
+  // An undo or a large surge asks for many members at once. In a full cluster, they get their room one by one.
+  const mayQueue = version.cause === "undo" || late?.phase === "unplaced";
+  const isAdvancing = mayQueue && fresh.some((member) => isServing(member) && member.phaseMs < deadlineMs);
   if (late === undefined || isAdvancing) return undefined;
   return {
     reason: late.phase === "unplaced" ? "no_room" : late.phase === "unhealthy" ? "check_failed" : "deadline",

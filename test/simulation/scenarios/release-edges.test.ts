@@ -181,3 +181,10 @@ scenario("a canary that never serves for long enough fails at its deadline", ALO
   }
   assert.equal(web.newest?.reason, "check_failed");
 });
+
+scenario("with more surge than room, a release takes its room step by step", ALONE, async (scene) => {
+  const web = await startWeb(scene, { count: 7, surge: 10, canary: {}, deadline: { seconds: 30n } }, { vcpus: 2 });
+  await web.release("good");
+  await web.expectSuccess();
+  assert.equal(web.fewestServing, 7);
+});
