@@ -93,6 +93,14 @@ function standingByLiveness({ intent, status }: Vm): Standing {
   return { phase: isOver ? "unhealthy" : "starting", problem: `its liveness check fails: ${liveness?.message}` };
 }
 
+/**
+ * Says whether the VM's present guest has served, and has only failed checks since then. A failed liveness probe makes it
+ * `starting`, and may come before the failure of a service's check.
+ */
+export function hasServedOf(vm: Vm, phase: ServingPhase, hadServed: boolean): boolean {
+  return phase === "serving" || (hadServed && (phase === "unhealthy" || failsLiveness(vm.status)));
+}
+
 /** Returns the known exits that the guest itself has caused, on any node. The newest comes first. */
 export function failuresOf({ status, placement }: Vm): readonly VmExit[] {
   return [...exitsOf(status), ...(placement?.exits ?? [])].filter(isFaultOfGuest);

@@ -6,7 +6,7 @@ import type { Clock } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { vmReleaseFailed } from "#gen/telemetry/events.ts";
-import { servicesOf, type Standing, standingOf } from "#kinds/serving.ts";
+import { hasServedOf, servicesOf, type Standing, standingOf } from "#kinds/serving.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import { isUnproved } from "#model/vm/vm-intent.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
@@ -35,13 +35,14 @@ const INTERVAL_MS = 1000;
 export function createVmReleaseReconciler({ vms, clock, logger }: VmReleaseOptions): Reconciler {
   const watches = new Map<string, Watch>();
 
-  function observe({ intent, status }: Vm, standing: Standing): Observation {
+  function observe(vm: Vm, standing: Standing): Observation {
+    const { intent, status } = vm;
     const { phase } = standing;
     const guest = `${intent.restartGeneration} ${status.startTimeMs}`;
     const known = watches.get(intent.id);
     const before = known?.guest === guest ? known : undefined;
     const sinceMs = before?.phase === phase ? before.sinceMs : clock.monotonicMs();
-    const hasServed = phase === "serving" || (phase === "unhealthy" && before?.hasServed === true);
+    const hasServed = hasServedOf(vm, phase, before?.hasServed === true);
     watches.set(intent.id, { phase, guest, sinceMs, hasServed });
     return { ...standing, hasServed, durationMs: clock.monotonicMs() - sinceMs };
   }

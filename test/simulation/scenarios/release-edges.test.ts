@@ -5,7 +5,7 @@ import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { filesIn, table } from "./apply-steps.ts";
-import { startWeb } from "./release-steps.ts";
+import { hang, startWeb } from "./release-steps.ts";
 import { scenario } from "./scene.ts";
 
 const ALONE = { nodes: 1 };
@@ -187,4 +187,13 @@ scenario("with more surge than room, a release takes its room step by step", ALO
   await web.release("good");
   await web.expectSuccess();
   assert.equal(web.fewestServing, 7);
+});
+
+scenario("a liveness check that fails first does not delay the end of a release", ALONE, async (scene) => {
+  const web = await startWeb(scene, { count: 1 });
+  await web.release("good", { livePort: 80, livePath: "/", liveTimeout: { seconds: 60n } });
+  await web.untilServing(2, 1);
+  await scene.pass(2000);
+  await hang(scene, web.member(2).name);
+  await web.expectFailure("check_failed", /version 2 stopped serving on .*: its check fails/);
 });

@@ -34,6 +34,15 @@ export async function startWeb(scene: Scene, settings: Settings = {}, vm: Spec =
   return web;
 }
 
+/** The guest fails its liveness check, and when the cluster knows that, also the checks of its services. */
+export async function hang(scene: Scene, vm: string): Promise<void> {
+  const { id, nodeId } = await scene.vm(vm);
+  const guest = scene.machine(nodeId).host.guests.get(id) ?? assert.fail(`${vm} has no guest`);
+  guest.isHung = true;
+  await scene.until("a failed probe", () => scene.cluster.view().vm(id)?.status.liveness?.state === "failing");
+  ailingGuests.add(guest);
+}
+
 class Web {
   readonly groups;
   /** These are the extremes since the first release has ended. */

@@ -10,6 +10,7 @@ import { allowNewRoot } from "../workload/permits.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import { runPrograms } from "../world/run-programs.ts";
 import { filesIn, table } from "./apply-steps.ts";
+import { hang } from "./release-steps.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1 };
@@ -148,6 +149,21 @@ for (const [program, reason] of [
     assert.match((await scene.vm("db")).release?.reason ?? "", reason);
   });
 }
+
+scenario("a liveness check that fails first does not delay the return", ONE, async (scene) => {
+  runPrograms(scene.cluster);
+  const service = table("service", "db", { network: "shop", select: "app=db", port: 80, check: "http:/" });
+  await filesIn(scene).apply(
+    `${table("network", "shop")}${service}${table("vm", "db", { network: "shop" })}labels = { app = "db" }`,
+  );
+  await scene.vms.updateVm({ vm: "db", spec: { commandLine: "program=good", livePort: 80, livePath: "/" } });
+  await scene.vms.restartVm({ vm: "db" });
+  await scene.pass(4000);
+  await hang(scene, "db");
+  await scene.pass(30_000);
+  await scene.expectVm("db", { state: "running", spec: { commandLine: "" } });
+  assert.match((await scene.vm("db")).release?.reason ?? "", /^its check fails/);
+});
 
 scenario(
   "each apply learns of failed settings that a VM has kept, and a restart tries them again",
