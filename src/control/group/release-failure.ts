@@ -68,10 +68,9 @@ export function deadlineMsOf({ spec, version }: ReleaseFacts): number {
 export function whyNotServing(member: Member): Reason {
   const reason = member.phase === "unplaced" ? "no_room" : "starting";
   const name = nameOfMember(member);
-  return {
-    reason,
-    message: member.phase === "starting" ? `${name} starts` : `${name} does not serve: ${member.problem}`,
-  };
+  // A liveness check with a wrong port or path keeps a member in this phase until the release's deadline.
+  const justStarts = member.phase === "starting" && !member.vm.status.liveness?.message;
+  return { reason, message: justStarts ? `${name} starts` : `${name} does not serve: ${member.problem}` };
 }
 
 function findExit({ version, base, fresh }: ReleaseFacts): Reason | undefined {

@@ -197,3 +197,10 @@ scenario("a liveness check that fails first does not delay the end of a release"
   await hang(scene, web.member(2).name);
   await web.expectFailure("check_failed", /version 2 stopped serving on .*: its check fails/);
 });
+
+scenario("a release says that it waits for a liveness check", ALONE, async (scene) => {
+  const web = await startWeb(scene, { count: 1 });
+  await web.release("good", { liveCommand: "exit 7" });
+  await scene.pass(30_000);
+  assert.match(web.newest?.message ?? "", /does not serve: its liveness check fails: .*exit code 7/);
+});
