@@ -1,6 +1,6 @@
 /** Plans what groups and jobs have beyond other objects: the settings of their VMs, and what these need. Changes nothing. */
 import { isMessage, type Message } from "@bufbuild/protobuf";
-import { type Group, GroupSchema, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
+import { type Group, GroupSchema, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { groupKind } from "#kinds/group/group.ts";
@@ -99,17 +99,33 @@ function newVersionOf(before: ObjectOf, after: ObjectOf) {
 export function releaseNotesOf(planning: Planning, before: ObjectOf, after: ObjectOf): string[] {
   const [last, next] = [newestVersionOf(before), newVersionOf(before, after)];
   if (last?.release === undefined || next === undefined) return [];
-  const { state, message } = last.release;
   const secrets = Object.entries(next.secretVersions).filter(
     ([name, number]) => (last.secretVersions[name] ?? number) !== number,
   );
   return [
-    ...(state === ReleaseState.FAILED ? [`the release of version ${last.number} has failed: ${message}`] : []),
-    ...(state === ReleaseState.CANCELLED ? [`the release of version ${last.number} was cancelled: ${message}`] : []),
-    ...(last.cause === "undo" ? [`${last.created?.caller} has returned it to version ${last.restores}`] : []),
+    ...[...new Set([findSetback(before, after, next) ?? last, last])].flatMap(notesOfEnd),
     ...secrets.map(([name]) => `secret ${name} has a new value`),
     `this starts a release of version ${next.number}`,
     ...notesOfServices(planning, before),
+  ];
+}
+
+/**
+ * Returns the version after which the members have other settings than the group, if the file still has those. A new
+ * secret or a restart adds versions, but leaves that difference.
+ */
+function findSetback(before: ObjectOf, after: ObjectOf, next: GroupVersion): GroupVersion | undefined {
+  const explained = new Set<string>(["secrets", ...changedVmFields(before.spec, after.spec)]);
+  if (!isMessage(before, GroupSchema) || next.changes.every((name) => explained.has(name))) return undefined;
+  return assignedOf(before).versions.find(({ cause }) => cause !== "secret" && cause !== "restart");
+}
+
+function notesOfEnd({ number, release, cause, created, restores }: GroupVersion): string[] {
+  const { state, message } = release ?? {};
+  return [
+    ...(state === ReleaseState.FAILED ? [`the release of version ${number} has failed: ${message}`] : []),
+    ...(state === ReleaseState.CANCELLED ? [`the release of version ${number} was cancelled: ${message}`] : []),
+    ...(cause === "undo" ? [`${created?.caller} has returned it to version ${restores}`] : []),
   ];
 }
 

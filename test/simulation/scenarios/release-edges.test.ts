@@ -204,3 +204,18 @@ scenario("a release says that it waits for a liveness check", ALONE, async (scen
   await scene.pass(30_000);
   assert.match(web.newest?.message ?? "", /does not serve: its liveness check fails: .*exit code 7/);
 });
+
+scenario("diff still names a failed release after a secret has changed", ALONE, async (scene) => {
+  const { call } = filesIn(scene);
+  const secrets = scene.client(SecretService);
+  await secrets.createSecret({ name: "key", spec: { value: "the first one" } });
+  const web = await startWeb(scene, { count: 1, canary: {} }, { secrets: { KEY: "key" } });
+  const file = `${table("group", name, { network: "shop", canary: "0s", command_line: "program=crashes" })}secrets = { KEY = "key" }`;
+  await scene.settle(call("apply", file));
+  await web.expectFailure("member_exited", /version 2/);
+  await secrets.updateSecret({ name: "key", spec: { value: "the second one" } });
+  await web.untilOnly(3);
+  await web.expectSuccess();
+  const notes = (await call("diff", file)).changes.flatMap(({ notes }) => notes).join();
+  assert.match(notes, /version 2 has failed: .*starts a release of version 4/);
+});
