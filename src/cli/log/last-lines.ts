@@ -21,8 +21,11 @@ export interface LogChoice {
 
 const LINES = 20;
 
-/** Writes to stderr. It never throws, because the caller has a more important result to report. */
-export async function showLastLines({ node, io, printer }: CommandContext, choice: LogChoice): Promise<void> {
+/**
+ * Writes to stderr. It never throws, because the caller has a more important result to report.
+ * @returns false if the log has no such lines
+ */
+export async function showLastLines({ node, io, printer }: CommandContext, choice: LogChoice): Promise<boolean> {
   const { source: name, version = 0, until, traceId = "", project = "" } = choice;
   const command = [
     `blixard logs ${name}`,
@@ -35,11 +38,12 @@ export async function showLastLines({ node, io, printer }: CommandContext, choic
     node.client(LogService).readLogs({ ...page, name, project, filter: { version, until, traceId } });
   try {
     const { entries } = await readTail(readPage, LINES);
-    if (entries.length === 0) return;
+    if (entries.length === 0) return false;
     const style = chooseStyle(io.stderr, io.environment);
     await printer.note(`These are the last lines of \`${command}\`:`);
     await io.stderr.write(`  ${entries.flatMap((entry) => entryLines(entry, style)).join("\n  ")}\n`);
   } catch (error) {
     await printer.warn(`could not read the log: ${fromRpcError(error).message}. Try \`${command}\`.`);
   }
+  return true;
 }

@@ -1,5 +1,6 @@
 /** `blixard group history`, `group trace` and `explain group` */
 import { create } from "@bufbuild/protobuf";
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { ExplainVmResponseSchema } from "#gen/api/blixard/v1/explain_pb.ts";
 import {
   type Group,
@@ -8,7 +9,7 @@ import {
   type GroupVersion,
   GroupVersionSchema,
 } from "#gen/api/blixard/v1/group_pb.ts";
-import { GetTraceResponseSchema, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { GetTraceResponseSchema, type Span, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { groupKind } from "#kinds/group/group.ts";
 import { explainGroup as explainState, releaseText } from "#kinds/group/group-texts.ts";
@@ -26,7 +27,7 @@ import {
 import { secondText } from "#view/time.ts";
 import { defineCommand, flag, textOption } from "../../command.ts";
 import { requireWithin } from "../../field-options.ts";
-import { showLastLines } from "../../log/last-lines.ts";
+import { type LogChoice, showLastLines } from "../../log/last-lines.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { renderProperties, tableBelow, type TableLayout } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
@@ -127,10 +128,23 @@ export const groupTrace = defineCommand({
     const value = id ?? chooseTrace(findVersion(await node.client(GroupService).getGroup({ name }), version), failed);
     const trace = await node.client(TelemetryService).getTrace({ subject: { case: "traceId", value } });
     await printer.message(GetTraceResponseSchema, trace, (layout) => traceLines(trace, shown, layout, io));
-    if (failed || id !== undefined)
-      await showLastLines(context, { source: `group/${name}`, traceId: trace.traceId, project: shown.project });
+    if (!failed && id === undefined) return;
+    const { project } = shown;
+    if (await showLastLines(context, { source: `group/${name}`, traceId: trace.traceId, project })) return;
+    const nearby = linesUpToFailure(trace.spans);
+    if (nearby !== undefined) await showLastLines(context, { ...nearby, project });
   },
 });
+
+/** Only an instrumented program puts the trace's ID into its log. Others often write their line just after they answer. */
+function linesUpToFailure(spans: readonly Span[]): LogChoice | undefined {
+  for (const { error, attributes, endTimeUnixNano } of spans) {
+    const vm = attributes["blixard.vm.name"]?.value.value;
+    if (error && typeof vm === "string")
+      return { source: `vm/${vm}`, until: timestampFromMs(Number(endTimeUnixNano / 1_000_000n) + 1000) };
+  }
+  return undefined;
+}
 
 function chooseTrace(version: GroupVersion, isOfRequest: boolean): string {
   const traceId = isOfRequest ? version.release?.evidence?.failedTraceId : traceIdOfRelease(version);
