@@ -172,7 +172,7 @@ test("each new value of a secret is released once, with the settings that run", 
   await run("secret update key --generate");
   await assign(followSecrets());
   await end(SUCCEEDED);
-  await refuse("group undo web", /only in the value of a secret/);
+  await refuse("group undo web", /only in the value of a secret.*--to/s);
 });
 
 test("a promoted release no longer repeats the counts of its comparison", () => {

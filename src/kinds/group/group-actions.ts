@@ -112,7 +112,7 @@ function restoreSettings(group: Stored, view: KindView, wanted: GroupVersion, go
   throw conflict(
     group,
     `differs from version ${wanted.number} only in the value of a secret, which an undo does not change`,
-    "Give the secret its earlier value with `blixard secret update`.",
+    "Give the secret its earlier value with `blixard secret update`, or name an older version with --to.",
   );
 }
 
