@@ -43,5 +43,5 @@ test("a job runs once, and keeps its exit code and its whole log after its VM is
   await waitFor("the end of the VMs", async () => (await blixard("vm list -q")) === "");
   const log = await blixard("logs job/count --run 1 --since 1h");
   assert.equal(log.match(/ 1\d{3}$/gm)?.length, 500, log);
-  assert.match(log, /the last words/);
+  assert.match(log, / the last words$/m);
 });
