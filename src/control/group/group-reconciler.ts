@@ -8,17 +8,19 @@
 import { create } from "@bufbuild/protobuf";
 import { type Group, type GroupAssigned, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
-import type { Clock } from "#base/clock.ts";
+import { groupAdjust } from "#gen/telemetry/spans.ts";
+import { type Clock, isWithinLast } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
-import { timeOf } from "#kinds/backup-view.ts";
+import { msOf, timeOf } from "#kinds/backup-view.ts";
 import { groupKind } from "#kinds/group/group.ts";
 import { assignedOf, followSecrets, isInProgress } from "#kinds/group/versions.ts";
 import { jobKind } from "#kinds/job/job.ts";
 import { runForRelease } from "#kinds/job/release-run.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { secretKind } from "#kinds/secret/secret.ts";
+import { groupAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { Telemetry } from "#telemetry/port.ts";
+import type { Telemetry, Tracing } from "#telemetry/port.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
 import { nothingDone, outcomeOf, planEach, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
 import { type OwnerWrites, unlessOutdated, type WriterOf } from "../owner/owner-writes.ts";
@@ -46,6 +48,8 @@ export interface GroupReconcilerOptions extends EvidencePorts {
 const CONCURRENT_GROUPS = 32;
 /** After going back for this long, a group is healing, and that does not belong to the release's trace. */
 const TRACED_RETURN_MS = 120_000;
+/** The leader follows a request, such as one for a new count, at once. What it does later has another cause. */
+const TRACED_REQUEST_MS = 10_000;
 
 export function createGroupReconciler(options: GroupReconcilerOptions): Reconciler {
   const { ownerWrites, clock, telemetry } = options;
@@ -160,7 +164,7 @@ async function work(
   for (const each of settled) refusals.delete(each);
   for (const [each, some] of requests) {
     const send = () => sendRequests(some, { vms: writer.vms, newId, signal });
-    const refusal = await telemetry.tracing.run(traceOf(watch), send);
+    const refusal = await inTrace(telemetry.tracing, watch, clock.now(), send);
     if (refusal === undefined) refusals.delete(each);
     else recordRefusal(watch, each, refusal, clock.monotonicMs());
   }
@@ -183,10 +187,13 @@ function planRun(view: StoreView, group: ObjectOf<Group>, time: Change["time"]) 
   return { job, ...runForRelease(job, { groupId, group: name, version: version.number }, change) };
 }
 
-/** Undefined: the group heals or scales, and each request has its own trace. */
-function traceOf({ group, stateMs }: GroupWatch) {
+/** Runs `send` in the trace of what has caused it. A group that heals or scales itself begins a new one. */
+function inTrace<T>(tracing: Tracing, { group, stateMs }: GroupWatch, nowMs: number, send: () => Promise<T>) {
   const { versions, goodVersion } = assignedOf(group);
   const [newest] = versions;
   const isGoingBack = stateMs < TRACED_RETURN_MS && newest?.number !== goodVersion;
-  return isInProgress(newest) || isGoingBack ? traceContextFromMessage(newest?.release?.trace) : undefined;
+  if (isInProgress(newest) || isGoingBack) return tracing.run(traceContextFromMessage(newest?.release?.trace), send);
+  const { time, trace } = group.metadata.updated ?? {};
+  const request = isWithinLast(TRACED_REQUEST_MS, msOf(time), nowMs) ? traceContextFromMessage(trace) : undefined;
+  return tracing.span(groupAdjust, { parent: request ?? null, attributes: groupAttributes(group.metadata) }, send);
 }

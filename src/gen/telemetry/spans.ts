@@ -342,6 +342,19 @@ export const objectAdmit = {
   },
 } as const;
 
+/** The leader creates, changes or deletes members outside a release. If no request has caused that, it is the root of a trace. */
+export const groupAdjust = {
+  name: "group.adjust",
+  kind: "internal",
+  brief: "The leader creates, changes or deletes members outside a release. If no request has caused that, it is the root of a trace.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.group.name": { type: "string", requirement: "required" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
 /** A whole release, from its request to its end. The leader records it at the end. */
 export const groupRelease = {
   name: "group.release",

@@ -28,6 +28,19 @@ groups:
         brief: The counts behind the verdict, as a sentence.
         examples: ["version 7 failed 41 of 200 requests, version 6 one of 610"]
 
+  - id: span.blixard.group.adjust
+    type: span
+    span_kind: internal
+    stability: development
+    brief: The leader creates, changes or deletes members outside a release. If no request has caused that, it is the root of a trace.
+    annotations:
+      blixard: { span_name: group.adjust }
+    attributes:
+      - { ref: blixard.project.name, requirement_level: required }
+      - { ref: blixard.group.name, requirement_level: required }
+      - ref: blixard.error.code
+      - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
+
   - id: span.blixard.group.release
     type: span
     span_kind: internal

@@ -6,10 +6,11 @@ import { groupKind } from "#kinds/group/group.ts";
 import { createWatchCache } from "#store/cache/watch-cache.ts";
 import { leadershipKey } from "#store/kv/keys.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
+import { createTrace } from "#test/support/agent-fixtures.ts";
 import { randomUuid } from "../world/daemon.ts";
 import { loseQuorum } from "../world/cluster.ts";
 import { startWeb } from "./release-steps.ts";
-import { scenario } from "./scene.ts";
+import { scenario, TRACED } from "./scene.ts";
 
 scenario("members come back after any exit, and end with their group", async (scene) => {
   const web = await startWeb(scene);
@@ -42,6 +43,19 @@ scenario("a group grows at once, and stays spread although one node is much full
   await web.release("good");
   await web.expectSuccess();
   assert.deepEqual(web.spread(), [1, 1, 1]);
+});
+
+scenario("a member is in the trace of the command that has added it, and one that heals has its own", async (scene) => {
+  const web = await startWeb(scene, { count: 0 });
+  const traceOfMember = () => web.members()[0]?.intent.origin?.traceId;
+  await web.groups.scaleGroup({ name: "web", count: 1 }, TRACED);
+  await web.untilOnly(1, 1);
+  assert.equal(traceOfMember(), createTrace.traceId);
+  await scene.pass(60_000);
+  await scene.settle(scene.vms.deleteVm({ vm: web.member(1).name }));
+  await web.untilOnly(1);
+  const root = scene.telemetry.spans.find(({ traceId, parentSpanId }) => traceId === traceOfMember() && !parentSpanId);
+  assert.equal(root?.name, "group.adjust");
 });
 
 scenario("the members of a lost node serve elsewhere, and an outage of the store replaces none", async (scene) => {

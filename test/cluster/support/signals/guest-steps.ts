@@ -120,6 +120,6 @@ async function runJob({ watch, blixard }: SignalScene): Promise<void> {
 async function scaleGroup({ watch, blixard }: SignalScene): Promise<void> {
   const options = "--image app --memory 128MiB --max 2 --cpu-target 1 --constraint machine=node-1";
   await blixard(`group create busy ${options} --entrypoint sh --entrypoint=-c --entrypoint`, "while :; do :; done");
-  await watch.expect(["event blixard.group.scaled", "metric blixard.group.demand"]);
+  await watch.expect(["event blixard.group.scaled", "span group.adjust", "metric blixard.group.demand"]);
   await blixard("group delete busy");
 }
