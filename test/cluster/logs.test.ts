@@ -35,6 +35,8 @@ test("the logs of a service have output and records, also from while a daemon wa
     for (const name of ["web-1", "web-2"]) {
       const settings = ["--image", "demo", "--memory", "128MiB", "--network", "inside", "--label", "app=web"];
       await run("vm", "create", name, ...settings, "--wait");
+      // The console's shell starts after the guest is ready, and its prompt would be the beginning of a counted line.
+      await waitFor("the prompt", async () => (await run("vm", "logs", name)).stdout.includes("/ # "));
       await run("vm", "exec", name, "--", "sh", "-c", COUNT);
     }
     const { name: vm } = (await server.vms()).find(({ status }) => status?.nodeId === agent.id) ?? assert.fail();
