@@ -88,7 +88,8 @@ export const SUITES: readonly Suite[] = [
   },
   { ...PROCESSES, files: ["test/docs/**"], level: "quick", limitMinutes: 30, reads: DOCUMENTS },
   { ...PROCESSES, files: filesIn("test/e2e", "cli-process"), level: "ci", needs: ["shells"] },
-  { ...GUESTS, files: filesIn("test/e2e", "demo"), level: "ci", reads: [...PROGRAM, "scripts/demo{.ts,/**}"] },
+  // CI runs the demo itself.
+  { ...GUESTS, files: filesIn("test/e2e", "demo"), level: "gate", reads: [...PROGRAM, "scripts/demo{.ts,/**}"] },
   { ...GUESTS, files: filesIn("test/e2e", "vm-ssh"), level: "ci", needs: ["ssh-guest"] },
   {
     ...PROCESSES,
@@ -114,6 +115,7 @@ export const SUITES: readonly Suite[] = [
   { ...PROCESSES, files: filesIn("test/cluster", "etcd-versions"), level: "gate", needs: ["etcd-versions"] },
   { ...CLUSTERS, files: filesIn("test/cluster", "releases"), level: "gate", limitMinutes: 60, needs: SHOP },
   { ...CLUSTERS, files: ["test/cluster/**"], level: "gate" },
+  { ...PROCESSES, files: filesIn("test/web", "limits"), level: "gate", needs: ["browser"] },
   { ...PROCESSES, files: ["test/web/**"], level: "ci", needs: ["browser"] },
   { ...PROCESSES, files: filesIn("test/deploy", "systemd"), level: "ci", reads: DEPLOYMENT, needs: ["systemd"] },
   { ...PROCESSES, files: ["test/deploy/**"], level: "ci", reads: DEPLOYMENT },
