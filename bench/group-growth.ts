@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { TestCluster } from "#test/cluster/support/test-cluster.ts";
-import { buildShopImage } from "#test/support/shop-image.ts";
+import { buildShopImage } from "#test/support/example-images.ts";
 import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, quantile } from "./statistics.ts";

@@ -1,16 +1,19 @@
 /**
- * `npm run demo`: three nodes form a cluster and run a small service. One of them dies, the service keeps answering, and
- * its VM starts on another node. It runs the same commands as a user (`bin/blixard`), with configurations in a temporary
- * directory. The demo ends everything that it started: on Ctrl-C, or after the tour with `--once`.
+ * `npm run demo`: three nodes form a cluster and run a small service. A bad version of it goes back by itself. Then a node
+ * dies, the service keeps answering, and its VM starts on another node. The demo runs the same commands as a user
+ * (`bin/blixard`), with configurations in a temporary directory. It ends everything that it started: on Ctrl-C, or after
+ * the tour with `--once`. With `--shell`, the cluster stays empty, and the user gets a shell on its first node.
  */
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { parseArgs } from "node:util";
 import { DemoNode } from "./demo/demo-node.ts";
 import { ANSWER_LIMIT_MS, BOOT_TIMEOUT, STEP_LIMIT_MS } from "./demo/limits.ts";
 import { createDemoMachines, type DemoMachines } from "./demo/machines.ts";
+import { runShell } from "./demo/shell.ts";
 import { runStep } from "./demo/steps.ts";
 import { visit, visitDuring } from "./demo/visitor.ts";
 
@@ -20,6 +23,8 @@ const TOLERATED_RESTARTS = 2;
 /** The lines of `vm get` that say why a VM is in its state, with the lines that continue them. */
 const REASON_LINES = /^(?:State|Why|Error|Warning|Node|Checks|Exit details) .*\n(?: .*\n)*/gm;
 const POLL_MS = 300;
+/** The database, and two members of the group. */
+const VM_COUNT = 3;
 
 /** The most interesting metrics come first. The others replace those without a value. */
 const shownMetrics = [
@@ -49,11 +54,20 @@ interface Vm {
   readonly lastMove?: { readonly time: string };
 }
 
+interface Group {
+  readonly assigned: {
+    readonly versions: readonly {
+      readonly number: number;
+      readonly release?: { readonly state?: string; readonly message?: string };
+    }[];
+  };
+}
+
 /** Ends all work of the demo. Its reason is `INTERRUPTED`, or says which node has died. */
 const stopping = new AbortController();
 const INTERRUPTED = new Error("interrupted");
 const nodes: DemoNode[] = [];
-const endsAfterTour = process.argv.includes("--once");
+const { values: options } = parseArgs({ options: { once: { type: "boolean" }, shell: { type: "boolean" } } });
 process.once("SIGINT", () => {
   stopping.abort(INTERRUPTED);
   process.once("SIGINT", () => process.exit(130));
@@ -64,15 +78,23 @@ process.exitCode = await demo();
 async function demo(): Promise<number> {
   const directory = await mkdtemp(join(tmpdir(), "blixard-demo-"));
   await using resources = new AsyncDisposableStack();
+  let hasShell = false;
   try {
     const machines = resources.use(await createDemoMachines());
-    const shared = { directory, signal: stopping.signal, onDeath: (error: Error) => stopping.abort(error) };
+    // In the shell, the user may kill a node to see what happens.
+    const onDeath = (error: Error) => (hasShell ? console.error(error.message) : stopping.abort(error));
+    const shared = { directory, signal: stopping.signal, onDeath };
     for (const machine of machines.machines) {
       nodes.push(new DemoNode({ ...shared, name: `node-${nodes.length + 1}`, machine }));
     }
     console.log(`Three nodes on this machine, with their data in ${directory}\n`);
-    await tour(machines);
-    if (endsAfterTour) return 0;
+    const [first, ...others] = nodes;
+    if (first === undefined) throw new TypeError("the demo has nodes");
+    await formCluster(first, others);
+    hasShell = options.shell === true;
+    if (hasShell) return await runShell(first, stopping.signal);
+    await tour(first, machines);
+    if (options.once === true) return 0;
     console.log("\nCtrl-C ends all of it.");
     if (!stopping.signal.aborted) await once(stopping.signal, "abort");
     if (stopping.signal.reason === INTERRUPTED) return 0;
@@ -92,10 +114,7 @@ async function demo(): Promise<number> {
   }
 }
 
-async function tour(machines: DemoMachines): Promise<void> {
-  const [first, ...others] = nodes;
-  if (first === undefined) throw new TypeError("the demo has nodes");
-  await formCluster(first, others);
+async function tour(first: DemoNode, machines: DemoMachines): Promise<void> {
   await step("blixard image import demo             (Debian kernel, busybox)", () =>
     first.blixard("image", "import", "demo"),
   );
@@ -103,6 +122,7 @@ async function tour(machines: DemoMachines): Promise<void> {
   await createVms(first, freeAddress);
   await show(first, "vm", "list");
   const serviceUrl = freeAddress && (await openService(first, `${await machines.urlOf(freeAddress, 80)}/?db`));
+  if (serviceUrl !== undefined) await releaseBadVersion(first, serviceUrl);
 
   const { witness, lost } = await pickNodeToLose();
   const lose = () => loseNode(witness, lost);
@@ -146,27 +166,31 @@ async function createVms(node: DemoNode, address: string | undefined): Promise<v
   const network = address === undefined ? "" : " --network shop";
   const commands = [
     `vm create db --image demo${network} --label app=db`,
-    `vm create web --image demo${network} --label app=web --count 2`,
+    `group create web --image demo${network} --count 2`,
   ];
   if (address !== undefined) {
     commands.unshift("network create shop");
     commands.push(
-      "network allow shop --from app=web --to app=db --port 80",
-      `service create web --network shop --select app=web --port 80 --check tcp --address ${address}`,
+      "network allow shop --from group=web --to app=db --port 80",
+      "service create web --network shop --select group=web --port 80 --check tcp",
+      `route create shop --host localhost --service web --sampling 100% --address ${address}`,
     );
   }
   for (const command of commands) {
-    const more = command.startsWith("vm") ? ["--memory", "128MiB", "--boot-timeout", BOOT_TIMEOUT] : [];
+    const more = command.includes("--image") ? ["--memory", "128MiB", "--boot-timeout", BOOT_TIMEOUT] : [];
     await step(`blixard ${command}`, () => node.blixard(...command.split(" "), ...more));
   }
   await step("waiting until their guests say that they are ready", () =>
-    until(async () => areRunning(await listVms(node)) || undefined),
+    until(async () => {
+      const vms = await listVms(node);
+      return (areRunning(vms) && vms.length === VM_COUNT) || undefined;
+    }),
   );
 }
 
 async function openService(node: DemoNode, url: string): Promise<string> {
   const answers = new Set<string>();
-  await step("waiting until both web VMs have answered at the service's address", () =>
+  await step("waiting until both web VMs have answered at the route's address", () =>
     until(async () => {
       const names = await visit(url);
       if (names.length > 0) answers.add(names.join(" answers, and has asked "));
@@ -175,8 +199,33 @@ async function openService(node: DemoNode, url: string): Promise<string> {
   );
   title(`curl '${url}'`);
   console.log([...answers].toSorted().join("\n"));
-  await show(node, "explain", "connection", "web-1", "db:80");
+  const web = (await listVms(node)).find(({ name }) => name.startsWith("web"));
+  await show(node, "explain", "connection", web?.name ?? "", "db:80");
   return url;
+}
+
+async function releaseBadVersion(node: DemoNode, url: string): Promise<void> {
+  console.log("");
+  async function waitForEnd(version: number, state: string): Promise<void> {
+    const ended = await until(async () => {
+      const { items } = await node.call<{ readonly items: readonly Group[] }>("GroupService/ListGroups");
+      const release = items[0]?.assigned.versions.find(({ number }) => number === version)?.release;
+      return /SUCCEEDED|FAILED/.test(release?.state ?? "") ? release : undefined;
+    });
+    if (ended.state !== state) throw new Error(`release ${version} has ended with ${ended.state}: ${ended.message}`);
+    await until(async () => (await listVms(node)).length === VM_COUNT || undefined);
+  }
+  await step("waiting until the first version counts as good", () => waitForEnd(1, "RELEASE_STATE_SUCCEEDED"));
+  const update = "group update web --cmdline blixard.workload=errors";
+  await step(`blixard ${update}   (it passes its check, and fails half of the requests)`, () =>
+    node.blixard(...update.split(" ")),
+  );
+  const [, visits] = await visitDuring(url, () =>
+    step("waiting until the cluster has compared both versions", () => waitForEnd(2, "RELEASE_STATE_FAILED")),
+  );
+  await show(node, "group", "history", "web", "2");
+  await show(node, "group", "trace", "web", "2", "--failed");
+  console.log(`\n  ${visits.failed} of ${visits.total} requests failed during the release`);
 }
 
 /** @throws Error if one of them keeps failing */

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -27,10 +28,20 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	stopTelemetry := startTelemetry(ctx)
+	orders := openOrders(ctx)
+	if slices.Contains(os.Args[1:], "migrate") {
+		if err := errors.Join(orders.migrate(ctx), stopTelemetry(ctx)); err != nil {
+			log.Fatal(err)
+		}
+		log.Print("The database has the table of orders.")
+		return
+	}
 
 	routes := http.NewServeMux()
 	routes.HandleFunc("GET /health", checkHealth)
 	routes.HandleFunc("GET /", greet)
+	routes.HandleFunc("GET /orders", orders.list)
+	routes.HandleFunc("POST /orders", orders.place)
 	server := http.Server{Addr: ":8080", Handler: otelhttp.NewHandler(routes, "shop"), ReadHeaderTimeout: time.Minute}
 	go func() {
 		if err := server.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
@@ -50,6 +61,7 @@ func main() {
 	}
 }
 
+// checkHealth does not ask the database: while that is away, new members would not help.
 func checkHealth(response http.ResponseWriter, _ *http.Request) {
 	if fault == "check" {
 		http.Error(response, "The shop is not ready.", http.StatusServiceUnavailable)
@@ -67,7 +79,11 @@ func greet(response http.ResponseWriter, request *http.Request) {
 		http.Error(response, "The price is missing.", http.StatusInternalServerError)
 		return
 	}
-	// A VM from a template gets its host name after the program has started.
-	host, _ := os.Hostname()
-	fmt.Fprintf(response, "<h1>%s</h1>\n", host)
+	fmt.Fprintf(response, "<h1>%s</h1>\n", hostName())
+}
+
+// hostName asks each time, because a VM from a template gets its name after the program has started.
+func hostName() string {
+	name, _ := os.Hostname()
+	return name
 }

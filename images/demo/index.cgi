@@ -18,6 +18,17 @@ case $context in
 00-????????????????????????????????-????????????????-??) trace=${context:3:32} parent=${context:36:16} ;;
 esac
 
+# A bad version passes its health checks, and fails half of the other requests.
+read -r cmdline </proc/cmdline
+status={}
+case "$HTTP_USER_AGENT $cmdline $span" in
+blixard-health-check*) ;;
+*" blixard.workload=errors"*[0-7])
+	status='{"code": 2, "message": "the price is missing"}'
+	printf 'Status: 500 Internal Server Error\r\n'
+	;;
+esac
+
 printf 'Content-Type: text/html; charset=utf-8\r\n\r\n'
 echo "<!doctype html><title>$name</title><h1>$name</h1><p>A Blixard demo guest, up for $up seconds.</p>"
 # `/?db` adds the page of the VM db, as an application would ask its database.
@@ -34,6 +45,7 @@ wget -q -O /dev/null --header 'Content-Type: application/json' --post-data '{"re
 	"resource": {"attributes": [{"key": "service.name", "value": {"stringValue": "demo"}}]},
 	"scopeSpans": [{"scope": {"name": "index.cgi"}, "spans": [{
 		"traceId": "'$trace'", "spanId": "'$span'", "parentSpanId": "'$parent'", "name": "GET /", "kind": 2,
+		"status": '"$status"',
 		"startTimeUnixNano": "'${start/./}'000", "endTimeUnixNano": "'${EPOCHREALTIME/./}'000"
 	}]}]
 }]}' http://127.0.0.1:4318/v1/traces </dev/null >/dev/null 2>&1 &

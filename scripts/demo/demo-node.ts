@@ -13,10 +13,10 @@ import { ANSWER_LIMIT_MS } from "./limits.ts";
 import type { DemoMachine } from "./machines.ts";
 import { killNode } from "./process-tree.ts";
 
-const LAUNCHER = resolve(import.meta.dirname, "../../bin/blixard");
+export const LAUNCHER = resolve(import.meta.dirname, "../../bin/blixard");
 const KEPT_OUTPUT = 20_000;
 /** Variables that the user has set for other nodes must not affect these. */
-const environment = Object.fromEntries(
+export const environment = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !name.startsWith("BLIXARD_") || name === "BLIXARD_CACHE_DIR"),
 );
 
@@ -32,6 +32,8 @@ export interface DemoNodeOptions {
 export class DemoNode {
   readonly name: string;
   readonly dataDirectory: string;
+  /** All nodes share it, as real machines share a mount. */
+  readonly backupRoot: string;
   readonly machine: DemoMachine;
   readonly #runDirectory: string;
   readonly #configFile: string;
@@ -43,6 +45,7 @@ export class DemoNode {
   constructor(options: DemoNodeOptions) {
     this.name = options.name;
     this.dataDirectory = join(options.directory, options.name);
+    this.backupRoot = join(options.directory, "backups");
     this.machine = options.machine;
     this.#runDirectory = resolveRunDirectory(this.dataDirectory, environment, currentUserId());
     this.#configFile = join(options.directory, `${options.name}.toml`);
@@ -55,6 +58,7 @@ export class DemoNode {
     await writeFile(
       this.#configFile,
       `[node]\nid = "${name}"\nbind = "${machine.host}:${machine.apiPort}"\ndata_dir = "${this.dataDirectory}"\n\n` +
+        `[backup]\nfolder_roots = ["${this.backupRoot}"]\n\n` +
         `[observability.metrics.http_server]\nbind = "${machine.host}:${machine.metricsPort}"\n`,
     );
     signal.throwIfAborted();

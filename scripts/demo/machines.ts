@@ -55,7 +55,7 @@ export async function createDemoMachines(): Promise<DemoMachines> {
     async urlOf(host, port) {
       const server = createServer().listen(0, "127.0.0.1");
       await once(server, "listening");
-      const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+      const url = `http://localhost:${(server.address() as AddressInfo).port}`;
       relay.send({ host, port }, server);
       await once(relay, "message", { signal: AbortSignal.timeout(ANSWER_LIMIT_MS) });
       server.close();

@@ -1,4 +1,4 @@
-// Ends all processes of a node, like a power failure.
+// Finds all processes of a node, and ends them like a power failure.
 
 import { readdir, readFile } from "node:fs/promises";
 
@@ -8,8 +8,8 @@ interface Process {
   readonly commandLine: string;
 }
 
-/** Kills the daemon, and all that runs with the node's directories. @returns the number of processes */
-export async function killNode(daemonPid: number, directories: readonly string[]): Promise<number> {
+/** The daemon, all that runs with the node's directories, and their descendants. */
+export async function listNodeProcesses(daemonPid: number, directories: readonly string[]): Promise<Process[]> {
   const processes = await listProcesses();
   // The guardian and the programs of networks outlive the daemon, so they may have another parent.
   const tree = processes.filter(
@@ -20,6 +20,12 @@ export async function killNode(daemonPid: number, directories: readonly string[]
   for (const { pid } of tree) {
     tree.push(...processes.filter((each) => each.parentPid === pid && !tree.includes(each)));
   }
+  return tree;
+}
+
+/** @returns the number of processes */
+export async function killNode(daemonPid: number, directories: readonly string[]): Promise<number> {
+  const tree = await listNodeProcesses(daemonPid, directories);
   for (const { pid } of tree) {
     try {
       process.kill(pid, "SIGKILL");

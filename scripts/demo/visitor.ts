@@ -20,7 +20,9 @@ export async function visit(url: string): Promise<readonly string[]> {
   // Each request has its own connection, so that the service chooses a VM for each.
   const page = new Promise<string>((resolve, reject) => {
     const options = { agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) };
-    get(url, options, (response) => resolve(text(response))).on("error", reject);
+    get(url, options, (response) =>
+      resolve(response.statusCode === 200 ? text(response) : text(response).then(() => "")),
+    ).on("error", reject);
   });
   const names = (await page.catch(() => "")).match(/(?<=<h1>)[\w-]+/g) ?? [];
   return names.length === 2 ? names : [];

@@ -32,6 +32,8 @@ import { DocumentSession } from "./document-session.ts";
 import { parseSnippets, type Snippet } from "./markdown.ts";
 
 const repositoryDir = resolve(import.meta.dirname, "../..");
+/** It needs a cluster, so `run-a-service.test.ts` follows it. */
+export const SERVICE_TUTORIAL = "docs/tutorials/run-a-service.md";
 export const documents = [
   "README.md",
   "CONTRIBUTING.md",
@@ -39,12 +41,14 @@ export const documents = [
   "docs/reference/api.md",
   "docs/reference/file.md",
   "docs/reference/node.md",
-].filter((document) => readFileSync(join(repositoryDir, document), "utf8").includes("```"));
+].filter(
+  (document) => document !== SERVICE_TUTORIAL && readFileSync(join(repositoryDir, document), "utf8").includes("```"),
+);
 
 /** A new user follows these first, so `npm test` runs them. */
-export const FIRST_DOCUMENTS = ["README.md", "docs/tutorials/run-a-service.md"];
+export const FIRST_DOCUMENTS = ["README.md", "docs/tutorials/getting-started.md"];
 
-function readSnippets(document: string): readonly Snippet[] {
+export function readSnippets(document: string): readonly Snippet[] {
   return parseSnippets(readFileSync(join(repositoryDir, document), "utf8"));
 }
 

@@ -1,4 +1,4 @@
-/** `npm run demo`: a cluster survives the loss of a node, and nothing of it is left behind. */
+/** `npm run demo`: a cluster survives a bad version and the loss of a node, and nothing of it is left behind. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -59,23 +59,21 @@ async function leavesNothing(output: string): Promise<void> {
   }
 }
 
-test("the demo loses a node, keeps its service, shows how the VM restarts on another node, and ends by itself", async () => {
+test("the demo rejects a bad version, loses a node, keeps its service, and ends by itself", async () => {
   const { exitCode, output } = await startDemo(["--once"]).ended;
   assert.equal(exitCode, 0, output);
   assert.doesNotMatch(output, /has logged an error/);
   const [before = "", after = ""] = output.split("kill -9");
   const lost = /unplug (node-\d)/.exec(before)?.[1] ?? "";
-  assert.match(before, new RegExp(`^web-\\d +running +${lost} `, "m"));
-  assert.equal(after.match(/^(web-\d|db) +running +node-\d /gm)?.length, 3, output);
-  assert.doesNotMatch(after, new RegExp(`^web-\\d +running +${lost} `, "m"));
+  assert.match(before, new RegExp(`^web-v1-\\w+ +running +${lost} `, "m"));
+  assert.equal(after.match(/^(web-v1-\w+|db) +running +node-\d /gm)?.length, 3, output);
+  assert.doesNotMatch(after, new RegExp(`^web-v1-\\w+ +running +${lost} `, "m"));
   for (const span of ["vm.place", "vm.start", "qemu.spawn", "guest.kernel", "guest.ready"]) {
     assert.ok(after.includes(span), span);
   }
   if (process.getuid?.() === 0) {
-    assert.match(
-      before,
-      /^web-1 answers, and has asked db\nweb-2 answers, and has asked db$[^]*^web-1 can reach db:80$/m,
-    );
+    assert.match(before, /^(web-v1-\w+ answers, and has asked db\n){2}[^]*^web-v1-\w+ can reach db:80$/m);
+    assert.match(before, /^Why +version 2 failed \d+ of \d+ requests[^]*the price is missing/m);
     const [, failed, total] = /(\d+) of (\d+) requests failed/.exec(after) ?? [];
     // A request that the node had accepted is lost, and others may give up on a busy machine.
     assert.ok(Number(failed) <= Number(total) / 2, output);

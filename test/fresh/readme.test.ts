@@ -18,8 +18,8 @@ test("the README's first command runs the whole demo on a new machine", { timeou
   if (!hasRoot(context)) return;
   assert.equal(demo, "npm run demo");
   const output = await runOnFreshMachine(`${demo} -- --once`, context.signal);
-  assert.match(output, /^web-1 answers, and has asked db$/m, "the VMs have a private network");
-  assert.match(output, /the guest of web-\d says that it is ready/);
+  assert.match(output, /^web-v1-\w+ answers, and has asked db$/m, "the VMs have a private network");
+  assert.match(output, /the guest of web-v1-\w+ says that it is ready/);
 });
 
 test("the README's second command passes all tests on a new machine", { timeout: 120 * 60_000 }, async (context) => {

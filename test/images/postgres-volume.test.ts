@@ -16,10 +16,10 @@ import { findTool } from "#process/find-tool.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "#test/cluster/support/test-cluster.ts";
 import { newTargetFolder } from "#test/support/backup-root.ts";
 import { hasRoot } from "#test/support/capability.ts";
+import { buildPostgresImage } from "#test/support/example-images.ts";
 import { imageTools } from "#test/support/image-files.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
-import { buildPostgresImage } from "./postgres-image.ts";
 
 /** initdb refuses a folder that is not empty, or that belongs to another user. */
 const START = "[ -s $PGDATA/PG_VERSION ] || initdb --no-locale --data-checksums --auth=trust; exec postgres --jit=off";
@@ -114,8 +114,8 @@ function openDatabase(cluster: TestCluster) {
 }
 
 /** Resolves with the source of an image that differs in one variable. */
-async function patchImage(source: string, directory: string): Promise<string> {
-  const [layout, copy] = [source.split(":")[1] ?? "", join(directory, "patched")];
+async function patchImage(layout: string, directory: string): Promise<string> {
+  const copy = join(directory, "patched");
   await cp(layout, copy, { recursive: true });
   const args = ["config", "--image", `${copy}:postgres`, "--config.env", "PATCHED=yes"];
   execFileSync(findTool("umoci", imageTools.tools), args);
@@ -134,7 +134,7 @@ test("PostgreSQL keeps every committed transaction through moves, failovers, sna
     const blixard = (line: string, ...more: readonly string[]) => run(database.caller.node, line, ...more);
     const checkAll = (when: string) => check(context, database.caller.node, when, database.committed);
     const image = await buildPostgresImage();
-    await blixard("image import postgres", image);
+    await blixard("image import postgres", `oci:${image}:postgres`);
     await blixard("volume create pgdata --size 1GiB --copies 2");
     const settings = "--memory 384MiB --volume pgdata:/volume --env PGDATA=/volume --ready-command pg_isready";
     await blixard(`vm create db --image postgres ${settings} --wait -- sh -c`, START);

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { withCluster } from "#test/cluster/support/test-cluster.ts";
+import { buildPostgresImage } from "#test/support/example-images.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { buildPostgresImage } from "./postgres-image.ts";
 
 /** The table needs hundreds of full packets, which only pass if the MTU is right. */
 const ROWS = 20_000;
@@ -25,10 +25,10 @@ test("psql reaches PostgreSQL on another node by its name, as long as a rule all
       );
     const psql = (host: string) => `vm exec web -- psql -h ${host} --no-align --tuples-only --quiet --command`;
 
-    await blixard("image import postgres", await buildPostgresImage());
+    await blixard("image import postgres", `oci:${await buildPostgresImage()}:postgres`);
     await blixard("network create shop");
     await blixard("network allow shop --from app=web --to app=db --port 5432");
-    await create("db", "node-1", "--ready-command", "pg_isready");
+    await create("db", "node-1", "--env", "POSTGRES_PASSWORD=secret", "--ready-command", "pg_isready");
     await create("web", "node-2", "--env", "PGPASSWORD=secret", "--", "sleep", "infinity");
     // On a busy machine, the first start may fail, which would end `--wait`.
     const vms = await waitFor("both VMs to run", async () => {

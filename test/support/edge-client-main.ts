@@ -2,6 +2,7 @@
  * A steady client of routes and published ports, which runs in the network of a test machine. It verifies certificates, and
  * never repeats a request. It prints one line for each answer: the URL, and the guest's name or the failure.
  */
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import * as http from "node:http";
 import * as https from "node:https";
@@ -15,17 +16,26 @@ export interface EdgeClientOptions {
   readonly authorityPem?: string;
   /** The client keeps this rate, also if requests hang. Without it, each request waits for the one before. */
   readonly requestsPerSecond?: number;
+  /** Each request orders another item from `examples/shop`. The answer to a confirmed one is `ordered ITEM`. */
+  readonly placesOrders?: boolean;
 }
 
 /** An emulated guest needs a good part of a second for its page. */
 const PACE_MS = 200;
-const { urls, host, authorityPem, requestsPerSecond } = JSON.parse(process.argv[2] ?? "") as EdgeClientOptions;
+const { urls, host, authorityPem, requestsPerSecond, placesOrders } = JSON.parse(
+  process.argv[2] ?? "",
+) as EdgeClientOptions;
 
 async function ask(url: string): Promise<string> {
   const options = { headers: { host }, servername: host, ca: authorityPem };
-  const request = (url.startsWith("https:") ? https : http).get(url, options);
+  const { get, request: send } = url.startsWith("https:") ? https : http;
+  const item = randomUUID();
+  const order = { method: "POST", headers: { host, "content-type": "application/x-www-form-urlencoded" } };
+  const request =
+    placesOrders === true ? send(`${url}/orders`, { ...options, ...order }).end(`item=${item}`) : get(url, options);
   const [response] = (await once(request, "response")) as [http.IncomingMessage];
   const body = await text(response);
+  if (response.statusCode === 201) return `ordered ${item}`;
   return /<h1>(.+?)</.exec(body)?.[1] ?? `status ${response.statusCode}`;
 }
 

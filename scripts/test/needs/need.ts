@@ -14,6 +14,7 @@ export type Need =
   | "mmdebstrap"
   | "newer-qemu"
   | "pip"
+  | "postgres-image"
   | "restic"
   | "s3-servers"
   | "shells"

@@ -46,7 +46,8 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
   // These load much code, which other runs do not need.
   "kvm-hosts": async (cleanup) => (await import("./kvm-hosts.ts")).provideKvmHosts(cleanup),
   "newer-qemu": async () => (await import("./newer-qemu.ts")).provideNewerQemu(),
-  "shop-image": async () => (await import("#test/support/shop-image.ts")).buildShopImage().then(() => ({})),
+  "postgres-image": async () => (await import("#test/support/example-images.ts")).buildPostgresImage().then(() => ({})),
+  "shop-image": async () => (await import("#test/support/example-images.ts")).buildShopImage().then(() => ({})),
   "ssh-guest": async () => (await import("#test/support/ssh-guest.ts")).downloadSshGuest().then(() => ({})),
   "stack-namespaces": async (cleanup) => (await import("./stack-namespaces.ts")).provideStackNamespaces(cleanup),
 };

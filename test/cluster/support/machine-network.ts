@@ -25,8 +25,9 @@ export interface MachineNetwork extends AsyncDisposable {
   loseSome(to: number): Promise<void>;
   /** Delays packets from the machine by up to 0.4 s from now on. */
   slowDown(from: number): Promise<void>;
-  /** Takes the machine's link down for good, as a power failure does. */
+  /** Takes the machine's link down, as a power failure does. */
   unplug(machine: number): Promise<void>;
+  plug(machine: number): Promise<void>;
   /** Gives the machine a new address, like DHCP. */
   readdress(machine: number): Promise<void>;
   /** Ends all losses and delays. */
@@ -82,7 +83,12 @@ export async function createMachineNetwork(machines: number): Promise<MachineNet
   async function heal(): Promise<void> {
     for (const from of all) {
       for (const to of all) if (from !== to) await direct(from, to, hardware(to));
-      await runOn(from, nft, "flush ruleset");
+      // The node's own tables stay. Adding a table first avoids an error if it does not exist.
+      await runOn(
+        from,
+        nft,
+        "add table inet loss; delete table inet loss; add table inet calls; delete table inet calls",
+      );
       await runOn(from, "tc", "qdisc", "replace", "dev", "eth0", "root", "pfifo");
     }
   }
@@ -138,6 +144,7 @@ export async function createMachineNetwork(machines: number): Promise<MachineNet
     loseSome,
     slowDown,
     unplug: (machine) => configure(0, `link set port${machine} down`),
+    plug: (machine) => configure(0, `link set port${machine} up`),
     readdress,
     heal,
     async sentBytes() {

@@ -4,7 +4,7 @@ import { readFile, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { startEdgeClient } from "#test/support/edge-client.ts";
-import { buildShopImage, SHOP_DIR } from "#test/support/shop-image.ts";
+import { buildShopImage, SHOP_DIR } from "#test/support/example-images.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import type { TestCluster } from "./test-cluster.ts";
 
@@ -16,7 +16,7 @@ export async function startShop(cluster: TestCluster) {
   // The tests end the leader, and their commands go on.
   const [machine = assert.fail()] = cluster.others(await cluster.leader());
   const file = join(machine.node.directory, "shop.toml");
-  const declarations = await readFile(join(SHOP_DIR, "shop.toml"), "utf8");
+  const declarations = await readFile(join(SHOP_DIR, "without-database.toml"), "utf8");
   await symlink(await buildShopImage(), join(machine.node.directory, "image"));
 
   const run = (line: string) => machine.node.cli(line.split(" "), { timeoutMs: RELEASE_TIMEOUT_MS });
