@@ -107,9 +107,11 @@ export const SUITES: readonly Suite[] = [
   // Each takes minutes. CI has shorter tests of the same parts: `integration/secrets` and `e2e/runtime-secrets`.
   { ...PROCESSES, files: filesIn("test/e2e", "cluster-key", "guest-secrets"), level: "gate" },
   { ...PROCESSES, files: filesIn("test/e2e", "guest-calls"), level: "ci" },
+  { ...GUESTS, files: filesIn("test/e2e", "guide"), level: "ci", reads: DOCUMENTS },
+  { ...PROCESSES, files: filesIn("test/e2e", "vendor-blocks"), level: "ci", reads: DOCUMENTS },
   {
     ...GUESTS,
-    files: filesIn("test/e2e", "{apply,container-image,demo-image,guest*,guide,runtime-*,templates}"),
+    files: filesIn("test/e2e", "{apply,container-image,demo-image,guest*,runtime-*,templates}"),
     level: "ci",
   },
   { ...PROCESSES, files: ["test/e2e/**"], level: "ci" },
@@ -139,7 +141,7 @@ export const SUITES: readonly Suite[] = [
 
   stack(["cluster", "network"]),
   stack(["systemd"], "systemd"),
-  stack(["alerts"], "collector"),
+  stack(["alerts", "opentelemetry-page"], "collector"),
   stack(["outage"], "collector", "jaeger"),
   stack(["life"], "collector", "jaeger", "victorialogs"),
   stack(["doctor-twice", "guest-series", "metric-routes"], "collector", "prometheus"),

@@ -1,6 +1,6 @@
 /**
- * Follows the integration guide exactly: its configuration blocks as an operator would copy them, its ports and its
- * metrics, with a receiver on port 4317.
+ * Follows the quick setup of the guide docs/how-to/opentelemetry.md exactly: its configuration blocks as an operator
+ * would copy them, its ports and its metrics, with a receiver on port 4317.
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -9,6 +9,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { before, test } from "node:test";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
+import { pageBlocks } from "#test/docs/opentelemetry-page.ts";
 import { startOtlpReceiver } from "#test/support/otlp-receiver.ts";
 import { isInPrivateNetwork, runInPrivateNetwork } from "#test/support/private-network.ts";
 import { startPrometheus } from "#test/support/prometheus.ts";
@@ -16,20 +17,6 @@ import { scrapePage } from "#test/support/scrape-page.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
-const metricsBlock = `[observability.metrics]
-enabled = true
-runtime_metrics = true
-`;
-const serverBlock = `[observability.metrics.http_server]
-enabled = true
-bind = "0.0.0.0:9090"
-`;
-const tracingBlock = `[observability.tracing]
-enabled = true
-otlp_endpoint = "http://localhost:4317"  # Your OTLP collector
-service_name = "blixard"
-sampling_ratio = 1.0
-`;
 /** The guide does not mention the API's port, so a free one is used. */
 const environment = { BLIXARD_NODE__BIND: "127.0.0.1:0" };
 const OPENMETRICS = { accept: "application/openmetrics-text; version=1.0.0" };
@@ -55,7 +42,10 @@ function guideTests(): void {
 
   test("all three blocks of the guide work unchanged: metrics on port 9090, traces and metrics to port 4317", async () => {
     await using collector = await startOtlpReceiver({ grpcPort: 4317 });
-    await using node = await TestNode.start({ toml: `${metricsBlock}\n${serverBlock}\n${tracingBlock}`, environment });
+    await using node = await TestNode.start({
+      toml: pageBlocks.metrics + pageBlocks.metricsServer + pageBlocks.tracing,
+      environment,
+    });
     const families = ["blixard.raft", "blixard.vm", "blixard.node", "blixard.peer"];
     await collector.waitFor(
       ({ spans, points }) =>
@@ -72,9 +62,9 @@ function guideTests(): void {
   });
 
   for (const [name, toml] of [
-    ["metrics", metricsBlock],
-    ["http_server", serverBlock],
-    ["tracing", tracingBlock],
+    ["metrics", pageBlocks.metrics],
+    ["http_server", pageBlocks.metricsServer],
+    ["tracing", pageBlocks.tracing],
   ] as const) {
     test(`the guide's ${name} block works alone`, async () => {
       await using node = await TestNode.start({ toml, environment });
@@ -84,7 +74,7 @@ function guideTests(): void {
   }
 
   test("the page passes the strict parsers of both formats", async () => {
-    await using node = await TestNode.start({ toml: `${metricsBlock}\n${serverBlock}`, environment });
+    await using node = await TestNode.start({ toml: pageBlocks.metrics + pageBlocks.metricsServer, environment });
     await node.cli(["vm", "list"]);
     const openMetrics = await fetch("http://localhost:9090/metrics", { headers: OPENMETRICS });
     assert.equal(openMetrics.headers.get("content-type"), "application/openmetrics-text; version=1.0.0; charset=utf-8");

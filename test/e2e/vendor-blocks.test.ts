@@ -1,12 +1,13 @@
 /**
- * Tests the configurations for vendors in the guide and in docs/how-to/integrations, in a network where the vendors' host
- * names lead to simulated services (`test/support/*-double.ts`).
+ * Tests the configurations for vendors in the guide docs/how-to/opentelemetry.md and in docs/how-to/integrations, in a
+ * network where the vendors' host names lead to simulated services (`test/support/*-double.ts`).
  */
 import assert from "node:assert/strict";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { pageBlocks } from "#test/docs/opentelemetry-page.ts";
 import { hasRoot } from "#test/support/capability.ts";
 import { startDatadogAgentDouble } from "#test/support/datadog-agent-double.ts";
 import { grafanaCloudCertificate, startGrafanaCloudDouble } from "#test/support/grafana-cloud-double.ts";
@@ -18,16 +19,8 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { exportToXRay, refuseSegment } from "#test/support/xray-double.ts";
 
 const ACCOUNT = { instance: "123456", token: "glc_0123456789" };
-const guide = {
-  grafanaCloud: `[observability.tracing]
-otlp_endpoint = "https://otlp-gateway-prod-us-central-0.grafana.net:443"
-# Add auth headers as needed
-`,
-  datadog: `[observability.tracing]
-otlp_endpoint = "http://datadog-agent:4317"
-`,
-};
-const basicAuth = 'basic_auth = { username = "123456", password = "${env:GRAFANA_CLOUD_TOKEN}" }\n';
+/** The page's block for Grafana Cloud in two parts, so that tests can make mistakes in the credentials. */
+const [gatewayOnly = "", basicAuth = ""] = pageBlocks.grafanaCloud.split(/^(?=basic_auth)/m);
 
 if (isInPrivateNetwork) {
   vendorTests();
@@ -93,7 +86,7 @@ function grafanaCloudTests(bench: VendorBench): void {
 
   test("Grafana Cloud: the guide's endpoint with credentials uses HTTP/protobuf below /otlp, and everything arrives", async () => {
     await using gateway = await startGateway();
-    await using node = await TestNode.start({ toml: guide.grafanaCloud + basicAuth, environment: bench.environment });
+    await using node = await TestNode.start({ toml: pageBlocks.grafanaCloud, environment: bench.environment });
     await liveShortly(node);
     await everythingArrives(gateway.received);
     // The gateway records a request with its response, shortly after it has accepted the data.
@@ -148,13 +141,13 @@ function grafanaCloudTests(bench: VendorBench): void {
       ["gRPC", `${basicAuth}protocol = "grpc"\n`, "grpc_to_http_gateway", /protocol = "http\/protobuf"/],
     ];
     for (const [what, lines, finding, fix] of cases) {
-      const doctor = await bench.diagnose(guide.grafanaCloud + lines);
+      const doctor = await bench.diagnose(gatewayOnly + lines);
       assert.equal(doctor.exitCode, 1, `${what}\n${doctor.stdout}`);
       assert.deepEqual(findingsOf(doctor), [finding], `${what}\n${doctor.stdout}`);
       assert.match(doctor.stdout, fix, what);
       assert.doesNotMatch(doctor.stdout, new RegExp(ACCOUNT.token), what);
     }
-    const delta = `${guide.grafanaCloud}${basicAuth}[observability.logging]\notlp_enabled = false\n[observability.metrics]\ntemporality = "delta"\n`;
+    const delta = `${pageBlocks.grafanaCloud}[observability.logging]\notlp_enabled = false\n[observability.metrics]\ntemporality = "delta"\n`;
     await using node = await TestNode.start({ toml: delta, environment: bench.environment });
     await waitFor("deltas to be refused", () => gateway.requests.some(({ statusCode }) => statusCode === 400));
     await node.endDaemon();
@@ -163,10 +156,10 @@ function grafanaCloudTests(bench: VendorBench): void {
   test("Grafana Cloud: above its rate limit, the doctor reports this, and the node sends the data later", async () => {
     await using gateway = await startGateway();
     gateway.limitRate(3, 1);
-    const doctor = await bench.diagnose(guide.grafanaCloud + basicAuth);
+    const doctor = await bench.diagnose(pageBlocks.grafanaCloud);
     assert.deepEqual(findingsOf(doctor), ["throttled"], doctor.stdout);
     gateway.limitRate(4, 1);
-    await using node = await TestNode.start({ toml: guide.grafanaCloud + basicAuth, environment: bench.environment });
+    await using node = await TestNode.start({ toml: pageBlocks.grafanaCloud, environment: bench.environment });
     await liveShortly(node);
     await everythingArrives(gateway.received);
     assert.ok(gateway.requests.some(({ statusCode }) => statusCode === 429));
@@ -176,7 +169,7 @@ function grafanaCloudTests(bench: VendorBench): void {
 function datadogTests(bench: VendorBench): void {
   test("Datadog: the guide's configuration uses gRPC with deltas, and the agent has the same counts as the metrics page", async () => {
     await using agent = await startDatadogAgentDouble({ logs: true, grpcPort: 4317, httpPort: 4318 });
-    const toml = `${guide.datadog}[observability]\ndeployment_environment = "staging"\n`;
+    const toml = `${pageBlocks.datadog}[observability]\ndeployment_environment = "staging"\n`;
     await using node = await TestNode.start({ toml, environment: bench.environment });
     const shown = await runCli(["config", "show", "--config", node.configFile], { environment: bench.environment });
     assert.match(shown.stdout, /^temporality = "delta" +# default$/m);
@@ -213,7 +206,7 @@ function datadogTests(bench: VendorBench): void {
 
   test("Datadog: an agent that does not accept logs, which is its default, causes a warning with its fix and no loss", async () => {
     await using agent = await startDatadogAgentDouble({ grpcPort: 4317 });
-    const toml = `${guide.datadog}[observability.metrics]\nhistogram_aggregation = "base2_exponential_bucket_histogram"\n`;
+    const toml = `${pageBlocks.datadog}[observability.metrics]\nhistogram_aggregation = "base2_exponential_bucket_histogram"\n`;
     await using node = await TestNode.start({ toml, environment: bench.environment });
     const isExponential = ({ kind }: { readonly kind: string }): boolean => kind === "exponentialHistogram";
     await agent.received.waitFor(({ spans, points }) => spans.length > 0 && points.some(isExponential));
@@ -225,7 +218,7 @@ function datadogTests(bench: VendorBench): void {
   });
 
   test("Datadog: an agent without its OTLP receiver is a finding", async () => {
-    const doctor = await bench.diagnose(guide.datadog);
+    const doctor = await bench.diagnose(pageBlocks.datadog);
     assert.equal(doctor.exitCode, 1);
     assert.deepEqual(findingsOf(doctor), ["connection_refused"], doctor.stdout);
     assert.match(doctor.stdout, /Start the collector at datadog-agent:4317/);

@@ -78,6 +78,8 @@ export interface OtlpReceiverOptions {
   readonly host?: string;
   /** Default: a free port. */
   readonly grpcPort?: number;
+  /** Default: a free port. */
+  readonly httpPort?: number;
 }
 
 const SIGNALS = ["traces", "metrics", "logs"] as const;
@@ -86,7 +88,7 @@ export async function startOtlpReceiver(options: OtlpReceiverOptions = {}): Prom
   const host = options.host ?? "127.0.0.1";
   const state = createState();
   const grpc = await startGrpc(state, `${host}:${options.grpcPort ?? 0}`, options.tls);
-  const http = await startHttp(state, host, options.tls);
+  const http = await startHttp(state, host, options.httpPort ?? 0, options.tls);
   const scheme = options.tls === undefined ? "http" : "https";
   const receiver: OtlpReceiver = {
     grpcEndpoint: `${scheme}://${host}:${grpc.port}`,
@@ -302,13 +304,14 @@ function answerGrpc(state: State, signal: OtlpSignal, bytes: Buffer, reply: send
 async function startHttp(
   state: State,
   host: string,
+  wantedPort: number,
   tls: OtlpReceiverOptions["tls"],
 ): Promise<{ server: ReturnType<typeof createHttpServer>; port: number }> {
   const handler = (request: IncomingMessage, response: ServerResponse): void =>
     void handleHttp(state, request, response).catch((error: unknown) => state.problems.push(`http: ${String(error)}`));
   const server =
     tls === undefined ? createHttpServer(handler) : createHttpsServer({ cert: tls.certificate, key: tls.key }, handler);
-  server.listen(0, host);
+  server.listen(wantedPort, host);
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
   return { server, port };

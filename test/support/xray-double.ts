@@ -26,6 +26,8 @@ export interface XRaySegment {
   readonly type?: "subsegment";
   readonly start_time: number;
   readonly end_time: number;
+  /** The attributes by which X-Ray can search. Only the real exporter sets them. */
+  readonly annotations?: Readonly<Record<string, unknown>>;
 }
 
 export interface XRayRules {

@@ -16,6 +16,7 @@ import { promisify } from "node:util";
 
 const BRIDGE = "stack";
 const SUBNET = "172.30.7";
+const OWN_ADDRESS = `${SUBNET}.1`;
 const HOSTS_FILE = "/etc/hosts";
 const KEPT_OUTPUT_CHARACTERS = 1_000_000;
 const END_GRACE_MS = 10_000;
@@ -56,7 +57,7 @@ export class StackNetwork implements AsyncDisposable {
     const network = new StackNetwork(directory, await readFile(HOSTS_FILE, "utf8"));
     try {
       await ip("link", "add", BRIDGE, "type", "bridge");
-      await ip("address", "add", `${SUBNET}.1/24`, "dev", BRIDGE);
+      await ip("address", "add", `${OWN_ADDRESS}/24`, "dev", BRIDGE);
       await ip("link", "set", BRIDGE, "up");
     } catch (error) {
       await network[Symbol.asyncDispose]();
@@ -80,6 +81,12 @@ export class StackNetwork implements AsyncDisposable {
     await ip("-n", service, "link", "set", "lo", "up");
     await appendFile(HOSTS_FILE, `${address} ${service}\n`);
     return address;
+  }
+
+  /** Lets these names lead to the test itself, which can then stand in for services. Returns its address. */
+  async nameOwnAddress(names: readonly string[]): Promise<string> {
+    await appendFile(HOSTS_FILE, `${OWN_ADDRESS} ${names.join(" ")}\n`);
+    return OWN_ADDRESS;
   }
 
   /** Disconnects a service from the network, or connects it again. */
