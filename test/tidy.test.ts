@@ -9,6 +9,7 @@ import { describe, test } from "node:test";
 const repositoryDir = join(import.meta.dirname, "..");
 const MAX_LINES = 500;
 const MAX_SOURCES_IN_FOLDER = 30;
+const MAX_ARCHITECTURE_WORDS = 2_500;
 
 const SIGNALS = ["telemetry/port.ts", "telemetry/guest-port.ts", "gen/telemetry"];
 const PORTS_OF_NODE = [
@@ -167,6 +168,19 @@ describe("folders", () => {
     assert.deepEqual(folders.toSorted(), Object.keys(layers).toSorted());
   });
 
+  test("every folder says what it is for in its first file, README.md", () => {
+    const described = /^(?:src(?!\/gen\b).*|(?:bench|images|scripts|test)(?:\/[^/]+)?)$/;
+    const readmes = [...new Set(tracked.flatMap(foldersAbove))]
+      .filter((folder) => described.test(folder))
+      .map((folder) => `${folder}/README.md`);
+    const hasPurpose = (file: string): boolean => tracked.includes(file) && /^# .+\n\n[A-Z`]/.test(read(file));
+    assert.ok(readmes.includes("src/store/etcd/README.md"), "folders that only have subfolders are found");
+    assert.deepEqual(
+      readmes.filter((file) => !hasPurpose(file)),
+      [],
+    );
+  });
+
   test("every folder imports only lower layers", () => {
     const names = Object.keys(layers);
     for (const [index, name] of names.entries()) {
@@ -297,11 +311,18 @@ describe("files", () => {
     assert.match(read(".npmrc"), /^omit-lockfile-registry-resolved=true$/m);
   });
 
-  test("dependencies are pinned exactly", () => {
+  test(`ARCHITECTURE.md has at most ${MAX_ARCHITECTURE_WORDS} words`, () => {
+    const words = read("ARCHITECTURE.md").trim().split(/\s+/).length;
+    assert.ok(words <= MAX_ARCHITECTURE_WORDS, `It has ${words}. Move details to the README of their folder.`);
+  });
+
+  test("dependencies are pinned exactly, and ARCHITECTURE.md explains each", () => {
+    const [, reasons = ""] = read("ARCHITECTURE.md").split("\n## Dependencies\n");
     const manifest = JSON.parse(read("package.json")) as Record<string, Record<string, string>>;
     for (const group of ["dependencies", "devDependencies", "optionalDependencies"]) {
       for (const [name, version] of Object.entries(manifest[group] ?? {})) {
         assert.match(version, /^\d+\.\d+\.\d+$/, `${name} in ${group}`);
+        assert.ok(name.startsWith("@types/") || reasons.includes(`\`${name}\``), `${name} has no reason`);
       }
     }
   });
@@ -406,6 +427,11 @@ function allowedFor(file: string): readonly string[] {
 
 function folderOf(file: string): string {
   return /^src\/([^/]+)\//.exec(file)?.[1] ?? "";
+}
+
+function foldersAbove(file: string): string[] {
+  const folder = dirname(file);
+  return folder === "." ? [] : [folder, ...foldersAbove(folder)];
 }
 
 function isTest(file: string): boolean {
