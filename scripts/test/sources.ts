@@ -5,6 +5,8 @@ import { matchesAny } from "./list-jobs.ts";
 import { RECORD_FILE } from "./record.ts";
 
 const IMPORT = /\b(?:from|import)\s*\(?"([#.][^"]+)"/g;
+/** Other tests and the descriptions of folders lie among the sources of a program, but are no part of it. */
+const NOT_READ = /\.test\.ts$|^(?:bench|examples|images|scripts|src|test)\/(?:.*\/)?README\.md$/;
 
 export type IsSourceOf = (job: Job, file: string) => boolean;
 
@@ -25,7 +27,7 @@ export function createSources(read: (file: string) => string | undefined): IsSou
     if (file === RECORD_FILE) return false;
     if (job.file !== undefined && closureOf(job.file).has(file)) return true;
     const readsEverything = job.reads.includes("**");
-    return readsEverything || (!file.endsWith(".test.ts") && readBy(job.reads)(file));
+    return readsEverything || (!NOT_READ.test(file) && readBy(job.reads)(file));
   };
 }
 
