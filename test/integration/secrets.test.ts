@@ -184,6 +184,14 @@ test("secrets give an operator no way to read, change or redirect what only othe
   await keeper.run(`secret update s3-secret-key ${other}`);
 });
 
+test("a token with several lines is refused, because no header can carry it", async (context) => {
+  const { owner, fileWith } = await startWithSecrets(context);
+  const twoLines = `--from-file ${await fileWith("first\nsecond\n")} --project shop`;
+  assert.match(await owner.fail(`secret update otlp-header ${twoLines}`), /must be one line/);
+  assert.match(await owner.fail(`secret create new --purpose s3-session-token ${twoLines}`), /must be one line/);
+  await owner.run(`secret update vms ${twoLines}`);
+});
+
 test("a backup target takes its key again after a recovery has lost it, and then no other", async (context) => {
   const { raw, api, run, succeed, write } = await startSealed(context);
   const key = ["--key-file", await write("key", VALUE)];

@@ -21,6 +21,14 @@ export const secretPurposes = [
 ] as const;
 export type SecretPurpose = (typeof secretPurposes)[number];
 
+const PURPOSES_IN_HEADERS: ReadonlySet<string> = new Set<SecretPurpose>([
+  "s3-key-id",
+  "s3-secret-key",
+  "s3-session-token",
+  "otlp-header",
+]);
+const ONE_LINE = /^([ -~]+)(?:\r?\n)?$/;
+
 export type SecretValue = Pick<SecretSpec, "value" | "valueBase64">;
 
 export function hasValue({ value, valueBase64 }: SecretValue): boolean {
@@ -51,7 +59,14 @@ export function valueOfBytes(bytes: Uint8Array): SecretValue {
  */
 export function textForField(bytes: Uint8Array, isPem: boolean): string {
   const binary = binaryOf(bytes);
-  return isPem ? binary : (/^([ -~]+)(?:\r?\n)?$/.exec(binary)?.[1] ?? `base64:${btoa(binary)}`);
+  return isPem ? binary : (ONE_LINE.exec(binary)?.[1] ?? `base64:${btoa(binary)}`);
+}
+
+/** @throws BlixardError INVALID_ARGUMENT if the value goes into a header, whose receiver would not decode it */
+export function requireFittingValue(bytes: Uint8Array, purpose: string): void {
+  if (!PURPOSES_IN_HEADERS.has(purpose) || ONE_LINE.test(binaryOf(bytes))) return;
+  const hint = "Give only the token itself, without further lines or special characters.";
+  throw invalid("spec.value", `a secret with the purpose ${purpose} must be one line of printable ASCII`, hint);
 }
 
 /** Returns one character for each byte. This also runs in browsers, which have no `Buffer`. */

@@ -22,6 +22,7 @@ import {
   bytesOf,
   hasValue,
   MAXIMUM_SECRET_BYTES,
+  requireFittingValue,
   type SecretPurpose,
   secretPurposes,
   valueOfBytes,
@@ -154,6 +155,7 @@ function settle(spec: SecretSpec, { name, given, before, isComplete, view }: Spe
   }
   const isGenerated = generate && !(isComplete && before !== undefined);
   const wanted = { value: isGenerated ? view.generateSecret() : value, valueBase64 };
+  if (hasValue(wanted)) requireFittingValue(bytesOf(wanted), purpose);
   const source = hasValue(wanted) ? wanted : before?.spec;
   if (source !== undefined) return { ...spec, ...valueOfBytes(bytesOf(source)), generate: false, purpose };
   const option = purpose === "vms" ? "" : ` --purpose ${purpose}`;
