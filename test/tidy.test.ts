@@ -153,7 +153,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** These commands load the daemon, and only when they run. */
-const commandsWithDaemon = ["cluster/recover", "doctor", "node/run"];
+const commandsWithDaemon = ["cluster/recover", "doctor", "node/report/command", "node/run"];
 
 const folders = readdirSync(join(repositoryDir, "src"), { withFileTypes: true })
   .filter((entry) => entry.isDirectory())

@@ -22,7 +22,7 @@ body:
     id: environment
     attributes:
       label: Where does it run?
-      description: The output of `blixard --version` and `blixard node list`, the distribution, the version of QEMU, and whether KVM is used.
+      description: Attach the archive of `blixard node report`. It has no secrets, but it has names and addresses. If you cannot share it, give its file `versions.txt` and the output of `blixard node list`.
     validations:
       required: true
   - type: textarea

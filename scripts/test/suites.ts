@@ -105,7 +105,7 @@ export const SUITES: readonly Suite[] = [
     reads: [...PROGRAM, "scripts/package{-client.ts,/copyright.ts}"],
   },
   // Each takes minutes. CI has shorter tests of the same parts: `integration/secrets` and `e2e/runtime-secrets`.
-  { ...PROCESSES, files: filesIn("test/e2e", "cluster-key", "guest-secrets"), level: "gate" },
+  { ...PROCESSES, files: filesIn("test/e2e", "cluster-key", "guest-secrets", "node-report"), level: "gate" },
   { ...PROCESSES, files: filesIn("test/e2e", "guest-calls"), level: "ci" },
   { ...GUESTS, files: filesIn("test/e2e", "guide"), level: "ci", reads: DOCUMENTS },
   { ...PROCESSES, files: filesIn("test/e2e", "vendor-blocks"), level: "ci", reads: DOCUMENTS },

@@ -10,11 +10,14 @@ export interface TarHeader {
   readonly type?: string;
   readonly linkName?: string;
   readonly mode?: number;
+  /** Time of the last change. Default 0, so that equal content gives equal archives. */
+  readonly timeMs?: number;
 }
 
 const OCTAL_SIZE_LIMIT = 8 ** 11;
 
-export function formatTarHeader({ name, sizeBytes, type = "0", linkName = "", mode = 0o644 }: TarHeader): Buffer {
+export function formatTarHeader(entry: TarHeader): Buffer {
+  const { name, sizeBytes, type = "0", linkName = "", mode = 0o644, timeMs = 0 } = entry;
   const header = Buffer.alloc(TAR_BLOCK_BYTES);
   const octal = (value: number, digits: number): string => value.toString(8).padStart(digits, "0");
   header.write(name, 0, 100);
@@ -24,7 +27,7 @@ export function formatTarHeader({ name, sizeBytes, type = "0", linkName = "", mo
   if (sizeBytes < OCTAL_SIZE_LIMIT) header.write(octal(sizeBytes, 11), 124);
   else header.writeBigUInt64BE(BigInt(sizeBytes), 128);
   if (sizeBytes >= OCTAL_SIZE_LIMIT) header[124] = 0x80;
-  header.write(octal(0, 11), 136);
+  header.write(octal(Math.floor(timeMs / 1000), 11), 136);
   header.write(`        ${type}`, 148);
   header.write(linkName, 157, 100);
   header.write("ustar\x0000", 257);

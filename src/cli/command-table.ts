@@ -106,6 +106,7 @@ export const commandTable: CommandTable = {
   "node run": async () => (await import("./commands/node/run.ts")).nodeRun,
   "node join": async () => (await import("./commands/node/run.ts")).nodeJoin,
   "node doctor": async () => (await import("./commands/doctor.ts")).nodeDoctor,
+  "node report": async () => (await import("./commands/node/report/command.ts")).nodeReport,
   "node list": async () => (await import("./commands/node/show.ts")).nodeList,
   "node get": async () => (await import("./commands/node/show.ts")).nodeGet,
   "node top": async () => (await import("./commands/top.ts")).nodeTop,
@@ -117,6 +118,7 @@ export const commandTable: CommandTable = {
   "guardian run": async () => (await import("./commands/node/run.ts")).guardianRun,
 
   "cluster status": async () => (await import("./commands/cluster/servers.ts")).clusterStatus,
+  "cluster test": async () => (await import("./commands/cluster/self-test/command.ts")).clusterTest,
   "cluster members": async () => (await import("./commands/cluster/servers.ts")).clusterMembers,
   "cluster remove": async () => (await import("./commands/cluster/servers.ts")).clusterRemove,
   "cluster readmit": async () => (await import("./commands/cluster/servers.ts")).clusterReadmit,

@@ -242,6 +242,14 @@ describe("under systemd", { skip: skipWithoutRoot() }, () => {
     await blixard("image", "import", "disk", "/srv/images/disk.vmdk.xz");
   });
 
+  test("a report has the journal of both units, and lacks nothing", async () => {
+    await machine.run("blixard", "node", "report", "/tmp/report.tar.gz");
+    const read = (file: string) => machine.run("tar", "-xOf", "/tmp/report.tar.gz", "--wildcards", `*/${file}`);
+    assert.match(await read("README.txt"), /Nothing is missing/);
+    const journal = await read("logs/daemon.log");
+    for (const line of [/blixard\.audit/, /Started blixard-guardian/]) assert.match(journal, line);
+  });
+
   test("every command in the runbooks works", async (context) => {
     context.after(() => blixard("vm", "delete", "ill", "--force", "--wait"));
     const names = await createRunbookObjects(machine);

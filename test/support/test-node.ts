@@ -235,9 +235,12 @@ export async function runCli(
     readonly timeoutMs?: number;
     readonly environment?: Readonly<Record<string, string>>;
     readonly cwd?: string;
+    /** As in `TestNodeOptions`. */
+    readonly prefix?: readonly string[];
   } = {},
 ): Promise<CliResult> {
-  const child = spawn(LAUNCHER, args, {
+  const [program = "", ...words] = [...(options.prefix ?? []), LAUNCHER, ...args];
+  const child = spawn(program, words, {
     env: { ...process.env, ...options.environment },
     stdio: ["ignore", "pipe", "pipe"],
     ...(options.cwd === undefined ? {} : { cwd: options.cwd }),

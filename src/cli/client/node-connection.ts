@@ -50,9 +50,9 @@ export class NodeConnection implements AsyncDisposable {
   }
 
   /** Another connection to the same node, whose requests are about this project. */
-  inProject(project: string): NodeConnection {
+  inProject(project: string, own: Partial<Pick<ConnectionOptions, "trace" | "interrupted">> = {}): NodeConnection {
     const find = async (): Promise<NodeAddress> => ({ ...(this.address ?? (await this.#options.find())), project });
-    return new NodeConnection({ ...this.#options, find });
+    return new NodeConnection({ ...this.#options, ...own, find });
   }
 
   async #connect(): Promise<OpenConnection> {

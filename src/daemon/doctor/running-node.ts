@@ -31,10 +31,16 @@ const endpointsFile = z.object({
 });
 
 /** Undefined if no node runs on this data directory. */
-export async function findOwnNode({ node }: Config, signal: AbortSignal): Promise<OwnNode | undefined> {
+export async function readOwnEndpoints({ node }: Config): Promise<z.output<typeof endpointsFile> | undefined> {
   const path = join(node.runDir ?? resolveRunDirectory(node.dataDir, process.env), ENDPOINTS_FILE);
   const found = matchJson(endpointsFile, await readFile(path, "utf8").catch(() => ""));
-  if (found === undefined || String(readIdentity(found.pid)?.startTicks) !== found.startTime) return undefined;
+  return found !== undefined && String(readIdentity(found.pid)?.startTicks) === found.startTime ? found : undefined;
+}
+
+/** Undefined if no node runs on this data directory. */
+export async function findOwnNode(config: Config, signal: AbortSignal): Promise<OwnNode | undefined> {
+  const found = await readOwnEndpoints(config);
+  if (found === undefined) return undefined;
   const nodeOptions = { socketPath: found.api.unix, agent: false };
   const transport = createConnectTransport({ baseUrl: "http://localhost", httpVersion: "1.1", nodeOptions });
   const answer = await createClient(NodeService, transport)

@@ -28,7 +28,9 @@ export const vmTrace = defineCommand({
   summary: "Shows the trace of a VM's creation or of a later operation.",
   description:
     "The trace comes from the node's memory. It is available at any sampling ratio and without a tracing backend. It includes the spans that programs in the guest have sent to localhost over OTLP.",
-  arguments: { vm: vmArgument },
+  arguments: {
+    vm: { ...vmArgument, description: "Name or ID of the VM. With --id, it is not needed.", optional: true },
+  },
   options: {
     operation: textOption(
       "create|latest|move|backup|ID",
@@ -47,10 +49,11 @@ export const vmTrace = defineCommand({
     "Find the traces of the application's requests": "blixard vm trace web --list",
   },
   readOnly: true,
-  run: async ({ node, io, printer }, { vm }, { operation, list, id, ...shown }) => {
+  run: async ({ node, io, printer }, { vm = "" }, { operation, list, id, ...shown }) => {
     if ([list, id !== undefined, operation !== undefined].filter(Boolean).length > 1) {
       usageError("--operation, --list and --id exclude each other", "Use one of them.");
     }
+    if (vm === "" && id === undefined) usageError("the VM is missing", "Name a VM, or a trace with --id.");
     const telemetry = node.client(TelemetryService);
     if (list) {
       const found = await telemetry.searchTraces({ vm });
