@@ -7,3 +7,11 @@ export function quoteWordsForShell(words: readonly string[]): string {
 export function quoteForShell(word: string): string {
   return /^[A-Za-z0-9_@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }
+
+/**
+ * The part of a command that logs and spans may show, because its arguments may contain secrets. People also give a
+ * whole line as one word, or begin it with a variable, as they would for a shell.
+ */
+export function programOfCommand([first = ""]: readonly string[]): string {
+  return /^[^\s=]*/.exec(first.trimStart())?.[0] ?? "";
+}

@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { posix } from "node:path";
 import { vmExec } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
+import { programOfCommand } from "#base/shell-words.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { exitCodeOf } from "#model/vm/guest-command.ts";
 import type { GuestChannel, GuestCommand, GuestProcess, GuestProcessExit } from "#runtime/guest-channel.ts";
@@ -43,8 +44,7 @@ async function runInSpan(
   command: GuestCommand,
   signal: AbortSignal,
 ): Promise<GuestProcess> {
-  // Arguments may contain secrets.
-  const program = posix.basename(command.argv[0] ?? "").slice(0, MAXIMUM_NAME_LENGTH);
+  const program = posix.basename(programOfCommand(command.argv)).slice(0, MAXIMUM_NAME_LENGTH);
   const span = telemetry.tracing.startSpan(vmExec, {
     attributes: { ...identify(vm), "process.executable.name": program },
   });

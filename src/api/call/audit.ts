@@ -9,6 +9,7 @@ import type { CreateVmSnapshotRequest } from "#gen/api/blixard/v1/vm_pb.ts";
 import { audit } from "#gen/telemetry/events.ts";
 import { describePrincipal } from "#model/access/principal.ts";
 import { formatDuration } from "#base/quantity.ts";
+import { programOfCommand } from "#base/shell-words.ts";
 import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { createEnumCodec } from "#wire/enum-codec.ts";
@@ -118,8 +119,7 @@ function detailOf(request: MessageShape<DescMessage>): string | undefined {
       return textOf((request as CreateVmSnapshotRequest).name);
     case "blixard.v1.ExecRequest":
     case "blixard.v1.RunCommandRequest":
-      // Only the program, because its arguments may contain secrets.
-      return textOf((fieldsOf(request)["command"] as Command | undefined)?.arguments[0]);
+      return textOf(programOfCommand((fieldsOf(request)["command"] as Command | undefined)?.arguments ?? []));
     case "blixard.v1.SignalCommandRequest":
       return textOf(fieldsOf(request)["signal"]);
     case "blixard.v1.ReadFilesRequest":
