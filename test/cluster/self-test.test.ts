@@ -7,8 +7,10 @@ import { createConnection, createServer } from "node:net";
 import { join, resolve } from "node:path";
 import { test, type TestContext } from "node:test";
 import { allKinds } from "#kinds/all-kinds.ts";
+import { findTool } from "#process/find-tool.ts";
 import { BACKUP_ROOT, newTargetFolder } from "#test/support/backup-root.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
+import { imageTools } from "#test/support/image-files.ts";
 import { startS3Double } from "#test/support/s3-double.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -171,7 +173,7 @@ test("each step fails with its reason and its trace when its subject is broken, 
     const before = await inventoryOf(nodesOf(cluster));
     const firewall =
       "add table inet closed; add chain inet closed in { type filter hook input priority -10; }; add rule inet closed in udp dport { 7001, 7002 } drop";
-    await cluster.network.run(3, "nft", firewall);
+    await cluster.network.run(3, findTool("nft", imageTools.tools), firewall);
     const damage = "dd if=/dev/zero of=/dev/sda bs=512 count=1 seek=999 conv=fsync";
     const sabotage: Record<string, string[]> = {
       MigrateVm: ["vm restart move --force --wait", `vm exec copy -- ${damage}`],
