@@ -207,10 +207,13 @@ test("a guest that does not boot fails only its node's step, and Ctrl-C during a
     const { node } = cluster.machine(1);
     const before = await inventoryOf(nodesOf(cluster));
     const killed: string[] = [];
+    let isKilling = false;
     const endpoint = await interpose(context, node, async (method, previous) => {
       // The command watches the VM as soon as its move has begun.
       if (previous === "MigrateVm") child.kill("SIGINT");
-      if (method !== "WatchVms" || killed.length > 0) return;
+      if (method !== "WatchVms" || isKilling) return;
+      // The command repeats a watch that is held back for long.
+      isKilling = true;
       const { id } = await waitFor("the first hypervisor", async () => {
         for (const machine of cluster.machines) if ((await machine.hypervisorPids()).length > 0) return machine;
         return undefined;
