@@ -11,8 +11,14 @@ import { waitForLock } from "../../scripts/stack/ensure-program.ts";
 /**
  * Runs a shell script in an empty folder, unless it has run with the same arguments before. Resolves with the folder.
  * To get newer packages, delete it.
+ * @param variables further environment variables, on which the result does not depend
  */
-export async function buildInCache(name: string, script: string, args: readonly string[]): Promise<string> {
+export async function buildInCache(
+  name: string,
+  script: string,
+  args: readonly string[],
+  variables: Readonly<Record<string, string>> = {},
+): Promise<string> {
   const inputs = createHash("sha256").update(JSON.stringify([script, args]));
   const folder = join(findCacheDir(process.env), "images", `${name}-${inputs.digest("hex").slice(0, 12)}`);
   await mkdir(dirname(folder), { recursive: true });
@@ -24,6 +30,7 @@ export async function buildInCache(name: string, script: string, args: readonly 
   // If mmdebstrap is killed, its mounts of /dev and /sys must not stay in a folder that the next build deletes.
   const child = spawn("unshare", ["--mount", "sh", "-euc", script, "sh", ...args], {
     cwd: partial,
+    env: { ...process.env, ...variables },
     stdio: ["ignore", "inherit", "inherit"],
   });
   await once(child, "exit");

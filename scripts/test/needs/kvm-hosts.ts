@@ -33,7 +33,8 @@ export async function provideKvmHosts(cleanup: AsyncDisposableStack): Promise<Pr
   const settings: RunSettings = {
     directory,
     image: await buildHostImage(release, apiSocket),
-    packagePath: await buildPackage({ outDir: directory, compression: "zstd" }),
+    // With this revision, it is an upgrade also of a release with the same version.
+    packagePath: await buildPackage({ outDir: directory, revision: 2, compression: "zstd" }),
     runId: randomUUID(),
     accelerator,
     clockEnvironment: accelerator === "kvm" ? {} : { LD_PRELOAD: await buildSlowClock() },

@@ -23,6 +23,8 @@ export const NEWER_FEATURES = ["avx2", "bmi2"];
 /** A disk by which files get into the host: a network would be several times slower. */
 export const TRANSFER_DISK = { name: "transfer.raw", device: "/dev/vdb", size: "1G" };
 
+const FORWARDED_PORTS = { api: API_PORT, https: 443 };
+
 const KERNEL_OPTIONS = "rw console=ttyS0 quiet no_timer_check mitigations=off cryptomgr.notests nokaslr tsc=reliable";
 
 /** The host's journal, as text. It grows with every boot. */
@@ -44,9 +46,9 @@ export function findMachine(directory: string): number | undefined {
   }
 }
 
-/** The port of this machine that leads to the API of the host's node. */
-export function readApiPort(directory: string): number {
-  return Number(readFileSync(join(directory, "api-port"), "utf8"));
+/** The port of this machine that QEMU forwards to the host. */
+export function readPort(directory: string, name: keyof typeof FORWARDED_PORTS): number {
+  return Number(readFileSync(join(directory, `${name}-port`), "utf8"));
 }
 
 /** Resolves when QEMU runs. A host that has not run before gets a new disk. */
@@ -59,8 +61,12 @@ export async function powerOn(settings: RunSettings, number: HostNumber, kernelO
     await runCommand(["qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", image.diskPath, path("root.qcow2")]);
     await runCommand(["qemu-img", "create", "-f", "raw", path(TRANSFER_DISK.name), TRANSFER_DISK.size]);
   }
-  const port = await freePort();
-  writeFileSync(path("api-port"), String(port));
+  const forwards = [];
+  for (const [name, hostPort] of Object.entries(FORWARDED_PORTS)) {
+    const port = await freePort();
+    writeFileSync(path(`${name}-port`), String(port));
+    forwards.push(`hostfwd=tcp:127.0.0.1:${port}-:${hostPort}`);
+  }
   rmSync(path("lan.sock"), { force: true });
   const otherEnd = join(hostDirectory(settings.directory, number === 1 ? 2 : 1), "lan.sock");
   const cpu = [
@@ -78,7 +84,7 @@ export async function powerOn(settings: RunSettings, number: HostNumber, kernelO
     // What the host has flushed survives the end of QEMU in this machine's page cache.
     ["-drive", `file=${path("root.qcow2")},format=qcow2,if=virtio,cache=unsafe`],
     ["-drive", `file=${path(TRANSFER_DISK.name)},format=raw,if=virtio,readonly=on`],
-    ["-netdev", `user,id=uplink,restrict=on,ipv6=off,net=192.0.2.0/24,hostfwd=tcp:127.0.0.1:${port}-:${API_PORT}`],
+    ["-netdev", `user,id=uplink,restrict=on,ipv6=off,net=192.0.2.0/24,${forwards.join()}`],
     ["-device", "virtio-net-pci,netdev=uplink,mac=52:54:00:00:00:00,romfile="],
     ["-netdev", `dgram,id=lan,local.type=unix,local.path=${path("lan.sock")},remote.type=unix,remote.path=${otherEnd}`],
     ["-device", `virtio-net-pci,netdev=lan,mac=52:54:00:00:01:0${number},romfile=`],

@@ -23,7 +23,7 @@ import {
   type HostNumber,
   journalFile,
   powerOn,
-  readApiPort,
+  readPort,
   TRANSFER_DISK,
   waitUntilOff,
 } from "./host-machine.ts";
@@ -73,6 +73,11 @@ export class Host implements Disposable {
     return findMachine(this.#directory) !== undefined;
   }
 
+  /** Where this machine reaches the host's routes. */
+  get httpsUrl(): string {
+    return `https://127.0.0.1:${readPort(this.#directory, "https")}`;
+  }
+
   /** Shows the host's journal to `watch` from now on, also through reboots. */
   followJournal(): Disposable {
     const path = journalFile(this.#directory);
@@ -102,24 +107,24 @@ export class Host implements Disposable {
     this.#agent = undefined;
   }
 
-  /** Installs the package of this run as docs/how-to/install.md says. If it is installed, this is an upgrade. */
-  async installPackage(): Promise<void> {
-    const { packagePath } = this.#settings;
+  /** Installs a package as docs/how-to/install.md says. If one is installed, this is an upgrade. */
+  async installPackage(packagePath = this.#settings.packagePath): Promise<void> {
     const name = basename(packagePath);
     await this.putFile(`/var/tmp/${name}`, readFileSync(packagePath));
     await this.run(`cd /var/tmp; apt-get install --yes --reinstall ./${name}; rm ${name}`);
   }
 
   /** Boots the host and installs the package, as far as that has not happened in this run. */
-  async prepare(): Promise<void> {
+  async prepare(packagePath = this.#settings.packagePath): Promise<void> {
     if (!this.isOn) await this.boot();
     const mark = join(this.#directory, "installed");
     const installed = existsSync(mark) ? readFileSync(mark, "utf8") : undefined;
-    if (installed !== this.#settings.runId) {
-      // An upgrade would keep the guardian of the earlier run.
+    const wanted = `${this.#settings.runId} ${packagePath}`;
+    if (installed !== wanted) {
+      // An upgrade would keep the guardian of the earlier package.
       if (installed !== undefined) await this.run("systemctl stop blixard blixard-guardian");
-      await this.installPackage();
-      writeFileSync(mark, this.#settings.runId);
+      await this.installPackage(packagePath);
+      writeFileSync(mark, wanted);
     }
     await this.waitForKvm();
   }
@@ -201,7 +206,7 @@ export class Host implements Disposable {
   async #offerApi(path: string): Promise<Server> {
     rmSync(path, { force: true });
     const server = createServer((client) => {
-      const node = createConnection({ host: "127.0.0.1", port: readApiPort(this.#directory), noDelay: true });
+      const node = createConnection({ host: "127.0.0.1", port: readPort(this.#directory, "api"), noDelay: true });
       pipeline(client, node, client, () => {});
     });
     await once(server.listen(path), "listening");

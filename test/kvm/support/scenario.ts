@@ -24,13 +24,17 @@ export function useHost(): Host {
   return host;
 }
 
-/** The processor of the second host lacks `NEWER_FEATURES`. */
-export function useCluster(): readonly [Host, Host] {
+/**
+ * The first host is the only server. The processor of the second host lacks `NEWER_FEATURES`.
+ * @param earlierPackage the path of a package to begin with. The hosts are then new, so that it has written all their data
+ */
+export function useCluster(earlierPackage?: string): readonly [Host, Host] {
   const settings = readRunSettings();
   const hosts = [new Host(settings, 1), new Host(settings, 2)] as const;
   const [first, second] = hosts;
   use(hosts, async () => {
-    await Promise.all(hosts.map((host) => host.prepare()));
+    if (earlierPackage !== undefined) await discardHosts(settings.directory);
+    await Promise.all(hosts.map((host) => host.prepare(earlierPackage)));
     if (!(await first.blixard("node", "list")).includes(second.name)) await formCluster(first, second);
   });
   return hosts;
