@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { downloadPackages } from "./apt-download.mjs";
 import { toolFolders } from "./cache-dir.mjs";
@@ -59,6 +59,10 @@ const WANTED_GUEST_DEPENDENCIES = [/^lib(c6|crypt1|gmp10|tomcrypt1|tommath1)$/, 
 /** Raise it when the way of unpacking changes; a change of the package list does so by itself. */
 const LAYOUT_VERSION = 2;
 
+/** Lists the packages of each folder, one a line, so that a release can name the sources of what it ships. */
+export const PACKAGE_LIST = "packages.tsv";
+const PACKAGE_LINE = "${Package}\t${Version}\t${source:Package} (= ${source:Version}), ${Built-Using}\n";
+
 const TOOLS = ["etcd", "etcdctl", "busybox", "prometheus", "promtool", "nft", "python3", "umoci", "docker-registry"];
 const FILES = ["kernel/vmlinux", "kernel/version", "kernel/modules", "guest"];
 
@@ -108,7 +112,9 @@ export function findMissingTools({ cacheDir, path, distribution }) {
   const missing = TOOLS.filter((tool) => findExecutable(tool, folders) === undefined);
   missing.push(...FILES.filter((file) => !existsSync(join(cacheDir, file))));
   if (missing.length > 0 || distribution === undefined) return missing;
-  return existsSync(generationDir(cacheDir, distribution)) ? [] : ["the present package list"];
+  return existsSync(join(generationDir(cacheDir, distribution), "root", PACKAGE_LIST))
+    ? []
+    : ["the present package list"];
 }
 
 /** @param {ToolCacheOptions["distribution"]} distribution */
@@ -159,7 +165,12 @@ async function buildGeneration({ cacheDir, distribution, pinnedNode }, say) {
   for (const [folder, files] of Object.entries(packages)) {
     say(`unpacking ${files.length} packages into ${join(cacheDir, folder)}`);
     mkdirSync(join(buildDir, folder), { recursive: true });
-    for (const file of files) await runCommand(["dpkg-deb", "--extract", file, join(buildDir, folder)]);
+    let list = "";
+    for (const file of files) {
+      await runCommand(["dpkg-deb", "--extract", file, join(buildDir, folder)]);
+      list += await runCommand(["dpkg-deb", "--show", `--showformat=${PACKAGE_LINE}`, file]);
+    }
+    writeFileSync(join(buildDir, folder, PACKAGE_LIST), list);
   }
   const version = unpackKernel({
     rootDir: join(buildDir, "root"),
