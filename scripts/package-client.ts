@@ -9,7 +9,9 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { rolldown } from "rolldown";
 import { version } from "#cli/version.ts";
-import { renderBundledLicences } from "./package/copyright.ts";
+import { renderLicences } from "./package/copyright.ts";
+import { listBundledParts } from "./package/parts.ts";
+import { renderSbom, SBOM_FILE } from "./package/sbom.ts";
 import { runCommand } from "./setup/run-command.mjs";
 
 const repositoryDir = join(import.meta.dirname, "..");
@@ -48,7 +50,9 @@ export async function buildClient(dir: string): Promise<void> {
   ];
   await writeFile(join(dir, "client.d.ts"), `${declarations.join("\n")}\n`);
   await writeFile(join(dir, "package.json"), `${JSON.stringify(manifest, undefined, 2)}\n`);
-  await writeFile(join(dir, "THIRD-PARTY-LICENSES"), renderBundledLicences(output[0].moduleIds));
+  const parts = listBundledParts(output[0].moduleIds);
+  await writeFile(join(dir, "THIRD-PARTY-LICENSES"), renderLicences(parts));
+  await writeFile(join(dir, SBOM_FILE), renderSbom({ type: "library", name: manifest.name, version }, parts));
   await copyFile(join(repositoryDir, "LICENSE"), join(dir, "LICENSE"));
   await copyFile(join(sourceDir, "README.md"), join(dir, "README.md"));
 }
@@ -57,6 +61,8 @@ export async function buildClient(dir: string): Promise<void> {
 export async function packClient(outDir: string): Promise<string> {
   await using folder = await mkdtempDisposable(join(tmpdir(), "blixard-client-"));
   await buildClient(folder.path);
+  // The umask must not matter.
+  await runCommand(["chmod", "--recursive", "u=rwX,go=rX", folder.path]);
   await mkdir(outDir, { recursive: true });
   await runCommand(["npm", "pack", "--pack-destination", resolve(outDir)], { cwd: folder.path });
   return resolve(outDir, `${manifest.name}-${version}.tgz`);

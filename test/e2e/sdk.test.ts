@@ -63,7 +63,7 @@ test("the package is small, asks for no system, and brings nothing but the clien
     "client.js",
     "package.json",
   ]);
-  assert.match(await readFile(join(installed, "THIRD-PARTY-LICENSES"), "utf8"), /^npm package @bufbuild\/protobuf /m);
+  assert.match(await readFile(join(installed, "THIRD-PARTY-LICENSES"), "utf8"), /^@bufbuild\/protobuf /m);
   assert.ok((await stat(archive)).size < 256 * 1024);
 });
 

@@ -7,7 +7,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { buildBundle, type BundleFile, sourcesLoadedBy } from "../../scripts/build.ts";
-import { renderBundledLicences } from "../../scripts/package/copyright.ts";
+import { renderLicences } from "../../scripts/package/copyright.ts";
+import { listBundledParts } from "../../scripts/package/parts.ts";
 
 const repositoryDir = join(import.meta.dirname, "..", "..");
 const workDir = realpathSync(mkdtempSync(join(tmpdir(), "blixard-bundle-")));
@@ -68,8 +69,8 @@ describe("the bundle", () => {
   });
 
   test("contains only packages whose licences the Debian package can quote", () => {
-    const text = renderBundledLicences(files.flatMap(({ sources }) => sources));
-    assert.match(text, /npm package acme-client/);
+    const text = renderLicences(listBundledParts(files.flatMap(({ sources }) => sources)));
+    assert.match(text, /^acme-client \d/m);
     assert.doesNotMatch(text, /GENERAL PUBLIC LICENSE/);
   });
 
