@@ -23,18 +23,9 @@ jobs:
           # The gate's record names earlier commits.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - name: Require that the whole gate has passed with these sources
-        run: npm run gate -- --status
+      - run: npm run release
       - name: Check the tag, and take the notes from the changelog
-        run: |
-          mkdir release
-          node_modules/.bin/node scripts/release-notes.ts "$GITHUB_REF_NAME" > release/notes.md
-      - name: Build the packages
-        run: |
-          npm run package -- --out=release
-          npm pack --pack-destination release
-          npm run package:client -- --out=release
-          cd release && sha256sum -- *.deb *.tgz > SHA256SUMS
+        run: node_modules/.bin/node scripts/release-notes.ts "$GITHUB_REF_NAME" > release/notes.md
       - name: Check the Debian package, and install it as users do
         run: |
           apt-get update
@@ -56,7 +47,7 @@ jobs:
       - uses: actions/download-artifact@v5
         with:
           name: release
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes.md ./*.deb ./*.tgz SHA256SUMS
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes.md ./*.deb ./*.tgz ./*.cdx.json SHA256SUMS
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}

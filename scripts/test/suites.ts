@@ -102,7 +102,7 @@ export const SUITES: readonly Suite[] = [
     ...PROCESSES,
     files: filesIn("test/e2e", "sdk"),
     level: "ci",
-    reads: [...PROGRAM, "scripts/package{-client.ts,/copyright.ts}"],
+    reads: [...PROGRAM, "scripts/package{-client.ts,/**}"],
   },
   // Each takes minutes. CI has shorter tests of the same parts: `integration/secrets` and `e2e/runtime-secrets`.
   { ...PROCESSES, files: filesIn("test/e2e", "cluster-key", "guest-secrets", "node-report"), level: "gate" },
@@ -148,8 +148,17 @@ export const SUITES: readonly Suite[] = [
   stack(["doctor"], "collector", "jaeger", "prometheus"),
   stack(["rules"], "promtool"),
   stack(["collector-configurations"], "collector", "collector-oldest", "collector-datadog"),
+  {
+    ...GUESTS,
+    files: ["test/fixtures/**"],
+    level: "gate",
+    reads: [...PROGRAM, "test/fixtures/**"],
+    needs: ["etcd-versions"],
+  },
   { ...PROCESSES, files: ["test/s3/**"], level: "gate", needs: ["s3-servers"] },
   { ...GUESTS, files: ["test/qemu/**"], level: "gate", needs: ["newer-qemu"] },
+  // It releases a copy of the whole checkout.
+  { ...DISTRIBUTIONS, files: filesIn("test/package", "release"), reads: EVERYTHING, needs: ["compiler"] },
   { ...DISTRIBUTIONS, files: ["test/package/**"], needs: ["mmdebstrap", "lintian", "compiler"] },
   {
     ...DISTRIBUTIONS,
