@@ -157,8 +157,7 @@ export const SUITES: readonly Suite[] = [
   },
   { ...PROCESSES, files: ["test/s3/**"], level: "gate", needs: ["s3-servers"] },
   { ...GUESTS, files: ["test/qemu/**"], level: "gate", needs: ["newer-qemu"] },
-  // It releases a copy of the whole checkout.
-  { ...DISTRIBUTIONS, files: filesIn("test/package", "release"), reads: EVERYTHING, needs: ["compiler"] },
+  { ...DISTRIBUTIONS, files: filesIn("test/package", "release"), reads: [...DEPLOYMENT, "scripts/**"], needs: ["compiler"] },
   { ...DISTRIBUTIONS, files: ["test/package/**"], needs: ["mmdebstrap", "lintian", "compiler"] },
   {
     ...DISTRIBUTIONS,

@@ -25,9 +25,9 @@ const hosts = useCluster(earlierPackage);
 const [server, agent] = hosts;
 
 test("an upgrade of one node after the other stops no guest and fails no request", async (context) => {
+  const guests = await createShop();
   const [earlierCode, presentCode] = [await codeIn(earlierPackage), await codeIn(packagePath)];
   assert.notEqual(presentCode, earlierCode, "the two packages have the same program");
-  const guests = await createShop();
   const describeGuests = () => Promise.all(guests.map(describeGuest));
   const before = await describeGuests();
 
@@ -40,12 +40,12 @@ test("an upgrade of one node after the other stops no guest and fails no request
   // Until now, the route was still being set up.
   for (const { answers } of clients) answers.length = 0;
 
+  await Promise.all(hosts.map(checkConfiguration));
   for (const host of hosts) {
     assert.equal(await runningCodeOf(host), earlierCode);
     await upgrade(host);
     assert.equal(await runningCodeOf(host), presentCode);
     await hearAllGuests();
-    // After the first round, this call passes between two releases.
     assert.deepEqual(await describeGuests(), before);
   }
 
@@ -102,14 +102,17 @@ async function createShop(): Promise<Guest[]> {
 async function describeGuest({ name, host }: Guest) {
   const { state, nodeId, accelerator, restarts } = await server.statusOf(name);
   assert.deepEqual([state, nodeId, accelerator, restarts], ["VM_STATE_RUNNING", host.name, "kvm", 0]);
-  return { pid: await host.pidOf(name), bootId: await server.exec(name, "cat /proc/sys/kernel/random/boot_id") };
+  return { pid: await host.pidOf(name, server), bootId: await server.exec(name, "cat /proc/sys/kernel/random/boot_id") };
+}
+
+async function checkConfiguration(host: Host): Promise<void> {
+  await host.putFile("/var/tmp/new.deb", readFileSync(packagePath));
+  await host.run(`cd /var/tmp; dpkg-deb --extract new.deb new
+    new/usr/bin/blixard config check /etc/blixard/blixard.toml; rm -r new`);
 }
 
 async function upgrade(host: Host): Promise<void> {
-  await host.putFile("/var/tmp/new.deb", readFileSync(packagePath));
-  await host.run(`cd /var/tmp; dpkg-deb --extract new.deb new
-    new/usr/bin/blixard config check /etc/blixard/blixard.toml
-    apt-get install --yes ./new.deb; rm -r new new.deb`);
+  await host.run("cd /var/tmp; apt-get install --yes ./new.deb; rm new.deb");
   await waitFor("both nodes to be ready", async () => {
     const nodes = await Promise.all(hosts.map((each) => each.node().catch(() => undefined)));
     return nodes.every((node) => node?.state === "NODE_STATE_READY");

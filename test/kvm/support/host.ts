@@ -191,9 +191,9 @@ export class Host implements Disposable {
     return this.blixard("vm", "exec", vm, "--", "sh", "-ec", script);
   }
 
-  /** The PID of a VM's QEMU in the host. @throws if it has none */
-  async pidOf(vm: string): Promise<number> {
-    const { id } = (await this.json<{ vm: { id: string } }>("vm", "get", vm)).vm;
+  /** The PID of a VM's QEMU in the host. @param server knows the VM @throws if it has none */
+  async pidOf(vm: string, server: Host = this): Promise<number> {
+    const { id } = (await server.json<{ vm: { id: string } }>("vm", "get", vm)).vm;
     return Number(await this.run(`pgrep --full '^[^ ]*qemu-system-x86_64 .*${id}'`));
   }
 
