@@ -2,8 +2,9 @@
 import type { Part } from "./parts.ts";
 
 const APACHE = "The Apache License, Version 2.0, is in /usr/share/common-licenses/Apache-2.0.";
-/** Debian refers to common licences instead of repeating them. */
-const APACHE_TEXT = /Apache License\s+Version 2\.0, January 2004.*?END OF TERMS AND CONDITIONS/gs;
+/** Debian refers to common licences instead of repeating them. Some copies lack the last line. */
+const APACHE_TEXT =
+  /Apache License\s+Version 2\.0, January 2004.*?warranty\s+or\s+additional\s+liability\.(\s+END OF TERMS AND CONDITIONS)?/gs;
 
 const INTRODUCTION = `Blixard
 Copyright the Blixard authors. Licensed under the Apache License, Version 2.0.
@@ -18,7 +19,8 @@ https://snapshot.debian.org keeps all versions of Debian's packages.
 
 /** The copyright file of the Debian package. */
 export function renderCopyright(parts: readonly Part[]): string {
-  return `${INTRODUCTION}\n${renderLicences(parts)}`.replaceAll(APACHE_TEXT, APACHE);
+  const shortened = parts.map((part) => ({ ...part, licenceText: part.licenceText.replaceAll(APACHE_TEXT, APACHE) }));
+  return `${INTRODUCTION}\n${renderLicences(shortened)}`;
 }
 
 export function renderLicences(parts: readonly Part[]): string {

@@ -157,7 +157,12 @@ export const SUITES: readonly Suite[] = [
   },
   { ...PROCESSES, files: ["test/s3/**"], level: "gate", needs: ["s3-servers"] },
   { ...GUESTS, files: ["test/qemu/**"], level: "gate", needs: ["newer-qemu"] },
-  { ...DISTRIBUTIONS, files: filesIn("test/package", "release"), reads: [...DEPLOYMENT, "scripts/**"], needs: ["compiler"] },
+  {
+    ...DISTRIBUTIONS,
+    files: filesIn("test/package", "release"),
+    reads: [...DEPLOYMENT, "scripts/**"],
+    needs: ["compiler"],
+  },
   { ...DISTRIBUTIONS, files: ["test/package/**"], needs: ["mmdebstrap", "lintian", "compiler"] },
   {
     ...DISTRIBUTIONS,

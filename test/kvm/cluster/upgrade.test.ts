@@ -102,7 +102,10 @@ async function createShop(): Promise<Guest[]> {
 async function describeGuest({ name, host }: Guest) {
   const { state, nodeId, accelerator, restarts } = await server.statusOf(name);
   assert.deepEqual([state, nodeId, accelerator, restarts], ["VM_STATE_RUNNING", host.name, "kvm", 0]);
-  return { pid: await host.pidOf(name, server), bootId: await server.exec(name, "cat /proc/sys/kernel/random/boot_id") };
+  return {
+    pid: await host.pidOf(name, server),
+    bootId: await server.exec(name, "cat /proc/sys/kernel/random/boot_id"),
+  };
 }
 
 async function checkConfiguration(host: Host): Promise<void> {
