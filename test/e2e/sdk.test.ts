@@ -62,6 +62,7 @@ test("the package is small, asks for no system, and brings nothing but the clien
     "client.d.ts",
     "client.js",
     "package.json",
+    "sbom.cdx.json",
   ]);
   assert.match(await readFile(join(installed, "THIRD-PARTY-LICENSES"), "utf8"), /^@bufbuild\/protobuf /m);
   assert.ok((await stat(archive)).size < 256 * 1024);
