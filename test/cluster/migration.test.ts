@@ -35,6 +35,8 @@ test("a running guest moves to another node with its memory and its disk, and le
     assert.equal(drained.exitCode, 0, drained.stderr);
     assert.notEqual((await whereabouts(first)).nodeId, to.nodeId);
     assert.equal(await bootId(), boot, "it is the same run of the same guest, with its persistent disk");
+    for (const machine of cluster.machines)
+      assert.doesNotMatch(machine.node.output, /blixard\.vm\.exited/, "a guest that has moved has not ended");
   }));
 
 test("a migration that fails says what has happened: to the hypervisor, the new node or the old one", (context) =>

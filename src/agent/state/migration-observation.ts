@@ -13,7 +13,13 @@ export function migrationBegan(observed: VmObservation, assignment: VmAssignment
 export function guestSent(observed: VmObservation, assignment: VmAssignment, nowMs: number): VmObservation {
   if (observed.state !== "migrating") return observed;
   const message = `its guest is complete on ${assignment.migration?.toNodeId}, and is about to continue there`;
-  return enterState(observed, "paused", GUEST_SENT, message, nowMs);
+  const machine = observed.machine && { ...observed.machine, isSent: true };
+  return enterState({ ...observed, machine }, "paused", GUEST_SENT, message, nowMs);
+}
+
+/** Whether the guest of this node's machine now belongs to another node. The end of that machine is not its end. */
+export function hasGuestLeft({ machine }: VmObservation, { role }: VmAssignment): boolean {
+  return machine?.isSent === true && role !== "primary";
 }
 
 /** The VM stays here. @param phase `paused`: its guest may still be halted */
@@ -28,7 +34,7 @@ export function migrationCalledOff(
   const state = phase === "ready" ? "running" : "paused";
   const next = enterState(observed, state, MIGRATION_FAILED, `it could not move: ${failure}`, nowMs);
   const { machine } = observed;
-  return machine === undefined ? next : { ...next, machine: { ...machine, phase } };
+  return machine === undefined ? next : { ...next, machine: { ...machine, phase, isSent: undefined } };
 }
 
 export function guestOffered(observed: VmObservation): VmObservation {

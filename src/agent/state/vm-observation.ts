@@ -38,6 +38,8 @@ export interface MachineObservation {
   readonly phase: "booting" | "ready" | "paused" | "blocked" | "arriving";
   /** Its guest comes, or has come, by this migration. */
   readonly arrivesBy?: VmMigration | undefined;
+  /** Another node has received its guest. */
+  readonly isSent?: boolean | undefined;
   readonly startTimeMs: number;
   readonly readyAtMs: number | undefined;
   readonly bootTimeoutMs: number;

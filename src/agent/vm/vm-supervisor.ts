@@ -24,7 +24,7 @@ import { createDiskCopier, type DiskCopier } from "./disk-copier.ts";
 import { executeStep } from "./execute-step.ts";
 import { createGuestOffers, type GuestOffers } from "./guest-offer.ts";
 import type { GuestSignals } from "../guest/guest-signals.ts";
-import { arrivalFailed } from "../state/migration-observation.ts";
+import { arrivalFailed, hasGuestLeft } from "../state/migration-observation.ts";
 import { supersedes, planVmStep, type VmAction, type VmGoal } from "../state/plan-vm-step.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { guestEnded } from "../state/guest-end.ts";
@@ -232,7 +232,8 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
     // Its guest never ran here.
     if (life.observed.machine?.phase === "arriving") return observe(arrivalFailed(life.observed));
     try {
-      signals.exited(life, gone, exit);
+      const hasLeft = life.goal.kind === "assigned" && hasGuestLeft(life.observed, life.goal.assignment);
+      if (!hasLeft) signals.exited(life, gone, exit);
     } finally {
       if (!stopped.aborted) observe(observeEnd(life, exit, momentOf(clock)));
     }
