@@ -17,7 +17,7 @@ export interface SoakEvent {
 /** Their daemons run from the beginning to the end, because a restart would hide a leak. */
 const LASTING_NODES = 2;
 const ORDERS_DURING_FAULT = 40;
-const ENDED = new Set([ReleaseState.SUCCEEDED, ReleaseState.FAILED, ReleaseState.CANCELLED]);
+const ENDED = new Set<ReleaseState>([ReleaseState.SUCCEEDED, ReleaseState.FAILED, ReleaseState.CANCELLED]);
 
 export function createEvents(cluster: TestCluster, service: Service, random: SeededRandom) {
   const outages: Outage[] = [];
