@@ -23,7 +23,7 @@ test("nouns, verbs and options are completed", async () => {
   assert.deepEqual(await complete("vm", "create", "--mem"), ["--memory"]);
   assert.ok((await complete("vm", "create", "--")).includes("--on-node-loss"));
   assert.deepEqual(await complete("completion", ""), ["bash", "zsh", "fish"]);
-  assert.deepEqual(await complete("cluster", "t"), ["token"]);
+  assert.deepEqual(await complete("cluster", "t"), ["test", "token"]);
   assert.deepEqual(await complete("cluster", "token", ""), ["create", "list", "revoke"]);
   assert.deepEqual(await complete("cluster", "token", "create", "--role", "no"), ["node"]);
 });
