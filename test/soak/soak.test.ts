@@ -42,15 +42,11 @@ test("a service under load loses no order and no healthy guest, and its nodes do
       const logs = cluster.machines.map(({ history }) => history);
       assert.deepEqual(findEndedGuests(logs, outages, releases.started), [], "healthy guests were ended");
       for (const machine of cluster.machines) {
-        samples.push({ minute: minutes(), nodeId: machine.id, values: await measureNode(machine, vms) });
+        const values = await measureNode(machine, vms);
+        samples.push({ minute: minutes(), nodeId: machine.id, values });
+        const figures = Object.entries(values).map(([quantity, value]) => `${Math.round(value)} ${quantity}`);
+        console.log(`  ${machine.id}: ${figures.join(", ")}`);
       }
-      if (process.env["SOAK_DEBUG"])
-        console.log(
-          samples
-            .slice(-5)
-            .map((s) => `   ${s.nodeId} ${Object.values(s.values).map(Math.round).join(" ")}`)
-            .join("\n"),
-        );
     }
     await releases.finish();
     await service.restoresBackup();

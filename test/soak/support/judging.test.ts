@@ -5,7 +5,13 @@ import { findGrowth, type Sample } from "./levels.ts";
 
 /** Two nodes for two hours. The first one has the descriptors that the function returns. */
 function sample(descriptorsAt: (minute: number) => number): Sample[] {
-  const level = { "daemon's memory, MiB": 100, "other memory, MiB": 90, processes: 9, "store, KiB": 0, "disk, MiB": 5 };
+  const level = {
+    "MiB of the daemon": 100,
+    "MiB of other programs": 90,
+    processes: 9,
+    "KiB in the store": 0,
+    "MiB on the disk": 5,
+  };
   return Array.from({ length: 120 }, (_, index) => index + 1).flatMap((minute) => [
     { minute, nodeId: "node-1", values: { ...level, descriptors: descriptorsAt(minute) } },
     { minute, nodeId: "node-2", values: { ...level, descriptors: 100 } },

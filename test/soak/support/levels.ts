@@ -8,12 +8,13 @@ import { median } from "../../../bench/statistics.ts";
 
 /** For each quantity, by how much it may exceed that reference. */
 const TOLERANCES = {
-  "daemon's memory, MiB": 20,
-  "other memory, MiB": 20,
+  "MiB of the daemon": 20,
+  "MiB of other programs": 20,
   descriptors: 10,
   processes: 0,
-  "store, KiB": 256,
-  "disk, MiB": 16,
+  // The store remembers each request for a week. An hour of events adds about 300 KiB, and etcd's pages double that.
+  "KiB in the store": 768,
+  "MiB on the disk": 16,
 } as const;
 
 type Quantity = keyof typeof TOLERANCES;

@@ -17,15 +17,15 @@ export async function measureNode(machine: ClusterMachine, vms: readonly Vm[]): 
   const paths = (await readdir(node.dataDirectory, { recursive: true })).filter((path) => !isOfVm(path));
   const store = /^blixard_raft_storage_usage_bytes\{.*"in_use".*\} (\S+)/m.exec(await machine.scrape());
   return {
-    "daemon's memory, MiB": await readMemoryMib(node.daemonPid),
-    "other memory, MiB": await sum(
+    "MiB of the daemon": await readMemoryMib(node.daemonPid),
+    "MiB of other programs": await sum(
       pids.filter((pid) => pid !== node.daemonPid),
       readMemoryMib,
     ),
     descriptors: await sum(pids, async (pid) => (await readdir(`/proc/${pid}/fd`)).length),
     processes: pids.length,
-    "store, KiB": Number(store?.[1] ?? 0) / 1024,
-    "disk, MiB": await sum(paths, async (path) => (await lstat(join(node.dataDirectory, path))).blocks / 2048),
+    "KiB in the store": Number(store?.[1] ?? 0) / 1024,
+    "MiB on the disk": await sum(paths, async (path) => (await lstat(join(node.dataDirectory, path))).blocks / 2048),
   };
 }
 
