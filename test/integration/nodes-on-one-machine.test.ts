@@ -20,9 +20,10 @@ test("a private network connects nodes on loopback", { skip: skipWithoutRoot(), 
   assert.equal(await web.call("ping", { name: "open" }), "pong");
 
   // The next daemon can delete a route only if it reads it correctly.
+  await using router = await scene.lab.enter(web.routerPath);
   one.isCutOff = true;
   await one.restart(() => scene.change({ members: { db: undefined } }));
   await one.reconnect();
-  assert.doesNotMatch(await runIn(web.routerPath, ["ip", "route"]), /10\.9\.0\.12/);
+  assert.doesNotMatch(await runIn(router.path, ["ip", "route"]), /10\.9\.0\.12/);
   assert.deepEqual((await one.plane.inspect("shop"))?.problems, []);
 });

@@ -47,7 +47,7 @@ export interface SceneGuest extends LabNamespace {
   readonly id: string;
   readonly address: string;
   node: SceneNode;
-  /** The namespace of its network on its node. */
+  /** The namespace of its network on its node. It names a descriptor that a restart of the node closes. */
   routerPath: string;
 }
 
