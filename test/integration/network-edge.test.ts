@@ -46,6 +46,7 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
 
     await scene.change({ networks: { shop: aNetwork({ egress: true }) } });
     await scene.waitFor("egress", async () => (await ask("tcp", outside.address)) === greeting);
+    await using router = await scene.lab.enter(db.routerPath);
     await node.restart(async () => {
       await scene.waitFor("UDP without a daemon", async () => (await ask("udp", outside.address)) === greeting);
     });
@@ -66,7 +67,7 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
 
     const [first = assert.fail()] = gatewayProgramsOf(node, "egress");
     await db.call("scatter", { address: outside.address, port: 2_000, count: 3_000 });
-    const flows = await runIn(db.routerPath, ["conntrack", "--dump", "--src", db.address, "--dst", outside.address]);
+    const flows = await runIn(router.path, ["conntrack", "--dump", "--src", db.address, "--dst", outside.address]);
     assert.ok(flows.split("\n").length < 2_000, "a guest's flood of flows is limited");
     await scene.waitFor("the other guest's egress", async () => (await ask("udp", outside.address)) === greeting);
 
