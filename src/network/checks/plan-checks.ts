@@ -164,12 +164,15 @@ export function judgeRun(run: CheckRun, row: StatisticsRow, nowMs: number): Chec
   return phase === "starting" && Math.abs(nowMs - run.startTimeMs) > START_PERIOD_MS ? { ...run, phase: "late" } : run;
 }
 
-/** It never quotes the guest. */
+/**
+ * It never quotes the guest. The result counts before the detail, in which HAProxy 2.6 can name the error of another
+ * server's check (`findings/haproxy-check-names-error-of-another-server.sh`).
+ */
 function describeFailure(result: string, { last_chk: detail = "", check_code: code, pxname }: StatisticsRow): string {
   if (result.endsWith("TOUT")) return `no answer within ${CHECK_TIMEOUT_MS / 1000} s`;
   if (result === "L7STS") return `status ${Number(code)}`;
-  if (detail.includes("Connection refused")) return "connection refused";
   if (result === "L6RSP") return "the TLS handshake has failed";
+  if (result === "L4CON" && detail.includes("Connection refused")) return "connection refused";
   if (detail.includes("reset by peer")) return "connection closed without an answer";
   if (result !== "L7RSP") return "the VM cannot be reached";
   if (pxname === "http") return "the answer is not valid HTTP";
