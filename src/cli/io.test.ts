@@ -24,3 +24,17 @@ test("a program that replaces a command keeps its whole output, its input and it
   const { stdout, stderr } = pipeFrom("seq 1 20000; exit 7", "wc -l");
   assert.deepEqual([stdout.trim(), stderr], ["20000", "exit 7\n"]);
 });
+
+test("a command that cleans up after a lost terminal survives its second SIGHUP", () => {
+  const code = `
+    import { once } from "node:events";
+    import { createProcessIo } from ${JSON.stringify(resolve(import.meta.dirname, "io.ts"))};
+    const io = createProcessIo();
+    io.interruptOnHangup();
+    using keepAlive = setInterval(() => {}, 1000);
+    for (const sender of ["shell", "kernel"]) await Promise.all([once(process, "SIGHUP"), process.kill(process.pid, "SIGHUP")]);
+    io.exit(io.interrupted.aborted ? 0 : 1);
+  `;
+  const { status, signal } = spawnSync(process.execPath, ["--input-type=module", "-e", code], { timeout: 60_000 });
+  assert.deepEqual([status, signal], [0, null]);
+});

@@ -48,7 +48,7 @@ export interface CliIo {
   readonly self: readonly string[];
   /** Replaces this process with another program. Returns only in tests. */
   become(successor: Successor): number;
-  /** From now on, SIGHUP counts too. Without this call, it ends the process. */
+  /** From now on, SIGHUP also interrupts, but never ends the process. Without this call, it does. */
   interruptOnHangup(): void;
   /** Ends the process without waiting for anything, as the second signal does. */
   endAtOnce(): void;
@@ -77,6 +77,8 @@ export function createProcessIo(): CliIo & { readonly exit: (code: number) => vo
     if (interrupt.signal.aborted) endBySignal(signal);
     else interrupt.abort();
   };
+  // A terminal that closes can cause two of these: one from the shell, and one from the kernel.
+  const onHangup = (): void => interrupt.abort();
   return {
     stdout: outputStream(process.stdout),
     // Few commands use them, and Node.js creates them when they are read.
@@ -103,12 +105,12 @@ export function createProcessIo(): CliIo & { readonly exit: (code: number) => vo
       for (const stream of [process.stdout, stderr && process.stderr, stdin && process.stdin]) setBlocking(stream);
       return become(successor);
     },
-    interruptOnHangup: () => void process.on("SIGHUP", onSignal),
+    interruptOnHangup: () => void process.on("SIGHUP", onHangup),
     endAtOnce: () => endBySignal("SIGTERM"),
     exit(code) {
       process.exitCode = code;
       process.off("beforeExit", reportUnfinished);
-      for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.off(signal, onSignal);
+      process.off("SIGINT", onSignal).off("SIGTERM", onSignal).off("SIGHUP", onHangup);
       // An open pipe would keep the process alive until then.
       if (stdin !== undefined) process.stdin.destroy();
       // Connections and timers that nobody has closed must not keep a finished command alive.
