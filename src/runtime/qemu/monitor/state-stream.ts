@@ -60,7 +60,7 @@ export async function saveState(options: SaveStateOptions): Promise<void> {
     await unlessAborted(connected.promise, signal);
     await writing;
   } catch (error) {
-    await cancelSave(options).catch(() => undefined);
+    await cancelMigration(options).catch(() => undefined);
     // If the file has failed, QEMU only knows that its socket broke.
     await writing;
     throw error;
@@ -68,7 +68,7 @@ export async function saveState(options: SaveStateOptions): Promise<void> {
 }
 
 /** QEMU answers before its migration has ended. Until then, it may refuse `cont`, or halt the guest again after it. */
-async function cancelSave({ execute, clock }: StateOptions): Promise<void> {
+export async function cancelMigration({ execute, clock }: Pick<StateOptions, "execute" | "clock">): Promise<void> {
   await execute("migrate_cancel");
   // The caller's signal may be the reason for this.
   await withDeadline(clock, CANCEL_TIMEOUT_MS, undefined, async (signal) => {

@@ -9,17 +9,20 @@ import { createManualClock } from "#test/support/manual-clock.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { sendGuest } from "./send-guest.ts";
 
-async function send({ enoughPercent = 0, haltsFirst = false, gibibytesPerPass = 0 }) {
+async function send({ enoughPercent = 0, haltsFirst = false, gibibytesPerPass = 0, holdPort = async () => {} }) {
   const commands: string[] = [];
   const pausesMs: unknown[] = [];
   let [status, passes, percent, isThrottling] = ["active", 0, 0, false];
   const execute: Execute = async (command, args = {}) => {
+    if (command === "query-status") return { status: "paused" };
     if (command === "migrate-set-capabilities")
       isThrottling = /"auto-converge","state":true/.test(JSON.stringify(args));
     else if (command === "migrate-set-parameters") pausesMs.push(args["downtime-limit"]);
     else if (command !== "query-migrate") commands.push(command);
     if (command === "migrate-continue") status = "completed";
     if (command !== "query-migrate") return {};
+    // QEMU needs a moment to give up.
+    if (commands.includes("migrate_cancel")) status = status.startsWith("cancel") ? "cancelled" : "cancelling";
     if (isThrottling && ++passes % 2 === 0) percent = Math.min(99, percent + 20);
     const remaining = Math.max(0, 64 - passes * gibibytesPerPass) * 1024 ** 3;
     const isEnough = percent >= enoughPercent || remaining === 0 || commands.includes("stop");
@@ -28,19 +31,20 @@ async function send({ enoughPercent = 0, haltsFirst = false, gibibytesPerPass = 
   };
   const directory = await mkdtemp(join(tmpdir(), "blixard-send-"));
   const clock: Clock = { ...createManualClock(), delay: async () => undefined };
+  let statusAtEnd = "";
   const outcome = await sendGuest({
     directory,
     user: undefined,
     execute,
     haltsFirst,
     clock,
-    holdPort: async () => {},
-    whileLeaving: (work) => work(execute),
+    holdPort,
+    whileLeaving: (work) => work(execute).finally(() => (statusAtEnd = status)),
     connect: () => assert.fail("this QEMU connects to nothing"),
     signal: AbortSignal.timeout(10_000),
   }).then(() => "sent", String);
   await rm(directory, { recursive: true });
-  return { outcome, commands, longestPauseMs: Math.max(...pausesMs.map(Number)) };
+  return { outcome, commands, statusAtEnd, longestPauseMs: Math.max(...pausesMs.map(Number)) };
 }
 
 describe("a guest that changes its memory faster than it is sent", () => {
@@ -63,4 +67,9 @@ describe("a guest that changes its memory faster than it is sent", () => {
     const { commands } = await send({ enoughPercent: 100, haltsFirst: true });
     assert.deepEqual(commands, ["stop", "migrate", "migrate-continue"]);
   });
+});
+
+it("a guest whose move fails at the last moment continues only when QEMU has given up the migration", async () => {
+  const { outcome, commands, statusAtEnd } = await send({ holdPort: () => Promise.reject(new Error("no port")) });
+  assert.deepEqual([outcome, commands, statusAtEnd], ["Error: no port", ["migrate", "migrate_cancel"], "cancelled"]);
 });

@@ -16,6 +16,7 @@ import type { HaltedWork } from "../guest/guest-pause.ts";
 import { convergenceParameters, firstPass, followConvergence } from "./convergence.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
+import { cancelMigration } from "../monitor/state-stream.ts";
 
 export interface SendGuestOptions extends QemuDirectory {
   readonly execute: Execute;
@@ -42,7 +43,12 @@ export async function sendGuest(options: SendGuestOptions): Promise<number> {
   try {
     let haltTimeMs = 0;
     await whileLeaving(async () => {
-      haltTimeMs = await sendMemory(options, relay);
+      try {
+        haltTimeMs = await sendMemory(options, relay);
+      } catch (error) {
+        await succeeds(cancelMigration(options));
+        throw error;
+      }
     });
     return haltTimeMs;
   } catch (error) {
@@ -138,10 +144,7 @@ async function sendMemory(options: SendGuestOptions, relay: Relay): Promise<numb
   let isLeaving = false;
   let convergence = firstPass;
   for (;;) {
-    if (signal.aborted && !isLeaving) {
-      await succeeds(execute("migrate_cancel"));
-      signal.throwIfAborted();
-    }
+    if (!isLeaving) signal.throwIfAborted();
     if (clock.monotonicMs() - Math.max(startMs, relay.lastDataMs) > MAXIMUM_SILENCE_MS) {
       relay.reset(`the other node has not answered for ${MAXIMUM_SILENCE_MS / 1000} s`);
     }
@@ -164,10 +167,7 @@ async function sendMemory(options: SendGuestOptions, relay: Relay): Promise<numb
     });
     if (haltTimeMs === undefined && next !== convergence) {
       convergence = next;
-      if (next.failure !== undefined) {
-        await succeeds(execute("migrate_cancel"));
-        throw new BlixardError("VM_STATE_CONFLICT", next.failure);
-      }
+      if (next.failure !== undefined) throw new BlixardError("VM_STATE_CONFLICT", next.failure);
       await execute("migrate-set-parameters", { "downtime-limit": next.allowedPauseMs });
     }
     await pause(clock, POLL_MS);
