@@ -32,7 +32,7 @@ const DOCTOR_TIMEOUT_MS = { minimum: 1_000, maximum: 30_000 };
 export const nodeReport = defineCommand({
   summary: "Writes an archive for a bug report.",
   description:
-    "Run it on the node that has the problem, as the node's user. The archive has the versions, the findings of both doctors, the configuration, the logs and metrics of this node, and the state, events and traces of the cluster. It has no secrets, and no variables, commands or output of guests. Its README.txt has the details.\n\nIf the node is down or has no quorum, the command writes what it can, and says what is missing. The exit code is 0 if the archive was written.",
+    "Run it on the node that has the problem, as the node's user. The archive has the versions, the findings of both doctors, the configuration, the logs and metrics of this node, and the state, events and traces of the cluster. It has no secrets, and no variables, commands or logs of guests. Its README.txt has the details.\n\nIf the node is down or has no quorum, the command writes what it can, and says what is missing. The exit code is 0 if the archive was written.",
   arguments: {
     file: {
       description: "File to write (default: blixard-report-TIME.tar.gz).",

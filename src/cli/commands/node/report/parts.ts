@@ -31,7 +31,8 @@ const LEFT_OUT = `The report has no keys, tokens or credentials, and no values o
 - the logs, spans and disks of guests
 - the paths of requests, the names of programs and the baggage in the spans of nodes
 
-It does have names, labels and addresses of nodes, VMs, users and other objects. Read it before you publish it.`;
+It does have names, labels and addresses of nodes, VMs, users and other objects. An error may quote a guest,
+such as the line of a kernel panic. Read the report before you publish it.`;
 
 /** It never throws. */
 export async function collectPart(part: Part, limits: PartLimits, interrupted: AbortSignal): Promise<CollectedPart> {
