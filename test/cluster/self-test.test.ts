@@ -9,7 +9,9 @@ import { test, type TestContext } from "node:test";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { findTool } from "#process/find-tool.ts";
 import { BACKUP_ROOT, newTargetFolder } from "#test/support/backup-root.ts";
+import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
+import { freePort } from "#test/support/free-port.ts";
 import { imageTools } from "#test/support/image-files.ts";
 import { startS3Double } from "#test/support/s3-double.ts";
 import { TestNode } from "#test/support/test-node.ts";
@@ -233,6 +235,18 @@ test("a guest that does not boot fails only its node's step, and Ctrl-C during a
     assert.match(stdout, /^ok +remove/m);
     await waitForInventory(nodesOf(cluster), before);
   }));
+
+test("a node that cannot join the private network of the others fails the test", async (context) => {
+  const port = await freePort();
+  const at = (id: string, host: string) => ({ toml: clusterNodeToml(id, `${host}:${port}`, "qemu") });
+  await using server = await TestNode.start(at("node-1", "127.0.0.1"));
+  await using other = await TestNode.prepare(at("node-2", "[::1]"));
+  await other.startDaemon(["--join", await server.invite()]);
+  const { exitCode, stdout } = await startOn(context, server, []).ended;
+  assert.match(stdout, /^ok +boot +node-1/m);
+  assert.match(stdout, /^failed +boot .*node-2 .*no IPv4 address/m);
+  assert.equal(exitCode, 1);
+});
 
 test("a single node", async (context) => {
   await using node = await TestNode.start();

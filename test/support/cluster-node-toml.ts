@@ -1,15 +1,15 @@
 /**
- * Configuration of a node that others can reach at `address` (`host:port`). Its guests are simulated, and VMs can be
- * placed on it by the label `machine`, which is its ID.
+ * Configuration of a node that others can reach at `address` (`host:port`). VMs can be placed on it by the
+ * label `machine`, which is its ID.
  */
-export function clusterNodeToml(id: string, address: string): string {
+export function clusterNodeToml(id: string, address: string, driver: "simulated" | "qemu" = "simulated"): string {
   return `
 [node]
 id = "${id}"
 bind = "${address}"
 labels = { machine = "${id}" }
 [runtime]
-driver = "simulated"
+driver = "${driver}"
 [observability.metrics.http_server]
 bind = "127.0.0.1:0"
 `;

@@ -102,7 +102,12 @@ async function boot(context: StepContext, { guests, network }: Scene, name: stri
     ...(hasNetwork && { network: { kind: { case: "private", value: { network: NETWORK } } } }),
   });
   const refusal = whyNotPlaced(placed);
-  if (refusal !== undefined) return skipped(`no further node takes a guest: ${refusal}`);
+  if (refusal !== undefined) {
+    const message = `no further node takes a guest: ${refusal}`;
+    // A node may be full. But one that lacks the network of the others is broken.
+    if (placed.status?.refusals.some(({ reason }) => reason === "no_network") !== true) return skipped(message);
+    throw new BlixardError("CLUSTER_TEST_FAILED", message, { hint: "Run `blixard node doctor` on that node." });
+  }
   const vm = await waitUntilRunning(context, placed).catch((error: unknown) => {
     const { code, hint } = fromRpcError(error);
     throw new BlixardError(code, `no guest boots on ${nodeOf(placed)}`, { cause: error, hint });
@@ -136,8 +141,9 @@ async function measurePath(context: StepContext, from: Vm, to: Vm) {
 
   async function download({ sizeBytes, limitSeconds }: typeof PROBE) {
     await runScript(context, to, `truncate -s ${sizeBytes} /www/zeros`, `${to.name} cannot write a file`);
+    // The time limit ends wget with SIGTERM, which is the code 143. Any other failure counts.
     const script = `start=$EPOCHREALTIME
-      bytes=$({ timeout ${limitSeconds} wget -q -O - http://${to.name}/zeros || true; } | wc -c)
+      bytes=$({ timeout ${limitSeconds} wget -q -O - http://${to.name}/zeros || [ $? = 143 ]; } | wc -c)
       echo $bytes $start $EPOCHREALTIME`;
     const [bytes = 0, start = 0, end = 0] = (await runScript(context, from, script, failure)).split(" ").map(Number);
     return { bytes, bytesPerSecond: Math.round(bytes / (end - start)) };
