@@ -12,6 +12,7 @@ import {
 } from "#gen/api/blixard/v1/node_pb.ts";
 import { WRONG_CLOCK_MS } from "#model/cluster/node-link.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { countText } from "./counts.ts";
 import { enumText } from "./enum-text.ts";
 import { labelsText } from "./labels-text.ts";
 import type { Property } from "./property.ts";
@@ -99,6 +100,10 @@ export function switchOffDetails({ obstacles, warnings }: SwitchOff): readonly s
   return [...obstacles.map(obstacleText), ...warnings];
 }
 
+function reservedText({ reservedVmCount }: Node): string {
+  return reservedVmCount === 0 ? "" : `${countText(reservedVmCount, "VM")} with a disk copy here, or on the way here`;
+}
+
 /** What `node get` and the node's page show. Some values are empty. */
 export function nodeProperties(
   { node, failingTasks, tasksUnknown }: GetNodeResponse,
@@ -114,6 +119,7 @@ export function nodeProperties(
     ["Hypervisor", node.hypervisorVersion],
     ["Processor", node.processor?.vendor ?? ""],
     ["VMs", String(node.vmCount)],
+    ["Keeps room for", reservedText(node)],
     ["vCPUs", share(node, "vcpus")],
     ["Memory", share(node, "memoryBytes")],
     ["Disk", share(node, "diskBytes")],

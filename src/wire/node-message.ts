@@ -15,7 +15,10 @@ export interface MeasuredNode {
 }
 
 interface ShownNode
-  extends Node, MeasuredNode, Pick<NodeMessage, "state" | "schedulable" | "vmCount" | "stoppedVmCount"> {
+  extends
+    Node,
+    MeasuredNode,
+    Pick<NodeMessage, "state" | "schedulable" | "vmCount" | "reservedVmCount" | "stoppedVmCount"> {
   readonly allocated: NodeResources;
   readonly allocatedToStopped: NodeResources;
   readonly neverServer?: boolean;
@@ -29,7 +32,13 @@ const shownNodeToMessage = mapModel<ShownNode>().oneWayTo(NodeSchema, {
   roundTripTime: { property: "roundTripMs" },
 });
 
-export function nodeToMessage(node: Node, allocation: NodeAllocation, measured: MeasuredNode = {}): NodeMessage {
+/** @param vmCount the VMs that are placed on the node. Its allocation also counts those for which it keeps room. */
+export function nodeToMessage(
+  node: Node,
+  allocation: NodeAllocation,
+  vmCount: number,
+  measured: MeasuredNode = {},
+): NodeMessage {
   return shownNodeToMessage({
     ...node,
     ...measured,
@@ -38,7 +47,8 @@ export function nodeToMessage(node: Node, allocation: NodeAllocation, measured: 
     state: node.alive ? (hasStopped(node) ? NodeState.STOPPED : NodeState.READY) : NodeState.DOWN,
     schedulable: !node.cordoned,
     allocated: allocation,
-    vmCount: allocation.vmCount,
+    vmCount,
+    reservedVmCount: allocation.vmCount - vmCount,
     allocatedToStopped: allocation.stopped,
     stoppedVmCount: allocation.stopped.vmCount,
   });

@@ -32,7 +32,7 @@ export function createNodeHandler(ports: ServerPorts): ServiceImpl<typeof NodeSe
       const measured = { roundTripMs: roundTripsMs.get(node.id), clockOffsetMs: clocks?.get(node.id) };
       const message = isJoining(node.id)
         ? joiningNodeToMessage(node.id)
-        : nodeToMessage(node, view.allocation(node.id), measured);
+        : nodeToMessage(node, view.allocation(node.id), view.vmIdsOnNode(node.id).size, measured);
       const neverServer = view.policy(node.id)?.barredFromConsensus === true;
       return { ...message, neverServer, etcdProblem: etcdProblemOf(node) ?? "" };
     };

@@ -6,6 +6,7 @@ import { vmDiskCopyDiffering, vmDiskCopyMissing } from "#gen/telemetry/metrics.t
 import { COPY_CHANNEL } from "#runtime/other-hosts.ts";
 import { GARBAGE } from "#runtime/simulated/simulated-host.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { nodeProperties } from "#view/node-texts.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { deleteOlderDisks, listOlderDisks } from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_COPY } from "./scene.ts";
@@ -29,6 +30,16 @@ describe("a VM with two disk copies", () => {
     first.start();
     await scene.pass(30_000);
     assert.deepEqual(scene.holders(), [second.id, third.id].toSorted());
+  });
+
+  scenario("counts as a VM only on its own node, and the second node says that it keeps room", async (scene) => {
+    const { first, second } = await scene.createCopiedVm();
+    async function shownFor({ id }: SimulatedMachine) {
+      const shown = nodeProperties(await scene.nodes.getNode({ node: id }), 0);
+      return ["VMs", "Keeps room for"].map((wanted) => shown.find(([name]) => name === wanted)?.[1]);
+    }
+    assert.deepEqual(await shownFor(first), ["1", ""]);
+    assert.deepEqual(await shownFor(second), ["0", "1 VM with a disk copy here, or on the way here"]);
   });
 
   scenario("obeys its user also if no other node can have the copy", async (scene) => {
