@@ -15,6 +15,7 @@ test("a mistyped word causes a suggestion and exit code 2, and starts nothing", 
   const cases = [
     [["vn", "list"], /there is no command "vn".*next: Did you mean `blixard vm`\?/s],
     [["vm", "lst"], /there is no command "vm lst".*Did you mean `blixard vm list`\?/s],
+    [["explain", "db"], /Did you mean `blixard explain vm NAME`\?/],
     [["node", "rum", "--config", "x"], /Did you mean `blixard node run`\?/],
     [["vm", "list", "--ouput", "json"], /unknown option '--ouput'.*Did you mean --output\?/s],
     [["completion", "bahs"], /"bahs" is not one of bash, zsh, fish.*Did you mean bash\?/s],

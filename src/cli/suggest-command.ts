@@ -28,6 +28,8 @@ export function refuseUnknownCommand([noun = "", verb = "", next = ""]: readonly
   }
   const typed = verbsAfter([noun, verb]).length > 0 ? `${verb} ${next}` : verb;
   const meant = verbs.find((each) => OTHER_WORDS[each]?.includes(typed)) ?? suggest(typed, verbs);
+  // `explain` is followed by a kind, which people leave out.
+  if (noun === "explain" && meant === undefined) return refuse(`${noun} ${typed}`, "vm NAME", "blixard explain");
   return refuse(`${noun} ${typed}`, meant, `blixard ${noun}`);
 }
 

@@ -232,7 +232,7 @@ describe("a person", () => {
     await onLaptop("context", "use", "local");
     assert.match((await onLaptop("vm", "list")).errors, /no node is running with the data directory/);
     await onLaptop("context", "use", "test");
-    assert.match((await onLaptop("context", "remove", "test")).output, /commands call local from now on/);
+    assert.match((await onLaptop("context", "remove", "test")).output, /commands use the context local from now on/);
     assert.doesNotMatch((await onLaptop("context", "list")).output, /test +test/);
   });
 });

@@ -199,6 +199,6 @@ export function findOverride(environment: Environment) {
 /** Describes which cluster commands will call, after the current context was changed. */
 export function describeTarget(current: string, environment: Environment): string {
   const override = findOverride(environment);
-  if (override === undefined || override.context === current) return `commands call ${current} from now on`;
+  if (override === undefined || override.context === current) return `commands use the context ${current} from now on`;
   return `${override.variable} is set, so commands in this shell do not call ${current}. Unset it, or use --context ${current}.`;
 }

@@ -30,7 +30,7 @@ describe("contexts", () => {
   }
 
   test("after `context use`, commands call that cluster", async () => {
-    assert.match((await run(["context", "use", "staging"])).output, /^commands call staging from now on$/m);
+    assert.match((await run(["context", "use", "staging"])).output, /^commands use the context staging from now on$/m);
     const { errors, output } = await run(["context", "list"]);
     assert.match(output, /^\* staging /m);
     assert.equal(errors, "");
@@ -57,7 +57,7 @@ describe("contexts", () => {
     assert.equal((await run(["context", "list"], { BLIXARD_CONTEXT: "production" })).errors, "");
     assert.match(
       (await run(["context", "remove", "production"], { BLIXARD_DATA_DIR: "/srv/blixard" })).output,
-      /^commands call local from now on$/m,
+      /^commands use the context local from now on$/m,
     );
   });
 });

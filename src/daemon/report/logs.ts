@@ -68,7 +68,7 @@ async function readTail(opened: FileHandle): Promise<string> {
 }
 
 async function readJournal(environment: Environment, signal: AbortSignal): Promise<string> {
-  const hint = "Run this command as root. If the node does not run under systemd, name its log with --log-file.";
+  const hint = "Without systemd, save the output of `blixard node run` in a file, and name it with --log-file.";
   const tools = toolsOf(environment);
   let command: string;
   try {
@@ -93,7 +93,7 @@ async function readJournal(environment: Environment, signal: AbortSignal): Promi
   if (stdout === "")
     throw new BlixardError("TOOL_FAILED", "the journal shows no line of the node", {
       cause: stderr.trim() || undefined,
-      hint,
+      hint: `${hint} Under systemd, run this command as root.`,
     });
   const lines = Buffer.from(stdout);
   return lastLines(lines.subarray(-TAIL_BYTES), lines.length > TAIL_BYTES);

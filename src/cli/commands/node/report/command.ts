@@ -65,7 +65,9 @@ export const nodeReport = defineCommand({
     await using output = await openOutputFile(file, { stdout: io.stdout, mode: 0o600, isSecret: true });
 
     const timeoutMs = options.timeout ?? DEFAULT_TIMEOUT_MS;
-    await printer.note(`Collecting the report of ${hostname()}. This takes at most ${formatDuration(timeoutMs)}.`);
+    await printer.note(
+      `Collecting the report on the machine ${hostname()}. This takes at most ${formatDuration(timeoutMs)}.`,
+    );
     const { parts, warnings } = await collect(context, options, timeoutMs);
     signal.throwIfAborted();
     const archive = packReport({ name, timeMs, parts, warnings });
