@@ -1,18 +1,13 @@
 /** The member that leads the consensus fails in every way. The election ends before other nodes must end their guests. */
 import assert from "node:assert/strict";
-import { join } from "node:path";
 import { test } from "node:test";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
-import { createEtcdConnection } from "#store/etcd/client/connection.ts";
-import { unixEndpoint } from "#store/etcd/client/endpoint.ts";
-import { createEtcdKeyValueStore } from "#store/etcd/client/etcd-key-value-store.ts";
-import { CLIENT_SOCKET_NAME } from "#store/etcd/member/etcd-arguments.ts";
 import { kindPrefix } from "#store/kv/keys.ts";
 import { leaseHolderCodec } from "#store/records/codecs.ts";
-import { createSystemClock } from "#telemetry/system-clock.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { createGuests, isLost, keepsGuests } from "./support/healthy-guests.ts";
+import { readRecords } from "./support/read-records.ts";
 import { type ClusterMachine, NODES, type TestCluster, withCluster } from "./support/test-cluster.ts";
 
 /** Causes the fault, waits for `lost`, and ends the fault. */
@@ -36,19 +31,11 @@ const faults: Readonly<Record<string, Fault>> = {
 
 /** The store has the length of each server's lease. Other nodes always have short ones. */
 async function waitForShortLeases({ node }: ClusterMachine): Promise<void> {
-  const endpoint = unixEndpoint(join(await node.runDirectory(), CLIENT_SOCKET_NAME));
-  const connection = createEtcdConnection({ endpoints: [endpoint] });
-  const store = createEtcdKeyValueStore({ connection, clock: createSystemClock(), random: Math.random });
-  try {
-    await waitFor("all nodes to have short leases", async () => {
-      const { entries } = await store.range(kindPrefix("live"));
-      const lengthsMs = entries.map((entry) => leaseHolderCodec.decode(entry).value.silenceLimitMs ?? LEASE_TTL_MS);
-      return lengthsMs.length === NODES && lengthsMs.every((lengthMs) => lengthMs < PLANNED_ABSENCE_MS);
-    });
-  } finally {
-    await store.close();
-    connection.close();
-  }
+  await waitFor("all nodes to have short leases", async () => {
+    const entries = await readRecords(node, kindPrefix("live"));
+    const lengthsMs = entries.map((entry) => leaseHolderCodec.decode(entry).value.silenceLimitMs ?? LEASE_TTL_MS);
+    return lengthsMs.length === NODES && lengthsMs.every((lengthMs) => lengthMs < PLANNED_ABSENCE_MS);
+  });
 }
 
 test(`guests on healthy nodes survive the loss of the leader of ${NODES} nodes`, (context) =>

@@ -31,7 +31,7 @@ test("a service under load loses no order and no healthy guest, and its nodes do
       const { name, run } = events[round % events.length] ?? assert.fail();
       const [minute, before] = [minutes(), service.countOrders()];
       const details = await run();
-      const vms = await service.settle();
+      await service.settle();
       const settled = service.countOrders().confirmed;
       await waitFor("more orders", () => service.countOrders().confirmed >= settled + ORDERS_PER_ROUND);
       const { confirmed, failures } = service.countOrders(before.total);
@@ -42,7 +42,7 @@ test("a service under load loses no order and no healthy guest, and its nodes do
       const logs = cluster.machines.map(({ history }) => history);
       assert.deepEqual(findEndedGuests(logs, outages, releases.started), [], "healthy guests were ended");
       for (const machine of cluster.machines) {
-        const values = await measureNode(machine, vms);
+        const values = await measureNode(machine, service.listVms);
         samples.push({ minute: minutes(), nodeId: machine.id, values });
         const figures = Object.entries(values).map(([quantity, value]) => `${Math.round(value)} ${quantity}`);
         console.log(`  ${machine.id}: ${figures.join(", ")}`);

@@ -9,6 +9,7 @@ function sample(descriptorsAt: (minute: number) => number): Sample[] {
     "MiB of the daemon": 100,
     "MiB of other programs": 90,
     processes: 9,
+    "KiB of records": 0,
     "KiB in the store": 0,
     "MiB on the disk": 5,
   };

@@ -12,8 +12,11 @@ const TOLERANCES = {
   "MiB of other programs": 20,
   descriptors: 10,
   processes: 0,
-  // The store remembers each request for a week. An hour of events adds about 300 KiB, and etcd's pages double that.
-  "KiB in the store": 768,
+  // Each backup adds a few records.
+  "KiB of records": 32,
+  // Most of this is history, which grows by 9 MiB in an hour. etcd removes it every 10 minutes, or later if its leader
+  // is a new process. So this only shows that history is removed at all.
+  "KiB in the store": 3072,
   "MiB on the disk": 16,
 } as const;
 

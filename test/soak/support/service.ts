@@ -88,7 +88,7 @@ export async function startService(cluster: TestCluster) {
     },
 
     /** Waits until the service could lose any node again. A release may be in progress. */
-    async settle(): Promise<readonly Vm[]> {
+    async settle(): Promise<void> {
       for (const machine of cluster.machines) {
         await waitFor(
           `${machine.id} to be ready`,
@@ -96,11 +96,11 @@ export async function startService(cluster: TestCluster) {
         );
       }
       await cluster.waitForVoters();
-      return waitFor("two web VMs that serve, and a database with two copies", async () => {
+      await waitFor("two web VMs that serve, and a database with two copies", async () => {
         const vms = await listVms().catch(() => []);
         const running = vms.filter(({ status }) => status?.state === VmState.RUNNING);
         const serving = running.filter(({ status }) => status?.checks.some(({ passing }) => passing));
-        return serving.length >= 2 && running.some(({ diskCopy }) => diskCopy?.state === "complete") && vms;
+        return serving.length >= 2 && running.some(({ diskCopy }) => diskCopy?.state === "complete");
       });
     },
 
