@@ -117,13 +117,14 @@ export interface GuestInlet extends Disposable {
   /**
    * Forwards the output of `journalctl -o export`, and reads it no faster than the VM's limit allows.
    * @param onCursor everything up to this entry was forwarded
+   * @returns "gap" if it has stopped because entries are missing after the last cursor
    * @throws errors of `output`; the reason of `signal`
    */
   forwardJournal(
     output: AsyncIterable<Uint8Array>,
     onCursor: (cursor: string) => void,
     signal: AbortSignal,
-  ): Promise<void>;
+  ): Promise<"ended" | "gap">;
 }
 
 export const guestCompressions = ["gzip", "zstd"] as const;

@@ -6,7 +6,21 @@ import { makeSshKey } from "#test/support/ssh-guest.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { buildDebianImage } from "./debian-image.ts";
 
-test("the journal arrives from the boot on, and continues where it was after a restart of the daemon", async () => {
+/** A user's first entry gets a new file. Here, that happens while journalctl is in the middle of older entries. */
+const LOG_WHILE_BEHIND = `reader=$(pidof journalctl)
+kill -STOP $reader
+for line in $(seq 100); do printf '%030000d\\n' $line; done | logger --size 40000 --tag filler
+journalctl --sync
+written=$(grep wchar /proc/$reader/io)
+kill -CONT $reader
+while grep -qx "$written" /proc/$reader/io; do :; done
+kill -STOP $reader
+setpriv --reuid 1234 logger --tag late "of a new user"
+logger --tag late "of root"
+journalctl --sync
+kill -CONT $reader`;
+
+test("the journal arrives from the boot on, also the first entry of a user, and continues where it was after a restart of the daemon", async () => {
   await using receiver = await startOtlpReceiver();
   await using node = await TestNode.start({ environment: { OTEL_EXPORTER_OTLP_ENDPOINT: receiver.grpcEndpoint } });
   const { kernelPath, initrdPath, diskPath } = await buildDebianImage("bookworm");
@@ -32,7 +46,11 @@ test("the journal arrives from the boot on, and continues where it was after a r
   }
 
   await log("two\nlines");
+  const behind = await node.cli(["vm", "exec", "web", "--user", "0", "--", "sh", "-ec", LOG_WHILE_BEHIND]);
+  assert.equal(behind.exitCode, 0, behind.stderr);
   await log("second");
+  assert.deepEqual(bodiesOf("late"), ["of a new user", "of root"]);
+  assert.equal(bodiesOf("filler").length, 100);
   await node.endDaemon();
   await node.startDaemon();
   await log("third");

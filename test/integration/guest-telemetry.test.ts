@@ -298,6 +298,19 @@ describe("the guest's system", () => {
       ["late", "cron", "web", ["s=1"]],
     );
   });
+
+  test("has a journal that is not forwarded past a missing entry, unless it begins there", async (t) => {
+    const { inlet } = await (await startNode(t)).startGuest("web");
+    async function forward(...pieces: readonly (readonly string[])[]) {
+      const texts = pieces.map((numbers) => numbers.map((number) => `__CURSOR=s=1;i=${number}\n\n`).join(""));
+      const cursors: string[] = [];
+      const output = Readable.from(texts.map((text) => Buffer.from(text)));
+      return [await inlet.forwardJournal(output, (cursor) => cursors.push(cursor), t.signal), cursors.at(-1)];
+    }
+    assert.deepEqual(await forward(["9", "a", "c"]), ["gap", "s=1;i=a"]);
+    assert.deepEqual(await forward(["9", "a"], ["c"]), ["gap", "s=1;i=a"]);
+    assert.deepEqual(await forward(["c"], ["d", "1"]), ["ended", "s=1;i=1"]);
+  });
 });
 
 describe("bad input", () => {

@@ -1,15 +1,21 @@
 /**
  * Forwards the journal of a guest while it runs. The guest remembers how far it was forwarded, so that the next daemon,
  * or the node that it moves to, goes on from there. After an interruption, a few entries may arrive twice.
+ *
+ * A journalctl that is behind skips the entries of a new file, such as the first ones of a user (systemd 252, see
+ * `findings/journalctl-follow-skips-new-files.sh`). So a new one starts at each gap. If it skips them too, they are gone.
  */
 import type { GuestChannel } from "#runtime/guest-channel.ts";
 import type { GuestInlet } from "#telemetry/guest-port.ts";
 
-/** Each line of its input is a cursor. `--cursor-file` would be written only if journalctl ended by itself. */
+/**
+ * Its argument, unless that is empty, and each line of its input are cursors. `--cursor-file` would be written only if
+ * journalctl ended by itself.
+ */
 const SCRIPT = `exec 2>/dev/null
 file=/run/blixard-journal-cursor
 command -v journalctl >/dev/null || exit 127
-cursor=$(cat $file)
+cursor=\${1:-$(cat $file)}
 exec 3<&0
 while read -r next; do echo "$next" >$file; done <&3 >/dev/null &
 exec journalctl --output=export --follow --boot --no-tail \${cursor:+"--after-cursor=$cursor"}`;
@@ -23,14 +29,22 @@ export async function followJournal(
   signal: AbortSignal,
   onProgress: () => void,
 ): Promise<boolean> {
-  using process = await guest.run({ argv: ["sh", "-c", SCRIPT], user: "0", directory: "/" }, signal);
-  const exit = process.exit.catch(() => undefined);
-  // Nobody reads stderr. Otherwise, the guest could send there without any limit.
-  const confirm = (cursor: string): void => {
-    onProgress();
-    if (CURSOR.test(cursor) && !process.stdin.writableNeedDrain) process.stdin.write(`${cursor}\n`);
-  };
-  await inlet.forwardJournal(process.stdout, confirm, signal);
-  const end = await exit;
-  return end?.kind !== "exited" || end.code !== NOT_FOUND;
+  let lastCursor = "";
+  for (;;) {
+    using process = await guest.run(
+      { argv: ["sh", "-c", SCRIPT, "sh", lastCursor], user: "0", directory: "/" },
+      signal,
+    );
+    const exit = process.exit.catch(() => undefined);
+    // Nobody reads stderr. Otherwise, the guest could send there without any limit.
+    const confirm = (cursor: string): void => {
+      onProgress();
+      if (!CURSOR.test(cursor)) return;
+      lastCursor = cursor;
+      if (!process.stdin.writableNeedDrain) process.stdin.write(`${cursor}\n`);
+    };
+    if ((await inlet.forwardJournal(process.stdout, confirm, signal)) === "gap") continue;
+    const end = await exit;
+    return end?.kind !== "exited" || end.code !== NOT_FOUND;
+  }
 }

@@ -40,7 +40,7 @@ import type { MemberLedger } from "./group/member-counts.ts";
 import type { GuestRoutes } from "./guest-routes.ts";
 import type { GuestTraces } from "./guest-traces.ts";
 import { planInterruptionSpans } from "./interruption-spans.ts";
-import { createJournalParser, encodeJournal } from "./journal.ts";
+import { createJournalParser, encodeJournal, type JournalEntry, untilGap } from "./journal.ts";
 import { jsonToProtobuf } from "./json-request.ts";
 import { readRecords } from "./read-records.ts";
 import { looseName } from "./reserved-names.ts";
@@ -259,10 +259,13 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
     },
     async forwardJournal(output, onCursor, signal) {
       const parse = createJournalParser();
+      let last: JournalEntry | undefined;
       for await (const data of output) {
         while (!routes.isReady) await clock.delay(1_000, signal);
         await environment.turns.enter();
-        const entries = parse(data);
+        const parsed = parse(data);
+        const entries = untilGap(parsed, last);
+        last = entries.at(-1) ?? last;
         rate.charge(Math.max(data.length, LEAST_REQUEST_BYTES));
         for (const { bytes } of encodeJournal(entries, scope, clock.now())) {
           const stamped = await inTurns(pass("logs", Buffer.from(bytes)));
@@ -273,7 +276,9 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
         if (cursor !== undefined) onCursor(cursor);
         // The guest keeps its journal, so it waits instead of being dropped. The pause collects entries for one request.
         await clock.delay(Math.max(2 * rate.waitMs(), data.length < LEAST_REQUEST_BYTES ? 500 : 0), signal);
+        if (entries.length < parsed.length) return "gap";
       }
+      return "ended";
     },
     [Symbol.dispose]: close,
   };

@@ -119,6 +119,18 @@ export function createJournalParser(): (data: Uint8Array) => JournalEntry[] {
   };
 }
 
+/**
+ * Returns the entries before the first missing one. journald numbers its entries across all files, and a cursor has that
+ * number. systemd does not promise the form of a cursor, so one without a number shows no gap.
+ * @param last the entry before these
+ */
+export function untilGap(entries: readonly JournalEntry[], last: JournalEntry | undefined): readonly JournalEntry[] {
+  const numberOf = (entry: JournalEntry | undefined): number =>
+    Number.parseInt(/;i=(\w+)/.exec(entry?.get("__CURSOR") ?? "")?.[1] ?? "", 16);
+  const gap = entries.findIndex((entry, index) => numberOf(entry) > numberOf(entries[index - 1] ?? last) + 1);
+  return gap === -1 ? entries : entries.slice(0, gap);
+}
+
 /** Each program is a service. The requests are not stamped yet. */
 export function encodeJournal(entries: readonly JournalEntry[], scope: SpanScope, nowMs: number): EncodedRequest[] {
   const resources = new Map<string, SpanResource>();
