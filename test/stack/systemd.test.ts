@@ -317,7 +317,11 @@ async function createRunbookObjects(machine: SystemdMachine): Promise<Record<str
   await machine.run("blixard", "certificate", "create", "shop", "--host", "shop.example.com");
   await machine.run("blixard", "route", "create", "shop", "--host", "shop.example.com", "--service", "front");
   await waitFor("the proxy", async () => (await machine.tryRun("curl", "http://127.0.0.1/")).exitCode === 0);
+  await machine.run("blixard", "group", "create", "workers", "--image", "demo", "--count", "0");
+  await machine.run("blixard", "job", "create", "report", "--image", "demo", "--on-demand");
   return {
+    GROUP: "workers",
+    JOB: "report",
     NAME: "shop",
     HOST: "127.0.0.1",
     VM: "ill",
