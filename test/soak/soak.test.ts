@@ -39,6 +39,7 @@ test("a service under load loses no order and no healthy guest, and its nodes do
       console.log(`minute ${minute.toFixed(1)}: ${name} (${details}); ${confirmed} orders${failed.join("")}`);
 
       assert.deepEqual(await service.findLostOrders("db"), [], "confirmed orders are missing");
+      await releases.check();
       const logs = cluster.machines.map(({ history }) => history);
       assert.deepEqual(findEndedGuests(logs, outages, releases.started), [], "healthy guests were ended");
       for (const machine of cluster.machines) {

@@ -31,7 +31,8 @@ export async function takeRound(
     newVersion: version.number,
     oldVersion,
     newVmIds: idsOf(version.number),
-    oldVmIds: idsOf(oldVersion),
+    // Members that get no requests would look good in an outage of what both versions need.
+    oldVmIds: membersOf(oldVersion).some(isServing) ? idsOf(oldVersion) : [],
   };
   return { ...round, evidence: await gatherEvidence(ports, comparison, round.evidence) };
 }

@@ -1,5 +1,6 @@
 /** Releases that meet other things: services that change, members that are missing, and a file that goes back. */
 import assert from "node:assert/strict";
+import { ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { EMPTY } from "#runtime/simulated/simulated-host.ts";
@@ -60,6 +61,27 @@ scenario("without a comparison, a crash soon after ten seconds still reaches one
   await scene.endGuest(web.member(2).name, "program_failed");
   await web.expectFailure("member_exited", /^version 2 ended/);
   assert.deepEqual([web.reachOf(1), web.fewestServing], [1, 1]);
+});
+
+scenario("requests that hang count against a version only while an old member gets some too", ALONE, async (scene) => {
+  const web = await startWeb(scene, { count: 1, canary: { seconds: 300n } });
+  await web.release("good");
+  await web.untilServing(2, 1);
+  await scene.pass(30_000);
+  async function waitForDatabase(): Promise<void> {
+    for (let second = 0; second < 60; second += 5) {
+      for (const { intent } of web.members(2))
+        web.leader.daemon?.memberCounts.counterOf(intent.id, "edge").setWaiting(500);
+      await scene.pass(5000);
+    }
+  }
+  // One lost machine can take both the database and the last old member.
+  const recover = web.ail(1);
+  await waitForDatabase();
+  assert.equal(web.newest?.state, ReleaseState.CANARY, web.newest?.message);
+  recover();
+  await waitForDatabase();
+  await web.expectFailure("slower", /^version 2 left 500 requests without an answer/);
 });
 
 scenario("a canary that fails requests goes at once, also if the group is short of members", ALONE, async (scene) => {

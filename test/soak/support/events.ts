@@ -168,6 +168,11 @@ function createReleases(cluster: TestCluster, service: Service, outages: readonl
     return message;
   }
 
+  /** Shows at once why a good release has failed. Otherwise, only the end of its members would show. */
+  async function check(): Promise<void> {
+    if ((await getGroup()).assigned?.versions[0]?.release?.state === ReleaseState.FAILED) await finish();
+  }
+
   async function start(kind: StartedRelease["kind"]): Promise<string> {
     await finish();
     // The first version came with the service.
@@ -177,5 +182,5 @@ function createReleases(cluster: TestCluster, service: Service, outages: readonl
     return `version ${version}`;
   }
 
-  return { started, start, finish };
+  return { started, start, finish, check };
 }
