@@ -78,7 +78,7 @@ scenario("requests that hang count against a version only while an old member ge
   // One lost machine can take both the database and the last old member.
   const recover = web.ail(1);
   await waitForDatabase();
-  assert.equal(web.newest?.state, ReleaseState.CANARY, web.newest?.message);
+  assert.equal(web.newest?.state, ReleaseState.CANARY, String(web.newest?.message));
   recover();
   await waitForDatabase();
   await web.expectFailure("slower", /^version 2 left 500 requests without an answer/);
