@@ -65,9 +65,10 @@ test("the demo rejects a bad version, loses a node, keeps its service, and ends 
   assert.doesNotMatch(output, /has logged an error/);
   const [before = "", after = ""] = output.split("kill -9");
   const lost = /unplug (node-\d)/.exec(before)?.[1] ?? "";
-  assert.match(before, new RegExp(`^web-v1-\\w+ +running +${lost} `, "m"));
-  assert.equal(after.match(/^(web-v1-\w+|db) +running +node-\d /gm)?.length, 3, output);
-  assert.doesNotMatch(after, new RegExp(`^web-v1-\\w+ +running +${lost} `, "m"));
+  const memberOnLostNode = new RegExp(`^web-v1-\\w+ +running +group/web +${lost} `, "m");
+  assert.match(before, memberOnLostNode);
+  assert.equal(after.match(/^(web-v1-\w+ +running +group\/web|db +running) +node-\d /gm)?.length, 3, output);
+  assert.doesNotMatch(after, memberOnLostNode);
   for (const span of ["vm.place", "vm.start", "qemu.spawn", "guest.kernel", "guest.ready"]) {
     assert.ok(after.includes(span), span);
   }
