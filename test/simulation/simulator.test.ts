@@ -19,7 +19,8 @@ async function run(seeds: readonly number[]): Promise<readonly RunResult[]> {
 test("the cluster keeps its promises through random requests and faults, and a seed repeats exactly", async () => {
   const first = testSeed();
   const results = await run([...Array.from({ length: RUNS }, (_, index) => first + index), first]);
-  for (const result of results) assert.ok(result.failure === undefined, describeFailure(result));
+  const failed = results.filter(({ failure }) => failure !== undefined);
+  assert.ok(failed.length === 0, failed.map(describeFailure).join("\n\n"));
   const [once, again] = results.filter(({ seed }) => seed === first);
   assert.equal(again?.digest, once?.digest);
   assert.equal(new Set(results.map(({ digest }) => digest)).size, RUNS);
