@@ -64,17 +64,21 @@ export function planGroup(facts: GroupFacts): GroupPlan {
 /**
  * Returns the version with which the group heals and grows. Until a release has succeeded, that is the oldest one that
  * has members, or else the last one that had some. Their fault may be elsewhere, so they keep trying until the next release.
+ * A version that has ended as a canary is never chosen, even if only its member serves.
  */
 export function baseOf(group: ObjectOf<Group>, members: readonly Member[]): GroupVersion | undefined {
   const good = goodOf(group);
   if (good !== undefined) return good;
   const { versions } = assignedOf(group);
-  const ended = versions.filter((version) => !isInProgress(version));
+  const ended = versions.filter((version) => !isInProgress(version) && hasRolled(version));
   const oldestWith = (test: (member: Member) => boolean) =>
     ended.findLast(({ number }) => members.some((member) => member.version === number && test(member)));
   if (isInProgress(versions[0])) return oldestWith(isServing);
-  const hasRolled = ({ release }: GroupVersion) => release?.phases.some(({ state }) => state === ReleaseState.ROLLING);
-  return oldestWith(isServing) ?? oldestWith(isStaying) ?? ended.find(hasRolled);
+  return oldestWith(isServing) ?? oldestWith(isStaying) ?? ended[0];
+}
+
+function hasRolled({ release }: GroupVersion): boolean {
+  return release?.phases.some(({ state }) => state === ReleaseState.ROLLING) === true;
 }
 
 function hasEndedAtCanary({ release }: GroupVersion): boolean {

@@ -4,10 +4,11 @@ import { ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { EMPTY } from "#runtime/simulated/simulated-host.ts";
+import { serves } from "../checker/release-checker.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { filesIn, table } from "./apply-steps.ts";
 import { hang, startWeb } from "./release-steps.ts";
-import { scenario } from "./scene.ts";
+import { type Scene, scenario } from "./scene.ts";
 
 const ALONE = { nodes: 1 };
 const name = "web";
@@ -240,4 +241,32 @@ scenario("diff still names a failed release after a secret has changed", ALONE, 
   await web.expectSuccess();
   const notes = (await call("diff", file)).changes.flatMap(({ notes }) => notes).join();
   assert.match(notes, /version 2 has failed: .*starts a release of version 4/);
+});
+
+/** Version 1 has just begun to serve, so it is not the good version yet. */
+async function startUnproved(scene: Scene, settings: { count: number; surge: number }) {
+  await scene.nodes.cordonNode({ node: "node-1" });
+  const web = await startWeb(scene, settings);
+  await scene.nodes.uncordonNode({ node: "node-1" });
+  await web.untilServing(1, settings.count);
+  assert.equal(web.assigned.goodVersion, 0);
+  return web;
+}
+
+scenario("a canary that fails gives way to a first version that is not good yet", ALONE, async (scene) => {
+  const web = await startUnproved(scene, { count: 1, surge: 0 });
+  await web.release("crashes");
+  await web.expectFailure("member_exited", /^version 2 ended/);
+  await web.untilOnly(1);
+});
+
+scenario("a canary that was replaced gets no further members while the first version is down", ALONE, async (scene) => {
+  const web = await startUnproved(scene, { count: 3, surge: 1 });
+  await web.release("good");
+  await web.untilServing(2, 1);
+  web.ail(1);
+  await scene.until("no old member serves", () => !web.members(1).some(serves));
+  await web.release("good");
+  await web.expectSuccess();
+  assert.equal(web.reachOf(2), 1);
 });
