@@ -67,6 +67,7 @@ describe("a chain with its key", () => {
     ["its end before its start", () => issue({ expiryTimeMs: Date.UTC(2019, 0) }), /expired before it began/],
     ["junk as its key", () => ({ keyPem: block("PRIVATE KEY") }), /key is damaged/],
     ["only a common name", () => root, /no host name/],
+    ["an empty list of names", () => issue({ names: [] }), /no host name/],
     [
       "very many names",
       () => issue({ names: Array.from({ length: 700 }, (_, index) => `www${index}.example.com`) }),

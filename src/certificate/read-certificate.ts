@@ -117,9 +117,9 @@ function checkStrength(certificate: X509Certificate, index: number): void {
     throw invalid(CHAIN, `${subject} is signed with ${signatureAlgorithm}, which is not supported`, hint);
 }
 
-function namesIn({ subjectAltName }: X509Certificate): readonly string[] {
-  // Node.js escapes the commas within a name.
-  const entries = (subjectAltName ?? "").toLowerCase().split(", ");
+function namesIn(certificate: X509Certificate): readonly string[] {
+  // Node.js escapes the commas within a name, and throws if the list is empty.
+  const entries = (unlessThrown(() => certificate.subjectAltName) ?? "").toLowerCase().split(", ");
   const names = entries.flatMap((entry) => /^dns:((?:\*\.)?[a-z0-9.-]{1,253})$/.exec(entry)?.[1] ?? []);
   if (names.length > 0) return [...new Set(names)].toSorted();
   const hint =

@@ -36,7 +36,12 @@ export function parseSpiffeId(text: string): SpiffeId | undefined {
  * with quotes: Node.js separates names by commas, so a quoted name could contain what looks like another one.
  */
 export function readSpiffeId(certificate: X509Certificate): SpiffeId | undefined {
-  return parseSubjectAltName(certificate.subjectAltName ?? "");
+  try {
+    return parseSubjectAltName(certificate.subjectAltName ?? "");
+  } catch {
+    // Node.js 26.15.1 throws if the list of names is empty.
+    return undefined;
+  }
 }
 
 export function parseSubjectAltName(text: string): SpiffeId | undefined {

@@ -9,6 +9,7 @@ import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { streamOf } from "#base/streams.ts";
 import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
+import { destroyResponse } from "../transport/late-destroy.ts";
 import { type Call, CALL_ENDED, callKey } from "./call.ts";
 import type { CallMeasurement } from "./call-telemetry.ts";
 import { toConnectError } from "./errors.ts";
@@ -17,7 +18,7 @@ import { type BodyFraming, createMessageSizer } from "./message-sizes.ts";
 import { readBody } from "./read-body.ts";
 import { contentTypeOf, headerOf } from "./request-headers.ts";
 import { widenWindow } from "./widen-window.ts";
-import { destroy, throwIfGone, writeResponse } from "./write-response.ts";
+import { throwIfGone, writeResponse } from "./write-response.ts";
 
 /** This replaces Connect's reader, which is not used and would keep the request in memory. */
 const NO_BODY = {};
@@ -67,7 +68,7 @@ export async function answerCall(
     sizer.end();
   } catch (error) {
     call.failure ??= toConnectError(error);
-    destroy(response);
+    destroyResponse(response);
   } finally {
     clearTimeout(timer);
     call.abort.abort(CALL_ENDED);

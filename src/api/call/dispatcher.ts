@@ -9,6 +9,7 @@ import { describePrincipal, maySee } from "#model/access/principal.ts";
 import type { ManualSpan, Telemetry } from "#telemetry/port.ts";
 import type { Routes } from "../routes.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
+import { destroyResponse } from "../transport/late-destroy.ts";
 import { type ActiveCalls, shuttingDown } from "./active-calls.ts";
 import { answerCall, type AnswerLimits, type Exchange } from "./answer-call.ts";
 import { createDenialAudit } from "./audit.ts";
@@ -22,7 +23,6 @@ import type { IdentifyCaller } from "./identify-caller.ts";
 import { foreignRules } from "./method-rules.ts";
 import { contentTypeOf, headerOf, hostOf, pathOf } from "./request-headers.ts";
 import { planSpanPlace, SAMPLING_HEADER } from "./trace-headers.ts";
-import { destroy } from "./write-response.ts";
 
 export interface CallLimits extends CallShareLimits, AnswerLimits {}
 
@@ -91,7 +91,7 @@ export function createDispatcher(options: DispatcherOptions) {
     const served = serve({ call, handler, request, response })
       .catch((error: unknown) => {
         telemetry.logger.error("a call could not be served", { "rpc.method": call.rpcMethod }, error);
-        destroy(response);
+        destroyResponse(response);
       })
       .finally(() => (isRefused ? undefined : place[Symbol.dispose]()));
     active.add(call, served);

@@ -4,6 +4,7 @@ import { constants } from "node:http2";
 import type { UniversalServerResponse } from "@connectrpc/connect/protocol";
 import { BlixardError } from "#base/errors.ts";
 import type { HttpResponse } from "../transport/http-front.ts";
+import { destroyResponse } from "../transport/late-destroy.ts";
 
 export interface WriteResponseOptions {
   /** Maximum time without any reading. */
@@ -46,7 +47,7 @@ export async function writeResponse(
     await settled(target, "finish", stallTimeoutMs);
   } catch (error) {
     body?.throw?.(error).catch(() => undefined);
-    destroy(target);
+    destroyResponse(target);
     throw error;
   } finally {
     body?.return?.().catch(() => undefined);
@@ -88,11 +89,6 @@ function refuseRest(target: HttpResponse): void {
   const { stream } = target;
   // Wait for the trailers, which contain the status.
   stream.once("wantTrailers", () => setImmediate(() => stream.close(constants.NGHTTP2_NO_ERROR)));
-}
-
-export function destroy(target: HttpResponse): void {
-  if (target instanceof ServerResponse) target.destroy();
-  else target.stream.destroy();
 }
 
 /** @throws BlixardError CANCELLED if the caller does not wait any more */

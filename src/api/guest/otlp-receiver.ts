@@ -22,6 +22,7 @@ import {
   MAXIMUM_GUEST_REQUEST_BYTES,
 } from "#telemetry/guest-port.ts";
 import { createHttpFront, type HttpRequest, type HttpResponse } from "../transport/http-front.ts";
+import { destroyResponse } from "../transport/late-destroy.ts";
 import { throttleReading } from "./throttle-reading.ts";
 
 export interface OtlpReceiver extends Disposable {
@@ -110,7 +111,7 @@ export function createOtlpReceiver({ inlet, bytesPerSecond, clock, tasks }: Otlp
       respond(response, format, "traces", unknown, 404);
     } catch (error) {
       // The program has closed its connection.
-      response.destroy();
+      destroyResponse(response);
       if (isBug(error)) throw error;
     } finally {
       openRequests--;

@@ -134,7 +134,9 @@ export function createHttpConnections(limits: ConnectionLimits, onOverload: (add
       isDraining = true;
       for (const { socket, session } of connections) {
         session?.destroy();
-        socket.destroy();
+        // A session ends in a later turn (`late-destroy.ts`), and needs its socket to tell the caller.
+        if (session === undefined) socket.destroy();
+        else setImmediate(() => socket.destroy());
       }
     },
     /** Resolves when there is no connection left. */

@@ -25,6 +25,7 @@ import {
   type HttpConnections,
   nameOfHolder,
 } from "./http-connections.ts";
+import { delayDestroy } from "./late-destroy.ts";
 import { nodeIdOf, type TunnelGate } from "./node-tunnels.ts";
 import type { TlsFront } from "./tls-front.ts";
 
@@ -105,6 +106,8 @@ export function createHttpFront(options: HttpFrontOptions): HttpFront {
       createTokenBucket(RESET_BURST, RESETS_PER_SECOND, () => clock.monotonicMs()),
     );
     if (rate.take() || session.destroyed) return;
+    // No further call is served until the session has ended.
+    bySession.delete(session);
     onOverload(connection.address);
     session.destroy(undefined, constants.NGHTTP2_ENHANCE_YOUR_CALM);
   }
@@ -112,18 +115,19 @@ export function createHttpFront(options: HttpFrontOptions): HttpFront {
   function serveHttp2(request: Http2ServerRequest, response: Http2ServerResponse): void {
     const { stream } = request;
     const { session } = stream;
-    if (session === undefined) return;
+    const connection = session && bySession.get(session);
+    if (session === undefined || connection === undefined) return;
     stream.once("aborted", () => countReset(session));
     // The call was cancelled at once, so nobody waits for a response.
     if (stream.closed || stream.destroyed) return countReset(session);
     if (request.headers.expect !== undefined) response.writeContinue();
-    const connection = bySession.get(session);
-    if (connection !== undefined) stream.once("close", connections.beginCall(connection));
+    stream.once("close", connections.beginCall(connection));
     if (host !== undefined) request.headers[":authority"] = host;
     onRequest(request, response, connection);
   }
 
   http2.on("session", (session: Http2Session) => {
+    delayDestroy(session);
     if (takenOver === undefined) return;
     takenOver.session = session;
     bySession.set(session, takenOver);
