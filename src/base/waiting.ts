@@ -54,7 +54,8 @@ export function backoffMs(earlierFailures: number, backoff: Backoff, random: () 
 }
 
 /**
- * Result of `work`, unless `signal` is aborted first. `work` then continues, and its result is ignored.
+ * Result of `work`, unless `signal` is aborted first. `work` then continues, and its result is ignored. It keeps the
+ * signal in memory until it ends, so many calls must not wait for one promise that lives long.
  * @throws the reason of `signal`; errors of `work`
  */
 export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {

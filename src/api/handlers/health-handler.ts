@@ -1,8 +1,9 @@
 /** gRPC health checks, as single requests or as a watch. */
+import { EventEmitter, once } from "node:events";
 import type { ServiceImpl } from "@connectrpc/connect";
 import { HealthCheckResponse_ServingStatus as Status, type Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { unlessAborted } from "#base/waiting.ts";
+import { succeeds } from "#base/waiting.ts";
 
 export interface HealthHandler {
   readonly service: ServiceImpl<typeof Health>;
@@ -13,7 +14,8 @@ export interface HealthHandler {
 export function createHealthHandler(services: readonly string[]): HealthHandler {
   const known = new Set(["", ...services]);
   let serving = false;
-  let change = Promise.withResolvers<void>();
+  // A shared promise would keep every ended watch in memory until the next change, which may be months away.
+  const events = new EventEmitter().setMaxListeners(Infinity);
 
   const current = (): Status => (serving ? Status.SERVING : Status.NOT_SERVING);
 
@@ -21,9 +23,7 @@ export function createHealthHandler(services: readonly string[]): HealthHandler 
     setServing(next) {
       if (next === serving) return;
       serving = next;
-      const changed = change;
-      change = Promise.withResolvers<void>();
-      changed.resolve();
+      events.emit("change");
     },
     service: {
       check({ service }) {
@@ -36,11 +36,10 @@ export function createHealthHandler(services: readonly string[]): HealthHandler 
       async *watch({ service }, context) {
         let last: Status | undefined;
         while (!context.signal.aborted) {
-          const changed = change.promise;
           const status = known.has(service) ? current() : Status.SERVICE_UNKNOWN;
-          if (status !== last) yield { status };
+          if (status === last) await succeeds(once(events, "change", { signal: context.signal }));
+          else yield { status };
           last = status;
-          await unlessAborted(changed, context.signal).catch(() => undefined);
         }
       },
     },
