@@ -26,7 +26,7 @@ export function createCallPool(open: () => Http2SessionManager): CallPool {
         notifyResponseByteRead: (stream) => manager.notifyResponseByteRead(stream),
         async request(...request) {
           const stream = await manager.request(...request);
-          // Connect only cancels it. With a response that was not read, it would stay in memory, and keep a program alive.
+          // With a response that was not read, it would stay in memory, and keep a program alive.
           afterAbort(until, () => stream.readableEnded || stream.destroy());
           return stream;
         },

@@ -149,8 +149,12 @@ function withoutDetail(failure: ConnectError): BlixardError {
   });
 }
 
-/** Returns whether a socket error is among the failure's causes. */
+/** Connect reports these as internal errors. They mean that the stream ended before the end of the response. */
+const CUT_OFF = /^(?:http\/2 stream closed|protocol error: (?:missing status|missing EndStream|incomplete envelope))/;
+
+/** Returns whether the response was cut off, or a socket error is among the failure's causes. */
 function isConnectionFailure(failure: ConnectError): boolean {
+  if (failure.code === Code.Internal && CUT_OFF.test(failure.rawMessage)) return true;
   let error: unknown = failure;
   for (let depth = 0; depth < 8 && error instanceof Error; depth++) {
     if ("syscall" in error) return true;

@@ -5,9 +5,8 @@
 import { createContextValues } from "@connectrpc/connect";
 import { universalRequestFromNodeRequest } from "@connectrpc/connect-node";
 import type { UniversalHandler, UniversalServerRequest, UniversalServerResponse } from "@connectrpc/connect/protocol";
-import { BlixardError, unlessThrown } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { streamOf } from "#base/streams.ts";
-import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
 import { destroyResponse } from "../transport/late-destroy.ts";
 import { type Call, CALL_ENDED, callKey } from "./call.ts";
@@ -58,8 +57,7 @@ export async function answerCall(
     const universal = parseRequest(exchange);
     const framing: BodyFraming = isPlain(call, request) ? "plain" : "enveloped";
     const body = readMessages(exchange, framing, measurement, limits);
-    const answer = universal && (await handler({ ...universal, signal: call.abort.signal, body }));
-    const result = describeRefusal(call, answer ?? { status: 400 });
+    const result = describeRefusal(call, await handler({ ...universal, signal: call.abort.signal, body }));
     const sizer = createMessageSizer(framing, (bytes) => measurement.responseSize(bytes));
     await writeResponse(result, response, {
       stallTimeoutMs: call.rules.slow ? limits.uploadTimeoutMs : limits.responseStallTimeoutMs,
@@ -90,11 +88,10 @@ function armDeadline(call: Call, limits: AnswerLimits): NodeJS.Timeout | undefin
   }, timeoutMs);
 }
 
-/** Connect's form of the request. Undefined if the path and the host do not form a valid URL. */
-function parseRequest({ call, request, response }: Exchange): UniversalServerRequest | undefined {
+/** Connect's form of the request. */
+function parseRequest({ call, request, response }: Exchange): UniversalServerRequest {
   const values = createContextValues().set(callKey, call);
-  const universal = unlessThrown(() => universalRequestFromNodeRequest(request, response, NO_BODY, values));
-  if (universal === undefined) return undefined;
+  const universal = universalRequestFromNodeRequest(request, response, NO_BODY, values);
   removeDistantDeadline(universal.header);
   const { signal: gone } = universal;
   // The objects of AbortSignal.any would stay in memory until a full garbage collection.
@@ -126,7 +123,6 @@ function isPlain(call: Call, request: HttpRequest): boolean {
 }
 
 const httpRefusals: Readonly<Record<number, string>> = {
-  400: "the host or the path is not valid",
   405: "methods can only be called with POST",
   415: "the content type is not supported; use application/json or application/proto, application/connect+json for a stream, application/grpc or application/grpc-web",
   505: "a bidirectional stream needs HTTP/2",
@@ -143,14 +139,17 @@ function describeRefusal(call: Call, response: UniversalServerResponse): Univers
   return { status: response.status, header, body: streamOf(body) };
 }
 
-// --- Deadlines of callers that are too far away for a timer.
+// --- Deadlines of callers that are too far away.
+
+/** A forwarded call has its deadline in milliseconds, and gRPC allows eight digits. This is about 28 hours. */
+const MAXIMUM_DEADLINE_MS = 99_999_999;
 
 const unitsMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000 };
 
-/** Connect would end such a call at once. The caller cancels the call itself when its deadline has passed. */
+/** Such a deadline cannot be forwarded. The caller cancels the call itself when its deadline has passed. */
 function removeDistantDeadline(header: Headers): void {
   const [connectMs] = /^\d{1,10}$/.exec(header.get("connect-timeout-ms") ?? "") ?? [];
-  if (Number(connectMs) > MAXIMUM_TIMER_MS) header.delete("connect-timeout-ms");
+  if (Number(connectMs) > MAXIMUM_DEADLINE_MS) header.delete("connect-timeout-ms");
   const [, count, unit = ""] = /^(\d{1,8})([HMS])$/.exec(header.get("grpc-timeout") ?? "") ?? [];
-  if (Number(count) * (unitsMs[unit] ?? 0) > MAXIMUM_TIMER_MS) header.delete("grpc-timeout");
+  if (Number(count) * (unitsMs[unit] ?? 0) > MAXIMUM_DEADLINE_MS) header.delete("grpc-timeout");
 }

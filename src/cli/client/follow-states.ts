@@ -92,7 +92,7 @@ export async function* followStates<S>(read: ReadStates<S>, options: FollowOptio
         throw silentSince(answered, failure, options);
       options.onFailure(failure);
     } finally {
-      // Leaving the loop over a stream does not end it, and a node serves only so many streams for one caller.
+      // The stream may still be open, and a node serves only so many streams for one caller.
       call.abort(NOT_NEEDED);
     }
     await pause(clock, intervalMs, signal);
