@@ -96,6 +96,7 @@ async function connectGuest() {
   return {
     agent,
     stream,
+    connection,
     receiver,
     received: received.promise,
     answer: answers.resolve,
@@ -158,6 +159,15 @@ for (const [name, parts] of Object.entries(requests)) {
     }
   });
 }
+
+test("the node closes a connection over HTTP/2 when the program has closed its side", async () => {
+  await using guest = await connectGuest();
+  guest.send(Buffer.concat(requests["HTTP/2"] ?? []));
+  await guest.received;
+  const closed = new Promise((resolve) => guest.connection.once("close", resolve));
+  guest.agent.send("end", guest.stream);
+  await closed;
+});
 
 test("a connection whose guest reads no responses can end in every way", async () => {
   const ping = http2Frame(HTTP2.ping, 0, 0, Buffer.alloc(8));

@@ -129,6 +129,7 @@ export function createHttpFront(options: HttpFrontOptions): HttpFront {
   http2.on("session", (session: Http2Session) => {
     delayDestroy(session);
     if (takenOver === undefined) return;
+    if (!(takenOver.socket instanceof Socket)) endSessionFirst(session, takenOver.socket);
     takenOver.session = session;
     bySession.set(session, takenOver);
     if (connections.isDraining()) session.close();
@@ -156,6 +157,15 @@ export function createHttpFront(options: HttpFrontOptions): HttpFront {
     destroy: connections.destroy,
     closed: connections.closed,
   };
+}
+
+/**
+ * When the other side has ended a stream, its session ends before our side does. Node.js 26 throws an uncaught error if a
+ * session outlives the writing side of a stream that is not a socket.
+ */
+function endSessionFirst(session: Http2Session, stream: Duplex): void {
+  session.socket.allowHalfOpen = true;
+  stream.once("end", () => session.destroy());
 }
 
 /** They never listen themselves. */
