@@ -97,6 +97,8 @@ test("volumes keep their data through growth, a suspension, a move, a snapshot, 
       "its file system to grow",
       async () => Number(await inGuest("stat -f -c %b /srv/data/logs")) > 50_000,
     );
+    // The guest sees the room before its node has reported the change, and until then the VM cannot be suspended.
+    await waitFor("the end of that change", async () => (await statusOf("logs"))?.state === "attached");
     await run("vm snapshot create app before");
     await run("volume detach raw --wait");
     await run("vm suspend app --wait");
