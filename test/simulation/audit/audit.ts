@@ -14,7 +14,7 @@ import { importRequests } from "../workload/object-operations.ts";
 import { aboutVm, ask, IMAGES, PROJECTS, type Scene } from "../workload/operation.ts";
 import { deleteEverything } from "./delete-everything.ts";
 import { openEveryDisk, rescueData } from "./open-every-disk.ts";
-import { settle, waitUntil } from "./settle.ts";
+import { LOOK_MS, settle, waitUntil } from "./settle.ts";
 
 const QUIET_MS = 20_000;
 
@@ -50,9 +50,17 @@ async function repairNodes(scene: Scene): Promise<void> {
   const isAlive = (id: string): boolean => cluster.view().node(id)?.alive === true;
   await waitUntil(scene, () => cluster.machines.every(({ id, power }) => isAlive(id) === (power === "on")));
   for (const { id: node, power } of cluster.machines) {
-    if (power === "destroyed") await ask(scene, NodeService.method.removeNode, { node, force: true });
+    if (power === "destroyed") await removeNode(scene, node);
     else if (cluster.view().node(node)?.cordoned === true) await ask(scene, NodeService.method.uncordonNode, { node });
   }
+}
+
+/** A server that was cut off until now refuses, as long as it still takes the node for alive. */
+async function removeNode(scene: Scene, node: string): Promise<void> {
+  const { clock, scheduler } = scene.cluster;
+  const endMs = scheduler.nowMs + QUIET_MS;
+  while (!(await ask(scene, NodeService.method.removeNode, { node, force: true })) && scheduler.nowMs < endMs)
+    await clock.delay(LOOK_MS);
 }
 
 /** Quotas and missing images would refuse the audit's requests, and policies and schedules never stop. */
