@@ -157,6 +157,18 @@ export function withDiskTags(record: SnapshotRecord, disk: string, tags: readonl
   return { ...record, snapshots, restoring: { ...restoring, disks: without(restoring.disks) } };
 }
 
+/**
+ * A copy can make a returning volume one of its disks before the VM's node does. That node's record then misses a part of a
+ * snapshot which the copy has. For the disks that this returns, the copy's files say which record is right.
+ */
+export function findDisputedDisks(own: SnapshotRecord, received: SnapshotRecord): ReadonlySet<string> {
+  const has = (tag: string, disk: string) =>
+    own.snapshots.some((each) => each.tag === tag && each.disks.includes(disk));
+  return new Set(
+    received.snapshots.flatMap(({ tag, missingDisks = [] }) => missingDisks.filter((disk) => has(tag, disk))),
+  );
+}
+
 /** @param image from which the root disk that leaves was made */
 export function withoutRoot(record: SnapshotRecord, image: string): SnapshotRecord {
   const snapshots = record.snapshots.map((each) => (each.disks.includes("root") ? { ...each, image } : each));

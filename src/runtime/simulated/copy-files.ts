@@ -1,12 +1,12 @@
 /** The files of copies whose guest runs on another host, as in `qemu/copy/copy-files.ts` and `qemu/disks/check-copy.ts`. */
 import { BlixardError } from "#base/errors.ts";
-import { type SnapshotRecord, withDiskTags } from "#model/vm/vm-snapshot.ts";
+import { findDisputedDisks, type SnapshotRecord, withDiskTags } from "#model/vm/vm-snapshot.ts";
 import { copiedDisksOf, guestSpecOf, hasArrived, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import type { CopyFiles } from "../copy/copy-server.ts";
 import { incomingName, type SessionAnswer, type SessionRequest } from "../copy/copy-session.ts";
 import { descriptionOf } from "../qemu/disks/vm-description.ts";
 import type { CopyRequest } from "../runtime.ts";
-import { type DiskFile, lastDescriptionOf, overwriteFile, ROOT } from "./host-files.ts";
+import { type DiskFile, lastDescriptionOf, overwriteFile, ROOT, type VmDirectory } from "./host-files.ts";
 import type { Daemon } from "./daemon.ts";
 import { type Host, requireUsable } from "./host-state.ts";
 import { describeFile } from "./sessions.ts";
@@ -141,7 +141,7 @@ async function answer(daemon: Daemon, copy: KeptCopy, request: SessionRequest, d
       return {};
     case "record":
       await daemon.beforeChange();
-      host.files.directoryOf(vmId).record = JSON.parse(data.toString()) as SnapshotRecord;
+      keepRecord(host.files.directoryOf(vmId), JSON.parse(data.toString()) as SnapshotRecord);
       return {};
     case "ticket": {
       const file = openFile(host, copy, request.disk);
@@ -160,4 +160,11 @@ async function answer(daemon: Daemon, copy: KeptCopy, request: SessionRequest, d
       host.onEvent({ kind: "erased", what: `vms/${vmId}/${request.disk}` });
       return {};
   }
+}
+
+function keepRecord(directory: VmDirectory, received: SnapshotRecord): void {
+  let record = received;
+  for (const name of findDisputedDisks(directory.record, received))
+    record = withDiskTags(record, name, [...(directory.files.get(name)?.snapshots.keys() ?? [])]);
+  directory.record = record;
 }

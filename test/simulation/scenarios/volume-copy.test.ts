@@ -67,6 +67,22 @@ for (const change of ["attach", "grow", "detach"] as const) {
   }
 }
 
+// The copy makes the volume one of its disks while the VM's node is still busy with the snapshot.
+for (const delayMs of [2030, 2050, 2070]) {
+  scenario(`a returning volume stays in its snapshot if another one is deleted after ${delayMs} ms`, async (scene) => {
+    const { first, second } = await setUp(scene);
+    await scene.vms.createVmSnapshot({ vm: "db", name: "other" });
+    await changes.attach(scene);
+    await scene.pass(delayMs);
+    await scene.settle(scene.vms.deleteVmSnapshot({ vm: "db", name: "other" }));
+    first.powerOff();
+    await scene.pass(FAILOVER_MS);
+    await scene.expectVm("db", { state: "running", nodeId: second.id });
+    const { snapshots } = await scene.vms.listVmSnapshots({ vm: "db" });
+    assert.deepEqual(snapshots[0]?.disks.toSorted(), ["data", "own"]);
+  });
+}
+
 scenario("an attach waits for the daemon of the copy's node while that restarts", async (scene) => {
   const { second } = await setUp(scene);
   const { diskCopy } = await scene.vm("db");

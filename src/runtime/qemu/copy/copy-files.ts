@@ -6,7 +6,7 @@
  */
 import { mkdir, rename, rm } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
-import { withDiskTags } from "#model/vm/vm-snapshot.ts";
+import { findDisputedDisks, noSnapshots, type SnapshotRecord, withDiskTags } from "#model/vm/vm-snapshot.ts";
 import { copiedDisksOf, guestSpecOf, hasArrived, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { replaceDurableFile, syncDirectory } from "#process/durable-file.ts";
@@ -15,7 +15,7 @@ import type { CopyFiles } from "../../copy/copy-server.ts";
 import type { CopyRequest } from "../../runtime.ts";
 import { checkCopy, checkTables, forgetSizes, recordCopy } from "../disks/check-copy.ts";
 import { qemuImgOnDisk, inspectDisk, type VmFiles } from "../disks/confined-qemu-img.ts";
-import { changeSnapshotRecord } from "../disks/snapshot-record.ts";
+import { changeSnapshotRecord, readSnapshotRecord, readTags } from "../disks/snapshot-record.ts";
 import { descriptionOf, writeVmDescription } from "../disks/vm-description.ts";
 import {
   diskFileName,
@@ -156,7 +156,7 @@ async function answer(copy: KeptCopy, request: SessionRequest, data: Buffer): Pr
       return whileAtRest(copy, request.disks, change);
     }
     case "record":
-      return replaceDurableFile(files.directory.snapshots, data.toString());
+      return keepRecord(copy, JSON.parse(data.toString()) as SnapshotRecord);
     case "ticket": {
       const path = pathOfDisk(files, diskOf(copy, request.disk).name);
       if ((await readVirtualSize(path, "qcow2")) < request.sizeBytes) await resize(copy, request);
@@ -168,6 +168,18 @@ async function answer(copy: KeptCopy, request: SessionRequest, data: Buffer): Pr
     case "write":
       return answerComparison(await clientOf(copy, request.disk), request, data);
   }
+}
+
+async function keepRecord(copy: KeptCopy, received: SnapshotRecord): Promise<void> {
+  const { files } = copy;
+  // The received record also replaces a damaged one.
+  const own = await readSnapshotRecord(files.directory).catch(() => noSnapshots);
+  let record = received;
+  for (const name of findDisputedDisks(own, received)) {
+    await endServers(copy, [name]);
+    record = withDiskTags(record, name, await readTags(files, name));
+  }
+  await replaceDurableFile(files.directory.snapshots, JSON.stringify(record));
 }
 
 function resize(copy: KeptCopy, { disk, sizeBytes }: { disk: string; sizeBytes: number }): Promise<void> {

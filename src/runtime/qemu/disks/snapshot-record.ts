@@ -38,11 +38,15 @@ export async function changeSnapshotRecord(
  * belongs to them again. Other snapshots in it, of another VM or deleted since, only take space, and are removed.
  */
 export async function adoptSnapshots(files: VmFiles, disk: string, storedAs = disk): Promise<void> {
-  // A damaged file stays as it is, and must still be able to leave.
-  const { tags } = await inspectDisk(files, storedAs).catch(() => ({ tags: [] }));
+  const tags = await readTags(files, storedAs);
   const { snapshots } = await changeSnapshotRecord(files.directory, (record) => withDiskTags(record, disk, tags));
   for (const tag of tags) {
     const isNeeded = snapshots.some((snapshot) => snapshot.tag === tag && snapshot.disks.includes(disk));
     if (!isNeeded) await runQemuImg(files, ["snapshot", "-d", tag], diskFileName(storedAs));
   }
+}
+
+/** Returns the snapshots of a disk that nobody uses. A damaged file has none, because it must still be able to leave. */
+export async function readTags(files: VmFiles, disk: string): Promise<readonly string[]> {
+  return (await inspectDisk(files, disk).catch(() => ({ tags: [] }))).tags;
 }
