@@ -78,7 +78,9 @@ export function checkMoments(cluster: SimulatedCluster, ledger: Ledger): MomentC
       const restore = restores.get(disk);
       restores.delete(disk);
       if (restore === undefined || content === GARBAGE || disk.permits.size > 0) continue;
-      restore.moments = restore.moments.filter((moment) => mayHave(moment.get(disk.name), content));
+      // The volume may have come back from the trash under the name of another disk.
+      const entryIn = (moment: Moment) => moment.values().find((entry) => entry.disk === disk);
+      restore.moments = restore.moments.filter((moment) => mayHave(entryIn(moment), content));
       if (restore.moments.length === 0)
         history.violate(
           `${describeContents([content])} on ${disk.key} is from another moment than the other disks`,
