@@ -111,7 +111,8 @@ test("with real guests, restarts stop at the first VM that does not become ready
   const untouched = (await list())[1]?.status;
 
   for (let run = 0; run < 2; run++) {
-    const { exitCode, stderr } = await apply(service('ready_command = "false"', 'boot_timeout = "1s"'), "--restart");
+    // The leader gives up after twice this time, which includes the preparation. The node's reason must come first.
+    const { exitCode, stderr } = await apply(service('ready_command = "false"', 'boot_timeout = "10s"'), "--restart");
     assert.equal(exitCode, 1, stderr);
     assert.match(
       stderr,
