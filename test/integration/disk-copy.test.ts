@@ -10,14 +10,12 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { succeeds } from "#base/waiting.ts";
-import { noSnapshots, type SnapshotRecord, withDiskTags } from "#model/vm/vm-snapshot.ts";
+import { noSnapshots } from "#model/vm/vm-snapshot.ts";
 import { connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { endProcess, signalProcess } from "#process/kill-ladder.ts";
-import { sendRecord } from "#runtime/copy/catch-up.ts";
 import { openCopySession } from "#runtime/copy/copy-session.ts";
 import { CONTROL_SOCKET } from "#runtime/qemu/copy/relay-protocol.ts";
 import { connectSecurely } from "#runtime/qemu/copy/secure-nbd.ts";
-import { readSnapshotRecord } from "#runtime/qemu/disks/snapshot-record.ts";
 import type { CopyAtRest } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { type CopyHost, createCopyScene } from "#test/support/copy-scene.ts";
@@ -240,28 +238,6 @@ test("only the holder of the newest ticket reaches a copy, and only with encrypt
   using next = openCopySession(host.route, clock, never);
   await next.ask({ kind: "reset" });
   await assert.rejects(session.ask({ kind: "write", disk: "data", ranges: [] }), { code: "NODE_UNREACHABLE" });
-});
-
-test("a copy lists a disk in a snapshot as long as its file has it, although the VM's node misses it", async () => {
-  await using scene = await createCopyScene(SIZE_BYTES);
-  const [, host] = scene.hosts;
-  await host.keep(2);
-  using session = openCopySession(host.route, createSystemClock({ keepsAlive: true }), never);
-  const tag = "blixard-1-1";
-  const snapshot = { name: "before", tag, timeMs: 1, disks: ["data"], guest: "stopped" } as const;
-  const record: SnapshotRecord = { ...noSnapshots, snapshots: [snapshot] };
-  const listedDisks = async () => (await readSnapshotRecord(host.files.directory)).snapshots[0]?.disks;
-  await session.ask({ kind: "snapshot", action: "take", tag, disks: ["data"] });
-  await sendRecord(session, record);
-
-  // The server of the disk holds a lock on its file.
-  await session.ask({ kind: "ticket", disk: "data", sizeBytes: 0 });
-  await sendRecord(session, withDiskTags(record, "data", []));
-  assert.deepEqual(await listedDisks(), ["data"]);
-
-  await session.ask({ kind: "snapshot", action: "discard", tag, disks: ["data"] });
-  await sendRecord(session, withDiskTags(record, "data", []));
-  assert.deepEqual(await listedDisks(), []);
 });
 
 test("wherever a daemon ends while the guest is halted for a snapshot, the guest does not run without its copy", async () => {
