@@ -16,7 +16,7 @@ import { EGRESS_IDS } from "../egress-users.ts";
 import { CHECK_SOURCES, CLIENT_SOURCES, LINK_GROUP } from "./plan-edge-links.ts";
 import type { NetworkView } from "./network-state.ts";
 import { INNER_RANGE, type Neighbor } from "./neighbors.ts";
-import { dnsLimits, gatewayTable } from "./plan-gateway.ts";
+import { dnsLimits, egressLink, gatewayTable } from "./plan-gateway.ts";
 import { gatewayAliasesOf } from "./plan-user-network.ts";
 
 export const TUNNEL = "blixard-vx";
@@ -45,6 +45,7 @@ const EGRESS_UDP_FLOWS = "5/second burst 1000 packets";
 
 const FROM_GUEST = `iifgroup ${GUEST_GROUP}`;
 const FROM_TUNNEL = `iifname "${TUNNEL}"`;
+const FROM_EGRESS = `iifname "${egressLink.name}"`;
 const FROM_LINK = `iifgroup ${LINK_GROUP}`;
 /** The two ends of a connection, whichever way the packet goes. For a service, the target is the chosen VM. */
 const SOURCE = "ct original ip saddr";
@@ -120,12 +121,12 @@ export interface FilterOptions {
   readonly targetsOf: (service: NetworkService) => readonly string[];
 }
 
+/** A filter chain costs CPU time for every packet, so there are few. A NAT chain sees only a connection's first packet. */
 export const hooks: Readonly<Record<string, string>> = {
   ...gatewayTable.hooks,
   // This runs before fragments are put together. Afterwards, a forged one would be part of another guest's packet.
   sources: "type filter hook prerouting priority -450; policy accept",
-  limits: "type filter hook prerouting priority mangle; policy accept",
-  guests_to_services: "type nat hook prerouting priority dstnat; policy accept",
+  first_packets: "type nat hook prerouting priority dstnat; policy accept",
   // A missing route also refuses, but the kernel sends only one such error per second.
   dead_ends: "type filter hook prerouting priority filter; policy accept",
   node_to_services: "type nat hook output priority -100; policy accept",
@@ -224,7 +225,7 @@ function sourceChains(range: string, { innerAddress }: Neighbor, limits: Connect
   const rate = `${limits.maxConnectionRate}/second burst ${2 * limits.maxConnectionRate} packets`;
   const each = Math.ceil(limits.maxConnections / CONNECTION_LISTS);
   return {
-    sources: [`${FROM_GUEST} goto from_guest`, `${FROM_TUNNEL} goto from_tunnel`],
+    sources: [`${FROM_GUEST} goto from_guest`, `${FROM_TUNNEL} goto from_tunnel`, `${FROM_EGRESS} goto egress_errors`],
     from_guest: [
       "ip saddr 0.0.0.0 udp dport 67 accept",
       "fib saddr . iif oif missing goto forged",
@@ -234,12 +235,13 @@ function sourceChains(range: string, { innerAddress }: Neighbor, limits: Connect
     // Two rules, because an update that fails ends its rule.
     forged: ["update @spoofed { iifname }", "drop"],
     from_tunnel: [
-      "ip saddr . ether saddr != @homes ip daddr . ether saddr != @relays drop",
-      "ip saddr . ether saddr != @homes ip saddr . ether saddr @lost_homes drop",
+      "ip saddr . ether saddr != @homes jump relayed",
+      // Nearly all packets end here, and need no lookup of their route.
+      "ip daddr @settled accept",
       `ip daddr ${innerAddress} ip saddr != ${range} udp dport ${PROBE_PORT} ${turnAround}`,
       `fib daddr oifname "${TUNNEL}" notrack`,
     ],
-    limits: [`${FROM_GUEST} ct state new ct status & confirmed == 0 goto new_connection`],
+    relayed: ["ip daddr . ether saddr != @relays drop", "ip saddr . ether saddr @lost_homes drop"],
     new_connection: [
       `update @connection_rates { iifname limit rate over ${rate} } goto over_limit`,
       `meta mark set numgen inc mod ${CONNECTION_LISTS} add @open_connections { iifname . meta mark ct count over ${each} } goto over_limit`,
@@ -289,7 +291,7 @@ function outsideChains(view: NetworkView): Chains {
 function linkChains(range: string): Chains {
   return {
     from_link: [
-      "ct state { invalid, untracked } drop",
+      "ct state invalid,untracked drop",
       `ip saddr ${CHECK_SOURCES} oifgroup ${GUEST_GROUP} meta l4proto tcp accept`,
       `ip saddr != ${CLIENT_SOURCES} goto nobody`,
       `ip daddr != ${range} goto nobody`,
@@ -302,7 +304,8 @@ function linkChains(range: string): Chains {
 
 function hookChains(gateway: string, range: string, { innerAddress }: Neighbor): Chains {
   return {
-    guests_to_services: [
+    first_packets: [
+      `${FROM_GUEST} ct state new ct status & confirmed == 0 jump new_connection`,
       `${FROM_GUEST} ip daddr @services goto services`,
       `${FROM_GUEST} ip daddr != ${range} goto entrances`,
     ],
@@ -319,6 +322,8 @@ function hookChains(gateway: string, range: string, { innerAddress }: Neighbor):
     forward: [
       `${FROM_LINK} goto from_link`,
       `oifgroup ${LINK_GROUP} goto to_link`,
+      // Guests reach the node's forwarder only through the name server, which limits them.
+      `ip daddr ${egressLink.nameServer} ${FROM_GUEST} goto nobody`,
       `${FROM_GUEST} goto connection`,
       `${FROM_TUNNEL} oifgroup ${GUEST_GROUP} ct state new ip saddr != ${range} jump from_node`,
       `${FROM_TUNNEL} oifgroup ${GUEST_GROUP} goto connection`,
@@ -354,7 +359,7 @@ export function verdictChains(generation: number): Chains {
   return {
     connection: [
       "ct state related accept",
-      "ct state { invalid, untracked } drop",
+      "ct state invalid,untracked drop",
       `ct mark != ${generation} jump decide`,
       `ct direction original ${TARGET} @local jump record_allowed`,
       // This traffic goes to the outside.

@@ -33,19 +33,15 @@ const CLIENT_ADDRESS = `@th,${(8 + 28) * 8},48`;
 /** Its type and length: Ethernet, 6 bytes. */
 const IS_ETHERNET = `@th,${(8 + 1) * 8},16 0x0106`;
 
-const OUT = `"${egressLink.name}"`;
-
 export const gatewayTable = {
   counters: ["dns_queries", "dns_found", "dns_unknown", "dns_failed", "dhcp_requests", "dhcp_answers"] as const,
   trafficSets: { open_dns: "type ifname; flags dynamic; size 65535" },
   fixedSets: { dhcp_clients: `typeof iifname . ${CLIENT_ADDRESS}` },
-  // The first three see only what the other chains of their hooks have accepted.
+  // The first two see only what the other chains of their hooks have accepted.
   hooks: {
     to_name_server: "type filter hook input priority filter + 1; policy accept",
     from_name_server: "type filter hook output priority filter + 1; policy accept",
-    to_forwarder: "type filter hook forward priority filter + 1; policy accept",
     to_egress: "type nat hook postrouting priority srcnat + 1; policy accept",
-    from_egress: "type filter hook prerouting priority raw; policy accept",
   },
   chains: {
     to_name_server: [
@@ -63,12 +59,10 @@ export const gatewayTable = {
       `udp sport 67 oifname . ${CLIENT_ADDRESS} @dhcp_clients counter name dhcp_answers accept`,
       "udp sport 67 drop",
     ],
-    // Guests reach the node's forwarder only through the name server, which limits them.
-    to_forwarder: [`ip daddr ${egressLink.nameServer} goto nobody`],
-    to_egress: [`oifname ${OUT} masquerade`],
-    from_egress: [
+    to_egress: [`oifname "${egressLink.name}" masquerade`],
+    egress_errors: [
       // libslirp reports a refused datagram as "network unreachable", which Linux does not pass on to a UDP socket.
-      `iifname ${OUT} icmp type destination-unreachable icmp code net-unreachable icmp code set admin-prohibited`,
+      "icmp type destination-unreachable icmp code net-unreachable icmp code set admin-prohibited",
     ],
   },
 };

@@ -113,7 +113,7 @@ export function planTunnelGuard(neighbors: Neighbors, self: Neighbor, carrier: C
     "chain input { type filter hook input priority filter;",
     `udp dport ${port} ip daddr ${address} ip saddr vmap { ${senders} }; udp dport ${port} counter drop; }`,
     `chain forward { type filter hook forward priority filter; ${toTunnel} ip saddr != @nodes counter drop; }`,
-    `chain output { type filter hook output priority filter; ${toTunnel} meta skuid != 0 counter drop; }`,
+    `chain output { type filter hook output priority filter; meta skuid != 0 ${toTunnel} counter drop; }`,
     "}",
   ];
 }
