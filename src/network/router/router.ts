@@ -292,7 +292,10 @@ function planEntries(router: Router, vmIds: Iterable<string>): readonly MemberCh
   });
 }
 
-/** It changes only the route, which is quick. The set `settled` only speeds up refusals, so it follows with the next update. */
+/**
+ * It changes only the route, which is quick. The set `settled` can follow with the next update: it only speeds up
+ * refusals and spares lookups, and a tap never decides whether the route of this node's VM leads into the tunnel.
+ */
 function reroute(router: Router, vmId: string): readonly string[] {
   const entry = router.entries.get(vmId);
   if (entry === undefined) return [];
