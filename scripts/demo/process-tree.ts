@@ -25,16 +25,21 @@ export async function listNodeProcesses(daemonPid: number, directories: readonly
 
 /** @returns the number of processes */
 export async function killNode(daemonPid: number, directories: readonly string[]): Promise<number> {
-  const tree = await listNodeProcesses(daemonPid, directories);
-  for (const { pid } of tree) {
-    try {
-      process.kill(pid, "SIGKILL");
-    } catch {
-      // It has already ended with its parent.
+  let count = 0;
+  // The node can start a process between the listing and the signal, so one round is not enough.
+  for (;;) {
+    const tree = await listNodeProcesses(daemonPid, directories);
+    if (tree.length === 0) return count;
+    for (const { pid } of tree) {
+      try {
+        process.kill(pid, "SIGKILL");
+      } catch {
+        // It has already ended with its parent.
+      }
     }
+    while ((await listProcesses()).some(({ pid }) => tree.some((killed) => killed.pid === pid)));
+    count += tree.length;
   }
-  while ((await listProcesses()).some(({ pid }) => tree.some((killed) => killed.pid === pid)));
-  return tree.length;
 }
 
 /** Excludes zombies. */
