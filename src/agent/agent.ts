@@ -13,6 +13,7 @@ import { DEFAULT_SCRUB_INTERVAL_MS, incomingCopyOf } from "#model/vm/disk-copy.t
 import { BlixardError } from "#base/errors.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
+import type { VolumeFile } from "#model/vm/vm-volumes.ts";
 import { backoffMs, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
 import { COPY_CHANNEL, VOLUME_CHANNEL } from "#runtime/other-hosts.ts";
 import type { GuestState, Machine, Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
@@ -86,6 +87,8 @@ export interface Agent extends Machines, Guests {
    * @throws BlixardError VM_NOT_ON_NODE if this node does not expect it (yet); what the launch throws
    */
   receiveGuest(vmId: string, epoch: number, state: GuestState): Promise<void>;
+  /** A VM of this node may still turn its disk into this file of a detached volume, even if it has left the node since. */
+  mayMakeFile(file: VolumeFile): boolean;
   readonly appendLog: LogCourier["receive"];
   readonly searchLogs: SearchLogs;
   /** Connections of another node to the machine for its guest, or to the copy of its disks. @throws BlixardError VM_NOT_ON_NODE */
@@ -186,6 +189,7 @@ export function createAgent(options: AgentOptions): Agent {
     get lastHeartbeat() {
       return link.lastHeartbeat();
     },
+    mayMakeFile: (file) => vms.list().some((vm) => vm.mayMakeFile(file)),
     appendLog: logs.receive,
     searchLogs: createLogSearch({ logFiles, logs, clock }),
     usage,

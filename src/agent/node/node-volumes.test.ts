@@ -42,6 +42,7 @@ test("a node removes what a transfer has left of an older file before the cluste
       has: async ({ diskSetId }: VolumeFile) => diskSetId === "complete",
       removePartial: async ({ diskSetId }: VolumeFile) => removed.push(diskSetId),
     },
+    mayMakeFile: () => false,
     controlPlane: { changeVolume: async () => reported.resolve([...removed]) },
     clock: createManualClock(),
     tasks: strictTasks(),

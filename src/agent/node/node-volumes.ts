@@ -9,7 +9,8 @@ import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { pause } from "#base/waiting.ts";
 import { completeFilesOf, dataOf, incomingFilesOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
-import type { DiskSet } from "#model/disks/disk-set.ts";
+import { type DiskSet, isLive } from "#model/disks/disk-set.ts";
+import type { VolumeFile } from "#model/vm/vm-volumes.ts";
 import { connectedPair } from "#runtime/copy/copy-session.ts";
 import { receiveFile, sendFile } from "#runtime/copy/file-session.ts";
 import { VOLUME_CHANNEL } from "#runtime/other-hosts.ts";
@@ -21,6 +22,8 @@ export interface NodeVolumesOptions {
   readonly nodeId: string;
   readonly objects: Pick<NodeObjects, "list" | "subscribe">;
   readonly files: VolumeFiles;
+  /** See `Agent.mayMakeFile`. */
+  readonly mayMakeFile: (file: VolumeFile) => boolean;
   readonly controlPlane: Pick<ControlPlane, "changeVolume">;
   readonly peerNodes: Pick<PeerNodes, "connect">;
   readonly clock: Clock;
@@ -42,7 +45,7 @@ interface KeptVolume {
 
 /** Ends when the signal is aborted. */
 export async function followVolumeFiles(options: NodeVolumesOptions, stopped: AbortSignal): Promise<void> {
-  const { nodeId, objects, files, controlPlane, peerNodes, clock, tasks } = options;
+  const { nodeId, objects, files, mayMakeFile, controlPlane, peerNodes, clock, tasks } = options;
   const kept = new Map<string, KeptVolume>();
   const slots = createSlots(CONCURRENT_COPIES);
   const ownFilesOf = (volume: VolumeObject | undefined): readonly DiskSet[] =>
@@ -51,6 +54,8 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
   /** @param attempt chooses among the nodes that have the file */
   async function followFile(volume: VolumeObject, own: DiskSet, attempt: number, signal: AbortSignal): Promise<void> {
     const file = { volumeId: volume.metadata.id, diskSetId: own.id };
+    // The report below would end the record, and nothing would delete a file that is made afterwards.
+    if (!isLive(own) && mayMakeFile(file)) return;
     if (own.state === "obsolete") await files.remove(file);
     if (own.state === "receiving" && !(await files.has(file))) {
       const sources = sourcesOf(volume);

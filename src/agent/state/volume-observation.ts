@@ -5,9 +5,11 @@ import type { VmAssignment, VmSpec } from "#model/vm/vm.ts";
 import {
   describeVmDisk,
   findVolumeReport,
+  isLeaving,
   statusCommandOf,
   type VolumeDisk,
   volumeDisksOf,
+  type VolumeFile,
 } from "#model/vm/vm-volumes.ts";
 import { acknowledge, enterState, type FollowedVolumes, type VmObservation } from "./vm-observation.ts";
 
@@ -39,6 +41,14 @@ function isAbout({ reports }: FollowedVolumes, spec: VmSpec): boolean {
 export function needsMount(observed: VmObservation, disk: VolumeDisk): boolean {
   const isKnown = findVolumeReport({ volumes: followedVolumes(observed)?.reports }, disk)?.problem === "";
   return observed.machine !== undefined && disk.volume.state === "attached" && (disk.path !== undefined || !isKnown);
+}
+
+/** Returns whether this assignment can still lead the node to turn one of the VM's disks into that file. */
+export function mayRelease({ role, spec }: VmAssignment, observed: VmObservation, file: VolumeFile): boolean {
+  const disk = volumeDisksOf(spec).find(({ volume }) => volume.id === file.volumeId);
+  if (role !== "primary" || disk === undefined || !isLeaving(disk)) return false;
+  const report = findVolumeReport({ volumes: observed.volumes?.reports }, disk);
+  return disk.volume.nextSetId === file.diskSetId && !(report?.state === "released" && report.isDone);
 }
 
 /** The VM's new machine has these volumes from its start. Its guest is still asked whether it has mounted them. */

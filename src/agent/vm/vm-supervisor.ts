@@ -17,6 +17,7 @@ import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmCheck, VmStatus } from "#model/vm/vm.ts";
 import { isSameExit } from "#model/vm/vm-history.ts";
 import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
+import type { VolumeFile } from "#model/vm/vm-volumes.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { Machine, MachineEvent, RecoveredMachine } from "#runtime/runtime.ts";
@@ -37,6 +38,7 @@ import {
   type VmObservation,
   vmRemoved,
 } from "../state/vm-observation.ts";
+import { mayRelease } from "../state/volume-observation.ts";
 import { ownTrace } from "./vm-operation.ts";
 import type { StepContext, SupervisedVm } from "./step-context.ts";
 import { createVmImage } from "./vm-image.ts";
@@ -72,6 +74,8 @@ export interface VmSupervisor {
   compare(stored: { readonly assignment: VmAssignment | undefined; readonly status: VmStatus | undefined }): void;
   /** The assignment no longer exists. A `former` node completes the removal. Any other keeps the VM as an orphan. */
   release(): void;
+  /** Implements `Agent.mayMakeFile`. */
+  mayMakeFile(file: VolumeFile): boolean;
   /** The snapshots of its disks, oldest first. From then on, the status contains their names. */
   readonly readSnapshots: () => Promise<readonly VmSnapshot[]>;
   readonly copier: Pick<DiskCopier, "change" | "without">;
@@ -135,6 +139,10 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
       return true;
     },
     receive: state.receive,
+    mayMakeFile: (file) =>
+      [vm.life.goal, loop.goalOfStep()].some(
+        (goal) => goal?.kind === "assigned" && mayRelease(goal.assignment, vm.life.observed, file),
+      ),
     readSnapshots: () => readSnapshots(state),
     copier: vm.copier,
     guestSignals: signals.guest,
@@ -258,7 +266,7 @@ function startStepLoop(context: ReturnType<typeof createVmState>, options: VmSup
   const { vmId, reported } = options;
   const { clock, reporter } = environment;
   const { tasks } = environment.vmTelemetry.telemetry;
-  let current: { readonly step: VmAction; readonly superseded: AbortController } | undefined;
+  let current: { readonly step: VmAction; readonly goal: VmGoal; readonly superseded: AbortController } | undefined;
   /** The supervisor ends as soon as nothing is left of the VM, without waiting for that report. */
   let isRemoving = false;
   let phase: "new" | "begun" | "gone" = "new";
@@ -294,7 +302,7 @@ function startStepLoop(context: ReturnType<typeof createVmState>, options: VmSup
 
   async function take(step: VmAction, onProgress: () => void): Promise<void> {
     const superseded = new AbortController();
-    current = { step, superseded };
+    current = { step, goal: vm.life.goal, superseded };
     try {
       if (step.kind === "keep") await keep();
       else await executeStep(context, step, signals.orderOf(assignmentOf(vm.life.goal)), superseded.signal);
@@ -336,7 +344,7 @@ function startStepLoop(context: ReturnType<typeof createVmState>, options: VmSup
     if (phase !== "gone") signals.end(vm.life);
   }
 
-  return { changeGoal, removeAndEnd, isRemoving: () => isRemoving, stop };
+  return { changeGoal, removeAndEnd, isRemoving: () => isRemoving, goalOfStep: () => current?.goal, stop };
 }
 
 function retryLater({ vm, environment, signals }: StepContext, step: VmAction, failure: BlixardError): void {

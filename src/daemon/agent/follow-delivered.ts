@@ -4,7 +4,12 @@ import { followObjects } from "#agent/node/node-objects.ts";
 import type { ServerLink } from "../cluster/server-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
-import { createVolumeSender, followVolumeFiles, reportFoundFiles } from "#agent/node/node-volumes.ts";
+import {
+  createVolumeSender,
+  followVolumeFiles,
+  type NodeVolumesOptions,
+  reportFoundFiles,
+} from "#agent/node/node-volumes.ts";
 import type { Task } from "#base/tasks.ts";
 import { createUsesReader } from "#peer/cluster-networks.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
@@ -15,11 +20,12 @@ export function followDelivered(
   { nodeId, clock, random, tasks }: StartEnvironment,
   { controlPlane, peers }: Pick<ServerLink, "controlPlane" | "peers">,
   { networks: plane, runtime, egressGuard }: Pick<NodeRuntime, "networks" | "runtime" | "egressGuard">,
+  mayMakeFile: NodeVolumesOptions["mayMakeFile"],
   lifecycle: Lifecycle,
 ) {
   const objects = followObjects({ controlPlane, clock, random, tasks });
   const networks = createNodeNetworks({ nodeId, plane, objects, clock, askPeer: createUsesReader(peers) });
-  const volumes = { nodeId, objects, files: runtime.volumes, controlPlane, clock, tasks };
+  const volumes = { nodeId, objects, files: runtime.volumes, mayMakeFile, controlPlane, clock, tasks };
 
   function follow(task: Task, work: (signal: AbortSignal) => Promise<void>): void {
     const following = tasks.repeat({ ...task, clock, stableAfterMs: 5_000 }, (signal) =>

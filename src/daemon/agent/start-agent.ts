@@ -21,6 +21,7 @@ import { serviceKind } from "#kinds/service.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { recentUsage } from "#model/usage.ts";
+import type { VolumeFile } from "#model/vm/vm-volumes.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
 import { peerUrlOf } from "#store/etcd/member/peer-listener.ts";
 import { planNodeAddresses } from "../addresses/advertised-address.ts";
@@ -68,7 +69,8 @@ export async function startAgent(
   const { clock, telemetry } = environment;
   const startTimeMs = clock.now();
   const { runtime, capabilities, networks, link, host, images } = parts;
-  const { services, objects, openVolume } = followDelivered(environment, link, parts, lifecycle);
+  const mayMakeFile = (file: VolumeFile): boolean => agent.mayMakeFile(file);
+  const { services, objects, openVolume } = followDelivered(environment, link, parts, mayMakeFile, lifecycle);
   const agent = createAgent({
     ...environment,
     registration: () => ({ ...registrationOf(environment, parts, objects), startTimeMs }),

@@ -45,6 +45,24 @@ scenario("a VM does not go back while its node makes the file of a detached volu
   await scene.expectVm("db", { nodeId: first.id });
 });
 
+scenario("a node that finishes a detach after its VM has failed over keeps no file of the volume", async (scene) => {
+  await createVolume(scene);
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  const slowDisk = Promise.withResolvers<void>();
+  scene.quirks.beforeRelease = slowDisk.promise;
+  await detach(scene);
+  delete scene.quirks.beforeRelease;
+  first.pauseDaemon(FAILOVER_MS);
+  await scene.pass(FAILOVER_MS);
+  await scene.expectVm("db", { nodeId: second.id });
+
+  // The node first learns that the volume has its files elsewhere, and then makes its own.
+  await scene.pass();
+  slowDisk.resolve();
+  await scene.pass(FAILOVER_MS);
+  assert.deepEqual(scene.holders(), [second.id, scene.otherThan(first, second).id].toSorted());
+});
+
 scenario("a new disk is empty although the VM went back to disks that had a volume with its name", async (scene) => {
   await goBackWithoutVolume(scene, "stop");
   const disks = [{ name: "data", sizeBytes: MEBIBYTE, kind: { case: "persistent", value: {} } } as const];

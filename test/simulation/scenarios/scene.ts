@@ -66,6 +66,8 @@ interface Quirks {
   beforeShutdown?: Promise<void>;
   /** Hosts wait for this before they bring idle disks back into their VM's directory. */
   beforeActivation?: Promise<void>;
+  /** Hosts wait for this before they turn a VM's disk into the file of a detached volume. */
+  beforeRelease?: Promise<void>;
 }
 
 type Story = (scene: Scene) => Promise<void>;
@@ -343,6 +345,10 @@ function withQuirks(runtime: Runtime, quirks: Quirks): Runtime {
     volumes: {
       ...runtime.volumes,
       plug: (...request) => (quirks.refusedPlugs === true ? refuse() : runtime.volumes.plug(...request)),
+      async release(...request) {
+        await quirks.beforeRelease;
+        return runtime.volumes.release(...request);
+      },
       async unmount(...request) {
         if (quirks.busyVolumes === true) throw new BlixardError("GUEST_REQUEST_FAILED", "the volume is busy");
         return runtime.volumes.unmount(...request);
