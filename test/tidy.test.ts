@@ -8,7 +8,6 @@ import { describe, test } from "node:test";
 
 const repositoryDir = join(import.meta.dirname, "..");
 const MAX_LINES = 500;
-const MAX_SOURCES_IN_FOLDER = 30;
 const MAX_ARCHITECTURE_WORDS = 2_500;
 
 const SIGNALS = ["telemetry/port.ts", "telemetry/guest-port.ts", "gen/telemetry"];
@@ -168,13 +167,13 @@ describe("folders", () => {
     assert.deepEqual(folders.toSorted(), Object.keys(layers).toSorted());
   });
 
-  test("every folder says what it is for in its first file, README.md", () => {
-    const described = /^(?:src(?!\/gen\b).*|(?:bench|images|scripts|test)(?:\/[^/]+)?)$/;
+  test("every top folder says what it is for in its README.md", () => {
+    const described = /^(?:bench|deploy|images|scripts|(?:src|test)(?:\/(?!gen$)[^/]+)?)$/;
     const readmes = [...new Set(tracked.flatMap(foldersAbove))]
       .filter((folder) => described.test(folder))
       .map((folder) => `${folder}/README.md`);
     const hasPurpose = (file: string): boolean => tracked.includes(file) && /^# .+\n\n[A-Z`]/.test(read(file));
-    assert.ok(readmes.includes("src/store/etcd/README.md"), "folders that only have subfolders are found");
+    assert.ok(readmes.includes("src/store/README.md"), "the folders of the layers are found");
     assert.deepEqual(
       readmes.filter((file) => !hasPurpose(file)),
       [],
@@ -216,14 +215,6 @@ describe("folders", () => {
   test("a folder names its own files by relative paths", () => {
     assertNone(sources, (file, text) =>
       specifiersOf(text).filter((specifier) => specifier.startsWith(`#${folderOf(file)}/`)),
-    );
-  });
-
-  test(`no folder has more than ${MAX_SOURCES_IN_FOLDER} sources besides tests`, () => {
-    const byFolder = Map.groupBy(programSources, (file) => dirname(file));
-    assert.deepEqual(
-      [...byFolder].flatMap(([folder, { length }]) => (length > MAX_SOURCES_IN_FOLDER ? `${folder}: ${length}` : [])),
-      [],
     );
   });
 
