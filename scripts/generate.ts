@@ -1,6 +1,6 @@
 /**
- * Generates code from `proto/` and `telemetry/registry/`, the reference documentation, the index of `findings/`, and
- * Grafana's dashboards. The dashboards use the generated metrics, so they come last.
+ * Generates code from `proto/` and `telemetry/registry/`, the reference documentation, and Grafana's dashboards.
+ * The dashboards use the generated metrics, so they come last.
  *
  *   node_modules/.bin/node scripts/generate.ts            updates the work tree
  *   node_modules/.bin/node scripts/generate.ts --check    fails if something is outdated
@@ -10,7 +10,6 @@
 import { join } from "node:path";
 import { applyOutput, compareOutput, type GeneratedFiles } from "./generate/output.ts";
 import { isFailure } from "./generate/finding.ts";
-import { generateFindingsIndex } from "./generate/findings-index.ts";
 import { generateProtobuf } from "./generate/protobuf.ts";
 import { checkRegistry } from "./generate/registry-check.ts";
 import { generateRegistryCode } from "./generate/registry-code.ts";
@@ -44,7 +43,6 @@ async function main(argv: readonly string[]): Promise<number> {
     ...generateFileReference(),
     ...generateConfigurationReference(),
     ...(await generateCliReference()),
-    ...generateFindingsIndex(root),
   ]);
   if (!(await bringUpToDate(references, [], check))) return 1;
   const { generateDashboards, dashboardsFolder } = await import("./dashboards/generate.ts");

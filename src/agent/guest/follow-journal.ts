@@ -2,8 +2,8 @@
  * Forwards the journal of a guest while it runs. The guest remembers how far it was forwarded, so that the next daemon,
  * or the node that it moves to, goes on from there. After an interruption, a few entries may arrive twice.
  *
- * A journalctl that is behind skips the entries of a new file, such as the first ones of a user (systemd 252, see
- * `findings/journalctl-follow-skips-new-files.sh`). So a new one starts at each gap. If it skips them too, they are gone.
+ * A journalctl that is behind skips the entries of a new file, such as the first ones of a user (systemd 252.39).
+ * So a new one starts at each gap. If it skips them too, they are gone.
  */
 import type { GuestChannel } from "#runtime/guest-channel.ts";
 import type { GuestInlet } from "#telemetry/guest-port.ts";

@@ -94,7 +94,7 @@ export interface NbdSource extends NbdAddress {
   readonly bitmap?: string | undefined;
   /**
    * Another export, with what the guest has overwritten or freed since the moment. Its ranges with data count as those of
-   * the disk, because QEMU 7.2 reports the ranges that the disk has now (`findings/qemu-snapshot-access-live-holes.sh`).
+   * the disk, because QEMU 7.2.22 reports the holes that the disk has now, not those that it had at that moment.
    */
   readonly overwrittenExportName?: string | undefined;
 }

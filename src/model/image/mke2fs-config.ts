@@ -1,8 +1,8 @@
 /** Settings for the file systems that guests get: those of container images, and those of disks with a path. */
 
 /**
- * Replaces the host's settings. They may enable features that the guest's kernel lacks, or `inline_data`, which cuts
- * sparse files (findings/mke2fs-cuts-sparse-files.sh). The guest needs blocks of 4 KiB to grow the file system.
+ * Replaces the host's settings. They may enable features that the guest's kernel lacks, or `inline_data`, with which
+ * mke2fs 1.47.0 cuts off the empty end of sparse files. The guest needs blocks of 4 KiB to grow the file system.
  */
 export const MKE2FS_CONFIG = `[defaults]
 base_features = sparse_super,large_file,filetype,resize_inode,dir_index,ext_attr

@@ -165,8 +165,8 @@ export function judgeRun(run: CheckRun, row: StatisticsRow, nowMs: number): Chec
 }
 
 /**
- * It never quotes the guest. The result counts before the detail, in which HAProxy 2.6 can name the error of another
- * server's check (`findings/haproxy-check-names-error-of-another-server.sh`).
+ * It never quotes the guest. The result counts before the detail, in which HAProxy 2.6.12 can name the error of
+ * another server's check.
  */
 function describeFailure(result: string, { last_chk: detail = "", check_code: code, pxname }: StatisticsRow): string {
   if (result.endsWith("TOUT")) return `no answer within ${CHECK_TIMEOUT_MS / 1000} s`;

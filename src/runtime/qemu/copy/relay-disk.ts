@@ -1,7 +1,7 @@
 /**
  * Carries QEMU's writes to the copies of one disk. To QEMU, it is an NBD server that never fails.
  *
- * QEMU completes a write of the guest even if the copy refuses it (`findings/qemu-mirror-loses-confirmed-writes.sh`). So
+ * QEMU 7.2.22 completes a write of the guest even if the copy refuses it, also with `copy-mode=write-blocking`. So
  * only a success is passed on. After a refusal or a broken connection, the request waits here, and is sent again to the
  * next server. Source of the format: `doc/proto.md` of the NBD project.
  *

@@ -141,7 +141,7 @@ async function saveStream({ machine, directory, host, signal }: CaptureOptions):
         // An earlier daemon may have ended while it saved the guest.
         await cancelBlockJob({ execute, clock }, COPY, COPY);
         await startDiskCopy(execute, copyPath, user);
-        // QEMU 7.2.22 fails to save the state while this job runs: findings/qemu-backup-fails-migration.sh.
+        // QEMU 7.2.22 fails to save the state while this job runs, and gives no reason.
         await awaitBlockJob({ execute, clock, signal }, COPY, "concluded");
         await execute("blockdev-del", { "node-name": COPY });
       }
