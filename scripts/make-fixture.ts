@@ -1,5 +1,6 @@
-// `npm run fixture`: runs a node of this checkout, and keeps its data directory and a backup in test/fixtures/VERSION.
-// It needs root. The node has its own host name and network, so that it records nothing about this machine.
+// `npm run fixture`: runs a node of this checkout, and keeps its data directory, a backup and its messages in
+// test/fixtures/VERSION. It needs root. The node has its own host name and network, so that it records nothing about
+// this machine.
 
 import { createHash, randomUUID } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -41,6 +42,7 @@ try {
   await killMentioning(node.dataDirectory);
   await pack(node.dataDirectory, files.dataDirectory);
   await pack(targetFolder, files.backup);
+  await runCommand(["buf", "build", repositoryDir, "--exclude-source-info", "--output", files.messages]);
   await runCommand(["oxfmt", files.expected]);
   console.log(files.directory);
 } catch (error) {
