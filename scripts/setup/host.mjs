@@ -75,7 +75,7 @@ export function explainForeignHost(osRelease, architecture) {
     `set-up installs by itself only on Debian 12, Ubuntu 24.04 or newer, for x86-64; this is ${readValue(osRelease, "PRETTY_NAME") ?? "another system"} (${architecture}).`,
     "Install these with your own package manager, so that the commands are on PATH, and run set-up again:",
     "  QEMU 7.2 or newer           qemu-system-x86_64, qemu-img",
-    "  standard programs           ip, mount, mkfs.ext4, xz, curl, ssh-keygen, gcc, zstd",
+    "  standard programs           ip, mount, mkfs.ext4, xz, curl, ssh-keygen, gcc, zstd, shellcheck",
     "  etcd 3.4 or newer           etcd, etcdctl",
     "  busybox, statically linked  busybox",
     "  Prometheus 2.42 or newer    prometheus, promtool",

@@ -14,6 +14,7 @@ const PACKAGES = {
   // The tests need these.
   curl: ["curl"],
   gcc: ["gcc", "libc6-dev"],
+  shellcheck: ["shellcheck"],
   "ssh-keygen": ["openssh-client"],
   zstd: ["zstd"],
 };

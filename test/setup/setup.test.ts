@@ -129,7 +129,7 @@ describe("installing QEMU", () => {
         echo "$what $RUNLEVEL $DEBIAN_FRONTEND" >>"${home}/calls"
         if [ "$what" = update ]; then : >"${home}/lists"; exit 0; fi
         [ -e "${home}/lists" ] || exit 100
-        for tool in qemu-system-x86_64 qemu-img bwrap xz mkfs.ext4 ip mount curl gcc ssh-keygen zstd; do
+        for tool in qemu-system-x86_64 qemu-img bwrap xz mkfs.ext4 ip mount curl gcc shellcheck ssh-keygen zstd; do
           echo >"${path}/$tool"; /bin/chmod +x "${path}/$tool"
         done`;
       writeFileSync(join(path, "apt-get"), `#!/bin/sh\n${commands}\n`, { mode: 0o755 });
