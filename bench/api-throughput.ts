@@ -4,6 +4,7 @@
  * by CPU time. The nodes take turns, because the speed of a shared machine changes within seconds.
  */
 import { type ApiNode, startAnsweringCollector, startApiNode, tracingTo } from "./api-node.ts";
+import { speedBudget } from "./budget.ts";
 import { readCpuSeconds } from "./process-usage.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
@@ -26,7 +27,7 @@ export async function benchApiThroughput(): Promise<BenchmarkRow[]> {
       what: "unary API throughput, telemetry on / off, median",
       unit: "×",
       interval: bootstrap(ratios, median),
-      budget: { atLeast: 0.85 },
+      budget: speedBudget({ atLeast: 0.85 }),
       observations: TURNS,
     },
   ];

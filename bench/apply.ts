@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
 import { elapsedMs } from "./vm-list.ts";
@@ -41,7 +42,7 @@ async function applyUnchanged(node: TestNode): Promise<BenchmarkRow> {
     what: `apply of ${VMS} unchanged VMs over vm list, median`,
     unit: "×",
     interval: bootstrap(ratios, median),
-    budget: { atMost: 3 },
+    budget: speedBudget({ atMost: 3 }),
     observations: PAIRS,
   };
 }
@@ -62,7 +63,7 @@ async function planVolumes(node: TestNode): Promise<BenchmarkRow> {
     what: `diff of ${VMS} VMs with a new volume over ${VMS / 4}, median`,
     unit: "×",
     interval: bootstrap(ratios, median),
-    budget: { atMost: 3 },
+    budget: speedBudget({ atMost: 3 }),
     observations: PAIRS,
   };
 }

@@ -13,8 +13,9 @@ import { runCommandOrThrow } from "#process/tool-failure.ts";
 import type { LaunchRequest, Runtime } from "#runtime/runtime.ts";
 import { backUpReading, call, folderTarget, workerArchive } from "#test/support/archive-scene.ts";
 import { createQemuScene, launchRequest, never, nextEvent, runInGuest, testImage } from "#test/support/qemu-scene.ts";
+import { type Budget, speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
-import { bootstrap, type Budget, quantile } from "./statistics.ts";
+import { bootstrap, quantile } from "./statistics.ts";
 
 const MEBIBYTE = 2 ** 20;
 const SIZE_MIB = Number(process.env["BLIXARD_BENCH_BACKUP_MIB"] ?? 4096);
@@ -85,8 +86,8 @@ export async function benchBackups(): Promise<BenchmarkRow[]> {
     for (const path of [folder, repository]) await rm(path, { recursive: true });
   }
   return [
-    ...rowsOf(`first backup of ${SIZE_MIB} MiB`, first, { atMost: 1.5 }),
-    ...rowsOf(`next backup, after ${PLACES * PLACE_MIB} MiB have changed`, next, { atMost: 0.2 }),
+    ...rowsOf(`first backup of ${SIZE_MIB} MiB`, first, speedBudget({ atMost: 1.5 })),
+    ...rowsOf(`next backup, after ${PLACES * PLACE_MIB} MiB have changed`, next, speedBudget({ atMost: 0.2 })),
   ];
 }
 

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { isFailure, startShop } from "#test/cluster/support/shop.ts";
 import { TestCluster } from "#test/cluster/support/test-cluster.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap } from "./statistics.ts";
 
@@ -31,7 +32,7 @@ export async function benchBadRelease(): Promise<BenchmarkRow[]> {
       what: "from the first request of a version with 20 % errors until it is gone, the longest",
       unit: "ms",
       interval: bootstrap(durationsMs, (sample) => Math.max(...sample)),
-      budget: { atMost: 60_000 },
+      budget: speedBudget({ atMost: 60_000 }),
       observations: ROUNDS,
     },
   ];

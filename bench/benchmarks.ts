@@ -1,4 +1,4 @@
-/** All benchmarks, by the names of their files. The gate reads this table, so each one is loaded only when it runs. */
+/** All benchmarks, by the names of their files. The test runner reads this table, so each one is loaded only when it runs. */
 import type { BenchmarkRow } from "./report.ts";
 
 export const BENCHMARKS: Readonly<Record<string, () => Promise<BenchmarkRow[]>>> = {
@@ -15,6 +15,7 @@ export const BENCHMARKS: Readonly<Record<string, () => Promise<BenchmarkRow[]>>>
   "node-memory": async () => (await import("./node-memory.ts")).benchNodeMemory(),
   suspend: async () => (await import("./suspend.ts")).benchSuspend(),
   templates: async () => (await import("./templates.ts")).benchTemplates(),
+  "template-memory": async () => (await import("./template-memory.ts")).benchTemplateMemory(),
   "template-network": async () => (await import("./template-network.ts")).benchTemplateNetwork(),
   "group-growth": async () => (await import("./group-growth.ts")).benchGroupGrowth(),
   "bad-release": async () => (await import("./bad-release.ts")).benchBadRelease(),
@@ -31,3 +32,9 @@ export const BENCHMARKS: Readonly<Record<string, () => Promise<BenchmarkRow[]>>>
   "console-flood": async () => (await import("./console-flood.ts")).benchConsoleFlood(),
   "hostile-calls": async () => (await import("./hostile-calls.ts")).benchHostileCalls(),
 };
+
+/**
+ * These guard counts or memory, and together take less than five minutes on two cores. `freed-memory`, `disk-copies` and
+ * `large-cluster` have such budgets too, but each of them takes four minutes.
+ */
+export const COUNTING_BENCHMARKS: readonly string[] = ["daemon-memory", "template-memory", "node-memory"];

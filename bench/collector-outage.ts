@@ -3,6 +3,7 @@
  * nothing else. They take turns, because a node still becomes faster after thousands of calls.
  */
 import { startAnsweringCollector, startApiNode, startBlackHole, tracingTo } from "./api-node.ts";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median, quantile } from "./statistics.ts";
 
@@ -25,7 +26,13 @@ export async function benchCollectorOutage(): Promise<BenchmarkRow[]> {
     const of = (latenciesMs: number[]): number => quantile(latenciesMs, percentile / 100);
     const ratios = rounds.map(({ normalMs, outageMs }) => of(outageMs) / of(normalMs));
     const what = `call latency with a black-holed collector, p${percentile}`;
-    return { what, unit: "×", interval: bootstrap(ratios, median), budget: { atMost }, observations: ROUNDS };
+    return {
+      what,
+      unit: "×",
+      interval: bootstrap(ratios, median),
+      budget: speedBudget({ atMost }),
+      observations: ROUNDS,
+    };
   };
   return [row(50, 1.05), row(99, 1.25)];
 }

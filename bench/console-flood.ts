@@ -10,6 +10,7 @@ import { ensureGuardian } from "#guardian/ensure-guardian.ts";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import { readProcessStat } from "#process/identity.ts";
 import { endProcess } from "#process/kill-ladder.ts";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
 
@@ -57,7 +58,7 @@ export async function benchConsoleFlood(): Promise<BenchmarkRow[]> {
           pairs.map(({ quiet, flooded }) => flooded.guardianPercent - quiet.guardianPercent),
           median,
         ),
-        budget: { atMost: 10 },
+        budget: speedBudget({ atMost: 10 }),
         observations: PAIRS,
       },
       {
@@ -67,7 +68,7 @@ export async function benchConsoleFlood(): Promise<BenchmarkRow[]> {
           pairs.map(({ quiet, flooded }) => flooded.answerMs / quiet.answerMs),
           median,
         ),
-        budget: { atMost: 2 },
+        budget: speedBudget({ atMost: 2 }),
         observations: PAIRS,
       },
     ];

@@ -1,4 +1,5 @@
 /** How fast VMs can be created one by one in a cluster of ordinary size. */
+import { speedBudget } from "./budget.ts";
 import { compareCreates } from "./compare-creates.ts";
 import { startRemoteNodes } from "./remote-nodes.ts";
 import type { BenchmarkRow } from "./report.ts";
@@ -14,7 +15,7 @@ export async function benchCreateVms(): Promise<BenchmarkRow[]> {
   await using agents = await startRemoteNodes(cluster.unsealed, address, SIZE.nodes);
   const { acknowledged, running } = await compareCreates(cluster.store, vms, agents, BLOCKS);
   return [
-    { ...acknowledged, budget: { atLeast: 0.2 } },
-    { ...running, budget: { atLeast: 0.08 } },
+    { ...acknowledged, budget: speedBudget({ atLeast: 0.2 }) },
+    { ...running, budget: speedBudget({ atLeast: 0.08 }) },
   ];
 }

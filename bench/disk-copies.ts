@@ -11,6 +11,7 @@ import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, TestCluster } from "../test/cluster/support/test-cluster.ts";
+import { countBudget, speedBudget } from "./budget.ts";
 import { type BenchmarkRow, once } from "./report.ts";
 
 const MEBIBYTE = 2 ** 20;
@@ -58,8 +59,8 @@ export async function benchDiskCopies(): Promise<BenchmarkRow[]> {
     const sentMib = ((await cluster.network.sentBytes()) - before) / MEBIBYTE;
     process.stderr.write(`${what}: ${sentMib.toFixed(1)} MiB, ${(unprotectedMs / 1000).toFixed(1)} s\n`);
     rows.push(
-      once(`sent ${what}`, "MiB", sentMib, budget.sentMib === undefined ? undefined : { atMost: budget.sentMib }),
-      once("  without a complete copy", "s", unprotectedMs / 1000, budget.isProtected && { atMost: 0 }),
+      once(`sent ${what}`, "MiB", sentMib, budget.sentMib === undefined ? undefined : countBudget(budget.sentMib)),
+      once("  without a complete copy", "s", unprotectedMs / 1000, budget.isProtected && speedBudget({ atMost: 0 })),
     );
   }
 
@@ -110,7 +111,12 @@ export async function benchDiskCopies(): Promise<BenchmarkRow[]> {
       const longestMs = await longestWriteMs(witness, () => restart(cluster, machine, signal));
       process.stderr.write(`${signal} to the ${whose} daemon: ${longestMs} ms\n`);
       rows.push(
-        once(`longest write while the ${whose} daemon restarts (${signal})`, "ms", longestMs, { atMost: 1000 }),
+        once(
+          `longest write while the ${whose} daemon restarts (${signal})`,
+          "ms",
+          longestMs,
+          speedBudget({ atMost: 1000 }),
+        ),
       );
     }
   }

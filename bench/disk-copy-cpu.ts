@@ -8,6 +8,7 @@ import { openCopySession } from "#runtime/copy/copy-session.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { type CopyHost, createCopyScene, DISK } from "#test/support/copy-scene.ts";
 import { never } from "#test/support/qemu-scene.ts";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
 
@@ -42,7 +43,7 @@ export async function benchDiskCopyCpu(): Promise<BenchmarkRow[]> {
     });
     const what = `CPU per 4 KiB write over a direct mirror with TLS, ${depth} at a time`;
     rows.push(
-      { what, unit: "×", budget: { atMost: 1.4 }, ...summarize(({ relayed, plain }) => relayed / plain) },
+      { what, unit: "×", budget: speedBudget({ atMost: 1.4 }), ...summarize(({ relayed, plain }) => relayed / plain) },
       { what: "  the direct mirror", unit: "µs", budget: undefined, ...summarize(({ plain }) => plain) },
     );
   }

@@ -15,6 +15,7 @@ import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, TestCluster } from "../test/cluster/support/test-cluster.ts";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, quantile } from "./statistics.ts";
 
@@ -65,7 +66,7 @@ function rowsAt(failovers: readonly Failover[], q: number): BenchmarkRow[] {
       failovers.map((failover) => measure(failover) / 1000),
       (sample) => quantile(sample, q),
     ),
-    budget: { atMost: Math.round(atMostMs / 100) / 10 },
+    budget: speedBudget({ atMost: Math.round(atMostMs / 100) / 10 }),
     observations: failovers.length,
   });
   return [

@@ -14,6 +14,7 @@ import { encodeJson } from "#telemetry/otlp/encode/encode-json.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { aGuestSpan, tracesRequest } from "#test/support/guest-requests.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
 
@@ -70,7 +71,7 @@ export async function benchForwardSpans(): Promise<BenchmarkRow[]> {
     what,
     unit,
     interval: bootstrap(blocks.map(of), median),
-    budget: atMost === undefined ? undefined : { atMost },
+    budget: atMost === undefined ? undefined : speedBudget({ atMost }),
     observations: BLOCKS,
   });
   return [

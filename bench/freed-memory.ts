@@ -5,6 +5,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { Runtime } from "#runtime/runtime.ts";
 import { createQemuScene, launchRequest, never, nextEvent, runInGuest, testImage } from "#test/support/qemu-scene.ts";
+import { memoryBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
 
@@ -35,7 +36,7 @@ export async function benchFreedMemory(): Promise<BenchmarkRow[]> {
     what,
     unit,
     interval: bootstrap(pairs, (sample) => median(sample.map(valueOf))),
-    budget: atMost === undefined ? undefined : { atMost },
+    budget: atMost === undefined ? undefined : memoryBudget(atMost),
     observations: pairs.length,
   });
   return [

@@ -8,6 +8,7 @@ import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { TestCluster } from "#test/cluster/support/test-cluster.ts";
 import { buildShopImage } from "#test/support/example-images.ts";
 import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, quantile } from "./statistics.ts";
 
@@ -59,7 +60,7 @@ export async function benchGroupGrowth(): Promise<BenchmarkRow[]> {
       what: "from 2 to 10 serving VMs, a group from a template over VMs that boot, p50",
       unit: "×",
       interval: bootstrap(ratios, (sample) => quantile(sample, 0.5)),
-      budget: { atMost: 0.2 },
+      budget: speedBudget({ atMost: 0.2 }),
       observations: ROUNDS,
     },
   ];

@@ -6,6 +6,7 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { connect } from "#sdk/main.ts";
 import { pidsMentioning, TestNode } from "#test/support/test-node.ts";
+import { speedBudget } from "./budget.ts";
 import { readCpuSeconds } from "./process-usage.ts";
 import { type BenchmarkRow, once } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
@@ -107,7 +108,7 @@ function rowsOf(what: string, pairs: readonly Pair[], figure: keyof Cost, atMost
       what: "  the agent over SSH",
       unit: "×",
       interval: ratio,
-      budget: atMost === undefined ? undefined : { atMost },
+      budget: atMost === undefined ? undefined : speedBudget({ atMost }),
     },
   ];
 }

@@ -8,12 +8,13 @@ import { findTool } from "#process/find-tool.ts";
 import { grantDevices } from "#process/jail/own-devices.ts";
 import { type SpawnOptions, spawnProcess } from "#process/spawn.ts";
 import { confineProbe } from "#runtime/qemu/host/confinement.ts";
+import { type Budget, speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
-import { bootstrap, type Budget, median } from "./statistics.ts";
+import { bootstrap, median } from "./statistics.ts";
 
 const PAIRS = 60;
 const WARM_UP_PAIRS = 2;
-const BUDGET: Budget = { atMost: 30 };
+const BUDGET = speedBudget({ atMost: 30 });
 const DEVICES = ["net/tun"] as const;
 const QEMU_ARGUMENTS = ["-nodefaults", "-no-user-config", "-display", "none", "-machine", "none", "-qmp", "stdio"];
 

@@ -6,6 +6,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { kindPrefix } from "#store/kv/keys.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { countBudget, memoryBudget, speedBudget } from "./budget.ts";
 import { compareCreates } from "./compare-creates.ts";
 import { createLoopWatch } from "./loop-watch.ts";
 import { readCpuSeconds, readRssBytes } from "./process-usage.ts";
@@ -57,10 +58,10 @@ export async function benchLargeCluster(size: ClusterSize = fullSize): Promise<B
     await pause(STEADY_MS);
     const seconds = (performance.now() - startMs) / 1000;
     const used = [(await cpu()) - before[0], (await readCpuSeconds(cluster.etcdPid)) - before[1]] as const;
-    rows.push(once("steady state, CPUs of the node", "CPUs", used[0] / seconds, { atMost: 1 }));
+    rows.push(once("steady state, CPUs of the node", "CPUs", used[0] / seconds, speedBudget({ atMost: 1 })));
     rows.push(once("steady state, CPUs of etcd", "CPUs", used[1] / seconds));
     rows.push(
-      once("steady state, resident memory of the node", "GB", (await readRssBytes(pid)) / 1e9, { atMost: 1.5 }),
+      once("steady state, resident memory of the node", "GB", (await readRssBytes(pid)) / 1e9, memoryBudget(1.5)),
     );
   });
 
@@ -81,7 +82,7 @@ export async function benchLargeCluster(size: ClusterSize = fullSize): Promise<B
     what: `${pending} pending VMs placed, CPU time of the node`,
     unit: "s",
     interval: bootstrap(placements, median),
-    budget: { atMost: 2 },
+    budget: speedBudget({ atMost: 2 }),
     observations: PLACEMENT_ROUNDS,
   });
 
@@ -100,7 +101,12 @@ export async function benchLargeCluster(size: ClusterSize = fullSize): Promise<B
     await inParallel([...leases.values()], (leaseId) => store.revokeLease(leaseId));
     await waitFor("the lost VMs to run elsewhere", () => agents.startedGuests >= expected, LIMIT_MS);
     rows.push(
-      once(`${lost} nodes lost: ${moved} VMs run elsewhere, CPU time`, "s", (await cpu()) - before, { atMost: 30 }),
+      once(
+        `${lost} nodes lost: ${moved} VMs run elsewhere, CPU time`,
+        "s",
+        (await cpu()) - before,
+        speedBudget({ atMost: 30 }),
+      ),
     );
     rows.push(once("the same, time on this machine", "s", (performance.now() - startMs) / 1000));
   });
@@ -113,7 +119,7 @@ export async function benchLargeCluster(size: ClusterSize = fullSize): Promise<B
   await waitFor("a heartbeat of every node", () => agents.areConfirmedSince(continuedMs), LIMIT_MS);
   const halted = `the server was halted for ${HALT_MS / 1000} s`;
   rows.push(once(`${halted}: all heartbeats confirmed after`, "s", (performance.now() - continuedMs) / 1000));
-  rows.push(once(`${halted}: nodes that fetch their VMs again`, "nodes", agents.snapshots - snapshots, { atMost: 0 }));
+  rows.push(once(`${halted}: nodes that fetch their VMs again`, "nodes", agents.snapshots - snapshots, countBudget(0)));
   return rows;
 }
 

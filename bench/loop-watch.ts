@@ -4,6 +4,7 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
+import { speedBudget } from "./budget.ts";
 import { type BenchmarkRow, once } from "./report.ts";
 
 export interface LoopWatch extends Disposable {
@@ -32,7 +33,12 @@ export function createLoopWatch(): LoopWatch {
         .filter(({ timeMs }) => timeMs >= startMs)
         .map(({ blockedMs }) => blockedMs);
       const longest = Math.max(0, ...blocks);
-      const row = once(`longest block of the event loop, ${what}`, "ms", longest, { atMost: LONGEST_BLOCK_MS });
+      const row = once(
+        `longest block of the event loop, ${what}`,
+        "ms",
+        longest,
+        speedBudget({ atMost: LONGEST_BLOCK_MS }),
+      );
       return { result, row };
     },
     [Symbol.dispose]: () => rmSync(file, { force: true }),

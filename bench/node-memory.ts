@@ -11,6 +11,8 @@ import { readOrEmpty } from "#process/read-file.ts";
 import { type ClusterMachine, TestCluster } from "#test/cluster/support/test-cluster.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { memoryBudget } from "./budget.ts";
+import { DAEMON_BUDGET } from "./daemon-memory.ts";
 import { measureIdleNodeMib } from "./process-usage.ts";
 import { type BenchmarkRow, once } from "./report.ts";
 
@@ -29,15 +31,20 @@ export async function benchNodeMemory(): Promise<BenchmarkRow[]> {
   const first = await measureAtRest(machine);
   for (let number = 1; number <= FURTHER_NETWORKS; number++) await addNetwork(machine, number);
   const last = await measureAtRest(machine);
+  const idleMib = await measureIdleNodeMib();
   const eachMib = (sumMib(last) - sumMib(first)) / FURTHER_NETWORKS;
   return [
     ...byProgram("one network", first),
     ...byProgram(`${FURTHER_NETWORKS + 1} networks`, last),
     once("a node with one network", "MiB", sumMib(first)),
-    once("a node with one network, over idle Node.js", "×", sumMib(first) / (await measureIdleNodeMib()), {
-      atMost: 4,
-    }),
-    once("each further network", "MiB", eachMib, { atMost: NETWORK_BUDGET_MIB }),
+    once("a node with one network, over idle Node.js", "×", sumMib(first) / idleMib, memoryBudget(4)),
+    once(
+      "its daemon, over idle Node.js",
+      "×",
+      sumMib(first.filter(({ isDaemon }) => isDaemon)) / idleMib,
+      DAEMON_BUDGET,
+    ),
+    once("each further network", "MiB", eachMib, memoryBudget(NETWORK_BUDGET_MIB)),
   ];
 }
 
@@ -56,6 +63,7 @@ async function addNetwork(machine: ClusterMachine, number: number): Promise<void
 
 interface Usage {
   readonly name: string;
+  readonly isDaemon: boolean;
   readonly pssMib: number;
 }
 
@@ -75,9 +83,10 @@ async function measureAtRest(machine: ClusterMachine): Promise<Usage[]> {
   return Promise.all(
     pids.map(async (pid) => {
       const name = (await readlink(`/proc/${pid}/exe`).catch(() => "ended")).replace(/.*\//, "");
-      const field = pid === machine.node.daemonPid ? "Rss" : name === "node" ? "Anonymous" : "Pss";
+      const isDaemon = pid === machine.node.daemonPid;
+      const field = isDaemon ? "Rss" : name === "node" ? "Anonymous" : "Pss";
       const sizeKib = new RegExp(`^${field}: *(\\d+)`, "m").exec(await readOrEmpty(`/proc/${pid}/smaps_rollup`))?.[1];
-      return { name, pssMib: Number(sizeKib ?? 0) / 1024 };
+      return { name, isDaemon, pssMib: Number(sizeKib ?? 0) / 1024 };
     }),
   );
 }

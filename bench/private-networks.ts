@@ -17,8 +17,9 @@ import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { type LabNamespace, labTools } from "#test/support/network-lab.ts";
 import { aMember, aNetwork, aService, createNetworkScene, type NetworkScene } from "#test/support/network-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { type Budget, speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
-import { bootstrap, type Budget, median } from "./statistics.ts";
+import { bootstrap, median } from "./statistics.ts";
 
 const BLOCKS = 5;
 const GIB = 2 ** 30;
@@ -70,7 +71,7 @@ async function benchTransfers(): Promise<BenchmarkRow[]> {
   return [
     rowOf("CPU per GiB: plain bridge", "s", bridge),
     rowOf("CPU per GiB: private network on two nodes, with a rule", "s", plain),
-    rowOf("  over a plain bridge", "×", ratios(plain, bridge), { atMost: 1.6 }),
+    rowOf("  over a plain bridge", "×", ratios(plain, bridge), speedBudget({ atMost: 1.6 })),
     ...(encrypted === undefined ? [] : [rowOf("CPU per GiB: the same with WireGuard", "s", encrypted)]),
   ];
 }
@@ -113,7 +114,7 @@ async function benchNewVm(): Promise<BenchmarkRow[]> {
   return [
     rowOf("CPU on another node for one new VM in a network of 10", "ms", small),
     rowOf("  in a network of 10,000", "ms", large),
-    rowOf("  the large one over the small one", "×", ratios(large, small), { atMost: 2 }),
+    rowOf("  the large one over the small one", "×", ratios(large, small), speedBudget({ atMost: 2 })),
   ];
 }
 

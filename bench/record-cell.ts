@@ -2,6 +2,7 @@
 import { vmOperationDuration, vmRestarts } from "#gen/telemetry/metrics.ts";
 import { createMetricsEngine } from "#telemetry/metrics/metrics-engine.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
 
@@ -38,14 +39,14 @@ export function benchRecordCell(): BenchmarkRow[] {
       what: "record on a bound cell: counter",
       unit: "ns",
       interval: bootstrap(counterNs, median),
-      budget: { atMost: 10 },
+      budget: speedBudget({ atMost: 10 }),
       observations: BLOCKS,
     },
     {
       what: "record on a bound cell: histogram",
       unit: "ns",
       interval: bootstrap(histogramNs, median),
-      budget: { atMost: 30 },
+      budget: speedBudget({ atMost: 30 }),
       observations: BLOCKS,
     },
   ];

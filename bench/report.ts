@@ -1,9 +1,7 @@
-/** Prints the result of a benchmark: interval, budget, machine and load. */
+/** Prints the results of benchmarks: estimates with their intervals, budgets with their verdicts, machine and load. */
 import { cpus, loadavg, release } from "node:os";
-import { isBeyond, type Budget, type Interval } from "./statistics.ts";
-
-/** Shared machines are noisy, so a budget only fails if it is missed by more than a fifth. */
-const MARGIN = 0.2;
+import { type Budget, judge } from "./budget.ts";
+import type { Interval } from "./statistics.ts";
 
 export interface BenchmarkRow {
   readonly what: string;
@@ -19,28 +17,60 @@ export function once(what: string, unit: string, value: number, budget?: Budget)
   return { what, unit, interval: { estimate: value, low: value, high: value }, budget, observations: 1 };
 }
 
-/** Prints the rows. Returns true unless a budget was clearly exceeded. */
-export function report(rows: readonly BenchmarkRow[], print: (line: string) => void): boolean {
-  for (const row of rows) {
-    const { estimate, low, high } = row.interval;
-    const verdict = verdictOf(row);
-    const figures = `${round(estimate)} [${round(low)}, ${round(high)}] ${row.unit}`;
-    print(
-      `${verdict.padEnd(7)}${row.what.padEnd(64)}${figures.padEnd(34)}${describeBudget(row)}(n=${row.observations})`,
-    );
+/**
+ * Measures the benchmarks one after another, and prints the rows of each. Several end with one table of all budgets.
+ * @returns whether the run has passed
+ */
+export async function report(
+  names: readonly string[],
+  measure: (name: string) => Promise<readonly BenchmarkRow[]>,
+  print: (line: string) => void,
+): Promise<boolean> {
+  const budgets: string[][] = [];
+  const failures: string[] = [];
+  for (const name of names) {
+    print(`\n${name}, on ${describeMachine()}`);
+    try {
+      const rows = await measure(name);
+      alignColumns(rows.map(cellsOf)).forEach((line) => print(line));
+      for (const row of rows) {
+        if (row.budget === undefined) continue;
+        budgets.push([name, ...cellsOf(row)]);
+        if (judge(row.interval.estimate, row.budget).failsRun) {
+          failures.push(`${name}: ${row.what}: ${round(row.interval.estimate)} ${row.unit}, ${describeBudget(row)}`);
+        }
+      }
+    } catch (error) {
+      failures.push(`${name}: ${error instanceof Error ? error.message : String(error)}`);
+    }
   }
-  return rows.every((row) => verdictOf(row) !== "MISSED");
+  print(`\nafterwards: ${describeMachine()}`);
+  if (names.length > 1) ["\nall budgets", ...alignColumns(budgets)].forEach((line) => print(line));
+  for (const failure of failures) print(`FAILED ${failure}`);
+  return failures.length === 0;
 }
 
-function verdictOf({ interval, budget }: BenchmarkRow): "" | "ok" | "near" | "MISSED" {
-  if (budget === undefined) return "";
-  if (isBeyond(interval, budget, MARGIN)) return "MISSED";
-  return isBeyond(interval, budget) ? "near" : "ok";
+function cellsOf(row: BenchmarkRow): string[] {
+  const { estimate, low, high } = row.interval;
+  const verdict = row.budget === undefined ? "" : judge(estimate, row.budget).isMet ? "met" : "missed";
+  const figures = `${round(estimate)} [${round(low)}, ${round(high)}] ${row.unit}`;
+  return [verdict, row.what, figures, describeBudget(row), `(n=${row.observations})`];
 }
 
-function describeBudget({ budget, unit }: BenchmarkRow): string {
+function describeBudget({ budget }: BenchmarkRow): string {
   if (budget === undefined) return "";
-  return `budget ${"atMost" in budget ? `≤ ${budget.atMost}` : `≥ ${budget.atLeast}`} ${unit}  `;
+  const limit = "atMost" in budget ? `≤ ${budget.atMost}` : `≥ ${budget.atLeast}`;
+  return budget.kind === "memory" ? `budget ${limit}, ceiling ${Number(round(budget.ceiling))}` : `budget ${limit}`;
+}
+
+function alignColumns(table: readonly (readonly string[])[]): string[] {
+  const widthOf = (column: number): number => Math.max(...table.map((cells) => cells[column]?.length ?? 0));
+  return table.map((cells) =>
+    cells
+      .map((cell, column) => cell.padEnd(widthOf(column)))
+      .join("  ")
+      .trimEnd(),
+  );
 }
 
 export function describeMachine(): string {

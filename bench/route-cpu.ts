@@ -8,6 +8,7 @@
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import type { RouteBlock } from "./route-subject.ts";
 import { bootstrap, median } from "./statistics.ts";
@@ -27,7 +28,7 @@ export async function benchRouteCpu(): Promise<BenchmarkRow[]> {
       what: `${scheme}: ${what}`,
       unit,
       interval: bootstrap(blocks.map(of), median),
-      budget: atMost === undefined ? undefined : { atMost },
+      budget: atMost === undefined ? undefined : speedBudget({ atMost }),
       observations: blocks.length,
     });
     return [

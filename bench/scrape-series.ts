@@ -1,5 +1,6 @@
 /** Costs of a scrape of 200,000 series without compression, and how long it blocks the event loop. */
 import { get } from "node:http";
+import { speedBudget } from "./budget.ts";
 import { SERIES } from "./many-series.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { type ScrapeCost, type ScrapeKind, scrapeKinds } from "./scrape-subject.ts";
@@ -49,21 +50,21 @@ function rowsOf(costsOf: (kind: ScrapeKind) => readonly ScrapeCost[]): Benchmark
       what: "scrape of 200,000 series: longest event-loop block, p95",
       unit: "ms",
       interval: bootstrap(blocks, (sample) => quantile(sample, 0.95)),
-      budget: { atMost: 15 },
+      budget: speedBudget({ atMost: 15 }),
     },
     {
       ...row,
       what: "scrape of 200,000 series: longest event-loop block, worst",
       unit: "ms",
       interval: bootstrap(blocks, (sample) => Math.max(...sample)),
-      budget: { atMost: 30 },
+      budget: speedBudget({ atMost: 30 }),
     },
     {
       ...row,
       what: `scrape: CPU over prom-client's (${told("ours")}; theirs ${told("prom-client")})`,
       unit: "",
       interval: bootstrap(ratioTo("prom-client"), median),
-      budget: { atMost: 0.2 },
+      budget: speedBudget({ atMost: 0.2 }),
     },
   ];
 }

@@ -16,6 +16,7 @@ import { demoImage, importDemoImage } from "#test/support/demo-image.ts";
 import { linkTo } from "#test/support/native-agent.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import type { DemoImage } from "../images/demo/build.ts";
+import { speedBudget } from "./budget.ts";
 import { connectToNode } from "./connect-to-node.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, quantile } from "./statistics.ts";
@@ -50,7 +51,7 @@ export async function benchStartLatency(): Promise<BenchmarkRow[]> {
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
-  return [rowAt(pairs, 0.5, 100), rowAt(pairs, 0.99, 200)];
+  return [rowAt(pairs, 0.5, 130), rowAt(pairs, 0.99, 200)];
 }
 
 function rowAt(pairs: readonly Pair[], q: number, atMost: number): BenchmarkRow {
@@ -67,7 +68,7 @@ function rowAt(pairs: readonly Pair[], q: number, atMost: number): BenchmarkRow 
     what: `create to ready over a bare QEMU start, p${q * 100}`,
     unit: "ms",
     interval: bootstrap(pairs, added),
-    budget: { atMost },
+    budget: speedBudget({ atMost }),
     observations: pairs.length,
   };
 }

@@ -1,6 +1,6 @@
 /**
  * Paired measurements with their uncertainty. Machines are noisy: two variants run in strictly alternating blocks of
- * one run, the ratio of each pair is one observation, and a limit only fails if the whole 95 % interval exceeds it.
+ * one run, and the ratio of each pair is one observation.
  */
 
 import { createSeededRandom } from "#test/support/seeded-random.ts";
@@ -34,12 +34,3 @@ export function bootstrap<T>(values: readonly T[], statistic: (sample: readonly 
 }
 
 export const median = (values: readonly number[]): number => quantile(values, 0.5);
-
-export type Budget = { readonly atMost: number } | { readonly atLeast: number };
-
-/** @param margin a fraction of the budget. @returns whether the whole interval misses the budget by more than that */
-export function isBeyond(interval: Interval, budget: Budget, margin = 0): boolean {
-  return "atMost" in budget
-    ? interval.low > budget.atMost * (1 + margin)
-    : interval.high < budget.atLeast * (1 - margin);
-}

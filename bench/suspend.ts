@@ -14,6 +14,7 @@ import { readOrEmpty } from "#process/read-file.ts";
 import { demoImage, importDemoImage } from "#test/support/demo-image.ts";
 import { killMentioning, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
 
@@ -41,7 +42,7 @@ export async function benchSuspend(): Promise<BenchmarkRow[]> {
     const timesMs = rounds.map(({ ourMs }) => ourMs);
     return [
       { what: `vm suspend, ${what}`, unit: "ms", values: timesMs, budget: undefined },
-      { what: `vm suspend over virsh save, ${what}`, unit: "×", values: ratios, budget: { atMost: 1 } },
+      { what: `vm suspend over virsh save, ${what}`, unit: "×", values: ratios, budget: speedBudget({ atMost: 1 }) },
     ].map(({ values, ...row }) => ({ ...row, interval: bootstrap(values, median), observations: ROUNDS }));
   }
 

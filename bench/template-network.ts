@@ -4,6 +4,7 @@
  */
 import { TestCluster } from "#test/cluster/support/test-cluster.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, quantile } from "./statistics.ts";
 
@@ -54,7 +55,7 @@ export async function benchTemplateNetwork(): Promise<BenchmarkRow[]> {
       what: "vm create --wait from a template, with a private network over without, p50",
       unit: "×",
       interval: bootstrap(rounds, ratio),
-      budget: { atMost: 1.5 },
+      budget: speedBudget({ atMost: 1.5 }),
       observations: rounds.length,
     },
   ];

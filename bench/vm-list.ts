@@ -1,6 +1,7 @@
 /** `vm list` with its launcher, in alternation with a Node.js process that does nothing. */
 import { spawnSync } from "node:child_process";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
+import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
 
@@ -17,7 +18,7 @@ export async function benchVmList(): Promise<BenchmarkRow[]> {
       what: "vm list over node -e 0, median",
       unit: "×",
       interval: bootstrap(ratios, median),
-      budget: { atMost: 4 },
+      budget: speedBudget({ atMost: 4 }),
       observations: PAIRS,
     },
   ];
