@@ -1,5 +1,6 @@
 /** Formats the texts about the trash for the terminal and the browser. */
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
 import { timestampText } from "./time.ts";
 
 /** An orphan whose description is missing has no name, and cannot be restored. */
@@ -25,6 +26,16 @@ export function keptDataText(data: Pick<TrashItem, "state" | "nodeIds" | "time" 
 
 /** Says what a user gives up with a restore. It is undefined if nothing is lost. */
 export function restoreLossText(item: TrashItem): string | undefined {
+  return [lostWritesText(item), ...item.missingVolumes.map(missingVolumeText)].filter(Boolean).join(" ") || undefined;
+}
+
+function missingVolumeText(volume: string): string {
+  const { name, path } = splitVolume(volume);
+  const result = path === undefined ? "lacks that disk" : `finds none of its data in ${path}`;
+  return `The VM comes back without volume ${name}, which is purged, lost, in use, or in the trash with data that may be older. Its guest then ${result}.`;
+}
+
+function lostWritesText(item: TrashItem): string | undefined {
   const { kind, state, reason, time, nodeIds } = item;
   if (state === "orphaned" || (state === "deleted" && reason === "")) return newerDataText(item);
   const sentences = [

@@ -38,7 +38,8 @@ async function run(words: string, items: readonly TrashItem[], io: FakeCliIoOpti
       listTrash: ({ allProjects, project }) => ({
         items: items.filter((item) => allProjects || item.project === (project || "default")),
       }),
-      restoreFromTrash: ({ item, newName, project }) => accept("restore", item, newName, project),
+      restoreFromTrash: ({ item, newName, project, acceptMissingVolumes }) =>
+        accept("restore", item, newName, project, acceptMissingVolumes ? "without volumes" : ""),
       purgeFromTrash: ({ item }) => accept("purge", item),
     },
   });
@@ -72,6 +73,12 @@ describe("trash restore", () => {
     assert.match(io.errors, /Everything that was written after 2023-11-14T22:13:20.000Z is lost/);
     assert.deepEqual(calls, ["restore set-1"]);
     assert.match((await run("restore web --yes", [found])).io.errors, /What only its present disks contain is lost/);
+  });
+
+  test("accepts a missing volume only after it has named it", async () => {
+    const { calls, io } = await run("restore web --yes", [{ ...deleted, missingVolumes: ["data:/data"] }]);
+    assert.match(io.errors, /without volume data.* finds none of its data in \/data/);
+    assert.deepEqual(calls, ["restore web without volumes"]);
   });
 
   test("restores all orphans that have a description, each in its project", async () => {
@@ -109,6 +116,7 @@ const risky = {
     doubtful,
     { ...older, kind: "volume" },
     { ...deleted, reason: "only older data is left" },
+    { ...deleted, missingVolumes: ["data:/data"] },
   ],
   purge: [older, differing, found, orphan],
 };

@@ -58,7 +58,7 @@ export const trashList = defineCommand({
 export const trashRestore = defineCommand({
   summary: "Brings a VM or a volume back, or its older data.",
   description:
-    "A deleted VM comes back stopped, with those of its volumes that are free. An orphaned VM keeps its running guest. Any other item replaces the present data of its VM, which must be stopped or lost, or of its lost volume. If later writes are lost, the command says which, and needs a confirmation.",
+    "A deleted VM comes back stopped, with its volumes, also with those in the trash. An orphaned VM keeps its running guest. Any other item replaces the present data of its VM, which must be stopped or lost, or of its lost volume. If later writes or a volume are lost, the command says which, and needs a confirmation.",
   arguments: { item: { ...itemArgument, optional: true } },
   options: {
     as: textOption("NAME", "Another name for a deleted or orphaned item (default: the one that it had)."),
@@ -79,7 +79,8 @@ export const trashRestore = defineCommand({
     const { item, reference } = await findItem(context, given);
     const loss = item && restoreLossText(item);
     if (loss !== undefined) await confirm(context, loss, yes);
-    return restore(context, { item: reference, newName, operationId });
+    const acceptMissingVolumes = item !== undefined && item.missingVolumes.length > 0;
+    return restore(context, { item: reference, newName, acceptMissingVolumes, operationId });
   },
 });
 
@@ -153,13 +154,17 @@ function restoredSentences(item: TrashItem): readonly string[] {
   const start = kind === "vm" && state === "deleted" ? `. To start it: blixard vm start ${name}` : "";
   const warnings = missingVolumes.map(
     (volume) =>
-      `It lacks volume ${splitVolume(volume).name}, which is deleted, lost or in use. To attach it later: blixard volume attach ${volume} ${name}`,
+      `It lacks volume ${splitVolume(volume).name}. To attach it later: blixard volume attach ${volume} ${name}`,
   );
   if (item.droppedAddress !== "")
     warnings.push(`It has another address in place of ${item.droppedAddress}, which is no longer free`);
   if (item.droppedPendingSettings)
     warnings.push("It lacks its pending settings, which needed another image or a new root disk");
-  return [`${ownerText(item)} is restored${start}`, ...warnings];
+  const others = item.restoredObjects.map((other) => {
+    const renamed = other.name === other.formerName ? "" : `, as ${other.name}, because its name is in use`;
+    return `Its ${other.kind} ${other.formerName} is restored too${renamed}`;
+  });
+  return [`${ownerText(item)} is restored${start}`, ...others, ...warnings];
 }
 
 function timeLeftText({ purgeTime }: TrashItem, nowMs: number): string {

@@ -2,7 +2,7 @@
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { projectKind } from "#kinds/project.ts";
-import { dataOf, statusOfVolume, withData } from "#kinds/volume.ts";
+import { dataOf, statusOfVolume, volumeKind, withData } from "#kinds/volume.ts";
 import { type DiskSet, isRestorable, PURGED, purgeDiskSet } from "#model/disks/disk-set.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
 import { newPlacement } from "#model/vm/move-vm.ts";
@@ -27,12 +27,8 @@ export function planPurge(view: StoreView, entry: TrashEntry, operation: Admitte
     const { volume } = entry;
     const { state } = statusOfVolume(view, volume);
     if (!dataOf(volume).deletion && (state === "lost" || state === "unavailable")) throw mayBeLast(answer, state);
-    return {
-      kind: "volume",
-      answer,
-      before: volume,
-      after: withData(volume, { diskSets: purge(dataOf(volume).diskSets) }),
-    };
+    const after = withData(volume, { diskSets: purge(dataOf(volume).diskSets) });
+    return { kind: "object", answer, change: { kind: volumeKind, before: volume, after } };
   }
   const { intent } = entry;
   const { state } = view.vm(intent.id)?.status ?? {};

@@ -1,10 +1,12 @@
 /** Decides how an item of the trash comes back. Pure. */
+import { create } from "@bufbuild/protobuf";
+import { RestoredObjectSchema } from "#gen/api/blixard/v1/trash_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { groupKind } from "#kinds/group/group.ts";
 import { objectNameTaken } from "#kinds/object-errors.ts";
 import { refusalOfAddress, refusalOfPorts } from "#kinds/vm-links.ts";
 import { checkVolumeRestore, continueVolumeFrom } from "#kinds/volume-changes.ts";
-import { dataOf, statusOfVolume, userOf, volumeKind, withData } from "#kinds/volume.ts";
+import { dataOf, volumeKind } from "#kinds/volume.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import type { Principal } from "#model/access/principal.ts";
 import { type DiskSet, expireWithOwner } from "#model/disks/disk-set.ts";
@@ -15,25 +17,27 @@ import { SHARED } from "#model/project.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { moveVm, newPlacement } from "#model/vm/move-vm.ts";
 import { followDiskReports } from "#model/vm/vm-disk-sets.ts";
-import { parseDiskName } from "#model/vm/vm-disk.ts";
+import { parseDiskName, splitVolume } from "#model/vm/vm-disk.ts";
 import { fixedAddressOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import { nextEpoch } from "#model/vm/vm-placement.ts";
 import type { VmDescription, VmIntent, VmSettings } from "#model/vm/vm.ts";
 import { findVm, lookUpImage } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { OrphanEntry, TrashEntry, VmEntry, VolumeEntry } from "#store/cache/trash-content.ts";
-import type { TrashWrite } from "#store/repositories/trash-repository.ts";
+import type { RestoredObject, TrashWrite } from "#store/repositories/trash-repository.ts";
 import { newRecords, recordsOf } from "#store/writes/placement-write.ts";
 import { type AdmittedOperation, vmOperationOf } from "../admission.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { checkGoingBack, planGoingBack, renewReleasedFiles } from "./go-back.ts";
+import { type Destination, hasSameName, planDeletedVolume, planVolumesOfVm } from "./plan-restored-objects.ts";
 import { secretKind } from "#kinds/secret/secret.ts";
 import { secretNamesOf } from "#model/secret/vm-secrets.ts";
 
-export interface TrashRestore extends AdmittedOperation {
+export interface TrashRestore extends AdmittedOperation, Destination {
   readonly principal: Principal | undefined;
   readonly newName: string | undefined;
+  readonly acceptsMissingVolumes: boolean;
   /** For this long, guests may run on nodes whose daemons were stopped before this server started. */
   readonly graceLeftMs: number;
 }
@@ -47,18 +51,14 @@ export function planTrashRestore(view: StoreView, entry: TrashEntry, restore: Tr
   const set = sets.at(-1);
   if (set === undefined) throw new BlixardError("INTERNAL", "an item of the trash has no disk set");
   if (entry.kind === "vm" && entry.intent.isDeletionComplete === true) return restoreVm(view, entry, set, restore);
-  if (entry.kind === "volume" && dataOf(entry.volume).deletion) return restoreVolume(view, entry, set, restore);
+  if (entry.kind === "volume" && dataOf(entry.volume).deletion) return restoreVolume(view, entry, restore);
   if (restore.newName !== undefined) {
     throw invalid("newName", `${answer.name} still exists, and keeps its name`, "Leave out --as.");
   }
   if (entry.kind === "volume") {
     checkVolumeRestore(view, entry.volume, set);
-    return {
-      kind: "volume",
-      answer,
-      before: entry.volume,
-      after: continueVolumeFrom(entry.volume, set, restore.timeMs),
-    };
+    const after = continueVolumeFrom(entry.volume, set, restore.timeMs);
+    return { kind: "object", answer, change: { kind: volumeKind, before: entry.volume, after } };
   }
   const vm = findVm(view, entry.intent.id, entry.intent.project);
   checkGoingBack(view, vm, set, restore.graceLeftMs);
@@ -67,30 +67,22 @@ export function planTrashRestore(view: StoreView, entry: TrashEntry, restore: Tr
   return { kind: "vm", answer, write: { ...planGoingBack(view, placement, set, restore), volumes } };
 }
 
-function restoreVolume(
-  view: StoreView,
-  { item, volume }: VolumeEntry,
-  set: DiskSet,
-  restore: TrashRestore,
-): TrashWrite {
-  const { project, newName = item.name, timeMs } = restore;
+function restoreVolume(view: StoreView, entry: VolumeEntry, restore: TrashRestore): TrashWrite {
+  const { item } = entry;
+  const { project, newName = item.name } = restore;
   const name = parseDiskName(parseObjectName(volumeKind.name, newName, "newName"), "newName");
   if (view.object(volumeKind, project, name) !== undefined) {
     const { code, message } = objectNameTaken({ kind: volumeKind.name, project, name });
     throw new BlixardError(code, message, { field: "newName", hint: OTHER_NAME });
   }
-  const kept = withData(volume, { deletion: undefined, diskSets: expireWithOwner(dataOf(volume).diskSets, undefined) });
-  const appliedFrom = hasSameName(item, { project, name }) ? volume.metadata.appliedFrom : "";
-  const metadata = { ...volume.metadata, project, name, appliedFrom };
-  const after = { ...continueVolumeFrom(kept, set, timeMs), metadata };
-  return { kind: "volume", answer: { ...item, name }, before: volume, after };
+  return { kind: "object", answer: { ...item, name }, change: planDeletedVolume(entry, name, restore) };
 }
 
 function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: TrashRestore): TrashWrite {
   const { intent: deleted, item } = entry;
   const { timeMs } = restore;
-  const { free, missing } = findOwnVolumes(view, deleted, restore.project);
-  const spec = { ...deleted.spec, volumes: free };
+  const own = planVolumesOfVm(view, deleted, restore);
+  const spec = { ...deleted.spec, volumes: own.volumes };
   const fresh = intentFrom(view, deleted.id, { ...deleted, vmName: deleted.name, spec }, restore);
   const pending = pendingSettingsOf(view, deleted, fresh);
   if (pending !== undefined) requireHostAccess({ principal: restore.principal, view }, pending.spec);
@@ -105,6 +97,8 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
   };
   requireRoomOn(view, intent, set.nodeId);
   requireDisksOn(view, set, item.name);
+  if (own.missing.length > 0 && !restore.acceptsMissingVolumes) throw lacksVolumes(item.name, own.missing);
+  const { restored } = own;
   const diskSets = expireWithOwner(entry.placement.diskSets, undefined);
   const disks = diskSets.find(({ id, nodeId }) => id === set.id && nodeId === set.nodeId);
   const destination = { nodeId: set.nodeId, disks, epoch: nextEpoch(entry.placement), timeMs, move: undefined };
@@ -118,11 +112,28 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
   const answer = {
     ...item,
     name: intent.name,
-    missingVolumes: missing,
+    missingVolumes: own.missing,
+    restoredObjects: describeRestored(restored, restore),
     droppedPendingSettings,
     ...findDroppedAddress(deleted, intent),
   };
-  return { kind: "vm", answer, intent, write: { records: recordsOf(view, intent.id), placement, timeMs } };
+  return { kind: "vm", answer, intent, restored, write: { records: recordsOf(view, intent.id), placement, timeMs } };
+}
+
+function lacksVolumes(vmName: string, missing: readonly string[]): BlixardError {
+  const names = missing.map((text) => `volume ${splitVolume(text).name}`).join(" and ");
+  const message = `VM ${vmName} would come back without ${names}, so its guest would find no data there`;
+  return new BlixardError("VM_STATE_CONFLICT", message, {
+    field: "acceptMissingVolumes",
+    hint: "Detach such a volume from its other VM, or restore it from the trash first. To do without it, add --yes, or set acceptMissingVolumes.",
+  });
+}
+
+function describeRestored(restored: readonly RestoredObject[], { entries }: TrashRestore) {
+  return restored.map(({ kind, after: { metadata } }) => {
+    const formerName = entries.find(({ item }) => item.id === metadata.id)?.item.name ?? "";
+    return create(RestoredObjectSchema, { kind: kind.name, name: metadata.name, formerName });
+  });
 }
 
 /** Another image may be gone by now, and a new root disk would erase the one that the user wants back. */
@@ -155,25 +166,6 @@ function withPossibleAddress(view: StoreView, project: string, network: VmNetwor
 function findDroppedAddress(before: Pick<VmIntent, "spec">, after: VmIntent): { readonly droppedAddress?: string } {
   const address = fixedAddressOf(before.spec.network);
   return address === undefined || address === fixedAddressOf(after.spec.network) ? {} : { droppedAddress: address };
-}
-
-/** A file owns only what keeps its name. It does not declare another one, so `apply --prune` would delete that. */
-function hasSameName(before: Pick<VmIntent, "project" | "name">, after: Pick<VmIntent, "project" | "name">): boolean {
-  return before.project === after.project && before.name === after.name;
-}
-
-/** It looks for them by ID, because another volume may have the name by now. The results are as in `spec.volumes`. */
-function findOwnVolumes(view: StoreView, { volumes = [] }: VmIntent, project: string) {
-  const free: string[] = [];
-  const missing: string[] = [];
-  for (const { id, name, path } of volumes) {
-    const at = path === undefined ? "" : `:${path}`;
-    const volume = view.objectById(volumeKind, id);
-    const isFree = volume?.metadata.project === project && userOf(view, volume) === undefined;
-    if (isFree && statusOfVolume(view, volume).state !== "lost") free.push(`${volume.metadata.name}${at}`);
-    else missing.push(`${name}${at}`);
-  }
-  return { free: free.toSorted(), missing };
 }
 
 /** The VM keeps its guest and its state, because nobody knows whether a stopped guest should run. */

@@ -17,6 +17,7 @@ import type { TrashRepository, TrashWrite } from "#store/repositories/trash-repo
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import type { Request } from "../request.ts";
 import { planPurge } from "./plan-purge.ts";
+import { planVolumesOfVm } from "./plan-restored-objects.ts";
 import { planTrashRestore } from "./plan-trash-restore.ts";
 
 export interface TrashRequest extends Request {
@@ -24,6 +25,8 @@ export interface TrashRequest extends Request {
   readonly item: string;
   /** A restored VM or volume gets this name. Default: the one that it had. */
   readonly newName?: string | undefined;
+  /** A VM may come back without some of its volumes. Default: false. */
+  readonly acceptMissingVolumes?: boolean | undefined;
 }
 
 export interface Trash {
@@ -61,14 +64,17 @@ export function createTrash(options: AdmissionOptions & { readonly repository: T
     function plan(view: StoreView, operation: AdmittedOperation): TrashWrite {
       const mayChange = ({ item }: TrashEntry): boolean =>
         item.project !== "" || !principal || hasRole(principal, "operator");
-      const entries = select(listTrash(view), principal, { project: operation.project, allProjects: false });
-      const entry = findEntry(entries.filter(mayChange), reference);
+      const selection = { project: operation.project, allProjects: false };
+      const entries = select(listTrash(view), principal, selection).filter(mayChange);
+      const entry = findEntry(entries, reference);
       if (verb === "purge") return planPurge(view, entry, operation);
       const graceLeftMs = startMs + PLANNED_ABSENCE_MS - clock.monotonicMs();
       return planTrashRestore(view, entry, {
         ...operation,
         principal,
         newName: request.newName || undefined,
+        acceptsMissingVolumes: request.acceptMissingVolumes === true,
+        entries,
         graceLeftMs,
       });
     }
@@ -86,7 +92,16 @@ export function createTrash(options: AdmissionOptions & { readonly repository: T
   }
 
   return {
-    list: (principal, selection) => select(listTrash(cache.snapshot()), principal, selection).map(({ item }) => item),
+    list(principal, selection) {
+      const view = cache.snapshot();
+      const entries = select(listTrash(view), principal, selection);
+      return entries.map((entry) => {
+        const { item } = entry;
+        if (entry.kind !== "vm" || item.state !== "deleted") return item;
+        const destination = { project: item.project || DEFAULT_PROJECT, timeMs: clock.now(), entries };
+        return { ...item, missingVolumes: planVolumesOfVm(view, entry.intent, destination).missing };
+      });
+    },
     countOrphans: (principal) =>
       select(listOrphans(cache.snapshot()), principal, { project: DEFAULT_PROJECT, allProjects: true }).length,
     restore: (request, signal) => accept("restore", request, signal),

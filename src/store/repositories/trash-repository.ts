@@ -3,10 +3,10 @@ import { create } from "@bufbuild/protobuf";
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { TrashAnswerRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import type { Kind, ObjectOf } from "#kinds/kind.ts";
 import { imageOfVm } from "#model/image/image.ts";
 import { qualifiedName } from "#model/project.ts";
-import { noUsage } from "#model/quota.ts";
+import { addUsage, noUsage } from "#model/quota.ts";
 import { newestOperation, planRequest } from "#model/vm/vm-assignments.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { catchUp } from "../cache/read-back.ts";
@@ -15,17 +15,30 @@ import type { Transaction } from "../kv/key-value-store.ts";
 import { imageKey, vmKey, vmNameKey } from "../kv/keys.ts";
 import { vmIntentCodec } from "../records/codecs.ts";
 import { createRecordCodec } from "../records/record-codec.ts";
+import { viewAfter } from "../writes/joined-objects.ts";
 import { type Answered, type Once, type Operation, settleOnce } from "../writes/operations.ts";
 import { type PlacementWrite, toPlacementWrite } from "../writes/placement-write.ts";
-import { absent, putRecord, unchanged } from "../writes/transaction-parts.ts";
+import { absent, combine, putRecord, unchanged } from "../writes/transaction-parts.ts";
 import type { VmWriter, WriterOptions } from "../writes/vm-writer.ts";
 import { planObjectWrite } from "./object-repository.ts";
 import { putNewVm } from "./vm-repository.ts";
 
+export interface RestoredObject {
+  readonly kind: Kind;
+  readonly before: ObjectOf;
+  readonly after: ObjectOf;
+}
+
 export type TrashWrite = { readonly answer: TrashItem } & (
-  | { readonly kind: "volume"; readonly before: VolumeObject; readonly after: VolumeObject }
-  /** With an intent, the VM exists again. */
-  | { readonly kind: "vm"; readonly write: PlacementWrite; readonly intent?: VmIntent }
+  | { readonly kind: "object"; readonly change: RestoredObject }
+  | {
+      readonly kind: "vm";
+      readonly write: PlacementWrite;
+      /** With an intent, the VM exists again. */
+      readonly intent?: VmIntent;
+      /** These come back in the same transaction. */
+      readonly restored?: readonly RestoredObject[];
+    }
 );
 
 /**
@@ -52,14 +65,20 @@ export function createTrashRepository(options: WriterOptions & { readonly writeV
   const { store, cache, writeVm, withinQuota } = options;
 
   function send(write: TrashWrite, once: Once<TrashItem>, signal: AbortSignal | undefined) {
-    if (write.kind === "volume") {
-      const planned = planObjectWrite(cache.snapshot(), volumeKind, write);
+    if (write.kind === "object") {
+      const planned = planObjectWrite(cache.snapshot(), write.change.kind, write.change);
       return withinQuota(planned.growth, once(write.answer, planned), { signal });
     }
     if (write.intent !== undefined) {
+      const { restored = [] } = write;
+      const objects = restored.map((change) => planObjectWrite(cache.snapshot(), change.kind, change));
       const transactionOf = (intent: VmIntent) =>
-        once(write.answer, toRestoration(cache.snapshot(), write.write, intent));
-      return writeVm({ before: undefined, next: write.intent }, transactionOf, { signal });
+        once(write.answer, combine([...objects, toRestoration(cache.snapshot(), write.write, intent)]));
+      const otherChanges = {
+        applyTo: (view: StoreView) => restored.reduce((last, change) => viewAfter(last, change.kind, change), view),
+        usage: objects.map(({ growth }) => growth.usage).reduce(addUsage, noUsage),
+      };
+      return writeVm({ before: undefined, next: write.intent }, transactionOf, { signal, otherChanges });
     }
     const { compare, operations } = toPlacementWrite(write.write);
     const { value: intent, modRevision } = write.write.records.vm;

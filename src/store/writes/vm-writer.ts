@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from "node:util";
 import { refuseBusyVolumes } from "#kinds/busy-volumes.ts";
 import { overrideView } from "#kinds/kind.ts";
 import { linksOfVm, withAddress } from "#kinds/vm-links.ts";
-import { growthOfVm } from "#model/quota.ts";
+import { addUsage, growthOfVm, noUsage, type Usage } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { type CachedStore, decideOnView, readBack } from "../cache/read-back.ts";
 import type { StoreView } from "../cache/store-view.ts";
@@ -31,6 +31,8 @@ export type VmWriter = (
 
 export interface VmWriteOptions extends CallOptions {
   readonly reservedAddresses?: ReadonlySet<string> | undefined;
+  /** The transaction also changes objects that the VM uses. They count towards the same quotas. */
+  readonly otherChanges?: { applyTo(view: StoreView): StoreView; readonly usage: Usage };
 }
 
 export interface WriterOptions extends CachedStore {
@@ -39,7 +41,8 @@ export interface WriterOptions extends CachedStore {
 
 export function createVmWriter({ withinQuota, ...cached }: WriterOptions): VmWriter {
   return async ({ before, next }, transactionOf, options) => {
-    function decide(view: StoreView) {
+    function decide(stored: StoreView) {
+      const view = options?.otherChanges?.applyTo(stored) ?? stored;
       refuseBusyVolumes(view, before, next);
       const intent = withAddress(
         overrideView(view, { reservedAddresses: options?.reservedAddresses }),
@@ -54,7 +57,9 @@ export function createVmWriter({ withinQuota, ...cached }: WriterOptions): VmWri
       const { intent, compare, operations } = links;
       const own = transactionOf(intent);
       const transaction = { ...own, compare: [...own.compare, ...compare], success: [...own.success, ...operations] };
-      const result = await withinQuota(growthOfVm(before, intent), transaction, options);
+      const growth = growthOfVm(before, intent);
+      const usage = addUsage(growth.usage, options?.otherChanges?.usage ?? noUsage);
+      const result = await withinQuota({ ...growth, usage }, transaction, options);
       if (result.succeeded || compare.length === 0) return result;
       await readBack(cached.cache, cached.clock, result.revision, options?.signal);
       links = await decideOnView(cached, options?.signal, decide);

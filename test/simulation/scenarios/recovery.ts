@@ -34,8 +34,9 @@ export async function listTrash(scene: Scene): Promise<readonly string[]> {
   return (await listItems(scene, "deleted")).map(({ name }) => name).toSorted();
 }
 
-export async function restoreFromTrash(scene: Scene, item: string, newName = "") {
-  const answer = await scene.settle(scene.client(TrashService).restoreFromTrash({ item, newName }));
+export async function restoreFromTrash(scene: Scene, item: string, newName = "", acceptMissingVolumes = false) {
+  const request = { item, newName, acceptMissingVolumes };
+  const answer = await scene.settle(scene.client(TrashService).restoreFromTrash(request));
   return { missingVolumes: answer.item?.missingVolumes };
 }
 

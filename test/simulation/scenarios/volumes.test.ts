@@ -175,9 +175,7 @@ scenario(
     const lastWrites = new Set(scene.machines.flatMap(contentsOn));
     await scene.createVm("db");
     await assert.rejects(restoreFromTrash(scene, "db"), /already exists/);
-    assert.deepEqual(await restoreFromTrash(scene, "db", "old"), { missingVolumes: ["data"] });
-    await restoreFromTrash(scene, "data");
-    await attach(scene, "old");
+    assert.deepEqual(await restoreFromTrash(scene, "db", "old"), { missingVolumes: [] });
     await scene.change("start", "old");
     await scene.expectVm("old", { state: "running" });
     assert.deepEqual(new Set([scene.foundOn("own"), scene.foundOn("data")]), lastWrites);
@@ -333,8 +331,8 @@ scenario("a VM from the trash gets its own volume, and never another one with th
   await scene.change("delete", "db");
   await scene.volumes.deleteVolume({ name: "saved" });
   await createVolume(scene, 1, "saved");
-  assert.deepEqual(await restoreFromTrash(scene, "db"), { missingVolumes: ["saved"] });
-  assert.deepEqual((await scene.vm("db")).spec.volumes, []);
+  assert.deepEqual(await restoreFromTrash(scene, "db"), { missingVolumes: [] });
+  assert.deepEqual((await scene.vm("db")).spec.volumes, ["saved-2"]);
 });
 
 scenario("a VM from the trash has its snapshots before it starts", async (scene) => {

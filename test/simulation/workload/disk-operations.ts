@@ -118,7 +118,9 @@ export function planRestore(
     for (const disk of disks) disk.hasRotted ||= isIncompleteAsWarned(scene, item, disk);
     return allowGoingBack(item.state === "deleted" && item.reason === "" ? [] : disks);
   }
-  return { request: { item: item.id, project: item.project, newName }, locks: [item.ownerId], announce };
+  const request = { item: item.id, project: item.project, newName, acceptMissingVolumes: true };
+  const volumes = scene.cluster.view().trashedVms.get(item.id)?.value.volumes ?? [];
+  return { request, locks: [item.ownerId, ...volumes.map(({ id }) => id)], announce };
 }
 
 function planPurge(scene: Scene, item: TrashItem): Plan<typeof TrashService.method.purgeFromTrash> {

@@ -13,8 +13,11 @@ export function createTrashHandler({ trash }: ServerPorts): ServiceImpl<typeof T
       });
       return { items: page.items, nextPageToken: page.nextToken };
     },
-    restoreFromTrash: async ({ item, newName, ...request }, context) => ({
-      item: await trash.restore({ item, newName, ...requestOf(request, context) }, context.signal),
+    restoreFromTrash: async ({ item, newName, acceptMissingVolumes, ...request }, context) => ({
+      item: await trash.restore(
+        { item, newName, acceptMissingVolumes, ...requestOf(request, context) },
+        context.signal,
+      ),
     }),
     purgeFromTrash: async ({ item, ...request }, context) => ({
       item: await trash.purge({ item, ...requestOf(request, context) }, context.signal),

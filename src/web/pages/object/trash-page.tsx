@@ -29,7 +29,7 @@ export function TrashPage() {
       <PageHeader title="Trash">
         <p class="muted">
           Deleted VMs and volumes, their older data, and what nodes have without a record. A deleted VM comes back
-          stopped. If a restore loses later writes, you are asked first.
+          stopped, with its volumes. If a restore loses later writes or a volume, you are asked first.
         </p>
       </PageHeader>
       <ListTable label="Items in the trash" list={list} columns={columns} keyOf={({ id }) => id} command={command}>
@@ -43,13 +43,14 @@ export function TrashPage() {
 function restoring(item: TrashItem): Change {
   const { id, name } = item;
   const consequence = restoreLossText(item);
+  const acceptMissingVolumes = item.missingVolumes.length > 0;
   return {
     title: `Restore ${name}${consequence === undefined ? "" : "?"}`,
     consequence,
     command: () => commandInProject("trash", "restore", id),
     answer: "Restore",
     isDangerous: consequence !== undefined,
-    run: ({ trash }, { operationId }) => trash.restoreFromTrash({ item: id, operationId }),
+    run: ({ trash }, { operationId }) => trash.restoreFromTrash({ item: id, acceptMissingVolumes, operationId }),
   };
 }
 

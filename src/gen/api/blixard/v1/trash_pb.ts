@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/trash.proto.
  */
 export const file_blixard_v1_trash: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL3RyYXNoLnByb3RvEgpibGl4YXJkLnYxIuECCglUcmFzaEl0ZW0SDAoEa2luZBgBIAEoCRIKCgJpZBgCIAEoCRIMCgRuYW1lGAMgASgJEg8KB3Byb2plY3QYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIQCghub2RlX2lkcxgGIAMoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpwdXJnZV90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIXCg9taXNzaW5nX3ZvbHVtZXMYCSADKAkSEAoIb3duZXJfaWQYCiABKAkSDQoFc3RhdGUYCyABKAkSDgoGcmVhc29uGAwgASgJEiAKGGRyb3BwZWRfcGVuZGluZ19zZXR0aW5ncxgNIAEoCBIWCg5mb3VuZF9ub2RlX2lkcxgOIAMoCRIXCg9kcm9wcGVkX2FkZHJlc3MYDyABKAkiYAoQTGlzdFRyYXNoUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIUCgxhbGxfcHJvamVjdHMYDiABKAgSDwoHcHJvamVjdBgPIAEoCSJSChFMaXN0VHJhc2hSZXNwb25zZRIkCgVpdGVtcxgBIAMoCzIVLmJsaXhhcmQudjEuVHJhc2hJdGVtEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJgChdSZXN0b3JlRnJvbVRyYXNoUmVxdWVzdBIMCgRpdGVtGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIQCghuZXdfbmFtZRgDIAEoCRIPCgdwcm9qZWN0GA8gASgJIj8KGFJlc3RvcmVGcm9tVHJhc2hSZXNwb25zZRIjCgRpdGVtGAEgASgLMhUuYmxpeGFyZC52MS5UcmFzaEl0ZW0iTAoVUHVyZ2VGcm9tVHJhc2hSZXF1ZXN0EgwKBGl0ZW0YASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEg8KB3Byb2plY3QYDyABKAkiPQoWUHVyZ2VGcm9tVHJhc2hSZXNwb25zZRIjCgRpdGVtGAEgASgLMhUuYmxpeGFyZC52MS5UcmFzaEl0ZW0yrAIKDFRyYXNoU2VydmljZRJQCglMaXN0VHJhc2gSHC5ibGl4YXJkLnYxLkxpc3RUcmFzaFJlcXVlc3QaHS5ibGl4YXJkLnYxLkxpc3RUcmFzaFJlc3BvbnNlIgb6yhgCCAISZwoQUmVzdG9yZUZyb21UcmFzaBIjLmJsaXhhcmQudjEuUmVzdG9yZUZyb21UcmFzaFJlcXVlc3QaJC5ibGl4YXJkLnYxLlJlc3RvcmVGcm9tVHJhc2hSZXNwb25zZSII+soYBAgDEAESYQoOUHVyZ2VGcm9tVHJhc2gSIS5ibGl4YXJkLnYxLlB1cmdlRnJvbVRyYXNoUmVxdWVzdBoiLmJsaXhhcmQudjEuUHVyZ2VGcm9tVHJhc2hSZXNwb25zZSII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL3RyYXNoLnByb3RvEgpibGl4YXJkLnYxIpcDCglUcmFzaEl0ZW0SDAoEa2luZBgBIAEoCRIKCgJpZBgCIAEoCRIMCgRuYW1lGAMgASgJEg8KB3Byb2plY3QYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIQCghub2RlX2lkcxgGIAMoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpwdXJnZV90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIXCg9taXNzaW5nX3ZvbHVtZXMYCSADKAkSEAoIb3duZXJfaWQYCiABKAkSDQoFc3RhdGUYCyABKAkSDgoGcmVhc29uGAwgASgJEiAKGGRyb3BwZWRfcGVuZGluZ19zZXR0aW5ncxgNIAEoCBIWCg5mb3VuZF9ub2RlX2lkcxgOIAMoCRIXCg9kcm9wcGVkX2FkZHJlc3MYDyABKAkSNAoQcmVzdG9yZWRfb2JqZWN0cxgQIAMoCzIaLmJsaXhhcmQudjEuUmVzdG9yZWRPYmplY3QiQQoOUmVzdG9yZWRPYmplY3QSDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEhMKC2Zvcm1lcl9uYW1lGAMgASgJImAKEExpc3RUcmFzaFJlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSFAoMYWxsX3Byb2plY3RzGA4gASgIEg8KB3Byb2plY3QYDyABKAkiUgoRTGlzdFRyYXNoUmVzcG9uc2USJAoFaXRlbXMYASADKAsyFS5ibGl4YXJkLnYxLlRyYXNoSXRlbRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkigAEKF1Jlc3RvcmVGcm9tVHJhc2hSZXF1ZXN0EgwKBGl0ZW0YASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEhAKCG5ld19uYW1lGAMgASgJEh4KFmFjY2VwdF9taXNzaW5nX3ZvbHVtZXMYBCABKAgSDwoHcHJvamVjdBgPIAEoCSI/ChhSZXN0b3JlRnJvbVRyYXNoUmVzcG9uc2USIwoEaXRlbRgBIAEoCzIVLmJsaXhhcmQudjEuVHJhc2hJdGVtIkwKFVB1cmdlRnJvbVRyYXNoUmVxdWVzdBIMCgRpdGVtGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIPCgdwcm9qZWN0GA8gASgJIj0KFlB1cmdlRnJvbVRyYXNoUmVzcG9uc2USIwoEaXRlbRgBIAEoCzIVLmJsaXhhcmQudjEuVHJhc2hJdGVtMqwCCgxUcmFzaFNlcnZpY2USUAoJTGlzdFRyYXNoEhwuYmxpeGFyZC52MS5MaXN0VHJhc2hSZXF1ZXN0Gh0uYmxpeGFyZC52MS5MaXN0VHJhc2hSZXNwb25zZSIG+soYAggCEmcKEFJlc3RvcmVGcm9tVHJhc2gSIy5ibGl4YXJkLnYxLlJlc3RvcmVGcm9tVHJhc2hSZXF1ZXN0GiQuYmxpeGFyZC52MS5SZXN0b3JlRnJvbVRyYXNoUmVzcG9uc2UiCPrKGAQIAxABEmEKDlB1cmdlRnJvbVRyYXNoEiEuYmxpeGFyZC52MS5QdXJnZUZyb21UcmFzaFJlcXVlc3QaIi5ibGl4YXJkLnYxLlB1cmdlRnJvbVRyYXNoUmVzcG9uc2UiCPrKGAQIAxABYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.TrashItem
@@ -76,7 +76,8 @@ export type TrashItem = Message<"blixard.v1.TrashItem"> & {
   purgeTime?: Timestamp | undefined;
 
   /**
-   * A restored VM had these volumes, as in `VmSpec.volumes`, but they are deleted, lost, or with another VM.
+   * A deleted VM had these volumes, as in `VmSpec.volumes`, and a restore does not bring them back. They are purged,
+   * lost or with another VM, or the trash may not have their newest data.
    *
    * @generated from field: repeated string missing_volumes = 9;
    */
@@ -125,6 +126,13 @@ export type TrashItem = Message<"blixard.v1.TrashItem"> & {
    * @generated from field: string dropped_address = 15;
    */
   droppedAddress: string;
+
+  /**
+   * These objects have come back from the trash together with a restored VM.
+   *
+   * @generated from field: repeated blixard.v1.RestoredObject restored_objects = 16;
+   */
+  restoredObjects: RestoredObject[];
 };
 
 /**
@@ -133,6 +141,35 @@ export type TrashItem = Message<"blixard.v1.TrashItem"> & {
  */
 export const TrashItemSchema: GenMessage<TrashItem> = /*@__PURE__*/
   messageDesc(file_blixard_v1_trash, 0);
+
+/**
+ * @generated from message blixard.v1.RestoredObject
+ */
+export type RestoredObject = Message<"blixard.v1.RestoredObject"> & {
+  /**
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * It had this name in the trash. The two differ if that name is in use again.
+   *
+   * @generated from field: string former_name = 3;
+   */
+  formerName: string;
+};
+
+/**
+ * Describes the message blixard.v1.RestoredObject.
+ * Use `create(RestoredObjectSchema)` to create a new message.
+ */
+export const RestoredObjectSchema: GenMessage<RestoredObject> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_trash, 1);
 
 /**
  * @generated from message blixard.v1.ListTrashRequest
@@ -170,7 +207,7 @@ export type ListTrashRequest = Message<"blixard.v1.ListTrashRequest"> & {
  * Use `create(ListTrashRequestSchema)` to create a new message.
  */
 export const ListTrashRequestSchema: GenMessage<ListTrashRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_trash, 1);
+  messageDesc(file_blixard_v1_trash, 2);
 
 /**
  * @generated from message blixard.v1.ListTrashResponse
@@ -192,7 +229,7 @@ export type ListTrashResponse = Message<"blixard.v1.ListTrashResponse"> & {
  * Use `create(ListTrashResponseSchema)` to create a new message.
  */
 export const ListTrashResponseSchema: GenMessage<ListTrashResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_trash, 2);
+  messageDesc(file_blixard_v1_trash, 3);
 
 /**
  * @generated from message blixard.v1.RestoreFromTrashRequest
@@ -218,6 +255,13 @@ export type RestoreFromTrashRequest = Message<"blixard.v1.RestoreFromTrashReques
   newName: string;
 
   /**
+   * A VM with `missing_volumes` is restored only with this, because its guest then finds empty folders in their place.
+   *
+   * @generated from field: bool accept_missing_volumes = 4;
+   */
+  acceptMissingVolumes: boolean;
+
+  /**
    * See MethodScope.
    *
    * @generated from field: string project = 15;
@@ -230,7 +274,7 @@ export type RestoreFromTrashRequest = Message<"blixard.v1.RestoreFromTrashReques
  * Use `create(RestoreFromTrashRequestSchema)` to create a new message.
  */
 export const RestoreFromTrashRequestSchema: GenMessage<RestoreFromTrashRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_trash, 3);
+  messageDesc(file_blixard_v1_trash, 4);
 
 /**
  * @generated from message blixard.v1.RestoreFromTrashResponse
@@ -249,7 +293,7 @@ export type RestoreFromTrashResponse = Message<"blixard.v1.RestoreFromTrashRespo
  * Use `create(RestoreFromTrashResponseSchema)` to create a new message.
  */
 export const RestoreFromTrashResponseSchema: GenMessage<RestoreFromTrashResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_trash, 4);
+  messageDesc(file_blixard_v1_trash, 5);
 
 /**
  * @generated from message blixard.v1.PurgeFromTrashRequest
@@ -280,7 +324,7 @@ export type PurgeFromTrashRequest = Message<"blixard.v1.PurgeFromTrashRequest"> 
  * Use `create(PurgeFromTrashRequestSchema)` to create a new message.
  */
 export const PurgeFromTrashRequestSchema: GenMessage<PurgeFromTrashRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_trash, 5);
+  messageDesc(file_blixard_v1_trash, 6);
 
 /**
  * @generated from message blixard.v1.PurgeFromTrashResponse
@@ -297,7 +341,7 @@ export type PurgeFromTrashResponse = Message<"blixard.v1.PurgeFromTrashResponse"
  * Use `create(PurgeFromTrashResponseSchema)` to create a new message.
  */
 export const PurgeFromTrashResponseSchema: GenMessage<PurgeFromTrashResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_trash, 6);
+  messageDesc(file_blixard_v1_trash, 7);
 
 /**
  * The trash is the one list of what can be restored. It counts only towards `max_kept_bytes`. A project gets no more disk
@@ -317,7 +361,7 @@ export const TrashService: GenService<{
     output: typeof ListTrashResponseSchema;
   },
   /**
-   * A deleted VM comes back stopped, with those of its own volumes that are free. An orphan keeps its guest.
+   * A deleted VM comes back stopped, with its volumes, also with those in the trash. An orphan keeps its guest.
    * With any other item, its owner loses what was written later. A VM must be stopped or lost for that, and a volume lost.
    *
    * @generated from rpc blixard.v1.TrashService.RestoreFromTrash
