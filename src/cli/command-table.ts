@@ -50,6 +50,7 @@ export const commandTable: CommandTable = {
   "backup key create": async () => (await import("./commands/backup/change.ts")).backupKeyCreate,
 
   "secret create": async () => (await import("./commands/secret.ts")).secretCreate,
+  "secret delete": async () => (await import("./commands/secret.ts")).secretDelete,
   "secret update": async () => (await import("./commands/secret.ts")).secretUpdate,
 
   "certificate renew": async () => (await import("./commands/certificate.ts")).certificateRenew,

@@ -8,6 +8,7 @@ import { createAssignmentReconciler } from "./vm/assignment-reconciler.ts";
 import { createDiskCopyReconciler } from "./disks/disk-copy-reconciler.ts";
 import { createDrainReconciler } from "./moves/drain-reconciler.ts";
 import { createNodeHistoryReconciler } from "./cluster/node-history-reconciler.ts";
+import { createExpiry } from "./loop/expiry.ts";
 import { createOperationReconciler } from "./loop/operation-reconciler.ts";
 import { createPlacementReconciler } from "./scheduler/placement-reconciler.ts";
 import { createVolumeReconciler } from "./disks/volume-reconciler.ts";
@@ -23,7 +24,7 @@ export function createReconcilers(options: Omit<ReconcilerOptions, "placements">
     createDrainReconciler({ ...shared, nodes }),
     createDiskCopyReconciler(shared),
     createVolumeReconciler(shared),
-    createSecretReconciler(store, clock),
+    createSecretReconciler(store, clock, createExpiry(clock, telemetry.logger)),
     createNodeHistoryReconciler(nodes, clock),
     createOperationReconciler({ clock, logger: telemetry.logger, operations: createOperationRepository(store) }),
   ];

@@ -165,7 +165,10 @@ export function redundancyText({ spec, status }: Volume): string {
 }
 
 /** Says where the data of a volume is. */
-export interface VolumeData extends Pick<VolumeAssigned, "hasData" | "vmId" | "nodeAddresses" | "deletion"> {
+export interface VolumeData extends Pick<
+  VolumeAssigned,
+  "hasData" | "vmId" | "nodeAddresses" | "deletion" | "secretIds"
+> {
   readonly diskSets: readonly DiskSet[];
 }
 

@@ -1,5 +1,6 @@
 /** Formats the texts about the trash for the terminal and the browser. */
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { timestampText } from "./time.ts";
 
@@ -12,6 +13,11 @@ export function kindText({ kind }: TrashItem): string {
   return kind === "vm" ? "VM" : kind;
 }
 
+/** A secret has none. */
+export function sizeText({ kind, sizeBytes }: TrashItem): string {
+  return kind === "secret" ? "" : approximateSize(sizeBytes);
+}
+
 /** `VM db` */
 export function ownerText(item: TrashItem): string {
   return `${kindText(item)} ${item.name || item.ownerId}`;
@@ -20,6 +26,7 @@ export function ownerText(item: TrashItem): string {
 /** `older, on node-1, with the data until 2026-01-01T12:00:00.000Z (node-1 was lost)` */
 export function keptDataText(data: Pick<TrashItem, "state" | "nodeIds" | "time" | "reason">): string {
   const { state, nodeIds, time, reason } = data;
+  if (nodeIds.length === 0) return `${state} at ${timestampText(time)}${reason && ` (${reason})`}`;
   const when = state === "found" || state === "orphaned" ? "noticed" : "with the data until";
   return `${state}, on ${nodeIds.join(" and ")}, ${when} ${timestampText(time)}${reason && ` (${reason})`}`;
 }
@@ -37,6 +44,7 @@ function missingVolumeText(volume: string): string {
 
 function lostWritesText(item: TrashItem): string | undefined {
   const { kind, state, reason, time, nodeIds } = item;
+  if (kind === "secret") return undefined;
   if (state === "orphaned" || (state === "deleted" && reason === "")) return newerDataText(item);
   const sentences = [
     `This restores ${ownerText(item)} from its data on ${nodeIds[0]} (${reason}).`,

@@ -83,6 +83,7 @@ export const vmIntentMapping = mapModel<VmIntent>().to(VmRecordSchema, {
   operations: mapModel<VmOperation>().to(VmOperationSchema, { kind: operationKind, trace }),
   suspension: omitEmpty(oneOf(["requested", "earlier"])),
   secretVersions: omitEmpty(),
+  trashSecretIds: omitEmpty(),
   pending: settingsMapping,
   release: mapModel<VmRelease>().to(VmReleaseRecordSchema, {
     state: orElse(oneOf(["waiting", "proving", "undone", "failed"]), "failed"),

@@ -1,11 +1,15 @@
-/** `blixard secret create` and `update`, which never take a value from the command line. The others follow from the kind. */
+/** `blixard secret create`, `update` and `delete`. None takes a value from the command line. The others follow from the kind. */
 import { createReadStream } from "node:fs";
 import { resolve } from "node:path";
-import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
-import { BlixardError } from "#base/errors.ts";
+import { SecretSchema, SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { nameOf } from "#kinds/kind.ts";
+import { describeObject } from "#kinds/object-errors.ts";
 import { secretKind, type StoredSecret, usersText, versionOf } from "#kinds/secret/secret.ts";
 import { MAXIMUM_SECRET_BYTES, secretPurposes, valueOfBytes } from "#kinds/secret/secret-value.ts";
 import { anyText, choiceOption, defineCommand, flag, repeated, textOption } from "../command.ts";
+import { deletionOptions } from "../confirm.ts";
 import type { CliIo } from "../io.ts";
 import { changeOptions } from "../node-options.ts";
 import { usageError } from "../usage-error.ts";
@@ -76,6 +80,34 @@ export const secretUpdate = defineCommand({
       `It is used by ${users}.`,
       "A group releases a new value by itself. A job gets it at its next run, and a single VM when you restart it.",
     );
+  },
+});
+
+export const secretDelete = defineCommand({
+  summary: "Deletes a secret that nothing uses.",
+  description:
+    "Its value stays in the trash for a day, and for as long as disks in the trash or a detached volume may need it. Its name is free at once.",
+  arguments: { name: nameArgument(secretKind) },
+  options: { purge: deletionOptions.purge, ...changeOptions },
+  examples: { "Delete a secret": "blixard secret delete db-password" },
+  async run({ node, printer }, { name }, { purge, operationId = "" }) {
+    const secret = (await node.client(SecretService).deleteSecret({ name, operationId })) as StoredSecret;
+    const deleted = `${describeObject(nameOf(secretKind, secret))} is deleted`;
+    if (!purge)
+      return printer.outcome(
+        SecretSchema,
+        secret,
+        `${deleted}. To undo this within a day: blixard trash restore ${secret.metadata.name}`,
+      );
+    const request = { item: secret.metadata.id, operationId: operationId && `${operationId}-purge` };
+    await node
+      .client(TrashService)
+      .purgeFromTrash(request)
+      .catch((error: unknown) => {
+        // A secret that has lost its value does not go to the trash.
+        if (toBlixardError(error).code !== "OBJECT_NOT_FOUND") throw error;
+      });
+    return printer.outcome(SecretSchema, secret, deleted);
   },
 });
 

@@ -9,11 +9,18 @@ import {
   type TrashItem,
   TrashService,
 } from "#gen/api/blixard/v1/trash_pb.ts";
-import { approximateSize } from "#base/quantity.ts";
 import { TRASH_MS } from "#model/disks/disk-set.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { ageText } from "#view/time.ts";
-import { canRestore, keptDataText, kindText, ownerText, purgeLossText, restoreLossText } from "#view/trash-texts.ts";
+import {
+  canRestore,
+  keptDataText,
+  kindText,
+  ownerText,
+  purgeLossText,
+  restoreLossText,
+  sizeText,
+} from "#view/trash-texts.ts";
 import { pagesOf } from "../client/node-connection.ts";
 import { defineCommand, flag, textOption } from "../command.ts";
 import { confirm, deletionOptions } from "../confirm.ts";
@@ -29,7 +36,7 @@ const HOUR_MS = 3_600_000;
 export const trashList = defineCommand({
   summary: "Lists what can be restored.",
   description:
-    "A deleted VM or volume stays for a day. Older data stays until the newer data has proved good. The other items stay until you restore or purge them: a differing copy that a repair has replaced, and found disks and orphaned VMs, of which the cluster has no record.",
+    "A deleted VM, volume or secret stays for a day, and a secret also while data may need it. Older data stays until the newer data has proved good. The other items stay until you restore or purge them: a differing copy that a repair has replaced, and found disks and orphaned VMs, of which the cluster has no record.",
   options: { allProjects: allProjectsOption, ...nodeOptions },
   examples: { "Show what can be restored": "blixard trash list" },
   readOnly: true,
@@ -41,7 +48,7 @@ export const trashList = defineCommand({
       { title: "KIND", value: ({ kind }) => kind },
       { title: "ID", value: ({ id }) => id },
       { title: "STATE", value: ({ state }) => state },
-      { title: "SIZE", align: "right", value: ({ sizeBytes }) => approximateSize(sizeBytes) },
+      { title: "SIZE", align: "right", value: sizeText },
       { title: "NODES", value: ({ nodeIds }) => nodeIds.join(", ") },
       { title: "AGE", align: "right", value: ({ time }) => ageText(time, nowMs) },
       { title: "LEFT", align: "right", value: (item) => timeLeftText(item, nowMs) },
@@ -56,9 +63,9 @@ export const trashList = defineCommand({
 });
 
 export const trashRestore = defineCommand({
-  summary: "Brings a VM or a volume back, or its older data.",
+  summary: "Brings a VM, a volume or a secret back, or older data.",
   description:
-    "A deleted VM comes back stopped, with its volumes, also with those in the trash. An orphaned VM keeps its running guest. Any other item replaces the present data of its VM, which must be stopped or lost, or of its lost volume. If later writes or a volume are lost, the command says which, and needs a confirmation.",
+    "A deleted VM comes back stopped, with its volumes and secrets, also with those in the trash. An orphaned VM keeps its running guest. Any other item replaces the present data of its VM, which must be stopped or lost, or of its lost volume. If later writes or a volume are lost, the command says which, and needs a confirmation.",
   arguments: { item: { ...itemArgument, optional: true } },
   options: {
     as: textOption("NAME", "Another name for a deleted or orphaned item (default: the one that it had)."),
@@ -115,7 +122,9 @@ async function listItems({ node }: CommandContext, selection: { readonly allProj
  */
 async function findItem(context: CommandContext, given: string) {
   const items = await listItems(context, { allProjects: false });
-  const matches = items.filter(({ id, name }) => id === given || name === given);
+  const named = items.filter(({ id, name }) => id === given || name === given);
+  // The API chooses in the same way.
+  const matches = named.every(({ kind }) => kind === "secret") ? named : named.filter(({ kind }) => kind !== "secret");
   if (matches.length > 1) {
     const choices = matches.map((match) => `${match.id}: ${kindText(match)}, ${keptDataText(match)}`);
     usageError(
@@ -156,6 +165,10 @@ function restoredSentences(item: TrashItem): readonly string[] {
     (volume) =>
       `It lacks volume ${splitVolume(volume).name}. To attach it later: blixard volume attach ${volume} ${name}`,
   );
+  for (const secret of item.replacedSecrets)
+    warnings.push(
+      `Its secret ${secret} is purged. It gets the present one with this name, which may not open its data`,
+    );
   if (item.droppedAddress !== "")
     warnings.push(`It has another address in place of ${item.droppedAddress}, which is no longer free`);
   if (item.droppedPendingSettings)

@@ -1,4 +1,5 @@
 /** Takes the leader's steps by which volumes come to a VM and leave it (`model/vm/vm-volumes.ts`). Pure. */
+import { secretIdsOf } from "#kinds/secret/vm-secrets.ts";
 import {
   dataOf,
   hasNodeFinished,
@@ -58,8 +59,10 @@ export function planAttachments(
       ? planDeparture(view, volume, { vm, disk }, timeMs)
       : planArrival(volume, { vm, disk }, slot, timeMs);
     if (next !== undefined) disks.push(withSize(vm, next, Number(volume.spec.sizeBytes)));
-    else if (hasArrived(disk))
-      volumes.push({ before: versionedVolume(view, volume), after: withData(volume, { vmId: "" }) });
+    else if (hasArrived(disk)) {
+      const secretIds = Object.values(secretIdsOf(view, vm.intent) ?? {});
+      volumes.push({ before: versionedVolume(view, volume), after: withData(volume, { vmId: "", secretIds }) });
+    }
   }
   // If a volume returns, its file in an older set has other data.
   const isPresent = (id: string): boolean => disks.some(({ volume }) => volume.id === id);

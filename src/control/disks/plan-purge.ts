@@ -2,6 +2,7 @@
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { projectKind } from "#kinds/project.ts";
+import { secretKind } from "#kinds/secret/secret.ts";
 import { dataOf, statusOfVolume, volumeKind, withData } from "#kinds/volume.ts";
 import { type DiskSet, isRestorable, PURGED, purgeDiskSet } from "#model/disks/disk-set.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
@@ -20,6 +21,8 @@ import { type AdmittedOperation, vmOperationOf } from "../admission.ts";
 export function planPurge(view: StoreView, entry: TrashEntry, operation: AdmittedOperation): TrashWrite {
   const { item: answer } = entry;
   if (entry.kind === "orphan") return { kind: "vm", answer, write: planOrphanDeletion(view, entry, operation) };
+  if (entry.kind === "secret")
+    return { kind: "object", answer, change: { kind: secretKind, before: entry.secret, after: undefined } };
   const isChosen = (set: DiskSet): boolean =>
     answer.state === "deleted" ? set.state !== "found" : set.id === answer.id && isRestorable(set);
   const purge = (sets: readonly DiskSet[]) => sets.map((set) => (isChosen(set) ? purgeDiskSet(set) : set));

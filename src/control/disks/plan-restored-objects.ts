@@ -1,14 +1,19 @@
-/** Decides which volumes a VM from the trash gets, and which of them come back with it. Pure. */
+/** Decides which volumes and secrets a VM from the trash gets, and which of them come back with it. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { findJobWithVolume } from "#kinds/busy-volumes.ts";
-import type { Kind, ObjectOf } from "#kinds/kind.ts";
+import { chooseName } from "#kinds/free-name.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
+import { secretKind, withoutOlderValues } from "#kinds/secret/secret.ts";
+import { isSameValue } from "#kinds/secret/secret-value.ts";
 import { continueVolumeFrom } from "#kinds/volume-changes.ts";
 import { dataOf, statusOfVolume, userOf, volumeKind, withData } from "#kinds/volume.ts";
 import { expireWithOwner } from "#model/disks/disk-set.ts";
+import { renameSecrets, secretNamesOf, type VmSecrets } from "#model/secret/vm-secrets.ts";
 import type { WantedVolume } from "#model/vm/vm-disk.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { TrashEntry, VolumeEntry } from "#store/cache/trash-content.ts";
+import { formerSecretOf, type SecretEntry, type VmWithSecrets } from "#store/cache/trashed-secrets.ts";
 import type { RestoredObject } from "#store/repositories/trash-repository.ts";
 
 /** The place to which an item comes back. */
@@ -18,9 +23,6 @@ export interface Destination {
   /** The caller may restore these items there. */
   readonly entries: readonly TrashEntry[];
 }
-
-/** With a suffix, it still fits the serial number of a disk. */
-const MAXIMUM_STEM_LENGTH = 15;
 
 export function planDeletedVolume(
   { item, volume, sets }: VolumeEntry,
@@ -32,6 +34,15 @@ export function planDeletedVolume(
   const kept = withData(volume, { deletion: undefined, diskSets: expireWithOwner(dataOf(volume).diskSets, undefined) });
   const after = renamed(continueVolumeFrom(kept, set, timeMs), item, { project, name });
   return { kind: volumeKind, before: volume, after };
+}
+
+export function planDeletedSecret(
+  { item, secret }: SecretEntry,
+  name: string,
+  { project }: Destination,
+): RestoredObject {
+  const after = renamed(withoutOlderValues(secret, undefined), item, { project, name });
+  return { kind: secretKind, before: secret, after };
 }
 
 /** A file owns only what keeps its name. It does not declare another one, so `apply --prune` would delete that. */
@@ -79,10 +90,34 @@ export function planVolumesOfVm(view: StoreView, { volumes: wanted = [], spec }:
   return { volumes: volumes.toSorted(), missing, restored };
 }
 
-/** Returns the name itself if it is free, and otherwise one such as `data-2`. */
-function chooseName(view: StoreView, kind: Kind, { project, name }: Place, isTaken: (name: string) => boolean): string {
-  const stem = name.slice(0, MAXIMUM_STEM_LENGTH).replace(/-+$/, "");
-  let chosen = name;
-  for (let number = 2; isTaken(chosen) || view.object(kind, project, chosen); number++) chosen = `${stem}-${number}`;
-  return chosen;
+/** Its own secrets open its data. Those that have their names by now may not. */
+export function planSecretsOfVm(view: StoreView, vm: VmWithSecrets & Pick<VmIntent, "pending">, to: Destination) {
+  const { project, entries } = to;
+  const wanted = new Set([vm, ...(vm.pending ? [vm.pending] : [])].flatMap(({ spec }) => secretNamesOf(spec)));
+  const taken = new Set(wanted);
+  const replaced: string[] = [];
+  const restored: RestoredObject[] = [];
+
+  function findName(name: string): string {
+    const own = formerSecretOf(view, vm, name);
+    if (own?.metadata.project === project) return own.metadata.name;
+    const entry = entries.find(({ item }) => item.id === own?.metadata.id);
+    if (entry?.kind !== "secret") {
+      replaced.push(name);
+      return name;
+    }
+    const present = view.object(secretKind, project, name)?.spec;
+    if (present?.purpose === "vms" && isSameValue(present, entry.secret.spec)) return name;
+    const chosen = chooseName(view, secretKind, { project, name }, (each) => each !== name && taken.has(each));
+    taken.add(chosen);
+    restored.push(planDeletedSecret(entry, chosen, to));
+    return chosen;
+  }
+
+  const names = new Map([...wanted].map((name) => [name, findName(name)]));
+  const withNames = <T extends { readonly secrets: VmSecrets }>(spec: T): T => ({
+    ...spec,
+    secrets: renameSecrets(spec.secrets, names),
+  });
+  return { withNames, replaced, restored };
 }

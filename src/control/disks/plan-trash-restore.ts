@@ -1,8 +1,9 @@
 /** Decides how an item of the trash comes back. Pure. */
 import { create } from "@bufbuild/protobuf";
-import { RestoredObjectSchema } from "#gen/api/blixard/v1/trash_pb.ts";
+import { RestoredObjectSchema, type TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { groupKind } from "#kinds/group/group.ts";
+import type { Kind } from "#kinds/kind.ts";
 import { objectNameTaken } from "#kinds/object-errors.ts";
 import { refusalOfAddress, refusalOfPorts } from "#kinds/vm-links.ts";
 import { checkVolumeRestore, continueVolumeFrom } from "#kinds/volume-changes.ts";
@@ -30,8 +31,16 @@ import { type AdmittedOperation, vmOperationOf } from "../admission.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { checkGoingBack, planGoingBack, renewReleasedFiles } from "./go-back.ts";
-import { type Destination, hasSameName, planDeletedVolume, planVolumesOfVm } from "./plan-restored-objects.ts";
+import {
+  type Destination,
+  hasSameName,
+  planDeletedSecret,
+  planDeletedVolume,
+  planSecretsOfVm,
+  planVolumesOfVm,
+} from "./plan-restored-objects.ts";
 import { secretKind } from "#kinds/secret/secret.ts";
+import { requireRightToRestore } from "#kinds/secret/secret-rights.ts";
 import { secretNamesOf } from "#model/secret/vm-secrets.ts";
 
 export interface TrashRestore extends AdmittedOperation, Destination {
@@ -47,6 +56,11 @@ const OTHER_NAME = "Restore it under another name, with --as NAME.";
 /** @throws BlixardError INVALID_ARGUMENT, OBJECT_NAME_TAKEN, VM_NAME_TAKEN, IMAGE_NOT_FOUND, VM_STATE_CONFLICT */
 export function planTrashRestore(view: StoreView, entry: TrashEntry, restore: TrashRestore): TrashWrite {
   if (entry.kind === "orphan") return adoptOrphan(view, entry, restore);
+  if (entry.kind === "secret") {
+    requireRightToRestore(restore.principal, entry.secret);
+    const name = requireFreeName(view, secretKind, entry.item, restore);
+    return { kind: "object", answer: { ...entry.item, name }, change: planDeletedSecret(entry, name, restore) };
+  }
   const { item: answer, sets } = entry;
   const set = sets.at(-1);
   if (set === undefined) throw new BlixardError("INTERNAL", "an item of the trash has no disk set");
@@ -68,23 +82,29 @@ export function planTrashRestore(view: StoreView, entry: TrashEntry, restore: Tr
 }
 
 function restoreVolume(view: StoreView, entry: VolumeEntry, restore: TrashRestore): TrashWrite {
-  const { item } = entry;
-  const { project, newName = item.name } = restore;
-  const name = parseDiskName(parseObjectName(volumeKind.name, newName, "newName"), "newName");
-  if (view.object(volumeKind, project, name) !== undefined) {
-    const { code, message } = objectNameTaken({ kind: volumeKind.name, project, name });
-    throw new BlixardError(code, message, { field: "newName", hint: OTHER_NAME });
-  }
-  return { kind: "object", answer: { ...item, name }, change: planDeletedVolume(entry, name, restore) };
+  const name = parseDiskName(requireFreeName(view, volumeKind, entry.item, restore), "newName");
+  return { kind: "object", answer: { ...entry.item, name }, change: planDeletedVolume(entry, name, restore) };
+}
+
+function requireFreeName(view: StoreView, kind: Kind, item: TrashItem, { project, newName }: TrashRestore): string {
+  const name = parseObjectName(kind.name, newName ?? item.name, "newName");
+  if (view.object(kind, project, name) === undefined) return name;
+  const { code, message } = objectNameTaken({ kind: kind.name, project, name });
+  throw new BlixardError(code, message, { field: "newName", hint: OTHER_NAME });
 }
 
 function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: TrashRestore): TrashWrite {
   const { intent: deleted, item } = entry;
   const { timeMs } = restore;
   const own = planVolumesOfVm(view, deleted, restore);
-  const spec = { ...deleted.spec, volumes: own.volumes };
+  const secrets = planSecretsOfVm(view, deleted, restore);
+  const spec = secrets.withNames({ ...deleted.spec, volumes: own.volumes });
   const fresh = intentFrom(view, deleted.id, { ...deleted, vmName: deleted.name, spec }, restore);
-  const pending = pendingSettingsOf(view, deleted, fresh);
+  const earlier = pendingSettingsOf(view, deleted, fresh);
+  const isGone = (name: string): boolean =>
+    secrets.replaced.includes(name) && view.object(secretKind, restore.project, name) === undefined;
+  const isPossible = earlier !== undefined && !secretNamesOf(earlier.spec).some(isGone);
+  const pending = isPossible ? { ...earlier, spec: secrets.withNames(earlier.spec) } : undefined;
   if (pending !== undefined) requireHostAccess({ principal: restore.principal, view }, pending.spec);
   const intent = {
     ...fresh,
@@ -98,7 +118,7 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
   requireRoomOn(view, intent, set.nodeId);
   requireDisksOn(view, set, item.name);
   if (own.missing.length > 0 && !restore.acceptsMissingVolumes) throw lacksVolumes(item.name, own.missing);
-  const { restored } = own;
+  const restored = [...own.restored, ...secrets.restored];
   const diskSets = expireWithOwner(entry.placement.diskSets, undefined);
   const disks = diskSets.find(({ id, nodeId }) => id === set.id && nodeId === set.nodeId);
   const destination = { nodeId: set.nodeId, disks, epoch: nextEpoch(entry.placement), timeMs, move: undefined };
@@ -114,6 +134,7 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
     name: intent.name,
     missingVolumes: own.missing,
     restoredObjects: describeRestored(restored, restore),
+    replacedSecrets: secrets.replaced.filter((name) => !isGone(name)),
     droppedPendingSettings,
     ...findDroppedAddress(deleted, intent),
   };
@@ -145,7 +166,6 @@ function pendingSettingsOf(
   if (pending?.imageDigest !== deleted.imageDigest || pending.rootResetTimeMs !== deleted.rootResetTimeMs)
     return undefined;
   if (refusalOfPorts(view, restored.project, pending.spec.network) !== undefined) return undefined;
-  if (!secretNamesOf(pending.spec).every((name) => view.object(secretKind, restored.project, name))) return undefined;
   const { image, volumes } = restored.spec;
   const network = withPossibleAddress(view, restored.project, pending.spec.network);
   return {
@@ -184,16 +204,20 @@ function adoptOrphan(view: StoreView, { item, orphan }: OrphanEntry, restore: Tr
   }
   const isDown = state === "stopped" || state === "failed";
   const desiredState = isDown ? "stopped" : state === "paused" ? "paused" : "running";
-  const intent = { ...intentFrom(view, vmId, outsideItsGroup(view, description), restore), desiredState } as const;
+  const { withNames, restored } = planSecretsOfVm(view, description, restore);
+  const single = outsideItsGroup(view, { ...description, spec: withNames(description.spec) });
+  const intent = { ...intentFrom(view, vmId, single, restore), desiredState } as const;
   const found = followDiskReports(newPlacement(vmId, timeMs), orphan, { isDeleted: false, timeMs });
   const active = orphan.diskSets?.find((report) => report.state === "active");
   const disks = found.diskSets.find(({ id }) => id === active?.id);
   const placement = moveVm({ ...found, recoveryTimeMs: timeMs }, { nodeId, disks, timeMs, move: undefined }, undefined);
   const write = { records: newRecords(intent), placement, timeMs };
+  const restoredObjects = describeRestored(restored, restore);
   return {
     kind: "vm",
-    answer: { ...item, name: intent.name, ...findDroppedAddress(description, intent) },
+    answer: { ...item, name: intent.name, restoredObjects, ...findDroppedAddress(description, intent) },
     intent,
+    restored,
     write,
   };
 }

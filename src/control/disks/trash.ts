@@ -1,5 +1,5 @@
 /**
- * The trash is the one list of what can be restored: deleted VMs and volumes, older disk sets, and what nodes have without
+ * The trash is the one list of what can be restored: deleted VMs, volumes and secrets, older disk sets, and what nodes have without
  * a record. A restore or a purge only changes records. Nothing is copied or moved for it.
  */
 import { timestampMs } from "@bufbuild/protobuf/wkt";
@@ -116,7 +116,9 @@ function findEntry(entries: readonly TrashEntry[], reference: string): TrashEntr
   );
   // A node can report any ID. That must not block an item until it expires.
   const recorded = matching.filter(({ item }) => item.id === reference && !isOnlyReported(item));
-  const [found, ...others] = recorded.length > 0 ? recorded : matching;
+  // A VM often has the name of its secret, and brings that back.
+  const disks = matching.filter(({ kind }) => kind !== "secret");
+  const [found, ...others] = [recorded, disks].find(({ length }) => length > 0) ?? matching;
   if (found !== undefined && others.length === 0) return found;
   const options = { field: "item", hint: "`blixard trash list` shows what can be restored, with the IDs." };
   throw found === undefined

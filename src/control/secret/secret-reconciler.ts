@@ -1,4 +1,4 @@
-/** Gives changed secrets to the objects that name them, and removes the older values that nothing pins. */
+/** Gives changed secrets to the objects that name them, and removes the older values that nothing pins, and what has expired. */
 import type { Clock } from "#base/clock.ts";
 import { secretKind, type StoredSecret } from "#kinds/secret/secret.ts";
 import { unpinnedVersions, withoutVersions } from "#kinds/secret/secret-pins.ts";
@@ -6,13 +6,15 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { transactInTerm } from "#store/kv/leader-term.ts";
 import { planObjectWrite } from "#store/repositories/object-repository.ts";
+import type { Expiry } from "../loop/expiry.ts";
 import { joinOutcomes, outcomeOf, type PassOutcome, planEach, type Reconciler } from "../loop/reconciler.ts";
+import { planExpiredSecrets } from "./plan-expired-secrets.ts";
 import { type ObjectChange, planFollowers } from "./plan-followers.ts";
 
 /** A value goes when two sweeps in a row find it unpinned, because a request that pins it may be on its way. */
 const SWEEP_INTERVAL_MS = 30_000;
 
-export function createSecretReconciler(store: KeyValueStore, clock: Clock): Reconciler {
+export function createSecretReconciler(store: KeyValueStore, clock: Clock, expiry: Expiry): Reconciler {
   let nextSweepMs = 0;
   /** The last sweep has found these versions unpinned. The keys are the IDs of their secrets. */
   let unpinned = new Map<string, readonly number[]>();
@@ -42,6 +44,8 @@ export function createSecretReconciler(store: KeyValueStore, clock: Clock): Reco
         const changes = secret ? [...planFollowers(view, secret), ...(planRemoval?.(view, secret) ?? [])] : [];
         return changes.map(({ kind, ...plan }) => ({ kind, ...planObjectWrite(view, kind, plan) }));
       });
+      for (const before of planRemoval === undefined ? [] : planExpiredSecrets(pass.view(), expiry))
+        writes.push({ kind: secretKind, ...planObjectWrite(pass.view(), secretKind, { before, after: undefined }) });
       const outcomes: PassOutcome[] = [];
       for (const { kind, compare, success } of writes) {
         const revision = await transactInTerm(store, pass.term, success, compare);

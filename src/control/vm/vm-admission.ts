@@ -38,7 +38,7 @@ import { releaseAfter, releaseBeforeWait } from "./plan-vm-release.ts";
 import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
 import type { SecretVersions } from "#model/secret/vm-secrets.ts";
-import { withNewestSecrets } from "#kinds/secret/vm-secrets.ts";
+import { secretIdsOf, withNewestSecrets } from "#kinds/secret/vm-secrets.ts";
 
 export interface CreateVmInput
   extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "valueSources" | "restoreJobId" | "owner"> {
@@ -174,7 +174,8 @@ async function changeVm(
     }
     if (kind === "delete" && next !== current) {
       const project = cache.snapshot().object(projectKind, current.project, current.project);
-      return { ...next, release: undefined, trashProjectId: project?.metadata.id };
+      const trashSecretIds = secretIdsOf(cache.snapshot(), current);
+      return { ...next, release: undefined, trashProjectId: project?.metadata.id, trashSecretIds };
     }
     const started = startsWithPendingSettings(cache.snapshot(), kind, vm)
       ? withPendingSettings({ ...next, pending: vm.intent.pending }, current)

@@ -5,7 +5,7 @@ import { hasRole, type Principal, requireRight } from "#model/access/principal.t
 import { kindNamed } from "../all-kinds.ts";
 import { type Kind, type KindView, nameOf, type ObjectOf } from "../kind.ts";
 import { titleOfObject } from "../object-errors.ts";
-import { secretKind, versionOf } from "./secret.ts";
+import { secretKind, type StoredSecret, versionOf } from "./secret.ts";
 
 /** @throws BlixardError PERMISSION_DENIED */
 export function requireSecretRights(
@@ -33,4 +33,10 @@ export function requireSecretRights(
       throw new BlixardError("PERMISSION_DENIED", `you may not ${what}`, { field: "spec.value", hint });
     }
   }
+}
+
+/** An admin may have deleted the access to a target so that operators cannot use it. @throws BlixardError PERMISSION_DENIED */
+export function requireRightToRestore(principal: Principal | undefined, { spec }: StoredSecret): void {
+  if (principal === undefined || !(spec.purpose === "backup-key" || spec.purpose.startsWith("s3-"))) return;
+  requireRight(principal, "delete-backups", "item", "restore a secret of a backup target");
 }

@@ -35,6 +35,11 @@ export function hasValue({ value, valueBase64 }: SecretValue): boolean {
   return value !== "" || valueBase64 !== "";
 }
 
+/** Both must have the form that `valueOfBytes` returns. */
+export function isSameValue(left: SecretValue, right: SecretValue): boolean {
+  return left.value === right.value && left.valueBase64 === right.valueBase64;
+}
+
 /** @throws BlixardError INVALID_ARGUMENT */
 export function bytesOf({ value, valueBase64 }: SecretValue): Uint8Array {
   if (valueBase64 === "") return new TextEncoder().encode(value);

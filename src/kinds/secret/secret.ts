@@ -7,6 +7,7 @@ import {
   type Secret,
   type SecretAssigned,
   SecretAssignedSchema,
+  SecretDeletionSchema,
   SecretSchema,
   SecretService,
   type SecretSpec,
@@ -16,11 +17,22 @@ import { formatSize } from "#base/quantity.ts";
 import { invalid, listFirst } from "#model/names.ts";
 import { choiceField, flagField, type TextField } from "#model/vm/vm-field-kinds.ts";
 import { minuteText } from "../backup-view.ts";
-import { defineKind, type Kind, type KindView, nameOf, type ObjectOf, type SpecRequest, type Use } from "../kind.ts";
+import {
+  defineKind,
+  type Kind,
+  type KindView,
+  nameOf,
+  type ObjectOf,
+  type SpecRequest,
+  TRASH,
+  type Use,
+} from "../kind.ts";
 import { objectNotFound, titleOfObject } from "../object-errors.ts";
+import { projectKind } from "../project.ts";
 import {
   bytesOf,
   hasValue,
+  isSameValue,
   MAXIMUM_SECRET_BYTES,
   requireFittingValue,
   type SecretPurpose,
@@ -64,10 +76,14 @@ export const secretKind: Kind<Secret> = defineKind({
   changeable: ["value", "valueBase64", "generate"],
   settle,
   assign,
-  afterKeyLoss: (secret) => ({
-    ...secret,
-    assigned: create(SecretAssignedSchema, { versions: secret.assigned?.versions.slice(0, 1) ?? [] }),
-  }),
+  afterKeyLoss: (secret) => withoutOlderValues(secret, secret.assigned?.deletion),
+  remains(secret, { time }, view) {
+    if (!hasValue(secret.spec)) return undefined;
+    const { name, project, id } = secret.metadata;
+    const projectId = view.object(projectKind, project, project)?.metadata.id ?? "";
+    const deletion = create(SecretDeletionSchema, { project, projectId, name, time });
+    return { ...withoutOlderValues(secret, deletion), metadata: { ...secret.metadata, project: TRASH, name: id } };
+  },
   status(secret, view) {
     const all = view.usersOf(nameOf(secretKind, secret));
     // A group or a job stands for its VMs.
@@ -95,6 +111,12 @@ export const secretKind: Kind<Secret> = defineKind({
       : [],
   isFailing: ({ status }) => status?.isLost === true,
 });
+
+/** @param deletion is undefined outside the trash */
+export function withoutOlderValues(secret: StoredSecret, deletion: SecretAssigned["deletion"]): StoredSecret {
+  const versions = secret.assigned?.versions.slice(0, 1) ?? [];
+  return { ...secret, assigned: create(SecretAssignedSchema, { versions, deletion }) };
+}
 
 export function useOfSecret(name: string, field: string): Use {
   return { kind: secretKind.name, name, field };
@@ -166,7 +188,7 @@ function settle(spec: SecretSpec, { name, given, before, isComplete, view }: Spe
 function assign(secret: StoredSecret, view: KindView): SecretAssigned {
   const { metadata, spec, assigned: earlier = create(SecretAssignedSchema) } = secret;
   const before = view.object(secretKind, metadata.project, metadata.name);
-  if (before?.spec.value === spec.value && before.spec.valueBase64 === spec.valueBase64) return earlier;
+  if (before !== undefined && isSameValue(before.spec, spec)) return earlier;
   const version = { number: versionOf(secret) + 1, change: metadata.updated };
   const isInUse = before !== undefined && hasValue(before.spec) && view.usersOf(nameOf(secretKind, secret)).size > 0;
   if (isInUse && spec.purpose === "backup-key") {
@@ -195,9 +217,15 @@ function requireRoom(secret: StoredSecret, view: KindView): void {
     });
   }
   const others = view.objects(secretKind, { project }).filter(({ metadata }) => metadata.name !== name);
-  if (others.reduce((sum, each) => sum + storedBytes(each), storedBytes(secret)) <= secretLimits.bytesOfProject) return;
+  const deleted = view
+    .objects(secretKind, { project: TRASH })
+    .filter((each) => each.assigned?.deletion?.project === project);
+  const bytes = [secret, ...others, ...deleted].reduce((sum, each) => sum + storedBytes(each), 0);
+  if (bytes <= secretLimits.bytesOfProject) return;
   const message = `the secrets of project ${project} would be larger than ${formatSize(secretLimits.bytesOfProject)}`;
-  throw new BlixardError("QUOTA_EXCEEDED", message, { hint: "Delete secrets that nothing uses." });
+  throw new BlixardError("QUOTA_EXCEEDED", message, {
+    hint: "Delete secrets that nothing uses, with --purge. Those in `blixard trash list` count too.",
+  });
 }
 
 function storedBytes({ spec, assigned }: StoredSecret): number {

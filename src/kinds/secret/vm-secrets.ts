@@ -85,3 +85,12 @@ export function withNewestSecrets(view: SecretView, intent: VmIntent): VmIntent 
   const secretVersions = { ...wanted.secretVersions, ...Object.fromEntries(newer) };
   return { ...intent, pending: { ...settingsOf(wanted), secretVersions } };
 }
+
+/** Returns the IDs by the names, for all settings that the VM holds. Undefined: it has no secrets. */
+export function secretIdsOf(view: SecretView, intent: VmIntent): Readonly<Record<string, string>> | undefined {
+  const names = heldSettings(intent).flatMap(({ spec }) => secretNamesOf(spec));
+  const secrets = names.flatMap((name) => view.object(secretKind, intent.project, name) ?? []);
+  return secrets.length === 0
+    ? undefined
+    : Object.fromEntries(secrets.map(({ metadata }) => [metadata.name, metadata.id]));
+}

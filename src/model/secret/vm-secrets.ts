@@ -31,6 +31,11 @@ export function secretNamesOf({ secrets }: { readonly secrets: VmSecrets }): rea
   return [...new Set(Object.values(secrets))].toSorted();
 }
 
+/** @param names has the new name for each old one that changes */
+export function renameSecrets(secrets: VmSecrets, names: ReadonlyMap<string, string>): VmSecrets {
+  return Object.fromEntries(Object.entries(secrets).map(([target, name]) => [target, names.get(name) ?? name]));
+}
+
 export function hasSecrets({ secrets }: { readonly secrets: VmSecrets }): boolean {
   return Object.keys(secrets).length > 0;
 }

@@ -1,7 +1,8 @@
 /** Counts the records that the users of each project can add to the store, and their bytes. */
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { TRASH } from "#kinds/kind.ts";
-import { dataOf, volumeKind } from "#kinds/volume.ts";
+import { secretKind } from "#kinds/secret/secret.ts";
+import { volumeKind } from "#kinds/volume.ts";
 import type { Holdings } from "#model/quota.ts";
 import { type ParsedKey, parseKey, type RecordKind } from "../kv/keys.ts";
 import type { StoreView } from "./store-view.ts";
@@ -26,8 +27,9 @@ const finders: Partial<Record<RecordKind, (view: StoreView, ...parts: readonly s
   objects(view, kindName = "", project = "", name = "") {
     const kind = kindNamed(kindName);
     if (project !== TRASH) return { record: kind && view.object(kind, project, name), project };
-    const volume = view.object(volumeKind, project, name);
-    return { record: volume, project: volume && dataOf(volume).deletion?.project };
+    const record =
+      kindName === secretKind.name ? view.object(secretKind, project, name) : view.object(volumeKind, project, name);
+    return { record, project: record?.assigned?.deletion?.project };
   },
 };
 

@@ -2,7 +2,6 @@
 import { create } from "@bufbuild/protobuf";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { type TrashItem, TrashItemSchema } from "#gen/api/blixard/v1/trash_pb.ts";
-import { projectKind } from "#kinds/project.ts";
 import { dataOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
@@ -13,6 +12,7 @@ import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import type { Orphan, StoreView } from "./store-view.ts";
+import { holderOfVm, isSameProject, listSecrets, type SecretEntry, type SecretHolder } from "./trashed-secrets.ts";
 
 interface Listed {
   readonly item: TrashItem;
@@ -23,7 +23,8 @@ interface Listed {
 export type VmEntry = Listed & { readonly kind: "vm"; readonly intent: VmIntent; readonly placement: VmPlacement };
 export type VolumeEntry = Listed & { readonly kind: "volume"; readonly volume: VolumeObject };
 export type OrphanEntry = { readonly kind: "orphan"; readonly item: TrashItem; readonly orphan: Orphan };
-export type TrashEntry = VmEntry | VolumeEntry | OrphanEntry;
+type DiskEntry = VmEntry | VolumeEntry | OrphanEntry;
+export type TrashEntry = DiskEntry | SecretEntry;
 
 interface Deletion {
   readonly timeMs: number;
@@ -35,6 +36,19 @@ type Owner = Pick<TrashItem, "kind" | "ownerId" | "name" | "project" | "sizeByte
 
 /** It includes what has expired, until the leader has told the nodes. An item has no project if nobody knows its users. */
 export function* listTrash(view: StoreView): Generator<TrashEntry> {
+  const disks = [...listDisks(view)];
+  yield* disks;
+  yield* listSecrets(view, () => disks.flatMap((entry) => asSecretHolder(view, entry) ?? []));
+}
+
+function asSecretHolder(view: StoreView, entry: DiskEntry): SecretHolder | undefined {
+  const { item } = entry;
+  if (entry.kind === "volume") return { title: `volume ${item.name}`, secretIds: dataOf(entry.volume).secretIds, item };
+  const vm = entry.kind === "vm" ? entry.intent : entry.orphan.orphan?.description;
+  return vm && holderOfVm(view, vm, item);
+}
+
+function* listDisks(view: StoreView): Generator<DiskEntry> {
   for (const vmId of view.vmIdsWithTrash) {
     const intent = (view.intents.get(vmId) ?? view.trashedVms.get(vmId))?.value;
     const placement = view.placements.get(vmId)?.value;
@@ -63,8 +77,9 @@ export function* listTrash(view: StoreView): Generator<TrashEntry> {
   yield* listOrphans(view);
 }
 
-export function trashOf(view: StoreView, project: string): readonly TrashEntry[] {
-  return [...listTrash(view).filter(({ item }) => item.project === project)];
+/** It leaves out secrets, which take no disk space. */
+export function trashOf(view: StoreView, project: string): readonly DiskEntry[] {
+  return [...listDisks(view).filter(({ item }) => item.project === project)];
 }
 
 /** A deleted owner is one item. Every other set to which a user can go back is an item of its own. */
@@ -75,7 +90,8 @@ function* listSets(
   deletion: Deletion | undefined,
 ): Generator<Listed> {
   const isDeleted = deletion !== undefined;
-  const owner = isDeleted && !isSameProject(view, known.project, deletion) ? { ...known, project: "" } : known;
+  const owner =
+    isDeleted && !isSameProject(view, known.project, deletion.projectId) ? { ...known, project: "" } : known;
   const isReachable = ({ nodeId }: DiskSet): boolean => !isGone(view.node(nodeId));
   const single = all.filter((set) => isRestorable(set) && isReachable(set) && (!isDeleted || set.state === "found"));
   // The files of a volume can share their ID.
@@ -129,12 +145,6 @@ function toListed(
   });
   if (expiryTimeMs !== undefined) item.purgeTime = timeToMessage(expiryTimeMs);
   return { item, sets };
-}
-
-/** An earlier project with the same name had other users. */
-function isSameProject(view: StoreView, project: string, { projectId }: Deletion): boolean {
-  const present = view.object(projectKind, project, project);
-  return present === undefined || present.metadata.id === projectId;
 }
 
 /** A VM that several nodes have reported is one item. What the others have is listed as soon as it has a record. */

@@ -68,9 +68,7 @@ export function createObjectRepository(
         return { planned, ...planObjectWrite(view, kind, planned) };
       });
       await check?.(planned);
-      const isDeleted = planned.after === undefined || planned.after.metadata.project === TRASH;
-      const answer = withoutSecrets(kind, (isDeleted ? planned.before : planned.after) as ObjectOf<T>);
-      const result = await withinQuota(growth, once(answer, transaction), { signal });
+      const result = await withinQuota(growth, once(answerOf(kind, planned), transaction), { signal });
       await readBack(cache, clock, result.revision, signal);
       return result;
     }
@@ -103,6 +101,11 @@ export function createObjectRepository(
   return { write, writeTogether };
 }
 
+function answerOf<T extends KindMessage>(kind: Kind<T>, { before, after }: ObjectPlan<T>): ObjectOf<T> {
+  const isDeleted = after === undefined || after.metadata.project === TRASH;
+  return withoutSecrets(kind, (isDeleted ? before : after) as ObjectOf<T>);
+}
+
 function planParts(stored: StoreView, parts: readonly ObjectPart[]) {
   let view = stored;
   let transaction: Transaction = { compare: [], success: [] };
@@ -113,7 +116,7 @@ function planParts(stored: StoreView, parts: readonly ObjectPart[]) {
     if (Math.max(transaction.compare.length, transaction.success.length) + 2 > MAXIMUM_OPERATIONS)
       throw new BlixardError("REQUEST_TOO_LARGE", "these changes do not fit into one transaction");
     view = viewAfter(view, kind, planned);
-    return withoutSecrets(kind, (planned.after ?? planned.before) as ObjectOf);
+    return answerOf(kind, planned);
   });
   return { objects, transaction };
 }
@@ -157,9 +160,11 @@ export function planObjectWrite<T extends KindMessage>(
     (each && each.metadata.project !== TRASH && kind.usage?.(each.spec)) || noUsage;
   const addsRecords = after !== undefined && after.metadata.project !== TRASH;
   const usage = growthOf(usageOf(before), usageOf(after));
+  // A large deletion counts towards the rate of writes of its own project.
+  const project = name.project === TRASH ? (left ?? name).project : name.project;
   return {
     compare,
     success,
-    growth: { project: name.project, title: `${kind.name} ${name.name}`, id: object.metadata.id, usage, addsRecords },
+    growth: { project, title: `${kind.name} ${name.name}`, id: object.metadata.id, usage, addsRecords },
   };
 }

@@ -30,7 +30,10 @@ export interface RestoredObject {
 }
 
 export type TrashWrite = { readonly answer: TrashItem } & (
-  | { readonly kind: "object"; readonly change: RestoredObject }
+  | {
+      readonly kind: "object";
+      readonly change: Omit<RestoredObject, "after"> & { readonly after: ObjectOf | undefined };
+    }
   | {
       readonly kind: "vm";
       readonly write: PlacementWrite;

@@ -3,6 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { type ClusterKeyRecord, ClusterKeyRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import { unlessThrown } from "#base/errors.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
+import { TRASH } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import type { CallOptions, KeyValue, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
 import { authoritiesKey, clusterKeyIdKey, kindPrefix, parseKey } from "../kv/keys.ts";
@@ -70,7 +71,7 @@ export async function findLoss(records: AsyncIterable<StoredRecord>, keys: Clust
     missing.add(keyId);
     hasAuthorities ||= record.key === authoritiesKey;
     const [kind = "", project = "", name] = parseKey(record.key)?.parts ?? [];
-    if (name !== undefined) objects.push(describeObject({ kind, project, name }));
+    if (name !== undefined && project !== TRASH) objects.push(describeObject({ kind, project, name }));
   }
   return { missingKeyIds: [...missing], hasAuthorities, objects };
 }

@@ -23,6 +23,9 @@ export function viewAfter(view: StoreView, kind: Kind, { before, after }: Object
   const [had, has] = [linksOf(kind, before), linksOf(kind, after)];
   const isIt = (name: ObjectName): boolean => pathOf(name) === pathOf(holder);
 
+  const objectAt = (name: ObjectName, stored: ObjectOf | undefined): ObjectOf | undefined =>
+    isIt(name) ? after : stored?.metadata.id === holder.id ? undefined : stored;
+
   function relink(holders: ReadonlyMap<string, ObjectReference>, keysOf: (links: Links) => readonly string[]) {
     const [removed, added] = [keysOf(had), keysOf(has)];
     if (removed.length + added.length === 0) return holders;
@@ -34,7 +37,7 @@ export function viewAfter(view: StoreView, kind: Kind, { before, after }: Object
 
   return overrideView(view, {
     object: <T extends KindMessage>(of: Kind<T>, project: string, name: string) =>
-      isIt({ kind: of.name, project, name }) ? (after as ObjectOf<T> | undefined) : view.object(of, project, name),
+      objectAt({ kind: of.name, project, name }, view.object(of, project, name)) as ObjectOf<T> | undefined,
     objectById: <T extends KindMessage>(of: Kind<T>, id: string) =>
       id === holder.id ? (after as ObjectOf<T> | undefined) : view.objectById(of, id),
     *objects<T extends KindMessage>(of: Kind<T>, range?: Parameters<StoreView["objects"]>[1]) {

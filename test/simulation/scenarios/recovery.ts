@@ -1,7 +1,9 @@
 /** The ways in which a user gets earlier data back or gives it up. Each tells the checkers what it allows. */
 import assert from "node:assert/strict";
+import { CLOCK_SETTLING_MS } from "#control/loop/expiry.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { TRASH_MS } from "#model/disks/disk-set.ts";
 import { acceptRisk, allow, allowGoingBack } from "../workload/permits.ts";
 import type { Scene } from "./scene.ts";
 
@@ -38,6 +40,12 @@ export async function restoreFromTrash(scene: Scene, item: string, newName = "",
   const request = { item, newName, acceptMissingVolumes };
   const answer = await scene.settle(scene.client(TrashService).restoreFromTrash(request));
   return { missingVolumes: answer.item?.missingVolumes };
+}
+
+export async function passDay(scene: Scene): Promise<void> {
+  for (const machine of scene.machines) machine.stepClock(TRASH_MS);
+  scene.data.letTrashExpire();
+  await scene.pass(CLOCK_SETTLING_MS + 90_000);
 }
 
 export async function listOrphans(scene: Scene) {

@@ -2,20 +2,8 @@
 import assert from "node:assert/strict";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
-import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
-import { scenario, type Scene, WITH_DISK } from "./scene.ts";
-
-const secrets = { PASSWORD: "password" };
-
-async function setPassword(scene: Scene, verb: "create" | "update", value: string): Promise<void> {
-  await scene.client(SecretService)[`${verb}Secret`]({ name: "password", spec: { value } });
-}
-
-/** Returns the password of each guest in the cluster. */
-function passwordsIn({ machines }: Scene): readonly string[] {
-  const guests = machines.flatMap(({ host }) => [...host.guests.values()]);
-  return guests.map(({ request }) => new TextDecoder().decode(request.secrets?.["PASSWORD"]));
-}
+import { scenario } from "./scene.ts";
+import { passwordsIn, secrets, setPassword } from "./secret-steps.ts";
 
 scenario(
   "a VM keeps its value through updates, crashes, moves and a failover, until a user restarts it",
@@ -68,18 +56,4 @@ scenario("what a guest could not get, or would leave on a disk, is refused", asy
   await setPassword(scene, "update", "x".repeat(64 * 1024));
   const many = Object.fromEntries(Array.from({ length: 9 }, (_, index) => [`KEY_${index}`, "password"]));
   await assert.rejects(scene.createVm("large", { secrets: many }), /larger than 512KiB/);
-});
-
-scenario("a VM from the trash needs its secret, and gets the present value", async (scene) => {
-  await setPassword(scene, "create", "first");
-  await setPassword(scene, "update", "second");
-  await scene.createVm("db", { ...WITH_DISK, secrets });
-  await scene.change("delete", "db");
-  await scene.client(SecretService).deleteSecret({ name: "password" });
-  const restore = () => scene.client(TrashService).restoreFromTrash({ item: "db" });
-  await assert.rejects(restore(), { code: "OBJECT_NOT_FOUND" });
-  await setPassword(scene, "create", "new");
-  await scene.settle(restore());
-  await scene.change("start", "db");
-  assert.deepEqual(passwordsIn(scene), ["new"]);
 });

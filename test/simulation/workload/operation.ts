@@ -4,7 +4,7 @@ import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
 import { volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { trashOf } from "#store/cache/trash-content.ts";
+import { listTrash as listEntries } from "#store/cache/trash-content.ts";
 import type { SeededRandom } from "#test/support/seeded-random.ts";
 import type { DataChecker } from "../checker/data-checker.ts";
 import type { Ledger } from "../checker/ledger.ts";
@@ -106,7 +106,8 @@ export function listVolumes({ cluster }: Scene): readonly VolumeObject[] {
 }
 
 export function listTrash({ cluster }: Scene): readonly TrashItem[] {
-  return [...PROJECTS, ""].flatMap((project) => trashOf(cluster.view(), project).map(({ item }) => item));
+  const items = [...listEntries(cluster.view()).map(({ item }) => item)];
+  return [...PROJECTS, ""].flatMap((project) => items.filter((item) => item.project === project));
 }
 
 export function pickNode({ cluster, random }: Scene): string {

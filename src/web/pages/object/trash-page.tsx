@@ -1,7 +1,6 @@
 /** Everything that can be restored. */
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
-import { approximateSize } from "#base/quantity.ts";
-import { canRestore, kindText, purgeLossText, restoreLossText } from "#view/trash-texts.ts";
+import { canRestore, kindText, purgeLossText, restoreLossText, sizeText } from "#view/trash-texts.ts";
 import { commandInProject } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
@@ -19,7 +18,7 @@ export function TrashPage() {
     { title: "Kind", shownFrom: "medium", cell: kindText },
     { title: "State", cell: ({ state }) => state },
     { title: "Why", kind: "prose", shownFrom: "medium", cell: ({ reason }) => reason },
-    { title: "Size", kind: "number", shownFrom: "wide", cell: ({ sizeBytes }) => approximateSize(sizeBytes) },
+    { title: "Size", kind: "number", shownFrom: "wide", cell: sizeText },
     { title: "Since", shownFrom: "medium", cell: ({ time }) => <Time at={time} /> },
     { title: "Gone for good", shownFrom: "medium", cell: ({ purgeTime }) => <Time at={purgeTime} /> },
     changesColumn(changes, ({ name, id }) => name || id, changesOf),
@@ -28,8 +27,8 @@ export function TrashPage() {
     <>
       <PageHeader title="Trash">
         <p class="muted">
-          Deleted VMs and volumes, their older data, and what nodes have without a record. A deleted VM comes back
-          stopped, with its volumes. If a restore loses later writes or a volume, you are asked first.
+          Deleted VMs, volumes and secrets, older data, and what nodes have without a record. A deleted VM comes back
+          stopped, with its volumes and secrets. If a restore loses later writes or a volume, you are asked first.
         </p>
       </PageHeader>
       <ListTable label="Items in the trash" list={list} columns={columns} keyOf={({ id }) => id} command={command}>

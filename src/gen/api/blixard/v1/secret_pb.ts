@@ -7,13 +7,15 @@ import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2
 import { file_blixard_v1_method_rules } from "./method_rules_pb.ts";
 import type { Change, DeleteObjectRequestSchema, GetObjectRequestSchema, ListObjectsRequestSchema, Metadata, WatchObjectsRequestSchema } from "./object_pb.ts";
 import { file_blixard_v1_object } from "./object_pb.ts";
+import type { Timestamp } from "@bufbuild/protobuf/wkt";
+import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file blixard/v1/secret.proto.
  */
 export const file_blixard_v1_secret: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL3NlY3JldC5wcm90bxIKYmxpeGFyZC52MSKuAQoGU2VjcmV0EiYKCG1ldGFkYXRhGAEgASgLMhQuYmxpeGFyZC52MS5NZXRhZGF0YRIkCgRzcGVjGAIgASgLMhYuYmxpeGFyZC52MS5TZWNyZXRTcGVjEiwKCGFzc2lnbmVkGAMgASgLMhouYmxpeGFyZC52MS5TZWNyZXRBc3NpZ25lZBIoCgZzdGF0dXMYBCABKAsyGC5ibGl4YXJkLnYxLlNlY3JldFN0YXR1cyJgCgpTZWNyZXRTcGVjEhMKBXZhbHVlGAEgASgJQgSIyxgBEhoKDHZhbHVlX2Jhc2U2NBgCIAEoCUIEiMsYARIQCghnZW5lcmF0ZRgDIAEoCBIPCgdwdXJwb3NlGAQgASgJIroBCg5TZWNyZXRBc3NpZ25lZBIrCgh2ZXJzaW9ucxgBIAMoCzIZLmJsaXhhcmQudjEuU2VjcmV0VmVyc2lvbhJHCgxvbGRlcl92YWx1ZXMYAiADKAsyKy5ibGl4YXJkLnYxLlNlY3JldEFzc2lnbmVkLk9sZGVyVmFsdWVzRW50cnlCBIjLGAEaMgoQT2xkZXJWYWx1ZXNFbnRyeRILCgNrZXkYASABKA0SDQoFdmFsdWUYAiABKAw6AjgBIkMKDVNlY3JldFZlcnNpb24SDgoGbnVtYmVyGAEgASgNEiIKBmNoYW5nZRgCIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlIkIKDFNlY3JldFN0YXR1cxINCgV1c2VycxgBIAMoCRISCgp1c2VyX2NvdW50GAIgASgNEg8KB2lzX2xvc3QYAyABKAgi3AEKE0NyZWF0ZVNlY3JldFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI7CgZsYWJlbHMYBCADKAsyKy5ibGl4YXJkLnYxLkNyZWF0ZVNlY3JldFJlcXVlc3QuTGFiZWxzRW50cnkSJAoEc3BlYxgFIAEoCzIWLmJsaXhhcmQudjEuU2VjcmV0U3BlYxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIp4CChNVcGRhdGVTZWNyZXRSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSOwoGbGFiZWxzGAQgAygLMisuYmxpeGFyZC52MS5VcGRhdGVTZWNyZXRSZXF1ZXN0LkxhYmVsc0VudHJ5EiQKBHNwZWMYBSABKAsyFi5ibGl4YXJkLnYxLlNlY3JldFNwZWMSFAoMcmVzZXRfZmllbGRzGAYgAygJEhYKDnJlbW92ZWRfbGFiZWxzGAcgAygJEhIKCmdlbmVyYXRpb24YCCABKA0aLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJRChNMaXN0U2VjcmV0c1Jlc3BvbnNlEiEKBWl0ZW1zGAEgAygLMhIuYmxpeGFyZC52MS5TZWNyZXQSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJImsKFFdhdGNoU2VjcmV0c1Jlc3BvbnNlEiUKB2NoYW5nZWQYASABKAsyEi5ibGl4YXJkLnYxLlNlY3JldEgAEhEKB2RlbGV0ZWQYAiABKAlIABIQCgZzeW5jZWQYAyABKAhIAEIHCgVldmVudDL4AwoNU2VjcmV0U2VydmljZRJNCgxDcmVhdGVTZWNyZXQSHy5ibGl4YXJkLnYxLkNyZWF0ZVNlY3JldFJlcXVlc3QaEi5ibGl4YXJkLnYxLlNlY3JldCII+soYBAgDEAESRQoJR2V0U2VjcmV0EhwuYmxpeGFyZC52MS5HZXRPYmplY3RSZXF1ZXN0GhIuYmxpeGFyZC52MS5TZWNyZXQiBvrKGAIIAhJWCgtMaXN0U2VjcmV0cxIeLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0Gh8uYmxpeGFyZC52MS5MaXN0U2VjcmV0c1Jlc3BvbnNlIgb6yhgCCAISWwoMV2F0Y2hTZWNyZXRzEh8uYmxpeGFyZC52MS5XYXRjaE9iamVjdHNSZXF1ZXN0GiAuYmxpeGFyZC52MS5XYXRjaFNlY3JldHNSZXNwb25zZSIG+soYAggCMAESTQoMVXBkYXRlU2VjcmV0Eh8uYmxpeGFyZC52MS5VcGRhdGVTZWNyZXRSZXF1ZXN0GhIuYmxpeGFyZC52MS5TZWNyZXQiCPrKGAQIAxABEk0KDERlbGV0ZVNlY3JldBIfLmJsaXhhcmQudjEuRGVsZXRlT2JqZWN0UmVxdWVzdBoSLmJsaXhhcmQudjEuU2VjcmV0Igj6yhgECAMQAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_object]);
+  fileDesc("ChdibGl4YXJkL3YxL3NlY3JldC5wcm90bxIKYmxpeGFyZC52MSKuAQoGU2VjcmV0EiYKCG1ldGFkYXRhGAEgASgLMhQuYmxpeGFyZC52MS5NZXRhZGF0YRIkCgRzcGVjGAIgASgLMhYuYmxpeGFyZC52MS5TZWNyZXRTcGVjEiwKCGFzc2lnbmVkGAMgASgLMhouYmxpeGFyZC52MS5TZWNyZXRBc3NpZ25lZBIoCgZzdGF0dXMYBCABKAsyGC5ibGl4YXJkLnYxLlNlY3JldFN0YXR1cyJgCgpTZWNyZXRTcGVjEhMKBXZhbHVlGAEgASgJQgSIyxgBEhoKDHZhbHVlX2Jhc2U2NBgCIAEoCUIEiMsYARIQCghnZW5lcmF0ZRgDIAEoCBIPCgdwdXJwb3NlGAQgASgJIugBCg5TZWNyZXRBc3NpZ25lZBIrCgh2ZXJzaW9ucxgBIAMoCzIZLmJsaXhhcmQudjEuU2VjcmV0VmVyc2lvbhJHCgxvbGRlcl92YWx1ZXMYAiADKAsyKy5ibGl4YXJkLnYxLlNlY3JldEFzc2lnbmVkLk9sZGVyVmFsdWVzRW50cnlCBIjLGAESLAoIZGVsZXRpb24YAyABKAsyGi5ibGl4YXJkLnYxLlNlY3JldERlbGV0aW9uGjIKEE9sZGVyVmFsdWVzRW50cnkSCwoDa2V5GAEgASgNEg0KBXZhbHVlGAIgASgMOgI4ASJtCg5TZWNyZXREZWxldGlvbhIPCgdwcm9qZWN0GAEgASgJEgwKBG5hbWUYAiABKAkSKAoEdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEgoKcHJvamVjdF9pZBgEIAEoCSJDCg1TZWNyZXRWZXJzaW9uEg4KBm51bWJlchgBIAEoDRIiCgZjaGFuZ2UYAiABKAsyEi5ibGl4YXJkLnYxLkNoYW5nZSJCCgxTZWNyZXRTdGF0dXMSDQoFdXNlcnMYASADKAkSEgoKdXNlcl9jb3VudBgCIAEoDRIPCgdpc19sb3N0GAMgASgIItwBChNDcmVhdGVTZWNyZXRSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSOwoGbGFiZWxzGAQgAygLMisuYmxpeGFyZC52MS5DcmVhdGVTZWNyZXRSZXF1ZXN0LkxhYmVsc0VudHJ5EiQKBHNwZWMYBSABKAsyFi5ibGl4YXJkLnYxLlNlY3JldFNwZWMaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKeAgoTVXBkYXRlU2VjcmV0UmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjsKBmxhYmVscxgEIAMoCzIrLmJsaXhhcmQudjEuVXBkYXRlU2VjcmV0UmVxdWVzdC5MYWJlbHNFbnRyeRIkCgRzcGVjGAUgASgLMhYuYmxpeGFyZC52MS5TZWNyZXRTcGVjEhQKDHJlc2V0X2ZpZWxkcxgGIAMoCRIWCg5yZW1vdmVkX2xhYmVscxgHIAMoCRISCgpnZW5lcmF0aW9uGAggASgNGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiUQoTTGlzdFNlY3JldHNSZXNwb25zZRIhCgVpdGVtcxgBIAMoCzISLmJsaXhhcmQudjEuU2VjcmV0EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJrChRXYXRjaFNlY3JldHNSZXNwb25zZRIlCgdjaGFuZ2VkGAEgASgLMhIuYmxpeGFyZC52MS5TZWNyZXRIABIRCgdkZWxldGVkGAIgASgJSAASEAoGc3luY2VkGAMgASgISABCBwoFZXZlbnQy+AMKDVNlY3JldFNlcnZpY2USTQoMQ3JlYXRlU2VjcmV0Eh8uYmxpeGFyZC52MS5DcmVhdGVTZWNyZXRSZXF1ZXN0GhIuYmxpeGFyZC52MS5TZWNyZXQiCPrKGAQIAxABEkUKCUdldFNlY3JldBIcLmJsaXhhcmQudjEuR2V0T2JqZWN0UmVxdWVzdBoSLmJsaXhhcmQudjEuU2VjcmV0Igb6yhgCCAISVgoLTGlzdFNlY3JldHMSHi5ibGl4YXJkLnYxLkxpc3RPYmplY3RzUmVxdWVzdBofLmJsaXhhcmQudjEuTGlzdFNlY3JldHNSZXNwb25zZSIG+soYAggCElsKDFdhdGNoU2VjcmV0cxIfLmJsaXhhcmQudjEuV2F0Y2hPYmplY3RzUmVxdWVzdBogLmJsaXhhcmQudjEuV2F0Y2hTZWNyZXRzUmVzcG9uc2UiBvrKGAIIAjABEk0KDFVwZGF0ZVNlY3JldBIfLmJsaXhhcmQudjEuVXBkYXRlU2VjcmV0UmVxdWVzdBoSLmJsaXhhcmQudjEuU2VjcmV0Igj6yhgECAMQARJNCgxEZWxldGVTZWNyZXQSHy5ibGl4YXJkLnYxLkRlbGV0ZU9iamVjdFJlcXVlc3QaEi5ibGl4YXJkLnYxLlNlY3JldCII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_object, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Secret
@@ -107,6 +109,13 @@ export type SecretAssigned = Message<"blixard.v1.SecretAssigned"> & {
    * @generated from field: map<uint32, bytes> older_values = 2;
    */
   olderValues: { [key: number]: Uint8Array };
+
+  /**
+   * It is present in the trash.
+   *
+   * @generated from field: blixard.v1.SecretDeletion deletion = 3;
+   */
+  deletion?: SecretDeletion | undefined;
 };
 
 /**
@@ -115,6 +124,40 @@ export type SecretAssigned = Message<"blixard.v1.SecretAssigned"> & {
  */
 export const SecretAssignedSchema: GenMessage<SecretAssigned> = /*@__PURE__*/
   messageDesc(file_blixard_v1_secret, 2);
+
+/**
+ * @generated from message blixard.v1.SecretDeletion
+ */
+export type SecretDeletion = Message<"blixard.v1.SecretDeletion"> & {
+  /**
+   * @generated from field: string project = 1;
+   */
+  project: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * @generated from field: google.protobuf.Timestamp time = 3;
+   */
+  time?: Timestamp | undefined;
+
+  /**
+   * A later project with the same name has another ID.
+   *
+   * @generated from field: string project_id = 4;
+   */
+  projectId: string;
+};
+
+/**
+ * Describes the message blixard.v1.SecretDeletion.
+ * Use `create(SecretDeletionSchema)` to create a new message.
+ */
+export const SecretDeletionSchema: GenMessage<SecretDeletion> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_secret, 3);
 
 /**
  * @generated from message blixard.v1.SecretVersion
@@ -138,7 +181,7 @@ export type SecretVersion = Message<"blixard.v1.SecretVersion"> & {
  * Use `create(SecretVersionSchema)` to create a new message.
  */
 export const SecretVersionSchema: GenMessage<SecretVersion> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_secret, 3);
+  messageDesc(file_blixard_v1_secret, 4);
 
 /**
  * @generated from message blixard.v1.SecretStatus
@@ -169,7 +212,7 @@ export type SecretStatus = Message<"blixard.v1.SecretStatus"> & {
  * Use `create(SecretStatusSchema)` to create a new message.
  */
 export const SecretStatusSchema: GenMessage<SecretStatus> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_secret, 4);
+  messageDesc(file_blixard_v1_secret, 5);
 
 /**
  * @generated from message blixard.v1.CreateSecretRequest
@@ -210,7 +253,7 @@ export type CreateSecretRequest = Message<"blixard.v1.CreateSecretRequest"> & {
  * Use `create(CreateSecretRequestSchema)` to create a new message.
  */
 export const CreateSecretRequestSchema: GenMessage<CreateSecretRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_secret, 5);
+  messageDesc(file_blixard_v1_secret, 6);
 
 /**
  * Its fields work as in UpdateProjectRequest.
@@ -264,7 +307,7 @@ export type UpdateSecretRequest = Message<"blixard.v1.UpdateSecretRequest"> & {
  * Use `create(UpdateSecretRequestSchema)` to create a new message.
  */
 export const UpdateSecretRequestSchema: GenMessage<UpdateSecretRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_secret, 6);
+  messageDesc(file_blixard_v1_secret, 7);
 
 /**
  * @generated from message blixard.v1.ListSecretsResponse
@@ -286,7 +329,7 @@ export type ListSecretsResponse = Message<"blixard.v1.ListSecretsResponse"> & {
  * Use `create(ListSecretsResponseSchema)` to create a new message.
  */
 export const ListSecretsResponseSchema: GenMessage<ListSecretsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_secret, 7);
+  messageDesc(file_blixard_v1_secret, 8);
 
 /**
  * Its events are those of WatchProjectsResponse.
@@ -323,7 +366,7 @@ export type WatchSecretsResponse = Message<"blixard.v1.WatchSecretsResponse"> & 
  * Use `create(WatchSecretsResponseSchema)` to create a new message.
  */
 export const WatchSecretsResponseSchema: GenMessage<WatchSecretsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_secret, 8);
+  messageDesc(file_blixard_v1_secret, 9);
 
 /**
  * A secret is a password or a key. It is stored encrypted, and no answer contains its value.
@@ -374,6 +417,8 @@ export const SecretService: GenService<{
     output: typeof SecretSchema;
   },
   /**
+   * Moves it to the trash, with its present value.
+   *
    * @generated from rpc blixard.v1.SecretService.DeleteSecret
    */
   deleteSecret: {

@@ -13,14 +13,14 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/trash.proto.
  */
 export const file_blixard_v1_trash: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL3RyYXNoLnByb3RvEgpibGl4YXJkLnYxIpcDCglUcmFzaEl0ZW0SDAoEa2luZBgBIAEoCRIKCgJpZBgCIAEoCRIMCgRuYW1lGAMgASgJEg8KB3Byb2plY3QYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIQCghub2RlX2lkcxgGIAMoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpwdXJnZV90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIXCg9taXNzaW5nX3ZvbHVtZXMYCSADKAkSEAoIb3duZXJfaWQYCiABKAkSDQoFc3RhdGUYCyABKAkSDgoGcmVhc29uGAwgASgJEiAKGGRyb3BwZWRfcGVuZGluZ19zZXR0aW5ncxgNIAEoCBIWCg5mb3VuZF9ub2RlX2lkcxgOIAMoCRIXCg9kcm9wcGVkX2FkZHJlc3MYDyABKAkSNAoQcmVzdG9yZWRfb2JqZWN0cxgQIAMoCzIaLmJsaXhhcmQudjEuUmVzdG9yZWRPYmplY3QiQQoOUmVzdG9yZWRPYmplY3QSDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEhMKC2Zvcm1lcl9uYW1lGAMgASgJImAKEExpc3RUcmFzaFJlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSFAoMYWxsX3Byb2plY3RzGA4gASgIEg8KB3Byb2plY3QYDyABKAkiUgoRTGlzdFRyYXNoUmVzcG9uc2USJAoFaXRlbXMYASADKAsyFS5ibGl4YXJkLnYxLlRyYXNoSXRlbRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkigAEKF1Jlc3RvcmVGcm9tVHJhc2hSZXF1ZXN0EgwKBGl0ZW0YASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEhAKCG5ld19uYW1lGAMgASgJEh4KFmFjY2VwdF9taXNzaW5nX3ZvbHVtZXMYBCABKAgSDwoHcHJvamVjdBgPIAEoCSI/ChhSZXN0b3JlRnJvbVRyYXNoUmVzcG9uc2USIwoEaXRlbRgBIAEoCzIVLmJsaXhhcmQudjEuVHJhc2hJdGVtIkwKFVB1cmdlRnJvbVRyYXNoUmVxdWVzdBIMCgRpdGVtGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIPCgdwcm9qZWN0GA8gASgJIj0KFlB1cmdlRnJvbVRyYXNoUmVzcG9uc2USIwoEaXRlbRgBIAEoCzIVLmJsaXhhcmQudjEuVHJhc2hJdGVtMqwCCgxUcmFzaFNlcnZpY2USUAoJTGlzdFRyYXNoEhwuYmxpeGFyZC52MS5MaXN0VHJhc2hSZXF1ZXN0Gh0uYmxpeGFyZC52MS5MaXN0VHJhc2hSZXNwb25zZSIG+soYAggCEmcKEFJlc3RvcmVGcm9tVHJhc2gSIy5ibGl4YXJkLnYxLlJlc3RvcmVGcm9tVHJhc2hSZXF1ZXN0GiQuYmxpeGFyZC52MS5SZXN0b3JlRnJvbVRyYXNoUmVzcG9uc2UiCPrKGAQIAxABEmEKDlB1cmdlRnJvbVRyYXNoEiEuYmxpeGFyZC52MS5QdXJnZUZyb21UcmFzaFJlcXVlc3QaIi5ibGl4YXJkLnYxLlB1cmdlRnJvbVRyYXNoUmVzcG9uc2UiCPrKGAQIAxABYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL3RyYXNoLnByb3RvEgpibGl4YXJkLnYxIrEDCglUcmFzaEl0ZW0SDAoEa2luZBgBIAEoCRIKCgJpZBgCIAEoCRIMCgRuYW1lGAMgASgJEg8KB3Byb2plY3QYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIQCghub2RlX2lkcxgGIAMoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpwdXJnZV90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIXCg9taXNzaW5nX3ZvbHVtZXMYCSADKAkSEAoIb3duZXJfaWQYCiABKAkSDQoFc3RhdGUYCyABKAkSDgoGcmVhc29uGAwgASgJEiAKGGRyb3BwZWRfcGVuZGluZ19zZXR0aW5ncxgNIAEoCBIWCg5mb3VuZF9ub2RlX2lkcxgOIAMoCRIXCg9kcm9wcGVkX2FkZHJlc3MYDyABKAkSNAoQcmVzdG9yZWRfb2JqZWN0cxgQIAMoCzIaLmJsaXhhcmQudjEuUmVzdG9yZWRPYmplY3QSGAoQcmVwbGFjZWRfc2VjcmV0cxgRIAMoCSJBCg5SZXN0b3JlZE9iamVjdBIMCgRraW5kGAEgASgJEgwKBG5hbWUYAiABKAkSEwoLZm9ybWVyX25hbWUYAyABKAkiYAoQTGlzdFRyYXNoUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIUCgxhbGxfcHJvamVjdHMYDiABKAgSDwoHcHJvamVjdBgPIAEoCSJSChFMaXN0VHJhc2hSZXNwb25zZRIkCgVpdGVtcxgBIAMoCzIVLmJsaXhhcmQudjEuVHJhc2hJdGVtEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSKAAQoXUmVzdG9yZUZyb21UcmFzaFJlcXVlc3QSDAoEaXRlbRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSEAoIbmV3X25hbWUYAyABKAkSHgoWYWNjZXB0X21pc3Npbmdfdm9sdW1lcxgEIAEoCBIPCgdwcm9qZWN0GA8gASgJIj8KGFJlc3RvcmVGcm9tVHJhc2hSZXNwb25zZRIjCgRpdGVtGAEgASgLMhUuYmxpeGFyZC52MS5UcmFzaEl0ZW0iTAoVUHVyZ2VGcm9tVHJhc2hSZXF1ZXN0EgwKBGl0ZW0YASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEg8KB3Byb2plY3QYDyABKAkiPQoWUHVyZ2VGcm9tVHJhc2hSZXNwb25zZRIjCgRpdGVtGAEgASgLMhUuYmxpeGFyZC52MS5UcmFzaEl0ZW0yrAIKDFRyYXNoU2VydmljZRJQCglMaXN0VHJhc2gSHC5ibGl4YXJkLnYxLkxpc3RUcmFzaFJlcXVlc3QaHS5ibGl4YXJkLnYxLkxpc3RUcmFzaFJlc3BvbnNlIgb6yhgCCAISZwoQUmVzdG9yZUZyb21UcmFzaBIjLmJsaXhhcmQudjEuUmVzdG9yZUZyb21UcmFzaFJlcXVlc3QaJC5ibGl4YXJkLnYxLlJlc3RvcmVGcm9tVHJhc2hSZXNwb25zZSII+soYBAgDEAESYQoOUHVyZ2VGcm9tVHJhc2gSIS5ibGl4YXJkLnYxLlB1cmdlRnJvbVRyYXNoUmVxdWVzdBoiLmJsaXhhcmQudjEuUHVyZ2VGcm9tVHJhc2hSZXNwb25zZSII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.TrashItem
  */
 export type TrashItem = Message<"blixard.v1.TrashItem"> & {
   /**
-   * The owner is a "vm" or a "volume".
+   * The owner is a "vm", a "volume" or a "secret".
    *
    * @generated from field: string kind = 1;
    */
@@ -48,7 +48,7 @@ export type TrashItem = Message<"blixard.v1.TrashItem"> & {
   project: string;
 
   /**
-   * The guest saw disks of this size. For an orphan, it is the space that they take.
+   * The guest saw disks of this size. For an orphan, it is the space that they take. For a secret, it is 0.
    *
    * @generated from field: uint64 size_bytes = 5;
    */
@@ -69,7 +69,7 @@ export type TrashItem = Message<"blixard.v1.TrashItem"> & {
   time?: Timestamp | undefined;
 
   /**
-   * Only a deleted item expires.
+   * Only a deleted item expires. A secret does not while a detached volume may need it.
    *
    * @generated from field: google.protobuf.Timestamp purge_time = 8;
    */
@@ -100,7 +100,8 @@ export type TrashItem = Message<"blixard.v1.TrashItem"> & {
   state: string;
 
   /**
-   * Says why it is in the trash. It is empty for a deleted item that has all its data.
+   * Says why it is in the trash. It is empty for a deleted item that has all its data. That of a secret names the
+   * data that may need it.
    *
    * @generated from field: string reason = 12;
    */
@@ -133,6 +134,13 @@ export type TrashItem = Message<"blixard.v1.TrashItem"> & {
    * @generated from field: repeated blixard.v1.RestoredObject restored_objects = 16;
    */
   restoredObjects: RestoredObject[];
+
+  /**
+   * The secrets that a restored VM had under these names are purged. It gets the present ones, whose values may differ.
+   *
+   * @generated from field: repeated string replaced_secrets = 17;
+   */
+  replacedSecrets: string[];
 };
 
 /**
@@ -361,7 +369,7 @@ export const TrashService: GenService<{
     output: typeof ListTrashResponseSchema;
   },
   /**
-   * A deleted VM comes back stopped, with its volumes, also with those in the trash. An orphan keeps its guest.
+   * A deleted VM comes back stopped, with its volumes and secrets, also with those in the trash. An orphan keeps its guest.
    * With any other item, its owner loses what was written later. A VM must be stopped or lost for that, and a volume lost.
    *
    * @generated from rpc blixard.v1.TrashService.RestoreFromTrash
