@@ -44,10 +44,10 @@ describe("the table of suites", () => {
   });
 
   it("selects the variants of a file only for the gate, and refuses a name that selects nothing", () => {
-    const file = "test/cluster/faults.test.ts";
+    const file = "test/cluster/private-networks.test.ts";
     const namesOf = (hasVariants: boolean): string[] => selectJobs(jobs, [file], hasVariants).map(({ name }) => name);
     assert.deepEqual(namesOf(false), [file]);
-    assert.deepEqual(namesOf(true), [file, `${file}@long`, `${file}@five-nodes`]);
+    assert.deepEqual(namesOf(true), [file, `${file}@long`]);
     assert.throws(() => selectJobs(jobs, [file, "test/clustre"], false), /no tests in test\/clustre/);
   });
 });

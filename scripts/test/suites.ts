@@ -126,12 +126,11 @@ export const SUITES: readonly Suite[] = [
   { ...CLUSTERS, files: ["test/cluster/**"], level: "gate" },
   {
     ...PROCESSES,
-    files: ["test/soak/*"],
+    files: ["test/faults/*"],
     level: "gate",
-    limitMinutes: 165,
+    limitMinutes: 40 * Number(process.env["BLIXARD_TEST_ROUNDS"] ?? 1),
     slots: Infinity,
     needs: ["shop-image", "mmdebstrap", "postgres-image"],
-    environment: { BLIXARD_TEST_DEADLINE_MINUTES: "15" },
   },
   { ...PROCESSES, files: filesIn("test/web", "limits"), level: "gate", needs: ["browser"] },
   { ...PROCESSES, files: ["test/web/**"], level: "ci", needs: ["browser"] },
@@ -187,7 +186,7 @@ export const SUITES: readonly Suite[] = [
 export const VARIANTS: Readonly<Record<string, Pick<Suite, "files" | "level"> & Partial<Suite>>> = {
   long: {
     files: [
-      ...filesIn("test/cluster", "faults", "kills", "private-networks"),
+      ...filesIn("test/cluster", "private-networks"),
       ...filesIn("test/e2e", "kill"),
       ...filesIn("test/integration", "backup-faults"),
     ],
@@ -213,7 +212,7 @@ export const VARIANTS: Readonly<Record<string, Pick<Suite, "files" | "level"> & 
     environment: { BLIXARD_TEST_RUNS: "1000", BLIXARD_TEST_THREADS: "2" },
   },
   "five-nodes": {
-    files: filesIn("test/cluster", "elections", "faults", "guests", "kills", "maintenance"),
+    files: filesIn("test/cluster", "elections", "guests", "maintenance"),
     level: "gate",
     slots: 3,
     environment: { BLIXARD_TEST_NODES: "5", BLIXARD_TEST_FAULTS: "9" },

@@ -1,4 +1,4 @@
-/** Reads from the nodes' logs when and where simulated guests ran, and finds VMs that ran twice. */
+/** Reads from the nodes' logs when and where guests ran, and finds VMs that ran twice. */
 import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
 import type { VmState } from "#model/vm/vm.ts";
 
@@ -65,7 +65,8 @@ export function readGuestRuns({ nodeId, log, deaths, standstills }: NodeHistory)
     if (reason === "guest_sent") end(vm, timeMs);
     else if (entry.event_name === "blixard.vm.exited" || (state !== undefined && !mayHaveMachine(state)))
       end(vm, timeMs);
-    else if (state !== undefined && !starts.has(vm)) starts.set(vm, timeMs);
+    // The hypervisor that has sent its guest is stopped afterwards, but does not run it again.
+    else if (state !== undefined && state !== "stopping" && !starts.has(vm)) starts.set(vm, timeMs);
   }
   endByDeath(Number.POSITIVE_INFINITY);
   for (const vm of [...starts.keys()]) end(vm, Number.POSITIVE_INFINITY);

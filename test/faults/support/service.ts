@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFile, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import { type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { TestCluster } from "#test/cluster/support/test-cluster.ts";
 import { newTargetFolder } from "#test/support/backup-root.ts";
@@ -17,6 +16,8 @@ const ADDRESS = "10.77.0.100";
 /** The customer is in the namespace of the LAN's bridge, which no fault touches. */
 const CUSTOMER = { machine: 0, address: "10.77.0.200/16" };
 const ORDERS_PER_SECOND = 2;
+/** This many confirmed orders show that the service works. */
+const ENOUGH_ORDERS = 6;
 
 export type Service = Awaited<ReturnType<typeof startService>>;
 
@@ -34,7 +35,7 @@ export async function startService(cluster: TestCluster) {
     return stdout;
   }
 
-  // The route gets an address that survives a node, and the policy works many times.
+  // The route gets an address that survives a node, and the policy works during the run.
   const declarations = (await readFile(join(SHOP_DIR, "shop.toml"), "utf8"))
     .replace(`host = "${HOST}"`, `$&\naddress = "${ADDRESS}"`)
     .replace(/schedule = .*\nkeep_daily = .*/, 'schedule = "@every 10m"\nkeep_last = 2');
@@ -87,15 +88,13 @@ export async function startService(cluster: TestCluster) {
       return { total: customer.answers.length, confirmed: answers.length - failures.length, failures };
     },
 
+    async takesOrders(): Promise<void> {
+      const before = confirmedItems().length;
+      await waitFor("more orders", () => confirmedItems().length >= before + ENOUGH_ORDERS);
+    },
+
     /** Waits until the service could lose any node again. A release may be in progress. */
     async settle(): Promise<void> {
-      for (const machine of cluster.machines) {
-        await waitFor(
-          `${machine.id} to be ready`,
-          async () => (await cluster.machine(1).stateOf(machine.id)) === NodeState.READY,
-        );
-      }
-      await cluster.waitForVoters();
       await waitFor("two web VMs that serve, and a database with two copies", async () => {
         const vms = await listVms().catch(() => []);
         const running = vms.filter(({ status }) => status?.state === VmState.RUNNING);

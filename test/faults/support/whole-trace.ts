@@ -1,7 +1,7 @@
 /** Checks that every node can show the whole trace of a VM's creation. */
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import type { ClusterMachine } from "./test-cluster.ts";
+import type { ClusterMachine } from "#test/cluster/support/test-cluster.ts";
 
 /** Waits until the trace is complete, from the request on one node to the guest on another. */
 export async function showsWholeTrace(machine: ClusterMachine, vm: string): Promise<void> {

@@ -1,9 +1,11 @@
 /** Reads from the nodes' logs which guests have ended, and finds those that had no reason to. Pure. */
 import type { Interval, NodeHistory } from "#test/cluster/support/guest-history.ts";
 
-/** A time in which a node was lost. */
+/** A time in which a fault may have ended guests of a node. */
 export interface Outage extends Interval {
   readonly nodeId: string;
+  /** The only VM that the fault concerns. Undefined: all of the node. */
+  readonly vm?: string;
 }
 
 export interface StartedRelease {
@@ -18,7 +20,10 @@ interface Exit {
   readonly "blixard.vm.exit_cause": string;
 }
 
-/** Describes each end of a guest that neither an outage of its node, nor a release, nor the end of a job explains. */
+/** Users stop these VMs at any time. A guest that still boots does not react, and is killed. */
+export const USERS_PREFIX = "vm-";
+
+/** Describes each end of a guest that no outage of its node, no release, no user and no end of a job explains. */
 export function findEndedGuests(
   nodes: readonly Pick<NodeHistory, "nodeId" | "log">[],
   outages: readonly Outage[],
@@ -27,8 +32,9 @@ export function findEndedGuests(
   function isExplained(nodeId: string, exit: Exit): boolean {
     const { "blixard.vm.name": vm, "blixard.vm.exit_cause": cause } = exit;
     const timeMs = Date.parse(exit.time);
-    if (outages.some((one) => one.nodeId === nodeId && one.startTimeMs <= timeMs && timeMs <= one.endTimeMs))
-      return true;
+    const ofGuest = outages.filter((one) => one.nodeId === nodeId && (one.vm ?? vm) === vm);
+    if (ofGuest.some(({ startTimeMs, endTimeMs }) => startTimeMs <= timeMs && timeMs <= endTimeMs)) return true;
+    if (vm.startsWith(USERS_PREFIX)) return cause === "shutdown" || cause === "killed";
     if (cause !== "completed" && cause !== "shutdown") return false;
     if (vm.startsWith("migrate-")) return true;
     const own = Number(/^web-v(\d+)-/.exec(vm)?.[1]);
