@@ -1,4 +1,4 @@
-/** `npm run release`: builds the files of a release from a commit that has passed the whole gate. */
+/** `npm run release`: builds the files of a release from the last commit. */
 import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -6,17 +6,16 @@ import { packClient } from "./package-client.ts";
 import { auditPackages } from "./package/audit.ts";
 import { buildPackage, DOCUMENTS } from "./package/build-package.ts";
 import { SBOM_FILE } from "./package/sbom.ts";
-import { runCommand, tryCommand } from "./setup/run-command.mjs";
+import { runCommand } from "./setup/run-command.mjs";
 import { explain } from "./test/report.ts";
-import { listChangesSince, readCommit, repositoryDir } from "./test/repository.ts";
+import { listUncommitted, repositoryDir } from "./test/repository.ts";
 
 const OUT_DIR = "release";
 
 const HELP = `Usage: npm run release -- [--without-audit]
 
 Replaces the folder ${OUT_DIR}/ with the Debian package, the client's package, a list of the software in each, and their
-checksums. It refuses if a change is not committed, if the gate's record is not complete, or if \`npm audit\` reports
-something that is not explained.
+checksums. It refuses if a change is not committed, or if \`npm audit\` reports something that is not explained.
 
   --without-audit  Do not run \`npm audit\`. Use this to compare a build with a published release.`;
 
@@ -31,7 +30,8 @@ async function main(): Promise<void> {
     options: { "without-audit": { type: "boolean" }, help: { type: "boolean" } },
   });
   if (options.help === true) return console.log(HELP);
-  await requireProvedCommit();
+  const [uncommitted] = listUncommitted();
+  if (uncommitted !== undefined) throw new Error(`${uncommitted} is not committed. Commit or remove it.`);
   if (options["without-audit"] === true) console.error("The packages are not audited.");
   else await auditPackages();
 
@@ -43,14 +43,6 @@ async function main(): Promise<void> {
   const checksums = await runCommand(["sha256sum", ...readdirSync(OUT_DIR).toSorted()], { cwd: OUT_DIR });
   writeFileSync(join(OUT_DIR, "SHA256SUMS"), checksums);
   console.log(`${checksums}These files are in ${OUT_DIR}/.`);
-}
-
-async function requireProvedCommit(): Promise<void> {
-  const [uncommitted] = listChangesSince(readCommit()) ?? [];
-  if (uncommitted !== undefined) throw new Error(`${uncommitted} is not committed. Commit or remove it.`);
-  const { code, stdout, stderr } = await tryCommand([process.execPath, "scripts/gate.ts", "--status"]);
-  if (code === 0) return;
-  throw new Error(`the gate's record is not complete.\n${stdout}${stderr}Run \`npm run gate\`, and commit its record.`);
 }
 
 /** Puts the list that a package contains beside it. @param print a shell command that gets the package as `$0` */

@@ -1,21 +1,27 @@
 /** `npm test`. CONTRIBUTING.md describes the three commands, and `test/suites.ts` says what each of them runs. */
+import { mkdirSync, realpathSync } from "node:fs";
 import { parseArgs } from "node:util";
-import type { Job, Outcome } from "./test/job.ts";
-import { planSecondRun } from "./test/judge.ts";
+import { testSeed } from "#test/support/seeded-random.ts";
+import { readDurations, saveDurations } from "./test/durations.ts";
+import { SETS } from "./test/job.ts";
 import { listJobs, selectJobs } from "./test/list-jobs.ts";
-import { readRecord } from "./test/record.ts";
-import { explain, printSummary, sum } from "./test/report.ts";
-import { listFiles, repositoryDir } from "./test/repository.ts";
+import { planOrder } from "./test/plan-order.ts";
+import { explain, printSummary } from "./test/report.ts";
+import { listFiles, listUncommitted, readCommit, repositoryDir } from "./test/repository.ts";
 import { runJobs, untilInterrupted } from "./test/run-jobs.ts";
+import { LOG_FOLDER } from "./test/run-process.ts";
 
-const HELP = `Usage: npm test -- [NAME…] [--second-run]
+const HELP = `Usage: npm test -- [NAME…]
 
-Without a name, it runs the checks, unit tests, integration tests, simulations, and a few tests with real guests.
+Without a name, it runs the checks, unit tests, simulations, the quick integration tests, and the README's tour with a
+real guest.
 
-  NAME          A test file, a folder, or FILE@VARIANT. It installs what these tests need.
-                "checks" selects types, lint, format, dead code, generated code and the rules of the repository.
-                "ci" selects what CI runs in addition to \`npm test\`.
-  --second-run  Repeat up to three failed files with real guests, and report those that pass then as UNSTABLE.
+  NAME                      A test file, a folder, FILE@VARIANT or @VARIANT. It installs what these tests need.
+                            "checks" selects types, lint, format, dead code, generated code and the repository's rules.
+                            "ci" selects what CI runs in addition to \`npm test\`.
+                            "long" and the names of the sets select what \`npm run long\` runs in the background:
+                            ${SETS.join(", ")}.
+  --repeat-command COMMAND  The command that the summary recommends for a failed job. \`npm run long\` sets it.
 
 BLIXARD_TEST_SEED repeats a run. BLIXARD_TEST_WAIVE=root,browser skips the tests that need these.`;
 
@@ -28,35 +34,29 @@ process.exitCode = await main().catch((error: unknown) => {
 async function main(): Promise<number> {
   const { values: options, positionals: names } = parseArgs({
     allowPositionals: true,
-    options: { "second-run": { type: "boolean" }, help: { type: "boolean" } },
+    options: { "repeat-command": { type: "string" }, help: { type: "boolean" } },
   });
   if (options.help === true) {
     console.log(HELP);
     return 0;
   }
-  const jobs = selectJobs(listJobs(listFiles()), names.length > 0 ? names : ["quick"], false);
+  const jobs = selectJobs(listJobs(listFiles()), names.length > 0 ? names : ["quick"]);
+  const code = `commit ${readCommit()}${listUncommitted().length > 0 ? " and uncommitted changes" : ""}`;
+  const seed = testSeed();
+  // A commit during the run would otherwise change the seed of the later jobs.
+  process.env["BLIXARD_TEST_SEED"] = String(seed);
+  mkdirSync(LOG_FOLDER, { recursive: true });
+
   const signal = untilInterrupted();
-  let outcomes = await runJobs(longestFirst(jobs), signal);
-  if (options["second-run"] === true && !signal.aborted) outcomes = await repeatFailures(outcomes, signal);
-  printSummary(outcomes, performance.now());
+  const outcomes = await runJobs(planOrder(jobs, readDurations()), signal);
+  printSummary(outcomes, {
+    code,
+    seed,
+    durationMs: performance.now(),
+    jobCount: jobs.length,
+    logsDir: realpathSync(LOG_FOLDER),
+    repeatCommand: options["repeat-command"] ?? `BLIXARD_TEST_SEED=${seed} npm test --`,
+  });
+  saveDurations(outcomes);
   return signal.aborted || outcomes.some(({ result }) => result === "failed") ? 1 : 0;
-}
-
-/** By the durations in the gate's record, so that no processor is idle at the end. New files may be long. */
-function longestFirst(jobs: readonly Job[]): Job[] {
-  const record = readRecord();
-  const processes = [...Map.groupBy(jobs, (job) => job.sharedProcess ?? job).values()];
-  const durationOf = (shared: readonly Job[]): number =>
-    sum(shared, ({ name, limitMs }) => record[name]?.durationMs ?? limitMs);
-  return processes.toSorted((a, b) => durationOf(b) - durationOf(a)).flat();
-}
-
-async function repeatFailures(outcomes: readonly Outcome[], signal: AbortSignal): Promise<Outcome[]> {
-  const again = planSecondRun(outcomes).map((job) => ({ ...job, slots: Infinity }));
-  if (again.length > 0) console.log(`\nA second run, one at a time: ${again.map(({ name }) => name).join(" ")}`);
-  const second = await runJobs(again, signal);
-  for (const { job, result } of second) {
-    if (result === "passed") console.log(`UNSTABLE ${job.name} failed at first. Fix the cause.`);
-  }
-  return outcomes.map((first) => second.find(({ job }) => job.name === first.job.name) ?? first);
 }

@@ -1,6 +1,6 @@
 /**
  * Checks the registry and the telemetry of a running node with Weaver, OpenTelemetry's own tool. It must be on the PATH. No
- * package registry has it, so the gate cannot install it and does not run this script.
+ * package registry has it, so the test runner cannot install it, and does not run this script.
  */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";

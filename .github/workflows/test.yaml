@@ -30,7 +30,7 @@ jobs:
       matrix:
         accelerator: [kvm, tcg]
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
     # The setup needs Debian. The tests create network namespaces and mount file systems. A privileged container also
     # gets the runner's /dev/kvm.
     container:

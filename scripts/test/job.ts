@@ -1,8 +1,12 @@
 /** A job is one test file, check or benchmark, with all that a run of it needs. `suites.ts` has the table. */
 import type { Need } from "./needs/need.ts";
 
-/** The first command that runs a job. CI also runs `npm test`, and the gate runs everything. */
-export type Level = "quick" | "ci" | "gate";
+/** Each needs hosts, images or programs of its own. A long run has time for one of them. */
+export const SETS = ["kvm-host", "kvm-cluster", "distributions", "backends", "package"] as const;
+export type SetName = (typeof SETS)[number];
+
+/** It says which command runs a job. `suites.ts` describes the levels. */
+export type Level = "quick" | "ci" | "long" | SetName;
 
 export interface Job {
   /** The file, with `@variant` if the file runs in more than one way. Checks have the form `check:types`. */
@@ -20,12 +24,8 @@ export interface Job {
   readonly slots: number;
   /** It is ended after this time. The limit is far above its duration on a busy machine. */
   readonly limitMs: number;
-  /** Patterns of files that it uses without importing them. */
-  readonly reads: readonly string[];
   /** It downloads packages, or shares processes with other jobs. All other jobs get a network of their own. */
   readonly usesMachineNetwork: boolean;
-  /** It runs real guests, and no failure of it can mean that data was lost. */
-  readonly mayRunAgain: boolean;
 }
 
 export interface Outcome {

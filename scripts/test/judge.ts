@@ -1,4 +1,4 @@
-/** Decides from the end of a process whether its jobs have passed, and whether one of them gets a second run. Pure. */
+/** Decides from the end of a process whether its jobs have passed. Pure. */
 import { WAIVED } from "#test/support/capability.ts";
 import { DAEMON_ENDED, DAEMON_LOGGED_ERROR } from "#test/support/daemon-watch.ts";
 import { type Job, NO_TESTS, type Outcome } from "./job.ts";
@@ -16,8 +16,6 @@ export interface ProcessEnd {
   readonly survivors: readonly string[];
 }
 
-/** More failures than this are not bad luck. */
-const MAXIMUM_SECOND_RUNS = 3;
 const SHOWN_LINES = 80;
 
 /** @param jobs those that shared the process */
@@ -83,14 +81,4 @@ function judgeTests(job: Job, lines: readonly TimedLine[], faults: readonly stri
   if (details.length > 0) return { job, result: "failed", durationMs, tests, details };
   const reasons = [...new Set(waived.map(({ reason }) => reason))];
   return { job, result: waived.length > 0 ? "waived" : "passed", durationMs, tests, details: reasons };
-}
-
-/**
- * Without KVM, a guest can miss a time limit on a busy machine. So CI repeats a few files with real guests, with the same
- * seed. Any other failure is a bug, and then nothing is repeated.
- */
-export function planSecondRun(outcomes: readonly Outcome[]): Job[] {
-  const failed = outcomes.filter(({ result }) => result === "failed");
-  const isForgivable = ({ job, details }: Outcome): boolean => job.mayRunAgain && !details.some(isDaemonFault);
-  return failed.length <= MAXIMUM_SECOND_RUNS && failed.every(isForgivable) ? failed.map(({ job }) => job) : [];
 }

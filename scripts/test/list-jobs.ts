@@ -1,8 +1,8 @@
 /** Turns the table of suites into jobs, and finds the jobs that a person has named. */
 import { matchesGlob, normalize } from "node:path";
-import { BENCHMARKS } from "../../bench/benchmarks.ts";
+import { COUNTING_BENCHMARKS } from "../../bench/benchmarks.ts";
 import type { Job } from "./job.ts";
-import { BENCHMARK, BENCHMARK_NEEDS, CHECK, CHECKS, GUARDS_DATA, type Suite, SUITES, VARIANTS } from "./suites.ts";
+import { BENCHMARK, CHECK, CHECKS, type Suite, SUITES, VARIANTS } from "./suites.ts";
 
 /**
  * @param files paths of the repository
@@ -28,8 +28,8 @@ export function listJobs(files: readonly string[]): Job[] {
           return jobOf({ ...suite, sharedProcess: undefined, ...variant, needs }, `${file}@${name}`, file);
         }),
     ),
-    ...Object.keys(BENCHMARKS).map((name) => ({
-      ...jobOf({ ...BENCHMARK, needs: BENCHMARK_NEEDS[name] ?? [] }, `bench/${name}.ts`, `bench/${name}.ts`),
+    ...COUNTING_BENCHMARKS.map((name) => ({
+      ...jobOf(BENCHMARK, `bench/${name}.ts`, `bench/${name}.ts`),
       command: ["node", "bench/run.ts", name],
     })),
   ];
@@ -46,9 +46,7 @@ function jobOf(suite: Omit<Suite, "files">, name: string, file?: string): Job {
     sharedProcess: suite.sharedProcess,
     slots: suite.slots ?? 1,
     limitMs: suite.limitMinutes * 60_000,
-    reads: suite.reads,
     usesMachineNetwork: suite.usesMachineNetwork ?? false,
-    mayRunAgain: suite.hasGuests === true && !GUARDS_DATA.test(name),
   };
 }
 
@@ -58,16 +56,14 @@ export function matchesAny(file: string, patterns: readonly string[]): boolean {
 
 /**
  * @param names jobs, files, folders, `@variant`, `checks`, or a level such as `ci`
- * @param hasVariants whether a file or folder also selects the variants of its files
  * @throws Error if a name selects nothing
  */
-export function selectJobs(jobs: readonly Job[], names: readonly string[], hasVariants: boolean): Job[] {
+export function selectJobs(jobs: readonly Job[], names: readonly string[]): Job[] {
   const selects = (name: string, job: Job): boolean => {
     if (name === job.name || name === job.level) return true;
     if (name === "checks") return job.name.startsWith("check:") || /^test\/[^/]+$/.test(job.name);
     if (name.startsWith("@")) return job.name.endsWith(name);
-    if (job.file === undefined || (job.file !== job.name && !hasVariants)) return false;
-    return job.file === name || job.file.startsWith(`${name}/`);
+    return job.file === job.name && job.file.startsWith(`${name}/`);
   };
   const wanted = names.map((name) => normalize(name).replace(/\/$/, ""));
   const unknown = wanted.find((name) => !jobs.some((job) => selects(name, job)));

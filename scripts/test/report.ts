@@ -1,11 +1,24 @@
 /** What the runner prints. */
-import { testSeed } from "#test/support/seeded-random.ts";
+import { basename, join } from "node:path";
 import type { Outcome } from "./job.ts";
 import { logPathOf } from "./run-process.ts";
 
 const MARKS: Readonly<Record<Outcome["result"], string>> = { passed: "✔", failed: "✖", waived: "–" };
 /** Of the beginning and of the end of each error. */
 const SUMMARY_LINES = 10;
+/** `npm run long` finds the summary by these words. */
+export const SUMMARY_START = "The run took";
+
+export interface RunFacts {
+  /** The commit, and whether the checkout differs from it. */
+  readonly code: string;
+  readonly seed: number;
+  readonly durationMs: number;
+  readonly jobCount: number;
+  readonly logsDir: string;
+  /** With the names of jobs after it, it runs them on the same code with the same seed. */
+  readonly repeatCommand: string;
+}
 
 /** Prints one line for a process, and what has failed in it. */
 export function printOutcomes(outcomes: readonly Outcome[], progress: string): void {
@@ -35,16 +48,19 @@ function keepEnds(text: string): string {
  * Repeats what did not pass and why, because CI may keep only the end of the output. Then it counts the tests. A job
  * without tests of its own counts as one.
  */
-export function printSummary(outcomes: readonly Outcome[], durationMs: number): void {
-  console.log(`\nThe run took ${formatDuration(durationMs)}, with BLIXARD_TEST_SEED=${testSeed()}.`);
+export function printSummary(outcomes: readonly Outcome[], run: RunFacts): void {
+  console.log(`\n${SUMMARY_START} ${formatDuration(run.durationMs)}, on ${run.code} with seed ${run.seed}.`);
+  const missing = run.jobCount - outcomes.length;
+  if (missing > 0) console.log(`It was stopped before ${missing} of its ${run.jobCount} jobs had ended.`);
   for (const { job, result, details } of outcomes) {
     if (result === "waived") console.log(`– ${job.name} (${details.join("; ")})`);
   }
   const failures = outcomes.filter(({ result }) => result === "failed");
   for (const [logPath, failed] of Map.groupBy(failures, ({ job }) => logPathOf(job))) {
     const names = failed.length > 3 ? `${failed.length} files` : failed.map(({ job }) => job.name).join(", ");
-    console.log(`✖ ${names} failed. The output is in ${logPath}.`);
+    console.log(`✖ ${names} failed. The output is in ${join(run.logsDir, basename(logPath))}.`);
     for (const detail of detailsOf(failed)) console.log(keepEnds(detail));
+    console.log(`  To repeat it: ${run.repeatCommand} ${failed.map(({ job }) => job.name).join(" ")}`);
   }
   const count = (kind: Outcome["result"]): number =>
     sum(outcomes, ({ tests, result }) => Math.max(tests[kind], result === kind ? 1 : 0));

@@ -11,18 +11,14 @@ export function listFiles(): string[] {
   return files.filter((file) => existsSync(join(repositoryDir, file)));
 }
 
-export function readCommit(): string {
-  return git("rev-parse", "--short=12", "HEAD").join("");
+/** @throws Error if the checkout has no commit with this name */
+export function readCommit(name = "HEAD"): string {
+  return git("rev-parse", "--verify", "--short=12", "--end-of-options", `${name}^{commit}`).join("");
 }
 
-/** Files that now differ from this commit, committed or not. Undefined if the checkout lacks the commit. */
-export function listChangesSince(commit: string): string[] | undefined {
-  try {
-    const changed = git("diff", "--name-only", "--no-renames", commit, "--");
-    return [...changed, ...git("ls-files", "--others", "--exclude-standard")];
-  } catch {
-    return undefined;
-  }
+/** Includes new files that are not ignored. */
+export function listUncommitted(): string[] {
+  return [...git("diff", "--name-only", "HEAD", "--"), ...git("ls-files", "--others", "--exclude-standard")];
 }
 
 function git(...args: readonly string[]): string[] {

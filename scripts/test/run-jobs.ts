@@ -13,15 +13,8 @@ const SLOTS = availableParallelism() + 2;
 
 type Batch = readonly [Job, ...Job[]];
 
-/**
- * Starts the jobs in their order. After an abort of `signal`, jobs that have not ended have no outcome.
- * @param onOutcomes gets the outcomes of each process when it has ended
- */
-export async function runJobs(
-  jobs: readonly Job[],
-  signal: AbortSignal,
-  onOutcomes: (outcomes: readonly Outcome[]) => void = () => undefined,
-): Promise<Outcome[]> {
+/** Starts the jobs in their order. After an abort of `signal`, jobs that have not ended have no outcome. */
+export async function runJobs(jobs: readonly Job[], signal: AbortSignal): Promise<Outcome[]> {
   await using provided = new AsyncDisposableStack();
   const provisions = new Map<Need, Promise<Provision>>();
   const outcomes: Outcome[] = [];
@@ -42,7 +35,6 @@ export async function runJobs(
     if (signal.aborted) return;
     outcomes.push(...ended);
     printOutcomes(ended, `${outcomes.length}/${jobs.length}`);
-    onOutcomes(ended);
   }
 
   for (const batch of toBatches(jobs)) {
@@ -64,7 +56,7 @@ export async function runJobs(
         .finally(() => running.delete(run));
       running.set(run, slots);
     } catch (error) {
-      finish(withoutRun(batch, "failed", explain(error)));
+      finish(withoutRun(batch, "failed", `${explain(error)}\nBLIXARD_TEST_WAIVE=${first.needs.join(",")} skips it.`));
     }
   }
   await Promise.all(running.keys());

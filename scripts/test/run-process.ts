@@ -13,7 +13,7 @@ import type { Provision } from "./needs/need.ts";
 import { repositoryDir } from "./repository.ts";
 import type { TimedLine } from "./test-lines.ts";
 
-const LOG_FOLDER = ".cache/test-logs";
+export const LOG_FOLDER = ".cache/test-logs";
 const SURVIVOR_GRACE_MS = 15_000;
 
 /** Has the whole output of the job's last run, also while it runs. */

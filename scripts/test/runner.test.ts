@@ -6,49 +6,32 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
 import { hasRoot } from "#test/support/capability.ts";
-import { type Job, NO_TESTS, type Outcome } from "./job.ts";
-import { judge, planSecondRun } from "./judge.ts";
-import { listJobs, matchesAny, selectJobs } from "./list-jobs.ts";
+import type { Job, Outcome } from "./job.ts";
+import { judge } from "./judge.ts";
+import { listJobs, selectJobs } from "./list-jobs.ts";
 import { createMark, endMarkedProcesses } from "./marked-processes.ts";
-import { planGate, planRunOrder } from "./plan-gate.ts";
+import { planOrder } from "./plan-order.ts";
 import { listFiles } from "./repository.ts";
 import { runProcess } from "./run-process.ts";
-import { createSources } from "./sources.ts";
-import { SUITES, VARIANTS } from "./suites.ts";
 
-const files = listFiles();
-const jobs = listJobs(files);
+const jobs = listJobs(listFiles());
 const jobOf = (name: string): Job => jobs.find((job) => job.name === name) ?? assert.fail(`no job ${name}`);
 
-describe("the table of suites", () => {
-  it("gives every test file to the gate, and refuses a file that no command would run", () => {
-    const missing = files.filter((file) => file.endsWith(".test.ts") && !jobs.some((job) => job.name === file));
-    assert.deepEqual(missing, []);
-    assert.throws(() => listJobs(["test/new/one.test.ts"]), /belongs to no suite/);
-  });
+describe("the selection of jobs", () => {
+  const file = "test/simulation/simulator.test.ts";
+  const namesOf = (...names: string[]): string[] => selectJobs(jobs, names).map(({ name }) => name);
 
-  it("names only files that exist", () => {
-    const tests = files.filter((file) => file.endsWith(".test.ts"));
-    const patterns = [...SUITES, ...Object.values(VARIANTS)].flatMap((suite) => suite.files);
+  it("has a variant of a file only if that is named", () => {
+    assert.deepEqual(namesOf(file), [file]);
+    assert.deepEqual(namesOf(`${file}@many-seeds`), [`${file}@many-seeds`]);
     assert.deepEqual(
-      patterns.filter((pattern) => !tests.some((file) => matchesAny(file, [pattern]))),
-      [],
+      namesOf("test/simulation/").filter((name) => name.startsWith(file)),
+      [file],
     );
   });
 
-  it("lets `npm test` run with only what the setup installs", () => {
-    assert.deepEqual(
-      selectJobs(jobs, ["quick"], false).flatMap(({ needs }) => needs),
-      [],
-    );
-  });
-
-  it("selects the variants of a file only for the gate, and refuses a name that selects nothing", () => {
-    const file = "test/cluster/private-networks.test.ts";
-    const namesOf = (hasVariants: boolean): string[] => selectJobs(jobs, [file], hasVariants).map(({ name }) => name);
-    assert.deepEqual(namesOf(false), [file]);
-    assert.deepEqual(namesOf(true), [file, `${file}@long`]);
-    assert.throws(() => selectJobs(jobs, [file, "test/clustre"], false), /no tests in test\/clustre/);
+  it("refuses a name that selects nothing", () => {
+    assert.throws(() => namesOf(file, "test/clustre"), /no tests in test\/clustre/);
   });
 });
 
@@ -118,70 +101,19 @@ describe("a run of test files", () => {
   });
 });
 
-describe("a second run", () => {
-  const failure = (name: string, detail = "waited for the guest"): Outcome => ({
-    job: jobOf(name),
-    result: "failed",
-    durationMs: 1,
-    tests: NO_TESTS,
-    details: [detail],
-  });
-  const guest = "test/e2e/guest.test.ts";
+describe("the order of jobs", () => {
+  const orderOf = (names: string[], durations = {}) => planOrder(names.map(jobOf), durations).map(({ name }) => name);
 
-  it("is given to a file with real guests", () => {
-    assert.deepEqual(planSecondRun([failure(guest)]), [jobOf(guest)]);
+  it("begins with the longest process, and takes a job that never ran for a long one", () => {
+    const [lint, types, format] = ["check:lint", "check:types", "check:format"];
+    const shared = ["test/tidy.test.ts", "test/wording.test.ts"] as const;
+    const durations = { [lint]: 10, [types]: 30, [shared[0]]: 9, [shared[1]]: 9 };
+    assert.deepEqual(orderOf([lint, ...shared, types, format], durations), [format, types, ...shared, lint]);
   });
 
-  it("is not given after a daemon has died, data may be lost, or a test without guests has failed", () => {
-    assert.deepEqual(planSecondRun([failure(guest, "Error: a daemon ended by itself with 1")]), []);
-    assert.deepEqual(planSecondRun([failure(guest), failure("test/e2e/runtime-backups.test.ts")]), []);
-    assert.deepEqual(planSecondRun([failure(guest), failure("test/integration/apply.test.ts")]), []);
-  });
-});
-
-describe("the status of the gate", () => {
-  const texts: Readonly<Record<string, string>> = {
-    "src/a/one.test.ts": 'import { one } from "./one.ts";',
-    "src/a/one.ts": 'const { base } = await import("#base/base.ts");',
-    "src/a/two.test.ts": 'import { two } from "./two.ts";',
-  };
-  const names = ["src/a/one.test.ts", "src/a/two.test.ts", ...["a", "b", "c", "d"].map((n) => `test/s3/${n}.test.ts`)];
-  const [one = "", two = "", failed = "", unknown = "", withDaemon = "", newer = ""] = names;
-  const passedAt = (commit: string) => ({ result: "passed", durationMs: 1, commit }) as const;
-
-  it("lists what failed, what never ran, and what ran before its sources changed, in this order", () => {
-    const gaps = planGate({
-      jobs: selectJobs(listJobs(names), names, true),
-      record: {
-        [one]: passedAt("aa"),
-        [two]: passedAt("aa"),
-        [failed]: { ...passedAt("bb"), result: "failed" },
-        [unknown]: passedAt("cc"),
-        [withDaemon]: passedAt("aa"),
-      },
-      changesSince: new Map([
-        ["aa", [".ci/gate.json", "docs/README.md", "src/a/x.test.ts", "src/base/base.ts", "src/b.ts"]],
-      ]),
-      isSourceOf: createSources((file) => texts[file]),
-    });
-    assert.deepEqual(
-      gaps.map(({ kind, job, reason }) => `${kind}: ${job.name} ${reason}`),
-      [
-        `failed: ${failed} at bb`,
-        `never ran: ${newer} `,
-        `outdated: ${unknown} it ran at cc, which this checkout does not have`,
-        `outdated: ${withDaemon} src/base/base.ts and 1 more changed since aa`,
-        `outdated: ${one} src/base/base.ts changed since aa`,
-      ],
-    );
-  });
-});
-
-describe("the order of the gate", () => {
-  it("starts the KVM hosts after all other jobs, and joins them to a cluster last", () => {
-    const cluster = jobOf("test/kvm/cluster/migration.test.ts");
-    const single = jobOf("test/kvm/guests.test.ts");
-    const others = [jobOf("bench/failover.ts"), jobOf("check:types")];
-    assert.deepEqual(planRunOrder([cluster, single, ...others], jobs), [...others, single, cluster]);
+  it("begins with the jobs that run alone, and ends with those on the KVM hosts, in their order", () => {
+    const hosts = ["test/kvm/guests.test.ts", "test/kvm/cluster/migration.test.ts"] as const;
+    const [alone, other] = ["test/simulation/simulator.test.ts@many-seeds", "check:types"];
+    assert.deepEqual(orderOf([...hosts, other, alone], { [hosts[0]]: 1, [alone]: 1 }), [alone, other, ...hosts]);
   });
 });

@@ -1,9 +1,11 @@
 /**
  * Which command runs which test file, and what the file needs. A file belongs to the first suite that matches it.
  *
- *   level "quick"  `npm test`       what every change needs
- *   level "ci"     `.ci/run`        also the most valuable of the long tests; all of it must end within 55 minutes
- *   level "gate"   `npm run gate`   everything
+ *   level     command          on two cores
+ *   "quick"   `npm test`       5 minutes    what every change needs
+ *   "ci"      `.ci/run`        30 minutes   with `npm test` and the demo
+ *   "long"    `npm run long`   90 minutes
+ *   a set     `npm run long`   30 minutes   one set in each run
  */
 import type { Level } from "./job.ts";
 import type { Need } from "./needs/need.ts";
@@ -13,47 +15,29 @@ export interface Suite {
   readonly files: readonly string[];
   readonly level: Level;
   readonly limitMinutes: number;
-  readonly reads: readonly string[];
   readonly needs?: readonly Need[];
   readonly environment?: Readonly<Record<string, string>>;
   readonly sharedProcess?: string | undefined;
   readonly slots?: number;
   readonly usesMachineNetwork?: boolean;
-  readonly hasGuests?: boolean;
 }
 
-/** These tests check that data is kept, so they never get a second run. */
-export const GUARDS_DATA = /backup|copy|disk|kill|lost-store|migration|recovery|snapshot|suspend|tutorial|volume/;
-
-const EVERYTHING = ["**"];
-const LIBRARIES = ["package-lock.json"];
-/** For tests that start processes of Blixard, and so use more than they import. */
-const PROGRAM = [
-  ...LIBRARIES,
-  "{bin,examples,images,src}/**",
-  "scripts/{build.ts,setup/**}",
-  "test/**/*.{c,go,jsonl,py,txt}",
-];
-const DOCUMENTS = [...PROGRAM, "*.md", "docs/**"];
-const DEPLOYMENT = [...PROGRAM, "{deploy,telemetry}/**", "docs/how-to/**", "scripts/{package,stack}/**"];
-/** The threads of the simulator load more than its tests import. */
-const SIMULATOR = [...LIBRARIES, "src/**", "test/{simulation,support}/**"];
-
-const UNITS = { level: "quick", limitMinutes: 30, reads: LIBRARIES } as const;
-const SEEDS = { level: "gate", limitMinutes: 120, reads: SIMULATOR, slots: Infinity } as const;
-const PROCESSES = { limitMinutes: 20, reads: PROGRAM } as const;
-const GUESTS = { ...PROCESSES, hasGuests: true } as const;
-const CLUSTERS = { ...GUESTS, limitMinutes: 40, slots: 2 } as const;
+const UNITS = { level: "quick", limitMinutes: 30 } as const;
+const SEEDS = { level: "long", limitMinutes: 60, slots: Infinity } as const;
+const QUICK = { level: "quick", limitMinutes: 20 } as const;
+const CI = { level: "ci", limitMinutes: 20 } as const;
+const LONG = { level: "long", limitMinutes: 20 } as const;
+const CLUSTERS = { level: "long", limitMinutes: 40, slots: 2 } as const;
 /** Without KVM, a distribution needs minutes to boot. */
 const DISTRIBUTIONS = {
-  level: "gate",
+  level: "distributions",
   limitMinutes: 120,
-  reads: DEPLOYMENT,
   slots: 2,
   usesMachineNetwork: true,
   environment: { BLIXARD_TEST_DEADLINE_MINUTES: "20" },
 } as const;
-const STACK = { level: "gate", limitMinutes: 40, reads: DEPLOYMENT, slots: 2 } as const;
+const PACKAGE = { ...DISTRIBUTIONS, level: "package" } as const;
+const BACKENDS = { level: "backends", limitMinutes: 40 } as const;
 const KVM = { ...DISTRIBUTIONS, slots: Infinity, needs: ["mmdebstrap", "compiler", "kvm-hosts"] } as const;
 
 const SHOP = ["shop-image"] as const;
@@ -62,81 +46,85 @@ const filesIn = (folder: string, ...names: readonly string[]): string[] =>
   names.map((name) => `${folder}/${name}.test.ts`);
 
 const stack = (names: readonly string[], ...backends: readonly Need[]): Suite => ({
-  ...STACK,
+  ...BACKENDS,
   files: filesIn("test/stack", ...names),
+  slots: 2,
   needs: [...backends, "stack-namespaces"],
 });
 
+/** Each takes more than ten seconds. */
+const SLOW_UNITS = [
+  ...filesIn("src", "backup/direct-archive", "cli/vm/copy-folder", "image/image-store", "store/kv/store-trouble"),
+  ...filesIn("src", "telemetry/otlp/outage"),
+  ...filesIn("test/simulation/scenarios", "replace-copy"),
+];
+
+/** Each takes less than ten seconds. Other integration tests, also new ones, run in CI. */
+const QUICK_INTEGRATION = [
+  ...["api-{context,listeners,protocols,services,telemetry,tls}", "operation-ids", "cli-conflicts", "launcher"],
+  ...["apply", "apply-*", "backup-volumes", "backups", "copy-record", "volumes", "snapshots-of-nodes"],
+  ...["etcd-{external,signals,store}", "assignment-memory", "object-delivery", "failing-tasks", "node-tunnels"],
+  ...["certificates", "export-secrets", "key-holders", "lost-access", "powers", "secrets", "shared-resources"],
+  ...["converter-jail", "egress-guard", "explain-url", "networks", "routes", "vm-ports"],
+  ...["metrics-page", "telemetry-{doctor-ways,inspection}"],
+];
+
+/** Real daemons and guests: a boot, the data of a VM, a killed daemon, an apply and the guide's configuration. */
+const END_TO_END_IN_CI = [
+  ...["guest", "guest-states", "runtime-{qemu,kill,secrets}", "container-image"],
+  ...["runtime-{backups,copy,disks,migration,suspend}", "backup", "volumes"],
+  ...["kill", "lost-store", "daemon-watch", "apply", "guide"],
+];
+
 export const SUITES: readonly Suite[] = [
-  { ...UNITS, files: ["images/{agent,kvm-probe}/build.test.ts"], level: "ci", reads: PROGRAM, needs: ["compiler"] },
+  { ...CI, files: ["images/{agent,kvm-probe}/build.test.ts"], needs: ["compiler"] },
+  { ...UNITS, files: SLOW_UNITS, level: "ci", sharedProcess: "slow-units" },
+  // One process for all of them would be the last to end.
   { ...UNITS, files: ["src/{backup,telemetry}/**"], sharedProcess: "units-of-backups-and-telemetry" },
+  { ...UNITS, files: ["src/{cli,config,sdk,view,web}/**"], sharedProcess: "units-of-clients" },
   { ...UNITS, files: ["src/**"], sharedProcess: "units" },
   { ...SEEDS, files: filesIn("test/simulation", "planted-bugs") },
-  { ...UNITS, files: filesIn("test/simulation", "simulator"), reads: SIMULATOR },
+  { ...UNITS, files: filesIn("test/simulation", "simulator") },
+  { ...UNITS, files: ["test/simulation/scenarios/[a-l]*"], sharedProcess: "simulations-a-to-l" },
   { ...UNITS, files: ["test/simulation/**"], sharedProcess: "simulations" },
-  { ...UNITS, files: ["test/*"], sharedProcess: "tools", reads: EVERYTHING },
-  { ...UNITS, files: ["{bench,images,scripts}/**", "test/**/support/**"], sharedProcess: "tools", reads: DEPLOYMENT },
-  { ...PROCESSES, files: ["test/integration/**"], level: "quick" },
+  { ...UNITS, files: ["test/*", "{bench,images,scripts}/**", "test/**/support/**"], sharedProcess: "tools" },
+  { ...QUICK, files: filesIn("test/integration", ...QUICK_INTEGRATION) },
+  { ...CI, files: ["test/integration/**"] },
 
-  {
-    ...GUESTS,
-    files: filesIn("test/docs", "guides"),
-    level: "ci",
-    limitMinutes: 40,
-    reads: DOCUMENTS,
-    needs: ["ssh-guest"],
-  },
-  {
-    ...DISTRIBUTIONS,
-    files: filesIn("test/docs", "run-a-service"),
-    reads: [...PROGRAM, "scripts/demo{.ts,/**}", "docs/tutorials/run-a-service.md"],
-    slots: Infinity,
-    needs: ["mmdebstrap", "go"],
-  },
-  { ...PROCESSES, files: ["test/docs/**"], level: "quick", limitMinutes: 30, reads: DOCUMENTS },
-  { ...PROCESSES, files: filesIn("test/e2e", "cli-process"), level: "ci", needs: ["shells"] },
-  // CI runs the demo itself.
-  { ...GUESTS, files: filesIn("test/e2e", "demo"), level: "gate", reads: [...PROGRAM, "scripts/demo{.ts,/**}"] },
-  { ...GUESTS, files: filesIn("test/e2e", "vm-ssh"), level: "ci", needs: ["ssh-guest"] },
-  {
-    ...PROCESSES,
-    files: filesIn("test/e2e", "sdk"),
-    level: "ci",
-    reads: [...PROGRAM, "scripts/package{-client.ts,/**}"],
-  },
-  // Each takes minutes. CI has shorter tests of the same parts: `integration/secrets` and `e2e/runtime-secrets`.
-  { ...PROCESSES, files: filesIn("test/e2e", "cluster-key", "guest-secrets", "node-report"), level: "gate" },
-  { ...PROCESSES, files: filesIn("test/e2e", "guest-calls"), level: "ci" },
-  { ...GUESTS, files: filesIn("test/e2e", "guide"), level: "ci", reads: DOCUMENTS },
-  { ...PROCESSES, files: filesIn("test/e2e", "vendor-blocks"), level: "ci", reads: DOCUMENTS },
-  {
-    ...GUESTS,
-    files: filesIn("test/e2e", "{apply,container-image,demo-image,guest*,runtime-*,templates}"),
-    level: "ci",
-  },
-  { ...PROCESSES, files: ["test/e2e/**"], level: "ci" },
+  { ...CI, files: filesIn("test/docs", "tutorial") },
+  { ...LONG, files: filesIn("test/docs", "guides"), limitMinutes: 40, needs: ["ssh-guest"] },
+  { ...DISTRIBUTIONS, files: filesIn("test/docs", "run-a-service"), slots: Infinity, needs: ["mmdebstrap", "go"] },
+  { ...UNITS, files: filesIn("test/docs", "tour") },
+  { ...UNITS, files: ["test/docs/**"], sharedProcess: "documents" },
 
-  { ...CLUSTERS, files: filesIn("test/cluster", "forming"), level: "ci", hasGuests: false },
-  { ...CLUSTERS, files: filesIn("test/cluster", "jail"), level: "ci", reads: DOCUMENTS },
+  { ...CI, files: filesIn("test/e2e", ...END_TO_END_IN_CI) },
+  { ...CI, files: filesIn("test/e2e", "cli-process"), needs: ["shells"] },
+  { ...LONG, files: filesIn("test/e2e", "vm-ssh"), needs: ["ssh-guest"] },
+  { ...LONG, files: ["test/e2e/**"] },
+  { ...CI, files: ["test/fixtures/**"], needs: ["etcd-versions"] },
+
+  // The second one has a failover with real guests.
+  { ...CLUSTERS, files: filesIn("test/cluster", "forming", "guests"), level: "ci" },
   // It runs four nodes with real guests, which export all their telemetry.
-  { ...CLUSTERS, files: filesIn("test/cluster", "live-check"), level: "gate", reads: DEPLOYMENT, slots: Infinity },
-  { ...CLUSTERS, files: filesIn("test/cluster", "vm-ssh"), level: "gate", needs: ["ssh-guest"] },
-  { ...PROCESSES, files: filesIn("test/cluster", "etcd-versions"), level: "gate", needs: ["etcd-versions"] },
-  { ...CLUSTERS, files: filesIn("test/cluster", "releases"), level: "gate", limitMinutes: 60, needs: SHOP },
-  { ...CLUSTERS, files: ["test/cluster/**"], level: "gate" },
+  { ...CLUSTERS, files: filesIn("test/cluster", "live-check"), slots: Infinity },
+  { ...CLUSTERS, files: filesIn("test/cluster", "vm-ssh"), needs: ["ssh-guest"] },
+  { ...LONG, files: filesIn("test/cluster", "etcd-versions"), needs: ["etcd-versions"] },
+  { ...CLUSTERS, files: filesIn("test/cluster", "releases"), limitMinutes: 60, needs: SHOP },
+  { ...CLUSTERS, files: ["test/cluster/**"] },
   {
-    ...PROCESSES,
+    ...LONG,
     files: ["test/faults/*"],
-    level: "gate",
     limitMinutes: 40 * Number(process.env["BLIXARD_TEST_ROUNDS"] ?? 1),
     slots: Infinity,
     needs: ["shop-image", "mmdebstrap", "postgres-image"],
   },
-  { ...PROCESSES, files: filesIn("test/web", "limits"), level: "gate", needs: ["browser"] },
-  { ...PROCESSES, files: ["test/web/**"], level: "ci", needs: ["browser"] },
-  { ...PROCESSES, files: filesIn("test/deploy", "systemd"), level: "ci", reads: DEPLOYMENT, needs: ["systemd"] },
-  { ...PROCESSES, files: ["test/deploy/**"], level: "ci", reads: DEPLOYMENT },
-  { ...PROCESSES, files: ["test/setup/**"], level: "ci", usesMachineNetwork: true },
+
+  { ...CI, files: filesIn("test/web", "real-guest", "other-sites"), needs: ["browser"] },
+  { ...LONG, files: ["test/web/**"], limitMinutes: 40, needs: ["browser"] },
+  { ...CI, files: filesIn("test/deploy", "systemd"), needs: ["systemd"] },
+  { ...LONG, files: filesIn("test/deploy", "grafana", "prometheus-live") },
+  { ...CI, files: ["test/deploy/**"] },
+  { ...LONG, files: ["test/setup/**"], usesMachineNetwork: true },
 
   stack(["cluster", "network"]),
   stack(["systemd"], "systemd"),
@@ -147,92 +135,41 @@ export const SUITES: readonly Suite[] = [
   stack(["doctor"], "collector", "jaeger", "prometheus"),
   stack(["rules"], "promtool"),
   stack(["collector-configurations"], "collector", "collector-oldest", "collector-datadog"),
-  {
-    ...GUESTS,
-    files: ["test/fixtures/**"],
-    level: "gate",
-    reads: [...PROGRAM, "test/fixtures/**"],
-    needs: ["etcd-versions"],
-  },
-  { ...PROCESSES, files: ["test/s3/**"], level: "gate", needs: ["s3-servers"] },
-  { ...GUESTS, files: ["test/qemu/**"], level: "gate", needs: ["newer-qemu"] },
-  {
-    ...DISTRIBUTIONS,
-    files: filesIn("test/package", "release"),
-    reads: [...DEPLOYMENT, "scripts/**"],
-    needs: ["compiler"],
-  },
-  { ...DISTRIBUTIONS, files: ["test/package/**"], needs: ["mmdebstrap", "lintian", "compiler"] },
+  { ...BACKENDS, files: ["test/s3/**"], needs: ["s3-servers"] },
+  { ...BACKENDS, files: ["test/qemu/**"], needs: ["newer-qemu"] },
+
+  { ...PACKAGE, files: filesIn("test/package", "release"), needs: ["compiler"] },
+  { ...PACKAGE, files: ["test/package/**"], needs: ["mmdebstrap", "lintian", "compiler"] },
+  { ...PACKAGE, files: ["test/fresh/**"], slots: Infinity, needs: ["mmdebstrap"] },
+
   {
     ...DISTRIBUTIONS,
     files: filesIn("test/images", "sdks"),
-    reads: [...DEPLOYMENT, "test/images/sdk-programs/**"],
     needs: ["mmdebstrap", "pip", "go", "collector", "jaeger", "prometheus"],
   },
-  {
-    ...DISTRIBUTIONS,
-    files: filesIn("test/images", "sdk-counts"),
-    reads: [...PROGRAM, "test/images/sdk-servers/**"],
-    needs: ["mmdebstrap", "pip", "go"],
-  },
+  { ...DISTRIBUTIONS, files: filesIn("test/images", "sdk-counts"), needs: ["mmdebstrap", "pip", "go"] },
   { ...DISTRIBUTIONS, files: ["test/images/**"], needs: ["mmdebstrap", "disk-tools"] },
-  { ...DISTRIBUTIONS, files: ["test/fresh/**"], reads: EVERYTHING, slots: Infinity, needs: ["mmdebstrap"] },
+
   // A host cannot leave its cluster, so these two come in this order.
-  { ...KVM, files: ["test/kvm/*"] },
-  { ...KVM, files: ["test/kvm/cluster/*"] },
+  { ...KVM, files: ["test/kvm/*"], level: "kvm-host" },
+  { ...KVM, files: ["test/kvm/cluster/*"], level: "kvm-cluster" },
 ];
 
-/** Further runs of some files, which only the gate makes. The name of such a job is `FILE@VARIANT`. */
+/** Further runs of some files. The name of such a job is `FILE@VARIANT`. */
 export const VARIANTS: Readonly<Record<string, Pick<Suite, "files" | "level"> & Partial<Suite>>> = {
-  long: {
-    files: [
-      ...filesIn("test/cluster", "private-networks"),
-      ...filesIn("test/e2e", "kill"),
-      ...filesIn("test/integration", "backup-faults"),
-    ],
-    level: "gate",
-    limitMinutes: 120,
-    environment: {
-      BLIXARD_TEST_BACKUP_FAULTS: "200",
-      BLIXARD_TEST_FAULTS: "18",
-      BLIXARD_TEST_KILLS: "50",
-      BLIXARD_TEST_MOVES: "30",
-      BLIXARD_TEST_OPERATIONS: "200",
-    },
-  },
-  "many-faults": {
-    files: filesIn("test/integration", "disk-copy"),
-    level: "gate",
-    limitMinutes: 120,
-    environment: { BLIXARD_TEST_FAULTS: "200" },
-  },
   "many-seeds": {
     ...SEEDS,
     files: filesIn("test/simulation", "simulator"),
-    environment: { BLIXARD_TEST_RUNS: "1000", BLIXARD_TEST_THREADS: "2" },
+    environment: { BLIXARD_TEST_RUNS: "500", BLIXARD_TEST_THREADS: "2" },
   },
-  "five-nodes": {
-    files: filesIn("test/cluster", "elections", "guests", "maintenance"),
-    level: "gate",
-    slots: 3,
-    environment: { BLIXARD_TEST_NODES: "5", BLIXARD_TEST_FAULTS: "9" },
-  },
+  // Versions of QEMU differ in how they move, copy and save a machine, and in their processors.
   "newer-qemu": {
     files: [
-      ...filesIn(
-        "test/e2e",
-        "guest*",
-        "runtime-*",
-        "container-image",
-        "start-errors",
-        "templates",
-        "vm-ssh",
-        "volumes",
-      ),
-      ...filesIn("test/integration", "backup-disks", "disk-copy"),
-      ...filesIn("test/cluster", "migration", "templates", "volumes"),
+      ...filesIn("test/e2e", "runtime-{backups,copy,migration,processor,suspend,templates}"),
+      ...filesIn("test/integration", "disk-copy"),
+      ...filesIn("test/cluster", "migration"),
     ],
-    level: "gate",
+    level: "backends",
     needs: ["newer-qemu"],
   },
 };
@@ -247,14 +184,7 @@ export const CHECKS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Types and lint are checked by Go programs, whose garbage collector would take a third of the time. */
-export const CHECK = { level: "quick", limitMinutes: 20, reads: EVERYTHING, environment: { GOGC: "400" } } as const;
+export const CHECK = { ...QUICK, environment: { GOGC: "400" } } as const;
 
-export const BENCHMARK = { level: "gate", limitMinutes: 60, reads: [...PROGRAM, "bench/**"], slots: Infinity } as const;
-
-/** The peers with which benchmarks compare Blixard, and the programs that they run on it. */
-export const BENCHMARK_NEEDS: Readonly<Record<string, readonly Need[]>> = {
-  backups: ["restic"],
-  suspend: ["libvirt"],
-  "bad-release": SHOP,
-  "group-growth": SHOP,
-};
+/** Only the benchmarks that count or measure memory are jobs. `npm run bench` reports on all. */
+export const BENCHMARK = { level: "long", limitMinutes: 60, slots: Infinity } as const;

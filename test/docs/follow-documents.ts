@@ -45,8 +45,9 @@ export const documents = [
   (document) => document !== SERVICE_TUTORIAL && readFileSync(join(repositoryDir, document), "utf8").includes("```"),
 );
 
-/** A new user follows these first, so `npm test` runs them. */
-export const FIRST_DOCUMENTS = ["README.md", "docs/tutorials/getting-started.md"];
+/** A new user follows these first, so `npm test` runs the one, and CI the other. */
+export const TOUR = "README.md";
+export const FIRST_TUTORIAL = "docs/tutorials/getting-started.md";
 
 export function readSnippets(document: string): readonly Snippet[] {
   return parseSnippets(readFileSync(join(repositoryDir, document), "utf8"));

@@ -1,4 +1,4 @@
 /** All further documents whose commands need a node, with real guests. */
-import { documents, FIRST_DOCUMENTS, needsNode, testDocuments } from "./follow-documents.ts";
+import { documents, FIRST_TUTORIAL, needsNode, testDocuments, TOUR } from "./follow-documents.ts";
 
-testDocuments(documents.filter((document) => needsNode(document) && !FIRST_DOCUMENTS.includes(document)));
+testDocuments(documents.filter((document) => needsNode(document) && ![TOUR, FIRST_TUTORIAL].includes(document)));

@@ -1,4 +1,4 @@
-/** The tour in the README and the tutorial "Getting started", with real guests. */
-import { FIRST_DOCUMENTS, testDocuments } from "./follow-documents.ts";
+/** The tutorial "Getting started", with real guests. */
+import { FIRST_TUTORIAL, testDocuments } from "./follow-documents.ts";
 
-testDocuments(FIRST_DOCUMENTS);
+testDocuments([FIRST_TUTORIAL]);

@@ -1,7 +1,4 @@
-/**
- * `npm run release` in copies of this checkout. They get a record in which the whole gate has passed, and a registry that
- * answers `npm audit` as the test says.
- */
+/** `npm run release` in copies of this checkout, with a registry that answers `npm audit` as the test says. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { appendFileSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -12,8 +9,6 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { version } from "#cli/version.ts";
 import { runCommand, tryCommand } from "../../scripts/setup/run-command.mjs";
-import { listJobs } from "../../scripts/test/list-jobs.ts";
-import { RECORD_FILE } from "../../scripts/test/record.ts";
 import { listFiles, repositoryDir } from "../../scripts/test/repository.ts";
 
 const ADVISORY = { id: 1, url: "https://advisories.example/1", title: "A fault", severity: "low" };
@@ -39,16 +34,8 @@ after(() => {
 const sh = (cwd: string, script: string): Promise<string> =>
   runCommand(["bash", "-eo", "pipefail", "-c", script], { cwd, env: { MODULES: join(repositoryDir, "node_modules") } });
 
-async function commit(): Promise<string> {
+async function commit(): Promise<void> {
   await sh(first, "git add --all; git -c user.name=test -c user.email= commit --quiet --no-gpg-sign --message=test");
-  return (await sh(first, "git rev-parse HEAD")).trim();
-}
-
-async function commitAsProved(): Promise<void> {
-  const entry = { result: "passed", durationMs: 0, commit: await commit() };
-  const record = Object.fromEntries(listJobs(listFiles()).map(({ name }) => [name, entry]));
-  writeFileSync(join(first, RECORD_FILE), JSON.stringify(record));
-  await commit();
 }
 
 /** @param settings shell commands that run before it */
@@ -70,18 +57,16 @@ async function assertRefused(reason: RegExp): Promise<void> {
 
 for (const file of listFiles()) cpSync(join(repositoryDir, file), join(first, file));
 await sh(first, 'git init --quiet; cp -a "$MODULES" .');
-await commitAsProved();
+await commit();
 
-test("a change that is not committed, or that the gate has not seen, is not released", async () => {
+test("a change that is not committed is not released", async () => {
   appendFileSync(join(first, "docs/how-to/install.md"), "\n");
   await assertRefused(/install\.md is not committed/);
-  await commit();
-  await assertRefused(/record is not complete[^]*outdated +test\/docs\//);
 });
 
 test("an advisory without an explanation stops the release, and so does an audit without an answer", async () => {
   appendFileSync(join(first, "docs/how-to/install.md"), "\n");
-  await commitAsProved();
+  await commit();
   await assertRefused(/preact: A fault \(low\)/);
   vulnerable = undefined;
   await assertRefused(/`npm audit` has failed/);
@@ -90,7 +75,7 @@ test("an advisory without an explanation stops the release, and so does an audit
 
 test("two builds of one commit are equal, whatever their folder, time, time zone, language and umask", async () => {
   writeFileSync(join(first, ".ci/explained-advisories.json"), JSON.stringify({ [ADVISORY.url]: "It is a test." }));
-  await commitAsProved();
+  await commit();
   await sh(directory, `umask 077; git clone --quiet first '${second}'; cp -a "$MODULES" '${second}'; mkdir temporary`);
   for (const [folder, settings] of [
     [first, "umask 022; export TZ=Etc/GMT+12 LC_ALL=C"],

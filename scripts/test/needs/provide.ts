@@ -54,13 +54,13 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
 
 /**
  * @param cleanup ends after the last job
- * @throws Error that says how to go without it
+ * @throws Error that names the need
  */
 export async function provide(need: Need, cleanup: AsyncDisposableStack): Promise<Provision> {
   try {
     return await PROVIDERS[need](cleanup);
   } catch (cause) {
-    throw new Error(`It needs ${need}, which cannot be installed. BLIXARD_TEST_WAIVE=${need} skips it`, { cause });
+    throw new Error(`It needs ${need}, which cannot be installed`, { cause });
   }
 }
 
