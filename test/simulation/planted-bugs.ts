@@ -1,6 +1,7 @@
 /** Bugs that lose data or requests. Each can be put into the code as it is loaded, to prove that the simulator finds it. */
 import { readFileSync } from "node:fs";
 import { registerHooks } from "node:module";
+import type { MixName } from "./mixes.ts";
 
 export interface PlantedBug {
   /** This commit has fixed it. Absent: Blixard never had it. */
@@ -9,6 +10,10 @@ export interface PlantedBug {
   readonly file: string;
   readonly right: string;
   readonly wrong: string;
+  /** The test searches only in this mix, which finds it often. */
+  readonly mix: MixName;
+  /** This seed has found it. The test tries it first, and prints another one if it no longer does. */
+  readonly seed: number;
 }
 
 export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
@@ -17,40 +22,54 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     file: "model/disks/disk-set.ts",
     right: 'set.state === "older" && hasProvedGood',
     wrong: 'set.state === "older"',
+    mix: "unattended",
+    seed: 2,
   },
   "silent-guest": {
     commit: "133ba2b6",
     file: "model/vm/vm-disk-sets.ts",
     right: "hasStarted && !isSilent",
     wrong: "hasStarted",
+    mix: "unattended",
+    seed: 31,
   },
   "single-file": {
     commit: "02f727d5",
     file: "control/disks/plan-attachments.ts",
     right: ".length >= volume.spec.copies) return undefined",
     wrong: ".length > 0) return undefined",
+    mix: "dense",
+    seed: 3,
   },
   "early-detach": {
     commit: "1904a4a0",
     file: "control/disks/plan-attachments.ts",
     right: " || olderDisksWith(view, user).length > 0",
     wrong: "",
+    mix: "unattended",
+    seed: 3,
   },
   "forgotten-disks": {
     commit: "4ec87894",
     file: "model/vm/vm-disk-sets.ts",
     right: 'state: "found", reason, timeMs',
     wrong: 'state: "older", reason, timeMs',
+    mix: "unattended",
+    seed: 33,
   },
   "early-stop": {
     file: "control/group/plan-members.ts",
     right: "if (serving <= minimum && !isUnwanted(member)) return false;",
     wrong: "",
+    mix: "releases",
+    seed: 2,
   },
   "blamed-restart": {
     file: "model/vm/vm-exit.ts",
     right: "requested !== true && ",
     wrong: "",
+    mix: "releases",
+    seed: 8,
   },
 };
 

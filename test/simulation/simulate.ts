@@ -5,6 +5,7 @@
  * Each seed also chooses the size of the cluster, and leaves out some operations and faults while it favours others. A
  * run with all of them would rarely get far with any ("Swarm Testing", Groce et al., 2012).
  */
+import { crc32 } from "node:zlib";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { RestartPolicy, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -47,10 +48,18 @@ export interface RunResult {
 /** The audit starts a VM with a copy for each detached volume. They must all fit, even if only two nodes are left. */
 const CAPACITY = { vcpus: 64, memoryBytes: 2 ** 35, diskBytes: 2 ** 38 };
 
+/**
+ * Each part of a run's story has its own random numbers. The world draws some for every message, so with shared ones,
+ * any change of the product would give a seed other requests and faults.
+ */
+function randomFor(seed: number, part: string): SeededRandom {
+  return createSeededRandom(crc32(`${seed} ${part}`));
+}
+
 /** Only one run can be in progress in a process. @param onLine gets the whole history */
 export async function simulate(seed: number, mixName: MixName, onLine?: (line: string) => void): Promise<RunResult> {
   const mix: Mix = mixes[mixName];
-  const shape = createSeededRandom(~seed);
+  const shape = randomFor(seed, "cluster");
   const cluster = await createSimulatedCluster({
     seed,
     nodes: shape.pick(mix.nodes),
@@ -58,11 +67,11 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
     capacity: CAPACITY,
     onLine,
   });
-  const { history, random, scheduler } = cluster;
+  const { history, scheduler } = cluster;
   const ledger = createLedger();
   const scene: Scene = {
     cluster,
-    random,
+    random: randomFor(seed, "beginning"),
     ledger,
     caller: createCaller(cluster),
     data: checkData(cluster, ledger),
@@ -77,7 +86,7 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
     history.violate(`nothing has handled this error: ${error instanceof Error ? error.stack : String(error)}`);
   process.on("unhandledRejection", crash).on("uncaughtException", crash);
   try {
-    await scheduler.run(Promise.race([live(scene, mix).catch(crash), history.violated]));
+    await scheduler.run(Promise.race([live(scene, mix, seed).catch(crash), history.violated]));
   } finally {
     process.off("unhandledRejection", crash).off("uncaughtException", crash);
   }
@@ -92,11 +101,13 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
   };
 }
 
-async function live(scene: Scene, mix: Mix): Promise<void> {
-  const { cluster, random } = scene;
+async function live(scene: Scene, mix: Mix, seed: number): Promise<void> {
+  const { cluster } = scene;
   await setUp(scene);
+  letGuestsWrite(scene, randomFor(seed, "writes"));
   if (mix.hasFewVms) await createFirstVm(scene);
   const operations = Object.entries(operationGroups).flatMap(([name, group]) => {
+    const random = randomFor(seed, `operations ${name}`);
     const factor = name === "vms" || mix.hasReleases === true ? 1 : random.pick([0, 1, 1, 3]);
     const mixed = group.map((each) => ({ ...each, weight: each.weight * mix.factorOf(each.method.name) }));
     return favour(random, mixed, factor);
@@ -106,18 +117,23 @@ async function live(scene: Scene, mix: Mix): Promise<void> {
     await createShop(scene);
     operations.push(releaseOperation);
   }
-  const chosenFaults = Object.entries(faults)
-    .flatMap(([name, fault]) => favour(random, [fault], mix.faultFactors?.[name] ?? 1))
-    .filter(({ weight }) => random.chance(0.7) && weight > 0);
-  const faultChance = random.pick(mix.faultChances);
+  const chosenFaults = Object.entries(faults).flatMap(([name, fault]) => {
+    const random = randomFor(seed, `fault ${name}`);
+    const factor = mix.faultFactors?.[name] ?? 1;
+    return factor > 0 && random.chance(0.7) ? favour(random, [fault], factor) : [];
+  });
+  const pace = randomFor(seed, "pace");
+  const faultChance = pace.pick(mix.faultChances);
   const locks = new Set<string>();
   const calls: Promise<void>[] = [];
   const ends = new Set<() => void>();
   for (let step = 0; step < mix.steps; step++) {
+    scene.random = randomFor(seed, `request ${step}`);
     calls.push(sendRequest(scene, operations, locks));
-    if (chosenFaults.length > 0 && random.chance(faultChance))
-      beginFault(scene, mix, pickWeighted(random, chosenFaults), ends);
-    await cluster.clock.delay(mix.pauseMs(random));
+    scene.random = randomFor(seed, `fault ${step}`);
+    if (chosenFaults.length > 0 && pace.chance(faultChance))
+      beginFault(scene, mix, pickWeighted(scene.random, chosenFaults), ends);
+    await cluster.clock.delay(mix.pauseMs(pace));
   }
   for (const end of ends) end();
   cluster.history.record("fault", "all faults have ended");
@@ -136,7 +152,6 @@ async function setUp(scene: Scene): Promise<void> {
     caller.call(backupTargetKind.methods.create, { name: "vault", project, spec: targetSpecOf(project) }),
   ]);
   for (const outcome of await Promise.all(calls)) if (outcome.kind !== "done") throw outcome.error;
-  letGuestsWrite(scene);
 }
 
 async function createFirstVm(scene: Scene): Promise<void> {
@@ -158,7 +173,7 @@ async function createFirstVm(scene: Scene): Promise<void> {
   await cluster.clock.delay(5000);
 }
 
-function letGuestsWrite({ cluster, random, ledger, data }: Scene): void {
+function letGuestsWrite({ cluster, ledger, data }: Scene, random: SeededRandom): void {
   const chance = random.pick([0.05, 0.3]);
   cluster.scheduler.after(0, function write(): void {
     data.checkGuests();

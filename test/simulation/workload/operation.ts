@@ -15,7 +15,8 @@ import type { CallOptions, Caller, Outcome, Request } from "./calls.ts";
 
 export interface Scene {
   readonly cluster: SimulatedCluster;
-  readonly random: SeededRandom;
+  /** Each request and each fault gets a new one. */
+  random: SeededRandom;
   readonly caller: Caller;
   readonly ledger: Ledger;
   readonly data: DataChecker;
