@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { archive } from "#test/support/archive-contract.ts";
 import { call, folderTarget, temporaryFolder } from "#test/support/archive-scene.ts";
+import { outcomesOf } from "#test/support/outcomes.ts";
 import { withinRoots } from "./within-roots.ts";
 
 test("a folder target lies below a root, and never in the node's data directory", async (context) => {
@@ -34,6 +35,6 @@ test("a target is not used any more when its root is taken away", async (context
 test("of two targets that are created in each other at the same time, at most one succeeds", async (context) => {
   const root = await temporaryFolder(context);
   const { prepare } = withinRoots(archive, { roots: [root], dataDirectory: "/var/lib/blixard" });
-  const results = await Promise.allSettled(["a", "a/b"].map((path) => prepare(folderTarget(join(root, path)), call)));
-  assert.ok(results.some(({ status }) => status === "rejected"));
+  const outcomes = await outcomesOf(["a", "a/b"].map((path) => prepare(folderTarget(join(root, path)), call)));
+  assert.match(outcomes.join("\n"), /(lies in|contains) another backup target/);
 });

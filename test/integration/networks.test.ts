@@ -8,6 +8,7 @@ import { addressScope, networkKind } from "#kinds/network.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { startApi } from "#test/support/api-server.ts";
 import { commandsAt, prepare, prepareShop, quietNode, registerNode } from "#test/support/network-api.ts";
+import { outcomesOf } from "#test/support/outcomes.ts";
 
 describe("addresses", () => {
   test("VMs and services that two servers create at once fill a range, and no address is held twice", async (context) => {
@@ -39,12 +40,13 @@ describe("addresses", () => {
     await succeed("network create shop --range 10.9.0.0/24");
     const create = (name: string, address: string) =>
       `vm create ${name} --image demo --network shop --address ${address}`;
-    await Promise.allSettled(
+    const outcomes = await outcomesOf(
       [succeed, other.succeed, succeed, other.succeed].map((run, index) => run(create(`db-${index}`, "10.9.0.5"))),
     );
     assert.deepEqual(
       [...api.cache.snapshot().vms()].map(({ intent }) => intent.networkAddress?.address),
       ["10.9.0.5"],
+      outcomes.join("\n"),
     );
     for (const [address, reason] of [
       ["10.9.0.5", /10.9.0.5 is already used by VM db-/],

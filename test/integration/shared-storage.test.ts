@@ -28,6 +28,7 @@ import { assignVm } from "#test/support/assign-vm.ts";
 import { aRawDisk, imageTools } from "#test/support/image-files.ts";
 import { startImageStore } from "#test/support/image-fixture.ts";
 import { noArchive, theBackup } from "#test/support/no-backups.ts";
+import { outcomesOf } from "#test/support/outcomes.ts";
 import { aDiskSet, aPlacement, diskSetId } from "#test/support/placement-fixtures.ts";
 import { type Person, startProjects } from "#test/support/project-scene.ts";
 import { aRegistration, aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
@@ -187,12 +188,12 @@ test("snapshots count with the size of their disks, also when many are asked for
   await eve.run("vm create db --image demo --disk name=data,size=1GiB,persistent --on-node-loss hold");
   await report({});
   const vms = eve.client(VmService);
-  await Promise.allSettled(["a", "b", "c", "d", "e"].map((name) => vms.createVmSnapshot({ vm: "db", name })));
-  assert.deepEqual(snapshots, ["a", "b"]);
-  assert.match(await eve.fail("vm snapshot create db c"), /snapshot c needs 1 GiB more[^]*--max-kept/);
+  const outcomes = await outcomesOf(["a", "b", "c", "d", "e"].map((name) => vms.createVmSnapshot({ vm: "db", name })));
+  assert.equal(snapshots.length, 2, outcomes.join("\n"));
+  assert.match(await eve.fail("vm snapshot create db f"), /snapshot f needs 1 GiB more[^]*--max-kept/);
   assert.match(await eve.run("project get shop"), /^Kept:? +2 GiB of 2 GiB$/m);
-  await vms.deleteVmSnapshot({ vm: "db", name: "a" });
-  await vms.createVmSnapshot({ vm: "db", name: "c" });
+  await vms.deleteVmSnapshot({ vm: "db", name: snapshots[0] ?? "" });
+  await vms.createVmSnapshot({ vm: "db", name: "f" });
 });
 
 test("older disks and saved memory count, and a project above that quota can still start, stop and delete", async (context) => {

@@ -9,6 +9,7 @@ import { objectCodec } from "#store/records/codecs.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { createApplyScene, vmTable } from "#test/support/apply-scene.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { outcomesOf } from "#test/support/outcomes.ts";
 import { aDiskSet } from "#test/support/placement-fixtures.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 
@@ -80,8 +81,10 @@ test("a disk or a volume with a path has at least 64 MiB", async (context) => {
 
 test("of two VMs that want a volume at the same moment, one gets it", async (context) => {
   const { run } = await createScene(context);
-  const results = await Promise.allSettled(["a", "b"].map((vm) => run(`vm create ${vm} --image app --volume data`)));
-  assert.deepEqual(results.map(({ status }) => status).toSorted(), ["fulfilled", "rejected"]);
+  const outcomes = await outcomesOf(["a", "b"].map((vm) => run(`vm create ${vm} --image app --volume data`)));
+  const refusals = outcomes.filter((outcome) => outcome !== "fulfilled");
+  assert.equal(refusals.length, 1, outcomes.join("\n"));
+  assert.match(String(refusals), /VM [ab] uses volume data, and only one VM can/);
 });
 
 test("every copy of a volume counts towards the quota once, whether a VM uses it or not", async (context) => {

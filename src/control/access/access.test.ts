@@ -11,6 +11,7 @@ import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { outcomesOf } from "#test/support/outcomes.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { createUnreliableStore, type UnreliableStore } from "#test/support/unreliable-store.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
@@ -113,16 +114,23 @@ describe("a person with a token", () => {
     assert.equal((await logIn(first)).user.role, "admin");
   });
 
-  it("can use the token once, even if two try at the same time, and can repeat the request after a lost response", async () => {
+  it("can use the token once, even if three try at the same time, and can repeat the request after a lost response", async (context) => {
     const token = await newToken("operator");
-    const request = await newRequest();
-    const results = await Promise.allSettled([logIn(token, request), logIn(token), logIn(token)]);
-    assert.equal(results.filter(({ status }) => status === "fulfilled").length, 1);
-    for (const result of results) {
-      if (result.status === "rejected") assert.match(String(result.reason), /the token was used by ada-laptop at/);
-    }
-    assert.equal(results[0]?.status, "fulfilled");
-    assert.equal((await logIn(token, request)).user.name, "ada-laptop");
+    const requests = await Promise.all([newRequest(), newRequest(), newRequest()]);
+    // Each has seen the unused token before the first one writes.
+    const { apply } = repository;
+    const allHaveRead = Promise.withResolvers<void>();
+    let writes = 0;
+    context.mock.method(repository, "apply", async (...change: Parameters<typeof apply>) => {
+      if (++writes === requests.length) allHaveRead.resolve();
+      await allHaveRead.promise;
+      return apply(...change);
+    });
+    // Other threads check the signatures of the requests, so any of them can win.
+    const outcomes = await outcomesOf(requests.map((request) => logIn(token, request)));
+    const refusal = "BlixardError: the token was used by ada-laptop at 2023-11-14T22:13:20.000Z";
+    assert.deepEqual(outcomes.toSorted(), [refusal, refusal, "fulfilled"]);
+    assert.equal((await logIn(token, requests[outcomes.indexOf("fulfilled")])).user.name, "ada-laptop");
   });
 
   it("becomes only one user even if the store's response was lost", async () => {

@@ -46,9 +46,9 @@ test("a transaction whose comparison fails affects no other, and gets its own an
 
 test("a transaction that is not valid fails alone", async () => {
   const { joined } = aStore();
-  const [valid, invalid] = await Promise.allSettled([joined.transact(create("a")), joined.transact(create(""))]);
-  assert.equal(valid?.status, "fulfilled");
-  assert.equal(invalid?.status, "rejected");
+  const [valid, invalid] = [joined.transact(create("a")), joined.transact(create(""))];
+  await assert.rejects(invalid, { code: "INVALID_ARGUMENT" });
+  assert.equal((await valid).succeeded, true);
 });
 
 test("no write is lost, however many change the same keys at once", async () => {

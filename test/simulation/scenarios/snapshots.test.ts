@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
 import { succeeds } from "#base/waiting.ts";
+import { outcomesOf } from "#test/support/outcomes.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { allowGoingBack } from "../workload/permits.ts";
 import { addTarget } from "./backup-steps.ts";
@@ -94,8 +95,8 @@ scenario("a restore that has changed the disks succeeds, although the VM is dele
   await scene.change("stop", "db");
   allowGoingBack([...scene.ledger.disks.values()]);
   second.killDaemon();
-  const [restore] = await Promise.allSettled([scene.vms.restoreVmSnapshot(RESTORE), scene.vms.deleteVm({ vm: "db" })]);
-  assert.partialDeepStrictEqual(restore, { status: "fulfilled" });
+  const [restore] = await outcomesOf([scene.vms.restoreVmSnapshot(RESTORE), scene.vms.deleteVm({ vm: "db" })]);
+  assert.equal(restore, "fulfilled");
 });
 
 for (const how of ["destroy", "corrupt"] as const) {
