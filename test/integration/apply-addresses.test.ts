@@ -53,6 +53,12 @@ test("services that move to a network leave its fixed addresses free", async (t)
   const vms = Array.from({ length: 10 }, (_, index) => fixed(`db${index}`, index + 2));
   for (const text of [file("old"), file("shop") + vms.join("")])
     await scene.succeed("apply", "-f", await scene.write("shop.toml", text));
+  for (const index of vms.keys())
+    assert.match(await scene.succeed("vm", "get", `db${index}`), new RegExp(`^Address +10.9.0.${index + 2}$`, "m"));
+  const addresses = [];
+  for (const name of ["a", "b", "c"])
+    addresses.push(/10\.9\.0\.\d+(?=:80)/.exec(await scene.succeed("service", "get", name))?.[0]);
+  assert.deepEqual(new Set(addresses), new Set(["10.9.0.12", "10.9.0.13", "10.9.0.14"]));
 });
 
 test("a service gets the address that a VM gives up for the last free one", async (t) => {

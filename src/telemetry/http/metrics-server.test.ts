@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
+import { text } from "node:stream/consumers";
 import { describe, test } from "node:test";
 import { gunzipSync } from "node:zlib";
 import {
@@ -249,13 +250,20 @@ describe("other requests", () => {
   });
 
   test("the server stops without waiting for open connections", async () => {
-    const served = await serve();
+    // No limit ends these connections, so a server that waited for them would never stop.
+    const neverMs = 2 ** 31 - 1;
+    const limits = { scrapeTimeoutMs: neverMs, stallMs: neverMs, headersTimeoutMs: neverMs, requestTimeoutMs: neverMs };
+    const served = await serve({ limits });
     fillWithSeries(served, 50_000);
-    const slow = openSlowScrape(served);
     const idle = connect({ host: served.server.address.host, port: served.server.address.port });
     await once(idle, "connect");
+    const idleEnded = once(idle.resume(), "close");
+    const slow = openSlowScrape(served);
+    await once(slow, "readable");
     await served.server.close(50);
-    slow.destroy();
-    idle.destroy();
+    await idleEnded;
+    const received = await text(slow);
+    assert.match(received.slice(0, 20), /^HTTP\/1.1 200/);
+    assert.ok(!received.endsWith("\r\n0\r\n\r\n"), "the page is cut off before its last chunk");
   });
 });
