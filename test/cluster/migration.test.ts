@@ -1,7 +1,7 @@
 /** Real guests move between real nodes while they run. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { hypervisorsOf } from "./support/hypervisors.ts";
@@ -76,8 +76,7 @@ test("a migration that fails says what has happened: to the hypervisor, the new 
   }));
 
 async function whereabouts(machine: ClusterMachine): Promise<{ readonly id: string; readonly nodeId: string }> {
-  return waitFor("the VM to run", async () => {
-    const vm = (await machine.vms()).find(({ name }) => name === "web");
-    return vm?.status?.state === VmState.RUNNING ? { id: vm.id, nodeId: vm.status.nodeId } : undefined;
-  });
+  const isRunning = ({ name, status }: Vm): boolean => name === "web" && status?.state === VmState.RUNNING;
+  const { id, status } = await machine.waitForVm("the VM to run", isRunning);
+  return { id, nodeId: status?.nodeId ?? "" };
 }

@@ -20,15 +20,24 @@ export async function waitFor<T>(
   condition: () => T | Promise<T>,
   timeoutMs: number = DEADLINE_MS,
 ): Promise<Exclude<T, false | undefined>> {
-  const end = performance.now() + timeoutMs;
+  const firstMs = performance.now();
+  const end = firstMs + timeoutMs;
   for (;;) {
     const startMs = performance.now();
     const value = await condition();
     if (value !== false && value !== undefined) return value as Exclude<T, false | undefined>;
     daemonFaultSignal().throwIfAborted();
     if (performance.now() > end) throw new Error(`waited ${timeoutMs} ms for ${what}`);
-    // Many conditions run a command. Without a long pause, they would slow down what the test waits for.
-    const costMs = performance.now() - startMs;
-    await delay(Math.min(Math.max(POLL_MS, 10 * costMs), LONGEST_PAUSE_MS));
+    const nowMs = performance.now();
+    await delay(pauseMs(nowMs - startMs, nowMs - firstMs));
   }
+}
+
+/**
+ * A pause adds a tenth to the time that has passed, so a short wait ends promptly. Many conditions run a command, which
+ * slows down what the test waits for. So a condition gets half of the time at first, and a tenth in a long wait.
+ */
+function pauseMs(costMs: number, waitedMs: number): number {
+  const balancedMs = Math.min(Math.max(costMs, waitedMs / 10), 10 * costMs);
+  return Math.min(Math.max(POLL_MS, balancedMs), LONGEST_PAUSE_MS);
 }

@@ -13,7 +13,7 @@ import { NodeService, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import { type Vm, VmSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { voterCountFor } from "#control/cluster/plan-voters.ts";
 import { hasRoot } from "#test/support/capability.ts";
-import { GUARDIAN_DIED, MEMBER_ENDED } from "#test/support/daemon-watch.ts";
+import { daemonFaultSignal, GUARDIAN_DIED, MEMBER_ENDED } from "#test/support/daemon-watch.ts";
 import { NOT_A_SERVER, pidsMentioning, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import type { Interval, NodeHistory } from "./guest-history.ts";
@@ -31,11 +31,13 @@ export interface TestClusterOptions {
   readonly onStarted?: (machine: ClusterMachine) => void;
 }
 
-/** For tests that work with any number of nodes from three on. The gate runs them with three and five. */
+/** For tests that work with any number of nodes from three on. */
 export const NODES = Number(process.env["BLIXARD_TEST_NODES"] ?? 3);
 
 /** Ends calls to a machine that is suspended. A busy one needs seconds. */
 const CALL_TIMEOUT_MS = 60_000;
+/** A wait for a VM begins a new watch after this time, because a node that has lost the store reports no changes. */
+const WATCH_MS = 10_000;
 const COMPLAINTS = 30;
 const COMPLAINT_LENGTH = 400;
 const DESCRIBED_VMS = 10;
@@ -102,6 +104,29 @@ export class ClusterMachine {
 
   async vms(): Promise<readonly Vm[]> {
     return (await this.client(VmService).listVms({ pageSize: 1000 })).vms;
+  }
+
+  /** Resolves with the first VM that meets the condition. It outlasts a restart of the daemon and a lost quorum. */
+  waitForVm(what: string, isReached: (vm: Vm) => boolean): Promise<Vm> {
+    return waitFor(what, async () => {
+      await this.#watchVms(isReached);
+      return (await this.vms().catch(() => [])).find(isReached);
+    });
+  }
+
+  /** Also returns if the watch ends, or if the node refuses it. */
+  async #watchVms(isReached: (vm: Vm) => boolean): Promise<void> {
+    const ended = new AbortController();
+    using _renewal = setTimeout(() => ended.abort(), WATCH_MS);
+    const signal = AbortSignal.any([ended.signal, daemonFaultSignal()]);
+    try {
+      for await (const { event } of this.client(VmService).watchVms({}, { signal }))
+        if (event.case === "changed" && isReached(event.value)) return;
+    } catch (error) {
+      if (!(error instanceof ConnectError)) throw error;
+    } finally {
+      ended.abort();
+    }
   }
 
   async status(): Promise<GetClusterStatusResponse> {
@@ -269,16 +294,31 @@ export class TestCluster implements AsyncDisposable {
     const network = await createMachineNetwork(options.nodes);
     const machines: ClusterMachine[] = [];
     const cluster = new TestCluster(network, machines);
+
+    async function add(number: number): Promise<ClusterMachine> {
+      const toml = configurationOf(number, network.address(number), options);
+      const node = await TestNode.prepare({ toml, prefix: network.prefix(number) });
+      const machine = new ClusterMachine(number, node, network, (nodeId) => cluster.machineOf(nodeId));
+      machines.push(machine);
+      await machine.mountMemberDisk();
+      await options.prepare?.(machine, network);
+      return machine;
+    }
+
+    async function start(machine: ClusterMachine): Promise<void> {
+      await machine.start(machine.number === 1 ? [] : ["--join", await cluster.machine(1).node.invite()]);
+      options.onStarted?.(machine);
+    }
+
     try {
-      for (let number = 1; number <= options.nodes; number++) {
-        const toml = configurationOf(number, network.address(number), options);
-        const node = await TestNode.prepare({ toml, prefix: network.prefix(number) });
-        const machine = new ClusterMachine(number, node, network, (nodeId) => cluster.machineOf(nodeId));
-        machines.push(machine);
-        await machine.mountMemberDisk();
-        await options.prepare?.(machine, network);
-        await machine.start(number === 1 ? [] : ["--join", await cluster.machine(1).node.invite()]);
-        options.onStarted?.(machine);
+      // Nodes that join earlier get the votes, so the servers are always the machines with the lowest numbers.
+      for (const size of [1, voterCountFor(options.nodes), options.nodes]) {
+        const added = [];
+        while (machines.length < size) added.push(await add(machines.length + 1));
+        const starts = added.map(start);
+        // After a failure, no daemon may start while the cluster is disposed of.
+        await Promise.allSettled(starts);
+        await Promise.all(starts);
       }
       await cluster.waitForVoters();
     } catch (error) {

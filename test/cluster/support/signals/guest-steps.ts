@@ -7,6 +7,7 @@ import type { SignalScene, SignalStep } from "./signal-scene.ts";
 import { APPLICATION_SCOPE } from "./signal-watch.ts";
 
 export const guestSteps: readonly SignalStep[] = [
+  scheduleJob,
   runContainers,
   releaseGroup,
   measureGuests,
@@ -14,7 +15,7 @@ export const guestSteps: readonly SignalStep[] = [
   outliveLifetime,
   scaleGroup,
   failLiveness,
-  runJob,
+  awaitJob,
 ];
 
 async function runContainers({ cluster, watch, blixard }: SignalScene): Promise<void> {
@@ -111,8 +112,12 @@ async function failLiveness({ watch, blixard }: SignalScene): Promise<void> {
   await watch.expect(["span vm.end_hung"]);
 }
 
-async function runJob({ watch, blixard }: SignalScene): Promise<void> {
+/** Its first run begins up to a minute later, so a later step expects its signals. */
+async function scheduleJob({ blixard }: SignalScene): Promise<void> {
   await blixard("job create report --image demo --constraint machine=none --time-limit 1s --schedule", "@every 1m");
+}
+
+async function awaitJob({ watch, blixard }: SignalScene): Promise<void> {
   await watch.expect(["span job.schedule", "span job.run", "metric blixard.job.failed"]);
   await blixard("job delete report");
 }

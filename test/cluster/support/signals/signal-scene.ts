@@ -14,7 +14,6 @@ import { join } from "node:path";
 import type { TestContext } from "node:test";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { OtlpReceiver } from "#test/support/otlp-receiver.ts";
-import { waitFor } from "#test/support/wait-for.ts";
 import type { MachineNetwork } from "../machine-network.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "../test-cluster.ts";
 import { EXPORT_INTERVAL_MS, type SignalWatch } from "./signal-watch.ts";
@@ -92,10 +91,7 @@ export async function withSignalScene(
         assert.equal(exitCode, 0, `${script}: ${stdout}${stderr}`);
         return stdout;
       },
-      vmWhen: (name, what, condition) =>
-        waitFor(`${name} ${what}`, async () =>
-          (await caller.vms().catch(() => [])).find((vm) => vm.name === name && condition(vm)),
-        ),
+      vmWhen: (name, what, condition) => caller.waitForVm(`${name} ${what}`, (vm) => vm.name === name && condition(vm)),
     });
   });
 }
