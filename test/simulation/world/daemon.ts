@@ -37,7 +37,7 @@ import { createSimulatedImages } from "./images.ts";
 import type { Network } from "./network.ts";
 import { createSimulatedPeers } from "./peer-connections.ts";
 import type { SimulatedProcess } from "./process.ts";
-import { problemOf } from "./programs.ts";
+import { busyProxies, problemOf } from "./programs.ts";
 import { createRemoteStore } from "./remote-store.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -124,7 +124,13 @@ export async function startDaemon(
   const local = {
     runtime,
     capabilities: await runtime.start(),
-    networks,
+    networks: {
+      ...networks,
+      usesOf: async (vmId: string, homeId: string) => ({
+        ...(await networks.usesOf(vmId, homeId)),
+        inProgress: Number(busyProxies.has(machine.host)),
+      }),
+    },
     networkSupport: await networks.start(),
     egressGuard: undefined,
     host: describeHost(machine, environment),

@@ -1,5 +1,5 @@
 /** Good and bad versions of a service. A guest runs the program that its command line names, such as `program=crashes`. */
-import type { SimulatedGuest } from "#runtime/simulated/simulated-host.ts";
+import type { SimulatedGuest, SimulatedHost } from "#runtime/simulated/simulated-host.ts";
 
 export const badPrograms = ["fails-check", "crashes", "hangs", "fails-requests"] as const;
 export type Program = "good" | (typeof badPrograms)[number];
@@ -11,6 +11,8 @@ export const LIFE_MS = 10_000;
 export const agesMs = new WeakMap<SimulatedGuest, number>();
 /** These guests fail their checks, whatever their program. */
 export const ailingGuests = new WeakSet<SimulatedGuest>();
+/** The proxy of each of these machines has a request in progress, to every member that asks. */
+export const busyProxies = new WeakSet<SimulatedHost>();
 
 export function programOf(commandLine: string | undefined): Program | undefined {
   return /^program=(\S+)/.exec(commandLine ?? "")?.[1] as Program | undefined;
