@@ -143,7 +143,7 @@ describe("the spans of a guest", () => {
 });
 
 test(
-  "the real proxy shows requests that hang, and dropped connections",
+  "the real proxy shows requests that hang, dropped connections, and durations",
   { skip: skipWithoutRoot() },
   async (context) => {
     await using member = await openMemberInlet();
@@ -189,5 +189,11 @@ test(
     assert.partialDeepStrictEqual((await guests.traces.read(failedExample?.traceId ?? "", ["shop"])).spans, [
       { status: { code: "error" }, attributes: { "blixard.group.name": "web", "blixard.group.version": 7 } },
     ]);
+
+    member.skip();
+    vm.dropsRequests = false;
+    await get("http://web.test/");
+    await waitFor("the request after the warm-up", () => member.take("edge").requests === 6);
+    assert.deepEqual(member.take("edge").durations.filter(Boolean), [1]);
   },
 );
