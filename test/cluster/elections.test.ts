@@ -8,7 +8,10 @@ import { leaseHolderCodec } from "#store/records/codecs.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { createGuests, isLost, keepsGuests } from "./support/healthy-guests.ts";
 import { readRecords } from "./support/read-records.ts";
-import { type ClusterMachine, NODES, type TestCluster, withCluster } from "./support/test-cluster.ts";
+import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
+
+/** Three are servers, and two are agents, which must find another server in time. */
+const NODE_COUNT = 5;
 
 /** Causes the fault, waits for `lost`, and ends the fault. */
 type Fault = (cluster: TestCluster, leader: ClusterMachine, lost: () => Promise<void>) => Promise<void>;
@@ -34,12 +37,12 @@ async function waitForShortLeases({ node }: ClusterMachine): Promise<void> {
   await waitFor("all nodes to have short leases", async () => {
     const entries = await readRecords(node, kindPrefix("live"));
     const lengthsMs = entries.map((entry) => leaseHolderCodec.decode(entry).value.silenceLimitMs ?? LEASE_TTL_MS);
-    return lengthsMs.length === NODES && lengthsMs.every((lengthMs) => lengthMs < PLANNED_ABSENCE_MS);
+    return lengthsMs.length === NODE_COUNT && lengthsMs.every((lengthMs) => lengthMs < PLANNED_ABSENCE_MS);
   });
 }
 
-test(`guests on healthy nodes survive the loss of the leader of ${NODES} nodes`, (context) =>
-  withCluster(context, { nodes: NODES, driver: "simulated" }, async (cluster) => {
+test("guests on healthy servers and agents survive the loss of the leader", (context) =>
+  withCluster(context, { nodes: NODE_COUNT, driver: "simulated" }, async (cluster) => {
     await cluster.machine(1).node.importDisk("demo");
     await createGuests(cluster);
     for (const [name, fault] of Object.entries(faults)) {

@@ -11,13 +11,13 @@ import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { hypervisorsOf, watchHypervisors } from "./support/hypervisors.ts";
-import { type ClusterMachine, NODES, type TestCluster, withCluster } from "./support/test-cluster.ts";
+import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
 
 const run = promisify(execFile);
 const PORT = 8080;
 
 test("when a daemon hangs, guests that may move run once on other nodes, and the others continue", (context) =>
-  withCluster(context, { nodes: NODES, driver: "qemu" }, async (cluster) => {
+  withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
     const [first] = cluster.machines;
     assert.ok(first !== undefined);
     await importDemoImage(first.node);

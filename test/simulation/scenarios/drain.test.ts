@@ -55,6 +55,25 @@ scenario("a machine can be switched off when its guest runs elsewhere, and none 
   await assertRunsElsewhere(scene, home);
 });
 
+for (const nodes of [2, 3, 5]) {
+  scenario(`each of ${nodes} machines is drained, switched off and started again`, { nodes }, async (scene) => {
+    await createDb(scene, WITH_DISK);
+    for (const { id } of scene.machines) await scene.createVm(`web-${id}`);
+    for (const machine of scene.machines) {
+      assert.equal((await drain(scene, machine)).safe, true);
+      machine.powerOff();
+      await scene.pass(30_000);
+      const { vms } = await scene.vms.listVms({});
+      for (const { name, status } of vms)
+        assert.deepEqual([status?.state, status?.lastExit], [VmState.RUNNING, undefined], name);
+      machine.start();
+      await scene.pass();
+      await scene.nodes.uncordonNode({ node: machine.id });
+    }
+    assert.equal(scene.boots, nodes + 1);
+  });
+}
+
 scenario(
   "the members of a service leave one by one, and other VMs do not wait for them",
   { nodes: 2 },
