@@ -6,6 +6,7 @@ import { glob, readdir } from "node:fs/promises";
 import { createConnection, createServer } from "node:net";
 import { join, resolve } from "node:path";
 import { test, type TestContext } from "node:test";
+import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { findTool } from "#process/find-tool.ts";
 import { BACKUP_ROOT, newTargetFolder } from "#test/support/backup-root.ts";
@@ -19,7 +20,6 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { type TestCluster, withCluster } from "./support/test-cluster.ts";
 
 const LAUNCHER = resolve(import.meta.dirname, "../../bin/blixard");
-const THREE_NODES = { nodes: 3, driver: "qemu" } as const;
 
 interface Outcome {
   readonly project: string;
@@ -116,125 +116,142 @@ async function interpose(
   return `unix:${path}`;
 }
 
-test("through a login, all steps pass with their figures, another VM notices nothing, and nothing is left", (context) =>
-  withCluster(context, THREE_NODES, async (cluster) => {
-    const { node } = cluster.machine(1);
-    await importDemoImage(node);
-    await node.json([
-      "vm",
-      "create",
-      "bystander",
-      "--image",
-      "demo",
-      "--memory",
-      "96MiB",
-      "--on-node-loss",
-      "hold",
-      "--wait",
-    ]);
-    const bootId = async () =>
-      (await node.cli("vm exec bystander -- cat /proc/sys/kernel/random/boot_id".split(" "))).stdout;
-    const [before, bootIdBefore] = [await inventoryOf(nodesOf(cluster)), await bootId()];
-    const onLaptop = (...words: readonly string[]) =>
-      start(context, [...cluster.network.prefix(2), LAUNCHER, ...words], {
-        XDG_CONFIG_HOME: join(node.directory, "laptop"),
-      });
-    const { stdout: token } = await node.cli(["cluster", "token", "create", "--role", "admin"]);
-    assert.equal((await onLaptop("login", token.trim()).ended).exitCode, 0);
-
-    const place = newTargetFolder();
-    const { exitCode, stdout } = await onLaptop("cluster", "test", "--backups", place, "-o", "json").ended;
-    const outcome = JSON.parse(stdout) as Outcome;
-    assert.equal(
-      outcomesOf(outcome),
-      "prepare ok, boot ok, boot ok, boot ok, network ok, move ok, copy ok, restore ok, remove ok",
+// The first case needs a cluster without VMs, and the last one breaks the network.
+test("three nodes", (context) =>
+  withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
+    await context.test(
+      "a guest that does not boot fails only its node's step, and Ctrl-C during a move removes everything",
+      (inner) => interruptMove(inner, cluster),
     );
-    assert.deepEqual([exitCode, outcome.passed], [0, true]);
-    const figuresOf = (name: string) =>
-      outcome.steps.filter(({ step }) => step === name).map(({ figures }) => figures ?? {});
-    assert.deepEqual(new Set(figuresOf("boot").map((each) => each["node"])), new Set(["node-1", "node-2", "node-3"]));
-    const { nodes } = await node.json<{ nodes: { accelerator: string }[] }>(["node", "list"]);
-    assert.equal(figuresOf("boot")[0]?.["usesKvm"], nodes[0]?.accelerator === "kvm");
-    const measured = { network: ["roundTripMs", "bytesPerSecond"], move: ["moveMs", "pauseMs"], restore: ["backupMs"] };
-    for (const [step, names] of Object.entries(measured))
-      for (const name of names) assert.ok(Number(figuresOf(step)[0]?.[name]) > 0, `${step} has ${name}`);
-
-    await waitForInventory(nodesOf(cluster), before);
-    assert.equal(await bootId(), bootIdBefore);
-    const entries = await readdir(place, { recursive: true, withFileTypes: true });
-    assert.deepEqual(
-      entries.filter((entry) => entry.isFile()).map(({ name }) => name),
-      ["blixard-backup.json"],
+    await context.test(
+      "through a login, all steps pass with their figures, another VM notices nothing, and nothing is left",
+      (inner) => passAllSteps(inner, cluster),
     );
-    assert.ok(outcome.steps.at(-1)?.message.endsWith(`you can delete ${place}/${outcome.project}`));
+    await context.test(
+      "each step fails with its reason and its trace when its subject is broken, and nothing is left",
+      (inner) => failEachStep(inner, cluster),
+    );
   }));
 
-test("each step fails with its reason and its trace when its subject is broken, and nothing is left", (context) =>
-  withCluster(context, THREE_NODES, async (cluster) => {
-    const { node } = cluster.machine(1);
-    const before = await inventoryOf(nodesOf(cluster));
-    const firewall =
-      "add table inet closed; add chain inet closed in { type filter hook input priority -10; }; add rule inet closed in udp dport { 7001, 7002 } drop";
-    await cluster.network.run(3, findTool("nft", imageTools.tools), firewall);
-    const damage = "dd if=/dev/zero of=/dev/sda bs=512 count=1 seek=999 conv=fsync";
-    const sabotage: Record<string, string[]> = {
-      MigrateVm: ["vm restart move --force --wait", `vm exec copy -- ${damage}`],
-      CreateBackup: [`vm exec original -- ${damage}`],
-    };
-    const endpoint = await interpose(context, node, async (method) => {
-      const line = sabotage[method]?.shift();
-      if (line === undefined) return;
-      const [, project = ""] = /project (\S+)\./.exec(running.said.stderr) ?? [];
-      await node.cli(["--project", project, ...line.split(" ")]);
+async function interruptMove(context: TestContext, cluster: TestCluster): Promise<void> {
+  const { node } = cluster.machine(1);
+  const before = await inventoryOf(nodesOf(cluster));
+  const killed: string[] = [];
+  let isKilling = false;
+  const endpoint = await interpose(context, node, async (method, previous) => {
+    // The command watches the VM as soon as its move has begun.
+    if (previous === "MigrateVm") child.kill("SIGINT");
+    if (method !== "WatchVms" || isKilling) return;
+    // The command repeats a watch that is held back for long.
+    isKilling = true;
+    const { id } = await waitFor("the first hypervisor", async () => {
+      for (const machine of cluster.machines) if ((await machine.hypervisorPids()).length > 0) return machine;
+      return undefined;
     });
-    const place = newTargetFolder();
-    const running = start(context, [LAUNCHER, "cluster", "test", "--endpoint", endpoint, "--backups", place]);
+    killed.push(id);
+    for (const pid of await cluster.machineOf(id).hypervisorPids()) process.kill(pid, "SIGKILL");
+    await waitFor("the failure", async () => (await listVms(node))[0]?.status.state === "VM_STATE_FAILED");
+  });
+  const { child, ended } = start(context, [LAUNCHER, "cluster", "test", "--endpoint", endpoint]);
 
-    const { exitCode, stdout } = await running.ended;
-    assert.equal(exitCode, 1);
-    assert.match(stdout, /^failed +network +the guest on node-\d does not reach the guest on node-\d/m);
-    assert.match(/^failed +network.*/m.exec(stdout)?.[0] ?? "", /node-3/);
-    assert.match(stdout, /^failed +move +the guest has restarted/m);
-    assert.match(stdout, /^failed +copy +the disk on node-\d does not have the data that was written/m);
-    assert.match(stdout, /^failed +restore +the disk on node-\d does not have the data that was written/m);
-    assert.match(stdout, /The test has failed: 5 ok, 0 skipped, 4 failed\./);
-    const [, command = ""] = /^failed +move.*\n +trace: blixard (.*)/m.exec(stdout) ?? [];
-    assert.match((await node.cli(command.split(" "))).stdout, /blixard cluster test[^]*MigrateVm/);
-    await waitForInventory(nodesOf(cluster), before);
-    assert.deepEqual(await readdir(place), []);
-  }));
+  const { exitCode, stdout, stderr } = await ended;
+  assert.equal(exitCode, 130);
+  assert.match(stdout, new RegExp(`^failed +boot +no guest boots on ${killed[0]}`, "m"));
+  const booted = Array.from(stdout.matchAll(/^ok +boot +(node-\d)/gm), ([, id]) => id);
+  assert.deepEqual(new Set([...booted, ...killed]), new Set(["node-1", "node-2", "node-3"]));
+  assert.match(stderr, /The test was interrupted/);
+  assert.match(stdout, /^ok +remove/m);
+  await waitForInventory(nodesOf(cluster), before);
+}
 
-test("a guest that does not boot fails only its node's step, and Ctrl-C during a move removes everything", (context) =>
-  withCluster(context, THREE_NODES, async (cluster) => {
-    const { node } = cluster.machine(1);
-    const before = await inventoryOf(nodesOf(cluster));
-    const killed: string[] = [];
-    let isKilling = false;
-    const endpoint = await interpose(context, node, async (method, previous) => {
-      // The command watches the VM as soon as its move has begun.
-      if (previous === "MigrateVm") child.kill("SIGINT");
-      if (method !== "WatchVms" || isKilling) return;
-      // The command repeats a watch that is held back for long.
-      isKilling = true;
-      const { id } = await waitFor("the first hypervisor", async () => {
-        for (const machine of cluster.machines) if ((await machine.hypervisorPids()).length > 0) return machine;
-        return undefined;
-      });
-      killed.push(id);
-      for (const pid of await cluster.machineOf(id).hypervisorPids()) process.kill(pid, "SIGKILL");
-      await waitFor("the failure", async () => (await listVms(node))[0]?.status.state === "VM_STATE_FAILED");
+async function passAllSteps(context: TestContext, cluster: TestCluster): Promise<void> {
+  const { node } = cluster.machine(1);
+  await importDemoImage(node);
+  await node.json(["network", "create", "usual"]);
+  await node.json([
+    "vm",
+    "create",
+    "bystander",
+    "--image",
+    "demo",
+    "--memory",
+    "96MiB",
+    "--on-node-loss",
+    "hold",
+    "--wait",
+  ]);
+  const bootId = async () =>
+    (await node.cli("vm exec bystander -- cat /proc/sys/kernel/random/boot_id".split(" "))).stdout;
+  const [before, bootIdBefore] = [await inventoryOf(nodesOf(cluster)), await bootId()];
+  const onLaptop = (...words: readonly string[]) =>
+    start(context, [...cluster.network.prefix(2), LAUNCHER, ...words], {
+      XDG_CONFIG_HOME: join(node.directory, "laptop"),
     });
-    const { child, ended } = start(context, [LAUNCHER, "cluster", "test", "--endpoint", endpoint]);
+  const { stdout: token } = await node.cli(["cluster", "token", "create", "--role", "admin"]);
+  assert.equal((await onLaptop("login", token.trim()).ended).exitCode, 0);
 
-    const { exitCode, stdout, stderr } = await ended;
-    assert.equal(exitCode, 130);
-    assert.match(stdout, new RegExp(`^failed +boot +no guest boots on ${killed[0]}`, "m"));
-    const booted = Array.from(stdout.matchAll(/^ok +boot +(node-\d)/gm), ([, id]) => id);
-    assert.deepEqual(new Set([...booted, ...killed]), new Set(["node-1", "node-2", "node-3"]));
-    assert.match(stderr, /The test was interrupted/);
-    assert.match(stdout, /^ok +remove/m);
-    await waitForInventory(nodesOf(cluster), before);
-  }));
+  const place = newTargetFolder();
+  const { exitCode, stdout } = await onLaptop("cluster", "test", "--backups", place, "-o", "json").ended;
+  const outcome = JSON.parse(stdout) as Outcome;
+  assert.equal(
+    outcomesOf(outcome),
+    "prepare ok, boot ok, boot ok, boot ok, network ok, move ok, copy ok, restore ok, remove ok",
+  );
+  assert.deepEqual([exitCode, outcome.passed], [0, true]);
+  const figuresOf = (name: string) =>
+    outcome.steps.filter(({ step }) => step === name).map(({ figures }) => figures ?? {});
+  assert.deepEqual(new Set(figuresOf("boot").map((each) => each["node"])), new Set(["node-1", "node-2", "node-3"]));
+  const { nodes } = await node.json<{ nodes: { accelerator: string }[] }>(["node", "list"]);
+  assert.equal(figuresOf("boot")[0]?.["usesKvm"], nodes[0]?.accelerator === "kvm");
+  const { assigned } = await cluster.machine(1).client(NetworkService).getNetwork({ name: "usual" });
+  assert.equal(figuresOf("network")[0]?.["isEncrypted"], assigned?.encrypted);
+  const measured = { network: ["roundTripMs", "bytesPerSecond"], move: ["moveMs", "pauseMs"], restore: ["backupMs"] };
+  for (const [step, names] of Object.entries(measured))
+    for (const name of names) assert.ok(Number(figuresOf(step)[0]?.[name]) > 0, `${step} has ${name}`);
+
+  await waitForInventory(nodesOf(cluster), before);
+  assert.equal(await bootId(), bootIdBefore);
+  const entries = await readdir(place, { recursive: true, withFileTypes: true });
+  assert.deepEqual(
+    entries.filter((entry) => entry.isFile()).map(({ name }) => name),
+    ["blixard-backup.json"],
+  );
+  assert.ok(outcome.steps.at(-1)?.message.endsWith(`you can delete ${place}/${outcome.project}`));
+}
+
+async function failEachStep(context: TestContext, cluster: TestCluster): Promise<void> {
+  const { node } = cluster.machine(1);
+  const before = await inventoryOf(nodesOf(cluster));
+  const firewall =
+    "add table inet closed; add chain inet closed in { type filter hook input priority -10; }; add rule inet closed in udp dport { 7001, 7002 } drop";
+  await cluster.network.run(3, findTool("nft", imageTools.tools), firewall);
+  const damage = "dd if=/dev/zero of=/dev/sda bs=512 count=1 seek=999 conv=fsync";
+  const sabotage: Record<string, string[]> = {
+    MigrateVm: ["vm restart move --force --wait", `vm exec copy -- ${damage}`],
+    CreateBackup: [`vm exec original -- ${damage}`],
+  };
+  const endpoint = await interpose(context, node, async (method) => {
+    const line = sabotage[method]?.shift();
+    if (line === undefined) return;
+    const [, project = ""] = /project (\S+)\./.exec(running.said.stderr) ?? [];
+    await node.cli(["--project", project, ...line.split(" ")]);
+  });
+  const place = newTargetFolder();
+  const running = start(context, [LAUNCHER, "cluster", "test", "--endpoint", endpoint, "--backups", place]);
+
+  const { exitCode, stdout } = await running.ended;
+  assert.equal(exitCode, 1);
+  assert.match(stdout, /^failed +network +the guest on node-\d does not reach the guest on node-\d/m);
+  assert.match(/^failed +network.*/m.exec(stdout)?.[0] ?? "", /node-3/);
+  assert.match(stdout, /^failed +move +the guest has restarted/m);
+  assert.match(stdout, /^failed +copy +the disk on node-\d does not have the data that was written/m);
+  assert.match(stdout, /^failed +restore +the disk on node-\d does not have the data that was written/m);
+  assert.match(stdout, /The test has failed: 5 ok, 0 skipped, 4 failed\./);
+  const [, command = ""] = /^failed +move.*\n +trace: blixard (.*)/m.exec(stdout) ?? [];
+  assert.match((await node.cli(command.split(" "))).stdout, /blixard cluster test[^]*MigrateVm/);
+  await waitForInventory(nodesOf(cluster), before);
+  assert.deepEqual(await readdir(place), []);
+}
 
 test("a node that cannot join the private network of the others fails the test", async (context) => {
   const port = await freePort();
