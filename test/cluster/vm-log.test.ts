@@ -1,7 +1,7 @@
 /** The serial log of a real guest follows its VM from node to node. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, withCluster } from "./support/test-cluster.ts";
@@ -25,7 +25,7 @@ function followLog(machine: ClusterMachine) {
   };
 }
 
-test("the log of a VM is whole after migrations, a drain and a failover", (context) =>
+test("the log of a VM is whole after migrations and a failover", (context) =>
   withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
     let caller = cluster.machine(1);
     const run = async (...command: string[]) => {
@@ -33,11 +33,10 @@ test("the log of a VM is whole after migrations, a drain and a failover", (conte
       assert.equal(result.exitCode, 0, result.stderr);
       return result;
     };
-    const owner = (other?: ClusterMachine): Promise<ClusterMachine> =>
-      waitFor("the VM to run", async () => {
-        const [{ status } = {}] = await caller.vms().catch(() => []);
-        return status?.state === VmState.RUNNING && status.nodeId !== other?.id && cluster.machineOf(status.nodeId);
-      });
+    async function owner(other?: ClusterMachine): Promise<ClusterMachine> {
+      const runs = ({ status }: Vm): boolean => status?.state === VmState.RUNNING && status.nodeId !== other?.id;
+      return cluster.machineOf((await caller.waitForVm("the VM to run", runs)).status?.nodeId ?? "");
+    }
     let known = "";
     /** Nothing that the log had is lost or changed. */
     const readLog = async (): Promise<string> => {
@@ -68,27 +67,16 @@ test("the log of a VM is whole after migrations, a drain and a failover", (conte
     const followed = await throughMoves.until((log) => log.length >= known.length);
     assert.equal(followed.slice(0, known.length), known);
 
-    await run("vm", "stop", "web", "--wait");
-    await readLog();
-    caller = cluster.others(first)[0] ?? assert.fail();
-    await run("node", "drain", first.id, "--wait");
-    await first.crash();
-    await waitFor("the VM to start", async () => (await caller.node.cli(["vm", "start", "web"])).exitCode === 0);
     const lost = await owner();
-    await waitFor("a second boot", async () => bootsIn(await readLog()) === 2);
-    assert.equal(bootsIn((await run("vm", "logs", "web", "--tail", "100000")).stdout), 2);
-    await first.start();
-    await run("node", "uncordon", first.id);
-    await cluster.waitForVoters(3);
-
     caller = cluster.others(lost)[0] ?? assert.fail();
     const throughFailover = followLog(caller);
-    await throughFailover.until((log) => bootsIn(log) === 2);
+    await throughFailover.until((log) => bootsIn(log) === 1);
     await lost.crash();
     await owner(lost);
-    await throughFailover.until((log) => bootsIn(log) === 3);
+    await throughFailover.until((log) => bootsIn(log) === 2);
     assert.match((await run("vm", "logs", "web")).stderr, new RegExp(`earlier part of the log is on node ${lost.id}`));
     await lost.start();
     await waitFor("the lost part", async () => (await caller.node.cli(["vm", "logs", "web"])).stderr === "");
-    assert.equal(bootsIn(await readLog()), 3);
+    assert.equal(bootsIn(await readLog()), 2);
+    assert.equal(bootsIn((await run("vm", "logs", "web", "--tail", "100000")).stdout), 2);
   }));

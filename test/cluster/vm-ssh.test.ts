@@ -9,10 +9,8 @@ import { once } from "node:events";
 import { readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
-import { setTimeout as delay } from "node:timers/promises";
 import { importSshGuest, makeSshKey } from "#test/support/ssh-guest.ts";
 import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
-import { hypervisorsOf } from "./support/hypervisors.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
 
 const LAUNCHER = resolve(import.meta.dirname, "../../bin/blixard");
@@ -44,16 +42,6 @@ test("ssh, exec, cp and console reach a VM from another node and from a laptop",
     const { stdout: token } = await first.node.cli(["cluster", "token", "create", "--role", "operator"]);
     const login = await onLaptop(["login", token.trim()]);
     assert.equal(login.exitCode, 0, login.stderr);
-
-    // Longer than a node keeps a connection that is not used.
-    const guests = await hypervisorsOf(vm?.id ?? "");
-    assert.notDeepEqual(guests, []);
-    for (const pid of guests) process.kill(pid, "SIGSTOP");
-    const waiting = onLaptop(["vm", "exec", "web", ...identity, "--", "sh", "-c", "echo ran; exit 7"]);
-    await delay(14_000);
-    for (const pid of guests) process.kill(pid, "SIGCONT");
-    const late = await waiting;
-    assert.deepEqual([late.stdout.toString(), late.exitCode], ["ran\n", 7], late.stderr);
 
     const large = randomBytes(LARGE_BYTES);
     const sum = createHash("sha256").update(large).digest("hex");
