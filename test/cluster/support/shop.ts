@@ -23,8 +23,8 @@ export async function startShop(cluster: TestCluster) {
   const group = () => machine.client(GroupService).getGroup({ name: "web" });
 
   /** @param fault a word that the shop does not know gives another good version */
-  async function apply(fault: string, moreKeys = "") {
-    await writeFile(file, declarations.replace("=none", `=${fault}`) + moreKeys);
+  async function apply(fault: string) {
+    await writeFile(file, declarations.replace("=none", `=${fault}`));
     const { exitCode, stdout, stderr } = await run(`apply -f ${file} --wait`);
     return { exitCode, output: stdout + stderr };
   }
