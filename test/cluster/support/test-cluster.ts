@@ -31,9 +31,6 @@ export interface TestClusterOptions {
   readonly onStarted?: (machine: ClusterMachine) => void;
 }
 
-/** For tests that work with any number of nodes from three on. */
-export const NODES = Number(process.env["BLIXARD_TEST_NODES"] ?? 3);
-
 /** Ends calls to a machine that is suspended. A busy one needs seconds. */
 const CALL_TIMEOUT_MS = 60_000;
 /** A wait for a VM begins a new watch after this time, because a node that has lost the store reports no changes. */
