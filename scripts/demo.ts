@@ -134,8 +134,6 @@ async function tour(first: DemoNode, machines: DemoMachines): Promise<void> {
   if (visits !== undefined) {
     const slowest = `the slowest answer took ${(visits.slowestMs / 1000).toFixed(1)} s`;
     console.log(`\n  ${visits.failed} of ${visits.total} requests failed in this time; ${slowest}`);
-    // A request that the node had accepted is lost, and others may give up on a busy machine.
-    if (visits.failed > visits.total / 2) throw new Error("the service has not kept answering without the lost node");
   }
   const metricsUrl = `${await machines.urlOf(witness.machine.host, witness.machine.metricsPort)}/metrics`;
   await showMetrics(metricsUrl);

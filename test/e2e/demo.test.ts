@@ -1,4 +1,4 @@
-/** `npm run demo` says why it fails, and leaves nothing behind. CI runs the demo that succeeds. */
+/** `npm run demo`: a cluster survives a bad version and the loss of a node, and nothing of it is left behind. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -58,6 +58,30 @@ async function leavesNothing(output: string): Promise<void> {
     assert.equal(existsSync(resolveRunDirectory(join(directory, name), {})), false, `${name} leaves no sockets`);
   }
 }
+
+test("the demo rejects a bad version, loses a node, keeps its service, and ends by itself", async () => {
+  const { exitCode, output } = await startDemo(["--once"]).ended;
+  assert.equal(exitCode, 0, output);
+  assert.doesNotMatch(output, /has logged an error/);
+  const [before = "", after = ""] = output.split("kill -9");
+  const lost = /unplug (node-\d)/.exec(before)?.[1] ?? "";
+  const memberOnLostNode = new RegExp(`^web-v1-\\w+ +running +group/web +${lost} `, "m");
+  assert.match(before, memberOnLostNode);
+  assert.equal(after.match(/^(web-v1-\w+ +running +group\/web|db +running) +node-\d /gm)?.length, 3, output);
+  assert.doesNotMatch(after, memberOnLostNode);
+  for (const span of ["vm.place", "vm.start", "qemu.spawn", "guest.kernel", "guest.ready"]) {
+    assert.ok(after.includes(span), span);
+  }
+  if (process.getuid?.() === 0) {
+    assert.match(before, /^(web-v1-\w+ answers, and has asked db\n){2}[^]*^web-v1-\w+ can reach db:80$/m);
+    assert.match(before, /^Why +version 2 failed \d+ of \d+ requests[^]*the price is missing/m);
+    const [, failed, total] = /(\d+) of (\d+) requests failed/.exec(after) ?? [];
+    // A request that the node had accepted is lost, and others may give up on a busy machine.
+    assert.ok(Number(failed) <= Number(total) / 2, output);
+  }
+  assert.equal(after.match(/^blixard_\w+(\{.*\})? \S+$/gm)?.length, 8, output);
+  await leavesNothing(output);
+});
 
 test("Ctrl-C ends all processes of the demo at any time", async () => {
   const demo = startDemo([]);
