@@ -83,6 +83,13 @@ export const SUITES: readonly Suite[] = [
   { ...UNITS, files: ["src/{backup,telemetry}/**"], sharedProcess: "units-of-backups-and-telemetry" },
   { ...UNITS, files: ["src/{cli,config,sdk,view,web}/**"], sharedProcess: "units-of-clients" },
   { ...UNITS, files: ["src/**"], sharedProcess: "units" },
+  {
+    ...LONG,
+    files: ["test/faults/*"],
+    limitMinutes: 40 * Number(process.env["BLIXARD_TEST_ROUNDS"] ?? 1),
+    slots: Infinity,
+    needs: ["shop-image", "mmdebstrap", "postgres-image"],
+  },
   { ...SEEDS, files: filesIn("test/simulation", "planted-bugs") },
   { ...UNITS, files: filesIn("test/simulation", "simulator") },
   { ...UNITS, files: ["test/simulation/scenarios/[a-l]*"], sharedProcess: "simulations-a-to-l" },
@@ -111,13 +118,6 @@ export const SUITES: readonly Suite[] = [
   { ...LONG, files: filesIn("test/cluster", "etcd-versions"), needs: ["etcd-versions"] },
   { ...CLUSTERS, files: filesIn("test/cluster", "releases"), limitMinutes: 60, needs: SHOP },
   { ...CLUSTERS, files: ["test/cluster/**"] },
-  {
-    ...LONG,
-    files: ["test/faults/*"],
-    limitMinutes: 40 * Number(process.env["BLIXARD_TEST_ROUNDS"] ?? 1),
-    slots: Infinity,
-    needs: ["shop-image", "mmdebstrap", "postgres-image"],
-  },
 
   { ...CI, files: filesIn("test/web", "real-guest", "other-sites"), needs: ["browser"] },
   { ...LONG, files: ["test/web/**"], limitMinutes: 40, needs: ["browser"] },

@@ -16,8 +16,8 @@ import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
 
-/** Moves and failovers. */
-const ROUNDS = Number(process.env["BLIXARD_TEST_MOVES"] ?? 6);
+/** Moves and failovers. Nine rounds reach each of the three failures. */
+const ROUNDS = Number(process.env["BLIXARD_TEST_MOVES"] ?? 9);
 /** It has five addresses, so the spy soon has tried them all. */
 const RANGE = "10.9.0.0/29";
 
