@@ -7,6 +7,8 @@ import { test, type TestContext } from "node:test";
 import { connect as connectTls } from "node:tls";
 import type { Principal } from "#model/access/principal.ts";
 import { Secret } from "#base/secret.ts";
+import { createKeyPair } from "#trust/key-pair.ts";
+import { createCertificateRequest } from "#trust/x509.ts";
 import { startApi, type ApiFixture } from "#test/support/api-server.ts";
 import { callPlain } from "#test/support/http-calls.ts";
 import { loopbackCertificate, loopbackKey } from "#test/support/loopback-certificate.ts";
@@ -60,6 +62,25 @@ test("one port serves users with certificates over TLS, and scripts with the tok
     headers: { authorization: `Bearer ${token}` },
   });
   assert.equal(plain.status, 200);
+});
+
+test("a login or a join over plain HTTP is refused, and leaves its token unused", async (context) => {
+  const { addresses, token: ownToken, cache } = await startApi(context, { trust: true });
+  const owner = { authorization: `Bearer ${ownToken}` };
+  const callJson = (method: string, body: object, headers = {}) =>
+    callPlain(addresses.tcp, { method, body: JSON.stringify(body), headers });
+  const created = await callJson("blixard.v1.AccessService/CreateToken", { role: "CALLER_ROLE_ADMIN" }, owner);
+  const [token] = /blx1[\w.-]+/.exec(String(created.body)) ?? assert.fail(String(created.body));
+  const certificateRequest = await createCertificateRequest(createKeyPair().privateKeyPem);
+  const login = { token, certificateRequest, proposedName: "ada" };
+  for (const method of ["v1.AccessService/Login", "v1.AccessService/MoveLogin", "node.v1.MembershipService/Join"]) {
+    for (const headers of [{}, owner]) {
+      const { status, body } = await callJson(`blixard.${method}`, login, headers);
+      assert.deepEqual([status, body.includes("must use TLS")], [401, true], method);
+    }
+  }
+  assert.equal(cache.snapshot().users.size, 0);
+  assert.equal((await callJson("grpc.health.v1.Health/Check", {})).status, 200);
 });
 
 test("gRPC works over TLS", async (context) => {

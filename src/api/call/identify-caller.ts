@@ -39,6 +39,8 @@ export function identifyOnTcp(token: Secret, policy: TcpPolicy, certified: Certi
     const { origin } = request.headers;
     let error = refuseRequest({ ...rules, host: hostOf(request), origin, scheme, principal }, policy);
     if (error?.code === "UNAUTHENTICATED") error = isPlainFromAfar ? refusePlain() : (invalid ?? error);
+    // This machine is no exception, because a proxy on it may have got the request from the network.
+    if (certified === undefined && rules.carriesCredential) error ??= refusePlainLogin();
     return { caller: { listener: "tcp", ...caller }, refusal: error && { reason: "auth", error } };
   };
 }
@@ -80,6 +82,12 @@ function createCallerReader(
 function refusePlain(): BlixardError {
   return new BlixardError("UNAUTHENTICATED", "calls from other machines to this address must use TLS", {
     hint: "Use the CLI after `blixard login TOKEN@HOST:PORT`, or allow calls without encryption with [node] allow_insecure_bind.",
+  });
+}
+
+function refusePlainLogin(): BlixardError {
+  return new BlixardError("UNAUTHENTICATED", "logins and joins must use TLS", {
+    hint: "Call the same port with TLS, as `blixard login` does. Others may have read the token, so revoke it: `blixard cluster token revoke ID`.",
   });
 }
 

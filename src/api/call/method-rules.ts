@@ -9,6 +9,8 @@ export interface CallRules {
   readonly scope: Scope;
   /** Nodes may call it, although they have no role. */
   readonly isOpenToNodes: boolean;
+  /** The request itself has the caller's credential, such as the token of a login. */
+  readonly carriesCredential: boolean;
   /** The request has a field `project`. */
   readonly namesProject: boolean;
   readonly audited: boolean;
@@ -32,6 +34,7 @@ export const foreignRules: CallRules = {
   requiredRole: "viewer",
   scope: "any-project",
   isOpenToNodes: true,
+  carriesCredential: false,
   namesProject: false,
   audited: false,
   traced: true,
@@ -52,6 +55,7 @@ export function rulesOf(method: DescMethod): CallRules {
   return {
     requiredRole: roleCodec.fromWire(role) ?? "server",
     isOpenToNodes: openToNodes,
+    carriesCredential: role === CallerRole.PUBLIC,
     scope: scopes[scope] ?? (namesProject ? "project" : "cluster"),
     namesProject,
     audited,
