@@ -7,7 +7,7 @@ import { jobKind } from "./job/job.ts";
 import type { DerivedKind, Kind } from "./kind.ts";
 import { networkKind } from "./network.ts";
 import { memberKind, nodeAddressesKind, peerKind } from "./network-members.ts";
-import { projectKind } from "./project.ts";
+import { exportingProjectKind, projectKind } from "./project.ts";
 import { routeKind } from "./route.ts";
 import { publicationKind } from "./publication.ts";
 import { ruleKind } from "./rule.ts";
@@ -31,7 +31,7 @@ export const allKinds: readonly Kind[] = [
   groupKind,
 ];
 
-export const derivedKinds: readonly DerivedKind[] = [memberKind, publicationKind, peerKind, nodeAddressesKind];
+export const derivedKinds: readonly DerivedKind[] = [memberKind, publicationKind, peerKind, nodeAddressesKind, exportingProjectKind];
 
 export function kindNamed(name: string): Kind | undefined {
   return allKinds.find((kind) => kind.name === name);

@@ -275,12 +275,17 @@ interface KindRules<T extends KindMessage> {
   isFailing?(object: ObjectOf<T>): boolean;
   /** Nodes get the object, without its status, if they need its group. */
   readonly delivery?: {
-    /** An object in the same project, which may be this one, and whose kind is delivered, too. A node needs the groups that its VMs use. */
-    group(object: ObjectOf<T>, view: KindView): Pick<ObjectName, "kind" | "name">;
+    /**
+     * An object in the same project, which may be this one, and whose kind is delivered, too. A node needs the groups
+     * that its VMs use. Undefined: no node needs the object.
+     */
+    group(object: ObjectOf<T>, view: KindView): Pick<ObjectName, "kind" | "name"> | undefined;
     /** If true, every node needs the whole group. */
     isEverywhere?(object: ObjectOf<T>): boolean;
-    /** Only `isEverywhere` decides, and the object brings no facts about other nodes with it. */
+    /** VMs do not need the object by using it, and it brings no facts about other nodes with it. */
     readonly isSetting?: true;
+    /** Where the object is needed everywhere, every node also exports telemetry of its project. */
+    readonly makesTelemetry?: true;
   };
   /** Replaces `delivery`: only the returned nodes get the object. */
   deliverTo?(object: ObjectOf<T>): readonly string[];
@@ -362,6 +367,8 @@ export interface DerivedKind<T extends Message = Message> {
   derive?(vm: Vm, view: KindView): DerivedFact<T> | undefined;
   /** Replaces `derive`, and is called when the node changes. Every node that needs any group gets the result. */
   deriveFromNode?(node: Node): T | undefined;
+  /** Replaces `derive`, and is called when a delivered object changes. Every node gets the result, with the object's ID. */
+  deriveFromObject?(object: ObjectOf): T | undefined;
   /** Every node gets the results of `deriveFromNode`, even if it needs no group. */
   readonly isEverywhere?: true;
 }

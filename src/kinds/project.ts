@@ -1,11 +1,13 @@
 /** A project groups objects, limits what they may use, and may have its own destination for their telemetry. */
+import { create, isMessage } from "@bufbuild/protobuf";
+import { type Metadata, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { ProjectSchema, ProjectService, type ProjectSpec } from "#gen/api/blixard/v1/project_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { invalid } from "#model/names.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { choiceField, integerField, sizeField, textField, wordsField } from "#model/vm/vm-field-kinds.ts";
 import { defaultQuotas, type HoldingQuotas, type Quotas, quotaWarnings } from "#model/quota.ts";
-import { defineKind } from "./kind.ts";
+import { defineKind, type DerivedKind } from "./kind.ts";
 
 const MEBIBYTE = 1024 ** 2;
 const PEBIBYTE = 1024 ** 5;
@@ -105,10 +107,9 @@ export const projectKind = defineKind({
     if (spec.otlpEndpoint === "" || URL.canParse(spec.otlpEndpoint)) return spec;
     throw invalid("spec.otlpEndpoint", "this is not a URL", "Write it like this: https://otlp.example.com:4318.");
   },
-  // Every node may get a VM of the project, and must know where its first span goes.
+  // The headers are secret, so only the nodes that export the project's telemetry get them.
   delivery: {
-    group: ({ metadata }) => ({ kind: "project", name: metadata.name }),
-    isEverywhere: ({ spec }) => spec.otlpEndpoint !== "",
+    group: ({ metadata, spec }) => (spec.otlpEndpoint === "" ? undefined : { kind: "project", name: metadata.name }),
     isSetting: true,
   },
   status({ metadata }, view) {
@@ -180,3 +181,17 @@ type Amount = number | bigint | undefined;
 function usageText(used: Amount, limit: Amount, format: (amount: number) => string): string {
   return `${format(Number(used ?? 0))}${limit === undefined ? "" : ` of ${format(Number(limit))}`}`;
 }
+
+/**
+ * Every node knows which projects have a destination. A guest's first span can arrive before its project, and must not
+ * go to the site then.
+ */
+export const exportingProjectKind: DerivedKind<Metadata> = {
+  name: "exporting-project",
+  schema: MetadataSchema,
+  deriveFromObject(object) {
+    const { id, name, generation } = object.metadata;
+    const hasDestination = isMessage(object, ProjectSchema) && object.spec?.otlpEndpoint !== "";
+    return hasDestination ? create(MetadataSchema, { id, name, generation }) : undefined;
+  },
+};

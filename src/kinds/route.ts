@@ -163,6 +163,7 @@ export const routeKind: Kind<Route> = defineKind({
     group: ({ metadata, spec }, view) =>
       useOfNetwork(view.object(serviceKind, metadata.project, spec.service)?.spec.network ?? ""),
     isEverywhere: ({ spec }) => !spec.disabled,
+    makesTelemetry: true,
   },
 });
 

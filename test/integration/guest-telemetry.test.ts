@@ -386,6 +386,21 @@ describe("destinations", () => {
     await site.waitFor(({ spans }) => spans[0]?.name === "waits");
   });
 
+  test("of a project are awaited, and stay for the last data of a guest that leaves", async (t) => {
+    const { site, telemetry, startGuest } = await startNode(t);
+    await using own = await startOtlpReceiver();
+    const shop = await startGuest("web");
+    const withheld = { id: "p-1", name: "shop", generation: 1, otlp: undefined };
+    await telemetry.guests.routes.setProjects([withheld]);
+    assert.equal((await shop.post("traces", named("early"))).status, 503);
+    const otlp = { endpoint: own.httpEndpoint, protocol: "http/json" } as const;
+    await telemetry.guests.routes.setProjects([{ ...withheld, otlp }]);
+    await telemetry.guests.routes.setProjects([withheld]);
+    await shop.post("traces", named("last"));
+    await own.waitFor(({ spans }) => spans[0]?.name === "last");
+    assert.deepEqual(site.spans, []);
+  });
+
   test("of a project get its guests' telemetry instead of the site, until they are removed", async (t) => {
     const { site, telemetry, startGuest } = await startNode(t);
     await using own = await startOtlpReceiver();

@@ -6,7 +6,7 @@ import { createDeliveryQueues } from "./delivery-queues.ts";
 test("a node that reads in the middle of a change does not lose a route that moves to another network", async (context) => {
   const queues = createDeliveryQueues(createSystemClock());
   const place = (group: string, version: number): void =>
-    queues.setItem("route", "shop", { group, isEverywhere: true, value: Uint8Array.of(version) });
+    queues.setItem("route", "shop", { group, everywhere: [group], value: Uint8Array.of(version) });
   const updates = queues.watch("node-1", queues.groupsEverywhere, context.signal);
   const read = async () => (await updates.next()).value?.objects.map(({ value }) => value?.[0]);
   await read();

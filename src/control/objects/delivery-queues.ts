@@ -6,7 +6,8 @@ import { type DeliveredObject, isSameValue, keyOf, type ObjectUpdate } from "#ki
 
 interface Item extends DeliveredObject {
   readonly group: string;
-  readonly isEverywhere: boolean;
+  /** Every node needs these groups because of this item. */
+  readonly everywhere: readonly string[];
 }
 
 /** An object that names its nodes itself. */
@@ -48,7 +49,7 @@ export function createDeliveryQueues(clock: Clock) {
     if (next === undefined) return;
     const item = { kind, id, ...next };
     items.set(key, item);
-    if (item.isEverywhere) itemsEverywhere.add(item);
+    if (item.everywhere.length > 0) itemsEverywhere.add(item);
     addIn(itemsOfGroup, item.group, item);
     for (const watcher of watchersOfGroup.get(item.group) ?? []) queue(watcher, item, true);
   }
@@ -98,7 +99,7 @@ export function createDeliveryQueues(clock: Clock) {
     watch,
     setItem,
     setAddressed: (object: AddressedObject) => setAddressed(addressed, watchers, object),
-    groupsEverywhere: (): Groups => new Set(itemsEverywhere.values().map(({ group }) => group)),
+    groupsEverywhere: (): Groups => new Set(itemsEverywhere.values().flatMap(({ everywhere }) => everywhere)),
     idsOf: ({ name }: { readonly name: string }) =>
       [...items.values(), ...addressed.values()].filter(({ kind }) => kind === name).map(({ id }) => id),
     /** Sends the queued changes. @param newGroupsOf returns undefined if the node needs the same groups as before */

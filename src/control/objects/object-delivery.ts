@@ -1,6 +1,6 @@
 /**
  * Gives each node the objects that it needs. Delivered objects belong to groups, such as a network with its rules. A node
- * needs the groups that its VMs use, and those that are needed everywhere.
+ * needs the groups that its VMs use, the projects of its guests, and the groups that are needed everywhere.
  *
  *   cache ─► one loop for all nodes: encodes what changed ─► its group ─► the nodes that need the group
  *
@@ -13,6 +13,8 @@ import { unlessAborted } from "#base/waiting.ts";
 import { allKinds, derivedKinds } from "#kinds/all-kinds.ts";
 import type { ObjectUpdate } from "#kinds/delivered-object.ts";
 import { type DerivedKind, type Kind, nameOf, pathOf } from "#kinds/kind.ts";
+import { useOfProject } from "#kinds/links.ts";
+import { projectKind } from "#kinds/project.ts";
 import { ownGroupOf } from "#kinds/publication.ts";
 import { findPortForOwnNetwork } from "#model/network/publication.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
@@ -39,9 +41,10 @@ interface Scope extends Pick<StoreChange, "nodeIds" | "vmIds"> {
   readonly objects: readonly { readonly kind: Kind; readonly id: string }[];
 }
 
-/** The groups of what is derived from nodes. Every node needs the second one. */
+/** The group of what is derived from nodes. */
 const NODES = "nodes";
-const NODES_EVERYWHERE = "nodes-everywhere";
+/** Every node needs this group. */
+const EVERYWHERE = "everywhere";
 
 export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDelivery {
   const { cache, clock, kinds = { stored: allKinds, derived: derivedKinds } } = options;
@@ -57,10 +60,19 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
       const nodeIds = object === undefined ? [] : kind.deliverTo(object);
       return queues.setAddressed({ kind: kind.name, id, value, nodeIds });
     }
-    if (object === undefined || kind.delivery === undefined) return queues.setItem(kind.name, id, undefined);
-    const group = pathOf({ ...kind.delivery.group(object, cache.snapshot()), project: object.metadata.project });
-    const isEverywhere = kind.delivery.isEverywhere?.(object) === true;
-    queues.setItem(kind.name, id, { group, isEverywhere, value: toBinary(kind.schema, object) });
+    for (const { name, schema, deriveFromObject } of kinds.derived) {
+      if (deriveFromObject === undefined) continue;
+      const message = object && deriveFromObject(object);
+      queues.setItem(name, id, message && { group: EVERYWHERE, everywhere: [], value: toBinary(schema, message) });
+    }
+    const { delivery } = kind;
+    const owner = object && delivery?.group(object, cache.snapshot());
+    if (object === undefined || owner === undefined) return queues.setItem(kind.name, id, undefined);
+    const { project } = object.metadata;
+    const group = pathOf({ ...owner, project });
+    const groups = delivery?.makesTelemetry === true ? [group, pathOf(useOfProject(project))] : [group];
+    const everywhere = delivery?.isEverywhere?.(object) === true ? groups : [];
+    queues.setItem(kind.name, id, { group, everywhere, value: toBinary(kind.schema, object) });
   }
 
   function refreshNode(nodeId: string): void {
@@ -68,8 +80,8 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
     for (const { name, schema, deriveFromNode, isEverywhere } of kinds.derived) {
       if (deriveFromNode === undefined) continue;
       const message = node && deriveFromNode(node);
-      const group = isEverywhere === true ? NODES_EVERYWHERE : NODES;
-      queues.setItem(name, nodeId, message && { group, isEverywhere: false, value: toBinary(schema, message) });
+      const group = isEverywhere === true ? EVERYWHERE : NODES;
+      queues.setItem(name, nodeId, message && { group, everywhere: [], value: toBinary(schema, message) });
     }
   }
 
@@ -79,8 +91,8 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
     for (const { name, schema, derive } of kinds.derived) {
       if (derive === undefined) continue;
       const fact = vm && derive(vm, view);
-      const isEverywhere = fact?.isEverywhere === true;
-      const item = fact && { group: pathOf(fact.group), isEverywhere, value: toBinary(schema, fact.message) };
+      const everywhere = fact?.isEverywhere === true ? [pathOf(fact.group)] : [];
+      const item = fact && { group: pathOf(fact.group), everywhere, value: toBinary(schema, fact.message) };
       queues.setItem(name, vmId, item);
     }
   }
@@ -141,10 +153,14 @@ function scopeOf({ objectIds, vmIds, nodeIds }: StoreChange, view: StoreView, ki
   );
   // Losing a node changes no record of its VMs, but their state.
   const onNodes = [...nodeIds].flatMap((nodeId) => [...view.vmIdsOnNode(nodeId)]);
+  const ofProjects = [...(objectIds.get(projectKind.name) ?? [])].flatMap((id) => {
+    const project = view.objectById(projectKind, id)?.metadata.name;
+    return project === undefined ? [] : [...view.vmsByName(project).map(({ intent }) => intent.id)];
+  });
   return {
     objects: [...objects, ...followers],
     nodeIds,
-    vmIds: new Set([...vmIds, ...users.map(({ id }) => id), ...onNodes]),
+    vmIds: new Set([...vmIds, ...users.map(({ id }) => id), ...onNodes, ...ofProjects]),
   };
 }
 
@@ -162,22 +178,36 @@ function createNodeNeeds(cache: Pick<WatchCache, "snapshot">, stored: readonly K
     return intent && findPortForOwnNetwork(intent.spec.network) ? [...used, pathOf(ownGroupOf(intent))] : used;
   }
 
+  /** Returns the group of the VM's project, if that has a destination for telemetry. */
+  function destinationOfVm(vmId: string): readonly string[] {
+    const view = cache.snapshot();
+    const project = view.intents.get(vmId)?.value.project ?? "";
+    return view.object(projectKind, project, project)?.spec.otlpEndpoint ? [pathOf(useOfProject(project))] : [];
+  }
+
   function groupsOf(nodeId: string): ReadonlySet<string> {
     const assignments = cache.snapshot().assignmentsOf(nodeId);
-    const vmIds = assignments.keys().filter((id) => needs.has(id) && needsObjects(assignments.get(id)));
-    const groups = new Set([...queues.groupsEverywhere(), ...vmIds.flatMap(groupsOfVm)]);
+    const vmIds = [...assignments.keys().filter((id) => needs.has(id))];
+    const groups = new Set([
+      ...queues.groupsEverywhere(),
+      ...vmIds.filter((id) => needsObjects(assignments.get(id))).flatMap(groupsOfVm),
+      ...vmIds.filter((id) => hasGuest(assignments.get(id))).flatMap(destinationOfVm),
+    ]);
     if (groups.values().some(isUsable)) groups.add(NODES);
-    return groups.add(NODES_EVERYWHERE);
+    return groups.add(EVERYWHERE);
   }
 
   /** Returns the nodes whose needs may have changed. */
   function refresh(vmId: string): readonly string[] {
     const view = cache.snapshot();
     const before = needs.get(vmId);
-    const groups = groupsOfVm(vmId);
-    const nodeIds =
-      groups.length === 0 ? [] : view.nodeIdsHolding(vmId).filter((id) => needsObjects(view.assignment(id, vmId)));
-    const text = [...nodeIds, ...groups].join(" ");
+    const [groups, destination] = [groupsOfVm(vmId), destinationOfVm(vmId)];
+    const nodeIdsThat = (matches: typeof hasGuest): readonly string[] =>
+      view.nodeIdsHolding(vmId).filter((id) => matches(view.assignment(id, vmId)));
+    const users = groups.length === 0 ? [] : nodeIdsThat(needsObjects);
+    const exporters = destination.length === 0 ? [] : nodeIdsThat(hasGuest);
+    const nodeIds = [...users, ...exporters];
+    const text = [...users, ...groups, ...exporters, ...destination].join(" ");
     if (text === "") needs.delete(vmId);
     else needs.set(vmId, { nodeIds, text });
     return text === before?.text ? [] : [...(before?.nodeIds ?? []), ...nodeIds];
@@ -191,4 +221,8 @@ function needsObjects(assignment: Versioned<VmAssignment> | undefined): boolean 
   if (assignment === undefined) return false;
   const { role, spec } = assignment.value;
   return role !== "former" || spec.network.kind === "private" || findPortForOwnNetwork(spec.network) !== undefined;
+}
+
+function hasGuest(assignment: Versioned<VmAssignment> | undefined): boolean {
+  return assignment?.value.role === "primary" || assignment?.value.role === "receiver";
 }

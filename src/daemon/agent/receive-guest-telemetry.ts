@@ -1,12 +1,12 @@
 /** Puts the receiver for the telemetry of guests together, and follows the destinations of projects. */
 import type { GuestEndpoint } from "#agent/guest/guest-signals.ts";
-import { changesOf, type NodeObjects } from "#agent/node/node-objects.ts";
+import type { NodeObjects } from "#agent/node/node-objects.ts";
 import { createOtlpReceiver } from "#api/guest/otlp-receiver.ts";
 import { Secret } from "#base/secret.ts";
 import type { Project } from "#gen/api/blixard/v1/project_pb.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { memberKind } from "#kinds/network-members.ts";
-import { projectKind } from "#kinds/project.ts";
+import { exportingProjectKind, projectKind } from "#kinds/project.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
 import { CHECK_INTERVAL_MS } from "#model/network/network.ts";
 import type { GuestSource, HttpCheck } from "#telemetry/guest-port.ts";
@@ -23,9 +23,12 @@ export function receiveGuestTelemetry(
 ): (source: GuestSource) => GuestEndpoint {
   const { guests, tasks } = telemetry;
   const following = tasks.repeat({ name: "guest_telemetry", clock }, async (signal, onProgress) => {
+    let isKnown = false;
     for await (const changes of objects.subscribe(signal)) {
-      if (guests.routes.isReady && changesOf(projectKind, changes).length === 0) continue;
-      await guests.routes.setProjects([...objects.list(projectKind).values().map(destinationOf)]);
+      if (isKnown && !changes.some(({ kind }) => kind === projectKind.name || kind === exportingProjectKind.name))
+        continue;
+      await guests.routes.setProjects(destinationsIn(objects));
+      isKnown = true;
       onProgress();
     }
     return "done";
@@ -63,6 +66,15 @@ function checksOf(source: GuestSource, objects: NodeObjects): readonly HttpCheck
   });
   const all = [...(source.checks?.() ?? []), ...ofServices];
   return all.map((check) => ({ ...check, path: check.path.replace(/\?.*/, "") }));
+}
+
+function destinationsIn(objects: NodeObjects): readonly ProjectDestination[] {
+  const delivered = objects.list(projectKind);
+  const others = [...objects.list(exportingProjectKind).values()].filter(({ id }) => !delivered.has(id));
+  return [
+    ...delivered.values().map(destinationOf),
+    ...others.map(({ id, name, generation }) => ({ id, name, generation, otlp: undefined })),
+  ];
 }
 
 /** Nodes get only the projects that have one. */

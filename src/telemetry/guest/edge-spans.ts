@@ -36,7 +36,7 @@ export function createEdgeSpans(
   }
 
   return (vm, spans) => {
-    if (!routes.isReady) return false;
+    if (!routes.isReady(vm.project)) return false;
     // The guest's own spans have another owner, so neither displaces the other.
     const owner = `edge-${vm.vmId || vm.project}`;
     for (const [keeper, some] of Map.groupBy(spans, (span) => (span.isExample ? exampleOwnerOf(vm) : owner))) {

@@ -209,7 +209,7 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
   let lastFigures: SystemFigures | undefined;
 
   async function receive({ signal, encoding, compression, body }: GuestRequest): Promise<GuestAnswer> {
-    if (!routes.isReady) return refuse("unavailable", "the node is starting");
+    if (!routes.isReady(source.project)) return refuse("unavailable", "the node does not know the destination yet");
     if (rate.waitMs() > 0) return refuse("rate_limited", "the VM sends more than its limit allows");
     let costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
     const spent = { cpuMs: 0 };
@@ -261,7 +261,7 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
       const parse = createJournalParser();
       let last: JournalEntry | undefined;
       for await (const data of output) {
-        while (!routes.isReady) await clock.delay(1_000, signal);
+        while (!routes.isReady(source.project)) await clock.delay(1_000, signal);
         await environment.turns.enter();
         const parsed = parse(data);
         const entries = untilGap(parsed, last);

@@ -17,8 +17,8 @@ import type { CounterCell } from "../port.ts";
 import type { OtlpOptions, SpoolOptions } from "../telemetry-options.ts";
 
 export interface GuestRoutes extends Ending {
-  /** False until the projects are known: their data must not go to the site by mistake. */
-  readonly isReady: boolean;
+  /** False until the project's destination is known: its data must not go to the site by mistake. */
+  isReady(project: string): boolean;
   forward(vm: VmIdentity, signal: GuestSignal, request: EncodedRequest): void;
   /** Replaces the destinations of all projects. Call it again only after it has resolved. */
   setProjects(projects: readonly ProjectDestination[]): Promise<void>;
@@ -29,7 +29,8 @@ export interface ProjectDestination {
   readonly name: string;
   /** Changes with `otlp`. */
   readonly generation: number;
-  readonly otlp: OtlpOptions;
+  /** Undefined: this node does not get it at present. One that it has got stays, for the last data of its guests. */
+  readonly otlp: OtlpOptions | undefined;
 }
 
 export interface GuestRoutesOptions extends RoutesOptions {
@@ -51,9 +52,11 @@ export function createGuestRoutes(options: GuestRoutesOptions): GuestRoutes {
   );
   const projects = new Map<string, { readonly project: ProjectDestination; readonly outlet: Outlet }>();
   const outlets = (): Outlet[] => [site, ...projects.values().map(({ outlet }) => outlet)];
-  let isReady = false;
+  /** The projects that have a destination. Undefined until they are known. */
+  let names: ReadonlySet<string> | undefined;
+  const isReady = (project: string): boolean => names !== undefined && (projects.has(project) || !names.has(project));
 
-  function openProject({ id, name, otlp }: ProjectDestination): Outlet {
+  function openProject({ id, name }: ProjectDestination, otlp: OtlpOptions): Outlet {
     const own = spool && {
       ...spool,
       directory: join(spool.directory, "projects", id),
@@ -80,11 +83,9 @@ export function createGuestRoutes(options: GuestRoutesOptions): GuestRoutes {
   }
 
   return {
-    get isReady() {
-      return isReady;
-    },
+    isReady,
     forward({ project, vmId }, signal, { bytes, items }) {
-      if (isReady) (projects.get(project)?.outlet ?? site).forward(signal, { bytes, items, owner: vmId });
+      if (isReady(project)) (projects.get(project)?.outlet ?? site).forward(signal, { bytes, items, owner: vmId });
     },
     async setProjects(wanted) {
       const byName = new Map(wanted.map((project) => [project.name, project]));
@@ -93,11 +94,13 @@ export function createGuestRoutes(options: GuestRoutesOptions): GuestRoutes {
       });
       const addNew = (): void => {
         for (const project of wanted) {
-          projects.getOrInsertComputed(project.name, () => ({ project, outlet: openProject(project) }));
+          const { name, otlp } = project;
+          if (otlp !== undefined)
+            projects.getOrInsertComputed(name, () => ({ project, outlet: openProject(project, otlp) }));
         }
       };
       addNew();
-      isReady = true;
+      names = new Set(byName.keys());
       // The old outlet may have the same spool, so it ends first. Until then, it puts everything there.
       for (const { outlet } of outdated) outlet.abort();
       await Promise.all(outdated.map(({ outlet }) => outlet.flush().then(outlet.close)));

@@ -1,10 +1,14 @@
 /** The leader gives changed secrets to the objects that name them, and removes older values. */
 import assert from "node:assert/strict";
+import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { CertificateService } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
+import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
+import { RouteService } from "#gen/api/blixard/v1/route_pb.ts";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
+import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { certificateKind } from "#kinds/certificate.ts";
 import { projectKind } from "#kinds/project.ts";
@@ -47,6 +51,34 @@ scenario(
     await assert.rejects(fetchAs("node-3"), /node-3 is not a server/);
   },
 );
+
+scenario("only the nodes that export a project's telemetry get its headers", { nodes: 3, servers: 1 }, async (scene) => {
+  const got = new Map<string, string>();
+  const watching = new AbortController();
+  const watches = scene.machines.map(async ({ id: nodeId }) => {
+    const { watchObjects } = scene.client(ControlPlaneService, { kind: "node", nodeId });
+    for await (const { objects } of watchObjects({}, { signal: watching.signal, timeoutMs: 0 }))
+      for (const { kind, id, value } of objects) got.set(`${nodeId} ${kind} ${id}`, Buffer.from(value ?? []).toString());
+  });
+  const holdersOf = (text: string) =>
+    [...new Set([...got].filter(([, value]) => value.includes(text)).map(([key]) => key.split(" ")[0]))].toSorted();
+  const spec = { otlpEndpoint: "https://otlp.example.com", otlpHeaders: ["authorization=swordfish"] };
+  const { first, second } = await scene.createCopiedVm();
+  await scene.settle(scene.client(ProjectService).updateProject({ name: "default", spec }));
+  assert.deepEqual(holdersOf("swordfish"), [first.id]);
+  assert.equal([...got.keys()].filter((key) => key.includes(" exporting-project ")).length, 3);
+  await scene.settle(scene.vms.migrateVm({ vm: "db", node: second.id }));
+  assert.deepEqual(holdersOf("swordfish"), [second.id]);
+  await scene.purge("db");
+  assert.deepEqual(holdersOf("swordfish"), []);
+
+  await scene.client(NetworkService).createNetwork({ name: "shop" });
+  await scene.client(ServiceService).createService({ name: "web", spec: { network: "shop", select: ["a=b"], ports: ["80"] } });
+  await scene.settle(scene.client(RouteService).createRoute({ name: "web", spec: { host: "a.example.com", service: "web" } }));
+  assert.deepEqual(holdersOf("swordfish"), ["node-1", "node-2", "node-3"]);
+  watching.abort();
+  await Promise.allSettled(watches);
+});
 
 scenario("a certificate keeps its key and warns until the chain of the new one arrives", ONE, async (scene) => {
   const [secrets, certificates] = [scene.client(SecretService), scene.client(CertificateService)];
