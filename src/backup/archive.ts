@@ -19,7 +19,7 @@ import type {
 export interface Archive {
   /**
    * Makes an empty folder or prefix a target, or checks the key of an existing one. Only this creates a target: all other
-   * methods fail if it is gone. An existing target is not written to. A new one may not overlap another.
+   * methods fail if it is gone. An existing target may be read-only. A new one may not overlap another.
    * @throws BlixardError INVALID_ARGUMENT if the key is too short
    */
   prepare(target: TargetAccess, call: ArchiveCall): Promise<{ readonly isNew: boolean }>;

@@ -58,8 +58,14 @@ export function createDirectArchive(options: DirectArchiveOptions): Archive {
     });
 
   return {
-    prepare: (target, call) => runJob(target, call, async ({ repository }) => ({ isNew: await repository.prepare() })),
-    list: (target, call) => runChecked(target, call, listBackups),
+    prepare: (target, call) =>
+      runJob(target, call, async ({ repository }) => ({ isNew: await repository.prepare(target.claimant) })),
+    list: (target, call) =>
+      runJob(target, call, async (job) => {
+        const file = await job.repository.check();
+        if (target.claimant !== undefined) await job.repository.claim(file, target.claimant);
+        return listBackups(job);
+      }),
     get: (target, id, call) =>
       runChecked(target, call, async (job) => {
         const manifest = await requireManifest(job, id);

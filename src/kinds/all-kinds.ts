@@ -31,7 +31,13 @@ export const allKinds: readonly Kind[] = [
   groupKind,
 ];
 
-export const derivedKinds: readonly DerivedKind[] = [memberKind, publicationKind, peerKind, nodeAddressesKind, exportingProjectKind];
+export const derivedKinds: readonly DerivedKind[] = [
+  memberKind,
+  publicationKind,
+  peerKind,
+  nodeAddressesKind,
+  exportingProjectKind,
+];
 
 export function kindNamed(name: string): Kind | undefined {
   return allKinds.find((kind) => kind.name === name);

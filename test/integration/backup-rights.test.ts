@@ -1,9 +1,10 @@
 /** What an operator can and cannot do to backups, with real folders and real logins. */
 import assert from "node:assert/strict";
-import { writeFile } from "node:fs/promises";
+import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { createDirectArchive } from "#backup/direct-archive.ts";
+import { Secret } from "#base/secret.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { aDescription, call, temporaryFolder } from "#test/support/archive-scene.ts";
 import { startProjects } from "#test/support/project-scene.ts";
@@ -109,6 +110,51 @@ test("another project cannot use a place, also after its target was deleted", as
   assert.match(await create(`${place}/../target`), /not the plain path/);
   assert.match(await create(join(place, "..")), /contains another backup target/);
   await owner.run(`backup target create nas ${place} --no-encryption --project shop`);
+});
+
+test("a later project with the same name gets a place only if an admin hands it over", async (context) => {
+  const { api, owner, logIn, place } = await start(context);
+  const file = join(place, "blixard-backup.json");
+  async function forgetProject(): Promise<void> {
+    const { projectIds: _, ...rest } = JSON.parse(await readFile(file, "utf8")) as Record<string, unknown>;
+    await writeFile(file, JSON.stringify(rest));
+  }
+  // A place of release 0.1.0 records no ID until its target is read.
+  await forgetProject();
+  await owner.run("backup list --project shop");
+  for (const command of ["backup target delete nas --project shop", "image delete app --project shop"])
+    await owner.run(command);
+  await owner.run("access revoke ada");
+  for (const id of api.cache.snapshot().tokens.keys()) await owner.run(`cluster token revoke ${id}`);
+  await owner.run("project delete shop");
+  await owner.run("project create shop");
+  const bob = await logIn("bob", "--role admin --project shop --allow backup-targets");
+  const create = `backup target create nas ${place} --no-encryption --project shop`;
+  for (const user of [bob, owner]) assert.match(await user.fail(create), /belongs to an earlier project/);
+  await forgetProject();
+  assert.match(await bob.fail(create), /may belong to another project/);
+  await rm(file);
+  assert.match(await bob.fail(create), /may belong to another project/);
+  await owner.run(create);
+  assert.match(await bob.run("backup list"), /1-id/);
+});
+
+test("on a new cluster, the key or an admin opens a place", async (context) => {
+  const [{ owner, logIn }, folder] = [await startProjects(context, { archive }), await temporaryFolder(context)];
+  const key = join(folder, "key");
+  await owner.run("project create shop");
+  await owner.run(`backup key create ${key}`);
+  const claimant = { clusterId: "lost", projectId: "earlier", mayAdopt: false };
+  const secret = new Secret(btoa((await readFile(key, "utf8")).trim()));
+  for (const name of ["plain", "encrypted"]) {
+    const location = { kind: "folder", path: join(folder, name) } as const;
+    await archive.prepare({ location, project: "shop", key: name === "plain" ? undefined : secret, claimant }, call);
+  }
+  const bob = await logIn("bob", "--role operator --project shop --allow backup-targets");
+  await bob.run(`backup target create encrypted ${folder}/encrypted --key-file ${key}`);
+  const create = `backup target create plain ${folder}/plain --no-encryption --project shop`;
+  assert.match(await bob.fail(create), /ask an admin of the cluster/);
+  await owner.run(create);
 });
 
 test("a restore from a target without encryption needs the rights of a create, and shows what it grants", async (context) => {

@@ -12,7 +12,7 @@ import * as z from "zod/mini";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { succeeds } from "#base/waiting.ts";
-import { BACKUP_ID } from "#model/backup/archive.ts";
+import { BACKUP_ID, type Claimant } from "#model/backup/archive.ts";
 import { MAXIMUM_OBJECT_BYTES, nestedTarget, TARGET_FILE, targetGone } from "../stores/object-store.ts";
 import type { TargetObjects } from "../stores/target-objects.ts";
 import { isPaddedSize } from "./chunk-padding.ts";
@@ -39,13 +39,16 @@ export const SYSTEM_FOLDER = /^(?:lost\+found|\.snapshots?|\.zfs|[#@].*)$/;
 const MAXIMUM_SEARCHED_FOLDERS = 500;
 const EMPTY_CHUNK = Buffer.alloc(CHUNK_BYTES);
 
-const targetFileSchema = z.object({
+const targetFileSchema = z.looseObject({
   format: z.literal(FORMAT),
   version: z.literal(FORMAT_VERSION),
   encryption: z.enum([CIPHER, "none"]),
   keyCheck: z.optional(z.string()),
   project: z.string(),
+  /** The keys are `CLUSTER-ID/PROJECT`, so that an administrator who changes `project` gives the place away. */
+  projectIds: z.optional(z.record(z.string(), z.string())),
 });
+type TargetFile = z.output<typeof targetFileSchema>;
 
 export function chunkKey(id: string): string {
   return `${CHUNKS}/${id.slice(0, 2)}/${id}`;
@@ -75,7 +78,7 @@ export class Repository {
   }
 
   /** @throws BlixardError BACKUP_TARGET_UNAVAILABLE unless it is a target, BACKUP_TARGET_TAKEN, BACKUP_KEY_WRONG, BACKUP_TOO_NEW */
-  async check(): Promise<void> {
+  async check(): Promise<TargetFile> {
     const { name } = this.objects;
     const text = (await this.objects.get(TARGET_FILE))?.toString();
     if (text === undefined) throw targetGone(name);
@@ -88,18 +91,28 @@ export class Repository {
     }
     if (found.project !== this.#project) throw ofOtherProject(name);
     if (found.keyCheck !== this.#codec.keyCheck) throw wrongKey(name, found.keyCheck, this.#codec.keyCheck);
+    return found;
+  }
+
+  /** Records the project's ID, unless the place has one for its cluster. */
+  async claim(file: TargetFile, { clusterId, projectId }: Claimant): Promise<void> {
+    const key = `${clusterId}/${this.#project}`;
+    if (file.projectIds?.[key] !== undefined) return;
+    const content = { ...file, projectIds: { ...file.projectIds, [key]: projectId } };
+    // The target may be read-only.
+    await succeeds(this.objects.put(TARGET_FILE, formatTargetFile(content)).then(() => this.objects.flush()));
   }
 
   /** @returns whether it had to be made a target */
-  async prepare(): Promise<boolean> {
+  async prepare(claimant?: Claimant): Promise<boolean> {
     const isNew = (await this.objects.get(TARGET_FILE)) === undefined;
     if (isNew) {
-      await this.#refuseOtherBackups();
+      await this.#refuseOtherBackups(claimant);
       await this.#refuseNesting();
       const { keyCheck } = this.#codec;
       const encryption = keyCheck ? CIPHER : "none";
       const content = { format: FORMAT, version: FORMAT_VERSION, encryption, keyCheck, project: this.#project };
-      await this.objects.put(TARGET_FILE, Buffer.from(`${JSON.stringify(content, null, 2)}\n`));
+      await this.objects.put(TARGET_FILE, formatTargetFile(content));
       await this.objects.flush();
       // Another request may have made a target meanwhile. At least one of the two then sees the other.
       await this.#refuseNesting().catch(async (error: unknown) => {
@@ -107,12 +120,17 @@ export class Repository {
         throw error;
       });
     }
-    await this.check();
+    const file = await this.check();
+    if (claimant === undefined) return isNew;
+    const projectId = file.projectIds?.[`${claimant.clusterId}/${this.#project}`];
+    if (projectId === undefined && !isNew && !claimant.mayAdopt) throw ofUnknownProject(this.objects.name);
+    if (projectId !== undefined && projectId !== claimant.projectId) throw ofEarlierProject(this.objects.name);
+    await this.claim(file, claimant);
     return isNew;
   }
 
   /** The target may have lost only its own file. */
-  async #refuseOtherBackups(): Promise<void> {
+  async #refuseOtherBackups(claimant: Claimant | undefined): Promise<void> {
     const names = (await this.objects.list(BACKUPS)).map(({ name }) => name).filter((name) => BACKUP_ID.test(name));
     let isReadable = false;
     let obstacle: BlixardError | undefined;
@@ -121,7 +139,10 @@ export class Repository {
         // Only a manifest that cannot be decoded says something about the key.
         if (toBlixardError(error).code !== "BACKUP_DAMAGED") obstacle = toBlixardError(error);
       });
-      if (manifest?.project === this.#project) return;
+      if (manifest?.project === this.#project) {
+        if (claimant?.mayAdopt === false) throw ofUnknownProject(this.objects.name);
+        return;
+      }
       isReadable ||= manifest !== undefined;
     }
     if (isReadable) throw ofOtherProject(this.objects.name);
@@ -278,6 +299,22 @@ function ofOtherProject(name: string): BlixardError {
   return new BlixardError("BACKUP_TARGET_TAKEN", `${name} belongs to another project`, {
     hint: `Use another folder or prefix. To restore from it, create the target in the project that ${TARGET_FILE} names there.`,
   });
+}
+
+function ofEarlierProject(name: string): BlixardError {
+  return new BlixardError("BACKUP_TARGET_TAKEN", `${name} belongs to an earlier project with this name`, {
+    hint: `Use another folder or prefix. To give its backups to this project, remove "projectIds" from ${TARGET_FILE} there, and create the target as an admin of the cluster.`,
+  });
+}
+
+function ofUnknownProject(name: string): BlixardError {
+  return new BlixardError("BACKUP_TARGET_TAKEN", `${name} may belong to another project with this name`, {
+    hint: "Use another folder. To restore from this one, ask an admin of the cluster to create the target.",
+  });
+}
+
+function formatTargetFile(content: object): Buffer {
+  return Buffer.from(`${JSON.stringify(content, null, 2)}\n`);
 }
 
 function wrongKey(name: string, wanted: string | undefined, given: string | undefined): BlixardError {

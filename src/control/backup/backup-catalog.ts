@@ -14,13 +14,16 @@ import { unlessAborted, withDeadline } from "#base/waiting.ts";
 import { accessOf } from "#kinds/backup-target.ts";
 import { backupOf, timeOf } from "#kinds/backup-view.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
-import { BACKUP_ID, type BackupSummary } from "#model/backup/archive.ts";
+import { projectKind } from "#kinds/project.ts";
+import { hasRole } from "#model/access/principal.ts";
+import { BACKUP_ID, type BackupSummary, type TargetAccess } from "#model/backup/archive.ts";
+import { projectNotFound } from "#model/not-found.ts";
 import { roomOf } from "#store/cache/check-quota.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Listing } from "#store/repositories/backup-repository.ts";
 import { isServer } from "../access/node-rights.ts";
-import type { ObjectCheck } from "../objects/object-admission.ts";
+import type { CheckedRequest, ObjectCheck } from "../objects/object-admission.ts";
 import type { BackupEnvironment } from "./backup-environment.ts";
 
 export type Target = ObjectOf<BackupTarget>;
@@ -50,11 +53,17 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
   /** The lists of a project are stored one at a time, because each may take the room that its quota leaves. */
   const writers = new Map<string, Slots>();
 
+  function claimOf(spec: BackupTargetSpec, project: string, mayAdopt: boolean): TargetAccess {
+    const projectId = cache.snapshot().object(projectKind, project, project)?.metadata.id;
+    if (projectId === undefined) throw projectNotFound(project);
+    return { ...accessOf(spec, project), claimant: { clusterId, projectId, mayAdopt } };
+  }
+
   async function read({ metadata, spec }: Target): Promise<Listing> {
     const place = { project: metadata.project, target: metadata.name, targetId: metadata.id, clusterId };
     try {
       const list = await withDeadline(clock, LISTING_TIMEOUT_MS, stopped, (signal) =>
-        archive.list(accessOf(spec, metadata.project), { signal }),
+        archive.list(claimOf(spec, metadata.project, true), { signal }),
       );
       const { valid = [], invalid: strange = [] } = Object.groupBy(list.backups, (each) =>
         isPlausible(each) ? "valid" : "invalid",
@@ -79,8 +88,12 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
     }
   }
 
-  async function check(spec: BackupTargetSpec, project: string, isNew: boolean, signal: AbortSignal): Promise<void> {
-    if (isNew) await archive.prepare(accessOf(spec, project), { signal });
+  async function check(spec: BackupTargetSpec, request: CheckedRequest, signal: AbortSignal): Promise<void> {
+    const { project, isNew, principal } = request;
+    // A key and the credentials of a bucket prove a right to the backups. The name of a folder proves nothing.
+    const hasProof = !spec.noEncryption || !spec.url.startsWith("/");
+    const mayAdopt = hasProof || principal === undefined || hasRole(principal, "admin");
+    if (isNew) await archive.prepare(claimOf(spec, project, mayAdopt), { signal });
     const nodes = cache.snapshot().nodes();
     const unchecked = nodes.filter(({ id, alive }) => alive && !(isNew && id === environment.nodeId));
     // More nodes would not be done in time. The others report a problem with their first backup.
@@ -122,10 +135,11 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
   }
 
   return {
-    async checkTarget(spec, { project, isNew, signal: cancelled }) {
+    async checkTarget(spec, request) {
       if (!isMessage(spec, BackupTargetSpecSchema)) return;
+      const { signal: cancelled } = request;
       await withDeadline(clock, CHECK_TIMEOUT_MS, cancelled, (signal) =>
-        check(spec, project, isNew, signal).catch((error: unknown) => {
+        check(spec, request, signal).catch((error: unknown) => {
           if (!signal.aborted || cancelled?.aborted === true) throw error;
           throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", `the target ${spec.url} does not answer`, {
             hint: "Check its address, and that every node can reach it.",

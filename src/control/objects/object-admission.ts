@@ -72,10 +72,13 @@ export interface ObjectRequest {
   readonly input: ObjectChanges & Request;
 }
 
-export type ObjectCheck = (
-  spec: Message,
-  options: { readonly project: string; readonly isNew: boolean; readonly signal: AbortSignal | undefined },
-) => Promise<void>;
+export interface CheckedRequest extends Pick<Request, "principal"> {
+  readonly project: string;
+  readonly isNew: boolean;
+  readonly signal: AbortSignal | undefined;
+}
+
+export type ObjectCheck = (spec: Message, request: CheckedRequest) => Promise<void>;
 
 export interface ObjectAdmissionOptions extends AdmissionOptions {
   readonly repository: ObjectRepository;
@@ -118,7 +121,8 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
           plan: (view) => checkPowers(kind, { principal: input.principal, view }, plan(view, changeOf(operation))),
           async check({ before, after }) {
             if (after === undefined || (before && changedFields(kind, before.spec, after.spec).length === 0)) return;
-            await options.checks?.[kind.name]?.(after.spec, { project, isNew: before === undefined, signal });
+            const request = { project, principal: input.principal, isNew: before === undefined, signal };
+            await options.checks?.[kind.name]?.(after.spec, request);
           },
         };
         return options.repository.write(kind, write, signal);

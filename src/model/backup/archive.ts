@@ -35,6 +35,15 @@ export interface TargetAccess {
   readonly project: string;
   /** Content of the key file, in base64. Undefined: the target is not encrypted. */
   readonly key: Secret | undefined;
+  /** With this, `prepare` and `list` record the project's ID there, and `prepare` refuses a later one with its name. */
+  readonly claimant?: Claimant | undefined;
+}
+
+export interface Claimant {
+  readonly clusterId: string;
+  readonly projectId: string;
+  /** It may have a place that records no project of this cluster, as in a restore on a new one. */
+  readonly mayAdopt: boolean;
 }
 
 /** Keys are not stretched, so they must be random and at least this long. */

@@ -52,33 +52,42 @@ scenario(
   },
 );
 
-scenario("only the nodes that export a project's telemetry get its headers", { nodes: 3, servers: 1 }, async (scene) => {
-  const got = new Map<string, string>();
-  const watching = new AbortController();
-  const watches = scene.machines.map(async ({ id: nodeId }) => {
-    const { watchObjects } = scene.client(ControlPlaneService, { kind: "node", nodeId });
-    for await (const { objects } of watchObjects({}, { signal: watching.signal, timeoutMs: 0 }))
-      for (const { kind, id, value } of objects) got.set(`${nodeId} ${kind} ${id}`, Buffer.from(value ?? []).toString());
-  });
-  const holdersOf = (text: string) =>
-    [...new Set([...got].filter(([, value]) => value.includes(text)).map(([key]) => key.split(" ")[0]))].toSorted();
-  const spec = { otlpEndpoint: "https://otlp.example.com", otlpHeaders: ["authorization=swordfish"] };
-  const { first, second } = await scene.createCopiedVm();
-  await scene.settle(scene.client(ProjectService).updateProject({ name: "default", spec }));
-  assert.deepEqual(holdersOf("swordfish"), [first.id]);
-  assert.equal([...got.keys()].filter((key) => key.includes(" exporting-project ")).length, 3);
-  await scene.settle(scene.vms.migrateVm({ vm: "db", node: second.id }));
-  assert.deepEqual(holdersOf("swordfish"), [second.id]);
-  await scene.purge("db");
-  assert.deepEqual(holdersOf("swordfish"), []);
+scenario(
+  "only the nodes that export a project's telemetry get its headers",
+  { nodes: 3, servers: 1 },
+  async (scene) => {
+    const got = new Map<string, string>();
+    const watching = new AbortController();
+    const watches = scene.machines.map(async ({ id: nodeId }) => {
+      const { watchObjects } = scene.client(ControlPlaneService, { kind: "node", nodeId });
+      for await (const { objects } of watchObjects({}, { signal: watching.signal, timeoutMs: 0 }))
+        for (const { kind, id, value } of objects)
+          got.set(`${nodeId} ${kind} ${id}`, Buffer.from(value ?? []).toString());
+    });
+    const holdersOf = (text: string) =>
+      [...new Set([...got].filter(([, value]) => value.includes(text)).map(([key]) => key.replace(/ .*/, "")))].toSorted();
+    const spec = { otlpEndpoint: "https://otlp.example.com", otlpHeaders: ["authorization=swordfish"] };
+    const { first, second } = await scene.createCopiedVm();
+    await scene.settle(scene.client(ProjectService).updateProject({ name: "default", spec }));
+    assert.deepEqual(holdersOf("swordfish"), [first.id]);
+    assert.equal([...got.keys()].filter((key) => key.includes(" exporting-project ")).length, 3);
+    await scene.settle(scene.vms.migrateVm({ vm: "db", node: second.id }));
+    assert.deepEqual(holdersOf("swordfish"), [second.id]);
+    await scene.purge("db");
+    assert.deepEqual(holdersOf("swordfish"), []);
 
-  await scene.client(NetworkService).createNetwork({ name: "shop" });
-  await scene.client(ServiceService).createService({ name: "web", spec: { network: "shop", select: ["a=b"], ports: ["80"] } });
-  await scene.settle(scene.client(RouteService).createRoute({ name: "web", spec: { host: "a.example.com", service: "web" } }));
-  assert.deepEqual(holdersOf("swordfish"), ["node-1", "node-2", "node-3"]);
-  watching.abort();
-  await Promise.allSettled(watches);
-});
+    await scene.client(NetworkService).createNetwork({ name: "shop" });
+    await scene
+      .client(ServiceService)
+      .createService({ name: "web", spec: { network: "shop", select: ["a=b"], ports: ["80"] } });
+    await scene.settle(
+      scene.client(RouteService).createRoute({ name: "web", spec: { host: "a.example.com", service: "web" } }),
+    );
+    assert.deepEqual(holdersOf("swordfish"), ["node-1", "node-2", "node-3"]);
+    watching.abort();
+    await Promise.allSettled(watches);
+  },
+);
 
 scenario("a certificate keeps its key and warns until the chain of the new one arrives", ONE, async (scene) => {
   const [secrets, certificates] = [scene.client(SecretService), scene.client(CertificateService)];
