@@ -120,6 +120,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   ],
   web: ["model", "kinds", "wire", "view", "api/call/errors.ts", "api/call/write-response.ts", "gen/api"],
   cli: [
+    "peer/expect-agent.ts",
     "model",
     "kinds",
     "trace",

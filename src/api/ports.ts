@@ -42,6 +42,7 @@ import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import type { MemberCounts } from "#telemetry/guest-port.ts";
 import type { LogLevel, Telemetry } from "#telemetry/port.ts";
 import type { KeyCustody } from "#control/secret/key-custody.ts";
+import type { TrustMaterial } from "#trust/trust-material.ts";
 
 /** Every node has these ports, for the methods that are about itself. */
 export interface NodePorts extends MachinePorts {
@@ -122,6 +123,7 @@ interface ClusterContact {
   readonly ownAddress: () => string;
   /** `host:port` of all servers, including this node. */
   readonly serverAddresses: () => string[];
+  readonly certificate: () => TrustMaterial;
 }
 
 /**

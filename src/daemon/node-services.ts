@@ -41,7 +41,7 @@ export function createNodeServices(
     ...inspectTelemetry(node.doctor, cardinality),
   };
   if (link.server !== undefined) return link.server.services(local, node.ownAddress);
-  return createAgentServices({ ...local, peers: link.peers, servers: link.servers });
+  return createAgentServices({ ...local, peers: link.toServers, servers: link.servers });
 }
 
 export function readClusterNews({ link, ownAddress }: Pick<ServiceParts, "link" | "ownAddress">): ClusterNews {

@@ -11,6 +11,7 @@ import { recogniseCluster } from "#trust/recognise-cluster.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
+import { expectAgentAt } from "./expect-agent.ts";
 
 export interface JoinOptions {
   /** `TOKEN@HOST:PORT` */
@@ -43,7 +44,7 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
   const { invitation, nodeId, version, addresses, now, key } = options;
   const { authorityFingerprint, text: token, address } = parseInvitation(invitation);
   const cluster = await recogniseCluster(address, authorityFingerprint);
-  const tls = clientTlsOptions(cluster, { ...cluster, now });
+  const tls = clientTlsOptions(cluster, await expectAgentAt(address, cluster.authoritiesPem, { ...cluster, now }));
   return withTransport(address, tls, (transport) => {
     const client = createClient(MembershipService, transport);
     return requestCertificate(async (certificateRequest) => {
@@ -68,7 +69,9 @@ export async function isRefused({ invitation, now, clusterId, material }: HeldMe
     const { authorityFingerprint, address } = parseInvitation(invitation);
     const cluster = await recogniseCluster(address, authorityFingerprint);
     if (cluster.clusterId !== clusterId) return false;
-    const tls = clientTlsOptions({ ...material, authoritiesPem: cluster.authoritiesPem }, { clusterId, now });
+    const { authoritiesPem } = cluster;
+    const expected = await expectAgentAt(address, authoritiesPem, { clusterId, now });
+    const tls = clientTlsOptions({ ...material, authoritiesPem }, expected);
     return await withTransport(address, tls, async (transport) => {
       // Other nodes forward this call, because only servers know which certificates are valid.
       const answer = createClient(ClusterService, transport).getClusterStatus({});

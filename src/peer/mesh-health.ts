@@ -9,7 +9,7 @@ import type { NodeLink } from "#model/cluster/node-link.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
 export interface MeshHealthOptions {
-  readonly peers: PeerConnections;
+  readonly peers: Pick<PeerConnections, "client">;
   /** `host:port` of the other nodes' API. */
   readonly addresses: () => readonly string[];
   readonly clock: Clock;

@@ -10,6 +10,7 @@ import type { DescService } from "@bufbuild/protobuf";
 import { type Client, Code, ConnectError, type Interceptor, type Transport } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { getOption } from "@bufbuild/protobuf";
+import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { rpcClient } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -17,7 +18,7 @@ import { expireTimeOf } from "#trust/certificate-renewer.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
-import { clientTlsOptions } from "#trust/tls-options.ts";
+import { clientTlsOptions, type PresentedAgent, UnconfirmedAgentError } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import type { TrustedConnections } from "#trust/trusted-connections.ts";
 import { createNodeClient, fromRpcError } from "#wire/rpc-error.ts";
@@ -29,8 +30,24 @@ export interface PeerConnectionsOptions {
   readonly trust: () => TrustMaterial;
   /** Gets each connection, to end it when its authority is dropped. */
   readonly watch?: TrustedConnections["watch"];
+  /** Decides about the certificates of agents, which may have been removed. Default: all are accepted. */
+  readonly agents?: AgentCheck;
   readonly now: () => number;
   readonly telemetry: Telemetry;
+}
+
+export interface AgentCheck {
+  /** @param certificate in DER */
+  readonly judge: (certificate: Buffer) => AgentVerdict;
+  /** Calls fail like those to a former server, so that their callers look for another one. */
+  readonly needsServer?: boolean;
+}
+
+interface AgentVerdict {
+  /** It is asked at the handshake, and before each call. */
+  isAccepted(): boolean;
+  /** Resolves when a server has been asked about the key. Undefined: nobody is being asked. */
+  pending(): Promise<void> | undefined;
 }
 
 export interface PeerConnections {
@@ -124,8 +141,10 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
       const raw = target ? connectTcp({ ...target, allowHalfOpen: true, noDelay: true }) : new Socket().destroy();
       raw.on("error", () => undefined);
       const material = options.trust();
-      const tlsOptions = clientTlsOptions(material, { ...options, nodeId: id });
-      const encrypted = connect({ ...tlsOptions, socket: raw, ALPNProtocols: [protocol] });
+      const acceptsAgent = ({ certificate }: PresentedAgent): boolean =>
+        options.agents === undefined || admitTunnel(encrypted, options.agents.judge(certificate));
+      const tlsOptions = clientTlsOptions(material, { ...options, nodeId: id, acceptsAgent });
+      const encrypted: TLSSocket = connect({ ...tlsOptions, socket: raw, ALPNProtocols: [protocol] });
       // Its user may begin to listen later, and a TLS socket can report several errors.
       encrypted.on("error", () => undefined);
       limitHandshake(encrypted, handshakeMs);
@@ -143,6 +162,16 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
   };
 }
 
+/** While a server is being asked about the key, the tunnel holds back what follows its first write, the greeting. */
+function admitTunnel(tunnel: TLSSocket, agent: AgentVerdict): boolean {
+  const pending = agent.pending();
+  if (pending === undefined) return agent.isAccepted();
+  tunnel.cork();
+  const decide = (): void => (agent.isAccepted() ? tunnel.uncork() : void tunnel.destroy(notConfirmed()));
+  pending.then(decide, decide);
+  return true;
+}
+
 /** Without this timeout, a connection attempt can take minutes after a network failure, and every call waits for it. */
 function limitHandshake(socket: TLSSocket, timeoutMs: number): void {
   const timer = setTimeout(() => socket.destroy(noAnswer("the connection took too long")), timeoutMs);
@@ -152,6 +181,15 @@ function limitHandshake(socket: TLSSocket, timeoutMs: number): void {
 /** Callers get `NODE_UNREACHABLE`. */
 function noAnswer(message: string): ConnectError {
   return new ConnectError(message, Code.Unavailable);
+}
+
+function notConfirmed(): ConnectError {
+  return noAnswer("the cluster does not confirm the key of the node at this address");
+}
+
+function noServer(): ConnectError {
+  const detail = { desc: ErrorDetailSchema, value: { code: "SHUTTING_DOWN", hint: "Call another server." } };
+  return new ConnectError("the node is not a server", Code.Unavailable, undefined, [detail]);
 }
 
 function requireAddress(text: string): ServerAddress {
@@ -170,13 +208,21 @@ class PeerSession extends Http2SessionManager {
   readonly #silenceMs: number;
   /** The certificate with which the connection was opened. */
   #opened: { readonly material: TrustMaterial; readonly expireTimeMs: number } | undefined;
+  /** It is set if the last handshake was with an agent. */
+  #agent: AgentVerdict | undefined;
 
   constructor(address: ServerAddress, options: PeerConnectionsOptions, silenceMs: number) {
     const { clusterId, now } = options;
     const createConnection = (): TLSSocket => {
       const material = options.trust();
       this.#opened = { material, expireTimeMs: expireTimeOf(material) };
-      const socket = connect({ ...clientTlsOptions(material, { clusterId, now }), ...address, ALPNProtocols: ["h2"] });
+      this.#agent = undefined;
+      const acceptsAgent = ({ certificate }: PresentedAgent): boolean => {
+        this.#agent = options.agents?.judge(certificate);
+        return this.#agent?.isAccepted() ?? true;
+      };
+      const tls = clientTlsOptions(material, { clusterId, now, acceptsAgent });
+      const socket = connect({ ...tls, ...address, ALPNProtocols: ["h2"] });
       limitHandshake(socket, silenceMs);
       socket.once("secureConnect", () => options.watch?.(socket, undefined, material.authoritiesPem));
       return socket;
@@ -196,7 +242,16 @@ class PeerSession extends Http2SessionManager {
 
   override async request(...request: Parameters<Http2SessionManager["request"]>) {
     this.#closeIfExpired();
-    const stream = await super.request(...request);
+    if (this.#agent?.isAccepted() === false && this.state() !== "connecting") this.abort();
+    const stream = await super.request(...request).catch(async (error: unknown) => {
+      const agent = this.#agent;
+      if (!(ConnectError.from(error).cause instanceof UnconfirmedAgentError)) throw error;
+      // The check may need this very connection, so nobody waits for it here.
+      if (this.#options.agents?.needsServer === true) throw noServer();
+      await agent?.pending();
+      if (agent?.isAccepted() !== true) throw notConfirmed();
+      return super.request(...request);
+    });
     const { session } = stream;
     if (session !== undefined && !this.#seen.has(session)) {
       this.#seen.add(session);

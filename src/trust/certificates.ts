@@ -3,7 +3,7 @@
  * Each certificate is followed by its authority, by which the holder of a token recognizes the cluster.
  */
 import { isIP, isIPv6 } from "node:net";
-import type { KeyObject } from "node:crypto";
+import type { KeyObject, X509Certificate } from "node:crypto";
 import type { Authority } from "#model/access/authority.ts";
 import { splitCertificates } from "./identify-peer.ts";
 import { createKeyPair } from "./key-pair.ts";
@@ -25,6 +25,16 @@ const VALID_FROM_MS = 0;
  * does not resolve.
  */
 export const COMMON_SERVER_NAME = "node.blixard.internal";
+
+/**
+ * This name marks the certificate of an agent, which counts only while the cluster confirms its key. Servers need no such
+ * proof, because they have the key of the authority. Release 0.1.0 marks no certificate.
+ */
+const AGENT_NAME = "agent.blixard.internal";
+
+export function isOfAgent(certificate: X509Certificate): boolean {
+  return certificate.checkHost(AGENT_NAME, { subject: "never" }) !== undefined;
+}
 
 /** A request with more addresses is refused. */
 export const MAXIMUM_CERTIFIED_ADDRESSES = 16;
@@ -64,15 +74,17 @@ export interface IssueForNodeOptions extends IssueOptions {
   readonly nodeId: string;
   /** Addresses of the node for other machines. etcd also requires the address from which a member connects. */
   readonly addresses: readonly string[];
+  readonly isAgent?: boolean;
 }
 
 /**
  * Issues a certificate for a node's API port, signed by the authority for nodes; for an etcd member, by the one for
  * peers. Both act as server and client.
  */
-export function issueNodeCertificate({ nodeId, addresses, ...options }: IssueForNodeOptions): Promise<string> {
+export function issueNodeCertificate({ nodeId, addresses, isAgent, ...options }: IssueForNodeOptions): Promise<string> {
   const names: SubjectAltName[] = [
     { type: "dns", value: COMMON_SERVER_NAME },
+    ...(isAgent === true ? [{ type: "dns" as const, value: AGENT_NAME }] : []),
     ...addresses.filter((address) => isIP(address) !== 0).map((one) => ({ type: "ip" as const, value: inHex(one) })),
   ];
   return issue(options, { kind: "node", nodeId }, ["server", "client"], names);

@@ -1,8 +1,8 @@
 /** TLS options for all connections of the cluster: version 1.3, with certificates on both sides. */
 import { X509Certificate } from "node:crypto";
-import type { ConnectionOptions, PeerCertificate } from "node:tls";
+import type { ConnectionOptions } from "node:tls";
 import { toBlixardError } from "#base/errors.ts";
-import { COMMON_SERVER_NAME } from "./certificates.ts";
+import { COMMON_SERVER_NAME, isOfAgent } from "./certificates.ts";
 import { identifyPeer } from "./identify-peer.ts";
 import { fingerprintOf } from "./key-pair.ts";
 import type { TrustMaterial } from "./trust-material.ts";
@@ -25,8 +25,20 @@ export interface ExpectedServer {
   readonly serverKey?: string | undefined;
   /** Fingerprints of the keys of removed servers. */
   readonly refusedKeys?: readonly string[] | undefined;
+  /** Says whether the cluster confirms an agent, which may have been removed. Default: only servers are accepted. */
+  readonly acceptsAgent?: ((agent: PresentedAgent) => boolean) | undefined;
   readonly now: () => number;
 }
+
+export interface PresentedAgent {
+  readonly nodeId: string;
+  readonly keyFingerprint: string;
+  /** The certificate is in DER. */
+  readonly certificate: Buffer;
+}
+
+/** A handshake ends with this error if `acceptsAgent` has refused the node. */
+export class UnconfirmedAgentError extends Error {}
 
 /**
  * Returns the options for a connection to a node, at any address. `material` has no certificate before one was issued.
@@ -40,26 +52,29 @@ export function clientTlsOptions(
       ? identityOptions(material)
       : { ca: material.authoritiesPem, minVersion: "TLSv1.3" as const }),
     servername: COMMON_SERVER_NAME,
-    checkServerIdentity: (_, certificate) => checkServer(certificate, material.authoritiesPem, expected),
+    checkServerIdentity: (_, { raw }) => checkServer(new X509Certificate(raw), material.authoritiesPem, expected),
   };
 }
 
-function checkServer(
-  certificate: PeerCertificate,
+/** Returns why the certificate is refused. */
+export function checkServer(
+  certificate: X509Certificate,
   authoritiesPem: string,
   expected: ExpectedServer,
 ): Error | undefined {
   try {
-    const { clusterId, nodeId, serverKey, refusedKeys, now } = expected;
+    const { clusterId, nodeId, serverKey, refusedKeys, acceptsAgent, now } = expected;
     const policy = { clusterId, authoritiesPem, nowMs: now() };
-    const parsed = new X509Certificate(certificate.raw);
-    const identity = identifyPeer(parsed, policy);
+    const identity = identifyPeer(certificate, policy);
     if (identity.kind !== "node") return new Error(`the server is user ${identity.name}, not a node`);
-    const key = fingerprintOf(parsed.publicKey);
+    const key = fingerprintOf(certificate.publicKey);
     if (refusedKeys?.includes(key) === true) return new Error(`node ${identity.nodeId} was removed from the cluster`);
     if (serverKey !== undefined && key !== serverKey) return new Error("the server has not created the token");
-    if (nodeId === undefined || nodeId === identity.nodeId) return undefined;
-    return new Error(`the server is node ${identity.nodeId}, not ${nodeId}`);
+    if (nodeId !== undefined && nodeId !== identity.nodeId)
+      return new Error(`the server is node ${identity.nodeId}, not ${nodeId}`);
+    const agent = { nodeId: identity.nodeId, keyFingerprint: key, certificate: certificate.raw };
+    if (!isOfAgent(certificate) || acceptsAgent?.(agent) === true) return undefined;
+    return new UnconfirmedAgentError(`node ${identity.nodeId} is not a server, or was removed from the cluster`);
   } catch (error) {
     return toBlixardError(error);
   }

@@ -113,7 +113,7 @@ test("another project cannot use a place, also after its target was deleted", as
 });
 
 test("a later project with the same name gets a place only if an admin hands it over", async (context) => {
-  const { api, owner, logIn, place } = await start(context);
+  const { owner, logIn, place } = await start(context);
   const file = join(place, "blixard-backup.json");
   async function forgetProject(): Promise<void> {
     const { projectIds: _, ...rest } = JSON.parse(await readFile(file, "utf8")) as Record<string, unknown>;
@@ -125,7 +125,8 @@ test("a later project with the same name gets a place only if an admin hands it 
   for (const command of ["backup target delete nas --project shop", "image delete app --project shop"])
     await owner.run(command);
   await owner.run("access revoke ada");
-  for (const id of api.cache.snapshot().tokens.keys()) await owner.run(`cluster token revoke ${id}`);
+  for (const [id] of (await owner.run("cluster token list")).matchAll(/\b[0-9a-f]{12}\b/g))
+    await owner.run(`cluster token revoke ${id}`);
   await owner.run("project delete shop");
   await owner.run("project create shop");
   const bob = await logIn("bob", "--role admin --project shop --allow backup-targets");

@@ -101,6 +101,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["ExplainService/ExplainNode", DENIED],
   ["MembershipService/Join", () => [{ token: "none" }]],
   ["AccessService/Login", () => [{ token: "none" }]],
+  ["AccessService/GetNodeProof", () => [{ nodeId: "none" }]],
   ["AccessService/MoveLogin", () => [{ name: "nobody" }]],
   // Without a request, each call would get another certificate.
   ["AccessService/RenewLogin", () => [{ certificateRequest: "not valid" }]],

@@ -28,7 +28,7 @@ import { createNodeClient, deferRefusals, fromRpcError } from "#wire/rpc-error.t
 
 /** The methods that it may call at all. A new method is closed to it until somebody adds it here. */
 const OPEN_METHODS = {
-  AccessService: ["Login", "MoveLogin"],
+  AccessService: ["Login", "MoveLogin", "GetNodeProof"],
   ClusterService: ["GetClusterStatus"],
   NodeService: ["GetNode", "ListNodes"],
   MembershipService: ["Join", "Renew", "CertifyMember", "FetchClusterKey", "ReportTrust", "CheckKeys", "ListServers"],
@@ -58,7 +58,7 @@ async function stealAgent(context: TestContext) {
   const scene = await startProjects(context);
   const invitation = (await scene.owner.run("cluster token create")).trim();
   const joined = await joinCluster({ invitation, nodeId: "stolen", version: "", addresses: [], now: Date.now });
-  const tls = clientTlsOptions(joined, { clusterId: joined.clusterId, now: Date.now });
+  const tls = clientTlsOptions(joined, { clusterId: joined.clusterId, acceptsAgent: () => true, now: Date.now });
   const transport = (interceptors: Interceptor[] = [], address = scene.api.addresses.tcp): Transport =>
     deferRefusals(openTransport(context, address, tls, interceptors));
   const client = <S extends DescService>(service: S, ...interceptors: Interceptor[]) =>

@@ -1,4 +1,5 @@
 /** The API on real sockets with a store in memory. */
+import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { randomUUID, X509Certificate } from "node:crypto";
 import { join } from "node:path";
@@ -52,6 +53,7 @@ import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import type { LogLevel, Tracing } from "#telemetry/port.ts";
 import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { createCheckedKeys } from "#trust/checked-keys.ts";
+import type { TrustMaterial } from "#trust/trust-material.ts";
 import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { NodePlanes } from "#network/network-plane.ts";
 import { createVmWriter, type VmWriter } from "#store/writes/vm-writer.ts";
@@ -276,11 +278,15 @@ export async function startApi(
   const fixture = { directory, telemetry, store, cache, vms, nodes, manifests, images, traces };
   const { tls, ...trust } = await createTrust(store, cache, clock, options);
   const ownAddress = (): string => addresses.tcp ?? "";
+  const certificate = (): TrustMaterial => tls?.material() ?? assert.fail("the node has no certificate");
   const delivery = createObjectDelivery({ store, cache, clock });
   const server = createApiServer({
     socketPath: join(directory, "run", "api.sock"),
     tcp: { host: "127.0.0.1", port: 0, tokenFile: join(directory, "token"), ...(tls === undefined ? {} : { tls }) },
-    services: createServices({ ...fixture, ...trust, clock, ownAddress, writeVm, withinQuota, delivery }, options),
+    services: createServices(
+      { ...fixture, ...trust, clock, ownAddress, certificate, writeVm, withinQuota, delivery },
+      options,
+    ),
     telemetry,
     clock: { ...clock, ...(options.monotonicMs && { monotonicMs: options.monotonicMs }) },
     projects: () => projectDirectoryOf(cache.snapshot()),
@@ -317,6 +323,7 @@ interface ServiceParts extends Omit<ApiFixture, "server" | "addresses" | "token"
   readonly membership: Membership;
   readonly clock: Clock;
   readonly ownAddress: () => string;
+  readonly certificate: () => TrustMaterial;
   readonly writeVm: VmWriter;
   readonly withinQuota: QuotaGate;
 }
@@ -377,7 +384,13 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
         objects: parts.delivery,
         cache,
       }),
-    contact: { clusterId: CLUSTER_ID, clusterName: "test", ownAddress, serverAddresses: () => [ownAddress()] },
+    contact: {
+      clusterId: CLUSTER_ID,
+      clusterName: "test",
+      ownAddress,
+      serverAddresses: () => [ownAddress()],
+      certificate: parts.certificate,
+    },
     nodeLinks: () => [],
     maximumVmsPerNode: 1000,
     machinesOf: () => machines,

@@ -34,7 +34,10 @@ export async function logInAt(node: TestNode, server: TestNode): Promise<Record<
   assert.equal(await runCli(["login", `${secret}@${api.tcp}`, "--context", "test"], io), 0, io.errors);
   const files = openContextFiles(environment);
   const [{ clusterId }, trust] = await Promise.all([files.read("test"), files.readTrust("test")]);
-  const tls = { ...clientTlsOptions(trust, { clusterId, now: Date.now }), ...parseServerAddress(api.tcp) };
+  const tls = {
+    ...clientTlsOptions(trust, { clusterId, acceptsAgent: () => true, now: Date.now }),
+    ...parseServerAddress(api.tcp),
+  };
   logins.set(node, () =>
     createGrpcTransport({
       baseUrl: `https://${COMMON_SERVER_NAME}`,

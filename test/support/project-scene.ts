@@ -134,7 +134,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
       await terminal.run(`login ${(await owner.run(`access create ${name} ${grants}`)).trim()}`);
       const files = openContextFiles(environment);
       const [{ clusterId }, trust] = await Promise.all([files.read("test"), files.readTrust("test")]);
-      const tls = clientTlsOptions(trust, { clusterId, now: parts.now });
+      const tls = clientTlsOptions(trust, { clusterId, acceptsAgent: () => true, now: parts.now });
       const signers = [signCalls(trust.privateKeyPem, AGENT_ID, parts.now)];
       const transports = new Map<string, Transport>();
       const transport = (address = api.addresses.tcp): Transport =>

@@ -10,17 +10,21 @@ import {
   UserSchema,
 } from "#gen/api/blixard/v1/access_pb.ts";
 import type { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import { roleOfKey } from "#control/access/role-of-key.ts";
 import { type AccessToken, type TokenRole, tokenRoles, type User } from "#model/access/access.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
 import { type UserRole, userRoles } from "#model/access/principal.ts";
 import { readBack } from "#store/cache/read-back.ts";
+import { vouchForAgent } from "#trust/agent-proof.ts";
 import { optionalTimeToMessage, timeToMessage } from "#wire/common-codec.ts";
 import { grantsToMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
 import { mapModel } from "#wire/mapping.ts";
 import { callingKey, callKey } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";
 import { certificateToMessage, welcomeMessage } from "./membership-handler.ts";
+
+const MAXIMUM_NONCE_LENGTH = 64;
 
 export function createAccessHandler(ports: ServerPorts): ServiceImpl<typeof AccessService> {
   const { access, contact, cache, clock } = ports;
@@ -74,6 +78,16 @@ export function createAccessHandler(ports: ServerPorts): ServiceImpl<typeof Acce
         signature: each.signature,
       }));
       return { certificate: moved.certificatePem, successions };
+    },
+    getNodeProof({ nodeId, keyFingerprint, nonce }) {
+      if (nonce.length > MAXIMUM_NONCE_LENGTH)
+        throw invalid("nonce", "the nonce is too long", `Send at most ${MAXIMUM_NONCE_LENGTH} characters.`);
+      const key = { identity: { kind: "node", nodeId }, fingerprint: keyFingerprint } as const;
+      if (roleOfKey(cache.snapshot(), key, clock.now()) !== undefined)
+        return vouchForAgent(contact.certificate(), { nodeId, keyFingerprint, nonce });
+      throw new BlixardError("CERTIFICATE_INVALID", "no node of the cluster has this key", {
+        hint: "The node may have been removed. Call a server.",
+      });
     },
     async renewLogin({ certificateRequest }, { signal, values }) {
       const { principal, certificate } = values.get(callKey)?.caller ?? {};

@@ -2,7 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
-import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
+import { connect, type TLSSocket } from "node:tls";
 import type { Interceptor } from "@connectrpc/connect";
 import { BlixardError, messageOf } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
@@ -11,7 +11,7 @@ import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { describeExpiry } from "#trust/identify-peer.ts";
 import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
 import { readSpiffeId } from "#trust/spiffe-id.ts";
-import { clientTlsOptions, type ExpectedServer } from "#trust/tls-options.ts";
+import { clientTlsOptions, type ExpectedServer, UnconfirmedAgentError } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { isUnknownAuthority } from "#wire/rpc-error.ts";
 
@@ -74,7 +74,6 @@ async function moveAt(
 }
 
 async function tryServers(cluster: ClusterServers, now: () => number, signal: AbortSignal) {
-  const options: ConnectionOptions = clientTlsOptions(cluster.trust, { ...cluster, now });
   const failures: string[] = [];
   /** Servers whose certificate is from an unknown authority. */
   const untrusted: ServerAddress[] = [];
@@ -85,11 +84,18 @@ async function tryServers(cluster: ClusterServers, now: () => number, signal: Ab
   async function attempt(server: string) {
     const address = parseServerAddress(server);
     if (address === undefined || until.aborted) return undefined;
+    let expected: ExpectedServer = { ...cluster, now };
     const open = (protocol: string): TLSSocket =>
-      limited(connect({ ...options, ...address, ALPNProtocols: [protocol] }));
-    const socket = open("http/1.1");
+      limited(connect({ ...clientTlsOptions(cluster.trust, expected), ...address, ALPNProtocols: [protocol] }));
+    let socket = open("http/1.1");
     try {
-      await once(socket, "secureConnect", { signal: until });
+      await once(socket, "secureConnect", { signal: until }).catch(async (error: unknown) => {
+        if (!(error instanceof UnconfirmedAgentError)) throw error;
+        const { expectAgentAt } = await import("#peer/expect-agent.ts");
+        expected = await expectAgentAt(address, cluster.trust.authoritiesPem, expected, until);
+        socket = open("http/1.1");
+        await once(socket, "secureConnect", { signal: until });
+      });
       connected.abort();
       const signers = signersFor(socket, cluster, now);
       return { baseUrl: `https://${COMMON_SERVER_NAME}`, server, address, socket, open, signers };

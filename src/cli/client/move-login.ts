@@ -6,6 +6,7 @@ import { connect } from "node:tls";
 import { createClient } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
+import { expectAgentAt } from "#peer/expect-agent.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { splitCertificates } from "#trust/identify-peer.ts";
 import type { ServerAddress } from "#trust/invitation.ts";
@@ -34,7 +35,8 @@ export async function moveLogin(
   const authoritiesPem = offered.toString();
   const authority = { certificatePem: authoritiesPem };
   const baseUrl = `https://${COMMON_SERVER_NAME}`;
-  const options = { ...clientTlsOptions({ authoritiesPem }, expected), ...address, ALPNProtocols: ["h2"] };
+  const node = await expectAgentAt(address, authoritiesPem, expected, signal);
+  const options = { ...clientTlsOptions({ authoritiesPem }, node), ...address, ALPNProtocols: ["h2"] };
   const sessionManager = new Http2SessionManager(baseUrl, {}, { createConnection: () => connect(options) });
   try {
     const access = createClient(AccessService, createGrpcTransport({ baseUrl, sessionManager, readMaxBytes: 2 ** 16 }));

@@ -29,7 +29,11 @@ export interface CertificateIssuer {
   authorities(options?: CallOptions): Promise<ClusterAuthorities>;
   /** @param request in PEM, or a key whose owner is known. @throws BlixardError INVALID_ARGUMENT */
   readRequest(request: string | KeyObject, holder: "node" | "user"): Promise<CertificateRequest>;
-  forNode(request: CertificateRequest, node: NodeSubject, options?: CallOptions): Promise<IssuedCertificate>;
+  forNode(
+    request: CertificateRequest,
+    node: NodeSubject & { readonly isAgent?: boolean },
+    options?: CallOptions,
+  ): Promise<IssuedCertificate>;
   /**
    * Signs a certificate for traffic between etcd members, which has its own authority.
    * @throws BlixardError REPLACEMENT_IN_PROGRESS if only another server has its key

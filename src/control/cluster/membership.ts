@@ -104,7 +104,7 @@ export function createMembership({ repository, issuer, clock, view }: Membership
         const use = token.use ?? { timeMs: nowMs, name: node.nodeId, keyFingerprint };
         return { token: { previous: stored, next: { ...token, use } } };
       });
-      return { revision, ...(await issuer.forNode(request, node, options)) };
+      return { revision, ...(await issuer.forNode(request, { ...node, isAgent: true }, options)) };
     },
     async renew({ requestPem, heldKey, ...input }, options) {
       const node = checkNode(input);
@@ -113,7 +113,8 @@ export function createMembership({ repository, issuer, clock, view }: Membership
         if (hasKey(previous, heldKey)) return {};
         throw nodeWasRemoved(node.nodeId);
       });
-      return issuer.forNode(request, node, options);
+      // A server asks another one while its own store does not run.
+      return issuer.forNode(request, { ...node, isAgent: !isServer(view(), node.nodeId, Infinity) }, options);
     },
     async certifyMember({ requestPem, ...input }, options) {
       const node = checkNode(input);

@@ -3,8 +3,8 @@
  *
  *   this server saves a new key ─► every other server fetches it ─► the store names it ─► all secrets are encrypted again
  *
- * Servers always fetch, and are never sent a key. The cluster knows the exact key of each caller, but a caller accepts any
- * node at a server's address.
+ * Servers always fetch, and are never sent a key. The cluster knows the exact key of each caller, but a caller accepts
+ * every certificate of a server.
  */
 import { BlixardError } from "#base/errors.ts";
 import type { Secret } from "#base/secret.ts";

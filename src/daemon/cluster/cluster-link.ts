@@ -7,7 +7,7 @@ import { BlixardError } from "#base/errors.ts";
 import { roleOfKey } from "#control/access/role-of-key.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { checkKeys } from "#peer/check-keys.ts";
-import { createPeerConnections } from "#peer/peer-connections.ts";
+import { createNodeConnections } from "#peer/node-connections.ts";
 import type { CertificateRenewer, CertificateRenewerOptions } from "#trust/certificate-renewer.ts";
 import { type CheckedKeys, createCheckedKeys } from "#trust/checked-keys.ts";
 import { readTrustMaterial, trustFilesIn, type TrustMaterial } from "#trust/trust-material.ts";
@@ -42,29 +42,33 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   let saving = Promise.resolve();
 
   const { watch, recheck: onChanged } = createTrustedConnections(() => certificate().authoritiesPem);
-  const peers = createPeerConnections({ clusterId, trust: certificate, watch, now: () => clock.now(), telemetry });
+  const connections = createNodeConnections(
+    { clusterId, trust: certificate, watch, now: () => clock.now(), telemetry },
+    (presented) => callers.identify(presented),
+  );
+  const { toServers } = connections;
   const link = createServerLink(environment, {
-    peers,
+    ...connections,
     ownAddress: await planApiAddress(config),
     savedServers: await readServers(dataDir),
     // The lists are written in order, so that the newest one remains.
     saveServers: (addresses) => void (saving = saving.then(() => saveServers(environment, addresses))),
   });
-  const callers = createCheckedKeys({
+  const callers: CheckedKeys = createCheckedKeys({
     ...environment,
     authoritiesPem: () => certificate().authoritiesPem,
     lookUp(key) {
       const view = link.server?.view();
       return view && { role: roleOfKey(view, key, clock.now()), accessRevision: view.accessRevision };
     },
-    ask: (keys, signal) => checkKeys({ peers, servers: link.servers, clock }, keys, signal),
+    ask: (keys, signal) => checkKeys({ peers: toServers, servers: link.servers, clock }, keys, signal),
   });
   callers.start();
   const trustFollower = createTrustFollower({
     renewer: () => renewer,
     report: (trust, signal) =>
       link.server?.reportTrust(trust, signal) ??
-      peers.client(MembershipService, link.servers.current).reportTrust({ trust }, { signal }),
+      toServers.client(MembershipService, link.servers.current).reportTrust({ trust }, { signal }),
     clock,
     tasks,
   });
@@ -79,13 +83,13 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   const renew: CertificateRenewerOptions["renew"] = async (certificateRequest, signal) => {
     if (link.server !== undefined) return link.server.renewCertificate(certificateRequest, signal);
     const request = { certificateRequest, addresses: [...(await ownAddresses(config))] };
-    const issued = await peers.client(MembershipService, link.servers.current).renew(request, { signal });
+    const issued = await toServers.client(MembershipService, link.servers.current).renew(request, { signal });
     return { certificatePem: issued.certificate, authoritiesPem: issued.authorities };
   };
 
   async function stop(): Promise<void> {
     await Promise.all([callers.stop(), trustFollower.stop(), renewer?.stop()]);
-    peers.close();
+    for (const each of Object.values(connections)) each.close();
     await saving;
   }
 

@@ -43,7 +43,7 @@ export async function isNodeAt(
   expected: Pick<NodeIdentity, "clusterId"> & Partial<Pick<NodeIdentity, "nodeId">>,
   clock: Clock,
 ): Promise<boolean> {
-  const options = clientTlsOptions(material, { ...expected, now: () => clock.now() });
+  const options = clientTlsOptions(material, { ...expected, acceptsAgent: () => true, now: () => clock.now() });
   const socket = connect({ ...options, ...address, ALPNProtocols: ["h2"] });
   socket.on("error", () => undefined);
   try {

@@ -15,7 +15,7 @@ import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { NetworkPlane } from "#network/network-plane.ts";
 import { createFailoverControlPlane } from "#peer/failover-control-plane.ts";
 import { createMeshHealth, type MeshHealth } from "#peer/mesh-health.ts";
-import type { PeerConnections } from "#peer/peer-connections.ts";
+import type { NodeConnections } from "#peer/node-connections.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
 import { ServerList } from "#peer/server-list.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -48,8 +48,7 @@ export interface LocalNode {
   readonly ownAddress: () => string;
 }
 
-export interface ServerLink {
-  readonly peers: PeerConnections;
+export interface ServerLink extends Pick<NodeConnections, "peers" | "toServers"> {
   readonly mesh: MeshHealth;
   readonly servers: ServerList;
   readonly controlPlane: ControlPlane;
@@ -67,8 +66,7 @@ export interface ServerLink {
   follow(grant: LeaseGrant): void;
 }
 
-export interface ServerLinkOptions {
-  readonly peers: PeerConnections;
+export interface ServerLinkOptions extends NodeConnections {
   readonly ownAddress: string;
   /** The last daemon has saved these addresses of other servers. */
   readonly savedServers: readonly string[];
@@ -82,7 +80,7 @@ const MAXIMUM_KNOWN_SERVERS = 32;
 
 export function createServerLink(
   { nodeId, instanceId, telemetry, clock }: StartEnvironment,
-  { peers, ownAddress, savedServers, saveServers }: ServerLinkOptions,
+  { peers, toServers, toStrangers, ownAddress, savedServers, saveServers }: ServerLinkOptions,
 ): ServerLink {
   let others = savedServers;
   let isSaved = others.length > 0;
@@ -104,7 +102,7 @@ export function createServerLink(
   }
 
   function connect(address: string): ControlPlane {
-    const client = peers.client(ControlPlaneService, address);
+    const client = toServers.client(ControlPlaneService, address);
     return createRemoteControlPlane({ client, instanceId, clock, tracing: telemetry.tracing });
   }
 
@@ -119,7 +117,7 @@ export function createServerLink(
   /** The next confirmed heartbeat replaces the list. */
   async function askForServers(formerServer: string): Promise<void> {
     if (server !== undefined || formerServer === ITSELF) return;
-    const { listServers: ask } = peers.client(MembershipService, formerServer);
+    const { listServers: ask } = toStrangers.client(MembershipService, formerServer);
     const answer = await ask({}, { timeoutMs: ASK_TIMEOUT_MS }).catch(() => undefined);
     const named = answer?.servers.filter((address) => address !== ownAddress && parseServerAddress(address)) ?? [];
     if (server === undefined && named.length > 0)
@@ -128,10 +126,11 @@ export function createServerLink(
 
   return {
     peers,
+    toServers,
     servers,
     controlPlane: createFailoverControlPlane({ clock, servers, controlPlaneOf, askForServers }),
     mesh: createMeshHealth({
-      peers,
+      peers: { client: (...target) => (server === undefined ? toServers : peers).client(...target) },
       clock,
       addresses: () => (server === undefined ? others : otherNodes(server.view(), nodeId)),
     }),

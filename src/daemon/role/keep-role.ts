@@ -164,10 +164,14 @@ export async function keepRole(
 }
 
 /** Gets and stores the certificate for the member that the cluster has added. It can be repeated. */
-async function certifyNewMember(config: Config, { peers, servers }: ClusterLink, signal: AbortSignal): Promise<void> {
+async function certifyNewMember(
+  config: Config,
+  { toServers, servers }: ClusterLink,
+  signal: AbortSignal,
+): Promise<void> {
   const addresses = [...(await ownAddresses(config))];
   const material = await requestCertificate((certificateRequest) =>
-    certifyMember(peers, [servers.current, ...servers.all], { certificateRequest, addresses }, signal),
+    certifyMember(toServers, [servers.current, ...servers.all], { certificateRequest, addresses }, signal),
   );
   await writeTrustMaterial(ownTrustFiles(config.node.dataDir, "peer"), material);
 }

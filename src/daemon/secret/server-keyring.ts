@@ -11,7 +11,7 @@ import { toStorageError } from "#process/storage-error.ts";
 import { createKeyring, formatKeys, type KeyFile, type Keyring, parseKeys } from "#store/secret/keyring.ts";
 import type { ClusterLink } from "../cluster/cluster-link.ts";
 
-type Link = Pick<ClusterLink, "peers" | "otherServers" | "loadCertificate">;
+type Link = Pick<ClusterLink, "toServers" | "otherServers" | "loadCertificate">;
 
 export interface OwnKeyFile extends KeyFile {
   readonly path: string;
@@ -67,7 +67,9 @@ async function* askServers(link: Link, servers: readonly string[]): AsyncGenerat
   // A server that starts checks its certificate only after it has opened the store.
   if (servers.length === 0 || !(await succeeds(link.loadCertificate()))) return;
   for (const address of new Set(servers)) {
-    const asking = link.peers.client(MembershipService, address).fetchClusterKey({}, { timeoutMs: FETCH_TIMEOUT_MS });
+    const asking = link.toServers
+      .client(MembershipService, address)
+      .fetchClusterKey({}, { timeoutMs: FETCH_TIMEOUT_MS });
     if (await succeeds(asking)) yield new Secret((await asking).keyFile);
   }
 }

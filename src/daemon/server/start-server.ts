@@ -92,7 +92,9 @@ export interface ServerStore extends Pick<
   readonly own: Pick<VotersReconcilerOptions, "consensus" | "takeLeadership"> | undefined;
 }
 
-export type ServerTrust = Omit<ServerAccess, "issuer"> & Pick<OwnServer, "renewCertificate" | "reportTrust">;
+export type ServerTrust = Omit<ServerAccess, "issuer"> &
+  Pick<OwnServer, "renewCertificate" | "reportTrust"> &
+  Pick<ServerPorts["contact"], "certificate">;
 
 /**
  * @param duties they end when the node is no longer a server
@@ -244,6 +246,7 @@ function createServices(
       clusterName: clusterName(),
       ownAddress,
       serverAddresses: () => [...new Set([ownAddress(), ...link.otherServers()])],
+      certificate: trust.certificate,
     },
     maximumVmsPerNode: config.node.maxVms,
     manifests: createImageRepository(store, withinQuota),

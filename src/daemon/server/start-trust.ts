@@ -11,6 +11,7 @@ import { issuerFingerprintOf, type NodeSubject } from "#control/access/certifica
 import type { ClusterAuthorities } from "#model/access/authority.ts";
 import { type IssuedCertificate, requestCertificate } from "#trust/certificate-renewer.ts";
 import { bundleAuthorities } from "#trust/authority-rotation.ts";
+import { isOfAgent } from "#trust/certificates.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
 import { identifyPeer } from "#trust/identify-peer.ts";
 import { readIntactTrustMaterial, type TrustMaterial, writeTrustMaterial } from "#trust/trust-material.ts";
@@ -34,7 +35,7 @@ type Renew = (requestPem: string, signal?: AbortSignal) => Promise<IssuedCertifi
 export async function startTrust(
   environment: StartEnvironment,
   nodeStore: NodeStore,
-  link: Pick<ClusterLink, "certificate" | "setCertificate" | "peers" | "callers">,
+  link: Pick<ClusterLink, "certificate" | "setCertificate" | "toServers" | "callers">,
   lifecycle: Lifecycle,
 ): Promise<ServerTrust> {
   const { clock, config, nodeId } = environment;
@@ -61,7 +62,7 @@ export async function startTrust(
       const address = cache.snapshot().node(replacement?.keyHolderId ?? "")?.apiAddress;
       if (address === undefined || reloadAuthorities === undefined) throw error;
       const request = { certificateRequest: requestPem, addresses: [...node.addresses] };
-      const { certificatePem } = await certifyMember(link.peers, [address], request, signal);
+      const { certificatePem } = await certifyMember(link.toServers, [address], request, signal);
       // Only the store says whom to trust. A thief can still pose as the other server.
       return { certificatePem, authoritiesPem: bundleAuthorities(peers) };
     }
@@ -89,7 +90,7 @@ export async function startTrust(
   startFollower(environment, lifecycle, "access", (until) => followAccess(cache, onAccessChanged, until));
   const reportTrust: ServerTrust["reportTrust"] = (held, signal) =>
     membership.reportTrust(nodeId, "trust", held, { signal });
-  return { access, membership, replacer, renewCertificate, reportTrust };
+  return { access, membership, replacer, renewCertificate, reportTrust, certificate: link.certificate };
 }
 
 /** Returns a function that reads a stored certificate, or gets and stores a new one. */
@@ -122,8 +123,10 @@ function createCertificateLoader(
   return async (name: "node" | "peer", renew: Renew): Promise<TrustMaterial> => {
     const files = ownTrustFiles(config.node.dataDir, name);
     const stored = await readIntactTrustMaterial(files);
-    if (stored !== undefined && isOwn(name, stored)) return stored;
-    const material = await requestCertificate(renew);
+    const own = stored !== undefined && isOwn(name, stored) ? stored : undefined;
+    if (own !== undefined && !isOfAgent(new X509Certificate(own.certificatePem))) return own;
+    // An agent that becomes a server keeps its key, which every node knows already.
+    const material = await requestCertificate(renew, own);
     await writeTrustMaterial(files, material);
     return material;
   };

@@ -65,7 +65,9 @@ scenario(
           got.set(`${nodeId} ${kind} ${id}`, Buffer.from(value ?? []).toString());
     });
     const holdersOf = (text: string) =>
-      [...new Set([...got].filter(([, value]) => value.includes(text)).map(([key]) => key.replace(/ .*/, "")))].toSorted();
+      [
+        ...new Set([...got].filter(([, value]) => value.includes(text)).map(([key]) => key.replace(/ .*/, ""))),
+      ].toSorted();
     const spec = { otlpEndpoint: "https://otlp.example.com", otlpHeaders: ["authorization=swordfish"] };
     const { first, second } = await scene.createCopiedVm();
     await scene.settle(scene.client(ProjectService).updateProject({ name: "default", spec }));

@@ -102,8 +102,11 @@ export async function startDaemon(
   const { clock, telemetry } = environment;
   const lifecycle = new Lifecycle(clock);
   const ownAddress = `${machine.id}:${API_PORT}`;
+  const peers = createSimulatedPeers({ ...surroundings, from: process }, telemetry.tracing);
   const link = createServerLink(environment, {
-    peers: createSimulatedPeers({ ...surroundings, from: process }, telemetry.tracing),
+    peers,
+    toServers: peers,
+    toStrangers: peers,
     ownAddress,
     savedServers: machine.savedServers,
     saveServers: (addresses) => void (machine.savedServers = addresses),
@@ -216,11 +219,14 @@ async function connectServer(
   const fingerprints = { authorityFingerprint: fingerprint, serverFingerprint: fingerprint };
   const access = createServerAccess(environment, { store, cache }, fingerprints);
   await access.issuer.authorities();
-  const refuse = () => Promise.reject(new BlixardError("UNIMPLEMENTED", "simulated nodes have no certificates"));
+  const certificate = (): never => {
+    throw new BlixardError("UNIMPLEMENTED", "simulated nodes have no certificates");
+  };
+  const refuse = async () => certificate();
   return {
     ...parts,
     nodeStore: { store, raw, keyring, electionStore: store, heartbeatStore: store, cache, members, own: undefined },
-    trust: { ...access, renewCertificate: refuse, reportTrust: refuse },
+    trust: { ...access, renewCertificate: refuse, reportTrust: refuse, certificate },
     listCatalog: async () => [],
     async downloadParts(archive, { access, id, names }, call) {
       await archive.restore(access, { id, parts: names.map((name) => ({ name, to: { kind: "nowhere" } })) }, call);

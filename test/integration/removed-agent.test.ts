@@ -1,0 +1,137 @@
+/** A machine with the certificate of an agent answers at an address where others expect the cluster. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import type { AddressInfo, Socket } from "node:net";
+import { join } from "node:path";
+import { test, type TestContext } from "node:test";
+import { connect, createServer } from "node:tls";
+import { openContextFiles } from "#cli/client/contexts.ts";
+import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
+import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
+import { checkKeys } from "#peer/check-keys.ts";
+import { joinCluster } from "#peer/join-cluster.ts";
+import { createNodeConnections } from "#peer/node-connections.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { startApi } from "#test/support/api-server.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { startProjects } from "#test/support/project-scene.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { createCheckedKeys } from "#trust/checked-keys.ts";
+import { parseServerAddress } from "#trust/invitation.ts";
+import { clientTlsOptions, identityOptions } from "#trust/tls-options.ts";
+
+const machine = { version: "0.1.0", addresses: [], now: Date.now };
+
+/** The agent `thief` reads what it gets, and passes it on to the server. */
+async function start(context: TestContext) {
+  const scene = await startProjects(context);
+  const invite = async (): Promise<string> => (await scene.owner.run("cluster token create")).trim();
+  const thief = await joinCluster({ ...machine, invitation: await invite(), nodeId: "thief" });
+  const expected = { clusterId: thief.clusterId, now: Date.now };
+  const upstream = { ...clientTlsOptions(thief, expected), ...parseServerAddress(scene.api.addresses.tcp) };
+  const received: Buffer[] = [];
+  const sockets: Socket[] = [];
+  const relay = createServer({ ...identityOptions(thief), ALPNProtocols: ["h2", "http/1.1", "tunnel"] }, (client) => {
+    const isTunnel = client.alpnProtocol === "tunnel";
+    client.on("data", (data: Buffer) => received.push(data)).on("error", () => undefined);
+    sockets.push(client);
+    if (isTunnel) return;
+    const server = connect({ ...upstream, ALPNProtocols: [client.alpnProtocol || "h2"] }).on("error", () => undefined);
+    sockets.push(server);
+    client.pipe(server).pipe(client);
+  }).listen(0, "127.0.0.1");
+  await once(relay, "listening");
+  context.after(() => {
+    relay.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  const address = `127.0.0.1:${(relay.address() as AddressInfo).port}`;
+  return {
+    ...scene,
+    thief,
+    invite,
+    address,
+    divert: (invitation: string): string => invitation.trim().replace(/@.*/, `@${address}`),
+    hasSeen: (text: string): boolean => Buffer.concat(received).includes(text),
+  };
+}
+
+test("a token goes to an agent only while that belongs to the cluster", async (context) => {
+  const { api, owner, invite, divert, hasSeen } = await start(context);
+  const inviteUser = (name: string) => owner.run(`access create ${name} --role viewer`);
+  const HOME = join(api.directory, "home");
+  await owner.run(`login ${divert(await inviteUser("ada"))}`, { HOME });
+  await joinCluster({ ...machine, invitation: divert(await invite()), nodeId: "early" });
+  assert.ok(hasSeen("blx1."));
+
+  await owner.run("node remove thief");
+  const [ofUser, ofNode] = [divert(await inviteUser("bob")), divert(await invite())];
+  await assert.rejects(owner.run(`login ${ofUser}`, { HOME }), /no server vouches for it/);
+  await assert.rejects(joinCluster({ ...machine, invitation: ofNode, nodeId: "late" }), /no server vouches for it/);
+  for (const invitation of [ofUser, ofNode]) assert.ok(!hasSeen(invitation.replace(/@.*/, "")));
+});
+
+test("a login that has never heard of the removal sends no call to the removed agent", async (context) => {
+  const { api, owner, logIn, address, hasSeen } = await start(context);
+  const ada = await logIn("ada", "--role operator");
+  await owner.run("node remove thief");
+  const files = openContextFiles({ HOME: join(api.directory, "ada") });
+  const login = await files.read("test");
+  await files.write({ ...login, servers: [address] }, ada.trust);
+  assert.match(await ada.fail("vm get swordfish"), /no server vouches for it/);
+  await files.write({ ...login, servers: [address, api.addresses.tcp] }, ada.trust);
+  assert.match(await ada.fail("vm get swordfish"), /VM_NOT_FOUND/);
+  assert.ok(!hasSeen("swordfish"));
+});
+
+test("an agent cannot vouch for itself", async (context) => {
+  const { api, thief, invite } = await start(context);
+  const tls = { material: () => thief, identify: () => ({ principal: () => ({ kind: "anonymous" as const }) }) };
+  // This server has the thief's key on record, and signs with the thief's certificate.
+  const own = await startApi(context, { tls, store: api.store });
+  const invitation = (await invite()).replace(/@.*/, `@${own.addresses.tcp}`);
+  await assert.rejects(joinCluster({ ...machine, invitation, nodeId: "late" }), /no server vouches for it/);
+});
+
+test("a node takes no agent for a server, and no removed agent for a node", async (context) => {
+  const { api, owner, invite, address, hasSeen } = await start(context);
+  const own = await joinCluster({ ...machine, invitation: await invite(), nodeId: "honest" });
+  const clock = createSystemClock();
+  const options = { clusterId: own.clusterId, trust: () => own, now: Date.now, telemetry: createMemoryTelemetry() };
+  const connections = createNodeConnections(options, (certificate) => keys.identify(certificate));
+  const { peers, toServers } = connections;
+  const servers = { current: api.addresses.tcp, all: [api.addresses.tcp] };
+  const keys = createCheckedKeys({
+    clusterId: own.clusterId,
+    authoritiesPem: () => own.authoritiesPem,
+    ask: (asked, signal) => checkKeys({ peers: toServers, servers, clock }, asked, signal),
+    clock,
+    tasks: strictTasks(),
+  });
+  keys.start();
+  context.after(async () => {
+    await keys.stop();
+    for (const each of Object.values(connections)) each.close();
+  });
+  const sendThroughTunnel = (text: string) => {
+    const { encrypted } = peers.openTunnel({ id: "thief", address }, "tunnel", 15_000);
+    encrypted.write("greeting");
+    encrypted.write(text);
+    return encrypted;
+  };
+  const ping = () => peers.transferClient(MachineService, address).ping({});
+
+  sendThroughTunnel("first disk");
+  await waitFor("the data of the tunnel", () => hasSeen("first disk"));
+  await ping();
+  await assert.rejects(toServers.client(MembershipService, address).listServers({}), /is not a server/);
+
+  await owner.run("node remove thief");
+  const changed = new Promise<void>((resolve) => keys.onChanged(resolve));
+  keys.follow(api.cache.snapshot().accessRevision);
+  await changed;
+  await assert.rejects(ping(), (error: Error) => /does not confirm the key/.test(String(error.cause)));
+  await assert.rejects(once(sendThroughTunnel("second disk"), "close"), /was removed from the cluster/);
+  assert.ok(!hasSeen("second disk"));
+});
