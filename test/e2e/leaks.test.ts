@@ -12,6 +12,8 @@ import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
+import { kindPrefix, STORE_PREFIX } from "#store/kv/keys.ts";
+import { readRecords } from "#test/cluster/support/read-records.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
 import { countHeapObjects, type HeapSnapshot } from "#test/support/heap-objects.ts";
 import { plantBug } from "#test/support/planted-bug.ts";
@@ -84,11 +86,12 @@ const GAUGES = [
   { what: "descriptors", count: countDescriptors, tolerance: OPENED_LATER },
   { what: "processes", count: countProcesses, tolerance: 0 },
   { what: "files", count: countFiles, tolerance: OPENED_LATER },
+  { what: "records in the store", count: countRecords, tolerance: TOLERANCE },
   { what: "series of metrics", count: countSeries, tolerance: TOLERANCE },
   { what: "objects on the heap", count: countHeap, tolerance: TOLERANCE },
 ] as const;
 
-test("deleted objects and abandoned calls leave no descriptor, process, file, series or memory", async (context) => {
+test("deleted objects and abandoned calls leave no descriptor, process, file, record, series or memory", async (context) => {
   await using node = await TestNode.start({ toml: TOML, environment: ENVIRONMENT });
   await writeContainerImage(node.directory, ["-c", "true"]);
   await node.json(["image", "import", "app", join(node.directory, "layers")]);
@@ -168,6 +171,7 @@ async function createAndDelete(api: ReturnType<typeof connect>, batch: string): 
     await volumes.deleteVolume({ name });
     await trash.purgeFromTrash({ item: name });
     await secrets.deleteSecret({ name });
+    await trash.purgeFromTrash({ item: name });
   });
   await waitFor("all other objects to be gone", async () => {
     const lists = [await groups.listGroups({}), await jobs.listJobs({}), await trash.listTrash({})];
@@ -191,6 +195,12 @@ async function countFiles(node: TestNode): Promise<Counts> {
   const directories = [node.dataDirectory, await node.runDirectory()];
   const paths = await Promise.all(directories.map((directory) => readdir(directory, { recursive: true })));
   return tally(paths.flat().filter((path) => !path.startsWith("etcd/")));
+}
+
+/** The store remembers requests for a week. */
+async function countRecords(node: TestNode): Promise<Counts> {
+  const keys = (await readRecords(node, STORE_PREFIX)).map(({ key }) => key);
+  return tally(keys.filter((key) => !key.startsWith(kindPrefix("operations"))));
 }
 
 async function scrape(node: TestNode): Promise<string> {
