@@ -65,7 +65,11 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
       pattern: /^[ -~]+$/,
       expectation: "printable ASCII",
     }),
-    noEncryption: flagField({ title: "Not encrypted", summary: "Store backups without a key", default: false }),
+    noEncryption: flagField({
+      title: "Not encrypted",
+      summary: "Store backups without a key, and so without the values of secrets",
+      default: false,
+    }),
     s3Endpoint: textField({
       title: "S3 endpoint",
       summary: "Address of an S3 server other than Amazon's. `create` also takes it from AWS_ENDPOINT_URL",

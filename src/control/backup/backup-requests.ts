@@ -41,6 +41,7 @@ import {
 import { subjectOfVm, subjectOfVolume } from "./plan-backup.ts";
 import { describeChanges, type NameChoices, planNames } from "./plan-names.ts";
 import { checkRestore, hasNoVm, readSettings, requireVmSettings, type Settings, testOf } from "./plan-restore.ts";
+import { planSecrets } from "./plan-secrets.ts";
 import { describeGrants } from "./restore-grants.ts";
 import { failureOf } from "./run-job.ts";
 
@@ -89,7 +90,8 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
     restore(request) {
       const { name, stopped, network, anywhere, volume, volumeNames, replaceVolumes, signal } = request;
       const renamed = Object.entries(volumeNames).map(String).toSorted();
-      const content = { ...contentOf(request), name, stopped, network, anywhere, volume, renamed, replaceVolumes };
+      const choices = { renamed, replaceVolumes, ...(request.replaceSecrets && { replaceSecrets: true }) };
+      const content = { ...contentOf(request), name, stopped, network, anywhere, volume, ...choices };
       const plan = async (): Promise<JobFields> => fieldsOf(await find(request));
       return submit(options, "restore", request, content, plan, async (job) => {
         const settings = readSettings(await read(job, job.backupId, signal));
@@ -263,7 +265,8 @@ function planVmRestore(
   const name = parseVmName(request.name || job.vm);
   const rights = allRights.filter((right) => principal === undefined || hasRight(principal, right));
   const besideOriginal = [job.vmId, job.vm].some((vm) => view.findVm(vm, project) !== undefined);
-  const asked = create(BackupRestoreSchema, { name, stopped, network, anywhere, rights, besideOriginal });
+  const secrets = planSecrets(view, job, settings, request.replaceSecrets);
+  const asked = create(BackupRestoreSchema, { name, stopped, network, anywhere, rights, besideOriginal, ...secrets });
   checkRestore(view, { ...job, restore: asked }, settings);
   const restore = { ...asked, ...planNames(view, { ...job, restore: asked }, settings, request) };
   return { ...restore, grants: describeGrants(view, { ...job, restore }, settings) };
@@ -279,7 +282,7 @@ function planVolumeRestore(
   const volumeNames = { [original]: request.name || original, ...request.volumeNames };
   if (Object.keys(volumeNames).length > 1)
     throw invalid("volumeNames", `only volume ${describe(original)} is restored`, "Give its new name with --as.");
-  const restore = create(BackupRestoreSchema);
+  const restore = create(BackupRestoreSchema, planSecrets(view, job, settings, request.replaceSecrets));
   return { ...restore, ...planNames(view, { ...job, restore }, settings, { ...request, volumeNames }) };
 }
 

@@ -10,6 +10,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { filesOf, requireVolume } from "./detached-volumes.ts";
 import { planVmTransfer, type TransferPlan } from "./job-run.ts";
+import { secretsForBackup } from "./plan-secrets.ts";
 
 /** Returns the fields of a job that backs up this VM. A volume that is being detached no longer counts. */
 export function subjectOfVm(intent: VmIntent) {
@@ -29,11 +30,13 @@ export function planBackup(job: BackupJob): TransferPlan {
   return planVmTransfer(job.vmId, job.vm, (vm, view) => {
     requireRequestedDisks(job, vm.intent);
     if (!isReadyForBackup(vm)) return undefined;
-    return { settings: settingsOf(view, vm.intent), imageDigest: vm.intent.imageDigest };
+    const settings = { ...settingsOf(view, vm.intent), secrets: secretsForBackup(view, job) };
+    return { settings, imageDigest: vm.intent.imageDigest };
   });
 }
 
-function planVolumeBackup({ project, vm: name, vmId: id }: BackupJob): TransferPlan {
+function planVolumeBackup(job: BackupJob): TransferPlan {
+  const { project, vm: name, vmId: id } = job;
   return {
     subject: `volume ${name}`,
     findPlace(view) {
@@ -49,7 +52,7 @@ function planVolumeBackup({ project, vm: name, vmId: id }: BackupJob): TransferP
         nodeId: file.nodeId,
         fields: {
           volume: { id, diskSetId: file.id, part: name },
-          settings: { volumes: [{ ...describeVolume(volume), name }] },
+          settings: { volumes: [{ ...describeVolume(volume), name }], secrets: secretsForBackup(view, job) },
         },
         hasLeft: (later) => !filesOf(requireVolume(later, project, id)).some(({ nodeId }) => nodeId === file.nodeId),
       };

@@ -22,8 +22,9 @@ import { parseDiskName } from "#model/vm/vm-disk.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { hasData } from "./detached-volumes.ts";
 import { planImage, requireVmSettings, type RestoreJob } from "./plan-restore.ts";
+import { describeSecrets } from "./plan-secrets.ts";
 
-export type NameChoices = Pick<RestoreBackupRequest, "volumeNames" | "replaceVolumes">;
+export type NameChoices = Pick<RestoreBackupRequest, "volumeNames" | "replaceVolumes" | "replaceSecrets">;
 
 /** @throws BlixardError INVALID_ARGUMENT, OBJECT_IN_USE, OBJECT_NAME_TAKEN, DELETION_PROTECTED */
 export function planNames(
@@ -119,6 +120,7 @@ export function describeChanges(view: StoreView, job: RestoreJob, settings: Back
     changes.push(
       old.hasData ? `the earlier volume ${old.name} becomes ${old.newName}` : `the empty volume ${old.name} is filled`,
     );
+  changes.push(...describeSecrets(job.restore, settings));
   if (vmName === "") return changes;
   const image = planImage(view, job, requireVmSettings(settings)).name;
   return image === settings.spec?.image

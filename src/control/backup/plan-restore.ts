@@ -3,7 +3,12 @@
  * settings, so they are only a request, which passes the usual admission with the rights of its caller.
  */
 import { create, fromJsonString } from "@bufbuild/protobuf";
-import { type BackupImage, type BackupSettings, BackupSettingsSchema } from "#gen/api/blixard/node/v1/backup_pb.ts";
+import {
+  type BackupImage,
+  type BackupSecret,
+  type BackupSettings,
+  BackupSettingsSchema,
+} from "#gen/api/blixard/node/v1/backup_pb.ts";
 import { type BackupJob, type BackupRestore, BackupRestoreSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { StoredBackup } from "#backup/archive.ts";
 import { BlixardError, unlessThrown } from "#base/errors.ts";
@@ -13,7 +18,7 @@ import { refusalOfAddress, refusalOfPorts } from "#kinds/vm-links.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { allRights, type Principal } from "#model/access/principal.ts";
 import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
-import { invalid, parseImageName } from "#model/names.ts";
+import { invalid, parseImageName, parseObjectName } from "#model/names.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { inProject, projectOption, SHARED } from "#model/project.ts";
 import { usageOfVm } from "#model/quota.ts";
@@ -28,6 +33,12 @@ import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { withoutNesting } from "#model/cluster/processor.ts";
 import { pinSecrets } from "#kinds/secret/vm-secrets.ts";
+import { MAXIMUM_SECRET_BYTES } from "#kinds/secret/secret-value.ts";
+import { MAXIMUM_VM_SECRETS, renameSecrets } from "#model/secret/vm-secrets.ts";
+import { secretNamesOfVm } from "./plan-secrets.ts";
+
+/** A detached volume names the secrets of all settings that its VM held: the present, the pending and the earlier ones. */
+const MAXIMUM_SECRETS = 3 * MAXIMUM_VM_SECRETS;
 
 export type RestoreJob = BackupJob & { readonly restore: BackupRestore };
 export type Settings = BackupSettings & { readonly image: BackupImage };
@@ -50,10 +61,21 @@ export function readSettings({ id, settings: json }: Pick<StoredBackup, "id" | "
 }
 
 /** A backup has either a VM with its image and its volumes, or one volume. */
-function isConsistent({ spec, image, volumes }: BackupSettings): boolean {
+function isConsistent({ spec, image, volumes, secrets }: BackupSettings): boolean {
+  if (!arePossibleSecrets(secrets)) return false;
   const names = volumes.map(({ name }) => name);
   if (new Set(names).size < names.length || !names.every(isDiskName)) return false;
   return spec === undefined ? names.length === 1 : image !== undefined && names.length <= spec.volumes.length;
+}
+
+/** Each becomes an object, and its name a part of the job's record. */
+function arePossibleSecrets(secrets: BackupSettings["secrets"]): boolean {
+  const isPossible = ({ name, value }: BackupSecret): boolean =>
+    unlessThrown(() => parseObjectName("secret", name)) === name &&
+    value.length > 0 &&
+    value.length <= MAXIMUM_SECRET_BYTES;
+  const names = new Set(secrets.filter(isPossible).map(({ name }) => name));
+  return names.size === secrets.length && names.size <= MAXIMUM_SECRETS;
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */
@@ -96,8 +118,9 @@ export function planSpec(job: RestoreJob, settings: Settings, image: string): Vm
       throw new BlixardError("BACKUP_DAMAGED", `backup ${job.backupId} lacks volume ${name} of its VM`);
     return `${job.restore.volumes[name] ?? name}${path === undefined ? "" : `:${path}`}`;
   });
+  const secrets = renameSecrets(stored.secrets, secretNamesOfVm(job.restore));
   // Nobody restores data to have it deleted again without notice.
-  return parseNewVmSpec({ spec: { ...stored, ...changes, volumes, lifetimeMs: 0 } }, undefined);
+  return parseNewVmSpec({ spec: { ...stored, ...changes, volumes, secrets, lifetimeMs: 0 } }, undefined);
 }
 
 /** The options of a restore that tests a backup of this VM. */
@@ -170,7 +193,8 @@ export function checkRestore(view: StoreView, job: RestoreJob, settings: Setting
   const spec = planSpec(job, settings, planImage(view, job, settings).name);
   requireHostAccess({ principal: principalOf(job), view }, spec);
   if (spec.network.kind === "private") checkNetwork(view, job, spec.network.network, spec.labels);
-  pinSecrets(view, project, spec);
+  const fromProject = Object.entries(spec.secrets).filter(([, name]) => !Object.values(restore.secrets).includes(name));
+  pinSecrets(view, project, { secrets: Object.fromEntries(fromProject) });
   checkAddress(view, project, spec);
   checkPorts(view, project, spec);
   const imageDiskBytes = Math.max(Number(settings.image.diskBytes), spec.diskSizeBytes);

@@ -123,11 +123,11 @@ async function deleteVolume(run: JobRun, { metadata, spec }: VolumeObject): Prom
   await run.objects.delete(volumeKind, request, run.term.signal);
 }
 
-function requestOf({ job }: JobRun) {
+export function requestOf({ job }: JobRun) {
   return { project: job.project, caller: `backup job ${job.id}` };
 }
 
-/** A user has changed the volume meanwhile, or a quota is reached. The job must end all the same. */
-function ignoreRefusal(error: unknown): void {
+/** A user has changed the object meanwhile, or a quota is reached. The job must end all the same. */
+export function ignoreRefusal(error: unknown): void {
   if (toBlixardError(error).fault !== "user") throw error;
 }

@@ -30,6 +30,7 @@ import { changeJob, type JobRun, report, succeed, targetOf, transfer, withProgre
 import { planExpiredBackups } from "./plan-jobs.ts";
 import { planBackup } from "./plan-backup.ts";
 import { testOf } from "./plan-restore.ts";
+import { describeOmittedSecrets } from "./plan-secrets.ts";
 import { bringBackReplaced, mayHaveNewData } from "./restored-volumes.ts";
 import { mayBeComplete, removeRestored, restoreBackup, testBackup } from "./run-restore.ts";
 
@@ -156,7 +157,8 @@ async function backUp(run: JobRun): Promise<void> {
   const disks = listedDisks(described.disks);
   const backup = create(BackupSchema, { ...ofJob, time, sequence, sizeBytes, storedBytes, guest, disks });
   const added = `${approximateSize(Number(backup.storedBytes))} added to ${backup.target}`;
-  await succeed(run, `backup ${backup.id} of ${backup.vm} is complete: ${added}`, {
+  const omissions = describeOmittedSecrets(run.cache.snapshot(), run.job);
+  await succeed(run, [`backup ${backup.id} of ${backup.vm} is complete: ${added}`, ...omissions].join("; "), {
     backup: () => backup,
     next: planNext(run, { hasBackup: true }),
   });

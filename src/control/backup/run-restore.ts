@@ -1,10 +1,11 @@
 /**
  * The steps of a restore, and of a test, which is a restore that is removed again.
  *
- *   image ─► volumes ─► a VM that cannot start ─► its node writes the disks ─► one transaction: the restore is complete,
+ *   image ─► objects ─► a VM that cannot start ─► its node writes the disks ─► one transaction: the restore is complete,
  *                                                                              and the VM is like any other
  *
- * What a job creates has operation IDs that follow from the job's ID. So nothing is created twice, and all of it is found.
+ * The objects are its secrets and volumes. What a job creates has operation IDs that follow from the job's ID.
+ * So nothing is created twice, and all of it is found.
  */
 import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
@@ -43,8 +44,17 @@ import {
 } from "./plan-restore.ts";
 import { requireShownGrants } from "./restore-grants.ts";
 import { describeChanges, namesOfTest } from "./plan-names.ts";
+import { planSecrets } from "./plan-secrets.ts";
 import { fillVolume } from "./restore-volume.ts";
-import { createdVolumes, createVolumes, deleteReplaced, mayHaveNewData, removeVolumes } from "./restored-volumes.ts";
+import { createSecrets, removeTemporarySecrets, replaceSecrets } from "./restored-secrets.ts";
+import {
+  createdVolumes,
+  createVolumes,
+  deleteReplaced,
+  ignoreRefusal,
+  mayHaveNewData,
+  removeVolumes,
+} from "./restored-volumes.ts";
 
 export async function restoreBackup(run: JobRun): Promise<void> {
   if (!jobOf(run).restore.isComplete) await (jobOf(run).restore.name === "" ? restoreVolume(run) : restoreVm(run));
@@ -55,21 +65,38 @@ export async function restoreBackup(run: JobRun): Promise<void> {
   const grants = restore.grants.length === 0 ? "" : `, with ${restore.grants.join("; ")}`;
   const subject = restore.name === "" ? `volume ${Object.values(restore.volumes).join()}` : `VM ${restore.name}`;
   const result = `${subject} is restored from backup ${backupId}${time && ` of ${time}`}${grants}`;
-  await succeed(run, [result, ...restore.changes, ...(await deleteReplaced(run))].join("; "));
+  const remarks = [...restore.changes, ...(await deleteReplaced(run)), ...(await startWithReplacedSecrets(run))];
+  await succeed(run, [result, ...remarks].join("; "));
+}
+
+/** A start by the usual way gives the VM the newest values. Resolves with a sentence for each thing that has failed. */
+async function startWithReplacedSecrets(run: JobRun): Promise<readonly string[]> {
+  const job = jobOf(run);
+  const { name, stopped, replacedSecrets } = job.restore;
+  const failures = await replaceSecrets(run, job);
+  if (replacedSecrets.length === 0 || name === "" || stopped) return failures;
+  if (failures.length > 0) return [...failures, "the VM stays stopped"];
+  const request = { vm: vmIdOfJob(run), project: job.project, caller: job.created?.caller };
+  await run.vms
+    .changeVm("start", { ...request, stepId: stepIdOf(job.id, "start") }, run.term.signal)
+    .catch(ignoreRefusal);
+  return [];
 }
 
 async function restoreVm(run: JobRun): Promise<void> {
   await createWithDisks(run);
+  const { stopped, replacedSecrets } = jobOf(run).restore;
   const release = (vm: VmIntent): VmIntent => ({
-    ...(jobOf(run).restore.stopped ? vm : started(run, vm)),
+    ...(stopped || replacedSecrets.length > 0 ? vm : started(run, vm)),
     restoreJobId: undefined,
   });
   await complete(run, { id: vmIdOfJob(run), change: release });
 }
 
 async function restoreVolume(run: JobRun): Promise<void> {
-  const backup = await readBackup(run);
-  await createVolumes(run, jobOf(run), readSettings(backup));
+  const settings = readSettings(await readBackup(run));
+  await createSecrets(run, jobOf(run), settings);
+  await createVolumes(run, jobOf(run), settings);
   await fillVolume(run, jobOf(run));
   await complete(run);
 }
@@ -155,6 +182,10 @@ async function createVm(run: JobRun): Promise<void> {
   const { project } = run.job;
   const backup = await readBackup(run);
   const settings = requireVmSettings(readSettings(backup));
+  if (run.job.kind === "test")
+    await report(run, {
+      restore: { ...jobOf(run).restore, ...planSecrets(cache.snapshot(), run.job, settings, false) },
+    });
   // The job's own volumes take quota, so the check would fail when it is repeated.
   if (createdVolumes(run).length === 0) checkRestore(cache.snapshot(), jobOf(run), settings);
   // The project's images may have changed since the request.
@@ -175,6 +206,7 @@ async function createVm(run: JobRun): Promise<void> {
       run.images.restore({ ...image, access }, call),
     );
   }
+  await createSecrets(run, job, settings);
   await createVolumes(run, job, settings);
   const request = { project, caller: job.created?.caller, principal: principalOf(job) };
   const vm = { name: job.restore.name, spec: planSpec(job, settings, name), stopped: true, restoreJobId: job.id };
@@ -213,6 +245,7 @@ export async function removeRestored(run: JobRun): Promise<void> {
   if (isOwn(vm)) await deleteRestoredVm(run, vm.intent, signal, !mayHaveNewData(run));
   await waitFor(run, signal, (view) => !isOwn(view.vm(vmId)) || undefined);
   await removeVolumes(run);
+  await removeTemporarySecrets(run, jobOf(run));
   const image = cache
     .snapshot()
     .images.values()

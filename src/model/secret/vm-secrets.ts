@@ -11,7 +11,7 @@ export type SecretVersions = Readonly<Record<string, number>>;
 /** The value for each target. Nodes keep it only in memory. */
 export type SecretValues = Readonly<Record<string, Uint8Array>>;
 
-const MAXIMUM_VM_SECRETS = 32;
+export const MAXIMUM_VM_SECRETS = 32;
 /** The values of all targets of one VM have at most this size. */
 export const MAXIMUM_VM_SECRET_BYTES = 512 * 1024;
 

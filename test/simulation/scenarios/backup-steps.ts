@@ -9,12 +9,12 @@ import type { Scene } from "./scene.ts";
 export const MINUTE_MS = 60_000;
 export const TRANSFER_MS = 10_000;
 
-export async function addTarget(scene: Scene, { listingMs = 100 } = {}) {
+export async function addTarget(scene: Scene, { listingMs = 100, key = "" } = {}) {
   const { targets } = scene.cluster;
   const api = scene.client(BackupService);
   const policies = scene.client(BackupPolicyService);
   targets.durationOf = (work) => ({ transfer: TRANSFER_MS, request: 100, listing: listingMs })[work];
-  const spec = { url: "s3://backups/all", noEncryption: true, accessKeyId: "id", secretAccessKey: "secret" };
+  const spec = { url: "s3://backups/all", key, noEncryption: key === "", accessKeyId: "id", secretAccessKey: "secret" };
   await scene.client(BackupTargetService).createBackupTarget({ name: "nas", spec });
   const [stored = assert.fail("the target was not prepared")] = targets.places.values();
   const listJobs = async () => (await api.listBackupJobs({})).jobs;

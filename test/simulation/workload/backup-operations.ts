@@ -66,6 +66,7 @@ export const backupOperations: readonly Operation[] = [
         .map((name) => [name, random.pick(VOLUME_NAMES)]),
     ),
     replaceVolumes: random.chance(0.4),
+    replaceSecrets: random.chance(0.3),
   })),
   aboutBackup(method.verifyBackup, 1, ({ random }, { id }) => ({ backup: { name: id }, boot: random.chance(0.6) })),
   aboutBackup(method.getBackup, 0.3, (_scene, { id }) => ({ backup: { name: id } })),

@@ -15,7 +15,7 @@ import { followJob, printJob } from "./jobs.ts";
 export const backupRestore = defineCommand({
   summary: "Creates a VM or a volume from a backup.",
   description:
-    "It never replaces a VM. Volumes get their names from the backup, and fill empty volumes with these names. If a name is taken, a VM that is restored with --as gets a volume such as pgdata-2. The command prints every name that changes. The image is restored too, if the project lacks it. While the original VM exists, the new one gets other host ports and another MAC address.",
+    "It never replaces a VM. Volumes get their names from the backup, and fill empty volumes with these names. If a name is taken, a VM that is restored with --as gets a volume such as pgdata-2. The command prints every name that changes. The image and the secrets are restored too, if the project lacks them. If a secret has another value, the VM gets that of the backup under a name such as db-password-2. While the original VM exists, the new one gets other host ports and another MAC address.",
   arguments: { backup: backupArgument },
   options: {
     as: textOption(
@@ -26,6 +26,7 @@ export const backupRestore = defineCommand({
     volume: textOption("NAME", "Restore only this volume of the backup, and no VM."),
     renameVolume: repeatedByKey("OLD=NEW", "Give a volume of the backup another name.", parseRenaming),
     replaceVolumes: flag("Replace detached volumes that have data. They go to the trash when the restore is complete."),
+    replaceSecrets: flag("Give secrets with other values those of the backup. Their earlier values go to the trash."),
     stopped: flag("Do not start the VM."),
     network: option("NETWORK", "Another network: the name of a private one, none, user or bridge=NAME.", networkOf),
     anywhere: flag("Leave out the VM's constraints, affinities and processor, which these nodes may not meet."),
@@ -42,7 +43,7 @@ export const backupRestore = defineCommand({
     const { as: name = "", stopped, anywhere, operationId = context.io.randomHex(16) } = options;
     const chosen = options.network && mergeNetworks(options.network, {});
     const network = chosen && networkToMessage(chosen);
-    const { volume = "", replaceVolumes } = options;
+    const { volume = "", replaceVolumes, replaceSecrets } = options;
     const volumeNames = Object.fromEntries(options.renameVolume);
     const request = {
       backup: referenceOf(backup, options),
@@ -53,6 +54,7 @@ export const backupRestore = defineCommand({
       volume,
       volumeNames,
       replaceVolumes,
+      replaceSecrets,
       operationId,
     };
     const backups = context.node.client(BackupService);

@@ -19,7 +19,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/backup.proto.
  */
 export const file_blixard_node_v1_backup: GenFile = /*@__PURE__*/
-  fileDesc("ChxibGl4YXJkL25vZGUvdjEvYmFja3VwLnByb3RvEg9ibGl4YXJkLm5vZGUudjEiWgoSQ2hlY2tUYXJnZXRSZXF1ZXN0EiwKBnRhcmdldBgBIAEoCzIcLmJsaXhhcmQudjEuQmFja3VwVGFyZ2V0U3BlYxIWCg50YXJnZXRfcHJvamVjdBgCIAEoCSIVChNDaGVja1RhcmdldFJlc3BvbnNlIqMCCghUcmFuc2ZlchIiCgNqb2IYASABKAsyFS5ibGl4YXJkLnYxLkJhY2t1cEpvYhIsCgZ0YXJnZXQYAiABKAsyHC5ibGl4YXJkLnYxLkJhY2t1cFRhcmdldFNwZWMSDQoFdm1faWQYAyABKAkSMQoIc2V0dGluZ3MYBCABKAsyHy5ibGl4YXJkLm5vZGUudjEuQmFja3VwU2V0dGluZ3MSFAoMaW1hZ2VfZGlnZXN0GAUgASgJEicKBXRyYWNlGAYgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSMgoGdm9sdW1lGAcgASgLMiIuYmxpeGFyZC5ub2RlLnYxLlRyYW5zZmVycmVkVm9sdW1lEhAKCHNlcXVlbmNlGAggASgEIlYKEVRyYW5zZmVycmVkVm9sdW1lEgoKAmlkGAEgASgJEhMKC2Rpc2tfc2V0X2lkGAIgASgJEgwKBHBhcnQYAyABKAkSEgoKc2l6ZV9ieXRlcxgEIAEoBCKTAQoOVHJhbnNmZXJSZXBvcnQSDgoGaXNfbmV3GAEgASgIEg8KB21lc3NhZ2UYAiABKAkSEgoKZG9uZV9ieXRlcxgDIAEoBBITCgt0b3RhbF9ieXRlcxgEIAEoBBITCgtpc19jb21wbGV0ZRgFIAEoCBIiCgZiYWNrdXAYBiABKAsyEi5ibGl4YXJkLnYxLkJhY2t1cCIlChNTdG9wVHJhbnNmZXJSZXF1ZXN0Eg4KBmpvYl9pZBgBIAEoCSIWChRTdG9wVHJhbnNmZXJSZXNwb25zZSIyChJFeHBvcnREaXNrc1JlcXVlc3QSDQoFdm1faWQYASABKAkSDQoFZGlza3MYAiADKAkijwEKDkJhY2t1cFNldHRpbmdzEiAKBHNwZWMYASABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIrCgVpbWFnZRgCIAEoCzIcLmJsaXhhcmQubm9kZS52MS5CYWNrdXBJbWFnZRIuCgd2b2x1bWVzGAMgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkJhY2t1cFZvbHVtZSJuCgtCYWNrdXBJbWFnZRIOCgZkaWdlc3QYASABKAkSFAoMY29tbWFuZF9saW5lGAIgASgJEhMKC2d1ZXN0X2FnZW50GAMgASgIEhAKCGZpcm13YXJlGAQgASgJEhIKCmRpc2tfYnl0ZXMYBSABKAQiuwEKDEJhY2t1cFZvbHVtZRIMCgRuYW1lGAEgASgJEhIKCnNpemVfYnl0ZXMYAiABKAQSDgoGY29waWVzGAMgASgNEjkKBmxhYmVscxgEIAMoCzIpLmJsaXhhcmQubm9kZS52MS5CYWNrdXBWb2x1bWUuTGFiZWxzRW50cnkSDwoHcHJvdGVjdBgFIAEoCBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBMosDChFOb2RlQmFja3VwU2VydmljZRJgCgtDaGVja1RhcmdldBIjLmJsaXhhcmQubm9kZS52MS5DaGVja1RhcmdldFJlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuQ2hlY2tUYXJnZXRSZXNwb25zZSIG+soYAggGElMKC1J1blRyYW5zZmVyEhkuYmxpeGFyZC5ub2RlLnYxLlRyYW5zZmVyGh8uYmxpeGFyZC5ub2RlLnYxLlRyYW5zZmVyUmVwb3J0Igb6yhgCCAYwARJjCgxTdG9wVHJhbnNmZXISJC5ibGl4YXJkLm5vZGUudjEuU3RvcFRyYW5zZmVyUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5TdG9wVHJhbnNmZXJSZXNwb25zZSIG+soYAggGEloKC0V4cG9ydERpc2tzEiMuYmxpeGFyZC5ub2RlLnYxLkV4cG9ydERpc2tzUmVxdWVzdBocLmJsaXhhcmQudjEuRXhwb3J0Vm1SZXNwb25zZSIG+soYAggGMAFiBnByb3RvMw", [file_blixard_v1_backup, file_blixard_v1_backup_target, file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_vm]);
+  fileDesc("ChxibGl4YXJkL25vZGUvdjEvYmFja3VwLnByb3RvEg9ibGl4YXJkLm5vZGUudjEiWgoSQ2hlY2tUYXJnZXRSZXF1ZXN0EiwKBnRhcmdldBgBIAEoCzIcLmJsaXhhcmQudjEuQmFja3VwVGFyZ2V0U3BlYxIWCg50YXJnZXRfcHJvamVjdBgCIAEoCSIVChNDaGVja1RhcmdldFJlc3BvbnNlIqMCCghUcmFuc2ZlchIiCgNqb2IYASABKAsyFS5ibGl4YXJkLnYxLkJhY2t1cEpvYhIsCgZ0YXJnZXQYAiABKAsyHC5ibGl4YXJkLnYxLkJhY2t1cFRhcmdldFNwZWMSDQoFdm1faWQYAyABKAkSMQoIc2V0dGluZ3MYBCABKAsyHy5ibGl4YXJkLm5vZGUudjEuQmFja3VwU2V0dGluZ3MSFAoMaW1hZ2VfZGlnZXN0GAUgASgJEicKBXRyYWNlGAYgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSMgoGdm9sdW1lGAcgASgLMiIuYmxpeGFyZC5ub2RlLnYxLlRyYW5zZmVycmVkVm9sdW1lEhAKCHNlcXVlbmNlGAggASgEIlYKEVRyYW5zZmVycmVkVm9sdW1lEgoKAmlkGAEgASgJEhMKC2Rpc2tfc2V0X2lkGAIgASgJEgwKBHBhcnQYAyABKAkSEgoKc2l6ZV9ieXRlcxgEIAEoBCKTAQoOVHJhbnNmZXJSZXBvcnQSDgoGaXNfbmV3GAEgASgIEg8KB21lc3NhZ2UYAiABKAkSEgoKZG9uZV9ieXRlcxgDIAEoBBITCgt0b3RhbF9ieXRlcxgEIAEoBBITCgtpc19jb21wbGV0ZRgFIAEoCBIiCgZiYWNrdXAYBiABKAsyEi5ibGl4YXJkLnYxLkJhY2t1cCIlChNTdG9wVHJhbnNmZXJSZXF1ZXN0Eg4KBmpvYl9pZBgBIAEoCSIWChRTdG9wVHJhbnNmZXJSZXNwb25zZSIyChJFeHBvcnREaXNrc1JlcXVlc3QSDQoFdm1faWQYASABKAkSDQoFZGlza3MYAiADKAkivwEKDkJhY2t1cFNldHRpbmdzEiAKBHNwZWMYASABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIrCgVpbWFnZRgCIAEoCzIcLmJsaXhhcmQubm9kZS52MS5CYWNrdXBJbWFnZRIuCgd2b2x1bWVzGAMgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkJhY2t1cFZvbHVtZRIuCgdzZWNyZXRzGAQgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkJhY2t1cFNlY3JldCIxCgxCYWNrdXBTZWNyZXQSDAoEbmFtZRgBIAEoCRITCgV2YWx1ZRgCIAEoDEIEiMsYASJuCgtCYWNrdXBJbWFnZRIOCgZkaWdlc3QYASABKAkSFAoMY29tbWFuZF9saW5lGAIgASgJEhMKC2d1ZXN0X2FnZW50GAMgASgIEhAKCGZpcm13YXJlGAQgASgJEhIKCmRpc2tfYnl0ZXMYBSABKAQiuwEKDEJhY2t1cFZvbHVtZRIMCgRuYW1lGAEgASgJEhIKCnNpemVfYnl0ZXMYAiABKAQSDgoGY29waWVzGAMgASgNEjkKBmxhYmVscxgEIAMoCzIpLmJsaXhhcmQubm9kZS52MS5CYWNrdXBWb2x1bWUuTGFiZWxzRW50cnkSDwoHcHJvdGVjdBgFIAEoCBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBMosDChFOb2RlQmFja3VwU2VydmljZRJgCgtDaGVja1RhcmdldBIjLmJsaXhhcmQubm9kZS52MS5DaGVja1RhcmdldFJlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuQ2hlY2tUYXJnZXRSZXNwb25zZSIG+soYAggGElMKC1J1blRyYW5zZmVyEhkuYmxpeGFyZC5ub2RlLnYxLlRyYW5zZmVyGh8uYmxpeGFyZC5ub2RlLnYxLlRyYW5zZmVyUmVwb3J0Igb6yhgCCAYwARJjCgxTdG9wVHJhbnNmZXISJC5ibGl4YXJkLm5vZGUudjEuU3RvcFRyYW5zZmVyUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5TdG9wVHJhbnNmZXJSZXNwb25zZSIG+soYAggGEloKC0V4cG9ydERpc2tzEiMuYmxpeGFyZC5ub2RlLnYxLkV4cG9ydERpc2tzUmVxdWVzdBocLmJsaXhhcmQudjEuRXhwb3J0Vm1SZXNwb25zZSIG+soYAggGMAFiBnByb3RvMw", [file_blixard_v1_backup, file_blixard_v1_backup_target, file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_vm]);
 
 /**
  * @generated from message blixard.node.v1.CheckTargetRequest
@@ -264,7 +264,7 @@ export const ExportDisksRequestSchema: GenMessage<ExportDisksRequest> = /*@__PUR
 
 /**
  * A restore needs these settings besides the data. Backups contain it as JSON, so its fields must never be renamed. The
- * backup of a detached volume has only `volumes`.
+ * backup of a detached volume has only `volumes` and `secrets`.
  *
  * @generated from message blixard.node.v1.BackupSettings
  */
@@ -285,6 +285,13 @@ export type BackupSettings = Message<"blixard.node.v1.BackupSettings"> & {
    * @generated from field: repeated blixard.node.v1.BackupVolume volumes = 3;
    */
   volumes: BackupVolume[];
+
+  /**
+   * The VM runs with these values. A target without encryption gets none.
+   *
+   * @generated from field: repeated blixard.node.v1.BackupSecret secrets = 4;
+   */
+  secrets: BackupSecret[];
 };
 
 /**
@@ -293,6 +300,28 @@ export type BackupSettings = Message<"blixard.node.v1.BackupSettings"> & {
  */
 export const BackupSettingsSchema: GenMessage<BackupSettings> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_backup, 8);
+
+/**
+ * @generated from message blixard.node.v1.BackupSecret
+ */
+export type BackupSecret = Message<"blixard.node.v1.BackupSecret"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: bytes value = 2;
+   */
+  value: Uint8Array;
+};
+
+/**
+ * Describes the message blixard.node.v1.BackupSecret.
+ * Use `create(BackupSecretSchema)` to create a new message.
+ */
+export const BackupSecretSchema: GenMessage<BackupSecret> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_backup, 9);
 
 /**
  * Its files are the parts "image/kernel", "image/initrd" and "image/disk". A template is kept without its memory.
@@ -337,7 +366,7 @@ export type BackupImage = Message<"blixard.node.v1.BackupImage"> & {
  * Use `create(BackupImageSchema)` to create a new message.
  */
 export const BackupImageSchema: GenMessage<BackupImage> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_backup, 9);
+  messageDesc(file_blixard_node_v1_backup, 10);
 
 /**
  * @generated from message blixard.node.v1.BackupVolume
@@ -374,7 +403,7 @@ export type BackupVolume = Message<"blixard.node.v1.BackupVolume"> & {
  * Use `create(BackupVolumeSchema)` to create a new message.
  */
 export const BackupVolumeSchema: GenMessage<BackupVolume> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_backup, 10);
+  messageDesc(file_blixard_node_v1_backup, 11);
 
 /**
  * The work of backups that needs a VM's disks. The data goes directly between this node and the target.
