@@ -8,24 +8,34 @@ import { createAssignmentReconciler } from "./vm/assignment-reconciler.ts";
 import { createDiskCopyReconciler } from "./disks/disk-copy-reconciler.ts";
 import { createDrainReconciler } from "./moves/drain-reconciler.ts";
 import { createNodeHistoryReconciler } from "./cluster/node-history-reconciler.ts";
-import { createExpiry } from "./loop/expiry.ts";
+import type { Timekeeper } from "./loop/expiry.ts";
 import { createOperationReconciler } from "./loop/operation-reconciler.ts";
 import { createPlacementReconciler } from "./scheduler/placement-reconciler.ts";
 import { createVolumeReconciler } from "./disks/volume-reconciler.ts";
 import { createSecretReconciler } from "./secret/secret-reconciler.ts";
 
-export function createReconcilers(options: Omit<ReconcilerOptions, "placements"> & { readonly store: KeyValueStore }) {
+export function createReconcilers(
+  options: Omit<ReconcilerOptions, "placements"> & { readonly store: KeyValueStore },
+  timekeeper: Timekeeper,
+) {
   const { store, clock, telemetry } = options;
+  const { expiry, leadMs } = timekeeper;
   const shared = { ...options, placements: createPlacementRepository(store) };
   const nodes = createNodeRepository(store);
   return [
+    timekeeper.reconciler,
     createPlacementReconciler(shared),
-    createAssignmentReconciler(shared),
+    createAssignmentReconciler(shared, expiry),
     createDrainReconciler({ ...shared, nodes }),
     createDiskCopyReconciler(shared),
-    createVolumeReconciler(shared),
-    createSecretReconciler(store, clock, createExpiry(clock, telemetry.logger)),
+    createVolumeReconciler(shared, expiry),
+    createSecretReconciler(store, clock, expiry),
     createNodeHistoryReconciler(nodes, clock),
-    createOperationReconciler({ clock, logger: telemetry.logger, operations: createOperationRepository(store) }),
+    createOperationReconciler({
+      clock,
+      leadMs,
+      logger: telemetry.logger,
+      operations: createOperationRepository(store),
+    }),
   ];
 }

@@ -1,4 +1,5 @@
 /** Everything that can go wrong in a run. Each fault ends by itself, or at the latest when `endFaults` is called. */
+import { succeeds } from "#base/waiting.ts";
 import { TRASH_MS } from "#model/disks/disk-set.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -10,6 +11,7 @@ import { pickAny, pickVm, type Scene } from "./workload/operation.ts";
 import { allow } from "./workload/permits.ts";
 import { loseQuorum } from "./world/cluster.ts";
 import type { SimulatedMachine } from "./world/machine.ts";
+import { skipDay } from "./world/skip-day.ts";
 import { STORE } from "./world/remote-store.ts";
 
 export interface Fault {
@@ -85,14 +87,16 @@ function damageCopy(scene: Scene): BegunFault | undefined {
   return { ...loss, text: `${text}, and ${loss.text}`, durationMs: random.pick([25_000, 45_000]) };
 }
 
-/** The trash may then be emptied of everything that is in it, or gets there while a clock is wrong. */
+/** A day that passes may empty the trash. A clock that only jumps by a day must not. */
 function passDay(scene: Scene, machine: SimulatedMachine): BegunFault {
   const { cluster, random } = scene;
-  const jumping = random.chance(0.5) ? [machine] : cluster.machines;
-  for (const each of jumping) each.stepClock(TRASH_MS + 3_600_000);
+  if (random.chance(0.5)) {
+    machine.stepClock(TRASH_MS + 3_600_000);
+    return { text: `the clock of ${machine.id} is a day ahead`, end: () => machine.stepClock(-TRASH_MS - 3_600_000) };
+  }
   scene.data.letTrashExpire();
-  const text = `a day passes on ${jumping.map(({ id }) => id).join(", ")}`;
-  return jumping.length > 1 ? { text } : { text, end: () => machine.stepClock(-TRASH_MS - 3_600_000) };
+  void succeeds(skipDay(cluster));
+  return { text: "a day passes" };
 }
 
 /** An operator goes back to a snapshot of the store, and so accepts that VMs go back to where they were then. */

@@ -6,7 +6,7 @@
  *   deleted.json   the same file, once that is certain
  */
 import { nodeVmLogDropped } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#base/clock.ts";
+import { type Clock, momentOf } from "#base/clock.ts";
 import { matchJson } from "#base/json.ts";
 import { createQueue } from "#base/slots.ts";
 import {
@@ -74,7 +74,7 @@ export function createLogArchive(options: LogArchiveOptions, inTurn: VmQueues): 
     const vm = matchJson(formerVmSchema, Buffer.from(content).toString());
     if (vm?.id !== vmId) return false;
     if (description.name === LEFT) await logFiles.rename(vmId, LEFT, DELETED);
-    logs.set(vmId, { vm, bytes, files });
+    logs.set(vmId, { vm, bytes, files, known: logs.get(vmId)?.known ?? momentOf(clock) });
     return true;
   }
 
@@ -112,7 +112,7 @@ export function createLogArchive(options: LogArchiveOptions, inTurn: VmQueues): 
   async function sweep(): Promise<void> {
     await load();
     for (;;) {
-      const eviction = planEviction([...logs.values()], keptLimits, clock.now());
+      const eviction = planEviction([...logs.values()], keptLimits, momentOf(clock));
       if (eviction === undefined) return;
       await inTurn(eviction.log.vm.id, () => evict(eviction));
     }

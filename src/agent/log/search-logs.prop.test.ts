@@ -123,6 +123,18 @@ describe("the logs of deleted VMs", () => {
     assert.deepEqual([await read(), await logFiles.vmIds(), dropped("expired")], [[], [], 10]);
   });
 
+  test("outlast a clock that is wrong for days", async (t) => {
+    const dayMs = 24 * 3_600_000;
+    const { write, remove, read, clock } = aNode(t, { ageMs: 14 * dayMs });
+    write("a", "last");
+    await remove("a");
+    for (const stepMs of [30 * dayMs, -60 * dayMs]) {
+      clock.setTime(clock.now() + stepMs);
+      await clock.advance(1.1 * dayMs);
+      assert.deepEqual(await read(), ["last"]);
+    }
+  });
+
   test("of a job expire later", async (t) => {
     const { write, remove, read, clock } = aNode(t, { ageMs: 3_600_000, jobAgeMs: 7_200_000 });
     write("a", "last");

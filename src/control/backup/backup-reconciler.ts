@@ -14,7 +14,7 @@ import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
-import { createSteadyClock } from "../loop/expiry.ts";
+import type { Timekeeper } from "../loop/expiry.ts";
 import {
   joinOutcomes,
   nothingDone,
@@ -31,7 +31,7 @@ import { planDueVms, planForgottenJobs, planRunningJobs } from "./plan-jobs.ts";
 import { runJob } from "./run-job.ts";
 import { deleteRestoredVm } from "./run-restore.ts";
 
-export interface BackupReconcilerOptions extends BackupEnvironment {
+export interface BackupReconcilerOptions extends BackupEnvironment, Pick<Timekeeper, "leadMs"> {
   readonly catalog: BackupCatalog;
   /** Returns undefined until the node's API has started. */
   readonly jobs: () => JobEnvironment | undefined;
@@ -45,12 +45,11 @@ const START_MS = 200;
 const PERIOD_MS = 15_000;
 
 export function createBackupReconciler(options: BackupReconcilerOptions): Reconciler {
-  const { cache, catalog, clock, repository, telemetry } = options;
+  const { cache, catalog, clock, leadMs, repository, telemetry } = options;
   /** Cancels the job's steps. */
   const running = new Map<string, AbortController>();
   /** The key is the ID and the generation of a target. */
   let refreshedMs = new Map<string, number>();
-  const steadyClock = createSteadyClock(clock);
   let nextRunAtMs = Infinity;
   let metrics: Disposable | undefined;
 
@@ -58,7 +57,7 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
     const cancelled = new AbortController();
     running.set(first.id, cancelled);
     const signal = AbortSignal.any([term.signal, cancelled.signal]);
-    const run = { ...environment, catalog, steadyClock, term, signal, job: first };
+    const run = { ...environment, catalog, leadMs, term, signal, job: first };
     const kind = kindOfJob(first);
     const isActive = (): boolean => !hasEnded(run.job) && cache.snapshot().backups.activeJobs.has(first.id);
     const warning = "a backup job was interrupted; retrying";

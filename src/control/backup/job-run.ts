@@ -18,13 +18,12 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
 import { traceContextToMessage } from "#wire/common-codec.ts";
-import type { SteadyClock } from "../loop/expiry.ts";
+import type { Timekeeper } from "../loop/expiry.ts";
 import type { BackupCatalog, Target } from "./backup-catalog.ts";
 import type { JobEnvironment } from "./backup-environment.ts";
 
-export interface JobRun extends JobEnvironment {
+export interface JobRun extends JobEnvironment, Pick<Timekeeper, "leadMs"> {
   readonly catalog: BackupCatalog;
-  readonly steadyClock: SteadyClock;
   readonly term: LeaderTerm;
   /** It is aborted with the term, and when a user cancels the job. */
   readonly signal: AbortSignal;

@@ -1,11 +1,8 @@
 /** Decides when a disk set leaves the trash. */
-import type { Clock } from "#base/clock.ts";
 import { type HasExpired, NOTHING_TO_KEEP, TRASH_MS } from "#model/disks/disk-set.ts";
-import type { Logger } from "#telemetry/port.ts";
-import { createExpiry } from "../loop/expiry.ts";
+import type { Expiry } from "../loop/expiry.ts";
 
-export function createTrashExpiry(clock: Clock, logger: Logger): HasExpired {
-  const expiry = createExpiry(clock, logger);
+export function createTrashExpiry(expiry: Expiry): HasExpired {
   return ({ ownerId, expiryTimeMs }) => {
     if (expiryTimeMs === undefined) return false;
     if (expiryTimeMs <= NOTHING_TO_KEEP) return true;

@@ -7,6 +7,7 @@ import { volumesOf } from "#model/vm/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { toVolumeWrite, versionedVolume } from "#store/writes/placement-write.ts";
 import type { GaugeCell, Telemetry } from "#telemetry/port.ts";
+import type { Expiry } from "../loop/expiry.ts";
 import {
   outcomeOfBatch,
   planEach,
@@ -18,8 +19,11 @@ import { placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type FreeSpace, planVolume } from "./plan-volumes.ts";
 import { createTrashExpiry } from "./trash-expiry.ts";
 
-export function createVolumeReconciler({ placements, clock, telemetry }: ReconcilerOptions): Reconciler {
-  const hasExpired = createTrashExpiry(clock, telemetry.logger);
+export function createVolumeReconciler(
+  { placements, clock, telemetry }: ReconcilerOptions,
+  expiry: Expiry,
+): Reconciler {
+  const hasExpired = createTrashExpiry(expiry);
   const gauges = createVolumeGauges(telemetry);
   return {
     name: "volume",

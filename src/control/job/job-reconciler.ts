@@ -12,8 +12,9 @@ import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { newVmOf } from "#kinds/vm-settings.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
-import { createExpiry, createSteadyClock } from "../loop/expiry.ts";
+import type { Expiry } from "../loop/expiry.ts";
 import { nothingDone, outcomeOf, planEach, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
+import { createSteadyClock } from "../loop/steady-clock.ts";
 import { isRefusal, type OwnerWriter, type OwnerWrites, unlessOutdated } from "../owner/owner-writes.ts";
 import { attributesOf, observeJobs, reportEnd } from "./job-signals.ts";
 import { type JobStep, planJob } from "./plan-job.ts";
@@ -21,6 +22,7 @@ import { type JobStep, planJob } from "./plan-job.ts";
 export interface JobReconcilerOptions {
   readonly ownerWrites: OwnerWrites;
   readonly clock: Clock;
+  readonly expiry: Expiry;
   readonly telemetry: Telemetry;
 }
 
@@ -30,9 +32,8 @@ const REFUSAL_PAUSE_MS = 10_000;
 /** Each look reads all jobs. The longest pause also limits the effect of a clock that was set. */
 const PAUSE = { minimumMs: 1000, maximumMs: 15_000 };
 
-export function createJobReconciler({ ownerWrites, clock, telemetry }: JobReconcilerOptions): Reconciler {
+export function createJobReconciler({ ownerWrites, clock, expiry, telemetry }: JobReconcilerOptions): Reconciler {
   const steady = createSteadyClock(clock);
-  const expiry = createExpiry(clock, telemetry.logger);
   /** Each pass checks the jobs that have a run, because the view cannot name the owner of a VM that is gone. */
   const active = new Map<string, { requestAtMs: number }>();
   let nextLookAtMs = Infinity;

@@ -1,84 +1,109 @@
 /**
- * Decides when the leader may delete something because its time is over. The wall clock alone cannot decide that: while
- * it is ahead, everything seems to be over, and what it has dated then would stay for too long.
+ * Decides when the leader may delete something because its time is over. No wall clock takes part in that: the one that
+ * has dated the beginning may have been behind, and a server that starts cannot tell one that is ahead from an outage.
+ * So the leader measures each period on its monotonic clock, and saves the progress for its successor. Time without a
+ * leader does not count, so a period can only end late.
  */
-import { type Clock, CLOCK_TOLERANCE_MS, isInFuture, momentOf } from "#base/clock.ts";
-import type { Logger } from "#telemetry/port.ts";
-
-/** A wrong clock is usually corrected within this time. */
-export const CLOCK_SETTLING_MS = 600_000;
-
-export interface SteadyClock {
-  /** Unix time in ms. It follows a step back at once, and a step ahead only when that has lasted. */
-  now(): number;
-  /** False soon after a step ahead, and after the start, when nothing shows whether the clock has made one. */
-  isSettled(): boolean;
-}
-
-/** A step counts from the first call after it. */
-export function createSteadyClock(clock: Clock): SteadyClock {
-  /** Both offsets are the wall clock minus the monotonic clock. */
-  let lastOffsetMs = clock.now() - clock.monotonicMs();
-  let trustedOffsetMs = lastOffsetMs;
-  let settledAtMs = clock.monotonicMs() + CLOCK_SETTLING_MS;
-
-  function read() {
-    const { timeMs, monotonicMs } = momentOf(clock);
-    const offsetMs = timeMs - monotonicMs;
-    if (offsetMs > lastOffsetMs + CLOCK_TOLERANCE_MS) settledAtMs = monotonicMs + CLOCK_SETTLING_MS;
-    lastOffsetMs = offsetMs;
-    const isSettled = monotonicMs >= settledAtMs;
-    if (isSettled || offsetMs <= trustedOffsetMs + CLOCK_TOLERANCE_MS) trustedOffsetMs = offsetMs;
-    return { nowMs: monotonicMs + trustedOffsetMs, isSettled };
-  }
-
-  return { now: () => read().nowMs, isSettled: () => read().isSettled };
-}
+import { hash } from "node:crypto";
+import { create } from "@bufbuild/protobuf";
+import { type MeasuredTimeRecord, MeasuredTimeRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
+import type { Clock } from "#base/clock.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import { measuredTimeKey } from "#store/kv/keys.ts";
+import { transactInTerm } from "#store/kv/leader-term.ts";
+import { measuredTimeCodec } from "#store/records/codecs.ts";
+import { putRecord, readRecord, unchanged } from "#store/writes/transaction-parts.ts";
+import { nothingDone, type Reconciler } from "./reconciler.ts";
 
 export interface Period {
-  /** It is unique, and appears in the log: `the lifetime of VM 1a2b`. */
+  /** It is unique: `the lifetime of VM 1a2b`. */
   readonly subject: string;
+  /** It only tells this period from an earlier one of its subject. */
   readonly startTimeMs: number;
   readonly durationMs: number;
 }
 
-/** Returns the ms that are left. The period is over if they are not positive. Ask at least every few minutes. */
+/** Returns the ms that are left. The period is over if they are not positive. Ask from its beginning, every few minutes. */
 export type Expiry = (period: Period) => number;
 
-export function createExpiry(clock: Clock, logger: Logger): Expiry {
-  const steady = createSteadyClock(clock);
-  /** The times are monotonic. */
-  const watches = new Map<string, { readonly firstMs: number; lastMs: number; hasWarned: boolean }>();
-  let sweptMs = clock.monotonicMs();
+export interface Timekeeper {
+  readonly expiry: Expiry;
+  /** The wall clock may be this far ahead, because it has jumped, or the cluster was down. It is infinite if that is unknown. */
+  readonly leadMs: () => number;
+  /** Saves the progress. */
+  readonly reconciler: Reconciler;
+}
 
-  function watch(key: string) {
+/** A change of the leader loses at most this much progress. */
+const SAVE_INTERVAL_MS = 60_000;
+/** Without periods, the record only has the time of day. */
+const IDLE_INTERVAL_MS = 300_000;
+/** The clock has jumped if it is this far from its last saved time. */
+const JUMP_MS = 2 * IDLE_INTERVAL_MS;
+/** A clock is believed when it has kept its lead for this long. */
+const DOUBT_MS = 7 * 24 * 3_600_000;
+/** A period is forgotten if nobody has asked for it during this many saves. */
+const MAXIMUM_IDLE_SAVES = 15;
+/** They take 700 KiB. Younger ones are saved when there is room. */
+const MAXIMUM_SAVED_PERIODS = 32_000;
+const KEY_LENGTH = 12;
+
+export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper {
+  /** Each period has begun before this monotonic time. */
+  const watches = new Map<string, { beginMs: number; idleSaves: number }>();
+  let saved: { readonly record: MeasuredTimeRecord; readonly monotonicMs: number } | undefined;
+  let nextSaveMs = 0;
+
+  const expiry: Expiry = ({ subject, startTimeMs, durationMs }) => {
+    const key = hash("sha256", `${subject} ${startTimeMs}`, "base64url").slice(0, KEY_LENGTH);
+    const watch = watches.getOrInsert(key, { beginMs: clock.monotonicMs(), idleSaves: 0 });
+    watch.idleSaves = 0;
+    return watch.beginMs + durationMs - clock.monotonicMs();
+  };
+
+  /** Adds what earlier leaders have measured, and returns the seconds of all periods that are still asked for. */
+  function merge(stored: MeasuredTimeRecord["seconds"]): MeasuredTimeRecord["seconds"] {
     const nowMs = clock.monotonicMs();
-    const watched = watches.getOrInsert(key, { firstMs: nowMs, lastMs: nowMs, hasWarned: false });
-    watched.lastMs = nowMs;
-    if (nowMs > sweptMs + CLOCK_SETTLING_MS) {
-      for (const [other, { lastMs }] of watches) if (lastMs < sweptMs) watches.delete(other);
-      sweptMs = nowMs;
+    for (const [key, seconds] of Object.entries(stored)) {
+      const watch = watches.getOrInsert(key, { beginMs: nowMs, idleSaves: 0 });
+      watch.beginMs = Math.min(watch.beginMs, nowMs - seconds * 1000);
     }
-    return watched;
+    for (const [key, watch] of watches) if (++watch.idleSaves > MAXIMUM_IDLE_SAVES) watches.delete(key);
+    const all = Array.from(watches, ([key, { beginMs }]) => [key, Math.floor((nowMs - beginMs) / 1000)] as const);
+    return Object.fromEntries(all.toSorted((left, right) => right[1] - left[1]).slice(0, MAXIMUM_SAVED_PERIODS));
   }
 
-  return ({ subject, startTimeMs, durationMs }) => {
-    const watched = watch(`${subject} ${startTimeMs}`);
-    const endTimeMs = startTimeMs + durationMs;
-    const byClockMs = endTimeMs - steady.now();
-    // Either the cluster was down for long, or this server has started with a clock that is ahead.
-    const isDoubtful = byClockMs < -CLOCK_SETTLING_MS && !steady.isSettled();
-    // Whatever the wall clock says, the period began before this process first saw it.
-    const leftMs = Math.min(watched.firstMs + durationMs - watched.lastMs, isDoubtful ? Infinity : byClockMs);
-    const isHeld = leftMs > 0 && clock.now() > endTimeMs + CLOCK_TOLERANCE_MS;
-    if (!watched.hasWarned && (isHeld || isInFuture(startTimeMs, clock.now()))) {
-      watched.hasWarned = true;
-      logger.warn(
-        isHeld
-          ? `${subject} seems to be over, but the clock may be ahead; the deletion waits for up to ${CLOCK_SETTLING_MS / 60_000} min`
-          : `${subject} begins in the future, at ${new Date(startTimeMs).toISOString()}; a clock is or was wrong, so this server measures it itself`,
-      );
-    }
-    return leftMs;
+  function judgeClock({ timeMs, leadMs, jumpTimeMs }: MeasuredTimeRecord) {
+    const nowMs = Math.round(clock.now());
+    const stepMs = timeMs === 0n ? 0 : nowMs - Number(timeMs);
+    const present = { timeMs: BigInt(nowMs), leadMs: 0n, jumpTimeMs: 0n };
+    if (stepMs > JUMP_MS) return { ...present, leadMs: BigInt(stepMs), jumpTimeMs: present.timeMs };
+    const restMs = Number(leadMs) + (stepMs < -JUMP_MS ? stepMs : 0);
+    const doubt = { subject: "the doubt about the clock", startTimeMs: Number(jumpTimeMs), durationMs: DOUBT_MS };
+    return restMs > JUMP_MS && expiry(doubt) > 0 ? { ...present, leadMs: BigInt(restMs), jumpTimeMs } : present;
+  }
+
+  const reconciler: Reconciler = {
+    name: "time",
+    async reconcile({ term }) {
+      if (clock.monotonicMs() < nextSaveMs) return nothingDone;
+      const isIdle = saved !== undefined && watches.size + Object.keys(saved.record.seconds).length === 0;
+      if (isIdle && clock.monotonicMs() < (saved?.monotonicMs ?? 0) + IDLE_INTERVAL_MS) return nothingDone;
+      const previous = await readRecord(store, measuredTimeKey, measuredTimeCodec, { signal: term.signal });
+      const stored = previous?.value ?? create(MeasuredTimeRecordSchema);
+      const record = { ...stored, seconds: merge(stored.seconds), ...judgeClock(stored) };
+      const put = putRecord(measuredTimeKey, measuredTimeCodec, record);
+      if ((await transactInTerm(store, term, [put], [unchanged(measuredTimeKey, previous)])) === undefined)
+        return nothingDone;
+      saved = { record, monotonicMs: clock.monotonicMs() };
+      nextSaveMs = saved.monotonicMs + SAVE_INTERVAL_MS;
+      return nothingDone;
+    },
+    termEnded() {
+      saved = undefined;
+      nextSaveMs = 0;
+    },
   };
+
+  return { expiry, reconciler, leadMs: () => (saved ? Number(judgeClock(saved.record).leadMs) : Infinity) };
 }

@@ -21,13 +21,14 @@ import { createOperationReconciler } from "./operation-reconciler.ts";
 const HOUR_MS = 3_600_000;
 const PERIOD_MS = 600_000;
 /** @param operations default: those in the store */
-async function createBench(operations?: OperationRepository) {
+async function createBench(operations?: OperationRepository, leadMs = () => 0) {
   const clock = createManualClock();
   const store = createMemoryKeyValueStore({ clock });
   const term = await takeOffice(store);
   const telemetry = createMemoryTelemetry();
   const reconciler = createOperationReconciler({
     clock,
+    leadMs,
     logger: telemetry.logger,
     maximumBytes: 1_000_000,
     operations: operations ?? createOperationRepository(store),
@@ -67,25 +68,18 @@ test("an operation is kept for a week, and then deleted", async () => {
   assert.equal((await vms.create(request)).changed, true);
 });
 
-test("operations are kept although the clock is wrong by a month for some minutes", async () => {
+test("operations are kept while the clock may be a month ahead", async () => {
   const limits: number[] = [];
-  const { clock, live } = await createBench({
-    removeBefore: async (_term, timeMsOf) => {
-      limits.push(timeMsOf("shop"));
-      return { removed: 0, remainingBytes: new Map() };
-    },
-  });
+  const removeBefore: OperationRepository["removeBefore"] = async (_term, timeMsOf) => {
+    limits.push(timeMsOf("shop"));
+    return { removed: 0, remainingBytes: new Map() };
+  };
+  const leadMs = 30 * 24 * HOUR_MS;
+  const { clock, live } = await createBench({ removeBefore }, () => leadMs);
   const startMs = clock.now();
-  clock.setTime(startMs + 30 * 24 * HOUR_MS);
-  await live(PERIOD_MS / 2, 15_000);
-  clock.setTime(startMs);
-  await live(HOUR_MS, 15_000);
-  clock.setTime(startMs + 30 * 24 * HOUR_MS);
-  await live(PERIOD_MS / 2, 15_000);
-  clock.setTime(startMs + HOUR_MS);
-  await live(HOUR_MS, 15_000);
-  assert.ok(limits.length > 5);
-  assert.ok(limits.every((timeMs) => timeMs < startMs));
+  clock.setTime(startMs + leadMs);
+  await live(HOUR_MS, PERIOD_MS);
+  assert.equal(limits.at(-1), startMs + HOUR_MS - PERIOD_MS - OPERATION_RETENTION_MS);
 });
 
 test("a client with endless operations cannot fill the store; after it stops, all operations are kept again", async () => {

@@ -5,6 +5,7 @@ import { newestOperation } from "#model/vm/vm-assignments.ts";
 import type { ControlWrite } from "#store/writes/control-batch.ts";
 import { type PlacementWrite, toPlacementWrite, toWithdrawal } from "#store/writes/placement-write.ts";
 import { createTrashExpiry } from "../disks/trash-expiry.ts";
+import type { Expiry } from "../loop/expiry.ts";
 import {
   outcomeOf,
   planEach,
@@ -14,8 +15,11 @@ import {
 } from "../loop/reconciler.ts";
 import { planVm } from "./plan-vm.ts";
 
-export function createAssignmentReconciler({ placements, clock, telemetry }: ReconcilerOptions): Reconciler {
-  const hasExpired = createTrashExpiry(clock, telemetry.logger);
+export function createAssignmentReconciler(
+  { placements, clock, telemetry }: ReconcilerOptions,
+  expiry: Expiry,
+): Reconciler {
+  const hasExpired = createTrashExpiry(expiry);
   return {
     name: "assignment",
     kinds: [volumeKind.name],

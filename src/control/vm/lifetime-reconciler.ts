@@ -12,30 +12,32 @@ import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { expireTimeOf, LIFETIME_CALLER } from "#model/vm/vm-lifetime.ts";
 import type { Logger } from "#telemetry/port.ts";
-import { createExpiry } from "../loop/expiry.ts";
+import type { Expiry } from "../loop/expiry.ts";
 import { outcomeOf, type Reconciler } from "../loop/reconciler.ts";
 import type { VmAdmission } from "./vm-admission.ts";
 
 export interface LifetimeReconcilerOptions {
   readonly admission: Pick<VmAdmission, "changeVm">;
   readonly clock: Clock;
+  readonly expiry: Expiry;
   readonly logger: Logger;
 }
 
 const CONCURRENT_DELETIONS = 16;
-/** Each look reads all VMs with a lifetime. The longest pause also limits the effect of a clock that was set. */
+/** Each look reads all VMs with a lifetime. The longest pause also limits how late a new leader learns their ages. */
 const PAUSE = { minimumMs: 1000, maximumMs: 15_000 };
 
-export function createLifetimeReconciler({ admission, clock, logger }: LifetimeReconcilerOptions): Reconciler {
-  const expiry = createExpiry(clock, logger);
+export function createLifetimeReconciler({ admission, clock, expiry, logger }: LifetimeReconcilerOptions): Reconciler {
   /** The next lifetime ends at this monotonic time. */
   let nextEndMs = Infinity;
   const isOver = (intent: VmIntent): boolean => leftMsOf(intent) <= 0;
 
   function leftMsOf(intent: VmIntent): number {
     if (expireTimeOf(intent) === undefined) return Infinity;
-    const { id, createTimeMs, spec } = intent;
-    return expiry({ subject: `the lifetime of VM ${id}`, startTimeMs: createTimeMs, durationMs: spec.lifetimeMs });
+    const { id, createTimeMs, lifetimeSetTimeMs: startTimeMs = createTimeMs, spec } = intent;
+    // Nobody has measured the age that it had before, so the rest counts that its user was shown then.
+    const durationMs = spec.lifetimeMs - Math.max(0, startTimeMs - createTimeMs);
+    return expiry({ subject: `the lifetime of VM ${id}`, startTimeMs, durationMs });
   }
 
   /** False if the VM has changed meanwhile. */

@@ -9,6 +9,7 @@ import { createBackupCatalog } from "#control/backup/backup-catalog.ts";
 import type { BackupEnvironment, JobEnvironment } from "#control/backup/backup-environment.ts";
 import { createBackupReconciler } from "#control/backup/backup-reconciler.ts";
 import { type BackupRequests, createBackupRequests } from "#control/backup/backup-requests.ts";
+import type { Timekeeper } from "#control/loop/expiry.ts";
 import type { Reconciler } from "#control/loop/reconciler.ts";
 import type { ObjectCheck } from "#control/objects/object-admission.ts";
 import { createRemoteBackups } from "#peer/remote-backups.ts";
@@ -30,7 +31,7 @@ export interface ServerBackups {
   connect(ports: ServerPorts): void;
 }
 
-export interface BackupParts {
+export interface BackupParts extends Pick<Timekeeper, "leadMs"> {
   readonly store: KeyValueStore;
   readonly cache: WatchCache;
   readonly withinQuota: QuotaGate;
@@ -41,7 +42,7 @@ export interface BackupParts {
 
 export function startBackups(
   { clusterId, nodeId, clock, telemetry, newId: newOperationId }: StartEnvironment,
-  { store, cache, withinQuota, peers, downloadParts, ...parts }: BackupParts,
+  { store, cache, withinQuota, peers, downloadParts, leadMs, ...parts }: BackupParts,
   lifecycle: Lifecycle,
 ): ServerBackups {
   let later: { readonly local: NodeBackups; readonly jobs: JobEnvironment } | undefined;
@@ -64,7 +65,7 @@ export function startBackups(
     requests: createBackupRequests({ ...environment, catalog, newOperationId }),
     nodes,
     checkTarget: catalog.checkTarget,
-    reconciler: createBackupReconciler({ ...environment, catalog, jobs: () => later?.jobs }),
+    reconciler: createBackupReconciler({ ...environment, catalog, leadMs, jobs: () => later?.jobs }),
     connect(ports) {
       const { localBackups: local, admission: vms, objects, trash } = ports;
       const images = createRestoredImages(ports, archive, downloadParts);

@@ -18,6 +18,7 @@ import { createOwnerReconciler } from "#control/owner/owner-reconciler.ts";
 import { createJobReconciler } from "#control/job/job-reconciler.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
+import { createTimekeeper, type Timekeeper } from "#control/loop/expiry.ts";
 import type { Reconciler } from "#control/loop/reconciler.ts";
 import { createKeyCustody } from "#control/secret/key-custody.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
@@ -117,7 +118,13 @@ export async function startServer(
   const requestStore = joinTransactions(store, telemetry.tracing);
   const controlPlaneFor = createControlPlanes(nodeStore, requestStore, objects, clock);
   const withinQuota = createQuotaGate({ store: requestStore, cache, clock, tracing: telemetry.tracing });
-  const backups = startBackups(environment, { ...options, store, cache, withinQuota, peers: link.peers }, duties);
+  const timekeeper = createTimekeeper(store, clock);
+  const { expiry, leadMs } = timekeeper;
+  const backups = startBackups(
+    environment,
+    { ...options, store, cache, withinQuota, leadMs, peers: link.peers },
+    duties,
+  );
   const certificates = createServerCertificates(environment, {
     store,
     cache,
@@ -128,9 +135,9 @@ export async function startServer(
   const ownerWrites = createOwnerWrites({ store, cache, clock, telemetry, newOperationId });
   const groups = createGroupReconciler({ ...environment, ownerWrites, readMembers: members.read });
   const scaling = createScaleReconciler({ ...environment, ownerWrites, readMembers: members.read });
-  const jobs = createJobReconciler({ ownerWrites, clock, telemetry });
+  const jobs = createJobReconciler({ ownerWrites, clock, expiry, telemetry });
   const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler, groups, scaling, jobs];
-  const controlLoops = startControl(environment, nodeStore, reconcilers, duties);
+  const controlLoops = startControl(environment, nodeStore, { timekeeper, others: reconcilers }, duties);
   duties.start("silent servers", watchSilentServers({ ...environment, nodes: createNodeRepository(store), view }));
   const figures = telemetry.tracing.run(undefined, () => observeCluster(cache, telemetry));
   duties.started("cluster metrics", () => figures[Symbol.dispose]());
@@ -309,7 +316,7 @@ function createNodeCalls({ link, view }: Pick<ServerParts, "link" | "view">, loc
 function startControl(
   environment: StartEnvironment,
   { store, electionStore, cache, own }: ServerStore,
-  others: readonly Reconciler[],
+  { timekeeper, others }: { readonly timekeeper: Timekeeper; readonly others: readonly Reconciler[] },
   lifecycle: Lifecycle,
 ): () => readonly LoopPass[] {
   const { clock, telemetry, config, newId } = environment;
@@ -328,10 +335,10 @@ function startControl(
     clock,
     telemetry,
     reconcilers: [
-      ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms }),
+      ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms }, timekeeper),
       ...others,
       createVmReleaseReconciler({ vms, clock, logger: telemetry.logger }),
-      createLifetimeReconciler({ admission, clock, logger: telemetry.logger }),
+      createLifetimeReconciler({ admission, clock, expiry: timekeeper.expiry, logger: telemetry.logger }),
       createOwnerReconciler(admission),
       ...(own === undefined
         ? []

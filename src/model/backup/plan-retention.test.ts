@@ -81,6 +81,19 @@ describe("retention", () => {
     assert.deepEqual([expired(false), expired(true)], [[], ["02-27T03:00"]]);
   });
 
+  it("gives up no month for one to which a clock had fallen back", () => {
+    const behind = { ...at("01-01T03:00"), sequence: Date.parse("2026-03-04") };
+    const monthly = [at("02-27T03:00"), at("03-03T03:00"), behind, at("03-05T03:00")];
+    assert.deepEqual(kept(monthly, { monthly: 2 }), ["03-05T03:00", "01-01T03:00", "02-27T03:00"]);
+  });
+
+  it("keeps one more period for each turn of a leader whose clock is ahead", () => {
+    const dates = ["03-01T03:00", "03-02T03:00", "04-01T23:00", "03-02T23:30", "04-02T00:30"];
+    const turns = dates.map((date, sequence) => ({ ...at(date), sequence }));
+    const present = { nowMs: Date.parse("2026-04-03"), isClockSettled: false };
+    assert.deepEqual(planExpiry(turns, { ...NONE, daily: 2 }, present), ["03-02T03:00"]);
+  });
+
   it("removes nothing if all have failed their test", () => {
     assert.equal(kept([at("03-03T03:00", "failed"), at("03-04T03:00", "failed")], { last: 1 }).length, 2);
   });

@@ -23,7 +23,7 @@ export interface RetainedBackup {
 
 export interface Present {
   readonly nowMs: number;
-  /** If false, the clock may be ahead. The newest period may then be a false one, so each rule keeps one more. */
+  /** If false, the clock may be ahead. Each jump may then have added a period, so the rules keep as many more. */
   readonly isClockSettled: boolean;
 }
 
@@ -62,10 +62,16 @@ function planGroup(backups: readonly RetainedBackup[], retention: Retention, pre
   for (const name of new Set(good.flatMap(({ volumes = [] }) => volumes)))
     kept.add(good.find(({ volumes }) => volumes?.includes(name)));
   const localTimeMs = localTimeIn(timeZone);
+  // Leaders may take turns with a right and a wrong clock. Each turn then leaves a backup that is dated after the next.
+  const jumps = 1 + good.filter(({ timeMs }, index) => isInFuture(timeMs, good[index - 1]?.timeMs ?? Infinity)).length;
   for (const rule of RULES) {
     const periods = Map.groupBy(good, ({ id, timeMs }) => (rule === "last" ? id : periodOf(rule, localTimeMs(timeMs))));
-    const spare = present.isClockSettled || rule === "last" || retention[rule] === 0 ? 0 : 1;
-    for (const [newest] of periods.values().take(retention[rule] + spare)) kept.add(newest);
+    const spare = present.isClockSettled || rule === "last" || retention[rule] === 0 ? 0 : jumps;
+    const newest = [...periods.values()].flatMap((period) => period.slice(0, 1));
+    // A backup from a clock that was behind must not displace a period that has its right date.
+    const byTime = rule === "last" ? [] : newest.toSorted((left, right) => right.timeMs - left.timeMs);
+    for (const order of [newest, byTime])
+      for (const backup of order.slice(0, retention[rule] + spare)) kept.add(backup);
   }
   return sorted.filter((backup) => !kept.has(backup)).map(({ id }) => id);
 }

@@ -1,5 +1,6 @@
 /** Decides which logs of deleted VMs a node keeps, and which of them a query means. Pure. */
 import * as z from "zod/mini";
+import type { Moment } from "#base/clock.ts";
 import { itemsOfLargestHolder, largestOf } from "#base/shares.ts";
 import { readSelector } from "../network/network-texts.ts";
 import { selects } from "../network/plan-connection.ts";
@@ -25,6 +26,8 @@ export const keptLogLimits: KeptLogLimits = {
   tailBytes: 256 * 1024,
 };
 
+const CLOCK_DOUBT_MS = 24 * 3_600_000;
+
 /** A node stores this beside the log of a VM that leaves it. */
 export const formerVmSchema = z.object({
   id: z.string(),
@@ -40,6 +43,8 @@ export type FormerVm = z.output<typeof formerVmSchema>;
 export interface KeptLog {
   readonly vm: FormerVm;
   readonly bytes: number;
+  /** The daemon has known the log since then. */
+  readonly known: Moment;
 }
 
 export interface Eviction<Log extends KeptLog> {
@@ -64,11 +69,9 @@ export function formerVmOf(request: VmRequest, leaveTimeMs: number): FormerVm | 
 export function planEviction<Log extends KeptLog>(
   logs: readonly Log[],
   limits: KeptLogLimits,
-  nowMs: number,
+  now: Moment,
 ): Eviction<Log> | undefined {
-  const ageLimitOf = ({ owner }: FormerVm): number => (owner?.kind === "job" ? limits.jobAgeMs : limits.ageMs);
-  // A log from a time when the clock was far ahead must not stay forever.
-  const expired = logs.find(({ vm }) => Math.abs(nowMs - vm.leaveTimeMs) > ageLimitOf(vm));
+  const expired = logs.find((log) => hasExpired(log, limits, now));
   if (expired !== undefined) return { log: expired, reason: "expired", keptBytes: 0 };
   const isTooLarge = logs.reduce((sum, { bytes }) => sum + bytes, 0) > limits.bytes;
   if (!isTooLarge && logs.length <= limits.count) return undefined;
@@ -78,6 +81,14 @@ export function planEviction<Log extends KeptLog>(
   const ofOwner = itemsOfLargestHolder(long.length > 0 ? long : ofProject, ({ vm }) => vm.owner?.id ?? "", sizeOf);
   const oldest = largestOf(ofOwner, ({ vm }) => -vm.leaveTimeMs);
   return oldest && { log: oldest, reason: "no_room", keptBytes: long.length > 0 ? limits.tailBytes : 0 };
+}
+
+/** A daemon may have started with a wrong clock, so it believes the age that a log had then only after a day. */
+function hasExpired({ vm, known }: KeptLog, limits: KeptLogLimits, now: Moment): boolean {
+  const limitMs = vm.owner?.kind === "job" ? limits.jobAgeMs : limits.ageMs;
+  const knownForMs = now.monotonicMs - known.monotonicMs;
+  const ageMs = Math.min(now.timeMs, known.timeMs + knownForMs) - vm.leaveTimeMs;
+  return knownForMs > limitMs || (knownForMs > CLOCK_DOUBT_MS && ageMs > limitMs);
 }
 
 export function chooserOf({ kind, name, ownerId, select }: DeletedVmChoice): (vm: FormerVm) => boolean {

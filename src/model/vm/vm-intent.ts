@@ -128,10 +128,15 @@ export function changeSettings(current: VmIntent, settings: UpdatedSettings, ope
     ...current,
     ...settings,
     ...(forgetsRelease && { release: undefined }),
+    ...(canExpire(settings) && !canExpire(current) && { lifetimeSetTimeMs: Math.round(operation.timeMs) }),
     ...(current.release?.state === "waiting" && { release: withRoomOf(current.release, settings) }),
     updateCount,
     operations: addOperation(operations, operation),
   };
+}
+
+export function canExpire({ spec }: VmSettings): boolean {
+  return spec.lifetimeMs !== 0 && spec.protect !== true;
 }
 
 /** An apply stops a VM to give its ports, its address or its room to others. So its earlier settings cannot hold these. */

@@ -1,7 +1,7 @@
 /** Decides when the cluster deletes a VM by itself. */
 import { formatDuration } from "#base/quantity.ts";
 import { invalid } from "../names.ts";
-import { isBeingDeleted } from "./vm-intent.ts";
+import { canExpire, isBeingDeleted } from "./vm-intent.ts";
 import type { VmIntent } from "./vm.ts";
 
 /** The caller of such a deletion, in the VM's history. */
@@ -9,8 +9,7 @@ export const LIFETIME_CALLER = "the end of its lifetime";
 
 /** Unix time in ms. Undefined: it has no lifetime, is protected, or is being deleted. */
 export function expireTimeOf(intent: VmIntent): number | undefined {
-  const { lifetimeMs, protect } = intent.spec;
-  return lifetimeMs === 0 || protect === true || isBeingDeleted(intent) ? undefined : intent.createTimeMs + lifetimeMs;
+  return canExpire(intent) && !isBeingDeleted(intent) ? intent.createTimeMs + intent.spec.lifetimeMs : undefined;
 }
 
 /** A user who means "from now on" must not lose the VM at once. @throws BlixardError INVALID_ARGUMENT */

@@ -151,6 +151,8 @@ export interface VmIntent extends VmSettings {
   readonly purgeTimeMs?: number | undefined;
   /** Its project had this ID when it was deleted. A later project with the same name must not get its disks. */
   readonly trashProjectId?: string | undefined;
+  /** It got its lifetime, or lost its protection, at this time. Undefined: it has had the lifetime since its creation. */
+  readonly lifetimeSetTimeMs?: number | undefined;
   /** Its secrets had these IDs then. Later ones with the same names may not open its data. */
   readonly trashSecretIds?: Readonly<Record<string, string>> | undefined;
   /** The set of the `blixard apply` that created it. */

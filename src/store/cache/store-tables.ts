@@ -90,6 +90,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     "image-deletions": ignored,
     "acme-account": ignored,
     "key-id": ignored,
+    "measured-time": ignored,
   };
 
   const view: StoreView = {

@@ -28,6 +28,7 @@ const partCounts = {
   authorities: 0,
   "acme-account": 0,
   "key-id": 0,
+  "measured-time": 0,
   tokens: 1,
   users: 1,
   "node-keys": 1,
@@ -51,6 +52,7 @@ const toPart = (qualified: string): string => qualified.replace("/", "~");
 export const clusterKey = `${STORE_PREFIX}cluster`;
 export const clusterKeyIdKey = `${STORE_PREFIX}key-id`;
 export const acmeAccountKey = `${STORE_PREFIX}acme-account`;
+export const measuredTimeKey = `${STORE_PREFIX}measured-time`;
 export const vmKey = (vmId: string): string => `${STORE_PREFIX}vms/${vmId}`;
 /** Names of VMs and images, and operation IDs, are qualified: see `qualifiedName`. */
 export const vmNameKey = (name: string): string => `${STORE_PREFIX}vm-names/${toPart(name)}`;

@@ -227,6 +227,7 @@ export const backupJobCodec = createMessageCodec(BackupJobSchema);
 export const backupListingCodec = createMessageCodec(BackupTargetStatusSchema);
 
 export const clusterKeyCodec = createMessageCodec(records.ClusterKeyRecordSchema);
+export const measuredTimeCodec = createMessageCodec(records.MeasuredTimeRecordSchema);
 export const acmeAccountCodec = createMessageCodec(records.AcmeAccountRecordSchema);
 
 export const traceRuleCodec = createRecordCodec(

@@ -36,7 +36,7 @@ export interface DataChecker {
   markDamaged(disk: LedgerDisk): void;
   /** Whether a fault has destroyed a copy of its content, and no later write has reached a complete copy. */
   isDamaged(disk: LedgerDisk): boolean;
-  /** Call this when a clock has jumped past the time for which the trash keeps things. */
+  /** Call this when the time has passed for which the trash keeps things. */
   letTrashExpire(): void;
   mayHaveExpired(disk: LedgerDisk): boolean;
   checkGuests(): void;

@@ -6,11 +6,10 @@ import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
-import { TRASH_MS } from "#model/disks/disk-set.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { listItems, listOlderDisks, restoreFromTrash, restoreOlderDisks, saveStore } from "./recovery.ts";
+import { listItems, listOlderDisks, passDay, restoreFromTrash, restoreOlderDisks, saveStore } from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1 };
@@ -21,9 +20,8 @@ const itemsOf = async (scene: Scene) => (await scene.client(TrashService).listTr
 
 async function recoverNextDay(scene: Scene, restoreStore: () => Promise<void>): Promise<void> {
   await restoreStore();
-  await scene.pass(TRASH_MS);
   for (const machine of scene.machines) machine.start();
-  await scene.pass(80_000);
+  await passDay(scene);
 }
 
 describe("a store that has forgotten a restore from the trash", () => {

@@ -1,10 +1,9 @@
 /** The ways in which a user gets earlier data back or gives it up. Each tells the checkers what it allows. */
 import assert from "node:assert/strict";
-import { CLOCK_SETTLING_MS } from "#control/loop/expiry.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
-import { TRASH_MS } from "#model/disks/disk-set.ts";
 import { acceptRisk, allow, allowGoingBack } from "../workload/permits.ts";
+import { skipDay } from "../world/skip-day.ts";
 import type { Scene } from "./scene.ts";
 
 /** The oldest ones come first. */
@@ -43,9 +42,12 @@ export async function restoreFromTrash(scene: Scene, item: string, newName = "",
 }
 
 export async function passDay(scene: Scene): Promise<void> {
-  for (const machine of scene.machines) machine.stepClock(TRASH_MS);
+  // In this time, the leader saves its periods, and later reads them again.
+  const savingMs = 90_000;
+  await scene.pass(savingMs);
   scene.data.letTrashExpire();
-  await scene.pass(CLOCK_SETTLING_MS + 90_000);
+  await skipDay(scene.cluster);
+  await scene.pass(savingMs + 40_000);
 }
 
 export async function listOrphans(scene: Scene) {

@@ -3,11 +3,10 @@ import assert from "node:assert/strict";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
-import { TRASH_MS } from "#model/disks/disk-set.ts";
 import type { Request } from "../workload/calls.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { adoptOrphan, listItems, restoreFromTrash, saveStore } from "./recovery.ts";
+import { adoptOrphan, listItems, passDay, restoreFromTrash, saveStore } from "./recovery.ts";
 import { type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1 };
@@ -83,9 +82,8 @@ scenario("a store from the middle of a deletion keeps disks that were restored s
   await scene.change("start", "db");
   await scene.change("stop", "db");
   await recover();
-  await scene.pass(TRASH_MS);
   for (const machine of scene.machines) machine.start();
-  await scene.pass(80_000);
+  await passDay(scene);
   assert.partialDeepStrictEqual(await listItems(scene, "found"), [{ name: "db" }]);
 });
 

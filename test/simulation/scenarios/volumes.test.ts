@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import { volumeCopyMissing, volumeSize } from "#gen/telemetry/metrics.ts";
-import { CLOCK_SETTLING_MS } from "#control/loop/expiry.ts";
 import { VOLUME_CHANNEL } from "#runtime/other-hosts.ts";
 import { placementKey, STORE_PREFIX, vmKey } from "#store/kv/keys.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
@@ -13,6 +12,7 @@ import {
   deleteOlderDisks,
   expectEarlierData,
   listTrash,
+  passDay,
   restoreFromTrash,
   restoreOlderDisks,
   revertVolume,
@@ -20,7 +20,6 @@ import {
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const FAILOVER_MS = 60_000;
-const DAY_MS = 24 * 3_600_000;
 
 const createVolume = (scene: Scene, copies: number, name = "data") =>
   scene.volumes.createVolume({ name, spec: { sizeBytes: MEBIBYTE, copies } });
@@ -188,9 +187,7 @@ scenario(
 
     await deleteBoth("old");
     assert.deepEqual(await listTrash(scene), ["data", "old"]);
-    for (const machine of scene.machines) machine.stepClock(DAY_MS);
-    scene.data.letTrashExpire();
-    await scene.pass(CLOCK_SETTLING_MS + 30_000);
+    await passDay(scene);
     assert.equal(countFiles(scene), 0);
     assert.deepEqual(await listTrash(scene), []);
     assert.deepEqual(await scene.storeKeysWith(metadata?.id ?? ""), []);

@@ -78,13 +78,37 @@ for (const restarts of [false, true]) {
       await scene.change("delete", "db");
       await whileAhead(scene, async () => {
         for (const machine of restarts ? scene.machines : []) await machine.stopDaemon().then(() => machine.start());
-        await scene.pass(2 * MINUTE_MS);
+        await scene.pass(15 * MINUTE_MS);
       });
       assert.deepEqual([await scene.vmNames(), await listTrash(scene)], [["brief"], ["db"]]);
       await restoreFromTrash(scene, "db");
     },
   );
 }
+
+scenario("a lifetime and a time in the trash do not end early if their clock was behind", ONE, async (scene) => {
+  const machine = scene.machine("node-1");
+  await scene.createVm("db", WITH_DISK);
+  machine.stepClock(-MONTH_MS);
+  await scene.createVm("brief", { lifetime: { seconds: 900n } });
+  await scene.change("delete", "db");
+  machine.stepClock(MONTH_MS);
+  await scene.pass(13 * MINUTE_MS);
+  assert.deepEqual([await scene.vmNames(), await listTrash(scene)], [["brief"], ["db"]]);
+  await machine.stopDaemon().then(() => machine.start());
+  await scene.pass(3 * MINUTE_MS);
+  assert.deepEqual([await scene.vmNames(), await listTrash(scene)], [[], ["db"]]);
+});
+
+scenario("a lifetime that a VM gets later counts from its creation", ONE, async (scene) => {
+  await scene.createVm("brief");
+  await scene.pass(MINUTE_MS);
+  await scene.vms.updateVm({ vm: "brief", spec: { lifetime: { seconds: 120n } } });
+  await scene.pass(30_000);
+  assert.deepEqual(await scene.vmNames(), ["brief"]);
+  await scene.pass(20_000);
+  assert.deepEqual(await scene.vmNames(), []);
+});
 
 scenario("a VM that was created in the future lives as long as it should", ONE, async (scene) => {
   await whileAhead(scene, () => scene.createVm("brief", { lifetime: { seconds: 90n } }));
