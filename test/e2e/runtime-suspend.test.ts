@@ -125,7 +125,7 @@ describe("a suspended guest", () => {
     assert.match(await runInGuest(runtime, await start(), "echo; echo $kept"), /^in-memory/m);
   });
 
-  it("is refused by another version of QEMU, which keeps its memory, and if that is truncated", async () => {
+  it("is refused by another version of QEMU, which keeps its memory, and if that is damaged or truncated", async () => {
     const first = running ?? (await start());
     await runtime.suspend(first.vmId);
     await end(first);
@@ -140,6 +140,8 @@ describe("a suspended guest", () => {
     const memory = join(scene.vmsDir, request.vmId, "memory");
     assert.ok((await stat(memory)).size > MEBIBYTE);
     await writeFile(path, text);
+    await writeFile(memory, "not the state of a guest", { flag: "r+" });
+    await assert.rejects(start(), { code: "SAVED_STATE_UNUSABLE", message: /damaged/ });
     await truncate(memory, MEBIBYTE);
     await assert.rejects(start(), { code: "SAVED_STATE_UNUSABLE", message: /incomplete/, hint: /vm restart web-1/ });
   });

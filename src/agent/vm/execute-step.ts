@@ -2,6 +2,7 @@
 import { momentOf } from "#base/clock.ts";
 import { causeChain, toBlixardError } from "#base/errors.ts";
 import { succeeds, unlessAborted } from "#base/waiting.ts";
+import { givesUpMemory } from "#model/vm/vm-assignments.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import type { CopyAtRest } from "#runtime/runtime.ts";
@@ -107,7 +108,7 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   if (damage !== undefined) return vm.observe(copyUnusable(vm.life.observed, assignment, damage, clock.now()));
   const hasDisks = vm.life.observed.hasDisks || (await areDisksMade(runtime.diskSets, assignment));
   // A restart gives up the saved memory. Otherwise, only the host knows whether an earlier start has used it.
-  const mayContinue = hasDisks && assignment.operationKind !== "restart";
+  const mayContinue = hasDisks && !givesUpMemory(assignment);
   const hasSavedMemory = mayContinue && (await unlessStopped(vm, runtime.isSuspended(vm.life.vmId)));
   const startTimeMs = clock.now();
   const ended = byItself ? endBeforeLaunch(vm.life.observed, clock.monotonicMs()) : undefined;

@@ -20,6 +20,7 @@ import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { isSender } from "#model/vm/vm-migration.ts";
 import { outgoingCopyOf } from "#model/vm/disk-copy.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
+import { givesUpMemory } from "#model/vm/vm-assignments.ts";
 import type { VmAssignment, VmState } from "#model/vm/vm.ts";
 import type { GuestState, LaunchRequest, Machine } from "#runtime/runtime.ts";
 import { stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
@@ -62,7 +63,7 @@ export async function launchMachine(
     const instanceId = newInstanceId();
     if (assignment.owner?.kind === "job" && arriving === undefined)
       await awaitPermit(environment, vmId, instanceId, both);
-    const forgetsMemory = assignment.operationKind === "restart";
+    const forgetsMemory = givesUpMemory(assignment);
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
     const ofCluster = { commonCpu: assignment.commonCpu, hasFrequentMetrics: assignment.owner?.kind === "group" };
     const startsFresh = assignment.owner !== undefined;

@@ -1,7 +1,7 @@
 /** Turns a user's last request into one for the VM's node. Pure. */
 import type { TraceContext } from "#base/trace-context.ts";
 import { projectKind } from "#kinds/project.ts";
-import { planRequest } from "#model/vm/vm-assignments.ts";
+import { givesUpMemory, planRequest } from "#model/vm/vm-assignments.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmCompletion, VmIntent, VmRequest } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -20,7 +20,19 @@ export function freshRequest(
     ...commonCpuOf(view, intent.spec, placement.nodeId ?? ""),
     projectId: intent.desiredState === "deleted" ? intent.trashProjectId : project?.metadata.id,
     completion: completionOf(view, intent),
+    ...(owesRestart(view, intent) && { owesRestart: true }),
   };
+}
+
+/** A node sees only the newest request. It may have missed the restart, or failed before it gave up the memory. */
+function owesRestart(view: StoreView, { id, suspension, restartGeneration }: VmIntent): boolean {
+  const nodeId = view.placements.get(id)?.value.nodeId ?? "";
+  const earlier = view.assignment(nodeId, id)?.value;
+  // A restart ends the suspension, so this memory was saved afterwards.
+  if (earlier === undefined || suspension !== undefined) return false;
+  const { observedRestartGeneration = 0, state } = view.status(nodeId, id)?.value ?? {};
+  const hasGuest = state === "running" || state === "paused";
+  return observedRestartGeneration < restartGeneration || (!hasGuest && givesUpMemory(earlier));
 }
 
 /** A VM takes its completion from node to node, also if one of them is lost before it has reported anything. */

@@ -164,6 +164,11 @@ export function planRequest(vm: Pick<Vm, "intent" | "placement">, cause: TraceCo
   };
 }
 
+/** The VM boots, even if its node has its saved memory. */
+export function givesUpMemory({ operationKind, owesRestart }: VmRequest): boolean {
+  return operationKind === "restart" || owesRestart === true;
+}
+
 /** Tells a node to give up a VM that it has reported as an orphan. A node can report any ID, so it gets no settings. */
 export function planRecall(intent: VmIntent, placement: VmPlacement, nodeId: string): VmAssignment {
   const request = planRequest({ intent, placement }, newestOperation(intent).trace);

@@ -228,6 +228,8 @@ export interface VmRequest {
   readonly secretVersions?: SecretVersions | undefined;
   /** The VM may return to its earlier settings, so the node keeps the root disk that it had with them. */
   readonly keepsPreviousRoot?: boolean | undefined;
+  /** A restart before this request may not have happened, so the VM must still give up its saved memory. */
+  readonly owesRestart?: boolean | undefined;
   /** The guest has come to this node by this migration, and was halted for it at this time. */
   readonly arrival?: { readonly migration: VmMigration; readonly haltTimeMs: number } | undefined;
   /** The best processor that all suitable nodes can run, for a VM that names none. Absent: the node chooses. */

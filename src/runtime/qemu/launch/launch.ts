@@ -73,7 +73,7 @@ export async function launchVm(
   });
   if (copy !== undefined) await startWithCopy(directory, request.instanceId, copy, disks);
   const launch = { request, directory, host, signal };
-  const saved = await findResumeSource(request, directory, host);
+  const saved = await findResumeSource(request, directory, host, signal);
   if (saved?.memoryPath === undefined || planContinuation(saved.machine, host).opensMemoryReadOnly === true) {
     return launchOnDisks(launch, { disks, saved });
   }

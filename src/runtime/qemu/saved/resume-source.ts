@@ -2,14 +2,13 @@
 import { stat } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
 import { findOtherSetting } from "#model/image/template.ts";
-import { unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import type { GuestState, LaunchRequest } from "../../runtime.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { findDifferences } from "../plan/machine-compatibility.ts";
-import { forgetSuspension, readSuspension, type Suspension } from "./suspended-guest.ts";
+import { findMemoryDamage, forgetSuspension, readSuspension, type Suspension } from "./suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 
 /** A state that the guest continues from, instead of a boot. */
@@ -25,13 +24,15 @@ export async function findResumeSource(
   request: LaunchRequest,
   directory: VmDirectory,
   host: OfferingHost,
+  signal: AbortSignal,
 ): Promise<ResumeSource | undefined> {
   if (request.arriving !== undefined) return acceptGuest(request.vmName, request.arriving, host);
   const suspension = await readSuspension(directory);
   if (suspension === undefined) return findTemplate(request, directory, host);
   const { vmName } = request;
-  if ((await unlessMissing(stat(directory.memory)))?.size !== suspension.sizeBytes) {
-    throw new BlixardError("SAVED_STATE_UNUSABLE", `the saved memory is missing or incomplete: ${directory.memory}`, {
+  const damage = await findMemoryDamage(directory.memory, suspension, signal);
+  if (damage !== undefined) {
+    throw new BlixardError("SAVED_STATE_UNUSABLE", `the saved memory is ${damage}: ${directory.memory}`, {
       hint: `Restore the file. Or \`blixard vm restart ${vmName}\` boots the VM without it.`,
     });
   }

@@ -1,13 +1,15 @@
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { access, mkdir, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
+import { crc32 } from "node:zlib";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { hasRoot } from "#test/support/capability.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
-import { forgetSuspension, readSuspension, suspendGuest } from "./suspended-guest.ts";
+import { findMemoryDamage, forgetSuspension, readSuspension, suspendGuest } from "./suspended-guest.ts";
 import { type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
 
 async function savedMemory(context: TestContext): Promise<Pick<VmDirectory, "suspension" | "memory">> {
@@ -35,6 +37,18 @@ test("a VM whose saved memory has a damaged record can be restarted without it",
   await access(directory.memory);
   await forgetSuspension(directory);
   assert.deepEqual(await readdir(join(directory.memory, "..")), []);
+});
+
+test("saved memory is refused if one bit has changed, and accepted by its size if it has no checksum", async (context) => {
+  const { memory } = await savedMemory(context);
+  const content = randomBytes(3 * 2 ** 20);
+  const recorded = { sizeBytes: content.length, crc32: crc32(content) };
+  await writeFile(memory, content);
+  assert.equal(await findMemoryDamage(memory, recorded, context.signal), undefined);
+  await writeFile(memory, content.with(2 ** 20 + 5, content.readUInt8(2 ** 20 + 5) ^ 1));
+  assert.equal(await findMemoryDamage(memory, recorded, context.signal), "damaged");
+  assert.equal(await findMemoryDamage(memory, { sizeBytes: content.length }, context.signal), undefined);
+  assert.equal(await findMemoryDamage(memory, { sizeBytes: 1 }, context.signal), "missing or incomplete");
 });
 
 test("a guest is not halted if there is no room for its memory", async (context) => {

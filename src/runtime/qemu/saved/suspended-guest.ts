@@ -2,8 +2,10 @@
  * A suspended guest: its whole state in a file beside its disks. The state matches the disks only until the guest runs
  * again, so call `forgetSuspension` before that.
  */
+import { createReadStream } from "node:fs";
 import { readFile, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
+import { crc32 } from "node:zlib";
 import { BlixardError } from "#base/errors.ts";
 import type { SavedGuest } from "#model/image/image.ts";
 import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
@@ -18,8 +20,14 @@ import { hasRoom, withStorageErrors } from "../disks/vm-disks.ts";
 import { cannotBeSuspended } from "#model/secret/vm-secrets.ts";
 
 export type Suspension = Pick<SavedGuest, "machine" | "bootMs">;
-/** `sizeBytes` is that of the file with the state. */
-type SuspensionRecord = Suspension & { readonly sizeBytes: number };
+/** Describes the file with the state. Blixard 0.1.0 has recorded no checksum. */
+interface MemoryFile {
+  readonly sizeBytes: number;
+  readonly crc32?: number;
+}
+type SuspensionRecord = Suspension & MemoryFile;
+
+const READ_BYTES = 2 ** 20;
 
 /** The guest is halted after that. Repeating it has no further effect. @throws BlixardError as `Runtime.suspend` */
 export async function suspendGuest(machine: QemuMachine, directory: VmDirectory, host: LaunchHost): Promise<void> {
@@ -40,11 +48,33 @@ export async function suspendGuest(machine: QemuMachine, directory: VmDirectory,
   await machine.halt(() =>
     withStorageErrors(async () => {
       await saveWholeGuest({ machine, directory, host }, { path: directory.memory, isDurable: true }, machine.lifetime);
-      const { size: sizeBytes } = await stat(directory.memory);
-      const suspension: SuspensionRecord = { machine: instance.saved, bootMs, sizeBytes };
+      const file = await describeMemory(directory.memory, machine.lifetime);
+      const suspension: SuspensionRecord = { machine: instance.saved, bootMs, ...file };
       await replaceDurableFile(directory.suspension, JSON.stringify(suspension));
     }),
   );
+}
+
+/** The checksum guards against a faulty disk, not against a person. So the fastest one will do. */
+async function describeMemory(path: string, signal: AbortSignal): Promise<MemoryFile> {
+  const file = { sizeBytes: 0, crc32: 0 };
+  const chunks: AsyncIterable<Buffer> = createReadStream(path, { highWaterMark: READ_BYTES, signal });
+  for await (const chunk of chunks) {
+    file.sizeBytes += chunk.length;
+    file.crc32 = crc32(chunk, file.crc32);
+  }
+  return file;
+}
+
+/** QEMU would load damaged pages, and the guest would write them to its disks. Undefined: the file is intact. */
+export async function findMemoryDamage(
+  path: string,
+  recorded: MemoryFile,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  if ((await unlessMissing(stat(path)))?.size !== recorded.sizeBytes) return "missing or incomplete";
+  if (recorded.crc32 === undefined) return undefined;
+  return (await describeMemory(path, signal)).crc32 === recorded.crc32 ? undefined : "damaged";
 }
 
 /** Writes the state of a halted guest to one file, together with its memory. */
