@@ -3,6 +3,8 @@ import { BlixardError } from "#base/errors.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import {
+  assumeComplete,
+  type Cause,
   changeDiskSets,
   type DiskSet,
   enterDiskState,
@@ -19,9 +21,11 @@ import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { MAXIMUM_DISKS, requireMountableSize, splitVolume, type WantedVolume } from "#model/vm/vm-disk.ts";
 import { isBeingDeleted, isStopped, isSuspended, wantedSettings } from "#model/vm/vm-intent.ts";
 import {
+  beginVolumeState,
   effectiveSpecOf,
   hasArrived,
   isOwn,
+  type VmVolumeChange,
   type VolumeChange,
   type VolumeDisk,
   volumesOf,
@@ -206,7 +210,7 @@ export function followVmReport(
     intent,
     placement,
   }: { readonly volume: VolumeObject | undefined; readonly intent: VmIntent; readonly placement: VmPlacement },
-  change: Extract<VolumeChange, { readonly vmId: string }>,
+  change: VmVolumeChange,
   { nodeId, timeMs }: Reporter,
 ): { readonly volume: VolumeObject | undefined; readonly placement: VmPlacement } | undefined {
   const isMeant = ({ volume: { id, nextSetId } }: VolumeDisk): boolean =>
@@ -216,6 +220,12 @@ export function followVmReport(
   const copy = change.kind === "taken" ? (nextDiskCopyOf(placement) ?? currentDiskCopy(placement)) : undefined;
   const isOwner = placement.nodeId === nodeId && (copy ?? placement).epoch === change.epoch;
   if (!isOwner || disk === undefined) return undefined;
+  if (change.kind === "unreleased") {
+    if (volume === undefined || disk.volume.state !== "released" || disk.volume.isRecovered !== true) return undefined;
+    const next = releaseAgain(volume, disk, { reason: "the cluster was recovered while it was detached", timeMs });
+    const volumes = placement.volumes.map((each) => (isMeant(each) ? next.disk : each));
+    return { volume: next.volume, placement: { ...placement, volumes } };
+  }
   const { from, to } = NODE_STEPS[change.kind];
   if (disk.volume.state !== from) return disk.volume.state === to ? { volume, placement } : undefined;
   const volumes = placement.volumes.map((each) => (isMeant(each) ? withVolumeState(disk, to) : each));
@@ -240,6 +250,13 @@ const NODE_STEPS = {
   taken: { from: "arriving", to: "attached" },
   unplugged: { from: "leaving", to: "released" },
 } as const;
+
+/** The released disk may have other content than the files that were made of it. So its file gets another ID. */
+export function releaseAgain(volume: VolumeObject, disk: VolumeDisk, cause: Cause) {
+  // Any node may have completed the file without having said so yet. One that lacks it reports that.
+  const diskSets = changeDiskSets(dataOf(volume).diskSets, (set) => retireDiskSet(assumeComplete(set, cause), cause));
+  return { volume: withData(volume, { diskSets }), disk: beginVolumeState(disk, "released", cause.timeMs) };
+}
 
 /** The node makes this file from the VM's disk. */
 export function releasedFileOf({ volume }: VolumeDisk, where: Reporter): DiskSet {

@@ -54,6 +54,8 @@ export interface Volumes extends VolumeFiles {
 export interface VolumeFiles {
   list(): Promise<readonly VolumeFile[]>;
   has(file: VolumeFile): Promise<boolean>;
+  /** Returns the size that a guest sees, or 0 if the file does not say. */
+  sizeOf(file: VolumeFile): Promise<number>;
   /** Makes the other host's incoming file equal. Requests name it by its disk set. @throws BlixardError DISK_MISSING */
   send(file: VolumeFile, session: CopySession): Promise<void>;
   /** Answers such a request. With `stage`, the file is complete. @throws BlixardError DISK_FULL */

@@ -127,7 +127,7 @@ export async function reportFoundFiles(options: Omit<NodeVolumesOptions, "peerNo
   for (const file of await files.list()) {
     const sets = objects.list(volumeKind).get(file.volumeId)?.assigned?.diskSets ?? [];
     const isRecorded = sets.some((set) => set.nodeId === nodeId && set.id === file.diskSetId);
-    if (!isRecorded) await controlPlane.changeVolume({ ...file, kind: "found" });
+    if (!isRecorded) await controlPlane.changeVolume({ ...file, kind: "found", sizeBytes: await files.sizeOf(file) });
   }
   return CHECK_MS;
 }

@@ -10,6 +10,7 @@ import {
   doneReportOf,
   isLeaving,
   isOwn,
+  type VmVolumeChange,
   type VolumeDisk,
   volumeDisksOf,
 } from "#model/vm/vm-volumes.ts";
@@ -101,7 +102,7 @@ async function followVolume(
   const what = `a change of ${describeVmDisk(disk)}`;
   const file = { volumeId: volume.id, diskSetId: volume.nextSetId };
   const pluggedBytes = vm.machine === undefined ? undefined : await volumes.pluggedBytes(vmId, disk);
-  async function report(kind: "taken" | "unplugged", epoch = assignment.epoch): Promise<void> {
+  async function report(kind: VmVolumeChange["kind"], epoch = assignment.epoch): Promise<void> {
     if (await environment.changeVolume({ ...file, kind, vmId, epoch })) return;
     // The next assignment says what to do instead, so this trouble passes.
     throw new BlixardError("STORE_UNAVAILABLE", "the cluster has changed the volume or the VM meanwhile");
@@ -135,6 +136,7 @@ async function followVolume(
     case "released":
       // The guest has got the volume again, and would write to a file that must never change.
       if (pluggedBytes !== undefined) throw hasForgottenDisk(name);
+      if (volume.isRecovered === true && (await hasDisk(context, assignment, disk))) return report("unreleased");
       // The copy may still have it. A user can go back to a copy that has ended.
       if (!(await release(context, assignment, disk)))
         return vm.copier.end(`volume ${name} is missing on the VM's node`);
@@ -166,6 +168,11 @@ function withPatience(clock: Clock, signal: AbortSignal, send: () => Promise<voi
     return toBlixardError(error).code === "NODE_UNREACHABLE" && waitedMs < COPY_PATIENCE_MS;
   }
   return retryWhile({ clock, backoff: COPY_RETRY, signal }, mayRetry, send);
+}
+
+async function hasDisk(context: StepContext, assignment: VmAssignment, { name }: VolumeDisk): Promise<boolean> {
+  await claimDisks(context, assignment);
+  return (await context.environment.runtime.diskSets.listDisks(assignment.vmId)).includes(name);
 }
 
 /** Resolves with whether the node has the volume's file. A damaged file counts as missing, but damage to other disks does not matter. */

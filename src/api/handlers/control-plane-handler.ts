@@ -13,6 +13,7 @@ import type {
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid, parseVmReference } from "#model/names.ts";
+import { isAboutVm } from "#model/vm/vm-volumes.ts";
 import { createTurnQueue } from "#base/turns.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import { parseServerAddress } from "#trust/invitation.ts";
@@ -99,7 +100,7 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
     },
     async changeVolume(request, context) {
       const change = volumeChangeMapping.fromWire(request);
-      if (change.kind === "taken" || change.kind === "unplugged") parseVmReference(change.vmId);
+      if (isAboutVm(change)) parseVmReference(change.vmId);
       return { accepted: await portOf(context).changeVolume(change) };
     },
     async permitJobStart({ vmId, instanceId }, context) {

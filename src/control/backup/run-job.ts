@@ -32,7 +32,7 @@ import { planBackup } from "./plan-backup.ts";
 import { testOf } from "./plan-restore.ts";
 import { describeOmittedSecrets } from "./plan-secrets.ts";
 import { bringBackReplaced, mayHaveNewData } from "./restored-volumes.ts";
-import { mayBeComplete, removeRestored, restoreBackup, testBackup } from "./run-restore.ts";
+import { mayBeComplete, removeRestored, restoreBackup, testBackup, waitsForUser } from "./run-restore.ts";
 
 /** These say nothing about the job, which goes on when the store works again. */
 const STORE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
@@ -45,6 +45,8 @@ const STORE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
 const MAXIMUM_TEXT_LENGTH = 512;
 const KEPT_IN_TRASH =
   "the store was recovered, so nothing is purged. Its disks in the trash may have new data, or none";
+const WAITS_FOR_USER =
+  "the VM stays until you restore or purge its disks in `blixard trash list`, because they have the data of its volumes";
 
 const steps: Readonly<Record<BackupJobKind, (run: JobRun) => Promise<void>>> = {
   backup: backUp,
@@ -141,7 +143,7 @@ async function endAsFailed(run: JobRun): Promise<void> {
     run.job.failure ?? failureOf(new BlixardError("VM_NOT_FOUND", "the VM was deleted while the job ran"));
   const reason = [failure.message, ...(failure.detail?.causes ?? [])].join(": ");
   const kept = mayHaveNewData(run) ? [KEPT_IN_TRASH] : [];
-  const message = [reason, ...leftovers, ...kept].join("; ");
+  const message = [reason, ...leftovers, ...kept, ...(waitsForUser(run) ? [WAITS_FOR_USER] : [])].join("; ");
   const end = { state: BackupJobState.FAILED, endTime: timeOf(run.clock.now()), failure, message };
   // A full target needs pruning most.
   await changeJob(run, { job: (job) => ({ ...job, ...end }), next: planNext(run) });

@@ -12,6 +12,7 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { BackupCheckSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { minuteText, readyText, timeOf } from "#kinds/backup-view.ts";
+import { olderDisksWith, statusOfVolume, userOf } from "#kinds/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { restoring } from "#model/cluster/join-vm.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
@@ -233,6 +234,16 @@ export function mayBeComplete(run: JobRun): boolean {
   return run.job.kind === "restore" && recoveryTimeMs !== undefined && node?.alive === false && !isGone(node);
 }
 
+/** Only older or found disks have a volume of the job's VM, so its deletion waits until a user restores or purges them. */
+export function waitsForUser(run: JobRun): boolean {
+  const view = run.cache.snapshot();
+  return createdVolumes(run).some((volume) => {
+    const user = userOf(view, volume);
+    if (user?.vm.intent.restoreJobId !== run.job.id) return false;
+    return statusOfVolume(view, volume).state === "lost" && olderDisksWith(view, user).length > 0;
+  });
+}
+
 /** Deletes what the job has created, and waits until it is gone. The image of a restore stays for the next attempt. */
 export async function removeRestored(run: JobRun): Promise<void> {
   const { cache, job } = run;
@@ -243,7 +254,7 @@ export async function removeRestored(run: JobRun): Promise<void> {
   const isOwn = (vm: Vm | undefined): vm is Vm => vm?.intent.restoreJobId === job.id;
   const vm = cache.snapshot().vm(vmId);
   if (isOwn(vm)) await deleteRestoredVm(run, vm.intent, signal, !mayHaveNewData(run));
-  await waitFor(run, signal, (view) => !isOwn(view.vm(vmId)) || undefined);
+  await waitFor(run, signal, (view) => !isOwn(view.vm(vmId)) || waitsForUser(run) || undefined);
   await removeVolumes(run);
   await removeTemporarySecrets(run, jobOf(run));
   const image = cache

@@ -1,7 +1,8 @@
 /** Lets a VM continue from an older disk set: on request, or because its copy is unusable. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { dataOf, remainingFilesOf, volumeKind, withData } from "#kinds/volume.ts";
-import { assumeComplete, changeDiskSets, type DiskSet, retireDiskSet } from "#model/disks/disk-set.ts";
+import { releaseAgain } from "#kinds/volume-changes.ts";
+import { dataOf, remainingFilesOf, volumeKind } from "#kinds/volume.ts";
+import type { DiskSet } from "#model/disks/disk-set.ts";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import { moveVm } from "#model/vm/move-vm.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
@@ -9,14 +10,7 @@ import { disksToReturnTo } from "#model/vm/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmMove, VmPlacement } from "#model/vm/vm-placement.ts";
-import {
-  beginVolumeState,
-  effectiveSpecOf,
-  findVolumeReport,
-  hasArrived,
-  isOwn,
-  volumesOf,
-} from "#model/vm/vm-volumes.ts";
+import { effectiveSpecOf, findVolumeReport, hasArrived, isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type PlacementWrite, recordsOf, versionedVolume, type VolumeWrite } from "#store/writes/placement-write.ts";
@@ -49,15 +43,13 @@ export function planGoingBack(
  */
 export function renewReleasedFiles(view: StoreView, placement: VmPlacement, timeMs: number): Attachments {
   const cause = { reason: "its VM went back to older disks", timeMs };
-  // Any node may have completed the file without having said so yet. One that lacks it reports that.
-  const retire = (set: DiskSet): DiskSet => retireDiskSet(assumeComplete(set, cause), cause);
   const volumes: VolumeWrite[] = [];
   const disks = placement.volumes.map((disk) => {
     const volume = view.objectById(volumeKind, disk.volume.id);
     if (disk.volume.state !== "released" || volume === undefined) return disk;
-    const diskSets = changeDiskSets(dataOf(volume).diskSets, retire);
-    volumes.push({ before: versionedVolume(view, volume), after: withData(volume, { diskSets }) });
-    return beginVolumeState(disk, "released", timeMs);
+    const next = releaseAgain(volume, disk, cause);
+    volumes.push({ before: versionedVolume(view, volume), after: next.volume });
+    return next.disk;
   });
   return { placement: { ...placement, volumes: disks }, volumes };
 }

@@ -4,6 +4,7 @@ import { endDiskCopy } from "../vm/disk-copy.ts";
 import { changeDisksOn, retireDisksOn } from "../vm/vm-disk-sets.ts";
 import { callOffMigration } from "../vm/vm-migration.ts";
 import type { VmPlacement } from "../vm/vm-placement.ts";
+import { isLeaving } from "../vm/vm-volumes.ts";
 
 /**
  * The store may lack that a copy or a move has ended, and also that its set has become complete. A guest may have run on
@@ -21,7 +22,10 @@ export function distrustRecovered(placement: VmPlacement, cause: Cause, purgeTim
   const isUncertain = (set: DiskSet): boolean =>
     isRestorable(set) || (set.expiryTimeMs === undefined ? goesToTrash : set.expiryTimeMs !== PURGED);
   const diskSets = ended.diskSets.map((set) => (isUncertain(set) ? { ...set, hasRun: false } : set));
-  return { ...ended, diskSets, recoveryTimeMs: timeMs };
+  const volumes = ended.volumes.map((disk) =>
+    isLeaving(disk) ? { ...disk, volume: { ...disk.volume, isRecovered: true } } : disk,
+  );
+  return { ...ended, diskSets, volumes, recoveryTimeMs: timeMs };
 }
 
 function keepAsOlder(placement: VmPlacement, nodeId: string, cause: Cause): VmPlacement {

@@ -28,6 +28,8 @@ export interface DiskVolume {
   readonly nextSetId: string;
   /** It began to arrive or to leave at this time. */
   readonly timeMs: number;
+  /** The store was recovered while it left. So a file with `nextSetId` may exist, although the VM has had the disk again. */
+  readonly isRecovered?: boolean | undefined;
 }
 
 /** A name in `spec.volumes` meant this volume when the user gave it. */

@@ -37,12 +37,24 @@ export interface VolumeFile {
  * A node reports this. For a VM, `diskSetId` is the `nextSetId` of the disk's volume, and the epoch is that of its
  * placement. If a copy has taken the volume as well, it is that of the copy.
  */
-export type VolumeChange = VolumeFile &
-  (
-    | { readonly kind: "taken" | "unplugged"; readonly vmId: string; readonly epoch: number }
-    | { readonly kind: "stored" | "absent" | "found" }
-  );
-export const volumeChangeKinds = ["taken", "unplugged", "stored", "absent", "found"] as const;
+export type VolumeChange = VmVolumeChange | FoundFile | (VolumeFile & { readonly kind: "stored" | "absent" });
+export const volumeChangeKinds = ["taken", "unplugged", "unreleased", "stored", "absent", "found"] as const;
+
+/** `unreleased`: a released volume with `isRecovered` is still among the VM's disks. */
+export interface VmVolumeChange extends VolumeFile {
+  readonly kind: "taken" | "unplugged" | "unreleased";
+  readonly vmId: string;
+  readonly epoch: number;
+}
+
+export interface FoundFile extends VolumeFile {
+  readonly kind: "found";
+  readonly sizeBytes?: number | undefined;
+}
+
+export function isAboutVm(change: VolumeChange): change is VmVolumeChange {
+  return change.kind === "taken" || change.kind === "unplugged" || change.kind === "unreleased";
+}
 
 /** The volumes of a VM follow from these parts of it. */
 interface VolumeSource {
@@ -152,7 +164,7 @@ export function beginVolumeState(
   state: "arriving" | "leaving" | "released",
   timeMs: number,
 ): VolumeDisk {
-  const { volume } = disk;
+  const { isRecovered: _ofEarlierAttempt, ...volume } = disk.volume;
   const nextSetId = newDiskSetId(volume.id, volume.nextSetId, timeMs);
   return { ...disk, volume: { ...volume, state, nextSetId, timeMs } };
 }

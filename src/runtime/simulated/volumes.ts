@@ -170,6 +170,7 @@ function createVolumeFiles(daemon: Daemon): VolumeFiles {
   return {
     list: async () => Array.from(files.volumes.keys(), fileNamed),
     has: (file) => daemon.wait("call").then(() => files.volumes.has(nameOf(file))),
+    sizeOf: async (file) => files.volumes.get(nameOf(file))?.sizeBytes ?? 0,
     async send(named, session) {
       const file = requireFile(host, named);
       await daemon.wait("transfer");

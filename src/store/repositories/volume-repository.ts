@@ -1,15 +1,16 @@
 /** Stores what nodes report about the data of volumes. */
-import type { ObjectName } from "#kinds/kind.ts";
+import { planForgottenVolume } from "#kinds/forgotten-volume.ts";
+import { nameOf, type ObjectName } from "#kinds/kind.ts";
 import { followFileReport, followVmReport, type Reporter } from "#kinds/volume-changes.ts";
 import { volumeKind, type VolumeObject } from "#kinds/volume.ts";
-import type { VolumeChange } from "#model/vm/vm-volumes.ts";
+import { type FoundFile, isAboutVm, type VolumeChange } from "#model/vm/vm-volumes.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
-import { objectKey } from "../kv/keys.ts";
+import { kindPrefix, objectKey } from "../kv/keys.ts";
 import { objectCodec } from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { toVolumeWrite } from "../writes/placement-write.ts";
-import { readRecord } from "../writes/transaction-parts.ts";
+import { putRecord, readRecord } from "../writes/transaction-parts.ts";
 import { createPlacementRepository } from "./placement-repository.ts";
 
 export interface VolumeRepository {
@@ -28,9 +29,28 @@ export function createVolumeRepository(store: KeyValueStore): VolumeRepository {
     return volume?.value.metadata.id === volumeId ? volume : undefined;
   }
 
+  /** The key of a volume has its name, so only all records show that none has this ID. A cache may be behind. */
+  function addForgotten(file: FoundFile, reporter: Reporter): Promise<boolean> {
+    const prefix = `${kindPrefix("objects")}${volumeKind.name}/`;
+    const codec = objectCodec(volumeKind);
+    return settle(`record volume ${file.volumeId}`, async () => {
+      const { entries, revision } = await store.range(prefix);
+      const volume = planForgottenVolume(
+        entries.map((entry) => codec.decode(entry).value),
+        file,
+        reporter,
+      );
+      if (volume === undefined) return { value: false };
+      const compare = [{ kind: "prefixNotNewer", prefix, than: revision } as const];
+      const success = [putRecord(objectKey(nameOf(volumeKind, volume)), codec, volume)];
+      return (await store.transact({ compare, success })).succeeded ? { value: true } : undefined;
+    });
+  }
+
   return {
     async change(name, change, reporter) {
-      if (change.kind === "taken" || change.kind === "unplugged") {
+      if (change.kind === "found" && name === undefined) return addForgotten(change, reporter);
+      if (isAboutVm(change)) {
         const changed = await placements.change(change.vmId, async (placement, { vm }) => {
           const before = await read(name, change);
           const next = followVmReport({ volume: before?.value, intent: vm.value, placement }, change, reporter);

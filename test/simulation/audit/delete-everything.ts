@@ -2,7 +2,6 @@
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { volumeKind } from "#kinds/volume.ts";
-import type { StoredDisk } from "#runtime/simulated/simulated-host.ts";
 import { aboutVm, ask, listTrash, listVolumes, type Scene } from "../workload/operation.ts";
 import { LOOK_MS } from "./settle.ts";
 
@@ -15,32 +14,23 @@ export async function deleteEverything(scene: Scene): Promise<void> {
   const { cluster, ledger } = scene;
   for (const disk of ledger.disks.values()) disk.isGivenUp = true;
   if (cluster.wasRecovered) await cluster.clock.delay(SEARCH_MS);
-  // Nodes keep the files of volumes that a recovered store does not know at all, and nothing lists them.
-  const known = [...cluster.view().objects(volumeKind)].map(({ metadata }) => metadata.id);
-  const isListable = ({ path }: StoredDisk): boolean =>
-    !cluster.wasRecovered || !path.startsWith("volumes/") || known.some((id) => path.includes(id));
-  for (let round = 1; round <= ROUNDS && findLeftovers(scene, isListable).length > 0; round++) {
+  for (let round = 1; round <= ROUNDS && findLeftovers(scene).length > 0; round++) {
     await deleteWhatIsListed(scene);
     await cluster.clock.delay(LOOK_MS * round);
   }
-  const [left] = findLeftovers(scene, isListable);
+  const [left] = findLeftovers(scene);
   const id = /[0-9a-f-]{36}/.exec(left ?? "")?.[0] ?? "";
   if (left !== undefined) cluster.history.violate(`${left} is left after everything was deleted`, id);
 }
 
-function findLeftovers({ cluster }: Scene, isListable: (disk: StoredDisk) => boolean): readonly string[] {
+function findLeftovers({ cluster }: Scene): readonly string[] {
   const view = cluster.view();
   const machines = cluster.machines.filter(({ power }) => power === "on");
   return [
     ...view.intents.keys().map((id) => `VM ${id}`),
     ...view.trashedVms.keys().map((id) => `the record of the deleted VM ${id}`),
     ...view.objects(volumeKind).map(({ metadata }) => `volume ${metadata.id}`),
-    ...machines.flatMap(({ id, host }) =>
-      host
-        .storedDisks()
-        .filter(isListable)
-        .map(({ path }) => `${path} on ${id}`),
-    ),
+    ...machines.flatMap(({ id, host }) => host.storedDisks().map(({ path }) => `${path} on ${id}`)),
     ...machines.flatMap(({ id }) =>
       [...view.assignmentsOf(id).keys()].map((vmId) => `the assignment of ${vmId} to ${id}`),
     ),

@@ -38,6 +38,16 @@ async function setUp(context: TestContext) {
   return { there, shared, transfer, pathThere: () => findVolumeFile(there.vmsDir, file) };
 }
 
+test("the size of a volume is read from the header of its file", async (context) => {
+  const { vmsDir, sizeOf } = await createHost(context);
+  assert.equal(await sizeOf(file), 0);
+  const header = Buffer.alloc(104);
+  header.writeBigUInt64BE(10n << 30n, 24);
+  await writeFile(join(vmsDir, "disk"), header);
+  await moveToVolumeFile(vmsDir, file, join(vmsDir, "disk"));
+  assert.equal(await sizeOf(file), 10 * 2 ** 30);
+});
+
 test("the file of a volume arrives unchanged, and its zeros take no space", async (context) => {
   const { transfer, pathThere } = await setUp(context);
   await transfer();

@@ -2,7 +2,7 @@
  * Files of volumes. A detached one is `vms/.volumes/<id>-<ID of the disk set>.qcow2`, on the file system of the VMs' disks, so that
  * attaching and detaching it copies nothing.
  */
-import { link, mkdir, readdir, rename, rm } from "node:fs/promises";
+import { link, mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { unlessMissing } from "#base/system-error.ts";
@@ -72,11 +72,18 @@ export function createVolumeFiles(vmsDir: string): Omit<VolumeFiles, "send" | "r
       });
     },
     has: async (file) => exists(pathOf(vmsDir, file)),
+    async sizeOf(file) {
+      await using handle = await unlessMissing(open(pathOf(vmsDir, file)));
+      const header = await handle?.read(Buffer.alloc(8), { position: QCOW2_SIZE_OFFSET });
+      const sizeBytes = Number(header?.buffer.readBigUInt64BE() ?? 0);
+      return Number.isSafeInteger(sizeBytes) ? sizeBytes : 0;
+    },
     remove: (file) => removeFiles(vmsDir, file, [...PARTIAL_SUFFIXES, ""]),
     removePartial: (file) => removeFiles(vmsDir, file, PARTIAL_SUFFIXES),
   };
 }
 
+const QCOW2_SIZE_OFFSET = 24;
 const PARTIAL_SUFFIXES = [".incoming", ".partial"];
 
 async function removeFiles(vmsDir: string, file: VolumeFile, suffixes: readonly string[]): Promise<void> {
