@@ -5,9 +5,8 @@
  * leader does not count, so a period can only end late.
  */
 import { hash } from "node:crypto";
-import { create } from "@bufbuild/protobuf";
-import { type MeasuredTimeRecord, MeasuredTimeRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { Clock } from "#base/clock.ts";
+import type { MeasuredTime } from "#model/cluster/measured-time.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { measuredTimeKey } from "#store/kv/keys.ts";
 import { transactInTerm } from "#store/kv/leader-term.ts";
@@ -51,7 +50,7 @@ const KEY_LENGTH = 12;
 export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper {
   /** Each period has begun before this monotonic time. */
   const watches = new Map<string, { beginMs: number; idleSaves: number }>();
-  let saved: { readonly record: MeasuredTimeRecord; readonly monotonicMs: number } | undefined;
+  let saved: { readonly record: MeasuredTime; readonly monotonicMs: number } | undefined;
   let nextSaveMs = 0;
 
   const expiry: Expiry = ({ subject, startTimeMs, durationMs }) => {
@@ -62,7 +61,7 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
   };
 
   /** Adds what earlier leaders have measured, and returns the seconds of all periods that are still asked for. */
-  function merge(stored: MeasuredTimeRecord["seconds"]): MeasuredTimeRecord["seconds"] {
+  function merge(stored: MeasuredTime["seconds"]): MeasuredTime["seconds"] {
     const nowMs = clock.monotonicMs();
     for (const [key, seconds] of Object.entries(stored)) {
       const watch = watches.getOrInsert(key, { beginMs: nowMs, idleSaves: 0 });
@@ -73,14 +72,13 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
     return Object.fromEntries(all.toSorted((left, right) => right[1] - left[1]).slice(0, MAXIMUM_SAVED_PERIODS));
   }
 
-  function judgeClock({ timeMs, leadMs, jumpTimeMs }: MeasuredTimeRecord) {
+  function judgeClock({ timeMs, leadMs, jumpTimeMs }: MeasuredTime) {
     const nowMs = Math.round(clock.now());
-    const stepMs = timeMs === 0n ? 0 : nowMs - Number(timeMs);
-    const present = { timeMs: BigInt(nowMs), leadMs: 0n, jumpTimeMs: 0n };
-    if (stepMs > JUMP_MS) return { ...present, leadMs: BigInt(stepMs), jumpTimeMs: present.timeMs };
-    const restMs = Number(leadMs) + (stepMs < -JUMP_MS ? stepMs : 0);
-    const doubt = { subject: "the doubt about the clock", startTimeMs: Number(jumpTimeMs), durationMs: DOUBT_MS };
-    return restMs > JUMP_MS && expiry(doubt) > 0 ? { ...present, leadMs: BigInt(restMs), jumpTimeMs } : present;
+    const stepMs = nowMs - timeMs;
+    if (stepMs > JUMP_MS) return { timeMs: nowMs, leadMs: stepMs, jumpTimeMs: nowMs };
+    const restMs = leadMs + (stepMs < -JUMP_MS ? stepMs : 0);
+    const doubt = { subject: "the doubt about the clock", startTimeMs: jumpTimeMs, durationMs: DOUBT_MS };
+    return { timeMs: nowMs, leadMs: restMs > JUMP_MS && expiry(doubt) > 0 ? restMs : 0, jumpTimeMs };
   }
 
   const reconciler: Reconciler = {
@@ -90,7 +88,7 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
       const isIdle = saved !== undefined && watches.size + Object.keys(saved.record.seconds).length === 0;
       if (isIdle && clock.monotonicMs() < (saved?.monotonicMs ?? 0) + IDLE_INTERVAL_MS) return nothingDone;
       const previous = await readRecord(store, measuredTimeKey, measuredTimeCodec, { signal: term.signal });
-      const stored = previous?.value ?? create(MeasuredTimeRecordSchema);
+      const stored = previous?.value ?? { seconds: {}, timeMs: Math.round(clock.now()), leadMs: 0, jumpTimeMs: 0 };
       const record = { ...stored, seconds: merge(stored.seconds), ...judgeClock(stored) };
       const put = putRecord(measuredTimeKey, measuredTimeCodec, record);
       if ((await transactInTerm(store, term, [put], [unchanged(measuredTimeKey, previous)])) === undefined)
@@ -105,5 +103,5 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
     },
   };
 
-  return { expiry, reconciler, leadMs: () => (saved ? Number(judgeClock(saved.record).leadMs) : Infinity) };
+  return { expiry, reconciler, leadMs: () => (saved ? judgeClock(saved.record).leadMs : Infinity) };
 }

@@ -22,6 +22,7 @@ import {
   nodePolicyChanges,
   type NodePolicyEvent,
 } from "#model/cluster/node-history.ts";
+import type { MeasuredTime } from "#model/cluster/measured-time.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import { withoutSecrets } from "#model/vm/vm-spec.ts";
@@ -227,7 +228,7 @@ export const backupJobCodec = createMessageCodec(BackupJobSchema);
 export const backupListingCodec = createMessageCodec(BackupTargetStatusSchema);
 
 export const clusterKeyCodec = createMessageCodec(records.ClusterKeyRecordSchema);
-export const measuredTimeCodec = createMessageCodec(records.MeasuredTimeRecordSchema);
+export const measuredTimeCodec = createRecordCodec(mapModel<MeasuredTime>().to(records.MeasuredTimeRecordSchema));
 export const acmeAccountCodec = createMessageCodec(records.AcmeAccountRecordSchema);
 
 export const traceRuleCodec = createRecordCodec(

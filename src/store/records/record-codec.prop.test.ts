@@ -38,6 +38,7 @@ import {
   imageDeletionCodec,
   imageUserCodec,
   leaseHolderCodec,
+  measuredTimeCodec,
   memberReportCodec,
   nodeCodec,
   nodeHistoryCodec,
@@ -187,6 +188,7 @@ testRecord(schemas.ImageDeletionRecordSchema, imageDeletionCodec);
 testRecord(schemas.ImageRecordSchema, imageCodec);
 testRecord(schemas.ImageUserRecordSchema, imageUserCodec);
 testRecord(schemas.LivenessRecordSchema, leaseHolderCodec);
+testRecord(schemas.MeasuredTimeRecordSchema, measuredTimeCodec);
 testRecord(schemas.MemberReportRecordSchema, memberReportCodec);
 testRecord(schemas.NodeHistoryRecordSchema, nodeHistoryCodec);
 testRecord(schemas.NodeKeysRecordSchema, nodeKeysCodec);

@@ -13,6 +13,6 @@ export async function skipDay({ machines, store }: SimulatedCluster): Promise<vo
   const record = (await readRecord(store, measuredTimeKey, measuredTimeCodec))?.value;
   if (record === undefined) return;
   const seconds = Object.entries(record.seconds).map(([key, before]) => [key, before + DAY_MS / 1000] as const);
-  const next = { ...record, seconds: Object.fromEntries(seconds), timeMs: record.timeMs + BigInt(DAY_MS) };
+  const next = { ...record, seconds: Object.fromEntries(seconds), timeMs: record.timeMs + DAY_MS };
   await store.transact({ compare: [], success: [putRecord(measuredTimeKey, measuredTimeCodec, next)] });
 }

@@ -2851,28 +2851,22 @@ export const SealRecordSchema: GenMessage<SealRecord> = /*@__PURE__*/
   messageDesc(file_blixard_store_v1_records, 63);
 
 /**
- * measured-time has what leaders have measured on their monotonic clocks (src/control/loop/expiry.ts).
+ * measured-time holds a MeasuredTime, which the leader writes.
  *
  * @generated from message blixard.store.v1.MeasuredTimeRecord
  */
 export type MeasuredTimeRecord = Message<"blixard.store.v1.MeasuredTimeRecord"> & {
   /**
-   * Each period has lasted at least this long. The keys are hashes.
-   *
    * @generated from field: map<string, uint32> seconds = 1;
    */
   seconds: { [key: string]: number };
 
   /**
-   * The leader's wall clock showed this when it wrote the record.
-   *
    * @generated from field: int64 time_ms = 2;
    */
   timeMs: bigint;
 
   /**
-   * That clock may be this far ahead, because it has jumped at `jump_time_ms`.
-   *
    * @generated from field: int64 lead_ms = 3;
    */
   leadMs: bigint;
