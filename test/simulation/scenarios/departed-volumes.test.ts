@@ -54,7 +54,8 @@ scenario("a node that finishes a detach after its VM has failed over keeps no fi
   delete scene.quirks.beforeRelease;
   first.pauseDaemon(FAILOVER_MS);
   await scene.pass(FAILOVER_MS);
-  await scene.expectVm("db", { nodeId: second.id });
+  // The API might answer from the cache of the node that is just waking up.
+  assert.equal(scene.cluster.view().findVm("db", "default")?.placement?.nodeId, second.id);
 
   // The node first learns that the volume has its files elsewhere, and then makes its own.
   await scene.pass();
