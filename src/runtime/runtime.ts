@@ -9,6 +9,7 @@
  *   recover ─► Machine (after a restart of the daemon)
  */
 import type { Duplex } from "node:stream";
+import type { ClusterAddressBits } from "#model/cluster/address-width.ts";
 import type { Processor } from "#model/cluster/processor.ts";
 import type { ImageFileRole, MaterializedImage, SavedGuest, SavedMachine } from "#model/image/image.ts";
 import type { TraceContext } from "#base/trace-context.ts";
@@ -44,7 +45,7 @@ export interface RuntimeCapabilities {
   readonly machineType: string;
 }
 
-export interface LaunchRequest {
+export interface LaunchRequest extends ClusterAddressBits {
   readonly vmId: string;
   readonly project: string;
   readonly vmName: string;

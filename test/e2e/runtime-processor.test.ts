@@ -87,7 +87,8 @@ describe("a node whose guests may not use KVM yet", () => {
   });
 
   it("then gives guests a microvm with a clock, and the processor that the cluster has in common, and passes QEMU's complaints on", async () => {
-    const machine = await runtime.launch(launchRequest(await testImage(), {}, { commonCpu: "Nehalem-v1" }), never);
+    const ofCluster = { commonCpu: "Nehalem-v1", commonAddressBits: 39 };
+    const machine = await runtime.launch(launchRequest(await testImage(), {}, ofCluster), never);
     const words = (await readFile(`/proc/${machine.pid}/cmdline`, "utf8")).replaceAll("\0", " ");
     for await (const event of machine.events) {
       if (event.kind !== "warned" || !event.message.startsWith("QEMU")) continue;
@@ -96,7 +97,9 @@ describe("a node whose guests may not use KVM yet", () => {
     }
     await end(machine);
     assert.equal(machine.hardware?.accelerator, "kvm");
-    assert.match(words, /-machine microvm,\S*rtc=on.* -cpu Nehalem-v1,-vmx,-svm /);
+    assert.match(words, /-machine microvm,\S*rtc=on.* -cpu Nehalem-v1,-vmx,-svm,host-phys-bits=on,host-phys-bits-limit=39 /);
+    // This is the width of an emulated processor.
+    assert.deepEqual([capabilities.processor?.addressBits, machine.hardware?.addressBits], [40, 39]);
   });
 });
 

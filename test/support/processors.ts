@@ -17,7 +17,7 @@ export function processorWith(more: readonly string[], vendor = "AuthenticAMD"):
     missing: needed.filter((feature) => !features.includes(feature)),
     extras: ["ibpb", "amd-ssbd", "pdpe1gb"].filter((feature) => features.includes(feature)),
   }));
-  return { vendor, features, models };
+  return { vendor, features, models, addressBits: 48 };
 }
 
 export const naples = processorWith(["avx2", "svm", "npt"]);

@@ -65,7 +65,8 @@ export async function launchMachine(
       await awaitPermit(environment, vmId, instanceId, both);
     const forgetsMemory = givesUpMemory(assignment);
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
-    const ofCluster = { commonCpu: assignment.commonCpu, hasFrequentMetrics: assignment.owner?.kind === "group" };
+    const { commonCpu, commonAddressBits, soleAddressBits, owner } = assignment;
+    const ofCluster = { commonCpu, commonAddressBits, soleAddressBits, hasFrequentMetrics: owner?.kind === "group" };
     const startsFresh = assignment.owner !== undefined;
     return runtime.launch({ ...request, ...ofCluster, project, startsFresh, secrets, rootResetTimeMs, copy }, both);
   };

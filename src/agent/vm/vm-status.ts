@@ -50,6 +50,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
       machineType: hardware.machineType,
       hypervisorVersion: hardware.hypervisorVersion,
       cpu: hardware.cpu,
+      ...(hardware.addressBits !== undefined && { addressBits: hardware.addressBits }),
     },
     warnings: machine?.warnings,
     cpuLimitWarning: machine?.cpuLimitWarning,

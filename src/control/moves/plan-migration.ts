@@ -4,13 +4,14 @@ import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
 import type { Node } from "#model/cluster/node.ts";
+import { takesWidthOfHost } from "#model/cluster/address-width.ts";
 import { findLack, isOtherClock, type Processor, processorOfGuest, TCG_CPU } from "#model/cluster/processor.ts";
 import { nodeNotFound } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { hasDifferences } from "#model/vm/vm-disk-sets.ts";
 import { callOffMigration, currentMigration } from "#model/vm/vm-migration.ts";
 import { nextEpoch, type VmMigration, type VmMoveReason, type VmPlacement } from "#model/vm/vm-placement.ts";
-import type { Vm, VmStatus } from "#model/vm/vm.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
@@ -144,7 +145,7 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
   const others = view
     .nodes()
     .filter(({ id }) => id !== from.id && (toNodeId === undefined ? id !== exceptNodeId : id === toNodeId));
-  const findDifference = compareWithGuest(from, vm.status);
+  const findDifference = compareWithGuest(from, vm);
   const differences = others.flatMap((node) => {
     const difference = findDifference(node) ?? whyCopyWouldEnd(vm, from, node);
     return difference === undefined ? [] : { nodeId: node.id, message: difference };
@@ -167,14 +168,23 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
 
 /**
  * Returns a function that says why the guest cannot continue on a node. What the nodes have not reported is no
- * obstacle here: the other node compares everything again when the guest comes.
+ * obstacle here, because the other node compares everything again when the guest comes. The width of addresses is the
+ * exception: a node of version 0.1 neither reports nor compares it.
  */
-function compareWithGuest(from: Node, { machine, ...status }: VmStatus): (to: Node) => string | undefined {
+function compareWithGuest(from: Node, { status, intent }: Vm): (to: Node) => string | undefined {
+  const { machine } = status;
   const accelerator = status.accelerator ?? from.accelerator;
   const booted = machine ?? { hypervisorVersion: from.hypervisorVersion, machineType: "q35" };
   // Every node can emulate the default.
   const isComparable = machine !== undefined && machine.cpu !== TCG_CPU;
-  const guest = isComparable && from.processor ? processorOfGuest(from.processor, machine.cpu) : undefined;
+  const guest =
+    isComparable && from.processor
+      ? { ...processorOfGuest(from.processor, machine.cpu), addressBits: machine.addressBits }
+      : undefined;
+  const isWidthUnknown =
+    machine !== undefined &&
+    machine.addressBits === undefined &&
+    takesWidthOfHost({ ...machine, accelerator }, intent.spec.memoryBytes);
   // A q35 may have come from an older version of QEMU, to which it cannot go back.
   const versions = [booted.hypervisorVersion, ...(booted.machineType === "q35" ? [from.hypervisorVersion] : [])];
   const lacks = new Map<Processor, string | undefined>();
@@ -189,6 +199,9 @@ function compareWithGuest(from: Node, { machine, ...status }: VmStatus): (to: No
       return `has hypervisor ${minorVersionOf(to.hypervisorVersion)}, not ${minorVersionOf(other)}`;
     if (isOtherClock(from.tscKhz ?? 0, to.tscKhz ?? 0)) {
       return `has a processor clock of ${to.tscKhz} kHz, not ${from.tscKhz} kHz`;
+    }
+    if (isWidthUnknown) {
+      return `may have another width of addresses than the guest (upgrade ${from.id}, or restart its daemon)`;
     }
     // The processor of a node that has got KVM since says nothing about its emulated guests.
     if (guest === undefined || to.processor === undefined || accelerator !== from.accelerator) return undefined;

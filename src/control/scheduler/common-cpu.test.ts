@@ -40,3 +40,21 @@ describe("the processor of a VM that names none", () => {
     assert.ok(reads > 0 && reads <= 4000, `${reads} labels were read`);
   });
 });
+
+describe("the width of a VM's addresses", () => {
+  const widthsWith = (other: Partial<Node>) =>
+    commonCpuOf(viewOf({ processor: milan }, other), { cpu: "host", constraints: [] }, "node-0");
+  const narrow = { ...rome, addressBits: 39 };
+
+  it("is the smallest one of the nodes that it could move to, also if it names its processor", () => {
+    assert.deepEqual(widthsWith({ processor: narrow }), { commonAddressBits: 39 });
+    assert.deepEqual(widthsWith({ processor: { ...intel, addressBits: 39 } }), { commonAddressBits: 48 });
+    assert.deepEqual(widthsWith({ processor: { ...rome, addressBits: undefined } }), {});
+  });
+
+  it("is known for all templates only if no node with KVM has ever had another one", () => {
+    assert.equal(widthsWith({ processor: rome }).soleAddressBits, 48);
+    assert.equal(widthsWith({ processor: narrow, accelerator: "tcg" }).soleAddressBits, 48);
+    assert.deepEqual(widthsWith({ processor: narrow, removed: true }), { commonAddressBits: 48 });
+  });
+});

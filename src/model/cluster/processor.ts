@@ -12,6 +12,8 @@ export interface Processor {
   readonly features: readonly string[];
   /** The models that the node's QEMU knows, the best first. */
   readonly models: readonly ProcessorModel[];
+  /** The width of its physical addresses. Absent: the node has no KVM, or has not reported it. */
+  readonly addressBits?: number | undefined;
 }
 
 export interface ProcessorModel {
@@ -32,6 +34,8 @@ export interface GuestProcessor {
   readonly cpuVendor?: string | undefined;
   /** All its features, if its model is `host`. */
   readonly cpuFeatures?: readonly string[] | undefined;
+  /** The width of its physical addresses, if it depends on the host: see `address-width.ts`. */
+  readonly addressBits?: number | undefined;
 }
 
 export const HOST_CPU = "host";
@@ -100,9 +104,15 @@ export function isHostCpu(cpu: string): boolean {
 }
 
 /** Returns why the node cannot run a guest with this processor, as the rest of a sentence about the node. */
-export function findLack(offered: Processor, { cpu, cpuVendor, cpuFeatures = [] }: GuestProcessor): string | undefined {
+export function findLack(offered: Processor, guest: GuestProcessor): string | undefined {
+  const { cpu, cpuVendor, cpuFeatures = [], addressBits = 0 } = guest;
   if (cpuVendor !== undefined && cpuVendor !== offered.vendor) {
     return `has a processor of ${offered.vendor}, not ${cpuVendor}`;
+  }
+  if (addressBits > (offered.addressBits ?? 0)) {
+    return offered.addressBits === undefined
+      ? "has not reported the width of its addresses (upgrade it, or restart its daemon)"
+      : `has addresses of ${offered.addressBits} bits, and the guest needs ${addressBits}`;
   }
   const { model, added } = parseCpu(cpu);
   const missingForModel = model === HOST_CPU ? [] : findModel(offered, model)?.missing;

@@ -234,6 +234,9 @@ export interface VmRequest {
   readonly arrival?: { readonly migration: VmMigration; readonly haltTimeMs: number } | undefined;
   /** The best processor that all suitable nodes can run, for a VM that names none. Absent: the node chooses. */
   readonly commonCpu?: string | undefined;
+  /** See `ClusterAddressBits` for both. */
+  readonly commonAddressBits?: number | undefined;
+  readonly soleAddressBits?: number | undefined;
   /** The VM has completed this generation before it came to the node. */
   readonly completion?: VmCompletion | undefined;
   /** The scheduler chose the node at this time. The assignments of later operations lack it. */
@@ -326,6 +329,8 @@ export interface GuestMachine {
   readonly hypervisorVersion: string;
   /** See `processor.ts`. */
   readonly cpu: string;
+  /** See `address-width.ts`. */
+  readonly addressBits?: number | undefined;
 }
 
 /** The result of a service's health check. */

@@ -140,7 +140,7 @@ export function withPreparedGuests(runtime: QemuRuntime, options: PreparedGuests
 async function chooseImage(
   runtime: QemuRuntime,
   store: PreparedGuestStore,
-  { image, spec, vmId, arriving, commonCpu }: LaunchRequest,
+  { image, spec, vmId, arriving, commonCpu, commonAddressBits }: LaunchRequest,
   warmStart: boolean,
 ): Promise<ChosenImage> {
   if (arriving !== undefined) return { image };
@@ -151,7 +151,8 @@ async function chooseImage(
   if ((await exists(disks)) || (await exists(base))) return { image };
   const host = await runtime.host();
   const machineType = guest?.machine.machineType ?? host.capabilities.machineType;
-  const offered = planBootMachine(host, { machineType, cpu: spec.cpu, commonCpu, hasBaggage: false });
+  const wanted = { machineType, cpu: spec.cpu, commonCpu, commonAddressBits, memoryBytes: spec.memoryBytes };
+  const offered = planBootMachine(host, { ...wanted, hasBaggage: false });
   const key = planPreparedGuest({ image, spec, host, offered, warmStart });
   if (key === undefined) return { image };
   const found = await store.find(key, host, { hasDisk: disk !== undefined });

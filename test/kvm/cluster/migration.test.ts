@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { waitFor } from "#test/support/wait-for.ts";
-import { NEWER_FEATURES } from "../support/host-machine.ts";
+import { NARROW_ADDRESS_BITS, NEWER_FEATURES } from "../support/host-machine.ts";
 import { useCluster } from "../support/scenario.ts";
 
 const [newer, older] = useCluster();
@@ -53,6 +53,7 @@ test("a guest that rewrites its memory and its disk moves to a host with an olde
   await newer.blixard("vm", "migrate", "busy", "--to", older.name, "--wait");
   const { nodeId, accelerator, restarts, migrationPause, machine } = await newer.statusOf("busy");
   assert.deepEqual([nodeId, accelerator, restarts], [older.name, "kvm", 0]);
+  assert.equal(machine?.addressBits, NARROW_ADDRESS_BITS);
   assert.ok(migrationPause !== undefined);
   context.diagnostic(`the processor is ${machine?.cpu}; the guest paused for ${migrationPause} of the hosts' time`);
   // The round of the move ends, and the next one checks all that it wrote.

@@ -19,6 +19,8 @@ export type HostNumber = 1 | 2;
 
 /** The second host lacks these features, like an older server. */
 export const NEWER_FEATURES = ["avx2", "bmi2"];
+/** The second host has addresses of this width, and the first one has wider ones. */
+export const NARROW_ADDRESS_BITS = 39;
 
 /** A disk by which files get into the host: a network would be several times slower. */
 export const TRANSFER_DISK = { name: "transfer.raw", device: "/dev/vdb", size: "1G" };
@@ -72,6 +74,7 @@ export async function powerOn(settings: RunSettings, number: HostNumber, kernelO
   const cpu = [
     accelerator === "kvm" ? "host" : "EPYC,+svm,+npt",
     ...(number === 2 ? NEWER_FEATURES.map((feature) => `-${feature}`) : []),
+    ...(number === 2 ? [`${accelerator === "kvm" ? "host-phys-bits-limit" : "phys-bits"}=${NARROW_ADDRESS_BITS}`] : []),
   ];
   const options = [
     ["-machine", "q35,smm=off,sata=off,smbus=off"],

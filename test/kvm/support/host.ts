@@ -44,7 +44,7 @@ export interface VmStatusJson {
   readonly warnings: readonly string[];
   readonly startTime?: string;
   readonly lastExit?: { readonly cause: string };
-  readonly machine?: { readonly machineType: string; readonly cpu: string };
+  readonly machine?: { readonly machineType: string; readonly cpu: string; readonly addressBits?: number };
   readonly migrationPause?: string;
 }
 

@@ -25,7 +25,7 @@ export function useHost(): Host {
 }
 
 /**
- * The first host is the only server. The processor of the second host lacks `NEWER_FEATURES`.
+ * The first host is the only server. The processor of the second host lacks `NEWER_FEATURES`, and has `NARROW_ADDRESS_BITS`.
  * @param earlierPackage the path of a package to begin with. The hosts are then new, so that it has written all their data
  */
 export function useCluster(earlierPackage?: string): readonly [Host, Host] {

@@ -19,12 +19,13 @@ export function withHardware(runtime: Runtime, hypervisor: Hypervisor): Runtime 
     ...runtime,
     start: async () => ({ ...(await runtime.start()), ...host.capabilities }),
     async launch(request, signal) {
-      const { spec, commonCpu, arriving } = request;
+      const { spec, commonCpu, commonAddressBits, arriving } = request;
+      const wanted = { cpu: spec.cpu, memoryBytes: spec.memoryBytes, commonCpu, commonAddressBits, hasBaggage: false };
       const [difference] = arriving === undefined ? [] : findDifferences(arriving.machine, host);
       if (difference !== undefined) throw new Error(`the leader sent a guest that does not fit: ${difference}`);
       const hardware =
         arriving === undefined
-          ? planBootMachine(host, { machineType: spec.machine ?? usual, cpu: spec.cpu, commonCpu, hasBaggage: false })
+          ? planBootMachine(host, { ...wanted, machineType: spec.machine ?? usual })
           : planContinuedMachine(host, arriving.machine);
       const machine = await runtime.launch(request, signal);
       const migration = {

@@ -203,6 +203,33 @@ describe("a VM that should move", () => {
   });
 });
 
+describe("with addresses of different widths,", () => {
+  const withWidths = (...widths: readonly (number | undefined)[]) => ({
+    hypervisors: widths.map((addressBits) => ({ processor: { ...rome, addressBits } })),
+  });
+
+  scenario("a guest boots with the smallest one, and keeps it on each node", withWidths(39, 46, 52), async (scene) => {
+    await createOnEach(scene, "web");
+    for (const nodeId of ["node-1", "node-3", "node-2"]) {
+      await migrate(scene, "web-2", nodeId);
+      await scene.expectVm("web-2", { nodeId, machine: { addressBits: 39 } });
+    }
+  });
+
+  scenario(
+    "a guest moves neither to a narrower node, nor to or from one that does not report its width",
+    withWidths(undefined, 46, 52),
+    async (scene) => {
+      await createOnEach(scene, "web");
+      await assertRefused(scene, "web-3", "node-2", /node-2 has addresses of 46 bits, and the guest needs 52/);
+      await assertRefused(scene, "web-2", "node-1", /node-1 has not reported the width of its addresses/);
+      await assertRefused(scene, "web-1", "node-2", /another width of addresses than the guest \(upgrade node-1/);
+      await migrate(scene, "web-2", "node-3");
+      await scene.expectVm("web-2", { nodeId: "node-3", machine: { addressBits: 46 } });
+    },
+  );
+});
+
 describe("with mixed processors,", () => {
   const mixed = { hypervisors: [naples, rome, milan].map((processor) => ({ processor })) };
 

@@ -4,8 +4,8 @@ import { BlixardError } from "#base/errors.ts";
 import { parseValue } from "#base/json.ts";
 import { importantFeatures, MAXIMUM_NAMED_FEATURES, type Processor } from "#model/cluster/processor.ts";
 
-/** Sends a command to the monitor of a QEMU without a machine. */
-type Ask = (command: string, args?: Readonly<Record<string, unknown>>) => Promise<unknown>;
+/** Sends a command to the monitor of a QEMU without a guest. */
+export type Ask = (command: string, args?: Readonly<Record<string, unknown>>) => Promise<unknown>;
 
 const definitionsSchema = z.array(
   z.object({
@@ -16,11 +16,26 @@ const definitionsSchema = z.array(
   }),
 );
 const expansionSchema = z.object({ model: z.object({ props: z.record(z.string(), z.unknown()) }) });
+const cpusSchema = z.tuple([z.object({ "qom-path": z.string() })]);
 
 /** The monitor is descriptor 3. */
+const QUERY_OPTIONS = "-nodefaults -no-user-config -display none -chardev socket,id=qmp,fd=3 -qmp chardev:qmp";
+
 export function processorQueryArguments(accelerator: "kvm" | "tcg"): readonly string[] {
-  const machine = `-machine none -accel ${accelerator} -nodefaults -no-user-config -display none`;
-  return `${machine} -chardev socket,id=qmp,fd=3 -qmp chardev:qmp`.split(" ");
+  return `-machine none -accel ${accelerator} ${QUERY_OPTIONS}`.split(" ");
+}
+
+/** Only the processor of a machine has a width. This machine never runs. */
+export const addressQueryArguments: readonly string[] =
+  `-machine microvm,firmware=qboot.rom -accel kvm -cpu host -m 16M -S ${QUERY_OPTIONS}`.split(" ");
+
+/**
+ * Returns the width of the physical addresses that guests get with KVM. /proc/cpuinfo has another one if the host
+ * encrypts its memory. @throws BlixardError HYPERVISOR_FAILED; errors of `ask`
+ */
+export async function readAddressBits(ask: Ask): Promise<number> {
+  const [{ "qom-path": path }] = parseValue(cpusSchema, await ask("query-cpus-fast"), unreadable);
+  return parseValue(z.int().check(z.positive()), await ask("qom-get", { path, property: "phys-bits" }), unreadable);
 }
 
 /** @throws BlixardError HYPERVISOR_FAILED; errors of `ask` */

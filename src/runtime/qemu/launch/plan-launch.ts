@@ -75,14 +75,16 @@ export function planLaunch(input: LaunchInput): LaunchPlan {
 
 function planHardware(request: LaunchRequest, host: OfferingHost, saved: SavedMachine | undefined): BareMachine {
   if (saved !== undefined) return planContinuedMachine(host, saved);
-  const { spec, image, trace, commonCpu } = request;
+  const { spec, image, trace, commonCpu, commonAddressBits } = request;
   const { accelerator, machineType: usual, tscKhz } = host.capabilities;
   // A microvm has no firmware that boots a disk.
   const machineType = image.kernelPath === undefined ? "q35" : (spec.machine ?? usual);
   if (machineType === "microvm" && accelerator === "tcg") {
     requireTscFrequency(tscKhz, `${image.commandLine} ${spec.commandLine}`);
   }
-  return planBootMachine(host, { machineType, cpu: spec.cpu, commonCpu, hasBaggage: trace?.baggage !== undefined });
+  const { cpu, memoryBytes } = spec;
+  const hasBaggage = trace?.baggage !== undefined;
+  return planBootMachine(host, { machineType, cpu, commonCpu, commonAddressBits, memoryBytes, hasBaggage });
 }
 
 function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
@@ -99,6 +101,7 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     accelerator: hardware.accelerator,
     machineType: hardware.machineType,
     cpu: hideNesting(hardware.cpu, spec.cpu),
+    addressBits: hardware.addressBits,
     ...(saved === undefined ? {} : planContinuation(saved.machine, host)),
     vcpus: spec.vcpus,
     memoryBytes: spec.memoryBytes,

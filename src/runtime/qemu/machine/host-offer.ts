@@ -14,7 +14,7 @@ import { judgeProbe, type KvmVerdict, runProbeGuest } from "../host/accelerator-
 import { type AcceleratorChoice, chooseAccelerator, retryKvm } from "../host/choose-accelerator.ts";
 import type { RunProbe } from "../host/guardian-probes.ts";
 import { planMachineType, readHostTscKhz } from "../host/host-tsc.ts";
-import { processorQueryArguments, readProcessor } from "../host/read-processor.ts";
+import { addressQueryArguments, type Ask, processorQueryArguments, readAddressBits, readProcessor } from "../host/read-processor.ts";
 import { connectQmp } from "../monitor/qmp-client.ts";
 import { describeMissingLimits } from "../plan/group-limits.ts";
 import { planHostDevices } from "../plan/qemu-plan.ts";
@@ -127,16 +127,22 @@ function createHostProbes(host: LaunchHost, directory: string, run: RunProbe, si
   const jailFor = (accelerator: "kvm" | "tcg"): Jail => confineProbe(host, planHostDevices({ accelerator })).jail;
 
   async function askQemu(accelerator: "kvm" | "tcg"): Promise<Processor> {
-    let answer: Promise<Processor> | undefined;
+    const processor = await query(accelerator, processorQueryArguments(accelerator), readProcessor);
+    if (accelerator === "tcg") return processor;
+    return { ...processor, addressBits: await query(accelerator, addressQueryArguments, readAddressBits) };
+  }
+
+  async function query<T>(accelerator: "kvm" | "tcg", args: readonly string[], read: (ask: Ask) => Promise<T>): Promise<T> {
+    let answer: Promise<T> | undefined;
     const { stderr } = await run({
       command: qemuPath,
-      args: processorQueryArguments(accelerator),
+      args,
       jail: jailFor(accelerator),
       timeoutMs: QUERY_TIMEOUT_MS,
       signal,
       async talk(stream) {
         const { execute } = await connectQmp({ stream, session: "probe", onEvent: () => undefined });
-        await (answer = readProcessor(execute));
+        await (answer = read(execute));
         await execute("quit");
       },
     });

@@ -1,21 +1,26 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type Processor, TCG_CPU } from "#model/cluster/processor.ts";
+import { anInstanceNote } from "#test/support/instance-note.ts";
 import { intel, milan, naples, processorWith, rome } from "#test/support/processors.ts";
 import {
   type BareMachine,
   findDifferences,
   type MachineHost,
+  type MachineRequest,
   planBootMachine,
   planContinuedMachine,
 } from "./machine-compatibility.ts";
+import { withRecordedWidth } from "./instance-note.ts";
+import { planQemuArguments } from "./qemu-arguments.ts";
 
+const GIB = 1024 ** 3;
 const emulating = (more: Partial<MachineHost["capabilities"]> = {}): MachineHost => ({
   capabilities: { accelerator: "tcg", hypervisorVersion: "7.2.22", tscKhz: 2_400_000, processor: naples, ...more },
 });
 const withKvm = (processor: Processor): MachineHost => emulating({ accelerator: "kvm", tscKhz: undefined, processor });
 const boot = (host: MachineHost, cpu = "", commonCpu?: string): BareMachine =>
-  planBootMachine(host, { machineType: "microvm", hasBaggage: false, cpu, commonCpu });
+  planBootMachine(host, { machineType: "microvm", hasBaggage: false, cpu, commonCpu, memoryBytes: GIB });
 const saved = boot(emulating());
 
 describe("a guest that boots", () => {
@@ -94,5 +99,51 @@ describe("a saved guest", () => {
     assert.deepEqual(findDifferences(boot(withKvm(rome), "Nehalem"), withKvm(intel)), [
       "this node has a processor of GenuineIntel, not AuthenticAMD",
     ]);
+  });
+});
+
+describe("the width of a guest's addresses", () => {
+  const hostWith = (addressBits: number): MachineHost => withKvm({ ...rome, addressBits });
+  const bootOn = (host: MachineHost, more: Partial<MachineRequest> = {}): BareMachine =>
+    planBootMachine(host, { machineType: "microvm", hasBaggage: false, cpu: "", memoryBytes: GIB, ...more });
+  const widthOf = (more: Partial<MachineRequest>): number | undefined => bootOn(hostWith(46), more).addressBits;
+
+  it("is the one that the cluster has in common, unless the node has less or the memory needs more", () => {
+    assert.equal(widthOf({ commonAddressBits: 39 }), 39);
+    assert.equal(widthOf({ commonAddressBits: 39, machineType: "q35", cpu: "host" }), 39);
+    assert.equal(widthOf({}), 46);
+    assert.equal(widthOf({ commonAddressBits: 52 }), 46);
+    assert.equal(widthOf({ commonAddressBits: 39, memoryBytes: 384 * GIB }), 40);
+    assert.equal(widthOf({ commonAddressBits: 39, memoryBytes: 1024 * GIB, machineType: "q35" }), 41);
+  });
+
+  it("needs no comparison if QEMU gives the guest the same one on every node", () => {
+    assert.equal(saved.addressBits, undefined);
+    assert.deepEqual(findDifferences(bootOn(hostWith(46), { machineType: "q35" }), hostWith(39)), []);
+  });
+
+  it("stays the same on a wider node, and keeps the guest from a narrower one", () => {
+    const guest = bootOn(hostWith(46));
+    assert.deepEqual(findDifferences(guest, hostWith(52)), []);
+    assert.equal(planContinuedMachine(hostWith(52), guest).addressBits, 46);
+    assert.deepEqual(findDifferences(guest, hostWith(39)), [
+      "this node has addresses of 39 bits, and the guest needs 46",
+    ]);
+  });
+
+  it("is unknown for a guest that version 0.1 has saved, which therefore does not continue", () => {
+    assert.deepEqual(findDifferences({ ...bootOn(hostWith(46)), addressBits: undefined }, hostWith(46)), [
+      "version 0.1 did not record the width of the guest's addresses",
+    ]);
+  });
+
+  it("is that of its host for a running guest of version 0.1, and reaches QEMU as a limit", () => {
+    const hardware = { accelerator: "kvm", machineType: "microvm", cpu: "EPYC-v2" } as const;
+    const { machine, ...rest } = anInstanceNote();
+    const earlier = { ...machine, plan: { ...machine.plan, ...hardware }, saved: { ...machine.saved, ...hardware } };
+    const adopted = withRecordedWidth({ ...rest, machine: earlier }, 46);
+    assert.equal(adopted.machine.saved.addressBits, 46);
+    assert.ok(planQemuArguments(adopted.machine.plan).includes("EPYC-v2,host-phys-bits=on,host-phys-bits-limit=46"));
+    assert.equal(withRecordedWidth(adopted, 52).machine.saved.addressBits, 46);
   });
 });

@@ -3,6 +3,7 @@
  * features, on which the guest would crash. So all that matters is compared before.
  */
 import { BlixardError } from "#base/errors.ts";
+import { planAddressBits, takesWidthOfHost } from "#model/cluster/address-width.ts";
 import {
   findLack,
   type GuestProcessor,
@@ -33,6 +34,8 @@ export interface MachineRequest extends Pick<SavedMachine, "machineType" | "hasB
   /** The model from the VM's spec. Empty: the user has named none. */
   readonly cpu: string;
   readonly commonCpu?: string | undefined;
+  readonly commonAddressBits?: number | undefined;
+  readonly memoryBytes: number;
 }
 
 /**
@@ -40,10 +43,13 @@ export interface MachineRequest extends Pick<SavedMachine, "machineType" | "hasB
  * @throws BlixardError HYPERVISOR_FAILED if it cannot have its processor
  */
 export function planBootMachine(host: MachineHost, wanted: MachineRequest): BareMachine {
-  const { accelerator, hypervisorVersion, tscKhz = 0 } = host.capabilities;
-  const { machineType, hasBaggage } = wanted;
+  const { accelerator, hypervisorVersion, tscKhz = 0, processor } = host.capabilities;
+  const { machineType, hasBaggage, commonAddressBits, memoryBytes } = wanted;
   const version = minorVersionOf(hypervisorVersion);
-  return { hypervisorVersion: version, accelerator, machineType, ...chooseProcessor(host, wanted), tscKhz, hasBaggage };
+  const guest = chooseProcessor(host, wanted);
+  const machine = { hypervisorVersion: version, accelerator, machineType, ...guest, tscKhz, hasBaggage };
+  if (processor?.addressBits === undefined || !takesWidthOfHost(machine, memoryBytes)) return machine;
+  return { ...machine, addressBits: planAddressBits(processor.addressBits, commonAddressBits, memoryBytes) };
 }
 
 function chooseProcessor({ capabilities }: MachineHost, { cpu, commonCpu }: MachineRequest): GuestProcessor {
@@ -93,6 +99,9 @@ export function findDifferences(saved: BareMachine, { capabilities }: MachineHos
       ? []
       : compare("QEMU", saved.hypervisorVersion, minorVersionOf(hypervisorVersion))),
     ...compareProcessors(saved, capabilities),
+    ...(saved.addressBits === undefined && takesWidthOfHost(saved)
+      ? ["version 0.1 did not record the width of the guest's addresses"]
+      : []),
     ...(isOtherClock(saved.tscKhz, tscKhz) ? compare("processor clock", `${saved.tscKhz} kHz`, `${tscKhz} kHz`) : []),
   ];
 }

@@ -7,7 +7,6 @@
  * Every user of the host can read these arguments with `ps`, so they contain no secrets. QEMU waits for the kernel
  * command line on its monitor (`-preconfig`) before it creates the machine, and reads baggage from a file.
  */
-import { isHostCpu } from "#model/cluster/processor.ts";
 import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
 import { rootDiskArguments, volumeArguments } from "./disk-arguments.ts";
 import { deviceArguments, tapOptions } from "./guest-devices.ts";
@@ -33,8 +32,7 @@ const STATE_FILE_SET = 1;
 // The default firmware depends on the distribution. With SeaBIOS, as in Debian 13, guests hung at their start, because
 // QEMU 10.0 keeps no room for the ACPI tables of a microvm. qboot, as in Debian 12, has them in the first megabyte.
 const MICROVM = "microvm,pcie=on,rtc=on,firmware=qboot.rom";
-// Named models have addresses of 40 bits, which must also reach the devices above the memory.
-const MAXIMUM_MEMORY_OF_MODELS = 512 * 1024 * MEBIBYTE;
+
 export function planQemuArguments(plan: QemuPlan): string[] {
   return [
     ...option("-name", plan.vmName, ...uuidArguments(plan.vmId)),
@@ -87,11 +85,11 @@ function machineArguments(plan: QemuPlan): string[] {
   return ["-machine", machine, "-accel", accel, "-cpu", cpuArgument(plan)];
 }
 
-function cpuArgument({ accelerator, cpu, memoryBytes }: QemuPlan): string {
+function cpuArgument({ accelerator, cpu, addressBits }: QemuPlan): string {
   // QEMU's name for all that it can emulate.
   if (accelerator === "tcg") return cpu.replace(/^host(?=,|$)/, "max");
-  if (isHostCpu(cpu)) return cpu;
-  return memoryBytes > MAXIMUM_MEMORY_OF_MODELS ? `${cpu},host-phys-bits=on` : cpu;
+  // A microvm ignores `phys-bits`, because it always turns `host-phys-bits` on.
+  return addressBits === undefined ? cpu : `${cpu},host-phys-bits=on,host-phys-bits-limit=${addressBits}`;
 }
 
 /** QEMU's default name, by which it finds the memory of a saved guest. */

@@ -22,6 +22,8 @@ export interface QemuPlan {
   readonly machineType: "q35" | "microvm";
   /** See `processor.ts`. */
   readonly cpu: string;
+  /** See `address-width.ts`. */
+  readonly addressBits?: number | undefined;
   /** Version of QEMU whose machine a saved guest knows. Undefined: that of this QEMU. */
   readonly machineVersion?: string | undefined;
   /** QEMU opens the file with a saved state by its name. Otherwise, it only accepts the descriptor. */

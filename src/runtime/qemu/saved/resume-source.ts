@@ -1,6 +1,7 @@
 /** Decides whether a guest boots, or continues from a template or from its own suspension. */
 import { stat } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
+import { withWidthOfHost } from "#model/cluster/address-width.ts";
 import { findOtherSetting } from "#model/image/template.ts";
 import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
@@ -36,8 +37,10 @@ export async function findResumeSource(
       hint: `Restore the file. Or \`blixard vm restart ${vmName}\` boots the VM without it.`,
     });
   }
-  const differences = findDifferences(suspension.machine, host);
-  if (differences.length === 0) return { ...suspension, memory: "state", devicesPath: directory.memory };
+  const hostBits = host.capabilities.processor?.addressBits;
+  const machine = withWidthOfHost(suspension.machine, hostBits, request.spec.memoryBytes);
+  const differences = findDifferences(machine, host);
+  if (differences.length === 0) return { ...suspension, machine, memory: "state", devicesPath: directory.memory };
   const waitsForKvm = suspension.machine.accelerator === "kvm" && host.capabilities.lacksKvm === true;
   throw new BlixardError(
     "SAVED_STATE_UNUSABLE",
@@ -75,7 +78,7 @@ function acceptGuest(vmName: string, arriving: GuestState, host: OfferingHost): 
 
 /** Undefined if the image is no template, or if the VM's disks have changed since it continued from it. */
 async function findTemplate(
-  { image, spec, vmId, vmName }: LaunchRequest,
+  { image, spec, vmId, vmName, soleAddressBits }: LaunchRequest,
   directory: VmDirectory,
   host: OfferingHost,
 ): Promise<ResumeSource | undefined> {
@@ -84,7 +87,8 @@ async function findTemplate(
   // They were changed before the first start, so the VM boots from the template's disk.
   if (findOtherSetting(spec, guest) !== undefined) return undefined;
   const attributes = { "blixard.vm.id": vmId, "blixard.vm.name": vmName };
-  const differences = findDifferences(guest.machine, host);
+  const machine = withWidthOfHost(guest.machine, soleAddressBits, spec.memoryBytes);
+  const differences = findDifferences(machine, host);
   if (differences.length > 0) {
     const next = guest.fromImage
       ? "The node prepares it again for the next VMs."
@@ -93,5 +97,5 @@ async function findTemplate(
     host.telemetry.logger.warn(reason, attributes);
     return undefined;
   }
-  return { ...guest, memory: "private" };
+  return { ...guest, machine, memory: "private" };
 }
