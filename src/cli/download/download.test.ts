@@ -91,6 +91,22 @@ test("a download continues after a broken connection", async (context) => {
   assert.deepEqual(await site.downloads(), []);
 });
 
+test("a download is repeated if the server fails before the first byte, but not for ever", async (context) => {
+  const badGateway: Answer = (_request, response) => void response.writeHead(502).end();
+  const site = await startSite(context, [badGateway, (_request, response) => void response.destroy()]);
+  assert.deepEqual(await readFile((await download(site.url, site.options)).path), content);
+  const down = await startSite(context, Array<Answer>(100).fill(badGateway));
+  await assert.rejects(download(down.url, down.options), failsWith("DOWNLOAD_FAILED", /answered 502/));
+  assert.equal(down.ranges.length, 6);
+});
+
+test("an address at which no such server answers is reported without a delay", async (context) => {
+  const site = await startSite(context);
+  const url = new URL(site.url.href.replace("http:", "https:"));
+  const options = { ...site.options, retryDelayMs: 60_000 };
+  await assert.rejects(download(url, options), failsWith("DOWNLOAD_FAILED", /cannot download/));
+});
+
 test("an interrupted download is continued by the next command, and a complete one is not repeated", async (context) => {
   const site = await startSite(context, [cutOff]);
   const abort = new AbortController();

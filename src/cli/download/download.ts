@@ -1,13 +1,13 @@
 /** Downloads a file. After an interruption, it continues, either at once or when the command is repeated. */
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 import { findCacheDir } from "#config/paths.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isDiskFull } from "#base/system-error.ts";
 import type { CliIo } from "../io.ts";
 import { displayUrl, httpGet, readBody } from "./http-get.ts";
 import { openPartialDownload, type PartialDownload } from "./partial-download.ts";
+import { RequestFailure, type RetryOptions, withRetries } from "./retry.ts";
 
 export interface DownloadedFile {
   readonly path: string;
@@ -16,13 +16,10 @@ export interface DownloadedFile {
   remove(): Promise<void>;
 }
 
-export interface DownloadOptions {
+export interface DownloadOptions extends RetryOptions {
   readonly io: Pick<CliIo, "environment" | "processId" | "now">;
-  readonly signal: AbortSignal;
   /** Called for each chunk. `totalBytes` is undefined if the server does not report it. */
   readonly onProgress: (receivedBytes: number, totalBytes: number | undefined) => void;
-  /** Delay before the second attempt, doubled for each further one. Default 1 s. */
-  readonly retryDelayMs?: number;
   /** The content never changes, and has its own way to be requested. */
   readonly unchanging?: {
     readonly sizeBytes: number;
@@ -30,29 +27,17 @@ export interface DownloadOptions {
   };
 }
 
-const MAXIMUM_ATTEMPTS = 5;
-const RETRY_DELAY_MS = 1000;
-
 /** @throws BlixardError DOWNLOAD_FAILED, DOWNLOAD_REFUSED; file system errors; the signal's reason */
 export async function download(url: URL, options: DownloadOptions): Promise<DownloadedFile> {
-  const { io, signal, retryDelayMs = RETRY_DELAY_MS } = options;
+  const { io, unchanging } = options;
   const directory = join(findCacheDir(io.environment), "downloads");
   const partial = await openPartialDownload(directory, url, { processId: io.processId, nowMs: io.now() });
   try {
-    for (let attempt = 1; ; attempt++) {
-      const before = partial.sizeBytes;
-      try {
-        await receiveRest(url, partial, options);
-        return { path: partial.path, sizeBytes: partial.sizeBytes, remove: () => partial.remove() };
-      } catch (error) {
-        const mayContinue = error instanceof BlixardError && error.code === "DOWNLOAD_FAILED" && partial.sizeBytes > 0;
-        if (!mayContinue) throw error;
-        if (partial.sizeBytes > before) attempt = 1;
-        if (attempt === MAXIMUM_ATTEMPTS) throw interrupted(url, error);
-        await delay(retryDelayMs * 2 ** (attempt - 1), undefined, { signal });
-      }
-    }
+    const progress = { hasAnswered: unchanging !== undefined, receivedBytes: () => partial.sizeBytes };
+    await withRetries(options, () => receiveRest(url, partial, options), progress);
+    return { path: partial.path, sizeBytes: partial.sizeBytes, remove: () => partial.remove() };
   } catch (error) {
+    if (error instanceof RequestFailure && partial.sizeBytes > 0) throw interrupted(url, error);
     // A user who frees space would not look for it in the cache.
     if (isDiskFull(error)) await partial.restart(undefined).catch(() => undefined);
     throw error;

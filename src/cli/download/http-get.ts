@@ -4,45 +4,56 @@
  */
 import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
-import { setTimeout as delay } from "node:timers/promises";
 import { getCACertificates } from "node:tls";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 import type { Environment } from "#config/paths.ts";
 import { chooseProxy } from "#config/proxy.ts";
+import { RequestFailure } from "./retry.ts";
 
 export interface HttpGetOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** Environment, for HTTP_PROXY, HTTPS_PROXY and NO_PROXY. */
   readonly environment: Environment;
   readonly signal: AbortSignal;
-  /** It is sent as the header `Authorization`, but not to other hosts after a redirect. */
-  readonly authorization?: string | undefined;
+  /** Values of the header `Authorization` by origin. After a redirect, a host gets only its own. */
+  readonly authorizations?: ReadonlyMap<string, string | undefined>;
   /** Statuses from 400 on that are returned instead of thrown. */
   readonly accepts?: readonly number[];
-  /** With a form, the request is a POST. */
+  /** With a form, the request is a POST. It may hold a password, so it follows no redirect to another host. */
   readonly form?: URLSearchParams;
 }
 
 const MAXIMUM_REDIRECTS = 10;
 const IDLE_TIMEOUT_MS = 30_000;
-const MAXIMUM_WAITS = 5;
-const MAXIMUM_WAIT_MS = 60_000;
+/** A server that exists causes these too, when it is overloaded or the network is. */
+const PASSING_CODES: ReadonlySet<string | undefined> = new Set(["ECONNRESET", "EPIPE", "ETIMEDOUT", "EAI_AGAIN"]);
 
 /** @throws BlixardError DOWNLOAD_FAILED if a retry may help, otherwise DOWNLOAD_REFUSED; the signal's reason */
 export async function httpGet(url: URL, options: HttpGetOptions): Promise<IncomingMessage> {
+  return (await followRedirects(url, options)).response;
+}
+
+/** Works like `httpGet`, and also returns the address that has answered. */
+export async function followRedirects(
+  url: URL,
+  options: HttpGetOptions,
+): Promise<{ readonly response: IncomingMessage; readonly url: URL }> {
   let current = url;
   for (let redirects = 0; redirects <= MAXIMUM_REDIRECTS; redirects++) {
-    const authorization = current.origin === url.origin ? options.authorization : undefined;
-    const response = await requestPatiently(current, { ...options, authorization });
-    const { statusCode: status = 0, statusMessage = "" } = response;
+    const response = await request(current, options);
+    const { statusCode: status = 0 } = response;
     const { location } = response.headers;
     // The requested range is empty. The caller knows whether the file is complete.
-    if (status < 300 || (status === 416 && options.headers?.["range"] !== undefined)) return response;
-    if (options.accepts?.includes(status) === true) return response;
+    const isEmptyRange = status === 416 && options.headers?.["range"] !== undefined;
+    if (status < 300 || isEmptyRange || options.accepts?.includes(status) === true) return { response, url: current };
     response.destroy();
-    if (status >= 400 || location === undefined) throw statusError(current, status, statusMessage);
+    if (status >= 400 || location === undefined) throw statusError(current, response);
     current = followRedirect(current, location);
+    if (options.form !== undefined && current.origin !== url.origin) {
+      throw refused(`${displayUrl(url)} redirects the login to another host, ${current.host}`);
+    }
   }
   throw refused(`${displayUrl(url)} redirects more than ${MAXIMUM_REDIRECTS} times`);
 }
@@ -50,19 +61,6 @@ export async function httpGet(url: URL, options: HttpGetOptions): Promise<Incomi
 /** Leaves out credentials and signatures, so that the address can be shown. */
 export function displayUrl({ protocol, host, pathname }: URL): string {
   return `${protocol}//${host}${pathname}`;
-}
-
-/** Waits if the server limits the rate of requests and says for how long. */
-async function requestPatiently(url: URL, options: HttpGetOptions): Promise<IncomingMessage> {
-  for (let waits = 0; ; waits++) {
-    const response = await request(url, options);
-    const { statusCode, headers } = response;
-    const waitMs = parseRetryAfterMs(headers["retry-after"]);
-    const isLimited = statusCode === 429 || statusCode === 503;
-    if (!isLimited || waitMs === undefined || waitMs > MAXIMUM_WAIT_MS || waits === MAXIMUM_WAITS) return response;
-    response.destroy();
-    await delay(waitMs, undefined, { signal: options.signal });
-  }
 }
 
 /** The header has a number of seconds, or a date. */
@@ -89,7 +87,8 @@ function followRedirect(from: URL, location: string): URL {
 }
 
 async function request(url: URL, options: HttpGetOptions): Promise<IncomingMessage> {
-  const { headers, authorization, form, signal } = options;
+  const { headers, form, signal } = options;
+  const authorization = options.authorizations?.get(url.origin);
   const secure = url.protocol === "https:";
   const port = Number(url.port || (secure ? 443 : 80));
   const proxy = chooseProxy({ secure, host: hostOf(url), port }, options.environment)?.url.reveal();
@@ -113,7 +112,7 @@ async function request(url: URL, options: HttpGetOptions): Promise<IncomingMessa
     },
   });
   sent.end(form?.toString());
-  sent.setTimeout(IDLE_TIMEOUT_MS, () => sent.destroy(new Error(`no data for ${IDLE_TIMEOUT_MS / 1000} s`)));
+  sent.setTimeout(IDLE_TIMEOUT_MS, () => sent.destroy(Object.assign(new Error(`no data for ${IDLE_TIMEOUT_MS / 1000} s`), { code: "ETIMEDOUT" })));
   sent.on("response", answered.resolve).on("error", answered.reject);
   try {
     return await answered.promise;
@@ -153,16 +152,23 @@ export async function* readBody(url: URL, response: IncomingMessage, signal: Abo
 
 function networkError(url: URL, error: unknown, signal: AbortSignal): unknown {
   if (signal.aborted) return signal.reason;
-  return new BlixardError("DOWNLOAD_FAILED", `cannot download ${displayUrl(url)}`, {
+  return new RequestFailure(`cannot download ${displayUrl(url)}`, {
     cause: toBlixardError(error),
+    mayBeWrongAddress: !PASSING_CODES.has(systemCodeOf(error)),
     hint: "Check the address, the network, and HTTPS_PROXY if there is a proxy.",
   });
 }
 
-function statusError(url: URL, status: number, statusMessage: string): BlixardError {
-  const message = `${displayUrl(url)}: the server answered ${status} ${statusMessage}`.trimEnd();
+/** @param explained what the server's answer says, and what helps if it lasts */
+export function statusError(
+  url: URL,
+  { statusCode: status = 0, statusMessage = "", headers }: IncomingMessage,
+  explained = { reason: "", hint: "Try again later." },
+): BlixardError {
+  const message = `${displayUrl(url)}: the server answered ${status} ${statusMessage}`.trimEnd() + explained.reason;
   if (status >= 500 || status === 408 || status === 429) {
-    return new BlixardError("DOWNLOAD_FAILED", message, { hint: "Try again later." });
+    const retryAfterMs = parseRetryAfterMs(headers["retry-after"]);
+    return new RequestFailure(message, { hint: explained.hint, retryAfterMs });
   }
   const hint =
     status === 401 || status === 403

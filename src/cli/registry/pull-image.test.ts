@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { mkdir, mkdtemp, readdir, rm, stat, writeFile } from "node:fs/promises";
-import { createServer, type IncomingHttpHeaders } from "node:http";
+import { createServer, type IncomingHttpHeaders, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -110,6 +110,87 @@ test("a registry with a rate limit is called again after the requested delay", a
   await pullContainerImage(`docker://${registry.host}/team/app:v1`, await makeOptions(context));
 });
 
+test("one passing failure at any request of a download does not end it", async (context) => {
+  const failures: readonly ((response: ServerResponse) => void)[] = [
+    (response) => void response.writeHead(429).end(),
+    (response) => void response.writeHead(502).end(),
+    (response) => void response.destroy(),
+    (response) => void response.writeHead(200, { "content-length": 100 }).write("{", () => response.destroy()),
+  ];
+  await using registry = await startRegistryDouble();
+  const { layerPath } = publish(registry);
+  const options = await makeOptions(context);
+  for (const path of [/manifests\/v1/, /^\/token/, /manifests\/sha256/, /blobs/, layerPath]) {
+    // The beginning of a file is kept, so it must be the true one.
+    for (const fail of path.source.startsWith("blobs") ? failures.slice(0, -1) : failures) {
+      let hasFailed = false;
+      registry.answerOnce(path, (_request, response) => {
+        hasFailed = true;
+        fail(response);
+      });
+      const image = await pullContainerImage(`docker://${registry.host}/team/app:v1`, options);
+      assert.ok(hasFailed && (await contentOf(image)).includes(layer));
+      await image.remove();
+    }
+  }
+});
+
+test("a rate limit that lasts is reported with the registry's explanation", async (context) => {
+  await using registry = await startRegistryDouble();
+  const body = JSON.stringify({ errors: [{ message: "You have reached your pull rate limit." }] });
+  registry.answerOnce(/manifests/, (_request, response) => {
+    response.writeHead(429, { "retry-after": "21600" }).end(body);
+  });
+  await assert.rejects(
+    pullContainerImage(`docker://${registry.host}/team/app:v1`, await makeOptions(context)),
+    failsWith("DOWNLOAD_FAILED", /429 Too Many Requests: You have reached your pull rate limit/, /docker login 127/),
+  );
+});
+
+async function listen(context: TestContext, server: ReturnType<typeof createServer>): Promise<string> {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  context.after(() => server.close());
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+test("a registry may redirect to another one, and each gets only its own credentials", async (context) => {
+  const options = await makeOptions(context);
+  const authFile = join(options.io.environment["HOME"] ?? "", "auth.json");
+  const mirrorAuth = Buffer.from("ada:of the mirror").toString("base64");
+  // The first one refuses a request for a token that has any password.
+  for (const settings of [{}, { login }]) {
+    await using registry = await startRegistryDouble(settings);
+    publish(registry);
+    const seen = new Set<string | undefined>();
+    const mirror = createServer(({ url, headers }, response) => {
+      seen.add(headers.authorization);
+      if (headers.authorization === undefined) response.writeHead(401, { "www-authenticate": "Basic" }).end();
+      else response.writeHead(307, { location: `http://${registry.host}${url}` }).end();
+    });
+    const host = await listen(context, mirror);
+    const auths = { [host]: { auth: mirrorAuth }, ...("login" in settings && { [registry.host]: { auth } }) };
+    await writeFile(authFile, JSON.stringify({ auths }));
+    const image = await pullContainerImage(`docker://${host}/team/app:v1`, { ...options, authFile });
+    assert.ok((await contentOf(image)).includes(layer));
+    assert.deepEqual([...seen], [undefined, `Basic ${mirrorAuth}`]);
+  }
+});
+
+test("an identity token does not follow a redirect to another host", async (context) => {
+  await using registry = await startRegistryDouble();
+  await using other = await startRegistryDouble();
+  const location = `http://${other.host}/token`;
+  registry.answerOnce(/^\/token/, (_request, response) => void response.writeHead(307, { location }).end());
+  const options = await makeOptions(context);
+  const authFile = join(options.io.environment["HOME"] ?? "", "auth.json");
+  await writeFile(authFile, JSON.stringify({ auths: { [registry.host]: { identitytoken: "s3cret" } } }));
+  await assert.rejects(
+    pullContainerImage(`docker://${registry.host}/team/app:v1`, { ...options, authFile }),
+    failsWith("DOWNLOAD_REFUSED", /refuses access/, /log in again/),
+  );
+  assert.deepEqual(other.requests, []);
+});
+
 test("the credentials of `docker login` and `podman login` are used", async (context) => {
   await using registry = await startRegistryDouble({ login });
   publish(registry);
@@ -127,7 +208,7 @@ test("the credentials of `docker login` and `podman login` are used", async (con
   await write(".docker/config.json", { credsStore: "desktop" });
   await assert.rejects(
     pullContainerImage(source, options),
-    failsWith("DOWNLOAD_REFUSED", /refuses access/, /helper "desktop", which Blixard does not run.*--authfile/),
+    failsWith("DOWNLOAD_REFUSED", /refuses access/, /helper "desktop", which Blixard does not run.*REGISTRY_AUTH_FILE/),
   );
   await write(".docker/config.json", { auths: { [`https://${registry.host}/v1/`]: { auth } } });
   await pullContainerImage(source, options);
@@ -152,10 +233,8 @@ test("layers may be on another host, which does not get the credentials", async 
   const storage = createServer((request, response) => {
     headers = request.headers;
     response.end(layer);
-  }).listen(0, "127.0.0.1");
-  await once(storage, "listening");
-  context.after(() => storage.close());
-  const location = `http://127.0.0.1:${(storage.address() as AddressInfo).port}/signed`;
+  });
+  const location = `http://${await listen(context, storage)}/signed`;
   registry.answerOnce(layerPath, (_request, response) => void response.writeHead(307, { location }).end());
   const options = await makeOptions(context);
   const authFile = join(options.io.environment["HOME"] ?? "", "auth.json");

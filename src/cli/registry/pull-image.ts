@@ -19,6 +19,7 @@ import { approximateSize } from "#base/quantity.ts";
 import { type ContainerArchive, createContainerArchive } from "./container-archive.ts";
 import { download, type DownloadedFile, type DownloadOptions } from "../download/download.ts";
 import { readText } from "../download/http-get.ts";
+import { withRetries } from "../download/retry.ts";
 import { parseContainerImageName } from "./image-name.ts";
 import { openRegistry, type RegistryClient, type RegistryOptions } from "./registry-client.ts";
 
@@ -44,11 +45,11 @@ export async function pullContainerImage(source: string, options: PullOptions): 
   const name = parseContainerImageName(source);
   const { io, signal, authFile, plainHttp } = options;
   const registry = await openRegistry(name, { environment: io.environment, signal, authFile, plainHttp });
-  const top = await readManifest(registry, name.reference, signal);
-  const image = await findOciImage(
-    top.manifest,
-    async ({ digest }) => (await readManifest(registry, `sha256:${sha256OfDigest(digest)}`, signal)).manifest,
-  );
+  const top = await withRetries(options, () => readManifest(registry, name.reference, signal));
+  const image = await findOciImage(top.manifest, async ({ digest }) => {
+    const read = () => readManifest(registry, `sha256:${sha256OfDigest(digest)}`, signal);
+    return (await withRetries(options, read, { hasAnswered: true })).manifest;
+  });
   const files = new Map<string, DownloadedFile>();
   const blobs = new Map([image.config, ...image.layers].map((blob) => [blob.digest, blob]));
   const totalBytes = [...blobs.values()].reduce((sum, { size }) => sum + size, 0);

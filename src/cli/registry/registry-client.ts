@@ -4,7 +4,7 @@ import { BlixardError, causeChain } from "#base/errors.ts";
 import { matchJson, omittable, parseJson } from "#base/json.ts";
 import type { Environment } from "#config/paths.ts";
 import { isLoopback } from "#config/proxy.ts";
-import { hostOf, httpGet, httpGetText, readText } from "../download/http-get.ts";
+import { followRedirects, hostOf, httpGet, httpGetText, readText, statusError } from "../download/http-get.ts";
 import { findCredentials, type FoundCredentials } from "./credentials.ts";
 import { type ContainerImageName, isDockerHub } from "./image-name.ts";
 import * as z from "zod/mini";
@@ -26,6 +26,8 @@ export interface RegistryClient {
 }
 
 const MAXIMUM_ANSWER_BYTES = 2 ** 20;
+/** A mirror may redirect to a registry, and both may ask for a login. */
+const MAXIMUM_LOGINS = 3;
 
 /** @throws like `findCredentials`; BlixardError DOWNLOAD_FAILED */
 export async function openRegistry(image: ContainerImageName, options: RegistryOptions): Promise<RegistryClient> {
@@ -33,27 +35,32 @@ export async function openRegistry(image: ContainerImageName, options: RegistryO
   const found = await findCredentials(image, options.authFile, environment);
   const host = isDockerHub(image.registry) ? "registry-1.docker.io" : image.registry;
   const origin = new URL(`${await chooseScheme(host, options)}://${host}`);
-  const login = { image, origin, found, options };
-  let authorization: string | undefined;
+  const own: Login = { image, origin, found, options };
+  const authorizations = new Map<string, string>();
 
   const addressOf = (path: string): URL => new URL(`/v2/${image.repository}/${path}`, origin);
-  const request = (path: string, headers: Readonly<Record<string, string>>): Promise<IncomingMessage> =>
-    httpGet(addressOf(path), { headers, authorization, environment, signal, accepts: [401, 403, 404] });
+  const request = (path: string, headers: Readonly<Record<string, string>>) =>
+    followRedirects(addressOf(path), { headers, authorizations, environment, signal, accepts: [401, 403, 404, 429] });
+  const loginAt = async (url: URL): Promise<Login> => (url.origin === origin.origin ? own : findOtherLogin(url, own));
 
   return {
     addressOf,
     async get(path, headers) {
-      let response = await request(path, headers);
-      if (response.statusCode === 401) {
-        // Tokens are valid for a few minutes only, so a long download needs several.
+      let { response, url } = await request(path, headers);
+      // Tokens are valid for a few minutes only, so a long download needs several.
+      const asked = new Set<string>();
+      while (response.statusCode === 401 && !asked.has(url.origin) && asked.size < MAXIMUM_LOGINS) {
+        asked.add(url.origin);
         const challenge = response.headers["www-authenticate"] ?? "";
         response.destroy();
-        authorization = await answerChallenge(challenge, login);
-        response = await request(path, headers);
+        authorizations.set(url.origin, await answerChallenge(challenge, await loginAt(url)));
+        ({ response, url } = await request(path, headers));
       }
       const status = response.statusCode ?? 0;
       if (status < 400 || status === 416) return response;
-      throw refusal(login, status, await readText(addressOf(path), response, MAXIMUM_ANSWER_BYTES, signal));
+      const answer = await readText(url, response, MAXIMUM_ANSWER_BYTES, signal);
+      if (status !== 429) throw refusal(status === 401 ? await loginAt(url) : own, status, answer);
+      throw statusError(url, response, { reason: reasonIn(answer), hint: hintForLimit(await loginAt(url)) });
     },
   };
 }
@@ -80,6 +87,17 @@ interface Login {
   readonly origin: URL;
   readonly found: FoundCredentials;
   readonly options: RegistryOptions;
+}
+
+/** A registry has redirected to this address. That host gets only the user's credentials for itself, and never in plain. */
+async function findOtherLogin(url: URL, { image: first, options }: Login): Promise<Login> {
+  const repository = /^\/v2\/(.+)\/(?:manifests|blobs)\//.exec(url.pathname)?.[1] ?? first.repository;
+  const image = { ...first, registry: url.host, repository };
+  const found =
+    url.protocol === "https:" || isLoopback(hostOf(url))
+      ? await findCredentials(image, options.authFile, options.environment)
+      : { credentials: undefined, helper: undefined };
+  return { image, origin: new URL(url.origin), found, options };
 }
 
 /** @returns the value of the header `Authorization` */
@@ -117,7 +135,7 @@ async function requestToken(challenge: string, basic: string | undefined, login:
     environment,
     signal,
     ...(identityToken === undefined
-      ? { authorization: basic }
+      ? { authorizations: new Map([[url.origin, basic]]) }
       : { form: new URLSearchParams({ ...query, ...refresh }) }),
   }).catch((error: unknown) => {
     if (error instanceof BlixardError && error.code === "DOWNLOAD_REFUSED") throw refusal(login, 401, "", error);
@@ -149,8 +167,7 @@ function refusal({ image, found }: Login, status: number, answer: string, cause?
       hint: "Check the name and the tag.",
     });
   }
-  const said = matchJson(errorAnswer, answer)?.errors[0]?.message;
-  const reason = said === undefined ? "" : `: ${said.slice(0, MAXIMUM_REASON_LENGTH)}`;
+  const reason = reasonIn(answer);
   return new BlixardError("DOWNLOAD_REFUSED", `${registry} refuses access to ${name}, or it does not exist${reason}`, {
     cause,
     hint: hintFor(registry, found),
@@ -160,10 +177,20 @@ function refusal({ image, found }: Login, status: number, answer: string, cause?
 const errorAnswer = z.object({ errors: z.array(z.object({ message: omittable(z.string()) })) });
 const MAXIMUM_REASON_LENGTH = 200;
 
+function reasonIn(answer: string): string {
+  const said = matchJson(errorAnswer, answer)?.errors[0]?.message;
+  return said === undefined ? "" : `: ${said.slice(0, MAXIMUM_REASON_LENGTH)}`;
+}
+
+function hintForLimit({ image, found }: Login): string {
+  if (found.credentials) return "Try again later.";
+  return `Try again later. Registries often allow more after a login, for example with \`docker login ${image.registry}\`.`;
+}
+
 function hintFor(registry: string, { credentials, helper }: FoundCredentials): string {
   if (credentials) return `Check the name, and log in again, for example with \`docker login ${registry}\`.`;
   if (helper === undefined) {
     return `Check the name. If the image is private, log in first, for example with \`docker login ${registry}\`.`;
   }
-  return `The credentials may be in the helper "${helper}", which Blixard does not run. Write them to a file with \`skopeo login --authfile FILE ${registry}\`, and add --authfile FILE.`;
+  return `The credentials may be in the helper "${helper}", which Blixard does not run. Write them to a file with \`skopeo login --authfile FILE ${registry}\`, and set the variable REGISTRY_AUTH_FILE to that file.`;
 }

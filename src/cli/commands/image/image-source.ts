@@ -10,6 +10,7 @@ import type { DiskFirmware } from "#model/image/image.ts";
 import { findChecksum } from "../../download/checksum-list.ts";
 import { download } from "../../download/download.ts";
 import { displayUrl, httpGetText } from "../../download/http-get.ts";
+import { withRetries } from "../../download/retry.ts";
 import { readUnchangingFile } from "../../registry/container-archive.ts";
 import { isContainerImageName } from "../../registry/image-name.ts";
 import { openLayoutDirectory } from "../../registry/layout-directory.ts";
@@ -187,10 +188,9 @@ async function findSum(
 ): Promise<string> {
   const listUrl = given === undefined ? undefined : parseWebAddress(given);
   if (listUrl === undefined) return given ?? "";
-  const list = await httpGetText(listUrl, MAXIMUM_LIST_BYTES, {
-    environment: options.io.environment,
-    signal: options.signal,
-  });
+  const list = await withRetries(options, () =>
+    httpGetText(listUrl, MAXIMUM_LIST_BYTES, { environment: options.io.environment, signal: options.signal }),
+  );
   const address = parseWebAddress(source);
   const name = address === undefined ? basename(source) : unescape(basename(address.pathname));
   const sum = findChecksum(list, name, algorithm);
