@@ -23,6 +23,8 @@ export interface Archive {
    * @throws BlixardError INVALID_ARGUMENT if the key is too short
    */
   prepare(target: TargetAccess, call: ArchiveCall): Promise<{ readonly isNew: boolean }>;
+  /** Checks that a backup could write to the target, and leaves nothing there. */
+  tryWriting(target: TargetAccess, call: ArchiveCall): Promise<void>;
   /** Complete backups, newest first. */
   list(target: TargetAccess, call: ArchiveCall): Promise<BackupList>;
   /** @throws BlixardError BACKUP_NOT_FOUND, BACKUP_DAMAGED */
@@ -88,12 +90,15 @@ export interface PruneResult {
   readonly freedBytes: number;
   /** False: it gave way. A later call removes the rest. */
   readonly isComplete: boolean;
+  /** The bucket keeps deleted objects as old versions, so only a rule of its own frees their space. */
+  readonly keepsVersions?: boolean | undefined;
 }
 
 /** Lets `adapt` change or refuse the target of each call. */
 export function adaptTargets(archive: Archive, adapt: (target: TargetAccess) => TargetAccess): Archive {
   return {
     prepare: async (target, call) => archive.prepare(adapt(target), call),
+    tryWriting: async (target, call) => archive.tryWriting(adapt(target), call),
     list: async (target, call) => archive.list(adapt(target), call),
     get: async (target, id, call) => archive.get(adapt(target), id, call),
     write: async (target, request, call) => archive.write(adapt(target), request, call),

@@ -257,6 +257,40 @@ describe("a damaged target", () => {
     await assert.rejects(archive.list(target, call), { code: "BACKUP_TARGET_REFUSED" });
   });
 
+  it("lists and makes other backups beside a manifest with a read error, and keeps its chunks", async (context) => {
+    const { folder, target, write, assertContent } = await aScene(context);
+    await write("broken", "a");
+    const failing = interceptedArchive(({ method, key }, proceed) =>
+      method === "get" && key === "backups/broken" ? lost() : proceed(),
+    );
+    const listed = async () => {
+      const { backups, unreadable } = await failing.list(target, call);
+      return [backups, unreadable].map((list) => list.map(({ id }) => id));
+    };
+    assert.deepEqual(await listed(), [[], ["broken"]]);
+    const hint = { mark: "next", since: { backupId: "broken", mark: "broken" } };
+    await failing.write(target, { ...(await aRequest(folder, "next", chunksOf("b"))), hint }, call);
+    assert.deepEqual(await listed(), [["next"], ["broken"]]);
+    await assert.rejects(failing.prune(target, call), /the chunks of backup broken are unknown/);
+    await assertContent("broken", "a");
+  });
+
+  it("has all chunks with read errors marked by one check", async (context) => {
+    const { root, target, write, pathOf } = await aScene(context);
+    const words = "a b c d e f g h i j k l";
+    await write("one", words);
+    const broken = words.split(" ").map((word) => basename(pathOf(word)));
+    const failing = interceptedArchive(({ method, key }, proceed) =>
+      method === "get" && broken.includes(basename(key)) ? lost() : proceed(),
+    );
+    const parts = [{ name: "data/file", to: { kind: "nowhere" } }] as const;
+    await assert.rejects(failing.restore(target, { id: "one", parts }, call), { code: "BACKUP_TARGET_UNAVAILABLE" });
+    assert.deepEqual(
+      (await filesIn(join(root, "damaged"))).map((path) => basename(path)),
+      broken.toSorted(),
+    );
+  });
+
   it("is not touched if a newer release has created it", async (context) => {
     const { root, target, write } = await aScene(context);
     await writeFile(join(root, "blixard-backup.json"), '{"version":2}');

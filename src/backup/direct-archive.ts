@@ -60,6 +60,7 @@ export function createDirectArchive(options: DirectArchiveOptions): Archive {
   return {
     prepare: (target, call) =>
       runJob(target, call, async ({ repository }) => ({ isNew: await repository.prepare(target.claimant) })),
+    tryWriting: (target, call) => runChecked(target, call, ({ repository }) => repository.tryWriting()),
     list: (target, call) =>
       runJob(target, call, async (job) => {
         const file = await job.repository.check();

@@ -93,6 +93,7 @@ export function createArchive({ clock, tasks, entry = workerEntry(), ...place }:
 
   return {
     prepare: (target, call) => short(target, { method: "prepare" }, call),
+    tryWriting: (target, call) => short(target, { method: "tryWriting" }, call),
     list: (target, call) => short(target, { method: "list" }, call),
     get: (target, id, call) => short(target, { method: "get", id }, call),
     delete: (target, ids, call) => short(target, { method: "delete", ids }, call),

@@ -17,7 +17,7 @@ export const PROTOCOL_VERSION = 1;
 export const HEARTBEAT_MS = 5_000;
 
 export type WorkerTask =
-  | { readonly method: "prepare" | "list" | "prune" }
+  | { readonly method: "prepare" | "tryWriting" | "list" | "prune" }
   | { readonly method: "get"; readonly id: string }
   | { readonly method: "delete"; readonly ids: readonly string[] }
   | { readonly method: "write"; readonly request: WriteRequest }
@@ -53,6 +53,7 @@ export type WorkerMessage = z.output<typeof workerMessageSchema>;
 
 export const resultSchemas = {
   prepare: z.object({ isNew: z.boolean() }),
+  tryWriting: z.undefined(),
   list: z.object({
     backups: z.array(summarySchema),
     unreadable: z.array(z.object({ id: z.string(), reason: z.string() })),
@@ -61,7 +62,12 @@ export const resultSchemas = {
   delete: z.undefined(),
   write: summarySchema,
   restore: z.undefined(),
-  prune: z.object({ removedChunks: count, freedBytes: count, isComplete: z.boolean() }),
+  prune: z.object({
+    removedChunks: count,
+    freedBytes: count,
+    isComplete: z.boolean(),
+    keepsVersions: z.optional(z.boolean()),
+  }),
 } as const satisfies Record<WorkerTask["method"], z.ZodMiniType>;
 
 export function formatRequest(request: WorkerRequest & Partial<WorkerGrant>): string {

@@ -186,6 +186,7 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     { title: "Last backup", text: ({ status }) => minuteText(status?.lastBackupTime) },
     { title: "Problem", text: ({ status }) => status?.problem ?? "" },
   ],
+  unusedFields: ({ spec }) => (spec.url.startsWith("/") ? CONNECTION : []),
   details: ({ status }) => [["Last read", minuteText(status?.readTime)]],
   warnings: ({ status }) => [
     ...(status?.problem ? [`It cannot be read: ${status.problem}.`] : []),

@@ -262,6 +262,8 @@ interface KindRules<T extends KindMessage> {
     text(object: ObjectOf<T>): string;
     vm?(object: ObjectOf<T>): string | undefined;
   }[];
+  /** Names the fields that mean nothing for this object, so that `get` and the console leave out their defaults. */
+  unusedFields?(object: ObjectOf<T>): readonly string[];
   /** More lines for `get` and the console, each with its title. Only the first line of a list needs one. */
   details?(object: ObjectOf<T>): readonly (readonly [title: string, text: string, vm?: string])[];
   /** Describes the object's state in sentences, for `blixard explain`. */

@@ -21,8 +21,10 @@ import { vmFieldText } from "./vm-texts.ts";
 /** Titles with values, some of which are empty: the metadata, every field, and the kind's other columns. */
 export function objectProperties(kind: Kind, object: ObjectOf, warnings: readonly string[] = []): readonly Property[] {
   const { id, name, project, labels, generation, created, updated, appliedFrom } = object.metadata;
+  const unused = kind.unusedFields?.(object) ?? [];
+  const fields = kind.fields.filter((field) => !unused.includes(field.name));
   // A column replaces the field with the same title, because it may add what the server chose.
-  const values = new Map(kind.fields.map((field) => [field.field.title, fieldText(object, field)]));
+  const values = new Map(fields.map((field) => [field.field.title, fieldText(object, field)]));
   for (const { title, text } of kind.columns) values.set(title, text(object) || (values.get(title) ?? ""));
   const paths = pathsByTitle(kind, object);
   return [

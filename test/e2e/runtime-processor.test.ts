@@ -97,7 +97,10 @@ describe("a node whose guests may not use KVM yet", () => {
     }
     await end(machine);
     assert.equal(machine.hardware?.accelerator, "kvm");
-    assert.match(words, /-machine microvm,\S*rtc=on.* -cpu Nehalem-v1,-vmx,-svm,host-phys-bits=on,host-phys-bits-limit=39 /);
+    assert.match(
+      words,
+      /-machine microvm,\S*rtc=on.* -cpu Nehalem-v1,-vmx,-svm,host-phys-bits=on,host-phys-bits-limit=39 /,
+    );
     // This is the width of an emulated processor.
     assert.deepEqual([capabilities.processor?.addressBits, machine.hardware?.addressBits], [40, 39]);
   });

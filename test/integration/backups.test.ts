@@ -62,6 +62,7 @@ test("a key is private, is never overwritten, and a target refuses another one",
   assert.match(await owner.fail(`backup target create b ${place}2`), /needs a key/);
   assert.match(await owner.fail("backup target create b backups --no-encryption"), /absolute path/);
   assert.equal(await owner.run("backup target list -q"), "nas\n");
+  assert.doesNotMatch(await owner.run("backup target get nas"), /S3|Reach|Server-side|access key/i);
   await owner.run(`backup target create b ${place}2 --key-file ${binary}`);
 });
 

@@ -35,6 +35,7 @@ export const noArchive: Archive = {
   prepare: async () => ({ isNew: false }),
   list: async () => ({ backups: [theBackup], unreadable: [] }),
   get: async () => theBackup,
+  tryWriting: notHere,
   write: notHere,
   restore: notHere,
   delete: notHere,

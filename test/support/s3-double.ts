@@ -7,8 +7,8 @@ import { buffer } from "node:stream/consumers";
 import type { TestContext } from "node:test";
 import { loopbackCertificate, loopbackKey } from "./loopback-certificate.ts";
 
-/** The status and the code of an error. */
-type Refusal = readonly [number, string];
+/** The status, the code and the headers of an error. */
+type Refusal = readonly [number, string, Readonly<Record<string, string>>?];
 
 export interface ObjectFate {
   readonly headers?: IncomingHttpHeaders;
@@ -22,6 +22,10 @@ export interface S3Double {
   /** It applies to each chunk that is written. */
   fateOfNewChunks?: ObjectFate;
   refuse?: (request: IncomingMessage) => Refusal | undefined;
+  /** The answer for an object that does not exist. Default: 404. */
+  missing?: Refusal;
+  /** Deletions return a delete marker. */
+  keepsVersions?: boolean;
 }
 
 export async function startS3Double(context: TestContext, protocol: "http" | "https" = "http"): Promise<S3Double> {
@@ -44,8 +48,8 @@ async function answer(bucket: S3Double, request: IncomingMessage, response: Serv
   const body = await buffer(request);
   const { pathname, searchParams } = new URL(request.url ?? "", bucket.endpoint);
   const key = pathname.slice(request.headers.host?.startsWith("bucket.") ? 1 : "/bucket/".length);
-  const refuse = ([status, code]: Refusal) =>
-    response.writeHead(status).end(`<Error><Code>${code}</Code><Message>It is refused.</Message></Error>`);
+  const refuse = ([status, code, headers]: Refusal) =>
+    response.writeHead(status, headers).end(`<Error><Code>${code}</Code><Message>It is refused.</Message></Error>`);
   const refusal = bucket.refuse?.(request);
   if (refusal !== undefined) return refuse(refusal);
   if (request.method === "PUT") {
@@ -55,7 +59,7 @@ async function answer(bucket: S3Double, request: IncomingMessage, response: Serv
   }
   if (request.method === "DELETE") {
     objects.delete(key);
-    return response.writeHead(204).end();
+    return response.writeHead(204, bucket.keepsVersions ? { "x-amz-delete-marker": "true" } : {}).end();
   }
   if (key === "") {
     const prefix = searchParams.get("prefix") ?? "";
@@ -65,7 +69,7 @@ async function answer(bucket: S3Double, request: IncomingMessage, response: Serv
     return response.end(`<ListBucketResult>${entries.join("")}</ListBucketResult>`);
   }
   const found = objects.get(key);
-  if (found === undefined) return refuse([404, "NoSuchKey"]);
+  if (found === undefined) return refuse(bucket.missing ?? [404, "NoSuchKey"]);
   if (request.method === "GET" && found.refusal !== undefined) return refuse(found.refusal);
   return response.writeHead(200, { ...found.headers, "content-length": found.body.length }).end(found.body);
 }

@@ -7,13 +7,20 @@
  *   damaged/<id>             a reader could not use this chunk, so the next backup that has it writes it again
  *   locks/, temporary/
  */
+import { randomUUID } from "node:crypto";
 import { posix } from "node:path";
 import * as z from "zod/mini";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { succeeds } from "#base/waiting.ts";
-import { BACKUP_ID, type Claimant } from "#model/backup/archive.ts";
-import { MAXIMUM_OBJECT_BYTES, nestedTarget, TARGET_FILE, targetGone } from "../stores/object-store.ts";
+import { BACKUP_ID, type Claimant, isUnreadableBackup } from "#model/backup/archive.ts";
+import {
+  MAXIMUM_OBJECT_BYTES,
+  nestedTarget,
+  TARGET_FILE,
+  targetGone,
+  TEMPORARY_FOLDER,
+} from "../stores/object-store.ts";
 import type { TargetObjects } from "../stores/target-objects.ts";
 import { isPaddedSize } from "./chunk-padding.ts";
 import { CIPHER, type Codec } from "./codec.ts";
@@ -189,6 +196,34 @@ export class Repository {
     return parseManifest(id, content.toString());
   }
 
+  /**
+   * Reads a manifest that a list has named. A server may have lost its content, and still list it.
+   * Undefined: it was deleted meanwhile. @throws as `readManifest`
+   */
+  async readListedManifest(id: string): Promise<Manifest | undefined> {
+    const manifest = await this.readManifest(id);
+    if (manifest !== undefined || (await this.objects.stat(manifestKey(id))) === undefined) return manifest;
+    throw damagedManifest(id, "the target lists it, but has lost its content");
+  }
+
+  /** Rethrows an error unless it is about one object, such as a bad sector, while the target itself works. */
+  async tolerateUnreadable(error: unknown): Promise<undefined> {
+    if (isUnreadableBackup(error)) return;
+    const isReadError = ["BACKUP_TARGET_UNAVAILABLE", "BACKUP_TARGET_REFUSED"].includes(toBlixardError(error).code);
+    if (!isReadError) throw error;
+    await this.check();
+  }
+
+  /** Writes a small object as a backup would, and removes it. */
+  async tryWriting(): Promise<void> {
+    const key = `${TEMPORARY_FOLDER}/${randomUUID()}`;
+    try {
+      await this.objects.put(key, Buffer.from(FORMAT));
+    } finally {
+      await this.objects.discard(key);
+    }
+  }
+
   /** Lists the backup, after all that it needs is durable. */
   async writeManifest(manifest: Manifest): Promise<void> {
     const key = manifestKey(manifest.id);
@@ -233,7 +268,7 @@ export class Repository {
     if (await this.hasUsableChunk(id)) return;
     const key = chunkKey(id);
     const object = await this.#codec.encode(key, content, { isPadded: true });
-    await this.objects.put(key, object);
+    await this.objects.putChunk(key, object);
     const stored = await this.objects.stat(key);
     // A bucket may archive new objects at once. Reading the chunk then fails with the reason.
     if (stored?.isReadable === false) await this.readChunk(id, content.length);
@@ -252,7 +287,7 @@ export class Repository {
     const key = chunkKey(id);
     // A chunk can look fine although its content is lost, as with a bad sector. A needless mark costs one upload.
     const mark = `${DAMAGED}/${id}`;
-    const object = await this.objects.get(key).catch(async (error: unknown) => {
+    const object = await this.objects.getChunk(key).catch(async (error: unknown) => {
       await this.objects.tryMark(mark);
       throw error;
     });

@@ -6,7 +6,6 @@
  */
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import { isUnreadableBackup } from "#model/backup/archive.ts";
 import type { PruneResult } from "../archive.ts";
 import { CHUNK_ID, type Manifest } from "../format/manifest.ts";
 import { chunkKey, CHUNKS, manifestKey } from "../format/repository.ts";
@@ -46,7 +45,7 @@ export async function pruneChunks(job: Job, chunksInRound = CHUNKS_IN_ROUND): Pr
     const isLeft = TEMPORARY_FILE.test(name) && job.clock.now() - modifiedMs > TEMPORARY_AGE_MS;
     if (isLeft) await objects.delete(`${TEMPORARY_FOLDER}/${name}`);
   }
-  return result;
+  return { ...result, ...(objects.keepsVersions() && { keepsVersions: true }) };
 }
 
 /** @returns false if it gave way to a backup */
@@ -74,10 +73,10 @@ async function keepNeeded(job: Job, round: Round): Promise<void> {
   const { repository } = job;
   await forEachConcurrently(await repository.listBackupIds(), CONCURRENT_CHUNKS, async (id) => {
     try {
-      const manifest = await repository.readManifest(id);
+      const manifest = await repository.readListedManifest(id);
       if (manifest !== undefined) await keepChunksOf(job, manifest, round);
     } catch (error) {
-      if (!isUnreadableBackup(error)) throw error;
+      await repository.tolerateUnreadable(error);
       const { code, message, cause, hint } = toBlixardError(error);
       // Another prune may have removed its pages.
       if ((await repository.objects.stat(manifestKey(id))) === undefined) return;

@@ -2,7 +2,7 @@
 import { ftruncate, write as writeBytes } from "node:fs";
 import { promisify } from "node:util";
 import { forEachConcurrently } from "#base/concurrency.ts";
-import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { type BackupSummary, isUnreadableBackup, type PartDestination } from "#model/backup/archive.ts";
 import { ALLOCATION } from "#nbd/nbd-client.ts";
 import { toStorageError } from "#process/storage-error.ts";
@@ -19,23 +19,28 @@ import {
 import { CONCURRENT_CHUNKS, type Job } from "./job.ts";
 import { openDisk } from "./open-disk.ts";
 
+/** Each one may take minutes, so a check gives up after this many. */
+const MAXIMUM_READ_ERRORS = 100;
+
 export async function listBackups({ repository }: Job): Promise<BackupList> {
   const backups: BackupSummary[] = [];
   const unreadable: { id: string; reason: string }[] = [];
-  let refusal: unknown;
+  const readErrors: BlixardError[] = [];
   await forEachConcurrently(await repository.listBackupIds(), CONCURRENT_CHUNKS, async (id) => {
     try {
-      const manifest = await repository.readManifest(id);
+      const manifest = await repository.readListedManifest(id);
       if (manifest !== undefined) backups.push(summaryOf(manifest));
     } catch (error) {
-      // One manifest can have another owner, or a KMS key that is disabled.
-      if (toBlixardError(error).code === "BACKUP_TARGET_REFUSED") refusal = error;
-      else if (!isUnreadableBackup(error)) throw error;
-      unreadable.push({ id, reason: toBlixardError(error).message });
+      // One manifest can have a bad sector, another owner, or a KMS key that is disabled.
+      await repository.tolerateUnreadable(error);
+      if (!isUnreadableBackup(error)) readErrors.push(toBlixardError(error));
+      unreadable.push({ id, reason: causeChain(error).join(": ") });
     }
   });
-  // A target that refuses every backup must not look empty.
-  if (refusal !== undefined && backups.length === 0) throw toBlixardError(refusal);
+  // A target that delivers none of its backups must not look empty.
+  const [first, second] = readErrors;
+  if (backups.length === 0 && first !== undefined && (second !== undefined || first.code === "BACKUP_TARGET_REFUSED"))
+    throw first;
   await repository.check();
   return {
     backups: backups.toSorted(
@@ -63,47 +68,59 @@ export async function restoreBackup(job: Job, { id, parts }: RestoreRequest): Pr
     return { part, to };
   });
   job.progress.totalBytes = wanted.reduce((sum, { part }) => sum + part.sizeBytes, 0);
-  let damage: BlixardError | undefined;
+  const findings: Findings = { first: undefined, readErrors: 0 };
   for (const { part, to } of wanted) {
     try {
-      await restorePart(job, part, to);
+      await (to.kind === "nowhere" ? verifyPart(job, part, findings) : restorePart(job, part, to));
     } catch (error) {
       job.signal.throwIfAborted();
-      const { code, message, cause, hint } = toStorageError(error, part.name);
-      // It may have been pruned meanwhile.
-      if (code === "BACKUP_DAMAGED") await requireManifest(job, id);
-      const failure = new BlixardError(code, `cannot restore ${part.kind} ${part.name}: ${message}`, { cause, hint });
-      if (code !== "BACKUP_DAMAGED" || to.kind !== "nowhere") throw damage ?? failure;
-      damage ??= failure;
+      findings.first ??= failureOf(part, error);
+      break;
     }
   }
-  if (damage !== undefined) throw damage;
+  if (findings.first === undefined) return;
+  // It may have been pruned meanwhile.
+  if (findings.first.code === "BACKUP_DAMAGED") await requireManifest(job, id);
+  throw findings.first;
 }
 
-/** Reads on after a damaged chunk, because the next backup repairs only those that a reader has marked. */
-async function verifyPart({ repository, progress }: Job, part: ManifestPart): Promise<void> {
-  let damage: BlixardError | undefined;
-  function recordDamage(error: unknown): undefined {
-    if (toBlixardError(error).code !== "BACKUP_DAMAGED") throw damage ?? error;
-    damage ??= toBlixardError(error);
+interface Findings {
+  first: BlixardError | undefined;
+  readErrors: number;
+}
+
+function failureOf({ kind, name }: ManifestPart, error: unknown): BlixardError {
+  const { code, message, cause, hint } = toStorageError(error, name);
+  return new BlixardError(code, `cannot restore ${kind} ${name}: ${message}`, { cause, hint });
+}
+
+/** Reads on after a damaged or unreadable chunk, because the next backup repairs only those that a reader has marked. */
+async function verifyPart({ repository, progress }: Job, part: ManifestPart, findings: Findings): Promise<void> {
+  async function record(error: unknown): Promise<undefined> {
+    const { code } = toBlixardError(error);
+    const mayGoOn = code === "BACKUP_TARGET_UNAVAILABLE" && ++findings.readErrors < MAXIMUM_READ_ERRORS;
+    if (code !== "BACKUP_DAMAGED" && !mayGoOn) throw error;
+    await repository.tolerateUnreadable(error);
+    findings.first ??= failureOf(part, error);
   }
   for (const page of part.pages.keys()) {
-    const ids = await repository.readPage(part, page).catch(recordDamage);
+    const ids = await repository.readPage(part, page).catch(record);
     if (ids === undefined) continue;
     await forEachConcurrently(placesIn(part.sizeBytes, page), CONCURRENT_CHUNKS, async ({ index, length }) => {
-      await repository.readChunk(ids[index % CHUNKS_IN_PAGE] ?? "", length).catch(recordDamage);
+      await repository.readChunk(ids[index % CHUNKS_IN_PAGE] ?? "", length).catch(record);
       progress.doneBytes += length;
     });
   }
-  if (damage !== undefined) throw damage;
 }
 
 type WriteChunk = (place: ChunkPlace, content: Buffer, isZeros: boolean) => Promise<void>;
 
-async function restorePart(job: Job, part: ManifestPart, to: PartDestination["to"]): Promise<void> {
+async function restorePart(
+  job: Job,
+  part: ManifestPart,
+  to: Exclude<PartDestination["to"], { kind: "nowhere" }>,
+): Promise<void> {
   switch (to.kind) {
-    case "nowhere":
-      return verifyPart(job, part);
     case "file":
       return restoreFile(job, part, to.path);
     case "nbd": {

@@ -101,7 +101,9 @@ async function awaitPrunes({ repository, clock, signal }: Job, lock: TargetLock)
 
 async function findEarlier({ repository }: Job, hint: ChangeHint | undefined): Promise<Manifest | undefined> {
   if (hint?.since === undefined) return undefined;
-  const manifest = await repository.readManifest(hint.since.backupId).catch(ignoreUnreadable);
+  const manifest = await repository
+    .readManifest(hint.since.backupId)
+    .catch((error: unknown) => repository.tolerateUnreadable(error));
   return manifest?.mark === hint.since.mark ? manifest : undefined;
 }
 

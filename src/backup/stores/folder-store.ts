@@ -100,12 +100,16 @@ export function createFolderStore(root: string): ObjectStore {
       await inFolder(dirname(key), (folder) => folder.at(basename(key), unlink));
       noteFolder(dirname(key));
     },
+    keepsVersions: () => false,
     async list(path) {
       const objects: StoredObject[] = [];
       const folders: string[] = [];
       await inFolder(path, async (folder) => {
         await forEachConcurrently(await folder.list(), CONCURRENCY, async (name) => {
-          const found = await findEntry(folder, name);
+          // One broken entry must neither hide the others, nor look deleted.
+          const found = await findEntry(folder, name).catch(() => {
+            objects.push({ name, sizeBytes: 0, modifiedMs: Number.NaN });
+          });
           if (found?.isFile() === true) objects.push({ name, sizeBytes: found.size, modifiedMs: found.mtimeMs });
           if (found?.isDirectory() === true) folders.push(name);
         });

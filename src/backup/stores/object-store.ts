@@ -20,6 +20,8 @@ export interface ObjectStore extends Disposable {
   put(key: string, data: Buffer, signal: AbortSignal): Promise<void>;
   /** Idempotent. */
   delete(key: string, signal: AbortSignal): Promise<void>;
+  /** Returns whether a deletion has shown that the target keeps what is deleted, so that it frees no space. */
+  keepsVersions(): boolean;
   /** The objects directly in a folder, which is "" for the target itself. @param cursor `next` of the previous page */
   list(folder: string, cursor: string | undefined, signal: AbortSignal): Promise<ObjectPage>;
   /** Returns whether a target lies above this one. Folders lack it, because their workers see nothing above them. */
@@ -54,6 +56,8 @@ export const TARGET_FILE = "blixard-backup.json";
 /** A store may write incomplete objects into this folder, with UUIDs as their names. */
 export const TEMPORARY_FOLDER = "temporary";
 export const MAXIMUM_OBJECT_BYTES = 16 * 2 ** 20;
+/** Cloudflare R2, Google Cloud Storage and Storj allow one change of a name per second. */
+export const NAME_INTERVAL_MS = 1_100;
 
 export function tooLarge(key: string): BlixardError {
   return new BlixardError("BACKUP_DAMAGED", `${key} is larger than any object that Blixard writes`);

@@ -32,6 +32,13 @@ export function replyOf(error: unknown): { readonly status: number; readonly cod
   return { status: $metadata?.httpStatusCode ?? 0, code: name };
 }
 
+/** Returns the bucket's region if the server has refused a request that was signed for another one. */
+export function regionNamedBy(error: unknown): string | undefined {
+  const { $response } = error as { $response?: { headers?: Readonly<Record<string, string>> } };
+  const region = $response?.headers?.["x-amz-bucket-region"] ?? "";
+  return [301, 400].includes(replyOf(error).status) && /^[a-z0-9-]{1,63}$/.test(region) ? region : undefined;
+}
+
 /** @param name of the target. @param key of the object that was read */
 export function toTargetError(cause: unknown, name: string, key = "an object"): BlixardError {
   if (cause instanceof BlixardError) return cause;

@@ -168,3 +168,78 @@ test("a virtual-hosted bucket is called by its own name, whose address must be w
   await write("one", "a");
   await assertContent("one", "a");
 });
+
+test("backups work on a server that allows one change of a name per second, and leave no lock", async (context) => {
+  const { bucket, write, assertContent } = await aScene(context);
+  const changes = new Map<string, number>();
+  bucket.refuse = ({ method, url = "" }) => {
+    if (method !== "PUT" && method !== "DELETE") return undefined;
+    const [path = ""] = url.split("?");
+    if (performance.now() < (changes.get(path) ?? 0)) return [429, "TooManyRequests"];
+    changes.set(path, performance.now() + 1_000);
+    return undefined;
+  };
+  // The first one ends within a second after it has written its lock, and the second one probes the server.
+  bucket.objects.delete("backups/one");
+  await archive.prune(targetIn(bucket), call);
+  await write("two", "c");
+  await assertContent("two", "c");
+  assert.deepEqual([...bucket.objects.keys().filter((key) => key.startsWith("locks/"))], []);
+});
+
+test("a server may answer 403 for a missing object, and a refused one is still not taken for missing", async (context) => {
+  const bucket = await startS3Double(context);
+  bucket.missing = [403, "AccessDenied"];
+  const { target, write, assertContent } = await prepareScene(context, async () => targetIn(bucket, { prefix: "own" }));
+  await write("one", "a b");
+  await assertContent("one", "a b");
+  await assert.rejects(archive.get(target, "on", call), { code: "BACKUP_NOT_FOUND" });
+  bucket.refuse = ({ url }) => (url?.includes("/backups/one") ? bucket.missing : undefined);
+  await assert.rejects(archive.get(target, "one", call), { code: "BACKUP_TARGET_REFUSED" });
+});
+
+test("a job asks the wrong region only once, and without a body", async (context) => {
+  const { bucket, write, assertContent } = await aScene(context);
+  const misdirected: unknown[] = [];
+  bucket.refuse = ({ method, headers }) => {
+    if (headers.authorization?.includes("/eu-west-3/s3/")) return undefined;
+    misdirected.push(method);
+    return [301, "PermanentRedirect", { "x-amz-bucket-region": "eu-west-3" }];
+  };
+  await write("two", "c d");
+  assert.deepEqual(misdirected, ["GET"]);
+  await assertContent("two", "c d");
+});
+
+test("a prune says if the bucket keeps what it deletes", async (context) => {
+  const { bucket, target, leaveChunks } = await aScene(context);
+  for (const keepsVersions of [false, true]) {
+    bucket.keepsVersions = keepsVersions;
+    await leaveChunks("c");
+    const pruned = await archive.prune(target, call);
+    assert.deepEqual([pruned.removedChunks, pruned.keepsVersions === true], [2, keepsVersions]);
+  }
+});
+
+test("a manifest whose content the server has lost is reported, and its chunks stay", async (context) => {
+  const { target, change, write, assertContent } = await aScene(context);
+  await write("two", "c");
+  change("backups/one", { refusal: [404, "NoSuchKey"] });
+  assert.deepEqual(
+    (await archive.list(target, call)).unreadable.map(({ id }) => id),
+    ["one"],
+  );
+  await assert.rejects(archive.prune(target, call), /the chunks of backup one are unknown/);
+  change("backups/one", {});
+  await assertContent("one", "a b");
+});
+
+test("a trial write shows a wrong encryption, and leaves nothing", async (context) => {
+  const { bucket } = await aScene(context);
+  const before = [...bucket.objects.keys()];
+  bucket.refuse = ({ headers }) =>
+    headers["x-amz-server-side-encryption"] === "aws:kms" ? [400, "KMS.NotFoundException"] : undefined;
+  await archive.tryWriting(targetIn(bucket, { sse: "AES256" }), call);
+  await assert.rejects(archive.tryWriting(targetIn(bucket, { sse: "aws:kms" }), call), { hint: /KMS key exists/ });
+  assert.deepEqual([...bucket.objects.keys()], before);
+});

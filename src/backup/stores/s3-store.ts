@@ -16,7 +16,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { S3Location } from "#model/backup/archive.ts";
 import { guardEndpoint } from "./endpoint-guard.ts";
 import { MAXIMUM_OBJECT_BYTES, type ObjectStore, TARGET_FILE, tooLarge } from "./object-store.ts";
-import { replyOf, toTargetError } from "./s3-errors.ts";
+import { regionNamedBy, replyOf, toTargetError } from "./s3-errors.ts";
 import { createUpload } from "./s3-upload.ts";
 
 /** GLACIER_IR is not one of them: it can be read at once. */
@@ -24,7 +24,7 @@ const ARCHIVE_CLASSES: ReadonlySet<string> = new Set(["GLACIER", "DEEP_ARCHIVE"]
 const MAXIMUM_READABLE_GROUPS = 100;
 
 export function createS3Store(location: S3Location): ObjectStore {
-  const { bucket: Bucket, prefix, endpoint, region = "us-east-1", accessKeyId, secretAccessKey } = location;
+  const { bucket: Bucket, prefix, endpoint, accessKeyId, secretAccessKey } = location;
   const { sessionToken, addressing = endpoint === undefined ? "virtual" : "path" } = location;
   const name = `s3://${Bucket}/${prefix}`;
   const agent = {
@@ -32,9 +32,9 @@ export function createS3Store(location: S3Location): ObjectStore {
     proxyEnv: process.env,
     ...(endpoint === undefined ? {} : guardEndpoint(endpoint, location)),
   };
+  let { region = "us-east-1" } = location;
   const client = new S3Client({
-    region,
-    followRegionRedirects: endpoint === undefined,
+    region: async () => region,
     ...(endpoint === undefined ? {} : { endpoint }),
     forcePathStyle: addressing === "path",
     ignoreConfiguredEndpointUrls: true,
@@ -50,6 +50,21 @@ export function createS3Store(location: S3Location): ObjectStore {
     maxAttempts: 1,
     requestHandler: { httpAgent: agent, httpsAgent: agent },
   });
+  // The library's own way to follow a bucket to its region forgets it, and so would send each upload twice.
+  client.middlewareStack.add(
+    (next) => async (request) => {
+      const tried = region;
+      try {
+        return await next(request);
+      } catch (error) {
+        const named = regionNamedBy(error);
+        if (named === undefined || named === tried) throw error;
+        region = named;
+        return await next(request);
+      }
+    },
+    { step: "initialize" },
+  );
   const pathOf = (key: string): string => (prefix === "" ? key : `${prefix}/${key}`);
   const objectAt = (key: string) => ({ Bucket, Key: pathOf(key) });
   const fail = (error: unknown, key?: string): never => {
@@ -62,10 +77,26 @@ export function createS3Store(location: S3Location): ObjectStore {
   const upload = createUpload(client, location, pathOf);
   /** Pairs of a storage class and a KMS key, of which an object could be read. */
   const readableGroups = new Set<string>();
+  let keepsVersions = false;
+
+  /** Ceph and Amazon answer 403 for a missing object if the key may list only a prefix. Such a list tells them apart. */
+  async function isHiddenAsDenied(key: string, refusal: unknown, abortSignal: AbortSignal): Promise<boolean> {
+    const { status, code } = replyOf(refusal);
+    if (status !== 403 || code !== "AccessDenied") return false;
+    const Prefix = pathOf(key);
+    // A name sorts before all longer ones that begin with it.
+    const command = new ListObjectsV2Command({ Bucket, Prefix, Delimiter: "/", MaxKeys: 1 });
+    const { Contents = [], IsTruncated } = await client.send(command, { abortSignal }).catch(fail);
+    return Contents[0] === undefined ? IsTruncated !== true : Contents[0].Key !== Prefix;
+  }
 
   async function get(key: string, abortSignal: AbortSignal): Promise<Buffer | undefined> {
     const command = new GetObjectCommand(objectAt(key));
-    const reply = await client.send(command, { abortSignal }).catch((error: unknown) => unlessMissing(error, key));
+    const reply = await client
+      .send(command, { abortSignal })
+      .catch(async (error: unknown) =>
+        (await isHiddenAsDenied(key, error, abortSignal)) ? undefined : unlessMissing(error, key),
+      );
     return reply && (await readBody(reply.Body, key, abortSignal).catch(fail));
   }
 
@@ -90,15 +121,17 @@ export function createS3Store(location: S3Location): ObjectStore {
       const command = new HeadObjectCommand(objectAt(key));
       const head = await client.send(command, { abortSignal }).catch(async (error: unknown) => {
         // The answer to HEAD has no body, so only GET says why it is refused.
-        if ([400, 403].includes(replyOf(error).status)) await get(key, abortSignal);
-        return unlessMissing(error);
+        const isMissing = [400, 403].includes(replyOf(error).status) && (await get(key, abortSignal)) === undefined;
+        return isMissing ? undefined : unlessMissing(error);
       });
       return head && { sizeBytes: head.ContentLength ?? 0, isReadable: await isReadable(key, head, abortSignal) };
     },
     put: (key, data, signal) => upload(key, data, signal).catch(fail),
     async delete(key, abortSignal) {
-      await client.send(new DeleteObjectCommand(objectAt(key)), { abortSignal }).catch(unlessMissing);
+      const reply = await client.send(new DeleteObjectCommand(objectAt(key)), { abortSignal }).catch(unlessMissing);
+      keepsVersions ||= reply?.DeleteMarker === true;
     },
+    keepsVersions: () => keepsVersions,
     async list(folder, ContinuationToken, abortSignal) {
       const Prefix = pathOf(folder === "" ? "" : `${folder}/`);
       const command = new ListObjectsV2Command({ Bucket, Prefix, Delimiter: "/", ContinuationToken });

@@ -5,6 +5,7 @@
  * body that could stall.
  */
 import { hash, randomUUID } from "node:crypto";
+import { setTimeout as delay } from "node:timers/promises";
 import {
   CopyObjectCommand,
   DeleteObjectCommand,
@@ -15,10 +16,11 @@ import {
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { S3Location } from "#model/backup/archive.ts";
-import { type ObjectStore, TEMPORARY_FOLDER } from "./object-store.ts";
+import { NAME_INTERVAL_MS, type ObjectStore, TEMPORARY_FOLDER } from "./object-store.ts";
 import { replyOf } from "./s3-errors.ts";
 
 const PROBE = Buffer.from("probe");
+const MAXIMUM_PROBE_WAITS = 3;
 
 /** The function throws the client's errors, and BlixardError BACKUP_TARGET_REFUSED. */
 export function createUpload(
@@ -50,18 +52,30 @@ export function createUpload(
     }
   }
 
+  /** A repetition of the whole probe would write another name twice, and meet a limit on that again. */
+  async function putDamaged(Key: string, signal: AbortSignal, waits = 0): Promise<void> {
+    try {
+      await put(Key, PROBE, signal, hash("md5", "", "base64"));
+    } catch (error) {
+      const { status } = replyOf(error);
+      if ([429, 503].includes(status) && waits < MAXIMUM_PROBE_WAITS) {
+        await delay(NAME_INTERVAL_MS, undefined, { signal });
+        return putDamaged(Key, signal, waits + 1);
+      }
+      // After these errors, the server may not have read the upload.
+      if ([0, 408, 429].includes(status) || status > 500) throw error;
+    }
+  }
+
   /** Returns whether an object outlives an upload that fails because of a wrong checksum. */
   function probe(abortSignal: AbortSignal): Promise<boolean> {
     return withTemporary(PROBE, abortSignal, async (Key) => {
-      await put(Key, PROBE, abortSignal, hash("md5", "", "base64")).catch((error: unknown) => {
-        // After other errors, the server may not have read the upload.
-        const { status } = replyOf(error);
-        if ([0, 408, 429].includes(status) || status > 500) throw error;
-      });
+      await putDamaged(Key, abortSignal);
       const found = await client
         .send(new HeadObjectCommand({ Bucket, Key }), { abortSignal })
         .catch((error: unknown) => {
-          if (replyOf(error).status !== 404) throw error;
+          // A key that may list only a prefix gets 403 for a missing object.
+          if (![403, 404].includes(replyOf(error).status)) throw error;
         });
       return found?.ContentLength === PROBE.length;
     });

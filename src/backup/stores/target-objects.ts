@@ -1,14 +1,24 @@
 /** The objects of a target as one job uses them: each request has a deadline, and those that may be lost are repeated. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import { backoffMs, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
-import type { ObjectState, ObjectStore, StoredObject } from "./object-store.ts";
+import { createQueue } from "#base/slots.ts";
+import { backoffMs, retryWhile, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
+import {
+  NAME_INTERVAL_MS,
+  type ObjectState,
+  type ObjectStore,
+  type StoredObject,
+  TARGET_FILE,
+} from "./object-store.ts";
 
 /** The methods work like those of `ObjectStore`. Methods also throw the reason of the job's signal. */
-export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote"> {
+export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote" | "keepsVersions"> {
   get(key: string): Promise<Buffer | undefined>;
   stat(key: string): Promise<ObjectState | undefined>;
   put(key: string, data: Buffer): Promise<void>;
+  /** These two take as long as a slow link needs. The locks do not depend on when a chunk arrives. */
+  getChunk(key: string): Promise<Buffer | undefined>;
+  putChunk(key: string, data: Buffer): Promise<void>;
   delete(key: string): Promise<void>;
   list(folder: string): Promise<readonly StoredObject[]>;
   /** Undefined: it has more than one page of entries. */
@@ -19,7 +29,7 @@ export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote"> {
   isUnsettled(isRelevant: (method: "put" | "delete", key: string) => boolean): boolean;
   /** Writes an empty object. It tries once, and briefly, because the target may be down. */
   tryMark(key: string): Promise<void>;
-  /** Tries once, and briefly, even if the job was cancelled. */
+  /** Tries briefly, even if the job was cancelled. */
   discard(key: string): Promise<void>;
 }
 
@@ -32,40 +42,53 @@ const RETRY = { initialMs: 250, maximumMs: 8_000 };
 const DISCARD_TIMEOUT_MS = 3_000;
 const MAXIMUM_LISTED = 1_000_000;
 const MAXIMUM_UNSETTLED = 1_000;
+/** Each timeout of a chunk doubles its time. This one is enough for 35 kbit/s. */
+const MAXIMUM_CHUNK_TIMEOUT_MS = 480_000;
+/** If one chunk takes less, all chunks of a job can share the link. */
+const FAST_CHUNK_MS = 4_000;
+
+type Change = readonly ["put" | "delete", string];
+type Work<T> = (signal: AbortSignal) => Promise<T>;
+
+class Timeout extends BlixardError {}
 
 export function useObjects(store: ObjectStore, clock: Clock, signal: AbortSignal): TargetObjects {
   const { name, isRemote } = store;
-  const unsettled: (readonly ["put" | "delete", string])[] = [];
+  const unsettled: Change[] = [];
   let limits = FIRST_CONTACT;
+  /** After a timeout, chunks go one at a time, and each gets this long. Undefined: the link is fast enough. */
+  let slowTimeoutMs: number | undefined;
+  /** The chunks that wait for their turn fail with it too. */
+  let linkFailure: BlixardError | undefined;
+  const alone = createQueue();
 
-  async function attempt<T>(work: (signal: AbortSignal) => Promise<T>, timeoutMs: number): Promise<T> {
+  async function attempt<T>(work: Work<T>, timeoutMs: number): Promise<T> {
     return withDeadline(clock, timeoutMs, signal, async (limited) => {
       try {
         return await unlessAborted(work(limited), limited);
       } catch (error) {
         signal.throwIfAborted();
         if (!limited.aborted) throw error;
-        throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", `${name} did not answer within ${timeoutMs / 1000} s`, {
+        throw new Timeout("BACKUP_TARGET_UNAVAILABLE", `${name} did not answer within ${timeoutMs / 1000} s`, {
           hint: "Check the target, and the network between the node and it.",
         });
       }
     });
   }
 
-  async function request<T>(
-    work: (signal: AbortSignal) => Promise<T>,
-    change?: (typeof unsettled)[number],
-  ): Promise<T> {
+  /** @param chunkTimeoutMs replaces the usual limit. The caller then repeats the request after a timeout */
+  async function request<T>(work: Work<T>, change?: Change, chunkTimeoutMs?: number): Promise<T> {
     const startMs = clock.monotonicMs();
     for (let failures = 0; ; failures++) {
       signal.throwIfAborted();
       try {
-        const result = await attempt(work, limits.timeoutMs);
+        const result = await attempt(work, chunkTimeoutMs ?? limits.timeoutMs);
         limits = AT_WORK;
         return result;
       } catch (error) {
         const isLost = signal.aborted || toBlixardError(error).code === "BACKUP_TARGET_UNAVAILABLE";
         if (isLost && change !== undefined && unsettled.length < MAXIMUM_UNSETTLED) unsettled.push(change);
+        if (error instanceof Timeout && chunkTimeoutMs !== undefined) throw error;
         const delayMs = backoffMs(failures, RETRY);
         const isLate = clock.monotonicMs() + delayMs - startMs > RETRY_WINDOW_MS;
         if (!isLost || !isRemote || isLate || failures + 1 >= limits.attempts) throw error;
@@ -74,9 +97,53 @@ export function useObjects(store: ObjectStore, clock: Clock, signal: AbortSignal
     }
   }
 
+  /**
+   * The kernel's buffers hide whether an upload still flows. So a chunk that times out while the target answers small
+   * requests counts as slow, and gets more of the link and more time.
+   */
+  async function transfer<T>(work: Work<T>, change?: Change): Promise<T> {
+    let timeoutMs = AT_WORK.timeoutMs;
+    async function tryOnce(): Promise<{ readonly result: T } | undefined> {
+      if (linkFailure !== undefined) throw linkFailure;
+      timeoutMs = Math.max(timeoutMs, slowTimeoutMs ?? 0);
+      const startMs = clock.monotonicMs();
+      try {
+        const result = await request(work, change, timeoutMs);
+        if (clock.monotonicMs() - startMs < FAST_CHUNK_MS) slowTimeoutMs = undefined;
+        return { result };
+      } catch (error) {
+        if (!(error instanceof Timeout) || !isRemote) throw error;
+        const mayBeSlow = timeoutMs < MAXIMUM_CHUNK_TIMEOUT_MS;
+        if (!mayBeSlow || !(await succeeds(request((limited) => store.stat(TARGET_FILE, limited))))) {
+          signal.throwIfAborted();
+          throw (linkFailure = error);
+        }
+        timeoutMs *= 2;
+        slowTimeoutMs = Math.max(timeoutMs, slowTimeoutMs ?? 0);
+        return undefined;
+      }
+    }
+    for (;;) {
+      const done = await (slowTimeoutMs === undefined ? tryOnce() : alone(tryOnce, signal));
+      if (done !== undefined) return done.result;
+    }
+  }
+
+  /** A lock that stays holds other jobs back, and some servers refuse to delete what was written a moment ago. */
+  function discard(key: string, limited: AbortSignal): Promise<void> {
+    return retryWhile(
+      { clock, backoff: { initialMs: NAME_INTERVAL_MS, maximumMs: NAME_INTERVAL_MS }, signal: limited },
+      (error, failures) => isRemote && failures === 1 && toBlixardError(error).code === "BACKUP_TARGET_UNAVAILABLE",
+      () => unlessAborted(store.delete(key, limited), limited),
+    );
+  }
+
   return {
     name,
     isRemote,
+    keepsVersions: () => store.keepsVersions(),
+    getChunk: (key) => transfer((limited) => store.get(key, limited)),
+    putChunk: (key, data) => transfer((limited) => store.put(key, data, limited), ["put", key]),
     get: (key) => request((limited) => store.get(key, limited)),
     stat: (key) => request((limited) => store.stat(key, limited)),
     put: (key, data) => request((limited) => store.put(key, data, limited), ["put", key]),
@@ -110,8 +177,6 @@ export function useObjects(store: ObjectStore, clock: Clock, signal: AbortSignal
       await succeeds(attempt((limited) => store.put(key, Buffer.alloc(0), limited), FIRST_CONTACT.timeoutMs));
     },
     discard: (key) =>
-      withDeadline(clock, DISCARD_TIMEOUT_MS, undefined, (limited) =>
-        unlessAborted(store.delete(key, limited), limited),
-      ).catch(() => undefined),
+      withDeadline(clock, DISCARD_TIMEOUT_MS, undefined, (limited) => discard(key, limited)).catch(() => undefined),
   };
 }

@@ -112,7 +112,9 @@ async function request(url: URL, options: HttpGetOptions): Promise<IncomingMessa
     },
   });
   sent.end(form?.toString());
-  sent.setTimeout(IDLE_TIMEOUT_MS, () => sent.destroy(Object.assign(new Error(`no data for ${IDLE_TIMEOUT_MS / 1000} s`), { code: "ETIMEDOUT" })));
+  sent.setTimeout(IDLE_TIMEOUT_MS, () =>
+    sent.destroy(Object.assign(new Error(`no data for ${IDLE_TIMEOUT_MS / 1000} s`), { code: "ETIMEDOUT" })),
+  );
   sent.on("response", answered.resolve).on("error", answered.reject);
   try {
     return await answered.promise;

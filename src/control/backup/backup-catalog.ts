@@ -137,9 +137,17 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
   return {
     async checkTarget(spec, request) {
       if (!isMessage(spec, BackupTargetSpecSchema)) return;
-      const { signal: cancelled } = request;
+      const { project, before, signal: cancelled } = request;
+      // Only a write shows a wrong encryption. Other changes must also work with credentials that can only read.
+      const mustWrite =
+        isMessage(before, BackupTargetSpecSchema) &&
+        (before.sse !== spec.sse || before.sseKmsKeyId !== spec.sseKmsKeyId);
+      const checkAll = async (signal: AbortSignal): Promise<void> => {
+        await check(spec, request, signal);
+        if (mustWrite) await archive.tryWriting(accessOf(spec, project), { signal });
+      };
       await withDeadline(clock, CHECK_TIMEOUT_MS, cancelled, (signal) =>
-        check(spec, request, signal).catch((error: unknown) => {
+        checkAll(signal).catch((error: unknown) => {
           if (!signal.aborted || cancelled?.aborted === true) throw error;
           throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", `the target ${spec.url} does not answer`, {
             hint: "Check its address, and that every node can reach it.",

@@ -221,9 +221,12 @@ async function prune(run: JobRun): Promise<void> {
 }
 
 async function freeSpace(run: JobRun): Promise<string> {
-  const { freedBytes, isComplete } = await withProgress(run, "frees space", (access, call) =>
+  const { freedBytes, isComplete, keepsVersions } = await withProgress(run, "frees space", (access, call) =>
     run.archive.prune(access, call),
   );
   const rest = isComplete ? "" : ". The target is in use, so the next prune frees the rest";
-  return `${approximateSize(freedBytes)} freed${rest}`;
+  const outcome = keepsVersions
+    ? "deleted, but the bucket keeps them as old versions until a lifecycle rule of its own removes them"
+    : "freed";
+  return `${approximateSize(freedBytes)} ${outcome}${rest}`;
 }

@@ -75,6 +75,8 @@ export interface ObjectRequest {
 export interface CheckedRequest extends Pick<Request, "principal"> {
   readonly project: string;
   readonly isNew: boolean;
+  /** The spec that is changed. */
+  readonly before?: Message | undefined;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -122,7 +124,7 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
           async check({ before, after }) {
             if (after === undefined || (before && changedFields(kind, before.spec, after.spec).length === 0)) return;
             const request = { project, principal: input.principal, isNew: before === undefined, signal };
-            await options.checks?.[kind.name]?.(after.spec, request);
+            await options.checks?.[kind.name]?.(after.spec, { ...request, before: before?.spec });
           },
         };
         return options.repository.write(kind, write, signal);

@@ -31,7 +31,11 @@ export interface QemuMachines {
   /** Creates the machine of a guest that the guardian has. */
   add(report: GuestReport, note: InstanceNote, secrets: SecretValues | undefined): QemuMachine;
   /** Finds what earlier daemons left. @param hostBits the width of this host's addresses */
-  recover(client: GuardianClient, reports: readonly GuestReport[], hostBits?: number): Promise<readonly RecoveredMachine[]>;
+  recover(
+    client: GuardianClient,
+    reports: readonly GuestReport[],
+    hostBits?: number,
+  ): Promise<readonly RecoveredMachine[]>;
   onExited(report: GuestReport): void;
   onStderr(report: GuestReport): void;
   /** Connected again, perhaps to another guardian, which also reports guests of the previous one. */
@@ -99,7 +103,11 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
     }
   }
 
-  async function recoverMachine(report: GuestReport, client: GuardianClient, hostBits?: number): Promise<RecoveredMachine> {
+  async function recoverMachine(
+    report: GuestReport,
+    client: GuardianClient,
+    hostBits?: number,
+  ): Promise<RecoveredMachine> {
     const note = withRecordedWidth(noteOf(report), hostBits);
     const secrets = note.machine.plan.hasSecrets ? await client.readSecrets(report.instanceId) : undefined;
     const machine = add(report, note, secrets);

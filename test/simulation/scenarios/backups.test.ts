@@ -50,6 +50,20 @@ scenario("a backup whose credentials expire continues if they were replaced mean
   assert.equal(await result(begun), "succeeded");
 });
 
+scenario(
+  "a change of a target's server-side encryption is tried at once, and other changes only read",
+  async (scene) => {
+    await addTarget(scene);
+    const update = (spec: { sse?: string; region?: string }) =>
+      scene.settle(scene.client(BackupTargetService).updateBackupTarget({ name: "nas", spec }));
+    scene.cluster.targets.fault = "BACKUP_TARGET_FULL";
+    await assert.rejects(update({ sse: "AES256" }), /has a fault/);
+    await update({ region: "eu-west-3" });
+    scene.cluster.targets.fault = undefined;
+    await update({ sse: "AES256" });
+  },
+);
+
 scenario("a new leader finds a backup still running, and a restarted node begins it again", async (scene) => {
   const backups = await addTarget(scene);
   const { targets } = scene.cluster;

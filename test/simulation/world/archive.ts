@@ -88,6 +88,10 @@ export function createSimulatedArchive(targets: SimulatedTargets, host: Simulate
       const backups = await reach(access, call);
       for (const id of ids) backups.delete(id);
     },
+    async tryWriting(access, call) {
+      await reach(access, call);
+      refuseDuringFault();
+    },
     async prune(access, call) {
       await reach(access, call);
       await transferPart(call, 0, 1);

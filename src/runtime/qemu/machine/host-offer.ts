@@ -14,7 +14,13 @@ import { judgeProbe, type KvmVerdict, runProbeGuest } from "../host/accelerator-
 import { type AcceleratorChoice, chooseAccelerator, retryKvm } from "../host/choose-accelerator.ts";
 import type { RunProbe } from "../host/guardian-probes.ts";
 import { planMachineType, readHostTscKhz } from "../host/host-tsc.ts";
-import { addressQueryArguments, type Ask, processorQueryArguments, readAddressBits, readProcessor } from "../host/read-processor.ts";
+import {
+  addressQueryArguments,
+  type Ask,
+  processorQueryArguments,
+  readAddressBits,
+  readProcessor,
+} from "../host/read-processor.ts";
 import { connectQmp } from "../monitor/qmp-client.ts";
 import { describeMissingLimits } from "../plan/group-limits.ts";
 import { planHostDevices } from "../plan/qemu-plan.ts";
@@ -132,7 +138,11 @@ function createHostProbes(host: LaunchHost, directory: string, run: RunProbe, si
     return { ...processor, addressBits: await query(accelerator, addressQueryArguments, readAddressBits) };
   }
 
-  async function query<T>(accelerator: "kvm" | "tcg", args: readonly string[], read: (ask: Ask) => Promise<T>): Promise<T> {
+  async function query<T>(
+    accelerator: "kvm" | "tcg",
+    args: readonly string[],
+    read: (ask: Ask) => Promise<T>,
+  ): Promise<T> {
     let answer: Promise<T> | undefined;
     const { stderr } = await run({
       command: qemuPath,
