@@ -32,7 +32,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   process: ["model"],
   nbd: ["model"],
   config: ["model"],
-  telemetry: ["model", "trace", "config/proxy.ts", "gen/telemetry", "gen/otlp"],
+  telemetry: ["model", "trace", "config/proxy.ts", "config/system-authorities.ts", "gen/telemetry", "gen/otlp"],
   wire: ["model", "gen/api", "gen/store"],
   kinds: ["model", "wire", "gen/api"],
   view: ["model", "kinds", "wire", "gen/api"],

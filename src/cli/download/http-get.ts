@@ -4,9 +4,9 @@
  */
 import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
-import { getCACertificates } from "node:tls";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
+import { trustSystemAuthorities } from "#config/system-authorities.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import type { Environment } from "#config/paths.ts";
 import { chooseProxy } from "#config/proxy.ts";
@@ -94,9 +94,8 @@ async function request(url: URL, options: HttpGetOptions): Promise<IncomingMessa
   const proxy = chooseProxy({ secure, host: hostOf(url), port }, options.environment)?.url.reveal();
   // Node.js gets only the result, because it has other rules for NO_PROXY.
   const proxyEnv = { HTTP_PROXY: proxy, HTTPS_PROXY: proxy };
-  const agent = secure
-    ? new https.Agent({ proxyEnv, ca: [...getCACertificates("default"), ...getCACertificates("system")] })
-    : new http.Agent({ proxyEnv });
+  if (secure || proxy?.startsWith("https:") === true) trustSystemAuthorities();
+  const agent = new (secure ? https : http).Agent({ proxyEnv });
   const answered = Promise.withResolvers<IncomingMessage>();
   const sent = (secure ? https : http).request(url, {
     agent,

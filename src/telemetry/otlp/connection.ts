@@ -7,6 +7,7 @@ import { request as httpRequest } from "node:http";
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { messageOf } from "#base/errors.ts";
+import { trustSystemAuthorities } from "#config/system-authorities.ts";
 import { formatSocketAddress } from "#base/url-parts.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { type Destination, originOf } from "./destination.ts";
@@ -40,6 +41,7 @@ export async function openTls(
   signal: AbortSignal,
 ): Promise<TLSSocket> {
   const { host, tls } = destination;
+  trustSystemAuthorities();
   const socket = await openSocket(destination, signal);
   const secured = connectTls({
     socket,
@@ -92,6 +94,7 @@ export async function openProxy({ display, secure, host, port }: Proxy, signal: 
   try {
     signal.throwIfAborted();
     if (!secure) return await opened(connect({ host, port }), "connect", signal);
+    trustSystemAuthorities();
     return await opened(connectTls({ host, port, servername: isIP(host) === 0 ? host : "" }), "secureConnect", signal);
   } catch (cause) {
     if (signal.aborted) throw cause;

@@ -7,6 +7,7 @@ import { callbackify, promisify } from "node:util";
 import { constants, gzip as gzipCallback } from "node:zlib";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
 import { Secret } from "#base/secret.ts";
+import { trustSystemAuthorities } from "#config/system-authorities.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { addressRequest, openHttp } from "./connection.ts";
 import { redactSecrets, type HttpDestination, type OtlpSignal } from "./destination.ts";
@@ -87,6 +88,7 @@ export function createHttpTransport(destination: HttpDestination, signal: OtlpSi
 
 function createAgent(destination: HttpDestination): HttpAgent {
   const { certificateAuthorities: ca, clientCertificate: cert, clientKey } = destination.tls;
+  if (destination.secure) trustSystemAuthorities();
   // Senders limit how many requests are on their way.
   const shared = { keepAlive: true };
   const agent = destination.secure
