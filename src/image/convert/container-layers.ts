@@ -26,6 +26,8 @@ export interface PreparedLayer {
   /** The checksum that it had before its attributes were hidden. */
   readonly originalSha256: string;
   readonly sizeBytes: number;
+  /** It includes the directories. */
+  readonly fileCount: number;
 }
 
 /** Limit for files and directories of all layers. The largest public images have a few hundred thousand. */
@@ -55,10 +57,12 @@ export async function prepareLayers(
     const packed = createByteReader(file.createReadStream({ autoClose: false }) as AsyncIterable<Buffer>, signal);
     const compression = recognizeCompression(await packed.peek(COMPRESSION_START_BYTES));
     const unpacked = compression === undefined ? remainingOf(packed) : decompress(compression, packed, options);
+    const filesBefore = budget.files;
     const { sha256, originalSha256 } = await storeChecked(unpacked, `${path}.tar`, budget, signal);
     if (sha256 !== name) await rm(path);
     await rename(`${path}.tar`, join(directory, sha256));
-    prepared.set(name, { sha256, originalSha256, sizeBytes: (await stat(join(directory, sha256))).size });
+    const { size: sizeBytes } = await stat(join(directory, sha256));
+    prepared.set(name, { sha256, originalSha256, sizeBytes, fileCount: filesBefore - budget.files });
   }
   return names.flatMap((name) => prepared.get(name) ?? []);
 }
@@ -73,7 +77,7 @@ async function storeChecked(
   path: string,
   budget: Budget,
   signal: AbortSignal,
-): Promise<Omit<PreparedLayer, "sizeBytes">> {
+): Promise<Omit<PreparedLayer, "sizeBytes" | "fileCount">> {
   await using file = await open(path, "wx", 0o600);
   const hash = createHash("sha256");
   let remainingBytes = budget.bytes;

@@ -96,11 +96,13 @@ async function makeDisk(
   if ((await stat(configPath)).size > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its config is too large");
   const config = parseOciJson(ociConfigSchema, await readFile(configPath, "utf8"), `config sha256:${image.config}`);
   requireOciPlatform(config);
-  await writeLayout(layout, config, await prepareLayers(blobs, image.layers, options, signal));
+  const layers = await prepareLayers(blobs, image.layers, options, signal);
+  await writeLayout(layout, config, layers);
+  const fileCount = [...new Set(layers)].reduce((sum, layer) => sum + layer.fileCount, 0);
 
   const bundle = join(unpacked, "bundle");
   const unpack = ["unpack", "--image", `../layout:${NAME}`, "bundle"];
-  const unpacking = { folder: unpacked, reads: [layout], capabilities: UNPACKING_CAPABILITIES };
+  const unpacking = { folder: unpacked, reads: [layout], capabilities: UNPACKING_CAPABILITIES, fileCount };
   await run({ tool: "umoci", args: unpack, rules: unpacking, output: bundle }, AGAIN);
   await rm(layout, { recursive: true });
   // Folders that a layer does not list belong to root, but umoci has made them as its own user.
@@ -120,7 +122,7 @@ async function makeDisk(
   const { mebibytes, inodes } = planRootDisk(await measureDiskUsage(root));
   const output = join(disk, "disk.raw");
   const args = ["-q", "-m", "0", "-N", String(inodes), "-d", root, output, `${mebibytes}M`];
-  const rules = { folder: disk, reads: [root, environment.MKE2FS_CONFIG], capabilities: ["dac_override"] };
+  const rules = { folder: disk, reads: [root, environment.MKE2FS_CONFIG], capabilities: ["dac_override"], fileCount };
   await run({ tool: "mkfs.ext4", args, rules, environment, output }, "Check the disk space of the node.");
   await removeTree(unpacked);
 }

@@ -9,9 +9,16 @@ export interface Confined {
   readonly user: JailUser | undefined;
 }
 
-export type ConverterRules = Pick<JailRules, "folder" | "reads" | "capabilities">;
+export interface ConverterRules extends Pick<JailRules, "folder" | "reads" | "capabilities"> {
+  /** The program keeps a record of this many files in its memory. */
+  readonly fileCount?: number;
+}
 
 const MAXIMUM_MEMORY_BYTES = 2 ** 30;
+/** umoci needs about 1 KiB for each file, and Go's collector lets the heap grow to twice of what is in use. */
+const MEMORY_BYTES_PER_FILE = 2_048;
+/** Go would start a thread for each processor, and each stack counts against the limit. */
+const GO_PROCESSORS = 2;
 /** Limit for files that they write, whatever the image contains. */
 export const MAXIMUM_WRITTEN_BYTES = 65 * 2 ** 30;
 
@@ -20,15 +27,17 @@ const USUAL_UMASK = ["/bin/sh", "-c", 'umask 022; exec "$@"', "sh"];
 
 /** @param tool a name, or an absolute path. @throws BlixardError TOOL_MISSING */
 export function jailConverter(tool: string, { tools, user }: Confined, rules: ConverterRules = {}): JailedProgram {
-  // Node.js reserves far more address space than it uses.
-  const memory = tool === process.execPath ? "data" : "as";
-  const limits = [`--${memory}=${MAXIMUM_MEMORY_BYTES}`, `--fsize=${MAXIMUM_WRITTEN_BYTES}`, "--core=0"];
-  const jailed = jailProgram(findTool(tool, tools), { ...rules, user, limits }, tools);
+  const { fileCount = 0, ...access } = rules;
+  // Node.js and Go reserve far more address space than they use.
+  const memory = tool === process.execPath || tool === "umoci" ? "data" : "as";
+  const memoryBytes = MAXIMUM_MEMORY_BYTES + fileCount * MEMORY_BYTES_PER_FILE;
+  const limits = [`--${memory}=${memoryBytes}`, `--fsize=${MAXIMUM_WRITTEN_BYTES}`, "--core=0"];
+  const jailed = jailProgram(findTool(tool, tools), { ...access, user, limits }, tools);
   const wrapper = [...(rules.folder === undefined ? [] : USUAL_UMASK), ...jailed.jail.wrapper];
   // Otherwise glibc reserves 64 MiB of address space per thread, and the threads of qemu-img reach the limit.
   return {
     ...jailed,
     jail: { ...jailed.jail, wrapper },
-    environment: { ...jailed.environment, MALLOC_ARENA_MAX: "1" },
+    environment: { ...jailed.environment, MALLOC_ARENA_MAX: "1", GOMAXPROCS: String(GO_PROCESSORS) },
   };
 }
