@@ -25,7 +25,7 @@ export async function placeOrder(request: WorkerRequest): Promise<WorkerReport> 
   }
 
   try {
-    await step("account", () => openAccount(client, request.email));
+    await step("account", () => openAccount(client, request));
     const identifiers = hosts.map((value) => ({ type: "dns", value }));
     const order = await step("order", () => client.createOrder({ identifiers }));
     await step("validate", () => validate(client, connection, order));
@@ -48,13 +48,18 @@ function stateOf({ type, httpStatus = 0 }: AcmeProblem) {
   return httpStatus >= 500 ? "unavailable" : "refused";
 }
 
-/** It looks for the account first, because some authorities accept an external binding only once. */
-async function openAccount(client: Client, email: string | undefined): Promise<void> {
+/**
+ * It looks for the account first, because some authorities accept an external binding only once. The library leaves the
+ * binding out of that request, which others refuse, each with an error of its own.
+ */
+async function openAccount(client: Client, { email, binding }: WorkerRequest): Promise<void> {
   const contact = email === undefined ? {} : { contact: [`mailto:${email}`] };
   try {
     await client.createAccount({ ...contact, onlyReturnExisting: true });
   } catch (error) {
-    if (!(error instanceof AcmeProblem && error.type === "accountDoesNotExist")) throw error;
+    if (!(error instanceof AcmeProblem)) throw error;
+    const mayNeedBinding = binding !== undefined && stateOf(error) === "refused";
+    if (error.type !== "accountDoesNotExist" && !mayNeedBinding) throw error;
     await client.createAccount({ ...contact, termsOfServiceAgreed: true });
   }
 }

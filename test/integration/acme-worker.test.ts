@@ -54,6 +54,13 @@ test("an order proves all its names, and an account needs its external binding o
   }
 });
 
+test("an authority that wants the binding in every request for the account gets it", async () => {
+  using front = await startPebbleFront(pebble);
+  front.demandsBinding = true;
+  const { result } = await order({ directoryUrl: front.directoryUrl });
+  assert.equal(result.state, "issued", JSON.stringify(result));
+});
+
 test("a new account without a binding is refused", async () => {
   const request = { accountKey: createKeyPair().privateKeyPem, hosts: ["shop.example.com"] };
   expectFailure(await order({ eabHmacKey: undefined }, request), "refused", /externalAccountRequired/);

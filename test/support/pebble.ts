@@ -7,6 +7,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { createServer, request } from "node:https";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { fromJson, type JsonValue } from "@bufbuild/protobuf";
 import { type CertificateAssigned, CertificateSchema } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { findCacheDir } from "#config/paths.ts";
@@ -101,22 +102,32 @@ export interface PebbleFront extends Disposable {
   readonly directoryUrl: string;
   /** It gets the requests for new orders in Pebble's place. */
   onOrder: ((response: ServerResponse) => void) | undefined;
+  /** It refuses each request for an account that has no external binding, also one that only looks for the account. */
+  demandsBinding?: boolean;
 }
 
 /** Pebble has no rate limits and never hangs. This server passes requests on to it, and can do both. */
 export async function startPebbleFront(pebble: Pebble): Promise<PebbleFront> {
-  function forward(incoming: IncomingMessage, response: ServerResponse): void {
+  function forward(incoming: IncomingMessage, body: Buffer, response: ServerResponse): void {
     const { url = "", method, headers } = incoming;
     if (url === "/order-plz" && front.onOrder !== undefined) return front.onOrder(response);
+    if (url === "/sign-me-up" && front.demandsBinding === true && !hasBinding(body)) {
+      response.writeHead(403, { "content-type": "application/problem+json" });
+      return void response.end(JSON.stringify({ type: "urn:ietf:params:acme:error:externalAccountRequired" }));
+    }
     // Pebble makes its links from the header Host, so they lead here again.
     const outgoing = request(
       new URL(url, pebble.directoryUrl),
       { method, headers, ca: loopbackCertificate },
       (answer) => answer.pipe(response.writeHead(answer.statusCode ?? 502, answer.headers)),
     );
-    incoming.pipe(outgoing).on("error", () => response.destroy());
+    outgoing.on("error", () => response.destroy()).end(body);
   }
-  const server = createServer({ cert: loopbackCertificate, key: loopbackKey }, forward).listen(0, "127.0.0.1");
+  const server = createServer({ cert: loopbackCertificate, key: loopbackKey }, (incoming, response) => {
+    buffer(incoming)
+      .then((body) => forward(incoming, body, response))
+      .catch(() => response.destroy());
+  }).listen(0, "127.0.0.1");
   await once(server, "listening");
   const front: PebbleFront = {
     directoryUrl: `https://127.0.0.1:${(server.address() as AddressInfo).port}/dir`,
@@ -124,6 +135,11 @@ export async function startPebbleFront(pebble: Pebble): Promise<PebbleFront> {
     [Symbol.dispose]: () => server.close().closeAllConnections(),
   };
   return front;
+}
+
+function hasBinding(body: Buffer): boolean {
+  const { payload } = JSON.parse(String(body)) as { payload: string };
+  return Buffer.from(payload, "base64url").includes("externalAccountBinding");
 }
 
 export function answerRateLimited(response: ServerResponse, retryAfter: string): void {
