@@ -1,6 +1,6 @@
 /** Network of a VM: none, the hypervisor's user network, a bridge, or a private network. Two of them publish ports. */
 import { describe, invalid, parseNetworkName } from "../names.ts";
-import { parseEgressRanges } from "./egress-ranges.ts";
+import { isWithin, parseEgressRanges } from "./egress-ranges.ts";
 
 export type VmNetwork =
   | { readonly kind: "none" }
@@ -73,6 +73,21 @@ export const userNetworkAddresses = {
   gateway: "10.0.2.2",
   nameServer: "10.0.2.3",
 };
+
+/** A cloud's network has at most this size. A larger range is a general permission, and says nothing about this subnet. */
+const AROUND_USER_NETWORK = "10.0.0.0/16";
+
+/** Returns a warning if a guest in the user network is meant to reach addresses that are those of its own network. */
+export function describeHiddenRange(egressRanges: readonly string[]): string | undefined {
+  const { range: own } = userNetworkAddresses;
+  const hidden = egressRanges.find(
+    (range) => isWithin(range, own) || (isWithin(own, range) && isWithin(range, AROUND_USER_NETWORK)),
+  );
+  return (
+    hidden &&
+    `its egress range ${hidden} overlaps the user network, so it cannot reach machines in ${own}; a private network with egress can`
+  );
+}
 
 const KINDS_HINT = "Choose none, user, bridge or private.";
 const IPV4_ADDRESS = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.(?!$)|$)){4}$/;

@@ -19,6 +19,7 @@ import { createQemuMachine, type QemuMachine } from "./machine/qemu-machine.ts";
 import { connectAgain } from "./monitor/stay-connected.ts";
 import { invalidateResumeSource } from "./saved/resume-source.ts";
 import { vmDirectoryOf } from "./host/vm-directory.ts";
+import { describeHiddenRange } from "#model/vm/vm-network.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 export interface QemuMachinesOptions extends MachineEnvironment {
@@ -68,6 +69,8 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
     const machine = createQemuMachine({ ...options, report, note, secrets, directory, beforeRunning, session });
     machines.set(report.instanceId, machine);
     onStderr(report);
+    const hidden = note.machine.plan.network?.kind === "user" ? describeHiddenRange(note.egressRanges) : undefined;
+    if (hidden !== undefined) machine.warn(hidden);
     const early = earlyEnds.get(report.vmId);
     const exit = report.exit ?? (early?.instanceId === report.instanceId ? early.exit : undefined);
     if (exit !== undefined) endMachine(report.instanceId, exit);
