@@ -121,6 +121,8 @@ interface ClusterContact {
   readonly clusterName: string;
   /** `host:port` of this node's API for other machines. */
   readonly ownAddress: () => string;
+  /** `host:port` for users, if it is another one. */
+  readonly publicAddress?: string | undefined;
   /** `host:port` of all servers, including this node. */
   readonly serverAddresses: () => string[];
   readonly certificate: () => TrustMaterial;

@@ -61,6 +61,7 @@ export interface ConfigEntry {
 
 const ALL_KEYS = flattenKeys(configSchema);
 const DATA_DIRECTORY = "node.data_dir";
+const METRICS_BIND = "observability.metrics.http_server.bind";
 const KEYS_BY_PATH = new Map(ALL_KEYS.map((configKey) => [configKey.path, configKey]));
 
 /** @throws ConfigError with all problems */
@@ -130,7 +131,8 @@ function subjectOf({ file, otelFile }: ConfigSources, problems: readonly Problem
 function buildConfig(resolver: DefaultResolver, otelFile: OtelFile | undefined): Config {
   const values = nestValues(configSchema, (path) => resolver.get(path)) as KeyValues;
   const destinations = destinationsOf(values.observability, otelFile?.destinations);
-  return Object.freeze({ ...values, destinations, otelFile: otelFile?.path });
+  const hasDefaultMetricsBind = resolver.originOf(METRICS_BIND).kind === "default";
+  return Object.freeze({ ...values, destinations, otelFile: otelFile?.path, hasDefaultMetricsBind });
 }
 
 function readFileValues(

@@ -117,7 +117,7 @@ const metrics = section("Metrics.", {
       bind: withDefault(
         address,
         { host: "127.0.0.1", port: 9090 },
-        "Address of the server. Port 0 selects a free port.",
+        "Address of the server. Port 0 selects a free port. Unless this is set, the node also takes a free port if another program has the default one.",
       ),
       advertise: optional(
         advertisedAddress,

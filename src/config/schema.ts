@@ -24,6 +24,7 @@ import {
 } from "./schema-types.ts";
 import {
   address,
+  advertisedAddress,
   boolean,
   choice,
   decimal,
@@ -83,6 +84,10 @@ export const configSchema = {
       address,
       { host: "127.0.0.1", port: DEFAULT_PORT },
       "TCP address of the API, which also listens on a Unix socket. Port 0 selects a free port. Unless this is set, a node that joined a cluster listens at the address by which it reaches the cluster.",
+    ),
+    public_address: optional(
+      advertisedAddress,
+      "Address at which users outside the nodes' network reach the API, as a host or a host and port, if the machine is behind NAT. Tokens for users name it, and logins learn it. Nodes do not use it among themselves.",
     ),
     allow_insecure_bind: withDefault(
       boolean,
@@ -267,6 +272,8 @@ export interface Config extends KeyValues {
   readonly destinations: Destinations;
   /** Path of the declarative configuration that defines the destinations. Undefined: the keys define them. */
   readonly otelFile: string | undefined;
+  /** The user has not chosen the address of the metrics page, so the page may move if its port is taken. */
+  readonly hasDefaultMetricsBind: boolean;
 }
 
 export interface ConfigKey {

@@ -47,7 +47,11 @@ export function createNodeServices(
 export function readClusterNews({ link, ownAddress }: Pick<ServiceParts, "link" | "ownAddress">): ClusterNews {
   return {
     outdatedSinceMs: () => link.server?.outdatedSinceMs(),
-    serverAddresses: () => [...(link.server === undefined ? [] : [ownAddress()]), ...link.otherServers()],
+    serverAddresses: () => [
+      ...link.publicServers(),
+      ...(link.server === undefined ? [] : [ownAddress()]),
+      ...link.otherServers(),
+    ],
     refusedKeys: () => link.server?.view().authorities.removedServers.flatMap((each) => each.keyFingerprints) ?? [],
     projects: () => link.server && projectDirectoryOf(link.server.view()),
   };

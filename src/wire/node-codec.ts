@@ -66,5 +66,6 @@ export const serverPartMapping = mapModel<ServerPart>().to(ServerPartRecordSchem
 
 export const leaseGrantMapping = mapModel<LeaseGrant>().to(LeaseGrantSchema, {
   serverPart: orUndefined(serverPartMapping),
+  publicServers: omitEmpty(),
   accessRevision: unchanged<bigint>(),
 });

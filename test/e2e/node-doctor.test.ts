@@ -1,7 +1,9 @@
 /** `blixard node doctor` with the real CLI on this machine. test/kvm/limits.test.ts runs it on a host with KVM. */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { readdir } from "node:fs/promises";
+import { createServer } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
@@ -59,6 +61,30 @@ test("checks a host without a node, beside its node, and beside another program 
   const other = await check(`${node.dataDirectory}-2`);
   assert.deepEqual(other.result, [1, 1]);
   assert.equal(other.stepOf("port")?.finding, "port_taken");
+});
+
+test("a node starts beside Prometheus on port 9090, and discovery and the doctor say where its page is", async () => {
+  await using prometheus = createServer((socket) => socket.destroy()).listen(9090, "127.0.0.1");
+  await once(prometheus, "listening");
+  const toml = `node.bind = "127.0.0.1:0"\nruntime.accelerator = "tcg"\nruntime.driver = "simulated"\n`;
+  await using node = await TestNode.prepare({ toml });
+  async function findWarning(): Promise<string | undefined> {
+    const args = ["node", "doctor", "-c", node.configFile, "--data-dir", node.dataDirectory, "-o", "json"];
+    const lines = linesOf((await runCli(args)).stdout);
+    assert.equal(lines.at(-1)?.diagnosis?.failed, 0);
+    return lines.find(({ check }) => check?.finding === "metrics_port_taken")?.check?.message;
+  }
+  assert.match((await findWarning()) ?? "", /port 9090, so the metrics page gets a free port/);
+
+  await node.startDaemon();
+  const page = new URL((await node.endpoints()).metrics);
+  assert.match(await (await fetch(page)).text(), /^blixard_/m);
+  const discovered = (await (await fetch(new URL("/discovery/prometheus", page))).json()) as { targets: string[] }[];
+  assert.deepEqual(
+    discovered.flatMap(({ targets }) => targets),
+    [page.host],
+  );
+  assert.match((await findWarning()) ?? "", new RegExp(`the metrics page has port ${page.port} `));
 });
 
 test("finds an installation that a strict umask hides from the users of the jail, and its fix works", async (context) => {

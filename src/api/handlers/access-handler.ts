@@ -28,7 +28,9 @@ const MAXIMUM_NONCE_LENGTH = 64;
 
 export function createAccessHandler(ports: ServerPorts): ServiceImpl<typeof AccessService> {
   const { access, contact, cache, clock } = ports;
-  const secretOf = (text: { reveal(): string }): string => `${text.reveal()}@${contact.ownAddress()}`;
+  const secretOf = (text: { reveal(): string }, address = contact.publicAddress ?? contact.ownAddress()): string =>
+    `${text.reveal()}@${address}`;
+  const serversForUsers = (): string[] => [...cache.snapshot().publicServerAddresses(), ...contact.serverAddresses()];
   const userToMessage = (user: User): UserMessage => toUserMessage(user, clock.now());
 
   const hasAdmin = (): boolean => access.listUsers().some(({ role }) => role === "admin");
@@ -37,7 +39,8 @@ export function createAccessHandler(ports: ServerPorts): ServiceImpl<typeof Acce
       const lifetimeMs = lifetime && durationMs(lifetime);
       const input = { role: parseTokenRole(role), projects, rights, neverServer, name: name || undefined, lifetimeMs };
       const { text, token } = await access.createToken(input, { operationId, signal });
-      return { token: toTokenMessage(token), secret: secretOf(text) };
+      const secret = input.role === "node" ? secretOf(text, contact.ownAddress()) : secretOf(text);
+      return { token: toTokenMessage(token), secret };
     },
     listTokens: async (_, { signal }) => ({ tokens: (await access.listTokens({ signal })).map(toTokenMessage) }),
     async revokeToken({ tokenId, operationId }, { signal }) {
@@ -69,7 +72,7 @@ export function createAccessHandler(ports: ServerPorts): ServiceImpl<typeof Acce
       const login = await access.login({ token, requestPem: certificateRequest, proposedName }, { signal });
       // The user's next call follows at once.
       await readBack(cache, clock, login.revision, signal);
-      return { ...welcomeMessage(ports, login), user: userToMessage(login.user) };
+      return { ...welcomeMessage(ports, login), servers: serversForUsers(), user: userToMessage(login.user) };
     },
     async moveLogin({ name, publicKey, signature }, { signal }) {
       const moved = await access.move(name, { publicKey, signature }, { signal });
@@ -99,7 +102,7 @@ export function createAccessHandler(ports: ServerPorts): ServiceImpl<typeof Acce
       const key = certificateRequest || new X509Certificate(certificate).publicKey;
       const renewed = await access.renew(principal.name, callingKey(values), key, { signal });
       await readBack(cache, clock, renewed.revision, signal);
-      return { ...certificateToMessage(renewed), servers: contact.serverAddresses() };
+      return { ...certificateToMessage(renewed), servers: serversForUsers() };
     },
   };
 }

@@ -215,10 +215,20 @@ function* toMessages(event: AssignmentEvent): Generator<AssignmentMessage> {
 }
 
 /** Other nodes store these addresses in their files, and pass them to etcd. */
-function requireValidAddresses({ apiAddress, peerUrl }: Pick<NodeRegistration, "apiAddress" | "peerUrl">): void {
+function requireValidAddresses({
+  apiAddress,
+  publicAddress,
+  peerUrl,
+}: Pick<NodeRegistration, "apiAddress" | "publicAddress" | "peerUrl">): void {
   const hint = "Set node.bind and store.peer_bind to addresses that other nodes can reach.";
   if (apiAddress !== undefined && parseServerAddress(apiAddress) === undefined)
     throw invalid("registration.apiAddress", "the node's address is not of the form HOST:PORT", hint);
+  if (publicAddress !== undefined && parseServerAddress(publicAddress) === undefined)
+    throw invalid(
+      "registration.publicAddress",
+      "the node's public address is not of the form HOST:PORT",
+      "Correct node.public_address.",
+    );
   if (peerUrl !== undefined && parseServerAddress(/^https:\/\/(.+)$/.exec(peerUrl)?.[1] ?? "") === undefined)
     throw invalid("registration.peerUrl", "the member's address is not of the form https://HOST:PORT", hint);
 }

@@ -111,7 +111,7 @@ function describeListenError(error: unknown, { host, port }: { host: string; por
   }
   return new BlixardError("CONFIG_INVALID", `cannot listen on ${host}:${port}`, {
     cause: error,
-    hint: "Set [node] bind to an address of this machine and a port above 1023.",
+    hint: "Set [node] bind to an address of this machine and a port above 1023. Behind NAT, the public address belongs in [node] public_address.",
   });
 }
 

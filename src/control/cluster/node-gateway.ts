@@ -113,6 +113,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       ttlMs,
       mustFence: registrations.size > 1 && !isOnlyServer,
       servers: view.serverAddresses(),
+      publicServers: view.publicServerAddresses(),
       serverPart: serverParts.get(nodeId)?.value,
       registerAgain: false,
       accessRevision: view.accessRevision,

@@ -114,6 +114,14 @@ export async function planApiAddress({ node }: Config, listening?: string): Prom
   return planAdvertisedAddress(undefined, { host: node.bind.host, port }, await readMachineAddresses());
 }
 
+/** `host:port` of the API for users outside the nodes' network. Undefined: it is the same as for nodes. */
+export function planPublicAddress({ node: { publicAddress, bind } }: Config): string | undefined {
+  const port = publicAddress?.port ?? bind.port;
+  return publicAddress === undefined || port === 0
+    ? undefined
+    : formatSocketAddress({ host: publicAddress.host, port });
+}
+
 /** IP addresses for this node's certificates. */
 export async function ownAddresses({ node, store }: Config): Promise<readonly string[]> {
   const hosts = [store.peerBind?.host ?? node.bind.host, node.bind.host];

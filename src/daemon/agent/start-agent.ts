@@ -24,7 +24,7 @@ import { recentUsage } from "#model/usage.ts";
 import type { VolumeFile } from "#model/vm/vm-volumes.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
 import { peerUrlOf } from "#store/etcd/member/peer-listener.ts";
-import { planNodeAddresses } from "../addresses/advertised-address.ts";
+import { planNodeAddresses, planPublicAddress } from "../addresses/advertised-address.ts";
 import { planOwnPorts, planRouteListeners } from "../addresses/own-ports.ts";
 import { createPeerRights } from "../cluster/peer-rights.ts";
 import type { LocalNode, ServerLink } from "../cluster/server-link.ts";
@@ -156,6 +156,7 @@ function registrationOf(
     routeListeners: networkSupport.kind === "supported" ? planRouteListeners(config) : [],
     isEgressUnguarded: config.runtime.unguardedEgress,
     apiAddress: host.apiAddress,
+    publicAddress: planPublicAddress(config),
     metrics: environment.metricsEndpoint,
     peerUrl: peerListener && peerUrlOf(peerListener),
     etcdVersion: host.etcdVersion,

@@ -60,6 +60,8 @@ export interface ServerLink extends Pick<NodeConnections, "peers" | "toServers">
   onServerChanged(listener: () => Promise<void>): void;
   /** `host:port` of the other servers. */
   otherServers(): readonly string[];
+  /** `host:port` of the servers that have a public address, including this node. */
+  publicServers(): readonly string[];
   /** A server reads them from its store, as soon as the cluster has another node. They are saved even if there are none. */
   setOtherServers(addresses: readonly string[]): void;
   /** An agent learns of servers from each confirmed heartbeat. */
@@ -83,6 +85,7 @@ export function createServerLink(
   { peers, toServers, toStrangers, ownAddress, savedServers, saveServers }: ServerLinkOptions,
 ): ServerLink {
   let others = savedServers;
+  let publicServers: readonly string[] = [];
   let isSaved = others.length > 0;
   let server: OwnServer | undefined;
   let onServerChanged = (): Promise<void> => Promise.resolve();
@@ -146,8 +149,10 @@ export function createServerLink(
     },
     onServerChanged: (listener) => void (onServerChanged = listener),
     otherServers: () => others,
+    publicServers: () => server?.view().publicServerAddresses() ?? publicServers,
     setOtherServers,
     follow(grant) {
+      publicServers = grant.publicServers ?? [];
       // The cluster lists a node as a server until it has registered as an agent.
       const addresses = grant.servers.filter((address) => address !== ownAddress);
       if (server === undefined && addresses.length > 0) setOtherServers(addresses);

@@ -21,6 +21,7 @@ const good: HostFacts = {
   groups: { controllers: ["cpu", "memory"], isWritable: true, ofGuardian: undefined },
   clock: { isSynchronized: true, source: "tsc" },
   ports: [{ key: "node.bind", address: "127.0.0.1:7001", error: undefined }],
+  bridges: { names: ["br0"], areFiltered: false, firewall: undefined },
   tunnelPorts: [{ port: 7001, isTaken: false }],
   copyPorts: { first: 17_000, count: 1_000 },
   disk: { directory: "/var/lib/blixard", reservedBytes: GIBIBYTE, measured },
@@ -32,6 +33,16 @@ const withoutKvm = (problem: "missing" | "refused" | "emulated" | "no_answer", m
   kvm: { ...good.kvm, verdict: { usable: false, reason: "no", problem }, ...more },
 });
 const taken = { ports: [{ key: "node.bind", address: "127.0.0.1:7001", error: "EADDRINUSE" }] };
+const DOCKER_RULES = `-P INPUT ACCEPT
+-P FORWARD DROP
+-A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT
+-A FORWARD -i docker0 ! -o docker0 -j ACCEPT
+-A DOCKER -d 172.17.0.2/32 ! -i docker0 -o docker0 -p tcp -m tcp --dport 80 -j ACCEPT`;
+const filteredBy = (firewall: string, names = ["br0", "docker0", "br-0123456789ab"]) => ({
+  bridges: { names, areFiltered: true, firewall },
+});
+const nftTable = (family: string, rule = ""): string =>
+  `table ${family} filter {\n\tchain forward {\n\t\ttype filter hook forward priority filter; policy drop;\n${rule}\n\t}\n}`;
 const problemsOf = (facts: Partial<HostFacts>) => diagnoseHost({ ...good, ...facts }).filter(({ finding }) => finding);
 
 test("a good host has no findings, also beside a node that runs", () => {
@@ -94,6 +105,19 @@ const cases: readonly (readonly [what: string, facts: Partial<HostFacts>, result
   ["a slow clock", { clock: { isSynchronized: true, source: "hpet" } }, "warning clock_source_slow", /tsc/],
   ["a foreign tunnel", { tunnelPorts: [{ port: 7001, isTaken: true }] }, "warning tunnel_port_taken", /tunnel_port/],
   ["another program on its port", taken, "failed port_taken", /sport = :7001.*node\.bind/],
+  [
+    "Prometheus on the default port of the metrics page",
+    { movedMetricsPage: { takenPort: 9090, port: undefined } },
+    "warning metrics_port_taken",
+    /http_server\.bind/,
+  ],
+  [
+    "Docker's firewall",
+    filteredBy(DOCKER_RULES),
+    "warning bridge_filtered",
+    /^Run `iptables -I FORWARD -i br0 -o br0 -j ACCEPT` at/,
+  ],
+  ["a firewall of its own on its bridge", filteredBy(nftTable("inet")), "warning bridge_filtered", /forward chain/],
   ["a slow disk", { disk: { ...good.disk, measured: { ...measured, fdatasyncMs: [40] } } }, "warning disk_slow", /SSD/],
   ["a full disk", { disk: { ...good.disk, measured: { ...measured, freeBytes: 1 } } }, "failed disk_space_low", /Free/],
   [
@@ -128,6 +152,18 @@ test("a user who is not root learns what such a node lacks, and nothing fails", 
     ["warning no_jail", "warning kvm_refused", "warning cgroup_not_writable", "warning not_root"],
   );
   assert.match(problems[1]?.fix ?? "", /usermod/);
+});
+
+test("a bridge is not reported if the firewall lets its traffic pass", () => {
+  for (const facts of [
+    filteredBy(`${DOCKER_RULES}\n-A FORWARD -i br0 -o br0 -j ACCEPT`),
+    filteredBy(`${DOCKER_RULES}\n-A DOCKER-USER -m physdev --physdev-is-bridged -j ACCEPT`),
+    filteredBy(DOCKER_RULES.replace("FORWARD DROP", "FORWARD ACCEPT")),
+    filteredBy(DOCKER_RULES, ["docker0"]),
+    filteredBy(nftTable("inet", 'iifname "br0" oifname "br0" accept')),
+    filteredBy(nftTable("ip6")),
+  ])
+    assert.deepEqual(problemsOf(facts), []);
 });
 
 test("only enforced profiles of AppArmor that are attached to a program count", () => {

@@ -9,6 +9,7 @@ import type { DiskAccess } from "#runtime/qemu/host/host-io.ts";
 import { describeMissingLimits } from "#runtime/qemu/plan/group-limits.ts";
 import { isSlowDisk, percentile90 } from "#store/etcd/member/disk-probe.ts";
 import { type Check, ok, skipped } from "#telemetry/doctor/check.ts";
+import { findBlockedBridges } from "./filtered-bridges.ts";
 import type { DeviceState, HostFacts, KernelFeatureFact, PortFact, ToolFact } from "./host-facts.ts";
 
 type Verdict = Omit<Check, "target" | "step" | "durationMs">;
@@ -35,6 +36,7 @@ export function diagnoseHost(facts: HostFacts): readonly Check[] {
       ["kvm", judgeKvm(facts)],
       ["tun", judgeTun(facts.devices.tun)],
       ["vhost_net", judgeVhost(facts.devices.vhostNet)],
+      ["bridges", judgeBridges(facts)],
       ["cgroups", judgeGroups(facts)],
       ["apparmor", judgeAppArmor(facts)],
     ],
@@ -42,6 +44,7 @@ export function diagnoseHost(facts: HostFacts): readonly Check[] {
       ["etcd_version", judgeEtcdVersion(facts)],
       ...judgeClock(facts),
       ...facts.ports.map((port) => ["port", judgePort(port, facts)] as const),
+      ...judgeMovedPage(facts),
       ["copy_ports", describeCopyPorts(facts)],
       ...judgeDisk(facts),
     ],
@@ -144,6 +147,21 @@ function judgeVhost(state: DeviceState): Verdict {
   return warning(`vhost_${state}`, `${problem}, so bridges and private networks are slower`, fixes[state]);
 }
 
+function judgeBridges({ bridges: { names, areFiltered, firewall } }: HostFacts): Verdict {
+  if (!areFiltered) return ok("the host's firewall does not filter the traffic on bridges");
+  if (names.length === 0) return skipped("the host has no bridge");
+  if (firewall === undefined)
+    return skipped("br_netfilter is loaded, and the firewall cannot be read; check it as root");
+  const blocked = findBlockedBridges(names, firewall);
+  if (blocked.length === 0) return ok("the host's firewall lets the traffic on bridges pass");
+  const commands = blocked.map((name) => `\`iptables -I FORWARD -i ${name} -o ${name} -j ACCEPT\``);
+  return warning(
+    "bridge_filtered",
+    `guests on ${blocked.join(", ")} have no network, because br_netfilter is loaded and the firewall drops forwarded packets, as with Docker`,
+    `Run ${commands.join(" and ")} at each boot, or add such a rule to the forward chain of your own firewall.`,
+  );
+}
+
 function judgeGroups({ groups, isRoot }: HostFacts): Verdict {
   const offered = groups.controllers;
   if (offered === undefined) {
@@ -224,6 +242,17 @@ function judgePort({ key, address, error }: PortFact, { runningNode }: HostFacts
     `${what} is in use`,
     `Stop the program that \`ss -ltnp sport = :${port}\` shows, or change ${key}.`,
   );
+}
+
+function judgeMovedPage({ movedMetricsPage, runningNode }: HostFacts): Verdicts {
+  if (movedMetricsPage === undefined) return [];
+  const { takenPort, port } = movedMetricsPage;
+  if (runningNode === "of_root")
+    return [["port", skipped(`port ${takenPort} is in use, and a node of root runs; check it as root`)]];
+  const effect = port === undefined ? "gets a free port at each start" : `has port ${port} until the next start`;
+  const message = `another program uses port ${takenPort}, so the metrics page ${effect}`;
+  const fix = "Set observability.metrics.http_server.bind to another address, such as 127.0.0.1:9464.";
+  return [["port", warning("metrics_port_taken", message, fix)]];
 }
 
 function judgeDisk({ disk }: HostFacts): Verdicts {

@@ -19,6 +19,9 @@ export interface HostFacts {
   readonly groups: GroupFacts;
   readonly clock: ClockFacts;
   readonly ports: readonly PortFact[];
+  /** Present if the metrics page has its default port, and another program uses that. */
+  readonly movedMetricsPage?: MovedPageFact | undefined;
+  readonly bridges: BridgeFacts;
   /** UDP ports of VXLAN and WireGuard. */
   readonly tunnelPorts: readonly { readonly port: number; readonly isTaken: boolean }[];
   /** TCP ports on which other nodes write to copies of disks. */
@@ -73,6 +76,20 @@ export interface PortFact {
   readonly address: string;
   /** System code of the attempt to listen there. Undefined: it worked. */
   readonly error: string | undefined;
+}
+
+export interface MovedPageFact {
+  readonly takenPort: number;
+  /** The port that the running node has instead. Undefined: no node runs. */
+  readonly port: number | undefined;
+}
+
+export interface BridgeFacts {
+  readonly names: readonly string[];
+  /** The module br_netfilter passes the packets on bridges through the host's firewall. */
+  readonly areFiltered: boolean;
+  /** The output of `iptables -S` and `nft list ruleset`. Undefined: it was not read. */
+  readonly firewall: string | undefined;
 }
 
 export interface DiskFacts {

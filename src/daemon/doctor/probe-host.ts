@@ -45,6 +45,7 @@ export interface ProbeHostOptions {
   readonly signal: AbortSignal;
 }
 
+const METRICS_BIND = "observability.metrics.http_server.bind";
 const COMMAND_TIMEOUT_MS = 10_000;
 /** The node tries again after a timeout. The doctor has only one attempt. */
 const KVM_TIMEOUT_MS = 20_000;
@@ -77,7 +78,8 @@ export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
       ofGuardian: guardian?.groups,
     },
     clock: await probeClock(options),
-    ports: await probePorts(config, own),
+    ...(await probePorts(config, own)),
+    bridges: await probeBridges(options),
     copyPorts: copyPortsOf(config),
     tunnelPorts: await Promise.all(Object.values(tunnelPortsOf(config)).map(probeTunnelPort)),
     appArmor: await probeAppArmor(tools),
@@ -254,30 +256,54 @@ async function probeKernelFeatures(options: ProbeHostOptions): Promise<KernelFea
 
 // --- Ports and the disk
 
-async function probePorts(config: Config, own: OwnNode | undefined): Promise<HostFacts["ports"]> {
+async function probePorts(
+  config: Config,
+  own: OwnNode | undefined,
+): Promise<Pick<HostFacts, "ports" | "movedMetricsPage">> {
   const { httpServer } = config.observability.metrics;
+  const metricsBind = own === undefined && httpServer.enabled ? httpServer.bind : own?.metricsBind;
   const wanted = [
     ["node.bind", config.node.bind],
     ["store.peer_bind", peerBindOf(config)],
-    [
-      "observability.metrics.http_server.bind",
-      own === undefined && httpServer.enabled ? httpServer.bind : own?.metricsBind,
-    ],
+    [METRICS_BIND, metricsBind],
   ] as const;
   // All stay open until the end, so that two keys with the same port are noticed.
   await using servers = new AsyncDisposableStack();
-  const facts = [];
-  for (const [key, address] of wanted) {
-    if (address === undefined || address.port === 0) continue;
+  async function tryListening(address: { readonly host: string; readonly port: number }) {
     const server = createServer((socket) => socket.destroy());
     const error = await new Promise<string | undefined>((done) => {
       server.once("error", (cause) => done(systemCodeOf(cause) ?? cause.message));
       server.listen(address.port, address.host, () => done(undefined));
     });
     if (error === undefined) servers.use(server);
-    facts.push({ key, address: `${address.host}:${address.port}`, error });
+    return error;
   }
-  return facts;
+  const takenPort = httpServer.bind.port;
+  const mayMove = config.hasDefaultMetricsBind && metricsBind !== undefined && own?.metricsBind?.port !== takenPort;
+  const ports = [];
+  for (const [key, address] of wanted) {
+    if (address === undefined || address.port === 0) continue;
+    ports.push({ key, address: `${address.host}:${address.port}`, error: await tryListening(address) });
+  }
+  if (!mayMove) return { ports };
+  const error =
+    own === undefined ? ports.find(({ key }) => key === METRICS_BIND)?.error : await tryListening(httpServer.bind);
+  if (error !== "EADDRINUSE") return { ports };
+  const movedMetricsPage = { takenPort, port: own?.metricsBind?.port };
+  return { ports: ports.filter(({ key }) => key !== METRICS_BIND), movedMetricsPage };
+}
+
+async function probeBridges(options: ProbeHostOptions): Promise<HostFacts["bridges"]> {
+  const interfaces = await readdir("/sys/class/net").catch(() => []);
+  const names = interfaces.filter((name) => existsSync(`/sys/class/net/${name}/bridge`));
+  const areFiltered = (await readText("/proc/sys/net/bridge/bridge-nf-call-iptables")) === "1";
+  if (!areFiltered || names.length === 0) return { names, areFiltered, firewall: undefined };
+  const runs = [
+    await runTool(options, "iptables", ["-S"]),
+    await runTool(options, "nft", ["--terse", "list", "ruleset"]),
+  ];
+  const texts = runs.flatMap((run) => (run?.code === 0 ? run.stdout : []));
+  return { names, areFiltered, firewall: texts.length === 0 ? undefined : texts.join("\n") };
 }
 
 async function probeTunnelPort(port: number): Promise<HostFacts["tunnelPorts"][number]> {

@@ -63,6 +63,7 @@ import { createRemoteMachines } from "#peer/remote-machines.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
 import { createJobRepository } from "#store/repositories/job-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
+import { planPublicAddress } from "../addresses/advertised-address.ts";
 import type { OwnServer, ServerLink } from "../cluster/server-link.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { followTraceRules } from "./follow-trace-rules.ts";
@@ -252,6 +253,7 @@ function createServices(
       clusterId,
       clusterName: clusterName(),
       ownAddress,
+      publicAddress: planPublicAddress(config),
       serverAddresses: () => [...new Set([ownAddress(), ...link.otherServers()])],
       certificate: trust.certificate,
     },

@@ -1,4 +1,5 @@
 /** Telemetry and the metrics server: started first, stopped last. */
+import { toBlixardError } from "#base/errors.ts";
 import { nodeBuildInfo } from "#gen/telemetry/metrics.ts";
 import type { MetricsEndpoint } from "#model/cluster/node.ts";
 import { writesToJournal } from "#process/journal.ts";
@@ -59,13 +60,24 @@ export async function startObservability(
     doctor: createNodeDoctor(telemetryOptions, telemetry, listener),
   });
   if (!enabled || !metrics.httpServer.enabled) return observed();
-  const listener = await startMetricsListener({
-    config: metrics.httpServer,
-    allowedHosts: options.config.api.allowedHosts,
-    telemetry,
-    clock: options.clock,
-    readiness: options.readiness,
-    knownNodes: options.knownNodes,
+  const { bind } = metrics.httpServer;
+  const listenAt = (port: number): Promise<MetricsListener> =>
+    startMetricsListener({
+      config: { ...metrics.httpServer, bind: { ...bind, port } },
+      allowedHosts: options.config.api.allowedHosts,
+      telemetry,
+      clock: options.clock,
+      readiness: options.readiness,
+      knownNodes: options.knownNodes,
+    });
+  const listener = await listenAt(bind.port).catch(async (error: unknown) => {
+    // Prometheus and Cockpit have the same default port.
+    if (!config.hasDefaultMetricsBind || toBlixardError(error).code !== "PORT_TAKEN") throw error;
+    const moved = await listenAt(0);
+    telemetry.logger.warn(
+      `another program uses port ${bind.port}, so the metrics page is at ${moved.url}; set observability.metrics.http_server.bind to give it a fixed port`,
+    );
+    return moved;
   });
   lifecycle.started("metrics listener", () => listener.close());
   return observed(listener);

@@ -13,6 +13,8 @@ export interface LeaseGrant {
   readonly mustFence: boolean;
   /** `host:port` of all servers' APIs. The node can use any of them. */
   readonly servers: readonly string[];
+  /** The public addresses of the servers that have one. The node names them to users. */
+  readonly publicServers?: readonly string[] | undefined;
   /** The node's intended role in the consensus. Undefined: never decided. */
   readonly serverPart: ServerPart | undefined;
   /** The node needs a lease of another length, and gets it when it registers again. `ttlMs` is already the shorter one. */

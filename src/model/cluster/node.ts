@@ -54,6 +54,8 @@ export interface NodeRegistration {
   readonly server: boolean;
   /** `host:port` of its API for other nodes. */
   readonly apiAddress: string | undefined;
+  /** `host:port` of its API for users outside the nodes' network. Absent: it has no other address for them. */
+  readonly publicAddress?: string | undefined;
   /** Undefined: it has no metrics page. */
   readonly metrics: MetricsEndpoint | undefined;
   /** Guests whose VMs may start on other nodes end before the node's lease expires. */

@@ -26,6 +26,7 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
   const nodes = new Map<string, Node>();
   const nodesToLeave = new Map<string, Node>();
   const serverAddresses = new Map<string, string>();
+  const publicAddresses = new Map<string, string>();
 
   let list: readonly Node[] | undefined;
 
@@ -37,7 +38,9 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
     setOrDelete(nodes, nodeId, node);
     list = undefined;
     setOrDelete(nodesToLeave, nodeId, mustLeave ? node : undefined);
-    setOrDelete(serverAddresses, nodeId, node?.server === true && !node.removed ? node.apiAddress : undefined);
+    const server = node?.server === true && !node.removed ? node : undefined;
+    setOrDelete(serverAddresses, nodeId, server?.apiAddress);
+    setOrDelete(publicAddresses, nodeId, server?.publicAddress);
     onChange(nodeId);
     return { kind: "node", id: nodeId };
   }
@@ -75,6 +78,7 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
       nodes: () => (list ??= [...nodes.values()]),
       nodesToLeave: () => [...nodesToLeave.values()],
       serverAddresses: () => [...serverAddresses.values()],
+      publicServerAddresses: () => [...publicAddresses.values()],
       policy: (nodeId) => policies.get(nodeId),
     } satisfies Partial<StoreView>,
     tables: {

@@ -111,6 +111,8 @@ export interface StoreView extends KindView {
   nodesToLeave(): readonly Node[];
   /** `host:port` of all servers. */
   serverAddresses(): readonly string[];
+  /** The servers that are behind NAT have these addresses for users. */
+  publicServerAddresses(): readonly string[];
   /** Sum over all VMs placed there, in any state, because a VM keeps its resources until it is deleted. Includes older disks. */
   allocation(nodeId: string): NodeAllocation;
 

@@ -181,6 +181,7 @@ function createEnvironment(
   return {
     config: {
       ...config,
+      node: { ...config.node, publicAddress: { host: `${nodeId}.example`, port: undefined } },
       observability: { ...config.observability, metrics: { ...config.observability.metrics, enabled: false } },
     },
     version: resource.serviceVersion,
