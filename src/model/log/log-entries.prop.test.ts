@@ -67,19 +67,11 @@ describe("entries", () => {
     assert.equal(all.filter(matcher({ origins: ["kernel"] })).length, 3);
   });
 
-  test("of output have the severity that the usual formats name", () => {
-    const severities = {
-      '{"time":1,"level":"error","msg":"x"}': "error",
-      'time=1 level=INFO msg="no ERROR"': "info",
-      "2027/01/31 14:00:00 [warn] 7#7: slow": "warn",
-      "WARNING:root:slow": "warn",
-      "2027-01-31 14:00:00 UTC [61] FATAL:  no such role": "fatal",
-      "panic: index out of range": "fatal",
-      "finished without an error": "",
-    };
+  test("of output have the severity that they declare", () => {
+    const lines = linesOf("\u001B[31mERROR\u001B[0m no such role", "10:00:00\twarn\tslow", "finished without an error");
     assert.deepEqual(
-      linesOf(...Object.keys(severities)).map(({ severity }) => severity),
-      Object.values(severities),
+      lines.map(({ severity }) => severity),
+      ["error", "warn", ""],
     );
   });
 

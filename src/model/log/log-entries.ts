@@ -1,6 +1,7 @@
 /** Turns the frames of a log into entries that are safe to show, and decides which of them a filter selects. Pure. */
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
+import { severityOfLine } from "./line-severity.ts";
 import { contentOf, type LogFrame, MAXIMUM_CONTENT_BYTES } from "./log-frames.ts";
 import { type LogEntry, type LogFilter, type LogRecord, logSeverities, NOTICE, type PresentVm } from "./log-query.ts";
 import { withoutControls } from "./terminal-filter.ts";
@@ -20,12 +21,6 @@ const KERNEL_LINE = /^\[ {0,8}\d{1,9}\.\d{6}\](?! (?!systemd)[\w.@-]{1,64}\[\d{1
 const BOOT_STATUS = /^(?:\[ {2}OK {2}\] | {9}(?:Starting|Stopping|Mounting|Unmounting|Expecting) )/;
 /** These lines say why a program has ended. */
 const KERNEL_ERROR = /Kernel panic|[Oo]ut of memory|segfault|traps: |BUG: |I\/O error|-fs error/;
-const LEVELS = "trace|debug|info|warn|warning|error|fatal|critical|panic";
-const NAMED_LEVEL = new RegExp(String.raw`(?:\b(?:level|severity)"?[=:] ?"?|\[|^(?=\w{4,8}:))(${LEVELS})\b`, "i");
-const CAPITAL_LEVEL = new RegExp(String.raw`\b(${LEVELS.toUpperCase()})\b`);
-/** Later in a line, such a word is more likely a part of the message. */
-const LEVEL_COLUMNS = 80;
-const otherLevels: Readonly<Record<string, string>> = { warning: "warn", critical: "fatal", panic: "fatal" };
 const TRACE_ID = /trace[_.-]?id"?[=:] ?"?(?!0{32})([\da-f]{32})\b/i;
 
 /** Cuts the longest texts until the record fits into a frame. */
@@ -37,12 +32,6 @@ export function encodeRecord({ timeMs, severity, text, traceId, spanId, attribut
     const encoded = JSON.stringify(values);
     if (Buffer.byteLength(encoded) <= MAXIMUM_CONTENT_BYTES) return encoded;
   }
-}
-
-/** Returns the severity that a word such as "WARNING" means, or an empty text. */
-export function severityOfWord(word: string): string {
-  const level = word.toLowerCase();
-  return logSeverities.find((severity) => severity === level || severity === otherLevels[level]) ?? "";
 }
 
 /** Empty lines are left out. */
@@ -66,10 +55,6 @@ function entryOfLine(text: string, timeMs: number, { id, name, version }: Presen
   const severity = !isKernel ? severityOfLine(text) : KERNEL_ERROR.test(text) ? "error" : "";
   const traceId = TRACE_ID.exec(text)?.[1]?.toLowerCase() ?? "";
   return { timeMs, vmId: id, vmName: name, version, origin, severity, text, traceId, spanId: "", attributes: {} };
-}
-
-function severityOfLine(text: string): string {
-  return severityOfWord((NAMED_LEVEL.exec(text) ?? CAPITAL_LEVEL.exec(text.slice(0, LEVEL_COLUMNS)))?.[1] ?? "");
 }
 
 function entriesOfRecord(content: string, { id, name, version }: PresentVm): readonly LogEntry[] {

@@ -1,7 +1,7 @@
 /** Reads the log records of a request that was stamped. It decodes no more of a record than a VM's log keeps. Pure. */
 import { fromBinary } from "@bufbuild/protobuf";
 import { AnyValueSchema } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
-import { severityOfWord } from "#model/log/log-entries.ts";
+import { severityOfWord } from "#model/log/line-severity.ts";
 import { MAXIMUM_CONTENT_BYTES } from "#model/log/log-frames.ts";
 import { type LogRecord, logSeverities } from "#model/log/log-query.ts";
 import { WireReader } from "../otlp/encode/wire-reader.ts";
