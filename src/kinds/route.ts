@@ -5,7 +5,7 @@ import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import { type Power, powerOfHost } from "#model/access/host-access.ts";
 import { covers } from "#model/certificate/web-certificate.ts";
 import { invalid } from "#model/names.ts";
-import { MAXIMUM_HOST_LENGTH, parseHostName, parseRoutePath } from "#model/network/host-name.ts";
+import { MAXIMUM_HOST_LENGTH, MAXIMUM_PATH_LENGTH, parseHostName, parseRoutePath } from "#model/network/host-name.ts";
 import type { NetworkRoute, RouteListener, ServicePort } from "#model/network/network.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import { planConnection, selects } from "#model/network/plan-connection.ts";
@@ -44,7 +44,7 @@ export const routeKind: Kind<Route> = defineKind({
       summary: "It gets this path and all below it, unless another route has a longer one. The VMs see the whole path",
       otherwise: "/",
       placeholder: "PATH",
-      maximumLength: 256,
+      maximumLength: MAXIMUM_PATH_LENGTH,
       expectation: "a path such as /api",
     }),
     service: textField({

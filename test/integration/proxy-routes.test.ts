@@ -65,12 +65,14 @@ describe("the proxy", { skip: skipWithoutRoot() }, () => {
   test("chooses the route by the host and the longest path, and exact names before wildcards", async () => {
     scene.setRoute("v1", "api", { host: "web.test", path: "/api" });
     scene.setRoute("docs", "web", { host: "web.test", path: "/api/docs" });
+    scene.setRoute("cafe", "api", { host: "web.test", path: "/caf%C3%A9%20bar" });
     scene.setRoute("any", "web", { host: "*.apps.test" });
     scene.setRoute("one", "api", { host: "one.apps.test", path: "/api" });
     await scene.apply();
     const cases = [
       ...["web.test / web", "web.test /api api", "web.test /api?a=/docs api", "web.test /api/x api"],
       ...["web.test /apix web", "web.test /API web", "web.test /api/docs/x web", "WEB.test.:8080 /api api"],
+      ...["web.test /café%20bar/x api", "web.test /caf%c3%a9%20bar api"],
       ...["web.testx / 404", "x.web.test / 404", "apps.test / 404", "a.b.apps.test / 404"],
       ...["two.apps.test /api web", "one.apps.test /api api", "one.apps.test /x web"],
     ];

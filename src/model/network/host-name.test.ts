@@ -30,10 +30,12 @@ test("addresses, parts of URLs, other wildcards and punctuation are not host nam
     assert.throws(() => parseHostName(text, "host"), { code: "INVALID_ARGUMENT" }, text);
 });
 
-test("a path has whole segments of plain characters", () => {
+test("a path has whole segments, and is kept as browsers send it", () => {
   assert.deepEqual(
-    ["", "/", "/API/v1/", "/.well-known"].map((path) => parseRoutePath(path, "path")),
-    ["/", "/", "/API/v1", "/.well-known"],
+    ["", "/", "/API/v1/", "/.well-known", "/café", "/caf%c3%a9", "/a b", "/a%20b"].map((path) =>
+      parseRoutePath(path, "path"),
+    ),
+    ["/", "/", "/API/v1", "/.well-known", "/caf%C3%A9", "/caf%C3%A9", "/a%20b", "/a%20b"],
   );
   for (const text of [
     "api",
@@ -41,7 +43,10 @@ test("a path has whole segments of plain characters", () => {
     "/a//b",
     "/a/../b",
     "/.",
-    ...Array.from(" \n#?%*\"'\\${};,ü", (character) => `/a${character}`),
+    "/%2e%2e",
+    "/a%2Fb",
+    "/a%0A",
+    ...Array.from("\n#?%*\"'\\${};,\u200B", (character) => `/a${character}`),
   ])
     assert.throws(() => parseRoutePath(text, "path"), { code: "INVALID_ARGUMENT" }, text);
 });

@@ -1,4 +1,5 @@
 /** Decides which route gets a request. The proxy's configuration and `explain connection` follow this rule. Pure. */
+import { spellingsOfPath } from "./host-name.ts";
 import type { NetworkRoute } from "./network.ts";
 
 type Matcher = Pick<NetworkRoute, "host" | "path">;
@@ -22,6 +23,8 @@ export function orderRoutes<Route extends Matcher>(routes: Iterable<Route>): rea
 /** @param request its host is in lower case, without a port or a last dot. Its path has no query, and is not decoded */
 export function matchRoute<Route extends Matcher>(routes: Iterable<Route>, request: Matcher): Route | undefined {
   return orderRoutes(routes).find(
-    ({ host, path }) => coversHost(host, request.host) && (path === "/" || `${request.path}/`.startsWith(`${path}/`)),
+    ({ host, path }) =>
+      coversHost(host, request.host) &&
+      (path === "/" || spellingsOfPath(path).some((each) => `${request.path}/`.startsWith(`${each}/`))),
   );
 }

@@ -4,6 +4,7 @@
  * The key of a route is `HOST/PATH/`, and the longest prefix wins. With TLS it is `HOST:PROJECT/PATH/`, where the project
  * is that of the name in the handshake. Its value is `BACKEND|BACKEND FOR GRPC|TIMEOUT|NAME|SAMPLING`.
  */
+import { spellingsOfPath } from "#model/network/host-name.ts";
 import { hash } from "node:crypto";
 import { CHALLENGE_PATH, toOwnAnswer } from "./plan-configuration.ts";
 import { SAMPLING_SCALE } from "./plan-telemetry.ts";
@@ -33,12 +34,13 @@ export function planMaps(goal: ProxyGoal): ProxyMaps {
   const hostsByPem = new Map<string, Set<string>>();
   for (const route of goal.routes) {
     const { id, host, project, certificateId } = route;
-    const path = route.path === "/" ? "/" : `${route.path}/`;
     const certificate = certificates.get(certificateId ?? "");
     const pem = certificate?.project === project ? certificate.pem : undefined;
     const toHttps = toOwnAnswer(pem === undefined ? "no_certificate" : "redirect", id);
-    routes.set(`${host}${path}`, certificateId === undefined ? toService(route) : toHttps);
-    routes.set(`${host}:${project}${path}`, toService(route));
+    for (const path of spellingsOfPath(route.path === "/" ? "/" : `${route.path}/`)) {
+      routes.set(`${host}${path}`, certificateId === undefined ? toService(route) : toHttps);
+      routes.set(`${host}:${project}${path}`, toService(route));
+    }
     if (pem === undefined) continue;
     owners.set(host, project);
     hostsByPem.getOrInsert(pem, new Set()).add(host);

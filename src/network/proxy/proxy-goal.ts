@@ -38,7 +38,7 @@ const routeSchema = z.object({
   name: word,
   networkId: z.string(),
   host,
-  path: z.string().check(z.maxLength(2_048), z.regex(/^\/[\w.~/-]*$/)),
+  path: z.string().check(z.maxLength(2_048), z.regex(/^\/[\w.~/%-]*$/)),
   serviceId: word,
   targetPort: port,
   protocol: z.enum(["http1", "http2"]),
