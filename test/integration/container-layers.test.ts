@@ -253,14 +253,15 @@ test("an archive in the older format of Docker, which podman writes, is imported
   assert.equal(await look("cat /second"), "2");
 });
 
-for (const [tools, configName, isConfigFirst] of [
+for (const [tools, configName, isConfigFirst, layerName] of [
   ["crane, ko and kaniko", (sum: string) => `sha256:${sum}`, true],
   ["Jib", () => "config.json", false],
+  ["scripts", () => "image.json", false, "layer.tar"],
 ] as const) {
   test(`an archive as ${tools} write it is imported`, async (context) => {
     if (!hasRoot(context)) return;
     const plain = layer(app);
-    const packed = { name: `${sha256Of(gzipSync(plain))}.tar.gz`, content: gzipSync(plain) };
+    const packed = { name: layerName ?? `${sha256Of(gzipSync(plain))}.tar.gz`, content: gzipSync(plain) };
     const description = JSON.stringify({
       os: "linux",
       architecture: "amd64",

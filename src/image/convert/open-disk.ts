@@ -51,7 +51,9 @@ function isTarArchive(start: Buffer): boolean {
 /** @throws BlixardError IMAGE_INVALID if there is no disk, or more than one; what `archive` throws */
 async function* readArchivedDisk(archive: ByteReader, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
   let found: string | undefined;
+  let hasManifest = false;
   for await (const entry of readTar(archive)) {
+    hasManifest ||= /^(?:\.\/)?(?:manifest|index)\.json$/.test(entry.name);
     if (!"07S".includes(entry.type) || !DISK_NAME.test(entry.name)) continue;
     if (found !== undefined) {
       throw new BlixardError("IMAGE_INVALID", `the archive has several disks, such as ${found} and ${entry.name}`, {
@@ -60,6 +62,11 @@ async function* readArchivedDisk(archive: ByteReader, signal: AbortSignal): Asyn
     }
     found = entry.name;
     yield* fillHoles(entry, signal);
+  }
+  if (found === undefined && hasManifest) {
+    throw new BlixardError("IMAGE_INVALID", "the archive seems to be a container image, but begins with other files", {
+      hint: "Pack it again, with manifest.json or index.json as its first file.",
+    });
   }
   if (found === undefined) {
     const message = "the disk seems to be a tar archive, and no file in it is named as a disk";
