@@ -9,6 +9,9 @@
 //   demo image     built from the tool cache                         (images/demo/build.ts)
 //   bundle         the program as it is shipped                      (scripts/build.ts)
 //
+// With --prepare, it is npm's script of that name, the only one that runs for an install from git. It then builds what
+// the package contains, and installs nothing on the system.
+//
 // It must not start or enable a service, write to /boot, or open a port.
 // BLIXARD_SETUP=manual only prints the commands, and exits with 2 if something is missing. BLIXARD_CACHE_DIR is the cache.
 // Exit codes: 0 done, 2 the owner of the machine must do something, 3 a step failed.
@@ -47,10 +50,12 @@ const path = process.env["PATH"] ?? "";
 
 const pinnedNode = join(repositoryDir, "node_modules", ".bin", "node");
 
+const isPreparing = process.argv.includes("--prepare");
+
 /** @type {Step[]} */
 const steps = [
   createNodeModulesStep({ repositoryDir, pinnedNode }),
-  createSystemStep({ path }),
+  ...(isPreparing ? [] : [createSystemStep({ path })]),
   createToolCacheStep({
     cacheDir,
     path,
@@ -65,7 +70,17 @@ process.exitCode = await main();
 
 /** @returns {Promise<number>} the exit code */
 async function main() {
-  const report = createReport(process.stdout);
+  // `npm pack` prints the name of its file on stdout.
+  const report = createReport(isPreparing ? process.stderr : process.stdout);
+  // npm sets the second variable while it prepares a clone. It would report success, and leave a link to that clone.
+  if (isPreparing && process.env["npm_config_global"] === "true" && process.env["_PACOTE_NO_PREPARE_"] !== undefined) {
+    report.fail(
+      "npm cannot install from git with --global. Run `npm pack git+URL`, and install the file that it writes",
+    );
+    return 2;
+  }
+  // npm also runs that script after a plain `npm ci`. It names the folder only if it is about to pack it.
+  if (isPreparing && process.env["npm_package_resolved"]?.startsWith("/") !== true) return 0;
   const pending = steps.filter((step) => step.findMissing().length > 0);
   if (pending.length === 0) {
     report.line("nothing is missing");
@@ -113,7 +128,7 @@ function runLocked(report) {
     );
     return 2;
   }
-  const again = [process.execPath, fileURLToPath(import.meta.url)];
+  const again = [process.execPath, fileURLToPath(import.meta.url), ...process.argv.slice(2)];
   const env = { ...process.env, [LOCK_MARK]: "1" };
   /** @param {string[]} options */
   const lock = (options) => {
