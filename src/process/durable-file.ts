@@ -4,7 +4,7 @@
  */
 import { randomUUID } from "node:crypto";
 import { chmodSync, renameSync, writeFileSync } from "node:fs";
-import { open, rename, rm, writeFile } from "node:fs/promises";
+import { open, realpath, rename, rm, writeFile } from "node:fs/promises";
 import type { FileHandle } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { toStorageError } from "./storage-error.ts";
@@ -42,6 +42,11 @@ export async function replaceDurableFile(path: string, text: string): Promise<vo
   await writeBeside({ path, temporary, mode: PRIVATE_FILE_MODE, open, write });
   // The client for programs also stores its login on Windows, which cannot sync a directory.
   if (process.platform !== "win32") await syncDirectory(dirname(path));
+}
+
+/** Does the same for a file that people may keep elsewhere, such as a key. A link to it stays. */
+export async function replaceLinkedFile(path: string, text: string): Promise<void> {
+  await replaceDurableFile(await realpath(path).catch(() => path), text);
 }
 
 interface WriteBeside {

@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
 import { systemCodeOf } from "#base/system-error.ts";
-import { replaceDurableFile } from "#process/durable-file.ts";
+import { replaceDurableFile, replaceLinkedFile } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { splitCertificates } from "./identify-peer.ts";
 import { createKeyPair } from "./key-pair.ts";
@@ -70,8 +70,8 @@ export async function ensureRequestedKey(files: TrustFiles): Promise<Pick<TrustM
 export async function writeTrustMaterial(files: TrustFiles, material: TrustMaterial): Promise<void> {
   await ensureDirectory(files);
   // The authorities first: after a crash in between, both the old and the new certificate are still trusted.
-  await replaceDurableFile(files.authoritiesFile, material.authoritiesPem);
-  await replaceDurableFile(files.identityFile, material.privateKeyPem.reveal() + material.certificatePem);
+  await replaceLinkedFile(files.authoritiesFile, material.authoritiesPem);
+  await replaceLinkedFile(files.identityFile, material.privateKeyPem.reveal() + material.certificatePem);
 }
 
 /**

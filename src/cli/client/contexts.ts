@@ -8,12 +8,12 @@
  * `local` always exists: it is the node on this machine.
  */
 import { readFileSync } from "node:fs";
-import { mkdir, readdir, realpath, rm, writeFile } from "node:fs/promises";
+import { mkdir, readdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import { type Environment, homeDirectory } from "#config/paths.ts";
-import { replaceDurableFile } from "#process/durable-file.ts";
+import { replaceLinkedFile } from "#process/durable-file.ts";
 import {
   readIntactTrustMaterial,
   trustFilesIn,
@@ -67,7 +67,7 @@ export function openContextFiles(environment: Environment) {
   }
 
   async function writeContext({ name, ...content }: ClusterContext): Promise<void> {
-    await replaceSetting(join(directoryOf(name), "context.json"), `${JSON.stringify(content, null, 2)}\n`);
+    await replaceLinkedFile(join(directoryOf(name), "context.json"), `${JSON.stringify(content, null, 2)}\n`);
   }
 
   async function list(): Promise<readonly ClusterContext[]> {
@@ -133,24 +133,19 @@ export function openContextFiles(environment: Environment) {
     async useProject(name: string, project: string | undefined) {
       if (project === undefined) return clearSetting(projectFileOf(name));
       await mkdir(join(directory, "projects"), { recursive: true, mode: 0o700 });
-      await replaceSetting(projectFileOf(name), `${project}\n`);
+      await replaceLinkedFile(projectFileOf(name), `${project}\n`);
     },
     current: async () => readOptional(currentFile)?.trim() || LOCAL_CONTEXT,
     async use(name: string) {
       if (name === LOCAL_CONTEXT) return clearSetting(currentFile);
       await read(name);
-      await replaceSetting(currentFile, `${name}\n`);
+      await replaceLinkedFile(currentFile, `${name}\n`);
     },
   };
 }
 
-/** People keep their settings elsewhere and link to them, so a link must stay. */
-async function replaceSetting(path: string, text: string): Promise<void> {
-  await replaceDurableFile((await unlessMissing(realpath(path))) ?? path, text);
-}
-
 async function clearSetting(path: string): Promise<void> {
-  if (readOptional(path) !== undefined) await replaceSetting(path, "");
+  if (readOptional(path) !== undefined) await replaceLinkedFile(path, "");
 }
 
 /** `$XDG_CONFIG_HOME/blixard`, else `~/.config/blixard`. */

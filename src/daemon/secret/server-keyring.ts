@@ -6,7 +6,7 @@ import { BlixardError } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
 import { unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
-import { replaceDurableFile } from "#process/durable-file.ts";
+import { replaceLinkedFile } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { createKeyring, formatKeys, type KeyFile, type Keyring, parseKeys } from "#store/secret/keyring.ts";
 import type { ClusterLink } from "../cluster/cluster-link.ts";
@@ -29,7 +29,7 @@ export function keyFileIn(dataDir: string): OwnKeyFile {
     read: async () => new Secret((await unlessMissing(readFile(path, "utf8")).catch(fail)) ?? ""),
     async write(text) {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 }).catch(fail);
-      await replaceDurableFile(path, text.reveal());
+      await replaceLinkedFile(path, text.reveal());
     },
   };
 }
