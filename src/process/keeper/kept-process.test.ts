@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { cpSync, existsSync, readdirSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import * as z from "zod/mini";
@@ -34,6 +34,22 @@ describe("a kept process", () => {
     assert.deepEqual(findKeptProcess(join(dir, "record"), z.int()), { identity, isLauncher: false, note: 7 });
     await removeKeptProcess(join(dir, "record"), { graceMs: 0 });
     assert.equal(isAlive(identity), false);
+  });
+
+  it("is forgotten after a power failure, and after the restart of a container", async () => {
+    const path = join(await createTestFolder("kept-"), "record");
+    const { identity, ended } = await startKeptProcess(
+      path,
+      { command: "/bin/true", args: [], parentDeathSignal: "KILL" },
+      7,
+    );
+    await ended;
+    const record = readOrEmptySync(path);
+    assert.ok(findKeptProcess(path, z.int()));
+    for (const earlier of [record.replace(identity.bootId, "other"), record.replace(/(?<="startTicks":)\d+/, "0")]) {
+      writeFileSync(path, earlier);
+      assert.equal(findKeptProcess(path, z.int()), undefined);
+    }
   });
 
   for (const [moment, kill] of [

@@ -138,6 +138,11 @@ function writeRecord(path: string, record: Omit<ProcessRecord, "directory">): vo
 function readRecord(path: string): ProcessRecord | undefined {
   // Other errors than a missing file are thrown, because the process may still write to a disk.
   const record = existsSync(path) ? matchJson(recordSchema, readFileSync(path, "utf8")) : undefined;
-  const isOurs = record?.identity.bootId === readBootId() && record.directory === readDirectoryIdentity(dirname(path));
-  return isOurs ? record : undefined;
+  const isOurs = record !== undefined && record.directory === readDirectoryIdentity(dirname(path));
+  return isOurs && isOfThisBoot(record.identity) ? record : undefined;
+}
+
+/** A container keeps the host's boot ID when it starts again, but gets a new first process. */
+function isOfThisBoot({ bootId, startTicks }: ProcessIdentity): boolean {
+  return bootId === readBootId() && startTicks >= (readProcessStat(1)?.startTicks ?? 0);
 }
