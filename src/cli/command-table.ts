@@ -62,6 +62,8 @@ export const commandTable: CommandTable = {
   "job history": async () => (await import("./commands/job.ts")).jobHistory,
   "job trace": async () => (await import("./commands/job.ts")).jobTrace,
 
+  "volume list": async () => (await import("./commands/volume/show.ts")).volumeList,
+  "volume get": async () => (await import("./commands/volume/show.ts")).volumeGet,
   "volume attach": async () => (await import("./commands/volume/attach.ts")).volumeAttach,
   "volume detach": async () => (await import("./commands/volume/attach.ts")).volumeDetach,
   "volume delete": async () => (await import("./commands/volume/delete.ts")).volumeDelete,

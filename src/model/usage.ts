@@ -51,6 +51,7 @@ export interface VmUsage {
     readonly mountPoint: string;
     readonly sizeBytes: number;
     readonly usedBytes: number;
+    readonly freeBytes: number;
   }[];
 }
 

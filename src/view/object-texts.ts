@@ -19,7 +19,12 @@ import { changeText } from "./time.ts";
 import { vmFieldText } from "./vm-texts.ts";
 
 /** Titles with values, some of which are empty: the metadata, every field, and the kind's other columns. */
-export function objectProperties(kind: Kind, object: ObjectOf, warnings: readonly string[] = []): readonly Property[] {
+export function objectProperties(
+  kind: Kind,
+  object: ObjectOf,
+  warnings: readonly string[] = [],
+  figures: readonly Property[] = [],
+): readonly Property[] {
   const { id, name, project, labels, generation, created, updated, appliedFrom } = object.metadata;
   const unused = kind.unusedFields?.(object) ?? [];
   const fields = kind.fields.filter((field) => !unused.includes(field.name));
@@ -34,6 +39,7 @@ export function objectProperties(kind: Kind, object: ObjectOf, warnings: readonl
     ...vmSettingsProperties(vmOf(object.spec)),
     ...[...values].map(([title, text]): Property => [title, text, paths.get(title)]),
     ...(kind.details?.(object) ?? []).map(([title, text, vm]): Property => [title, text, vm && vmPath(vm)]),
+    ...figures,
     ...warnings.map((text) => ["Warning", text] as const),
     ["Labels", labelsText(labels)],
     ["Generation", String(generation)],

@@ -1,6 +1,7 @@
 /** Formats the usage of VMs and nodes for humans. The texts are empty for figures that are not known. */
 import { approximateSize } from "#base/quantity.ts";
-import type { FileSystemUsage, GetVmUsageResponse, VmUsage } from "#gen/api/blixard/v1/usage_pb.ts";
+import type { GetVmUsageResponse, VmUsage } from "#gen/api/blixard/v1/usage_pb.ts";
+import { spaceText } from "./file-system-texts.ts";
 
 /** As in top, 100% is one CPU. */
 export function cpuText(cpus: number | undefined): string {
@@ -32,10 +33,6 @@ export function loadText(load: number | undefined): string {
 export function guestMemoryText({ usage, memoryLimitBytes }: VmUsage): string {
   const used = bytesText(usage?.guestMemoryBytes);
   return used && `${used} of ${bytesText(memoryLimitBytes)}`;
-}
-
-function fileSystemText({ mountPoint, usedBytes, sizeBytes }: FileSystemUsage): string {
-  return `${mountPoint}: ${bytesText(usedBytes)} of ${bytesText(sizeBytes)} used`;
 }
 
 /** Names and values for the details of a VM. */
@@ -75,6 +72,6 @@ export function usageProperties({ current, fileSystems }: GetVmUsageResponse): r
         "# out": rateText(usage.networkTransmitBytesPerSecond),
       }),
     ],
-    ...fileSystems.map((each) => ["File system", fileSystemText(each)] as const),
+    ...fileSystems.map((each) => ["File system", `${each.mountPoint}: ${spaceText(each)}`] as const),
   ];
 }

@@ -26,6 +26,7 @@ import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { type Span, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
@@ -45,6 +46,7 @@ export interface FakeServices {
   readonly apply?: Partial<ServiceImpl<typeof ApplyService>>;
   readonly backups?: Partial<ServiceImpl<typeof BackupService>>;
   readonly volumes?: Partial<ServiceImpl<typeof VolumeService>>;
+  readonly usage?: Partial<ServiceImpl<typeof UsageService>>;
   readonly health?: Partial<ServiceImpl<typeof Health>>;
   readonly telemetry?: Partial<ServiceImpl<typeof TelemetryService>>;
 }
@@ -136,6 +138,7 @@ export class FakeNode implements AsyncDisposable {
     router.service(ApplyService, services.apply ?? {}, options);
     router.service(BackupService, services.backups ?? {}, options);
     router.service(VolumeService, services.volumes ?? {}, options);
+    router.service(UsageService, services.usage ?? {}, options);
     router.service(Health, services.health ?? {}, options);
     const recordSpans: ServiceImpl<typeof TelemetryService>["recordSpans"] = ({ spans }) => {
       this.spans.push(...spans);

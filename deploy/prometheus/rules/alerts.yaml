@@ -153,6 +153,21 @@ groups:
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-disk-fault.md'
 
       # Only the leader of the control loops reports it, and another one may take over.
+      # The reserve of a file system does not count, because programs cannot use it.
+      - alert: BlixardVmFileSystemFilling
+        expr: |
+          sum without (system_filesystem_state) (blixard_vm_filesystem_usage_bytes{system_filesystem_state="used"})
+          /
+          sum without (system_filesystem_state) (blixard_vm_filesystem_usage_bytes{system_filesystem_state=~"used|free"})
+          >= 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.system_filesystem_mountpoint }} in VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} is {{ $value | humanizePercentage }} full'
+          description: 'When it is full, the programs of the guest cannot write there.'
+          run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-file-system-filling.md'
+
       - alert: BlixardVmDiskCopyMissing
         expr: |
           max by (job, blixard_project_name, blixard_vm_id, blixard_vm_name) (blixard_vm_disk_copy_missing) == 1

@@ -666,3 +666,47 @@ tests:
       - expr: ALERTS{alertname="BlixardPlacementFailing",alertstate="firing"}
         eval_time: 8m
         exp_samples: []
+
+  - name: "a guest's file system is reported from 90 % of what its programs can use, until it has room again"
+    interval: 1m
+    input_series:
+      - series: 'blixard_vm_filesystem_usage_bytes{job="c/blixard",instance="n1",blixard_vm_name="db",blixard_project_name="shop",system_filesystem_mountpoint="/data",system_filesystem_state="used"}'
+        values: 90x20
+      - series: 'blixard_vm_filesystem_usage_bytes{job="c/blixard",instance="n1",blixard_vm_name="db",blixard_project_name="shop",system_filesystem_mountpoint="/data",system_filesystem_state="free"}'
+        values: 10x10 110x9
+      - series: 'blixard_vm_filesystem_usage_bytes{job="c/blixard",instance="n1",blixard_vm_name="db",blixard_project_name="shop",system_filesystem_mountpoint="/data",system_filesystem_state="reserved"}'
+        values: 50x20
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardVmFileSystemFilling",alertstate="firing"}
+        eval_time: 4m
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardVmFileSystemFilling",alertstate="firing"}
+        eval_time: 6m
+        exp_samples:
+          - labels: 'ALERTS{alertname="BlixardVmFileSystemFilling",alertstate="firing",severity="warning",job="c/blixard",instance="n1",blixard_vm_name="db",blixard_project_name="shop",system_filesystem_mountpoint="/data"}'
+            value: 1
+      - expr: ALERTS{alertname="BlixardVmFileSystemFilling",alertstate="firing"}
+        eval_time: 12m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: BlixardVmFileSystemFilling
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { job: c/blixard, instance: n1, blixard_vm_name: db, blixard_project_name: shop, system_filesystem_mountpoint: /data, severity: warning }
+            exp_annotations:
+              summary: /data in VM db of project shop is 90% full
+              description: When it is full, the programs of the guest cannot write there.
+              run: blixard vm get db --project shop
+              runbook_url: docs/how-to/runbooks/vm-file-system-filling.md
+
+  - name: "a guest's file system that is 89 % full is not reported"
+    interval: 1m
+    input_series:
+      - series: 'blixard_vm_filesystem_usage_bytes{job="c/blixard",instance="n1",blixard_vm_name="db",blixard_project_name="shop",system_filesystem_mountpoint="/",system_filesystem_state="used"}'
+        values: 89x20
+      - series: 'blixard_vm_filesystem_usage_bytes{job="c/blixard",instance="n1",blixard_vm_name="db",blixard_project_name="shop",system_filesystem_mountpoint="/",system_filesystem_state="free"}'
+        values: 11x20
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardVmFileSystemFilling",alertstate="firing"}
+        eval_time: 12m
+        exp_samples: []

@@ -132,11 +132,14 @@ export function createUsageRecorder({ vms, readHost, earlier, clock }: UsageReco
     if (assignment === undefined || last === undefined || clock.monotonicMs() - last.monotonicMs > CURRENT_MS)
       return [];
     const { vcpus, memoryBytes: memoryLimitBytes } = assignment.spec;
-    const fileSystems = (last.guest?.fileSystems ?? []).map(({ mountPoint, totalBytes: sizeBytes, usedBytes }) => ({
-      mountPoint,
-      sizeBytes,
-      usedBytes,
-    }));
+    const fileSystems = (last.guest?.fileSystems ?? []).map(
+      ({ mountPoint, totalBytes, usedBytes, availableBytes }) => ({
+        mountPoint,
+        sizeBytes: totalBytes,
+        usedBytes,
+        freeBytes: availableBytes,
+      }),
+    );
     return [{ vmId, name, project, vcpus, memoryLimitBytes, usage: last.point, fileSystems }];
   }
 

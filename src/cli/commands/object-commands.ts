@@ -59,6 +59,18 @@ export interface Sequel {
   finish(context: CommandContext, object: ObjectOf, options: Partial<WaitOptions>): Promise<void>;
 }
 
+/** Adds what only the nodes know, and the store does not. */
+export interface Figures {
+  readonly title: string;
+  /** Returns the figures by the IDs of the objects. It leaves out those that are not known. */
+  read(context: CommandContext, objects: readonly ObjectOf[]): Promise<ReadonlyMap<string, Figure>>;
+}
+
+export interface Figure {
+  readonly text: string;
+  readonly warnings: readonly string[];
+}
+
 function createCommand(kind: Kind, sequel?: Sequel): Command {
   const noun = nounOf(kind.name);
   const argument = kind.fields.find(({ name }) => name === kind.argument);
@@ -166,7 +178,7 @@ function deleteCommand(kind: Kind): Command {
   });
 }
 
-function getCommand(kind: Kind): Command {
+function getCommand(kind: Kind, figures?: Figures): Command {
   const noun = nounOf(kind.name);
   return defineCommand({
     summary: `Shows a ${noun}.`,
@@ -176,14 +188,15 @@ function getCommand(kind: Kind): Command {
     readOnly: true,
     async run(context, { name }) {
       const object = await connect(context, kind).get({ name }, {});
-      await context.printer.message(kind.schema, object, (layout) =>
-        renderProperties(objectProperties(kind, object, kind.warnings?.(object)), layout),
-      );
+      const figure = (await figures?.read(context, [object]))?.get(object.metadata.id);
+      const warnings = [...(kind.warnings?.(object) ?? []), ...(figure?.warnings ?? [])];
+      const properties = objectProperties(kind, object, warnings, [[figures?.title ?? "", figure?.text ?? ""]]);
+      await context.printer.message(kind.schema, object, (layout) => renderProperties(properties, layout));
     },
   });
 }
 
-function listCommand(kind: Kind): Command {
+function listCommand(kind: Kind, figures?: Figures): Command {
   const noun = nounOf(kind.name);
   return defineCommand({
     summary: `Lists ${nounOf(kind.plural)}.`,
@@ -203,10 +216,19 @@ function listCommand(kind: Kind): Command {
       const pages = await pagesOf((page: typeof filter) => connect(context, kind).list(page, {}), filter);
       const items = pages.flatMap((page) => page.items);
       if (options.quiet) return printer.lines(items.map(({ metadata }) => printable(metadata.name)));
+      const known = await figures?.read(context, items);
       const columns: readonly Column<ObjectOf>[] = [
         { title: "NAME", value: ({ metadata }) => metadata.name },
         { title: "PROJECT", value: ({ metadata }) => (filter.allProjects ? metadata.project : "") },
         ...kind.columns.map(({ title, text }) => ({ title: title.toUpperCase(), value: text })),
+        ...(figures
+          ? [
+              {
+                title: figures.title.toUpperCase(),
+                value: ({ metadata }: ObjectOf) => known?.get(metadata.id)?.text ?? "",
+              },
+            ]
+          : []),
         { title: "LABELS", value: ({ metadata }) => labelsText(metadata.labels) },
         { title: "AGE", align: "right", value: ({ metadata }) => ageText(metadata.created?.time, io.now()) },
       ];

@@ -2,6 +2,7 @@
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { GetVmResponseSchema, type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { groupRefusals } from "#model/vm/refusal-groups.ts";
+import { vmSpaceWarnings } from "#view/file-system-texts.ts";
 import type { Property } from "#view/property.ts";
 import { timestampText } from "#view/time.ts";
 import { usageProperties } from "#view/usage-texts.ts";
@@ -28,7 +29,13 @@ export const vmGet = defineCommand({
     const hasUsage = printer.format === "table" && vm.status?.startTime !== undefined;
     const figures = hasUsage ? node.client(UsageService).getVmUsage({ vm: vm.id }) : undefined;
     // The details matter most when something is wrong, so they do not depend on the figures.
-    const usage = await figures?.then(usageProperties, () => []);
+    const usage = await figures?.then(
+      (found) => [
+        ...usageProperties(found),
+        ...vmSpaceWarnings(vm, found.fileSystems).map((warning): Property => ["Warning", warning]),
+      ],
+      () => [],
+    );
     await printer.message(GetVmResponseSchema, response, (layout) => vmDetails(vm, io.now(), layout, usage));
   },
 });

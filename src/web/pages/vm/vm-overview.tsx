@@ -4,6 +4,7 @@ import type { GetVmUsageResponse } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { volumeKind } from "#kinds/volume.ts";
+import { freeBytesOf } from "#view/file-system-texts.ts";
 import { groupRefusals } from "#model/vm/refusal-groups.ts";
 import { countText } from "#view/counts.ts";
 import { objectPath } from "#view/paths.ts";
@@ -65,9 +66,9 @@ function presentUsage({ current, fileSystems }: GetVmUsageResponse) {
         <Titled title={guestMemoryBytes === undefined ? "Memory" : "Memory in the guest"}>
           <VmMemoryUsed of={current} />
         </Titled>
-        {fileSystems.map(({ mountPoint, usedBytes, sizeBytes }, index) => (
-          <Titled key={index} title={`File system ${mountPoint}`}>
-            <BytesUsed amount={usedBytes} total={sizeBytes} />
+        {fileSystems.map((space, index) => (
+          <Titled key={index} title={`File system ${space.mountPoint}`}>
+            <BytesUsed amount={space.usedBytes} total={space.usedBytes + freeBytesOf(space)} />
           </Titled>
         ))}
       </>

@@ -1,0 +1,60 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { FakeNode } from "#test/support/fake-node.ts";
+import { runOn } from "#test/support/fake-vm.ts";
+
+const MEBIBYTE = 2 ** 20;
+const sizeBytes = BigInt(64 * MEBIBYTE);
+
+function aVolume(name: string, vm: string) {
+  const status = { state: "attached", vm, path: `/${name}` };
+  return { metadata: { id: name, name, project: "shop" }, spec: { sizeBytes, copies: 1 }, status };
+}
+
+function aSpace(mountPoint: string, usedMebibytes: number, freeMebibytes: number) {
+  return {
+    mountPoint,
+    sizeBytes: 58 * MEBIBYTE,
+    usedBytes: usedMebibytes * MEBIBYTE,
+    freeBytes: freeMebibytes * MEBIBYTE,
+  };
+}
+
+test("a full or filling volume shows its free space, and a warning with the command that makes it larger", async () => {
+  const volumes = [aVolume("data", "box"), aVolume("logs", "box"), aVolume("other", "silent")];
+  const box = {
+    ...{ id: "box", name: "box", project: "shop", imageDiskBytes: sizeBytes, status: { startTime: {} } },
+    volumes: [{ name: "data", path: "/data", sizeBytes }],
+  };
+  await using node = await FakeNode.start({
+    vms: { getVm: () => ({ vm: box }) },
+    volumes: {
+      listVolumes: () => ({ items: volumes }),
+      getVolume: ({ name }) => volumes.find(({ metadata }) => metadata.name === name) ?? {},
+    },
+    usage: {
+      getVmUsage({ vm }) {
+        if (vm !== "box") throw new Error("its node does not answer");
+        return {
+          current: { usage: {} },
+          fileSystems: [aSpace("/data", 56, 0), aSpace("/logs", 44.5, 5.5), aSpace("/", 45, 5)],
+        };
+      },
+    },
+  });
+  const show = async (...words: string[]) => (await runOn(node, words)).io.output;
+  const warning =
+    /^Warning +Volume data at \/data is full, .*`blixard volume update data --size 128MiB --project shop`/m;
+
+  assert.match(
+    await show("volume", "list"),
+    /^data .* 56 MiB used \(100%\), 0 B free.*\nlogs .*\(89%\), 5.5 MiB free.*\nother /m,
+  );
+  assert.match(await show("volume", "get", "data"), warning);
+  assert.doesNotMatch(await show("volume", "get", "logs"), /Warning/);
+  assert.doesNotMatch(await show("volume", "get", "other"), /Space|Warning/);
+  const details = await show("vm", "get", "box");
+  assert.match(details, /^File system +\/data: 56 MiB used \(100%\), 0 B free$/m);
+  assert.match(details, warning);
+  assert.match(details, /The root disk is nearly full: 5 MiB are free.*`blixard vm update box --disk-size 128MiB/);
+});

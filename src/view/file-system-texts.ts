@@ -1,0 +1,65 @@
+/** Says how full the file systems of a guest are, and how to make them larger. Pure. */
+import { approximateSize, formatSize } from "#base/quantity.ts";
+import type { FileSystemUsage } from "#gen/api/blixard/v1/usage_pb.ts";
+import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import { projectOption } from "#model/project.ts";
+
+/** The alert BlixardVmFileSystemFilling has the same limit. */
+const NEARLY_FULL_PERCENT = 90;
+
+/** A node of version 0.1 does not report the free bytes. */
+export function freeBytesOf({ freeBytes, sizeBytes, usedBytes }: FileSystemUsage): number {
+  return freeBytes ?? sizeBytes - usedBytes;
+}
+
+/** As in `df`, the file system's reserve does not count, so 100 means that programs can write nothing. */
+function usedPercent(space: FileSystemUsage): number {
+  return Math.floor((100 * space.usedBytes) / (space.usedBytes + freeBytesOf(space))) || 0;
+}
+
+/** `56.7 MiB used (100%), 0 B free` */
+export function spaceText(space: FileSystemUsage): string {
+  return `${approximateSize(space.usedBytes)} used (${usedPercent(space)}%), ${approximateSize(freeBytesOf(space))} free`;
+}
+
+function warningsOf(subject: string, space: FileSystemUsage, remedy: string): readonly string[] {
+  if (usedPercent(space) < NEARLY_FULL_PERCENT) return [];
+  const free = freeBytesOf(space);
+  const state = free === 0 ? "is full, so writes fail" : `is nearly full: ${approximateSize(free)} are free`;
+  return [`${subject} ${state}. Delete files, or make it larger${remedy}.`];
+}
+
+function doubled(sizeBytes: bigint): string {
+  return formatSize(2 * Number(sizeBytes));
+}
+
+export function volumeSpaceWarnings(
+  { name, project, sizeBytes }: { readonly name: string; readonly project: string; readonly sizeBytes: bigint },
+  space: FileSystemUsage,
+): readonly string[] {
+  const command = `blixard volume update ${name} --size ${doubled(sizeBytes)}${projectOption(project)}`;
+  return warningsOf(`Volume ${name} at ${space.mountPoint}`, space, `: \`${command}\``);
+}
+
+export function vmSpaceWarnings(vm: Vm, fileSystems: readonly FileSystemUsage[]): readonly string[] {
+  const { project, owner } = vm;
+  const update = (option: string): string =>
+    `: \`blixard ${owner?.kind ?? "vm"} update ${owner?.name ?? vm.name} ${option}${projectOption(project)}\``;
+  return fileSystems.flatMap((space) => {
+    const { mountPoint } = space;
+    const volume = vm.volumes.find(({ path }) => path === mountPoint);
+    if (volume !== undefined) return volumeSpaceWarnings({ ...volume, project }, space);
+    const disk = vm.spec?.disks.find(({ path }) => path === mountPoint);
+    if (disk !== undefined) {
+      const kind = disk.kind.case === "persistent" ? ",persistent" : "";
+      const option = `--disk name=${disk.name},size=${doubled(disk.sizeBytes)}${kind},path=${mountPoint}`;
+      return warningsOf(`Disk ${disk.name} at ${mountPoint}`, space, update(option));
+    }
+    const rootBytes = vm.spec?.diskSizeBytes || vm.imageDiskBytes;
+    if (mountPoint === "/" && rootBytes > 0n)
+      return warningsOf("The root disk", space, update(`--disk-size ${doubled(rootBytes)}`));
+    // The guest has mounted it, so only the guest knows its disk.
+    const remedy = " with `blixard volume update --size` or `blixard vm update --disk`, and then in the guest";
+    return warningsOf(`The file system at ${mountPoint}`, space, remedy);
+  });
+}
