@@ -12,12 +12,12 @@ const INTRODUCTION = `# Configuration
 \`blixard node run --config FILE\` reads TOML. Without the option, it reads the file in \`BLIXARD_CONFIG\`, or as root \`/etc/blixard/blixard.toml\`. Every key has a default, so a file is not needed.
 
 - **Precedence**, highest first: flags, the file in \`OTEL_CONFIG_FILE\`, \`OTEL_*\` variables, \`BLIXARD_*\` variables, the configuration file, the default. \`blixard config show\` prints the effective values and the source of each.
-- **Environment**: every key has an environment variable; the tables below list them. Separate list items with commas, and write tables as \`key=value,key=value\`. \`BLIXARD_DATA_DIR\` is a short form of \`BLIXARD_NODE__DATA_DIR\`. An unknown variable of this form is an error.
+- **Environment**: every key has an environment variable; the tables below list them. Separate list items with commas, and write tables as \`key=value,key=value\`. Both can also be written as in TOML. \`BLIXARD_DATA_DIR\` is a short form of \`BLIXARD_NODE__DATA_DIR\`. An unknown variable of this form is an error.
 - **Mistakes**: \`blixard config check FILE\` reports all mistakes at once, with line, column and a suggestion (exit code 2).
 - **Substitution**: in a string, \`\${env:NAME}\` is replaced by the value of that environment variable, which must be set. \`\${file:PATH}\` is replaced by the text of that file (at most 64 KiB), without the newline at its end. Write two dollar signs to keep the text unchanged.
 - **Secrets** never appear in the output of \`config show\`, in errors, in logs or in telemetry.
-- **Paths** in a file are relative to that file. Paths in variables and flags are relative to the working directory.
-- **Formats**: write durations as \`"250ms"\`, \`"10s"\` or \`"1m30s"\`, sizes as \`"512MiB"\` or \`"10GB"\`, and addresses as \`"127.0.0.1:7001"\` or \`"[::1]:7001"\`. Port 0 selects a free port.
+- **Paths** in a file are relative to that file. Paths in variables and flags are relative to the working directory. A path cannot begin with \`~\`: write \`\${env:HOME}\`.
+- **Formats**: write durations as \`"250ms"\`, \`"1m30s"\` or \`"5min"\`, sizes as \`"512MiB"\`, \`"2Gi"\` or \`"10GB"\` (which is 10,000,000,000 bytes), and addresses as \`"127.0.0.1:7001"\` or \`"[::1]:7001"\`. Port 0 selects a free port.
 - **Limits**: a file may have at most 1 MiB and 16 levels of nesting. The file can be a pipe; the node waits for its content for at most 30 seconds.
 - **Repeated tables**: a \`[table]\` may appear more than once, and its keys are merged. If a key is set twice, the last value is used, with a warning.
 

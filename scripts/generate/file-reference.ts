@@ -33,6 +33,10 @@ bin/blixard apply -f example.toml
 bin/blixard diff -f example.toml
 \`\`\`
 
+A file is TOML 1.1 in UTF-8. Write \`environment\` as a table, such as \`{ PORT = 8080 }\`, or as a list, such as \`["PORT=8080"]\`.
+
+Sizes have the same units in files, options and the console. \`512M\`, \`512Mi\` and \`512MiB\` are binary. Memory and disks come in steps of 1 MiB, and a size between two steps is rounded up, so a disk of \`10GB\` has 9537 MiB. For memory, \`512MB\` means 512 MiB, as in Docker. A decimal size that is a whole number of MiB stays exact: \`16384MB\` is 15625 MiB, so write \`16GB\`.
+
 In every string, \`\${env:NAME}\` stands for a variable, and \`\${file:PATH}\` for the content of a file without its final newline. Paths begin at the folder of the file. If the variable or the file does not exist, that is an error. Write \`$\${env:NAME}\` for the text itself.
 
 A key that is left out has its default, also for an object that exists. The column "change" says when another value has an effect.

@@ -7,7 +7,9 @@ test("a duration needs a unit", () => {
   assert.equal(parseDuration("1m30s"), 90_000);
   assert.equal(parseDuration("1.5s"), 1_500);
   assert.equal(parseDuration("0"), 0);
-  for (const wrong of ["", "5", "s", "-1s", "1 s", "1y", "1s ", "9".repeat(60) + "d"])
+  const spelledOut = ["5min", "5 minutes", "30sec", "1h 30m", "2hrs", "1 day", "5 ms"];
+  assert.deepEqual(spelledOut.map(parseDuration), [300_000, 300_000, 30_000, 5_400_000, 7_200_000, 86_400_000, 5]);
+  for (const wrong of ["", "5", "s", "-1s", "1M", "1y", "1s ", "1mon", "9".repeat(60) + "d"])
     assert.equal(parseDuration(wrong), undefined, wrong);
 });
 
@@ -18,6 +20,26 @@ test("a size may have binary or decimal units, and other texts are refused", () 
   assert.equal(parseSize("0.5 KiB"), 512);
   for (const wrong of ["", "MiB", "-1", "1.5", "1PiBB", "ten", "9".repeat(60)])
     assert.equal(parseSize(wrong), undefined, wrong);
+});
+
+test("memory in MB and GB is binary, and other sizes are rounded up to their next step", () => {
+  const multipleOf = 1024 ** 2;
+  const mebibytes = (text: string, isMemory: boolean) => (parseSize(text, { multipleOf, isMemory }) ?? 0) / multipleOf;
+  const expected = {
+    "512MB": [512, 489],
+    "1GB": [1024, 954],
+    "1.5gb": [1536, 1431],
+    "512Mi": [512, 512],
+    "2Gi": [2048, 2048],
+    "0.1G": [103, 103],
+    "100000000": [96, 96],
+    // This is a whole number of MiB.
+    "16384MB": [15_625, 15_625],
+  };
+  for (const [text, both] of Object.entries(expected))
+    assert.deepEqual([mebibytes(text, true), mebibytes(text, false)], both, text);
+  assert.equal(parseSize("1.1GB"), 1_100_000_000);
+  assert.equal(parseSize("10", { multipleOf }), 10);
 });
 
 test("every printed value is parsed into the same value", () => {

@@ -1,8 +1,8 @@
 /** Converts durations (`1m30s`, `250ms`) and sizes (`256MiB`, `10GB`) to and from numbers. */
 
 const DURATION_UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-const DURATION = /^(?:\d+(?:\.\d+)?(?:ms|s|m|h|d))+$/;
-const DURATION_PART = /(\d+(?:\.\d+)?)(ms|s|m|h|d)/g;
+const DURATION_PART = /(\d+(?:\.\d+)?) ?(ms|s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?)/g;
+const DURATION = new RegExp(`^${DURATION_PART.source}(?: ?${DURATION_PART.source})*$`);
 const MAXIMUM_LENGTH = 64;
 
 /** Milliseconds, rounded. Undefined if the text is not a duration. A unit is required, except for `0`. */
@@ -12,7 +12,7 @@ export function parseDuration(text: string): number | undefined {
   if (!DURATION.test(text)) return undefined;
   let totalMs = 0;
   for (const [, amount = "", unit = ""] of text.matchAll(DURATION_PART))
-    totalMs += Number(amount) * (DURATION_UNITS_MS[unit] ?? 0);
+    totalMs += Number(amount) * (DURATION_UNITS_MS[unit === "ms" ? unit : unit.charAt(0)] ?? 0);
   return Number.isSafeInteger(Math.round(totalMs)) ? Math.round(totalMs) : undefined;
 }
 
@@ -30,31 +30,35 @@ export function formatDuration(durationMs: number): string {
   return text === "" ? "0s" : text;
 }
 
-const SIZE_UNITS_BYTES: Readonly<Record<string, number>> = {
-  "": 1,
-  b: 1,
-  k: 1024,
-  kib: 1024,
-  kb: 1000,
-  m: 1024 ** 2,
-  mib: 1024 ** 2,
-  mb: 1000 ** 2,
-  g: 1024 ** 3,
-  gib: 1024 ** 3,
-  gb: 1000 ** 3,
-  t: 1024 ** 4,
-  tib: 1024 ** 4,
-  tb: 1000 ** 4,
-};
-const SIZE = /^(\d+(?:\.\d+)?) ?([a-z]*)$/i;
+const SIZE = /^(\d+)(?:\.(\d+))? ?(?:b|([kmgt])(i?b?))?$/;
+const SIZE_PREFIXES = "kmgt";
 
-/** Bytes. Undefined if the text is not a size or not a whole number of bytes. `M` means MiB, `MB` means 10^6. */
-export function parseSize(text: string): number | undefined {
-  if (text.length > MAXIMUM_LENGTH) return undefined;
-  const match = SIZE.exec(text.trim());
-  const unitBytes = SIZE_UNITS_BYTES[match?.[2]?.toLowerCase() ?? "?"];
-  if (match === null || unitBytes === undefined) return undefined;
-  const bytes = Number(match[1]) * unitBytes;
+/** Says what becomes of a size that is not a whole number of steps. */
+export interface SizeSteps {
+  /** Size of a step in bytes (default: 1). */
+  readonly multipleOf?: number;
+  /** `512MB` then means 512 MiB, as in Docker. */
+  readonly isMemory?: boolean;
+}
+
+/**
+ * Bytes. Undefined if the text is not a size. `M`, `Mi` and `MiB` mean 2^20, and `MB` means 10^6. A size that is a whole
+ * number of steps is exact, and others are rounded up.
+ */
+export function parseSize(text: string, { multipleOf = 1, isMemory = false }: SizeSteps = {}): number | undefined {
+  const match = text.length > MAXIMUM_LENGTH ? null : SIZE.exec(text.trim().toLowerCase());
+  if (match === null) return undefined;
+  const [, whole = "", fraction = "", prefix, suffix] = match;
+  const power = prefix === undefined ? 0n : BigInt(SIZE_PREFIXES.indexOf(prefix) + 1);
+  // All three are multiplied by 10 for each decimal place, because 1.1 has no exact binary form.
+  const step = BigInt(multipleOf) * 10n ** BigInt(fraction.length);
+  const binary = BigInt(whole + fraction) * 1024n ** power;
+  const exact = suffix === "b" ? BigInt(whole + fraction) * 1000n ** power : binary;
+  const wanted = isMemory && exact % step !== 0n ? binary : exact;
+  // In `1.5` or `--size 10`, the unit was forgotten. Rounding would hide that from the check of the range.
+  if (prefix === undefined && /[1-9]/.test(fraction)) return undefined;
+  if (prefix === undefined && wanted < step) return Number(whole);
+  const bytes = Number((wanted + step - 1n) / step) * multipleOf;
   return Number.isSafeInteger(bytes) ? bytes : undefined;
 }
 

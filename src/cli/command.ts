@@ -2,6 +2,7 @@
  * A command as data: its arguments, options, examples and action. `parse-command-line.ts` derives the parser and the
  * help page, `completion/` the completions, and scripts/generate docs/reference/cli.md.
  */
+import { findChoice } from "#config/suggest.ts";
 import { findRepeatedKey } from "#model/names.ts";
 import { usageError } from "./usage-error.ts";
 import type { CommandContext } from "./context.ts";
@@ -158,7 +159,7 @@ export function choiceOption<const V extends string>(
 ): OptionDefinition<V | undefined> {
   const { placeholder, ...others } = hints;
   const parse = (text: string): V =>
-    values.find((value) => value === text) ?? usageError(`"${text}" is not one of ${values.join(", ")}`);
+    findChoice(values, text) ?? usageError(`"${text}" is not one of ${values.join(", ")}`);
   // If the words are too long for the placeholder, the description lists them.
   const described = placeholder === undefined ? description : `${description} One of ${values.join(", ")}.`;
   return option(placeholder ?? values.join("|"), described, parse, { ...others, values });

@@ -30,8 +30,10 @@ export function fieldOption(field: Field, description = describeField(field)): O
   switch (field.kind) {
     case "integer":
       return option(placeholder ?? "N", description, within(field, wholeNumber, String), hints);
-    case "size":
-      return option(placeholder ?? "SIZE", description, within(field, sizeBytes, formatSize), hints);
+    case "size": {
+      const parse = within(field, (text) => sizeBytes(text, field), formatSize);
+      return option(placeholder ?? "SIZE", description, parse, hints);
+    }
     case "duration": {
       const parseTime = within(field, durationMs, formatDuration);
       const parse = (text: string): number => (text === "none" && field.isRemovable === true ? 0 : parseTime(text));
@@ -87,7 +89,6 @@ export function nonEmpty<T>(values: readonly T[]): readonly T[] | undefined {
 interface Limits {
   readonly minimum: number;
   readonly maximum: number;
-  readonly multipleOf?: number;
 }
 
 function within(limits: Limits, parse: (text: string) => number, format: (value: number) => string) {
@@ -96,13 +97,11 @@ function within(limits: Limits, parse: (text: string) => number, format: (value:
 
 /** The limits are checked here, too, because the API takes 0 for a value that was not given. */
 export function requireWithin(
-  { minimum, maximum, multipleOf = 1 }: Limits,
+  { minimum, maximum }: Limits,
   value: number,
   text: string,
   format: (value: number) => string,
 ): number {
-  if (value < minimum || value > maximum)
-    usageError(`"${text}" is out of range`, `Use ${format(minimum)} to ${format(maximum)}.`);
-  if (value % multipleOf === 0) return value;
-  return usageError(`"${text}" is not a multiple of ${format(multipleOf)}`, "Write GiB or MiB instead of GB or MB.");
+  if (value >= minimum && value <= maximum) return value;
+  return usageError(`"${text}" is out of range`, `Use ${format(minimum)} to ${format(maximum)}.`);
 }

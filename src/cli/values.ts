@@ -1,5 +1,6 @@
 /** Values that several options use. Errors begin with the name of the option. */
-import { parseDuration, parseSize } from "#base/quantity.ts";
+import { parseDuration, parseSize, type SizeSteps } from "#base/quantity.ts";
+import { type Mistake, mistakeOfName, mistakeOfVariable } from "#model/vm/variable-mistakes.ts";
 import { converted, repeatedByKey } from "./command.ts";
 import { usageError } from "./usage-error.ts";
 
@@ -9,9 +10,10 @@ export function durationMs(text: string): number {
   );
 }
 
-export function sizeBytes(text: string): number {
+export function sizeBytes(text: string, steps?: SizeSteps): number {
   return (
-    parseSize(text) ?? usageError(`"${text}" is not a valid size`, "Write it with a unit, such as 256MiB or 10GiB.")
+    parseSize(text, steps) ??
+    usageError(`"${text}" is not a valid size`, "Write it with a unit, such as 256MiB or 10GiB.")
   );
 }
 
@@ -35,4 +37,22 @@ export function labelOption(description: string) {
 function keyValue(text: string): readonly [key: string, value: string] {
   const equals = text.indexOf("=");
   return equals > 0 ? [text.slice(0, equals), text.slice(equals + 1)] : usageError(`"${text}" is not KEY=VALUE`);
+}
+
+/** Accepts `NAME=VALUE`, or a name alone. */
+export function variableOf(text: string): string {
+  refuse(mistakeOfVariable(text));
+  return text;
+}
+
+/** `--env NAME=VALUE` for one command, whose values stay as they are. */
+export function variablesOption(description: string) {
+  return converted(pairsOption("NAME=VALUE", description, "e"), (variables) => {
+    for (const name of Object.keys(variables)) refuse(mistakeOfName(name));
+    return variables;
+  });
+}
+
+function refuse(mistake: Mistake | undefined): void {
+  if (mistake !== undefined) usageError(mistake.message, mistake.hint);
 }

@@ -1,17 +1,19 @@
 /** Kinds for several values of one kind: lists and maps. */
 import { percentDecoded } from "#base/url-parts.ts";
-import { quote, type ValueKind } from "./value-kinds.ts";
+import { parseTomlDocument, type TomlNode } from "./toml-document.ts";
+import { quote, type ReadContext, type ValueKind } from "./value-kinds.ts";
 
 const MAXIMUM_ITEMS = 1024;
+export const QUOTE_DOTS = 'expected a string. A name with a dot needs quotes, as in "a.b" = "value"';
 
-/** An array in TOML; comma-separated as text. */
+/** An array in TOML. As text, it is comma-separated, or written as in TOML. */
 export function list<T>(item: ValueKind<T>, maximumItems: number = MAXIMUM_ITEMS): ValueKind<readonly T[]> {
   const tooMany = `expected at most ${maximumItems} items`;
   const complete = (items: readonly (T | undefined)[]): readonly T[] | undefined => {
     const read = items.filter((value) => value !== undefined);
     return read.length === items.length ? read : undefined;
   };
-  return {
+  return orAsInToml<readonly T[], "">("array", {
     type: `list of ${item.type}`,
     unit: "",
     secret: item.secret,
@@ -28,7 +30,7 @@ export function list<T>(item: ValueKind<T>, maximumItems: number = MAXIMUM_ITEMS
         : complete(parts.map((part) => item.fromText(part, context)));
     },
     show: (value) => `[${value.map((element) => item.show(element)).join(", ")}]`,
-  };
+  });
 }
 
 export interface MapOptions {
@@ -46,7 +48,7 @@ export function map<T, Unit extends string>(
     return Object.fromEntries(pairs.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
   };
   const keyFits = (name: string): boolean => options.keyPattern.test(name) && name !== "__proto__";
-  return {
+  return orAsInToml<Readonly<Record<string, T>>, Unit>("table", {
     type: `table of ${item.type}`,
     unit: item.unit,
     secret: item.secret,
@@ -57,6 +59,8 @@ export function map<T, Unit extends string>(
         return context.fail(`expected at most ${MAXIMUM_ITEMS} entries`, { node, hideText: true });
       return build(
         [...node.entries].map(([name, entry]) => {
+          if (keyFits(name) && entry.node.kind === "table" && item.type.startsWith("string"))
+            return [name, context.fail(QUOTE_DOTS, { node: entry.node })];
           if (keyFits(name)) return [name, item.fromToml(entry.node, context)];
           return [
             name,
@@ -84,7 +88,18 @@ export function map<T, Unit extends string>(
       const pairs = Object.entries(value).map(([name, element]) => `${showKey(name)} = ${item.show(element)}`);
       return pairs.length === 0 ? "{}" : `{ ${pairs.join(", ")} }`;
     },
-  };
+  });
+}
+
+/** The reference and `config show` print lists and tables as TOML, so people copy that form into variables. */
+function orAsInToml<T, Unit extends string>(shape: TomlNode["kind"], kind: ValueKind<T, Unit>): ValueKind<T, Unit> {
+  function fromText(value: string, context: ReadContext): T | undefined {
+    if (!/^\s*[[{]/.test(value)) return kind.fromText(value, context);
+    const { root, problems } = parseTomlDocument("", `value = ${value}`);
+    const node = problems.length === 0 ? root.entries.get("value")?.node : undefined;
+    return node?.kind === shape ? kind.fromToml(node, context) : kind.fromText(value, context);
+  }
+  return { ...kind, fromText };
 }
 
 export function commaSeparated(text: string): readonly string[] {

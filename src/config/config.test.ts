@@ -433,3 +433,19 @@ test("fifty thousand unknown keys are counted, and the first fifty are listed", 
   assert.match(problems[0] ?? "", /node\.toml:1:1: unknown key/);
   assert.equal(problems[50], "… and 49950 more");
 });
+
+test("a list or a table in a variable can be written as in the reference", () => {
+  const environment = { BLIXARD_BACKUP__FOLDER_ROOTS: '["/srv/x", "/srv/y"]', BLIXARD_NODE__LABELS: "{ rack = 7 }" };
+  const { config } = load("", { environment });
+  assert.deepEqual([config.backup.folderRoots, config.node.labels], [["/srv/x", "/srv/y"], { rack: "7" }]);
+  const unquoted = problemsOf("", { environment: { BLIXARD_BACKUP__FOLDER_ROOTS: "[/srv/x]" } });
+  assert.match(unquoted.join(), /without quotes or brackets/);
+});
+
+test("a path that begins with a tilde is refused, and levels have their usual spellings", () => {
+  assert.match(problemsOf('[node]\ndata_dir = "~/blixard"').join(), /only a shell replaces "~"/);
+  assert.equal(load('[node]\ndata_dir = "./~/blixard"').config.node.dataDir, "/etc/blixard/~/blixard");
+  const levelOf = (word: string) =>
+    load(`[observability.logging]\nlevel = "${word}"`).config.observability.logging.level;
+  assert.deepEqual(["INFO", "warning"].map(levelOf), ["info", "warn"]);
+});

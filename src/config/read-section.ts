@@ -3,9 +3,10 @@
  * missing required keys become problems.
  */
 import { resolve } from "node:path";
+import { BlixardError } from "#base/errors.ts";
 import { formatProblem, MAXIMUM_SHOWN_PROBLEMS, shorten, type Place, type Problem } from "./problem.ts";
 import { isSection, propertyName, type Key, type SectionKeys } from "./schema-types.ts";
-import { suggest } from "./suggest.ts";
+import { suggestKey } from "./suggest.ts";
 import type { TomlDocument, TomlEntry, TomlNode, TomlTable } from "./toml-document.ts";
 import type { ReadContext } from "./value-kinds.ts";
 
@@ -116,7 +117,7 @@ function unknownKey(
   const section = prefix === "" ? "at the top" : `in [${prefix.slice(0, -1)}]`;
   // Only the first problems are shown, and suggestions take time.
   const worth = options.problems.length < MAXIMUM_SHOWN_PROBLEMS;
-  const suggestion = worth ? (suggest(name, Object.keys(keys)) ?? elsewhere(name, keys)) : undefined;
+  const suggestion = worth ? (suggestKey(name, Object.keys(keys)) ?? elsewhere(name, keys)) : undefined;
   return {
     place: placeOf(options.file, entry.keyAt),
     message: `unknown key ${options.where ?? `${section} of ${options.subject}`}`,
@@ -168,7 +169,7 @@ function expandText(text: string, { environment, readSubstitute, baseDirectory }
 
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return "for an unknown reason";
-  if (!("code" in error)) return error.message;
+  if (error instanceof BlixardError || !("code" in error)) return error.message;
   return error.code === "ENOENT" ? "it does not exist" : String(error.code);
 }
 

@@ -18,6 +18,31 @@ export function suggest(word: string, candidates: Iterable<string>): string | un
   return best;
 }
 
+/** Other tools use these words for the same things. */
+const usualWords: ReadonlyMap<string, string> = new Map([
+  ["env", "environment"],
+  ["envs", "environment"],
+  ["cmd", "command"],
+  ["args", "command"],
+  ["ports", "publish"],
+  ["replicas", "count"],
+  ["mem", "memory"],
+  ["mem_limit", "memory"],
+  ["ram", "memory"],
+]);
+
+/** Like `suggest`, but also knows what other tools call a key. */
+export function suggestKey(word: string, keys: readonly string[]): string | undefined {
+  return keys.find((key) => key === usualWords.get(word.toLowerCase())) ?? suggest(word, keys);
+}
+
+/** Returns the choice that a word means. Case does not matter, and "warning" is the level "warn". */
+export function findChoice<Word extends string>(choices: readonly Word[], word: string): Word | undefined {
+  const lowered = word.toLowerCase();
+  const spellings = [word, lowered, ...(lowered === "warning" ? ["warn"] : [])];
+  return choices.find((choice) => spellings.includes(choice));
+}
+
 /** Number of insertions, deletions, substitutions and transpositions (optimal string alignment). */
 export function editDistance(left: string, right: string): number {
   let twoAbove: number[] = [];

@@ -8,6 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import { loadConfig, type LoadedConfig } from "./config.ts";
 import { ConfigError } from "./problem.ts";
 import { renderConfig } from "./show.ts";
+import { decodeText } from "./text-files.ts";
 
 const host = { isRoot: false, workingDirectory: "/home/ann" };
 
@@ -24,6 +25,14 @@ test("a missing file, a directory, a binary file and a huge one are typed errors
   } finally {
     await rm(directory, { recursive: true });
   }
+});
+
+test("a file in another encoding is refused with the cause", () => {
+  const decode = (bytes: Buffer) => () => decodeText(bytes, "node.toml", "a TOML file");
+  const hint = /save it as UTF-8/;
+  assert.throws(decode(Buffer.from("[node]\n# café\n", "latin1")), { message: /not UTF-8 text in line 2$/, hint });
+  assert.throws(decode(Buffer.from("\uFEFF[node]\n", "utf16le")), { message: /is UTF-16/, hint });
+  assert.equal(decode(Buffer.from("\uFEFF[node]"))(), "[node]");
 });
 
 test("a string may come from a file: limited, without its last newline, and hidden if it is a secret", async () => {

@@ -1,4 +1,5 @@
 /** Reads files of a configuration, with limits on size and time, and interruptible by a signal. */
+import { isUtf8 } from "node:buffer";
 import { closeSync, constants, fstatSync, openSync, readSync } from "node:fs";
 import { open, readlink, type FileHandle } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
@@ -30,15 +31,24 @@ export async function readTextFile(path: string, { expected, signal }: ReadTextO
     const mebibytes = MAXIMUM_CONFIG_BYTES / 1024 / 1024;
     throw new BlixardError("CONFIG_UNREADABLE", `${path} is larger than ${mebibytes} MiB`, { hint });
   }
-  try {
-    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-  } catch {
-    throw new BlixardError("CONFIG_UNREADABLE", `${path} is not UTF-8 text`, { hint });
-  }
+  return decodeText(bytes, path, expected);
+}
+
+/** Drops a byte order mark. @throws BlixardError CONFIG_UNREADABLE */
+export function decodeText(bytes: Buffer, name: string, expected: string): string {
+  if (isUtf8(bytes)) return new TextDecoder().decode(bytes);
+  const hint = `Give ${expected}, and save it as UTF-8.`;
+  throw new BlixardError("CONFIG_UNREADABLE", `${name} ${describeEncoding(bytes)}`, { hint });
+}
+
+function describeEncoding(bytes: Buffer): string {
+  if (["fffe", "feff"].includes(bytes.toString("hex", 0, 2))) return "is UTF-16, not UTF-8 text";
+  const lines = bytes.toString("latin1").split("\n");
+  return `is not UTF-8 text in line ${lines.findIndex((line) => !isUtf8(Buffer.from(line, "latin1"))) + 1}`;
 }
 
 /** Undefined if it is too long. */
-async function readBytes(path: string, signal: AbortSignal | undefined): Promise<Uint8Array | undefined> {
+async function readBytes(path: string, signal: AbortSignal | undefined): Promise<Buffer | undefined> {
   try {
     // Without O_NONBLOCK, opening a FIFO would block a thread (and the process) until someone writes.
     await using file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
@@ -95,7 +105,7 @@ export function readSubstituteOrGzip(path: string): string {
 }
 
 function textOf(bytes: Buffer): string {
-  return new TextDecoder("utf-8", { fatal: true }).decode(bytes).replace(/\r?\n$/, "");
+  return decodeText(bytes, "it", "a text file").replace(/\r?\n$/, "");
 }
 
 function textOrGzipOf(bytes: Buffer): string {

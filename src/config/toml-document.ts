@@ -68,6 +68,7 @@ export function parseTomlDocument(file: string, source: string): TomlDocument {
     text.length > LONG_TEXT_LENGTH ? MAXIMUM_PARSES_OF_LONG_TEXT : MAXIMUM_PARSES,
   );
   if (YAML_OR_JSON.test(text)) reader.giveUp('the file is YAML or JSON, but must be TOML, such as `key = "value"`');
+  else if (text.includes("\0")) reader.giveUp("the file has zero bytes, as in UTF-16, but must be saved as UTF-8");
   else reader.read(text);
   return reader;
 }
@@ -94,7 +95,7 @@ class DocumentReader implements TomlDocument {
     if (this.#parsesLeft-- <= 0) return this.giveUp("there are too many errors to continue reading");
     let program: AST.TOMLProgram;
     try {
-      program = parseTOML(text, { tomlVersion: "1.0" });
+      program = parseTOML(text, { tomlVersion: "1.1" });
     } catch (error) {
       // The parser is recursive and uses spread arguments, so extreme nesting or a huge string causes a RangeError.
       if (!(error instanceof ParseError)) return this.giveUp("a value is nested too deeply or far too long");
@@ -145,6 +146,13 @@ function isRepetition(error: ParseError): boolean {
 function describeSyntaxError(error: ParseError, line: string): string {
   if (error.message.startsWith("Unspecified values")) return "a value is missing";
   if (isRepetition(error)) return "this key or table is already defined";
+  if (/\r./.test(line)) return "its lines end with carriage returns alone; save it with the line ends of Unix or Windows";
+  if (line.startsWith("```")) return "this line is a fence of Markdown; remove it";
+  const [foreign] = /^[\p{Cf}\p{Pi}\p{Pf}\u00A0\u2000-\u200A\u202F\u3000]/u.exec(line.slice(error.column)) ?? [];
+  if (foreign !== undefined) {
+    const code = (foreign.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0");
+    return `U+${code} is a special space or quote, as in text from a web page; type a plain one`;
+  }
   // `id = node-1`, `memory = 1GiB`, `bind = 127.0.0.1:7001`, `enabled = True`
   const beforeValue = /^[^="'#]+=\s*(?=[^\s"'[{#])/.exec(line)?.[0].length;
   if (beforeValue !== undefined && error.column >= beforeValue)

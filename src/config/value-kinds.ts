@@ -5,9 +5,10 @@
  */
 import { isIP } from "node:net";
 import { resolve } from "node:path";
-import { formatDuration, formatSize, parseDuration, parseSize } from "#base/quantity.ts";
+import { formatDuration, formatSize, parseDuration, parseSize, type SizeSteps } from "#base/quantity.ts";
 import { Secret } from "#base/secret.ts";
 import { formatSocketAddress } from "#base/url-parts.ts";
+import { findChoice } from "./suggest.ts";
 import type { TomlNode } from "./toml-document.ts";
 
 /** A redacted secret in TOML. */
@@ -78,6 +79,16 @@ function textKind<T, Unit extends string>(options: TextKindOptions<T, Unit>): Va
   };
 }
 
+/** Numbers, `true` and `false` need no quotes. They count as they are written, so `1.10` keeps its zero. */
+export function orUnquoted<T, Unit extends string>(kind: ValueKind<T, Unit>): ValueKind<T, Unit> {
+  return { ...kind, fromToml: (node, context) => kind.fromToml(asString(node), context) };
+}
+
+export function asString(node: TomlNode): TomlNode {
+  const isUnquoted = node.kind !== "string" && node.kind !== "array" && node.kind !== "table";
+  return isUnquoted ? { at: node.at, text: node.text, kind: "string", value: node.text } : node;
+}
+
 /** A string with a special format. `parse` returns undefined if it is not valid. */
 export function customText<T>(options: {
   readonly type: string;
@@ -146,7 +157,7 @@ export function choice<const V extends string>(...values: readonly V[]): ValueKi
     unit: "",
     values,
     expectation,
-    parse: (value, refuse) => values.find((candidate) => candidate === value) ?? refuse(),
+    parse: (value, refuse) => findChoice(values, value) ?? refuse(),
   });
 }
 
@@ -157,6 +168,10 @@ export const path: ValueKind<string> = textKind({
   expectation: "expected a path",
   parse(value, refuse, context) {
     if (value === "" || value.length > 4096 || value.includes("\0")) return refuse();
+    if (value.startsWith("~"))
+      return refuse('only a shell replaces "~": write the whole path, or "./~" for a folder with that name');
+    if (/^["'[]/.test(value))
+      return refuse('expected a path without quotes or brackets around it, or with "./" before them');
     return resolve(context.baseDirectory, value);
   },
 });
@@ -287,26 +302,23 @@ export function duration(limits: { readonly minimumMs: number; readonly maximumM
   });
 }
 
-export function size(limits: {
-  readonly minimumBytes: number;
-  readonly maximumBytes?: number;
-  readonly multipleOf?: number;
-}): ValueKind<number, "Bytes"> {
-  const { multipleOf = 1 } = limits;
+export function size(
+  limits: {
+    readonly minimumBytes: number;
+    readonly maximumBytes?: number;
+  } & SizeSteps,
+): ValueKind<number, "Bytes"> {
   const maximumBytes = limits.maximumBytes ?? Number.MAX_SAFE_INTEGER;
   const least = `at least ${formatSize(limits.minimumBytes)}`;
   const range = limits.maximumBytes === undefined ? least : `${least} and at most ${formatSize(maximumBytes)}`;
-  const steps = multipleOf === 1 ? "" : `, a multiple of ${formatSize(multipleOf)}`;
-  const expectation = `expected a size of ${range}${steps}, such as "512MiB"`;
+  const expectation = `expected a size of ${range}, such as "512MiB"`;
   return textKind({
     type: `size, ${range}`,
     unit: "Bytes",
     expectation,
     parse(value, refuse) {
-      const bytes = parseSize(value);
-      return bytes !== undefined && bytes >= limits.minimumBytes && bytes <= maximumBytes && bytes % multipleOf === 0
-        ? bytes
-        : refuse();
+      const bytes = parseSize(value, limits);
+      return bytes !== undefined && bytes >= limits.minimumBytes && bytes <= maximumBytes ? bytes : refuse();
     },
     show: formatSize,
   });
@@ -380,6 +392,7 @@ function numberKind(
     secret: false,
     fromToml(node, context) {
       const wellTyped = node.kind === "integer" || (node.kind === "float" && name === "number");
+      if (node.kind === "string") return context.fail(`${expectation}, without quotes`, { node });
       return wellTyped && fits(node.value) ? node.value : context.fail(expectation, { node });
     },
     fromText(value, context) {

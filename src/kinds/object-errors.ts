@@ -59,12 +59,15 @@ export function objectInUse(object: ObjectName, users: readonly ObjectName[]): B
   const names = users.map(titleOfObject);
   const relation = object.kind === projectKind.name ? "still has" : "is used by";
   const message = `${describeObject(object)} ${relation} ${listFirst(names, MAXIMUM_USERS_NAMED)}`;
-  return new BlixardError("OBJECT_IN_USE", message, {
-    hint:
-      object.kind === "volume"
-        ? `Detach it first: ${commandFor(object, `detach ${object.name} --wait`)}.`
-        : `${object.kind === projectKind.name ? "Delete" : "Change or delete"} ${names.length === 1 ? names[0] : "them"} first.`,
-  });
+  return new BlixardError("OBJECT_IN_USE", message, { hint: hintForUsers(object, users) });
+}
+
+function hintForUsers(object: ObjectName, users: readonly ObjectName[]): string {
+  if (object.kind === "volume") return `Detach it first: ${commandFor(object, `detach ${object.name} --wait`)}.`;
+  const which = users.length === 1 ? users.map(titleOfObject).join("") : "them";
+  if (object.kind !== projectKind.name) return `Change or delete ${which} first.`;
+  const all = `\`blixard export --project ${object.name}\` shows its objects`;
+  return `Delete ${which} first. ${all}. To delete all that a file has created, leave only its [[project]] in that file, and apply it with --prune.`;
 }
 
 /** @param project of the object that wants the value */

@@ -31,7 +31,12 @@ export const projectKind = defineKind({
       summary: "Maximum number of vCPUs of all VMs together",
       maximum: 1_000_000,
     }),
-    maxMemoryBytes: sizeField({ ...sizeQuota, title: "Max memory", summary: "Maximum memory of all VMs together" }),
+    maxMemoryBytes: sizeField({
+      ...sizeQuota,
+      isMemory: true,
+      title: "Max memory",
+      summary: "Maximum memory of all VMs together",
+    }),
     maxDiskBytes: sizeField({
       ...sizeQuota,
       title: "Max disk",

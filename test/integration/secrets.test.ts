@@ -48,6 +48,7 @@ test("a value arrives as it was given: from a file, a pipe or a terminal", async
   }
   for (const [input, isTerminal, expected] of [
     [["pä", "ss\n"], false, "päss"],
+    [["\uFEFFsaved on Windows\r\n"], false, "saved on Windows"],
     [["two\nlines\n"], false, "two\nlines\n"],
     [["typo\x7f", "ed\r"], true, "typed"],
   ] as const) {
@@ -59,10 +60,21 @@ test("a value arrives as it was given: from a file, a pipe or a terminal", async
   const same = await succeed("secret", "update", "db", "--from-file", await write("value", "typed"));
   assert.deepEqual(
     [same, await succeed("secret", "update", "db", "--label", "a=b")],
-    Array(2).fill("secret db has version 8\n"),
+    Array(2).fill("secret db has version 9\n"),
   );
   assert.match((await run("secret", "update", "db")).errors, /the value is empty/);
   assert.match((await run("secret", "update", "db", "--from-file", "/dev/zero")).errors, /larger than 64 ?KiB/);
+});
+
+test("a file with an invisible part that is rarely meant gets a warning", async (context) => {
+  const { run, write } = await createApplyScene(context);
+  for (const [name, content, warning] of [
+    ["line", "pw\n", /one line with a line break at its end/],
+    ["mark", "\uFEFFpw", /byte order mark/],
+    ["wide", Buffer.from("\uFEFFpw", "utf16le"), /UTF-16/],
+    ["lines", "two\nlines\n", /^$/],
+  ] as const)
+    assert.match((await run("secret", "create", name, "--from-file", await write("value", content))).errors, warning);
 });
 
 test("no output, signal or stored record has the value, or a digest of it", async (context) => {

@@ -11,6 +11,8 @@ import type { ObjectCalls, ObjectEvent, ObjectFilter } from "#kinds/object-calls
 import { objectNotFound } from "#kinds/object-errors.ts";
 import { findObject, projectOf, withStatus } from "#kinds/plan-object.ts";
 import { withoutSecrets } from "#kinds/spec.ts";
+import { vmOf } from "#kinds/vm-settings.ts";
+import { checkVariableNames } from "#model/vm/variable-mistakes.ts";
 import { callerOf, principalOf } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";
 import { parsePageRequest, readPage } from "./pages.ts";
@@ -32,6 +34,7 @@ export function createObjectHandler(kind: Kind, { objects, cache, clock }: Serve
   const change =
     (verb: ObjectVerb): ObjectCalls<HandlerContext>["update"] =>
     async (request, { values, signal }) => {
+      checkVariableNames(vmOf(request.spec)?.environment, "spec.vm.environment");
       const input = { ...request, caller: callerOf(values), principal: principalOf(values) };
       const object = await objects[verb](kind, input, signal);
       // A status may need what the object uses, which may be gone after a deletion or before a repeated request.

@@ -7,6 +7,7 @@ import { type ChangeKind, refuseWhileRestored } from "#control/vm/operation-lega
 import { callerWithFile, parseOrigin } from "#model/applied.ts";
 import { parseOperationId, parseSnapshotName } from "#model/names.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
+import { checkVariableNames } from "#model/vm/variable-mistakes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { requireSteadyVolumes, type SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
@@ -54,6 +55,7 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
     ...createMachineCalls(ports),
     async createVm(request, context) {
       const { name, spec, stopped, template } = request;
+      checkVariableNames(spec?.environment, "spec.environment");
       const input = { name, spec: vmSpecInputFromMessage(spec), stopped, template, ...requestOf(request, context) };
       return reply(admission.createVm(input, context.signal));
     },
@@ -72,6 +74,7 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
     updateVm(request, context) {
       const { vm, removedLabels, removedVolumes, removedSecrets, replaceRootDisk } = request;
       const spec = vmSpecInputFromMessage(request.spec);
+      checkVariableNames(spec.environment, "spec.environment");
       const expectedNetwork = networkInputFromMessage(request.expectedNetwork);
       const input = { vm, spec, removedLabels, removedVolumes, removedSecrets, expectedNetwork, replaceRootDisk };
       return reply(admission.updateVm({ ...input, ...requestOf(request, context) }, context.signal));

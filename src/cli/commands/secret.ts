@@ -7,7 +7,13 @@ import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { nameOf } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import { secretKind, type StoredSecret, usersText, versionOf } from "#kinds/secret/secret.ts";
-import { MAXIMUM_SECRET_BYTES, secretPurposes, valueOfBytes } from "#kinds/secret/secret-value.ts";
+import {
+  bytesOf,
+  MAXIMUM_SECRET_BYTES,
+  secretPurposes,
+  type SecretValue,
+  valueOfBytes,
+} from "#kinds/secret/secret-value.ts";
 import { anyText, choiceOption, defineCommand, flag, repeated, textOption } from "../command.ts";
 import { deletionOptions } from "../confirm.ts";
 import type { CliIo } from "../io.ts";
@@ -17,7 +23,7 @@ import { labelOption } from "../values.ts";
 import { nameArgument, report } from "./object-commands.ts";
 
 const SOURCES =
-  "The value comes from standard input, from a file, or from the cluster, because other users of a machine can read command lines. A terminal asks for one line, and does not show it. If standard input has only one line of text, its line break is removed.";
+  "The value comes from standard input, from a file, or from the cluster, because other users of a machine can read command lines. A terminal asks for one line, and does not show it. If standard input has only one line of text, its line break and byte order mark are removed.";
 
 const VALUE_HINT = "Give the value on standard input, or use --from-file FILE or --generate.";
 
@@ -51,6 +57,7 @@ export const secretCreate = defineCommand({
     const spec = { ...(await readValue(context.io, options)), purpose };
     const secret = await context.node.client(SecretService).createSecret({ name, labels, spec, operationId });
     await report(context, secretKind, secret as StoredSecret, "is created");
+    await context.printer.warn(...invisibleParts(spec, purpose || "vms"));
   },
 });
 
@@ -74,6 +81,7 @@ export const secretUpdate = defineCommand({
     const request = { name, labels, removedLabels, spec, operationId };
     const secret = (await context.node.client(SecretService).updateSecret(request)) as StoredSecret;
     await report(context, secretKind, secret, `has version ${versionOf(secret)}`);
+    await context.printer.warn(...invisibleParts(spec, secret.spec.purpose));
     const users = usersText(secret);
     if (keepsValue || users === "" || secret.spec.purpose !== "vms") return;
     await context.printer.note(
@@ -119,6 +127,24 @@ async function readValue(io: CliIo, { fromFile, generate }: { fromFile: string |
   return valueOfBytes(bytes);
 }
 
+/** Nobody can look at the value later, so this is the only chance to notice them. */
+function invisibleParts(
+  { value = "", valueBase64 = "" }: Partial<SecretValue & { generate: boolean }>,
+  purpose: string,
+): readonly string[] {
+  if (purpose !== "vms") return [];
+  const bytes = Buffer.from(bytesOf({ value, valueBase64 }));
+  const text = bytes.toString();
+  const remedy = "If VMs should not get that, update the secret from standard input, without --from-file.";
+  if (/^(?:fffe..00|feff00)/.test(bytes.toString("hex", 0, 4)))
+    return ["The value looks like text in UTF-16, which few programs read. Save it as UTF-8, and update the secret."];
+  if (text.startsWith("\uFEFF"))
+    return ["The value begins with a byte order mark, which VMs get too. Save it without one, and update the secret."];
+  return /^[^\p{Cc}\uFFFD]+(?:\r?\n)+$/u.test(text)
+    ? [`The value is one line with a line break at its end. ${remedy}`]
+    : [];
+}
+
 /** Stops as soon as the value is too large, so that an endless input ends with an error. */
 async function readExactly({ stdin, workingDirectory }: CliIo, path: string): Promise<Buffer> {
   let content = Buffer.alloc(0);
@@ -127,7 +153,7 @@ async function readExactly({ stdin, workingDirectory }: CliIo, path: string): Pr
       path === "-" ? stdin.read() : createReadStream(resolve(workingDirectory, path));
     for await (const chunk of chunks) {
       content = Buffer.concat([content, chunk]);
-      if (content.length > MAXIMUM_SECRET_BYTES + "\r\n".length) break;
+      if (content.length > MAXIMUM_SECRET_BYTES + Buffer.byteLength("\uFEFF\r\n")) break;
     }
   } catch (cause) {
     const hint = "Check its path and its permissions.";
@@ -139,7 +165,7 @@ async function readExactly({ stdin, workingDirectory }: CliIo, path: string): Pr
 async function readLine(io: CliIo): Promise<Buffer> {
   if (io.stdin.isTerminal) return Buffer.from(await askUnseen(io));
   const content = await readExactly(io, "-");
-  const line = /^([^\p{Cc}\uFFFD]*)\r?\n$/u.exec(content.toString())?.[1];
+  const line = /^\uFEFF?([^\p{Cc}\uFFFD]*)(?:\r?\n)?$/u.exec(content.toString())?.[1];
   return line === undefined ? content : Buffer.from(line);
 }
 

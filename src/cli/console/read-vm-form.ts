@@ -11,6 +11,7 @@ import type { FormInput, FormReading, FormValues } from "#web/vm-form.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { anyText, flag, option, type OptionDefinition, optionName, repeated, textOption } from "../command.ts";
 import { usageError } from "../usage-error.ts";
+import { variableOf } from "../values.ts";
 import { mergeVmDrafts } from "../vm/vm-draft.ts";
 import { optionsOfField, vmDraftFromOptions } from "../vm/vm-options.ts";
 
@@ -27,7 +28,7 @@ const ownDefinitions: Readonly<Record<string, OptionDefinition>> = {
   userData: textOption("#cloud-config", `${vmFields.userData.summary}.`),
   sshKey: repeated("ssh-ed25519 AAAA…", `${vmFields.sshKeys.summary}.`, (key) => parseSshKeys([key], "sshKeys")),
   env: repeated("NAME=VALUE", `${vmFields.environment.summary}.`, (text) =>
-    text.includes("=") ? text : usageError("a variable needs a value", "Write NAME=VALUE."),
+    text.includes("=") ? variableOf(text) : usageError("a variable needs a value", "Write NAME=VALUE."),
   ),
   template: option("TEMPLATE", "Template whose guest the VM continues, instead of an image.", parseImageName),
   stopped: flag("Create the VM without starting it."),

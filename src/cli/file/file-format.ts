@@ -4,6 +4,7 @@
  */
 import { create, fromJson, type JsonObject, type MessageInitShape, toJson } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema, type VmDeclaration } from "#gen/api/blixard/v1/apply_pb.ts";
+import { BlixardError } from "#base/errors.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import type { Kind } from "#kinds/kind.ts";
 import { buildSpec, type FieldValue, isSet, readField } from "#kinds/spec.ts";
@@ -14,7 +15,7 @@ import { isAbsent, secretFields } from "#model/vm/vm-spec.ts";
 import { vmSpecFromMessage, vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { resolveSource } from "../registry/image-name.ts";
 import { mergeNetworks, type VmDraft } from "../vm/vm-draft.ts";
-import { formatPublishedPort, parsePublishedPorts } from "../vm/vm-input.ts";
+import { excessOfPorts, formatPublishedPort, parsePublishedPorts } from "../vm/vm-input.ts";
 import { networkOf } from "../vm/vm-options.ts";
 import * as keys from "./file-keys.ts";
 import { anyText, type FileKey, fileKey, flagValue } from "./file-keys.ts";
@@ -70,14 +71,14 @@ const networkKeys = [
   ),
   fileKey(
     "publish",
-    keys.listValue(keys.orInteger(portValue), MAXIMUM_PUBLISHED_PORTS),
+    keys.oneOrMore(keys.orInteger(portValue), MAXIMUM_PUBLISHED_PORTS),
     'Host ports to forward to the guest, for example `["8080:80"]`.',
     "network",
   ),
   fileKey("egress", flagValue, "Allow outgoing connections to public addresses.", "network"),
   fileKey(
     "egress_ranges",
-    keys.listValue(anyText, MAXIMUM_EGRESS_RANGES),
+    keys.oneOrMore(anyText, MAXIMUM_EGRESS_RANGES),
     'Allow egress, also to these private ranges, for example `["192.168.1.0/24"]`. They need the right private-ranges.',
     "network",
   ),
@@ -107,6 +108,11 @@ export function vmDraftOf(values: TableValues): VmDraft {
   const given: NetworkValues = values;
   const { network, publish, egress, egress_ranges: egressRanges, address, mac_address: macAddress } = given;
   const ports = publish?.flatMap((port) => parsePublishedPorts(port) ?? []);
+  const excess = excessOfPorts(ports ?? []);
+  if (excess !== undefined) {
+    const hint = 'With network = "bridge=NAME", the VM has its own address with all ports.';
+    throw new BlixardError("USAGE", `publish ${excess}`, { hint, field: "network.ports" });
+  }
   const plain = keysOfFields.map(({ name, own: [key] }) => [name, values[key?.name ?? ""]] as const);
   const named = network === undefined ? {} : networkOf(network);
   return { ...Object.fromEntries(plain), network: { ...named, ports, egress, egressRanges, address, macAddress } };

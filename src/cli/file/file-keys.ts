@@ -19,10 +19,11 @@ import {
 } from "#config/value-kinds.ts";
 import type { Field } from "#kinds/kind.ts";
 import { diskSizeLimits, MAXIMUM_DISKS, type VmDisk } from "#model/vm/vm-disk.ts";
-import { describeField, MAXIMUM_TERMS, MAXIMUM_WORDS } from "#model/vm/vm-field-kinds.ts";
+import { describeField, MAXIMUM_TERMS, MAXIMUM_WORDS, type SizeLimits } from "#model/vm/vm-field-kinds.ts";
 import type { VmField } from "#model/vm/vm-fields.ts";
 import { secretTargetRule } from "#model/secret/vm-secrets.ts";
 import { escapeReferences } from "#model/applied.ts";
+import { variablesKind, writeVariables } from "./file-variables.ts";
 
 /** A type of value in a file. */
 export interface FileValue {
@@ -69,9 +70,11 @@ export const anyText = textValue("a string that is not empty", (value) => value 
 const word = orInteger(textValue("a string", () => true));
 export const flagValue: FileValue = { kind: boolean, schema: { type: "boolean" }, write: String };
 
+const unquotedTypes = ["string", "number", "boolean"];
+
 export const labelsValue: FileValue = {
   kind: labels,
-  schema: { type: "object", additionalProperties: { type: "string" } },
+  schema: { type: "object", additionalProperties: { type: unquotedTypes } },
   write(values: Readonly<Record<string, string>>) {
     const pairs = Object.entries(values).map(
       ([key, value]) => `${/^[\w-]+$/.test(key) ? key : quote(key)} = ${writeText(value)}`,
@@ -82,10 +85,11 @@ export const labelsValue: FileValue = {
 
 const secretsValue: FileValue = {
   ...labelsValue,
+  schema: { type: "object", additionalProperties: { type: "string" } },
   kind: map(text(), { keyPattern: secretTargetRule.pattern, keyExpectation: `expected ${secretTargetRule.text}` }),
 };
 
-export function listValue(item: FileValue, maxItems = MAXIMUM_WORDS): FileValue {
+function listValue(item: FileValue, maxItems = MAXIMUM_WORDS): FileValue {
   return {
     kind: list({ ...item.kind, unit: "" }, maxItems),
     schema: { type: "array", items: item.schema, maxItems },
@@ -94,7 +98,7 @@ export function listValue(item: FileValue, maxItems = MAXIMUM_WORDS): FileValue 
 }
 
 /** One item needs no brackets: `select = "app=web"`. */
-function oneOrMore(item: FileValue, maxItems?: number): FileValue {
+export function oneOrMore(item: FileValue, maxItems?: number): FileValue {
   const { kind, schema, ...others } = listValue(item, maxItems);
   const fromToml: FileValue["kind"]["fromToml"] = (node, context) =>
     kind.fromToml(
@@ -116,13 +120,13 @@ export function choiceValue(choices: readonly string[]): FileValue {
   return { kind: choice(...choices), schema: { type: "string", enum: [...choices] }, write: quote };
 }
 
-function sizeKind({ minimum, maximum, multipleOf }: { minimum: number; maximum: number; multipleOf: number }) {
-  return size({ minimumBytes: minimum, maximumBytes: maximum, multipleOf });
+function sizeKind({ minimum, maximum, multipleOf, isMemory = false }: SizeLimits) {
+  return size({ minimumBytes: minimum, maximumBytes: maximum, multipleOf, isMemory });
 }
 
 const sizeSchema = { type: "string", examples: ["512MiB", "2GiB"] };
 
-function sizeValue(limits: Parameters<typeof sizeKind>[0]): FileValue {
+function sizeValue(limits: SizeLimits): FileValue {
   return { kind: sizeKind(limits), schema: sizeSchema, write: (bytes: number) => quote(formatSize(bytes)) };
 }
 
@@ -164,6 +168,12 @@ function diskOf({ name, sizeBytes, persistent, path }: ObjectOf<typeof diskKeys>
   return { name, sizeBytes, kind: persistent ? "persistent" : "ephemeral", ...(path !== undefined && { path }) };
 }
 
+const variablesValue: FileValue = {
+  kind: variablesKind,
+  schema: { anyOf: [listValue(word).schema, labelsValue.schema] },
+  write: writeVariables,
+};
+
 type PlainField = Field | Exclude<VmField, { readonly kind: "network" }>;
 
 function valueOf(field: PlainField): FileValue {
@@ -197,7 +207,7 @@ function valueOf(field: PlainField): FileValue {
     case "secrets":
       return secretsValue;
     case "keys":
-      return listValue(word);
+      return oneOrMore(word);
     case "words":
       return field.mayBeSingle === true ? oneOrMore(word) : listValue(word);
     case "terms":
@@ -217,11 +227,9 @@ function asSecret(value: FileValue): FileValue {
 /** @param name of the field in requests */
 export function keyOfField(name: string, field: PlainField, isSecret: boolean): FileKey {
   const plain = name.replace(/(Ms|Bytes)$/, "").replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-  const value = valueOf(field);
-  const note =
-    isSecret && name !== "environment"
-      ? " It is a secret: `${env:NAME}` and `${file:PATH}` keep it out of the file."
-      : "";
   const key = ("fileKey" in field ? field.fileKey : undefined) ?? plain;
+  if (name === "environment") return fileKey(key, variablesValue, describeField(field), name);
+  const value = valueOf(field);
+  const note = isSecret ? " It is a secret: `${env:NAME}` and `${file:PATH}` keep it out of the file." : "";
   return fileKey(key, isSecret ? asSecret(value) : value, `${describeField(field)}${note}`, name);
 }

@@ -1,9 +1,13 @@
 import assert from "node:assert/strict";
+import { mkdtempDisposable, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
 import fc from "fast-check";
 import { formatSize } from "#base/quantity.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { vmDraftOf } from "./file-format.ts";
+import { writeVariables } from "./file-variables.ts";
 import { parseFile } from "./read-file.ts";
 import { formatPublishedPort, parseDisk, parsePublishedPorts } from "../vm/vm-input.ts";
 import { anyCharacter } from "#test/support/any-character.ts";
@@ -62,18 +66,92 @@ test("common mistakes get a hint", () => {
   const problemOf = (text: string): string => parseFile("vm.toml", text, {}).problems[0]?.message ?? "";
   assert.match(problemOf('[vm]\nname = "web"'), /expected \[\[vm\]\]/);
   assert.match(problemOf('name = "web"'), /unknown key outside of .*\[\[vm\]\]/);
+  assert.match(problemOf('[[vm]]\rname = "web"\r'), /carriage returns alone/);
+  assert.match(problemOf('[[vm]]\nname\u00A0= "web"'), /U\+00A0 is a special space or quote/);
+  assert.match(problemOf("[[vm]]\nname = \u201Cweb\u201D"), /U\+201C is a special space or quote/);
+  assert.match(problemOf("```toml\n[[vm]]\n```"), /fence of Markdown/);
+  assert.match(problemOf('[[vm]]\nvcpus = "2"'), /without quotes/);
   assert.match(problemOf('project = "shop"'), /write default_project/);
   assert.match(problemOf('[[vm]]\nnetwork = "bridge=br0"\negress = true'), /need the network user/);
+});
+
+function readVm(lines: string, file = "vm.toml") {
+  const { tables, problems } = parseFile(file, `[[vm]]\n${lines}`, { TOKEN: "t" });
+  return { spec: vmDraftOf(tables[0]?.values ?? {}), declaration: tables[0]?.declaration, problem: problems[0] };
+}
+
+test("values are read as people usually write them", () => {
+  const { spec, declaration, problem } = readVm(`
+memory = "1GB"
+shm_size = "64Mi"
+disks = [{ name = "data", size = "10GB" }]
+boot_timeout = "5min"
+restart = "Always"
+publish = "8080:80"
+volumes = "uploads:/uploads"
+labels = {
+  version = 1.10,
+  canary = true,
+}
+environment = { PORT = 8080, "discovery.type" = "single", LINES = "a\\nB=2", TOKEN = "\${env:TOKEN}" }
+`);
+  assert.equal(problem, undefined);
+  assert.partialDeepStrictEqual(spec, {
+    memoryBytes: 1024 ** 3,
+    shmSizeBytes: 64 * 1024 ** 2,
+    disks: [{ sizeBytes: 9537 * 1024 ** 2 }],
+    bootTimeoutMs: 300_000,
+    restartPolicy: "always",
+    network: { ports: [{ hostPort: 8080, guestPort: 80 }] },
+    volumes: ["uploads:/uploads"],
+    labels: { version: "1.10", canary: "true" },
+    environment: ["PORT=8080", "discovery.type=single", "LINES=a\nB=2", "TOKEN=t"],
+  });
+  assert.deepEqual(declaration?.literalVariables, ["PORT", "discovery.type", "LINES"]);
+  assert.deepEqual(declaration.secretReferences, { "environment.TOKEN": "${env:TOKEN}" });
+});
+
+test("a mistyped variable is refused with its cause, and without its text", async () => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), "variables-"));
+  await writeFile(join(folder.path, ".env"), "one=hunter2\r\ntwo=2\r\n");
+  const read = (value: string) => readVm(`environment = ${value}`, join(folder.path, "vm.toml"));
+  for (const [value, cause] of [
+    ['["export A=hunter2"]', /begins with a keyword such as `export`/],
+    ['["A = hunter2"]', /is followed by a space/],
+    ['["A: hunter2"]', /has no `=`/],
+    ['["#A=hunter2"]', /like a comment/],
+    ['["A=hunter2\\r"]', /ends with a carriage return/],
+    ['["${file:.env}"]', /several lines of variables/],
+    ['["A=hunter2\\n\\n# next\\nB=2"]', /several lines of variables/],
+    ['{ "A B" = "hunter2" }', /has a space/],
+    ['{ a.b = "hunter2" }', /A name with a dot needs quotes/],
+  ] as const) {
+    const { problem } = read(value);
+    assert.match(problem?.message ?? "", cause, value);
+    assert.doesNotMatch(JSON.stringify(problem), /hunter2/);
+  }
+  const meant = read('["ALL=${file:.env}", "OPTS=-Da=1 -Db=2", "KEY=-----BEGIN\\nAB==\\n-----END", "A:B-C= x"]');
+  assert.equal(meant.spec.environment?.[0], "ALL=one=hunter2\r\ntwo=2");
+  assert.equal(meant.spec.environment.length, 4);
+  assert.deepEqual(read(writeVariables(["A=1\nB=2", "C=3"])).spec.environment, ["A=1\nB=2", "C=3"]);
+});
+
+test("keys of other tools get a suggestion, and too many ports get their line and their limit", () => {
+  const suggestions = ["env", "ports", "cmd"].map((key) => readVm(`${key} = []`).problem?.suggestion);
+  assert.deepEqual(suggestions, ['"environment"', '"publish"', '"command"']);
+  const { problem } = readVm('network = "user"\npublish = ["1-65535:1-65535"]');
+  assert.partialDeepStrictEqual(problem?.place, { line: 3 });
+  assert.match(problem?.message ?? "", /publish has 65535 ports, and a VM can publish 64/);
 });
 
 test("every problem is found at once", () => {
   const wrong = complete
     .replace("vcpus = 2", "vcpus = 65")
-    .replace('memory = "512MiB"', 'memory = "1GB"')
+    .replace('memory = "512MiB"', 'memory = "1kB"')
     .replace('"8080:80"', '"8080"')
     .replace('"0.0.0.0:53:53/udp"', '"x:80"')
     .replace("persistent = true", "persistant = true")
-    .replace('tier = "web"', "tier = 7");
+    .replace('tier = "web"', "tier = []");
   const { problems } = parseFile("vm.toml", wrong, { OWNER: "ann" });
   assert.deepEqual(
     problems.map(({ place }) => place.kind === "file" && place.line),
@@ -111,7 +189,7 @@ test("ports and disks can be read in the format in which they are written", () =
   const disk = fc.record(
     {
       name: fc.stringMatching(/^[a-z][a-z0-9-]{0,19}$/),
-      sizeBytes: fc.integer({ min: 1, max: 2 ** 44 }),
+      sizeBytes: fc.integer({ min: 1, max: 2 ** 24 }).map((mebibytes) => mebibytes * 2 ** 20),
       kind: fc.constantFrom("ephemeral" as const, "persistent" as const),
     },
     { noNullPrototype: true },

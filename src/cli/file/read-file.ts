@@ -17,6 +17,7 @@ import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
 import { fileKeys, type TableFormat, tableFormats, type TableValues } from "./file-format.ts";
 import type { FileKey } from "./file-keys.ts";
+import { writtenVariables } from "./file-variables.ts";
 
 /** One `[[table]]`. */
 export interface Table {
@@ -79,7 +80,12 @@ export function fileError(path: string, problems: readonly Problem[]): ConfigErr
 
 /** Skips hidden files, which editors leave behind. */
 async function listFolder(path: string): Promise<readonly string[]> {
-  const names = (await readdir(path)).filter((name) => name.endsWith(".toml") && !name.startsWith("."));
+  const names = (await readdir(path)).filter((name) => /^[^.].*\.toml$/is.test(name));
+  if (names.length === 0)
+    usageError(
+      `the folder ${path} has no TOML file`,
+      "Only files that end in .toml are read, and not those in its subfolders.",
+    );
   if (names.length > MAXIMUM_FILES) usageError(`${path} has ${names.length} files`, `Use at most ${MAXIMUM_FILES}.`);
   return names.toSorted().map((name) => join(path, name));
 }
@@ -130,8 +136,8 @@ export function parseFile(file: string, text: string, environment: Environment):
         warnings.push(formatProblem({ place: placeOf({ file, format, node }, "environment"), message: USE_A_SECRET }));
       return [{ file, format, node, values, declaration }];
     } catch (error) {
-      const { message, hint } = toBlixardError(error);
-      problems.push({ place: placeOf({ file, format, node }, "network"), message: withHint(message, hint) });
+      const { message, hint, field = "network" } = toBlixardError(error);
+      problems.push({ place: placeOf({ file, format, node }, field), message: withHint(message, hint) });
       return [];
     }
   }
@@ -189,10 +195,9 @@ interface Variable {
 }
 
 function variablesOf({ entries }: TomlTable, values: TableValues): readonly Variable[] {
-  const node = entries.get("environment")?.node;
-  const items = node?.kind === "array" ? node.items : [];
+  const texts = writtenVariables(entries.get("environment")?.node);
   return ((values["environment"] ?? []) as readonly string[]).map((variable, index) => {
-    const text = written(items[index]);
+    const text = texts[index] ?? "";
     return { name: keyOfPair(variable), text, isLiteral: text === escapeReferences(variable) };
   });
 }

@@ -1,14 +1,13 @@
 /** Text formats for parts of a VM's spec, on the command line and in VM files. */
-import { isUtf8 } from "node:buffer";
 import { isIPv4 } from "node:net";
 import { messageOf } from "#base/errors.ts";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
 import { parseSize } from "#base/quantity.ts";
 import { unlessAborted } from "#base/waiting.ts";
-import { MAXIMUM_CONFIG_BYTES, readInput } from "#config/text-files.ts";
+import { decodeText, MAXIMUM_CONFIG_BYTES, readInput } from "#config/text-files.ts";
 import { looksLikeSshKey } from "#model/vm/cloud-init.ts";
-import type { VmDisk } from "#model/vm/vm-disk.ts";
-import type { PublishedPort } from "#model/vm/vm-network.ts";
+import { diskSizeLimits, type VmDisk } from "#model/vm/vm-disk.ts";
+import { MAXIMUM_PUBLISHED_PORTS, type PublishedPort } from "#model/vm/vm-network.ts";
 import type { InputStream } from "../io.ts";
 import { usageError } from "../usage-error.ts";
 
@@ -36,6 +35,13 @@ export function parsePublishedPorts(text: string): readonly PublishedPort[] | un
   }));
 }
 
+/** Returns why a VM cannot publish these ports. A request with very many would be refused only as too large. */
+export function excessOfPorts({ length }: readonly PublishedPort[]): string | undefined {
+  return length > MAXIMUM_PUBLISHED_PORTS
+    ? `has ${length} ports, and a VM can publish ${MAXIMUM_PUBLISHED_PORTS}`
+    : undefined;
+}
+
 export function formatPublishedPort({ hostAddress, hostPort, guestPort, protocol }: PublishedPort): string {
   return `${hostAddress}:${hostPort}:${guestPort}${protocol === "udp" ? "/udp" : ""}`;
 }
@@ -50,7 +56,7 @@ export function parseDisk(text: string): VmDisk | undefined {
     ]),
   );
   const name = values.get("name");
-  const sizeBytes = parseSize(values.get("size") ?? "");
+  const sizeBytes = parseSize(values.get("size") ?? "", diskSizeLimits);
   const known =
     parts.every((part) => /^(name=|size=|path=|(persistent|ephemeral)$)/.test(part)) && values.size === parts.length;
   if (name === undefined || name === "" || sizeBytes === undefined || !known) return undefined;
@@ -75,12 +81,12 @@ export function readInputFile(path: string): string {
   } catch (error) {
     const reason = messageOf(error);
     const isReadable = error instanceof Error && !("syscall" in error);
-    const hint = isReadable ? "Give a text file of at most 64 KiB." : "Check the path and its permissions.";
+    const hint = isReadable ? "Give a text file in UTF-8 of at most 64 KiB." : "Check the path and its permissions.";
     return usageError(`${path} cannot be read: ${reason}`, hint);
   }
 }
 
-/** A VM file from the standard input. @throws BlixardError USAGE; the signal's reason */
+/** A VM file from the standard input. @throws BlixardError USAGE, CONFIG_UNREADABLE; the signal's reason */
 export function readVmFileInput(stdin: InputStream, signal: AbortSignal): Promise<string> {
   const read = async (): Promise<string> => {
     const text = new LimitedBuffer(MAXIMUM_CONFIG_BYTES);
@@ -88,8 +94,8 @@ export function readVmFileInput(stdin: InputStream, signal: AbortSignal): Promis
       text.add(piece);
       if (text.isTruncated) break;
     }
-    if (!text.isTruncated && isUtf8(text.bytes)) return text.bytes.toString();
-    return usageError("the standard input is not a file of Blixard", "Give a text in TOML of at most 1 MiB.");
+    if (text.isTruncated) usageError("the standard input is larger than 1 MiB", "Give a TOML file.");
+    return decodeText(text.bytes, "the standard input", "a TOML file");
   };
   return unlessAborted(read(), signal);
 }

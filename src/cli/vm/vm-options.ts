@@ -5,10 +5,8 @@ import { parseEgressRanges } from "#model/vm/egress-ranges.ts";
 import { diskSizeLimits } from "#model/vm/vm-disk.ts";
 import { describeField, type LimitField, limitRange, parseLimit } from "#model/vm/vm-field-kinds.ts";
 import { plainFieldName, type VmField, vmFieldEntries, type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
-import { MAXIMUM_PUBLISHED_PORTS } from "#model/vm/vm-network.ts";
 import { isChangeable } from "#model/vm/vm-update.ts";
 import {
-  anyText,
   converted,
   flag,
   option,
@@ -21,9 +19,9 @@ import {
 } from "../command.ts";
 import { describeWithoutDefault, fieldOption, nonEmpty, requireWithin } from "../field-options.ts";
 import { usageError } from "../usage-error.ts";
-import { labelOption, pairsOption } from "../values.ts";
+import { labelOption, pairsOption, variableOf } from "../values.ts";
 import type { NetworkDraft, VmDraft } from "./vm-draft.ts";
-import { parseDisk, parsePublishedPorts, readInputFile, readSshKeys } from "./vm-input.ts";
+import { excessOfPorts, parseDisk, parsePublishedPorts, readInputFile, readSshKeys } from "./vm-input.ts";
 
 const extras: Partial<Record<VmFieldName, Pick<OptionDefinition, "complete" | "mayBeEmpty">>> = {
   image: { complete: "image" },
@@ -143,7 +141,7 @@ function optionOf(name: VmFieldName, field: Exclude<VmField, { kind: "network" }
       return repeated("SPEC", `${help} Write name=NAME,size=SIZE[,persistent][,path=PATH].`, diskOf);
     default:
       if (name === "protect") return converted(flag(`${field.summary}.`), (isGiven) => isGiven || undefined);
-      if (name === "environment") return repeatedByKey(placeholder ?? "", help, anyText, hints);
+      if (name === "environment") return repeatedByKey(placeholder ?? "", help, variableOf, hints);
       return { ...fieldOption(field, help), ...extras[name] };
   }
 }
@@ -164,12 +162,9 @@ export function networkOf(text: string): NetworkDraft {
 
 function portsOf(text: string) {
   const ports = parsePublishedPorts(text);
-  // A request with more would be refused as too large.
-  if (ports !== undefined && ports.length > MAXIMUM_PUBLISHED_PORTS)
-    usageError(
-      `"${text}" has ${ports.length} ports, and a VM can publish ${MAXIMUM_PUBLISHED_PORTS}`,
-      "With `--network bridge=NAME`, the VM has its own address with all ports.",
-    );
+  const excess = excessOfPorts(ports ?? []);
+  if (excess !== undefined)
+    usageError(`"${text}" ${excess}`, "With `--network bridge=NAME`, the VM has its own address with all ports.");
   if (ports !== undefined) return ports;
   if (text.includes("[") || text.includes("::"))
     usageError(`"${text}" has an IPv6 address`, "Publish the port at an IPv4 address of the host.");

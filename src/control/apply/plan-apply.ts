@@ -202,7 +202,7 @@ function refuseEmptyFile(): never {
     "INVALID_ARGUMENT",
     "nothing is declared, so --prune would delete everything that was applied",
     {
-      hint: "If you want that, delete the objects with their own commands.",
+      hint: "If you want that, declare only their project in the file: [[project]] with its name and its present settings.",
     },
   );
 }

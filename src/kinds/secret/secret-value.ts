@@ -27,6 +27,7 @@ const PURPOSES_IN_HEADERS: ReadonlySet<string> = new Set<SecretPurpose>([
   "s3-session-token",
   "otlp-header",
 ]);
+const BYTE_ORDER_MARK = /^\u00EF\u00BB\u00BF/;
 const ONE_LINE = /^([ -~]+)(?:\r?\n)?$/;
 
 export type SecretValue = Pick<SecretSpec, "value" | "valueBase64">;
@@ -64,7 +65,7 @@ export function valueOfBytes(bytes: Uint8Array): SecretValue {
  */
 export function textForField(bytes: Uint8Array, isPem: boolean): string {
   const binary = binaryOf(bytes);
-  return isPem ? binary : (ONE_LINE.exec(binary)?.[1] ?? `base64:${btoa(binary)}`);
+  return isPem ? binary.replace(BYTE_ORDER_MARK, "") : (ONE_LINE.exec(binary)?.[1] ?? `base64:${btoa(binary)}`);
 }
 
 /** @throws BlixardError INVALID_ARGUMENT if the value goes into a header, whose receiver would not decode it */

@@ -4,7 +4,7 @@
  */
 import { parseLabelTerm } from "./label-term.ts";
 import { describe, hasControlCharacter, invalid } from "../names.ts";
-import { formatDuration, formatSize, parseSize } from "#base/quantity.ts";
+import { formatDuration, formatSize, parseSize, type SizeSteps } from "#base/quantity.ts";
 
 /** A new value of a field takes effect at one of these points. With "never", it needs a new VM. */
 export type ChangeCost = "at-once" | "next-start" | "new-root-disk" | "never";
@@ -50,7 +50,7 @@ interface Limits {
 }
 
 export type IntegerField = FieldKind<"integer", number> & Limits;
-export type SizeField = FieldKind<"size", number> & Limits & { readonly multipleOf: number };
+export type SizeField = FieldKind<"size", number> & SizeLimits;
 export type DurationField = FieldKind<"duration", number> & Limits & Removable;
 
 interface Removable {
@@ -139,7 +139,7 @@ export function integerField(options: FieldWords & Limits & { readonly default: 
   };
 }
 
-interface SizeLimits extends Limits {
+export interface SizeLimits extends Limits, SizeSteps {
   readonly multipleOf: number;
 }
 
@@ -233,19 +233,24 @@ interface TextOptions extends FieldWords {
   readonly maximumLength: number;
   /** Default: any text without control characters. */
   readonly pattern?: RegExp;
+  /** The text may have line breaks and tabs. */
+  readonly isScript?: boolean;
   /** Description of a valid text, for the hint. */
   readonly expectation: string;
 }
 
 export function textField(options: TextOptions): TextField {
-  const { maximumLength, pattern, expectation } = options;
+  const { maximumLength, pattern, expectation, isScript = false } = options;
   return {
     ...options,
     kind: "text",
     default: "",
     parse(value, path) {
       if (value === undefined || value === "") return "";
-      const fits = typeof value === "string" && value.length <= maximumLength && !hasControlCharacter(value);
+      const fits =
+        typeof value === "string" &&
+        value.length <= maximumLength &&
+        !hasControlCharacter(isScript ? value.replaceAll(/[\n\t]/g, "") : value);
       if (fits && (pattern === undefined || pattern.test(value))) return value;
       throw invalid(
         path,

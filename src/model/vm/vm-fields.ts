@@ -23,6 +23,13 @@ import { parseVmSecrets } from "../secret/vm-secrets.ts";
 const MEBIBYTE = 1024 ** 2;
 const TEBIBYTE = 1024 ** 4;
 
+const shellCommand = {
+  placeholder: "COMMAND",
+  maximumLength: 1024,
+  isScript: true,
+  expectation: "text without control characters, except line feeds and tabs",
+} as const;
+
 const protectField = flagField({
   title: "Protected",
   change: "at-once",
@@ -58,6 +65,7 @@ export const vmFields = {
     minimum: 64 * MEBIBYTE,
     maximum: 4 * TEBIBYTE,
     multipleOf: MEBIBYTE,
+    isMemory: true,
     default: 256 * MEBIBYTE,
   }),
   cpuLimit: limitField({
@@ -195,6 +203,7 @@ export const vmFields = {
     minimum: MEBIBYTE,
     maximum: 4 * TEBIBYTE,
     multipleOf: MEBIBYTE,
+    isMemory: true,
     default: 0,
   }),
   network: {
@@ -219,6 +228,7 @@ export const vmFields = {
       summary: "Volume to attach as a disk. With a path, a container image gets it formatted once and mounted there",
       option: "volume",
       placeholder: "NAME[:PATH]",
+      mayBeSingle: true,
       pattern: /^/,
       expectation: "NAME or NAME:/path",
     }),
@@ -356,9 +366,7 @@ export const vmFields = {
     change: "next-start",
     summary: "Shell command of the guest that must succeed before the VM is running. Blixard's guest agent runs it",
     otherwise: "the guest reports that it is ready",
-    placeholder: "COMMAND",
-    maximumLength: 1024,
-    expectation: "text on one line",
+    ...shellCommand,
   }),
   livePort: integerField({
     title: "Live port",
@@ -385,9 +393,7 @@ export const vmFields = {
     title: "Live command",
     change: "next-start",
     summary: "Shell command of the guest that must succeed as its liveness check, instead of a port",
-    placeholder: "COMMAND",
-    maximumLength: 1024,
-    expectation: "text on one line",
+    ...shellCommand,
   }),
   liveTimeoutMs: durationField({
     title: "Live timeout",
@@ -403,9 +409,7 @@ export const vmFields = {
     summary:
       "Shell command that runs once in a guest that continues from a template, for example to restart a program that would repeat its trace IDs",
     otherwise: "that of the template",
-    placeholder: "COMMAND",
-    maximumLength: 1024,
-    expectation: "text on one line",
+    ...shellCommand,
   }),
   watchdog: flagField({
     title: "Watchdog",

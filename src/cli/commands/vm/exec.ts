@@ -5,7 +5,7 @@ import { defineCommand, flag, option, textOption } from "../../command.ts";
 import { vmArgument } from "../../node-options.ts";
 import { reportFailure } from "../../run-command.ts";
 import { usageError } from "../../usage-error.ts";
-import { durationMs, pairsOption } from "../../values.ts";
+import { durationMs, variablesOption } from "../../values.ts";
 import { execInGuest } from "../../vm/vm-exec.ts";
 import { agentOrSshOptions, connectSshTo } from "../../vm/vm-ssh.ts";
 
@@ -23,7 +23,7 @@ export const vmExec = defineCommand({
   },
   options: {
     tty: flag("Give the command a terminal, for programs such as top.", { short: "t" }),
-    env: pairsOption("NAME=VALUE", "Environment variable for the command.", "e"),
+    env: variablesOption("Environment variable for the command."),
     workdir: textOption("DIRECTORY", "Working directory (default: that of a container image, or the user's home).", {
       short: "w",
     }),

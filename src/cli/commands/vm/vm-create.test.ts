@@ -277,7 +277,6 @@ test("invalid combinations of options are refused before anything is sent", asyn
     ["web"],
     ["web", "--image", "demo", "--memory", "lots"],
     ["web", "--image", "demo", "--memory", "0"],
-    ["web", "--image", "demo", "--memory", "1GB"],
     ["web", "--image", "demo", "--vcpus", "0"],
     ["web", "--image", "demo", "--ready-port", "0"],
     ["web", "--image", "demo", "--stop-timeout", "2h"],
@@ -295,9 +294,9 @@ test("invalid combinations of options are refused before anything is sent", asyn
   ];
   for (const argv of wrong) assert.equal((await runOn(node, ["vm", "create", ...argv])).exitCode, 2, argv.join(" "));
   for (const [option, value, reason] of [
-    ["--memory", "1GB", /"1GB" is not a multiple of 1MiB.*\n.*GiB or MiB instead of GB or MB/],
     ["--memory", "512", /"512" is out of range.*\n.*Use 64MiB to 4TiB/],
-    ["--disk", "name=data,size=10GB", /"size=10GB" is not a multiple of 1MiB/],
+    ["--env", "export A=b", /--env: the name of a variable begins with a keyword such as `export`/],
+    ["--env", "A=1\r\nB=2", /several lines of variables would become one variable/],
   ] as const) {
     const { io } = await runOn(node, ["vm", "create", "web", "--image", "demo", option, value]);
     assert.match(io.errors, reason);
