@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { SpanSchema } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { foldSpans } from "./fold-spans.ts";
+import { foldOtherVms, foldSpans } from "./fold-spans.ts";
 
 function call(name: string, system: string, durationMs: number, error = false) {
   return create(SpanSchema, {
@@ -28,4 +28,18 @@ test("a trace leaves out short calls to the store, but not slow or failed ones, 
     ["slow", "failed", "query"],
   );
   assert.equal(folded, "2 short calls to the store");
+});
+
+test("the trace of one VM leaves out what an apply did for others", () => {
+  const span = (spanId: string, parentSpanId: string, vm?: string) =>
+    create(SpanSchema, {
+      spanId,
+      parentSpanId,
+      attributes: vm === undefined ? {} : { "blixard.vm.name": { value: { case: "stringValue", value: vm } } },
+    });
+  const own = [span("apply", ""), span("create web", "apply", "web"), span("boot web", "create web")];
+  const all = [...own, span("create service", "apply")];
+  assert.deepEqual(foldOtherVms(all, "web"), { spans: all, folded: "" });
+  all.push(span("create db", "apply", "db"), span("boot db", "create db"));
+  assert.deepEqual(foldOtherVms(all, "web"), { spans: own, folded: "3 spans of other VMs and objects" });
 });

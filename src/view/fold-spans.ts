@@ -1,4 +1,4 @@
-/** Leaves the store's small spans out of a trace: every step has some, and they hide the steps. Pure. */
+/** Leaves spans out of a trace that hide what the reader looks for. Pure. */
 import type { Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
 
 /** The store usually answers within a few ms. From here on, it may be the reason why something was slow. */
@@ -10,7 +10,10 @@ export interface FoldedSpans {
   readonly folded: string;
 }
 
-/** Calls that failed or were slow stay, and so do an application's calls to its own databases. */
+/**
+ * Every step has small calls to the store. Calls that failed or were slow stay, and so do an application's calls to its
+ * own databases.
+ */
 export function foldSpans(all: readonly Span[]): FoldedSpans {
   const parents = new Set(all.map(({ parentSpanId }) => parentSpanId));
   const isSmall = (span: Span): boolean =>
@@ -23,4 +26,39 @@ export function foldSpans(all: readonly Span[]): FoldedSpans {
   const spans = all.filter((span) => !isSmall(span));
   const count = all.length - spans.length;
   return { spans, folded: count === 0 ? "" : `${count} short ${count === 1 ? "call" : "calls"} to the store` };
+}
+
+/**
+ * An apply has one trace for all its VMs. This keeps the spans of one, with those above and below them.
+ * @param vm its name or ID
+ */
+export function foldOtherVms(all: readonly Span[], vm: string): FoldedSpans {
+  const namesOf = ({ attributes }: Span) =>
+    ["blixard.vm.id", "blixard.vm.name"].flatMap((key) => attributes[key]?.value.value ?? []);
+  const ownNames = new Set(
+    all
+      .map(namesOf)
+      .filter((names) => names.includes(vm))
+      .flat(),
+  );
+  const isOwn = (span: Span): boolean => namesOf(span).some((name) => ownNames.has(name));
+  const namesVm = (span: Span): boolean => namesOf(span).length > 0;
+  if (ownNames.size === 0 || all.filter(namesVm).every(isOwn)) return { spans: all, folded: "" };
+  const byId = new Map(all.map((span) => [span.spanId, span]));
+  function withAncestors(span: Span): readonly Span[] {
+    // A guest chooses the parents of its spans, so they can form a circle.
+    const line = new Set([span]);
+    for (const each of line) line.add(byId.get(each.parentSpanId) ?? each);
+    return [...line];
+  }
+  const belongs = (span: Span): boolean => {
+    const nearest = withAncestors(span).find(namesVm);
+    return nearest === undefined ? span.guest : isOwn(nearest);
+  };
+  const kept = new Set(all.filter(belongs).flatMap(withAncestors));
+  const count = all.length - kept.size;
+  return {
+    spans: all.filter((span) => kept.has(span)),
+    folded: count === 0 ? "" : `${count} ${count === 1 ? "span" : "spans"} of other VMs and objects`,
+  };
 }

@@ -6,7 +6,7 @@ import {
   TelemetryService,
   type TraceSummary,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { foldSpans } from "#view/fold-spans.ts";
+import { foldOtherVms, foldSpans } from "#view/fold-spans.ts";
 import { timeAgo } from "#view/relative-time.ts";
 import { durationText, shortName, toWaterfallSpans, traceSentence } from "#view/trace-texts.ts";
 import { defineCommand, flag, textOption } from "../../command.ts";
@@ -21,7 +21,7 @@ const WIDTH_WITHOUT_TERMINAL = 120;
 
 export const waterfallOptions = {
   attributes: flag("Show the attributes of spans.", { short: "a" }),
-  all: flag("Also show calls to the store that succeeded within 100 ms."),
+  all: flag("Also show calls to the store that succeeded within 100 ms, and what the operation did for other VMs."),
 };
 
 export const vmTrace = defineCommand({
@@ -64,7 +64,9 @@ export const vmTrace = defineCommand({
     }
     const subject = id === undefined ? ({ case: "vm", value: vm } as const) : ({ case: "traceId", value: id } as const);
     const response = await telemetry.getTrace({ subject, operation: operation ?? "" });
-    await printer.message(GetTraceResponseSchema, response, (layout) => traceLines(response, shown, layout, io));
+    await printer.message(GetTraceResponseSchema, response, (layout) =>
+      traceLines(response, { ...shown, vm }, layout, io),
+    );
   },
 });
 
@@ -86,12 +88,14 @@ function listLines(traces: readonly TraceSummary[], layout: TableLayout, nowMs: 
 
 export function traceLines(
   trace: GetTraceResponse,
-  { attributes, all }: { readonly attributes: boolean; readonly all: boolean },
+  { attributes, all, vm = "" }: { readonly attributes: boolean; readonly all: boolean; readonly vm?: string },
   layout: TableLayout,
   io: CliIo,
 ): readonly string[] {
-  const { spans: shown, folded } = all ? { spans: trace.spans, folded: "" } : foldSpans(trace.spans);
-  const spans = toWaterfallSpans(shown, attributes);
+  const own = foldOtherVms(trace.spans, vm);
+  const short = foldSpans(own.spans);
+  const folded = all ? "" : [own.folded, short.folded].filter((text) => text !== "").join(", and ");
+  const spans = toWaterfallSpans(all ? trace.spans : short.spans, attributes);
   const { width = WIDTH_WITHOUT_TERMINAL } = layout;
   const waterfall = renderWaterfall(spans, { ...layout, width, unicode: supportsUnicode(io.environment) });
   const lost =
