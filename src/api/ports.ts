@@ -54,6 +54,7 @@ export interface NodePorts extends MachinePorts {
     "inspect" | "probePath" | "probePort" | "probeChallenges" | "readTraffic" | "usesOf"
   >;
   readonly localBackups: NodeBackups;
+  readonly isDiskFull: () => boolean;
   readonly logLevel: { logLevel(): LogLevel; setLogLevel(level: LogLevel): void };
   /** Yields each result, and a summary at the end. @throws BlixardError TOO_MANY_REQUESTS while another diagnosis runs */
   readonly diagnoseTelemetry: (timeoutMs: number, signal: AbortSignal) => AsyncIterable<DiagnoseTelemetryResponse>;

@@ -12,6 +12,7 @@ export type TaskName =
   | "control_loop"
   | "disk_copy"
   | "disk_scrub"
+  | "disk_space"
   | "edge_traffic"
   | "egress_rules"
   | "election"

@@ -32,13 +32,18 @@ export async function runCommand(name: string, command: Command, line: LineToRun
   // In the commands about access, --project is a list with another meaning.
   const project = typeof options["project"] === "string" ? options["project"] : undefined;
   let warnsOfOldData = true;
+  const find = () => findNode({ ...options, project }, io, warn);
+  const { wait, timeout = Infinity } = options;
   await using node = new NodeConnection({
-    find: () => findNode({ ...options, project }, io, warn),
+    find:
+      wait === true ? async () => (await import("./client/await-node.ts")).awaitNode(find, io, Number(timeout)) : find,
     trace,
     interrupted: () => io.interrupted,
-    onOutdated(timeMs) {
+    silenceLimitMs: () => readSilenceLimitMs(io.environment),
+    onOutdated({ timeMs, cause, hint }) {
+      const warning = `${cause}: its data is ${shortDuration(io.now() - timeMs)} old. ${hint}`;
       // Nobody may read the warning.
-      if (warnsOfOldData) warn(oldDataWarning(io.now() - timeMs)).catch(() => undefined);
+      if (warnsOfOldData) warn(warning).catch(() => undefined);
       warnsOfOldData = false;
     },
   });
@@ -88,11 +93,6 @@ async function execute(command: Command, context: CommandContext, line: LineToRu
     const exitCode = isAmbiguous ? exitCodes.usage : exitCodeOf(failure);
     return { exitCode: await reportFailure(failure, printer.format, io, exitCode), failure };
   }
-}
-
-function oldDataWarning(ageMs: number): string {
-  const advice = "`blixard cluster status` shows the servers.";
-  return `the node cannot reach a majority of the servers: its data is ${shortDuration(ageMs)} old. ${advice}`;
 }
 
 /** Adds the node's details to the error of a failed call. */

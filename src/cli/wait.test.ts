@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { mkdir, rename, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import { describe, test } from "node:test";
 import { create, type DescService } from "@bufbuild/protobuf";
 import type { HandlerContext } from "@connectrpc/connect";
@@ -9,9 +9,13 @@ import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { JobRunState, JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { VmReleaseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { ENDPOINTS_FILE, NODE_FILE } from "#config/paths.ts";
+import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { fakeVm, runningVm, runOn } from "#test/support/fake-vm.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 import { allCommands } from "./all-commands.ts";
+import { runCli } from "./run-cli.ts";
 import { waitOptions } from "./wait.ts";
 
 const environment = { BLIXARD_SILENCE_LIMIT: "1s" };
@@ -106,6 +110,54 @@ test("a repeated apply fails with the reason while a VM runs with settings that 
     assert.match(io.errors, /web: its new settings failed: its check fails.*`blixard --project shop vm logs web`/s);
     assert.equal(exitCode, 1);
   }
+});
+
+test("a stream ends with 3 if its node is frozen, and goes on if it is only quiet", async () => {
+  let checks = 0;
+  const quietLongEnough = Promise.withResolvers<void>();
+  await using node = await FakeNode.start({
+    vms: {
+      async *watchVms(request, context) {
+        await quietLongEnough.promise;
+        yield { event: { case: "changed", value: runningVm } };
+        await freeze(request, context);
+      },
+    },
+    health: {
+      check(request, context) {
+        if (++checks <= 4) return {};
+        quietLongEnough.resolve();
+        return freeze(request, context);
+      },
+    },
+  });
+  const { exitCode, io } = await runOn(node, ["vm", "watch"], { environment });
+  assert.match(io.output, /web is running/);
+  assert.match(io.errors, /the node does not answer .*has not answered for 1s/s);
+  assert.equal(exitCode, 3);
+});
+
+test("a command that waits can begin while its node restarts, but not where no node has run", async () => {
+  await using node = await FakeNode.start({
+    vms: {
+      startVm: () => ({ vm: runningVm }),
+      async *watchVms() {
+        yield { event: { case: "changed", value: runningVm } };
+      },
+    },
+  });
+  const endpoints = join(dirname(node.socketPath), ENDPOINTS_FILE);
+  await rename(endpoints, `${endpoints}.away`);
+  const mistyped = await runOn(node, ["vm", "start", "web", "--wait"]);
+  assert.match(mistyped.io.errors, /^error: no node is running/);
+
+  await mkdir(node.dataDirectory);
+  await writeFile(join(node.dataDirectory, NODE_FILE), "{}");
+  const io = new FakeCliIo({ environment: node.environment });
+  const running = runCli(["vm", "start", "web", "--wait"], io);
+  await waitFor("the command to wait", () => io.errors.includes("trying again"));
+  await rename(`${endpoints}.away`, endpoints);
+  assert.equal(await running, 0, io.errors);
 });
 
 test("a wrong limit of silence ends the command before it changes anything", async () => {

@@ -104,6 +104,8 @@ export function resolveThroughLinks(path: string): string {
 
 /** File in the run directory with the addresses of a running node. */
 export const ENDPOINTS_FILE = "endpoints.json";
+/** This file in the data directory names its node and its cluster. */
+export const NODE_FILE = "node.json";
 
 /** Content of `endpoints.json`. */
 export interface Endpoints {

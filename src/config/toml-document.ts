@@ -146,7 +146,8 @@ function isRepetition(error: ParseError): boolean {
 function describeSyntaxError(error: ParseError, line: string): string {
   if (error.message.startsWith("Unspecified values")) return "a value is missing";
   if (isRepetition(error)) return "this key or table is already defined";
-  if (/\r./.test(line)) return "its lines end with carriage returns alone; save it with the line ends of Unix or Windows";
+  if (/\r./.test(line))
+    return "its lines end with carriage returns alone; save it with the line ends of Unix or Windows";
   if (line.startsWith("```")) return "this line is a fence of Markdown; remove it";
   const [foreign] = /^[\p{Cf}\p{Pi}\p{Pf}\u00A0\u2000-\u200A\u202F\u3000]/u.exec(line.slice(error.column)) ?? [];
   if (foreign !== undefined) {

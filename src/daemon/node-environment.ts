@@ -29,4 +29,6 @@ export interface NodeEnvironment extends NodeIdentity {
 export interface StartEnvironment extends NodeEnvironment, Pick<TelemetryRuntime, "tasks" | "logger"> {
   readonly telemetry: TelemetryRuntime;
   readonly metricsEndpoint: MetricsEndpoint | undefined;
+  /** Returns whether the file system of the data directory is full. */
+  readonly isDiskFull: () => boolean;
 }

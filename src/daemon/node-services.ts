@@ -19,7 +19,7 @@ export interface ServiceParts extends LocalNode {
 }
 
 export function createNodeServices(
-  { nodeId, clock, telemetry }: StartEnvironment,
+  { nodeId, clock, telemetry, isDiskFull }: StartEnvironment,
   { link, images, agent, ...node }: ServiceParts,
 ): readonly ServedService[] {
   const cardinality = createCardinalityReader(telemetry, () => agent.vms.length);
@@ -34,6 +34,7 @@ export function createNodeServices(
     peerRights: node.peerRights,
     images,
     diagnose: node.diagnose,
+    isDiskFull,
     clock,
     tasks: telemetry.tasks,
     traces: telemetry.traces,
@@ -44,8 +45,13 @@ export function createNodeServices(
   return createAgentServices({ ...local, peers: link.toServers, servers: link.servers });
 }
 
-export function readClusterNews({ link, ownAddress }: Pick<ServiceParts, "link" | "ownAddress">): ClusterNews {
+export function readClusterNews(
+  { config, nodeId, isDiskFull }: Pick<StartEnvironment, "config" | "nodeId" | "isDiskFull">,
+  { link, ownAddress }: Pick<ServiceParts, "link" | "ownAddress">,
+): ClusterNews {
+  const hasMember = (): boolean => link.server !== undefined && config.store.endpoints === undefined;
   return {
+    fullServerId: () => (hasMember() && isDiskFull() ? nodeId : undefined),
     outdatedSinceMs: () => link.server?.outdatedSinceMs(),
     serverAddresses: () => [
       ...link.publicServers(),

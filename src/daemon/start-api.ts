@@ -46,7 +46,7 @@ export async function startApi(
     services: createNodeServices(environment, node),
     telemetry,
     clock,
-    ...readClusterNews(node),
+    ...readClusterNews(environment, node),
     limits: { maximumMessageBytes: config.api.maxRequestSizeBytes, maximumCalls: config.api.maxConcurrentCalls },
   });
   link.onServerChanged(() => api.replaceServices(createNodeServices(environment, node)));

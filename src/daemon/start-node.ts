@@ -22,7 +22,9 @@ import { nodeStart, nodeStartListen, nodeStartProbe, nodeStartStore } from "#gen
 import { unlessAborted } from "#base/waiting.ts";
 import { currentUserId, findCacheDir } from "#config/paths.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { readIdentity } from "#process/identity.ts";
+import { takeOverJails } from "#process/jail-leftovers.ts";
 import { type ReadinessCheck, readinessOf } from "#telemetry/http/readiness.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { readMachineAddresses } from "./addresses/advertised-address.ts";
@@ -30,6 +32,7 @@ import { ensureDataDirectory, ensureNodeIdentity, lockDataDirectory } from "./fi
 import { learnServer } from "./files/cluster-place.ts";
 import { writeEndpointsFile } from "./files/endpoints-file.ts";
 import { createNodeArchive } from "./files/node-archive.ts";
+import { watchDisk } from "./files/watch-disk.ts";
 import { ensureRunDirectory } from "./guardian-program.ts";
 import { createKnownNodesBoard, type KnownNodesBoard } from "./telemetry/known-nodes.ts";
 import { joinAgain, joinByInvitation } from "./cluster/join-by-invitation.ts";
@@ -80,11 +83,15 @@ export async function startNode(options: StartNodeOptions): Promise<RunningNode 
     const config = choosesBind ? await bindWhereClusterReaches(options.config, invitation) : options.config;
     const host = await prepareHost({ ...options, config }, lifecycle, clock);
     let check: ReadinessCheck = { name: "node", ready: false, message: "the node is starting" };
-    const readiness = () => readinessOf([check]);
+    let isDiskFull = (): boolean => false;
+    const fullDisk = { name: "disk", ready: false, message: `the disk of ${config.node.dataDir} is full` };
+    const readiness = () => readinessOf(isDiskFull() ? [check, fullDisk] : [check]);
     const known = createKnownNodesBoard();
     const observability = await startObservability({ ...host, readiness, knownNodes: known.read }, lifecycle);
     const { telemetry, metricsEndpoint } = observability;
-    const environment = { ...host, telemetry, tasks: telemetry.tasks, logger: telemetry.logger, metricsEndpoint };
+    const observed = { ...host, telemetry, tasks: telemetry.tasks, logger: telemetry.logger, metricsEndpoint };
+    isDiskFull = watchDisk(observed, lifecycle);
+    const environment = { ...observed, isDiskFull };
     const crashes = await reportCrashes(environment, lifecycle);
     for (const warning of options.warnings) telemetry.logger.warn(warning);
     const state = telemetry.metrics.bind(nodeState, {});
@@ -138,6 +145,7 @@ async function prepareHost(
   await ensureDataDirectory(dataDir);
   const lock = await lockDataDirectory(dataDir, config.node.id === undefined ? "a node" : `node ${config.node.id}`);
   lifecycle.started("data directory", () => lock.release());
+  takeOverJails(readDirectoryIdentity(dataDir) ?? dataDir);
   // The API listens last. If the node noticed only then that its port is taken, the cluster would already count on it.
   await (await listenOnTcp(config.node.bind, (socket) => socket.destroy())).close();
   const runDirectory = ensureRunDirectory(config);

@@ -21,7 +21,7 @@ import type { Change, Metadata, ObjectReference } from "#gen/api/blixard/v1/obje
 import type { VmSpec } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Power } from "#model/access/host-access.ts";
 import type { WebCertificate } from "#model/certificate/web-certificate.ts";
-import { addProjectToCommands, DEFAULT_PROJECT } from "#model/project.ts";
+import { withCommandsIn } from "#model/project.ts";
 import type { Holdings, Usage } from "#model/quota.ts";
 import type { Node } from "#model/cluster/node.ts";
 import type { SecretVersions } from "#model/secret/vm-secrets.ts";
@@ -339,7 +339,7 @@ export function defineKind<T extends KindMessage>(declaration: KindDeclaration<T
         problem === "" ? [] : `It keeps version ${version} of secret ${name}, and cannot use the newest: ${problem}.`,
       );
       const texts = [...(rules.warnings?.(object) ?? []), ...outdated];
-      return project === DEFAULT_PROJECT ? texts : texts.map((text) => addProjectToCommands(text, project));
+      return texts.map((text) => withCommandsIn(project, text));
     },
     specSchema,
     fields: Object.entries<Field>(fields).map(([name, field]) => ({

@@ -55,6 +55,11 @@ export function addProjectToCommands(text: string, project: string): string {
   return text.replaceAll(commands, () => `\`blixard --project ${project} `);
 }
 
+/** For texts about an object. Those of the default project stay as they are. */
+export function withCommandsIn(project: string, text: string): string {
+  return projectOrDefault(project) === DEFAULT_PROJECT ? text : addProjectToCommands(text, project);
+}
+
 /** Returns a phrase for messages: ` in project shop`, or nothing for the default project. */
 export function inProject(project: string): string {
   return project === DEFAULT_PROJECT || project === SHARED ? "" : ` in project ${project}`;

@@ -15,7 +15,7 @@ import { CallerRole, rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { streamOf } from "#base/streams.ts";
 import { PROOF_HEADER } from "#trust/call-proof.ts";
-import { readDataTime, writeDataTime } from "#wire/data-time.ts";
+import { forwardDataTime } from "#wire/data-time.ts";
 import { toRepeatableRequest } from "#wire/repeatable-request.ts";
 import { fromRpcError, isInterrupted } from "#wire/rpc-error.ts";
 import type { PeerConnections } from "./peer-connections.ts";
@@ -62,7 +62,7 @@ function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
         try {
           const transport = transportTo(server, context);
           const answer = await transport.unary(unary, context.signal, timeoutMs, headers, request);
-          writeDataTime(context.responseHeader, readDataTime(answer.header));
+          forwardDataTime(answer.header, context.responseHeader);
           return answer.message;
         } catch (error) {
           const failure = servers.judge(server, fromRpcError(error));
@@ -85,7 +85,7 @@ function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
       const transport = transportTo(server, context);
       const streaming = method as DescMethod & { readonly methodKind: "bidi_streaming" };
       const { message, header } = await transport.stream(streaming, signal, 0, headers, messages);
-      writeDataTime(context.responseHeader, readDataTime(header));
+      forwardDataTime(header, context.responseHeader);
       yield* message;
     } catch (error) {
       throw servers.judge(server, fromRpcError(error));

@@ -20,6 +20,7 @@ import { setImmediate as nextTurn, setTimeout as delay } from "node:timers/promi
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { isAlive, type ProcessIdentity, readFirstChild, readIdentity } from "./identity.ts";
 import { listInheritedDescriptors } from "./inherited-descriptors.ts";
+import { markOfJails } from "./jail-leftovers.ts";
 import { endProcess, signalProcess } from "./kill-ladder.ts";
 
 /** `ignore` is /dev/null. A number is one of our descriptors. A stream is handed over and must not have been read. */
@@ -215,6 +216,7 @@ function wrapCommand(options: SpawnOptions): [string, ...string[]] {
     const { args, filter } = options.jail.sandbox;
     const free = firstFreeDescriptor(options);
     wrapped.push(hasInit(options) ? "--die-with-parent" : "--as-pid-1");
+    if (options.detached !== true) wrapped.push(...markOfJails());
     wrapped.push("--info-fd", `${free}`, ...(filter === undefined ? [] : ["--seccomp", `${free + 1}`]), ...args);
   }
   const [first, ...rest] = [...wrapped, options.command, ...options.args];

@@ -24,13 +24,15 @@ export function isUp({ state }: Node): boolean {
 
 export function healthOf(node: Node): "good" | "limited" | "lost" {
   if (node.state === NodeState.DOWN) return "lost";
-  return isUp(node) && node.schedulable && !node.lacksKvm ? "good" : "limited";
+  return isUp(node) && node.schedulable && !node.lacksKvm && !node.hasFullDisk ? "good" : "limited";
 }
 
 /** Explains why the node is down, or else why it runs guests as it does. */
 export function whyInState(node: Node): string {
   const etcd = node.etcdProblem && `it cannot become a server: ${node.etcdProblem}`;
-  if (isUp(node)) return [etcd, node.acceleratorReason, node.missingLimits].filter((text) => text !== "").join("; ");
+  const disk = node.hasFullDisk ? "the disk of its data directory is full" : "";
+  if (isUp(node))
+    return [disk, etcd, node.acceleratorReason, node.missingLimits].filter((text) => text !== "").join("; ");
   if (node.state === NodeState.STOPPED) return "its daemon was stopped, and is expected back within a minute";
   if (node.state === NodeState.JOINING) return "it has used its token, but its daemon has never registered";
   return node.removed ? "" : `it does not respond; see \`blixard explain node ${node.id}\``;
@@ -41,7 +43,7 @@ export function runsUnder({ driver, accelerator, lacksKvm }: Node): string {
 }
 
 export function nodeState(node: Node): string {
-  const state = enumText(NodeState, node.state) || "unknown";
+  const state = `${enumText(NodeState, node.state) || "unknown"}${node.hasFullDisk ? ", disk full" : ""}`;
   if (node.removed) return `${state}, removed`;
   if (node.draining) return `${state}, draining`;
   return node.schedulable || node.state === NodeState.JOINING ? state : `${state}, cordoned`;

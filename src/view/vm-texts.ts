@@ -10,7 +10,7 @@ import {
   VmState,
   type VmVolume,
 } from "#gen/api/blixard/v1/vm_pb.ts";
-import { DEFAULT_PROJECT } from "#model/project.ts";
+import { DEFAULT_PROJECT, projectOption, projectOrDefault, withCommandsIn } from "#model/project.ts";
 import { bootTimeoutOf, stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { approximateSize, formatDuration } from "#base/quantity.ts";
 import { quoteForShell } from "#base/shell-words.ts";
@@ -194,13 +194,13 @@ export function releaseText({ release }: Vm): string {
 }
 
 /** ``Memory: 2 GiB; User data (after `blixard vm restart web`, with a new root disk)`` */
-export function pendingText({ name: vm, pending }: Vm): string {
+export function pendingText({ name: vm, project, pending }: Vm): string {
   if (pending?.spec === undefined) return "";
   const spec = vmSpecFromMessage(pending.spec);
   const changes = vmFieldEntries
     .filter(([name]) => pending.fields.includes(requestFieldName(name)))
     .map(([name, { title }]) => [title, vmFieldText(name, spec)].filter(Boolean).join(": "));
-  const when = pending.needsStop ? "a stop and a start" : `\`blixard vm restart ${vm}\``;
+  const when = pending.needsStop ? "a stop and a start" : withCommandsIn(project, `\`blixard vm restart ${vm}\``);
   return `${changes.join("; ")} (after ${when}${pending.newRootDisk ? ", with a new root disk" : ""})`;
 }
 
@@ -380,8 +380,8 @@ export function joined(...parts: readonly string[]): string {
   return parts.filter((part) => part !== "").join(" ");
 }
 
-export function roomHint({ name }: Vm): string {
-  return `A VM keeps its vCPUs, memory and disk space until it is deleted, also while it is stopped. Delete a VM or add a node to make room for ${name}: \`blixard vm get ${name}\` shows what each node lacks.`;
+export function roomHint({ name, project }: Vm): string {
+  return `A VM keeps its vCPUs, memory and disk space until it is deleted, also while it is stopped. Delete a VM or add a node to make room for ${name}: \`blixard vm get ${name}${projectOption(projectOrDefault(project))}\` shows what each node lacks.`;
 }
 
 /** Someone must act to make room for it. */

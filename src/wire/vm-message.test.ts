@@ -79,3 +79,11 @@ test("the problems of a VM's disks are among its warnings, unless they are about
   });
   assert.deepEqual(message.status?.warnings, ["no balloon", "disk b: it is busy"]);
 });
+
+test("the commands that a status suggests name the VM's project, unless that is the default one", () => {
+  const status = aStatus({ message: "run `blixard vm start web`" });
+  const messageIn = (project: string) =>
+    vmToMessage({ ...vm, intent: { ...vm.intent, project }, status }).status?.message;
+  assert.equal(messageIn("shop"), "run `blixard --project shop vm start web`");
+  assert.equal(messageIn("default"), status.message);
+});

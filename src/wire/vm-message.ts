@@ -16,6 +16,7 @@ import type { DiskVolume, VmDisk } from "#model/vm/vm-disk.ts";
 import type { VmDiskCopy, VmMigration, VmMove } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent, VmOperation, VmRelease } from "#model/vm/vm.ts";
 import { requestFieldName } from "#model/vm/vm-fields.ts";
+import { withCommandsIn } from "#model/project.ts";
 import { needsStop } from "#model/vm/vm-intent.ts";
 import { differingSettings, findRootChange } from "#model/vm/vm-update.ts";
 import { creationOf, statusWithHistory } from "#model/vm/vm-history.ts";
@@ -46,7 +47,9 @@ export function listedVmToMessage(vm: Vm): VmMessage {
   const { intent, placement, status } = vm;
   const effective = effectiveSpecOf(vm);
   const { move, migration, diskCopy, nextDiskCopy } = placement ?? {};
-  const current = { ...statusWithHistory({ intent, placement, status }), warnings: warningsOf(vm) };
+  const known = statusWithHistory({ intent, placement, status });
+  const inProject = (text: string): string => withCommandsIn(intent.project, text);
+  const current = { ...known, message: inProject(known.message), warnings: warningsOf(vm).map(inProject) };
   const isWaiting = status.state === "pending" && placement !== undefined;
   const shown = vmStatusToMessage(isWaiting ? { ...current, refusals: placement.refusals } : current);
   return create(VmSchema, {

@@ -98,6 +98,14 @@ describe("a command", () => {
     assert.partialDeepStrictEqual(await command.next(), { case: "exit", value: { code: 143, signal: "SIGTERM" } });
   });
 
+  test("returns its output at the timeout if RunCommand asks for that", async () => {
+    const guests = await clientOf(agent, GuestService);
+    const request = { vm: "far", command: { arguments: ["sleep", "600"], timeout: { nanos: 50_000_000 } } };
+    assert.equal(await codeOf(guests.runCommand(request)), "DEADLINE_EXCEEDED");
+    const { timedOut, exit } = await guests.runCommand({ ...request, outputAtTimeout: true });
+    assert.deepEqual([timedOut, exit], [true, undefined]);
+  });
+
   test("gets a signal although it reads none of its input, but not by way of another VM", async (context) => {
     const guests = await clientOf(agent, GuestService);
     const { commandId, send, next } = await start(guests, "far", "sleep 600", context.signal);

@@ -58,6 +58,9 @@ test("checks a host without a node, beside its node, and beside another program 
   assert.equal(beside.stepOf("port")?.message, `127.0.0.1:${port} (node.bind) is in use, and the node runs`);
   assert.equal(beside.stepOf("etcd_version")?.outcome, beside.stepOf("qemu")?.outcome);
 
+  const configured = await check(node.dataDirectory);
+  assert.deepEqual(beside.stepOf("kvm"), configured.stepOf("kvm") ?? assert.fail(), "it has the node's settings");
+
   const other = await check(`${node.dataDirectory}-2`);
   assert.deepEqual(other.result, [1, 1]);
   assert.equal(other.stepOf("port")?.finding, "port_taken");

@@ -409,6 +409,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     logLevel: createLogLevel(),
     ...inspectTelemetry(options.doctor ?? noDoctor, options.cardinality ?? noSeries),
     diagnose: noDiagnosis,
+    isDiskFull: () => false,
     controlLoops: () => [aLoopPass],
     consensus: oneMember,
     servers: createServerAdmission({

@@ -183,6 +183,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
           images: api.images,
           ...inspectTelemetry(noDoctor, noSeries),
           diagnose: noDiagnosis,
+          isDiskFull: () => false,
           traces: traceReaderOf(new Map()),
           logLevel: { logLevel: () => "info", setLogLevel: () => undefined },
           tasks: strictTasks(),

@@ -178,5 +178,13 @@ function judgeFirstFailures(logger: Logger): (error: unknown) => boolean {
 function changingPartOf(registration: AgentRegistration): string {
   const { server, acceleratorReason, hypervisorVersion, processor, missingLimits, addresses } = registration;
   const knowsProcessor = processor !== undefined;
-  return JSON.stringify([server, acceleratorReason, hypervisorVersion, knowsProcessor, missingLimits, addresses]);
+  return JSON.stringify([
+    server,
+    acceleratorReason,
+    hypervisorVersion,
+    knowsProcessor,
+    missingLimits,
+    addresses,
+    registration.hasFullDisk,
+  ]);
 }

@@ -12,7 +12,7 @@ import { digestOf, notSigned } from "#trust/call-proof.ts";
 import { beginAudit } from "./audit.ts";
 import { type CallRequest, changeRequest, enterProject, type ProjectDirectory } from "./call-project.ts";
 import { callKey, type Call } from "./call.ts";
-import { writeDataTime } from "#wire/data-time.ts";
+import { FULL_DISK_HINT, writeDataTime } from "#wire/data-time.ts";
 import { writeRefusedKeysHeader, writeServersHeader } from "#wire/servers-header.ts";
 import { isUnexpected, toConnectError } from "./errors.ts";
 import { paced } from "./guest-traffic.ts";
@@ -28,8 +28,18 @@ const MISSING: ReadonlySet<ErrorCode> = new Set([
   "USER_NOT_FOUND",
 ]);
 
-/** Calls need these facts about the cluster. Responses have the first three in their headers. */
+/** A full disk causes these errors, because it ends the node's member of the store. */
+const STORE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
+  "STORE_UNAVAILABLE",
+  "STORE_OUTCOME_UNKNOWN",
+  "QUORUM_LOST",
+  "NOT_LEADER",
+]);
+
+/** Calls need these facts about the cluster. Responses have the first four in their headers. */
 export interface ClusterNews {
+  /** Returns this node's ID while it has a member of the store, and its disk is full. */
+  readonly fullServerId?: () => string | undefined;
   /** Returns the time since which this node no longer follows the cluster's state. Undefined: it does. */
   readonly outdatedSinceMs?: () => number | undefined;
   /** `host:port` of all servers. */
@@ -42,12 +52,12 @@ export interface ClusterNews {
 
 export function createCallInterceptor(
   logger: Logger,
-  { outdatedSinceMs, serverAddresses, refusedKeys, projects }: ClusterNews,
+  { fullServerId, outdatedSinceMs, serverAddresses, refusedKeys, projects }: ClusterNews,
 ): Interceptor {
   function describe(error: unknown, reader: Reader | undefined): unknown {
     if (isUnexpected(error)) logger.error("a call failed with an unexpected error", {}, error);
     const known = isMissing(error) && outdatedSinceMs?.() !== undefined ? mayExist(error) : error;
-    return hideErrorDetails(toConnectError(known), reader);
+    return hideErrorDetails(toConnectError(withFullDisk(known, fullServerId?.())), reader);
   }
 
   function readerOf(call: Call | undefined): Reader | undefined {
@@ -88,7 +98,7 @@ export function createCallInterceptor(
       const audit = beginAudit(logger, call, enterProject(checkSigned(request, call), call, projects?.()));
       const response = await unlessAborted(next(withPace(audit.request, call)), request.signal);
       audit.accepted();
-      writeDataTime(response.header, outdatedSinceMs?.());
+      writeDataTime(response.header, outdatedSinceMs?.(), fullServerId?.());
       if (call?.caller.principal.kind === "user") {
         writeServersHeader(response.header, serverAddresses?.() ?? []);
         writeRefusedKeysHeader(response.header, refusedKeys?.() ?? []);
@@ -126,4 +136,11 @@ function mayExist(cause: BlixardError): BlixardError {
     cause,
     hint: "Try again in a few seconds.",
   });
+}
+
+/** The code stays, because it tells callers whether they may repeat the request. */
+function withFullDisk(error: unknown, nodeId: string | undefined): unknown {
+  if (nodeId === undefined || !(error instanceof BlixardError) || !STORE_TROUBLES.has(error.code)) return error;
+  const hint = error.code === "STORE_OUTCOME_UNKNOWN" ? `${FULL_DISK_HINT} ${error.hint ?? ""}` : FULL_DISK_HINT;
+  return new BlixardError(error.code, `the disk of ${nodeId} is full: ${error.message}`, { cause: error.cause, hint });
 }

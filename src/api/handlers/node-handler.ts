@@ -34,7 +34,9 @@ export function createNodeHandler(ports: ServerPorts): ServiceImpl<typeof NodeSe
         ? joiningNodeToMessage(node.id)
         : nodeToMessage(node, view.allocation(node.id), view.vmIdsOnNode(node.id).size, measured);
       const neverServer = view.policy(node.id)?.barredFromConsensus === true;
-      return { ...message, neverServer, etcdProblem: etcdProblemOf(node) ?? "" };
+      // A single server cannot store that its disk is full.
+      const hasFullDisk = node.id === ports.nodeId ? ports.isDiskFull() : message.hasFullDisk;
+      return { ...message, hasFullDisk, neverServer, etcdProblem: etcdProblemOf(node) ?? "" };
     };
   }
 

@@ -7,7 +7,7 @@
  *   --project      for all requests; a context can remember one
  */
 import { X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { chmod, readFile, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { BlixardError, messageOf } from "#base/errors.ts";
@@ -20,6 +20,7 @@ import {
   ENDPOINTS_FILE,
   type Environment,
   findConfigFile,
+  NODE_FILE,
   runDirectoryCandidates,
 } from "#config/paths.ts";
 import { checkRunDirectory, checkRuntimeBase } from "#config/run-directory.ts";
@@ -65,6 +66,9 @@ export interface FindNodeHost {
   readonly workingDirectory: string;
   readonly userId?: number;
 }
+
+/** A node has run with this data directory, so it may be restarting. */
+export class StoppedNodeError extends BlixardError {}
 
 type Warn = (message: string) => Promise<void>;
 
@@ -188,7 +192,8 @@ async function findByDataDirectory(target: NodeTarget, host: FindNodeHost): Prom
   }
   if (socket !== undefined) return { kind: "unix", path: socket };
   checkRuntimeBase(environment, userId);
-  throw new BlixardError("NODE_UNREACHABLE", `no node is running with the data directory ${dataDirectory}`, {
+  const Failure = existsSync(join(dataDirectory, NODE_FILE)) ? StoppedNodeError : BlixardError;
+  throw new Failure("NODE_UNREACHABLE", `no node is running with the data directory ${dataDirectory}`, {
     hint: `Start one with \`blixard node run --data-dir ${dataDirectory}\`, or say where it is with --data-dir or --endpoint. To use another machine's cluster: \`blixard login TOKEN@HOST:PORT\`.`,
   });
 }

@@ -12,7 +12,7 @@ import { parseDuration } from "#base/quantity.ts";
 import { atMost, NOT_NEEDED, pause, unlessAborted } from "#base/waiting.ts";
 import type { Environment } from "#config/paths.ts";
 import { shortDuration } from "#view/time.ts";
-import { readDataTime } from "#wire/data-time.ts";
+import { readOldData } from "#wire/data-time.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { usageError } from "../usage-error.ts";
 
@@ -102,8 +102,8 @@ export async function* followStates<S>(read: ReadStates<S>, options: FollowOptio
 
 /** A server without a quorum answers with what it knew last. */
 function refuseOldData(header: Headers): void {
-  if (readDataTime(header) !== undefined)
-    throw new BlixardError("QUORUM_LOST", "the node cannot reach a majority of the servers");
+  const old = readOldData(header);
+  if (old !== undefined) throw new BlixardError("QUORUM_LOST", old.cause);
 }
 
 function silentSince(answered: Moment, cause: BlixardError, { clock, question, hint }: FollowOptions): SilenceError {

@@ -4,16 +4,14 @@ import { type Client, createClient } from "@connectrpc/connect";
 import { deferRefusals } from "#wire/rpc-error.ts";
 import type { CommandTrace } from "../trace/command-trace.ts";
 import type { NodeAddress } from "./find-node.ts";
-import type { OpenConnection } from "./open-connection.ts";
+import type { ConnectionRules, OpenConnection } from "./open-connection.ts";
 
-interface ConnectionOptions {
+interface ConnectionOptions extends ConnectionRules {
   /** Says where the node is. It is asked once, before the first call. */
   readonly find: () => Promise<NodeAddress>;
   readonly trace: CommandTrace;
   /** Ends the attempt to connect, and calls without a signal of their own. It is asked after the modules are loaded. */
   readonly interrupted: () => AbortSignal;
-  /** An answer shows the cluster as it was at an earlier time. */
-  readonly onOutdated?: (timeMs: number) => void;
 }
 
 /** This is the signal for a call that must also be made after Ctrl-C. */
@@ -56,11 +54,11 @@ export class NodeConnection implements AsyncDisposable {
   }
 
   async #connect(): Promise<OpenConnection> {
-    const { find, trace, interrupted, onOutdated = () => undefined } = this.#options;
+    const { find, trace, interrupted } = this.#options;
     // Commands without a call should not load it.
     const [address, { openConnection }] = await Promise.all([find(), import("./open-connection.ts")]);
     this.address = address;
-    this.#connection = await openConnection(address, trace, onOutdated, interrupted());
+    this.#connection = await openConnection(address, trace, this.#options, interrupted());
     trace.endStart();
     return this.#connection;
   }

@@ -11,11 +11,12 @@ import { BlixardError, messageOf } from "#base/errors.ts";
 import { NOT_NEEDED, succeeds } from "#base/waiting.ts";
 import { formatSocketAddress } from "#base/url-parts.ts";
 import { fillProject } from "#view/project-field.ts";
-import { readDataTime } from "#wire/data-time.ts";
+import { type OldData, readOldData } from "#wire/data-time.ts";
 import { readRefusedKeysHeader, readServersHeader } from "#wire/servers-header.ts";
 import { type CalledServer, type CallSpan, type CommandTrace, traceOfCall } from "../trace/command-trace.ts";
 import type { ClusterServers } from "./cluster-socket.ts";
 import type { NodeAddress } from "./find-node.ts";
+import { endStreamsOfFrozenNode } from "./frozen-node.ts";
 import { LightHeaders } from "./light-headers.ts";
 import { createNodeTransport, type HttpProtocol, systemOf } from "./node-transport.ts";
 import { createRepeatingTransport, type Reconnectable } from "./repeating-transport.ts";
@@ -27,11 +28,18 @@ export interface OpenConnection extends Transport, Disposable {
   changeServer(): void;
 }
 
+export interface ConnectionRules {
+  /** An answer shows the cluster as it was at an earlier time. */
+  readonly onOutdated?: (old: OldData) => void;
+  /** A stream fails when its node has been frozen for this long. Without it, the stream waits. */
+  readonly silenceLimitMs?: () => number;
+}
+
 /** @param interrupted aborted when the user does not want to wait for the connection any longer */
 export async function openConnection(
   first: NodeAddress,
   trace: CommandTrace,
-  onOutdated: (timeMs: number) => void,
+  { onOutdated = () => undefined, silenceLimitMs }: ConnectionRules,
   interrupted: AbortSignal,
 ): Promise<OpenConnection> {
   // This must happen before Connect creates its first headers.
@@ -69,8 +77,8 @@ export async function openConnection(
     if (address.kind === "cluster" && opened.trust !== undefined) address = { ...address, trust: opened.trust };
     const readClusterHeaders: Interceptor = (next) => async (request) => {
       const response = await next(request);
-      const timeMs = readDataTime(response.header);
-      if (timeMs !== undefined) onOutdated(timeMs);
+      const old = readOldData(response.header);
+      if (old !== undefined) onOutdated(old);
       await followServers(server, response.header);
       return response;
     };
@@ -83,7 +91,8 @@ export async function openConnection(
     ];
     const options = { baseUrl, interceptors, defaultTimeoutMs: UNARY_TIMEOUT_MS, open: firstOr(opened) };
     connections.defer(() => socket?.destroy());
-    const transport = connections.use(createNodeTransport(options));
+    const plain = connections.use(createNodeTransport(options));
+    const transport = silenceLimitMs ? endStreamsOfFrozenNode(plain, silenceLimitMs, closing.signal) : plain;
     return { transport, reconnect: socket === undefined ? () => Promise.resolve(undefined) : reconnect };
   }
 

@@ -14,7 +14,7 @@ import { version } from "../version.ts";
 export const nodeDoctor = defineCommand({
   summary: "Checks this machine before its first VM.",
   description:
-    "Checks this machine for a node with this configuration and this user: programs and their versions, KVM with a test guest, kernel modules, control groups, AppArmor, the clock, ports, the disk, and what private networks need. It needs no node, and does not disturb one that runs.\n\nExit codes: 0 a node can run guests (there may be warnings), 1 it cannot, and the fix is shown. With -o json, the command prints one object per line.",
+    "Checks this machine for a node with this configuration and this user: programs and their versions, KVM with a test guest, kernel modules, control groups, AppArmor, the clock, ports, the disk, and what private networks need. It needs no node, and does not disturb one that runs. With only --data-dir, a node that runs there makes the checks with its own settings.\n\nExit codes: 0 a node can run guests (there may be warnings), 1 it cannot, and the fix is shown. With -o json, the command prints one object per line.",
   options: { config: configOptions.config, dataDir: configOptions.dataDir, output: outputOption },
   examples: {
     "Check this machine before the first VM": "blixard node doctor",
@@ -26,7 +26,10 @@ export const nodeDoctor = defineCommand({
     await printer.warn(...warnings);
     const { checkHost } = await import("#daemon/doctor/check-host.ts");
     const columns = { stepWidth: "qemu-storage-daemon".length, hasSignals: false };
-    const failures = await showDiagnosis(await checkHost(config, io.environment, signal), printer, columns);
+    const { askOwnNode } = await import("#daemon/doctor/running-node.ts");
+    const namesNode = options.dataDir !== undefined && options.config === undefined;
+    const ofNode = namesNode ? await askOwnNode(config, signal) : undefined;
+    const failures = await showDiagnosis(ofNode ?? (await checkHost(config, io.environment, signal)), printer, columns);
     return failures.length === 0 ? exitCodes.done : exitCodes.yourFault;
   },
 });

@@ -56,3 +56,9 @@ test("a file keeps its owner and its mount, but other users get no secret", asyn
   await scene.write("mounted").finally(() => scene.shell("umount mounted"));
   assert.equal(scene.shell("cat source"), "new\n");
 });
+
+test("the wait for the reader of a named pipe ends with its signal", async () => {
+  await using scene = await createScene("mkfifo pipe");
+  const options = { stdout: scene.io.stdout, mode: 0o600, signal: AbortSignal.abort() };
+  await assert.rejects(openOutputFile(join(scene.path, "pipe"), options), { code: "FILE_UNUSABLE" });
+});

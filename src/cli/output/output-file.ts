@@ -6,9 +6,10 @@ import { randomUUID } from "node:crypto";
 import { constants, fstatSync, type Stats } from "node:fs";
 import { access, type FileHandle, lstat, open, realpath, rename, rm, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 import { isatty } from "node:tty";
 import { BlixardError } from "#base/errors.ts";
-import { isDiskFull, unlessMissing } from "#base/system-error.ts";
+import { isDiskFull, systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { OutputStream } from "../io.ts";
 import { usageError } from "../usage-error.ts";
@@ -26,8 +27,11 @@ export interface OutputOptions {
   readonly modifiedTime?: Date | undefined;
   /** No terminal gets the content, and a file that others could read is replaced with a new one. */
   readonly isSecret?: boolean;
+  /** It ends the wait for the reader of a named pipe. */
+  readonly signal?: AbortSignal | undefined;
 }
 
+const READER_POLL_MS = 20;
 const PERMISSIONS = 0o777;
 const OTHERS = 0o077;
 /** The caller has opened these files, and would not see one that takes their name. */
@@ -73,7 +77,8 @@ async function openPath(path: string, options: OutputOptions): Promise<OutputFil
   const isForeign = existing.uid !== process.getuid?.();
   if (options.isSecret === true && existing.isFIFO() && isForeign)
     usageError(`the pipe ${path} belongs to another user, so it gets no private keys`, "Use a pipe of your own.");
-  if (!existing.isFile()) return openDirectly(path, options);
+  await using _held = existing.isFIFO() ? await waitForReader(path, options.signal) : undefined;
+  if (!existing.isFile()) return await openDirectly(path, options);
   const real = await realpath(path);
   await access(real, constants.W_OK);
   if (options.isSecret === true && (isForeign || (existing.mode & OTHERS) !== 0))
@@ -83,6 +88,18 @@ async function openPath(path: string, options: OutputOptions): Promise<OutputFil
     // The folder takes no new files, as in /proc.
     return openDirectly(real, options);
   });
+}
+
+/** A plain `open` would block a thread, and the process could not end until somebody reads. */
+async function waitForReader(path: string, signal: AbortSignal | undefined): Promise<FileHandle> {
+  for (;;) {
+    try {
+      return await open(path, constants.O_WRONLY | constants.O_NONBLOCK);
+    } catch (error) {
+      if (systemCodeOf(error) !== "ENXIO") throw error;
+    }
+    await delay(READER_POLL_MS, undefined, { signal });
+  }
 }
 
 async function openDirectly(path: string, { isSecret = false }: OutputOptions): Promise<OutputFile> {

@@ -85,6 +85,7 @@ export function downloadOf(copy: Copy, source: string, io: CliIo, onFailure: Dow
   return {
     target: copy.target,
     stdout: io.stdout,
+    signal: io.interrupted,
     name: nameOfCopy(source),
     onFailure: (path, message) => onFailure(posix.join(source, path), message),
     onOutsideLink: copy.keepsAllLinks ? undefined : warn,

@@ -22,6 +22,7 @@ export interface Download {
   /** The user has chosen it, so it may be a link or a device. */
   readonly target: string;
   readonly stdout: OutputStream;
+  readonly signal?: AbortSignal;
   /** The name of the copy, if the target is a folder. An earlier copy may have put anything there. */
   readonly name: string;
   /** Called for each entry that cannot be stored. */
@@ -50,7 +51,7 @@ export function isLocalFolder(path: string): boolean {
 /** @throws BlixardError FILE_UNUSABLE; errors of the call */
 export async function downloadFiles(
   responses: AsyncIterable<{ readonly event: DownloadEvent }>,
-  { target, stdout, name, onFailure, onOutsideLink }: Download,
+  { target, stdout, signal, name, onFailure, onOutsideLink }: Download,
 ): Promise<void> {
   const isInto = isLocalFolder(target);
   const real = await realpath(target).catch(() => target);
@@ -71,7 +72,7 @@ export async function downloadFiles(
       const modifiedTime = entry.modifyTime && timestampDate(entry.modifyTime);
       const named = path !== "" ? undefined : isInto ? await findNamedFile(real, name) : target;
       if (named !== undefined)
-        return { path, ...(await openOutputFile(named, { stdout, mode: mode & PERMISSIONS, modifiedTime })) };
+        return { path, ...(await openOutputFile(named, { stdout, signal, mode: mode & PERMISSIONS, modifiedTime })) };
       return openFile(entry, await root.openFolder(dirname(local)), basename(local), mode & PERMISSIONS);
     }
     if (kind === FileKind.DIRECTORY) {

@@ -2,7 +2,7 @@
 import { DesiredVmState, type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { isInFuture } from "#base/clock.ts";
 import { BlixardError, isPassing } from "#base/errors.ts";
-import { addProjectToCommands, DEFAULT_PROJECT } from "#model/project.ts";
+import { withCommandsIn } from "#model/project.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import { SUSPENDED } from "#model/vm/vm.ts";
 import { timestampMs } from "#view/time.ts";
@@ -75,6 +75,6 @@ const DESIRED_STATES = {
 export function failed({ name, project }: Vm, message: string, hint?: string): Verdict {
   hint ??= `See \`blixard vm get ${name}\` for details, and \`blixard vm logs ${name}\` for the output of the guest.`;
   // An apply can have VMs of several projects.
-  if (project !== "" && project !== DEFAULT_PROJECT) hint = addProjectToCommands(hint, project);
+  hint = withCommandsIn(project, hint);
   return { kind: "failed", error: new BlixardError("VM_FAILED", message, { hint }) };
 }

@@ -64,6 +64,8 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
     } else if (facts.isFile() || path === "") {
       await using file = await attempt(path, parent?.openFile(name) ?? open(source));
       if (file === undefined) return;
+      // The entry cannot be taken back once it is sent. A pipe would lose what this reads.
+      if (parent !== undefined && (await attempt(path, file.read(Buffer.alloc(1), 0, 1, 0))) === undefined) return;
       const time = facts.isFile() && { modifyTime: timestampFromMs(Math.floor(facts.mtimeMs)) };
       yield {
         message: { case: "entry", value: { path, ...time, mode } },

@@ -142,6 +142,7 @@ function registrationOf(
     acceleratorReason: capabilities.acceleratorReason,
     lacksKvm: capabilities.lacksKvm,
     missingLimits: capabilities.missingLimits,
+    hasFullDisk: environment.isDiskFull() || undefined,
     hypervisorVersion: capabilities.hypervisorVersion,
     processor: capabilities.processor,
     tscKhz: capabilities.tscKhz,

@@ -9,8 +9,10 @@ import { matchJson } from "#base/json.ts";
 import type { Config } from "#config/config.ts";
 import { defaultDataDirectory, ENDPOINTS_FILE, resolveRunDirectory } from "#config/paths.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import type { DiagnoseTelemetryResponse } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { readIdentity } from "#process/identity.ts";
 import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
+import { checksToMessages } from "../telemetry/diagnosis-message.ts";
 
 export interface OwnNode {
   readonly bind: ServerAddress | undefined;
@@ -21,6 +23,7 @@ export interface OwnNode {
 }
 
 const CALL_TIMEOUT_MS = 10_000;
+const DIAGNOSIS_TIMEOUT_MS = 150_000;
 
 const endpointsFile = z.object({
   nodeId: z.string(),
@@ -41,9 +44,7 @@ export async function readOwnEndpoints({ node }: Config): Promise<z.output<typeo
 export async function findOwnNode(config: Config, signal: AbortSignal): Promise<OwnNode | undefined> {
   const found = await readOwnEndpoints(config);
   if (found === undefined) return undefined;
-  const nodeOptions = { socketPath: found.api.unix, agent: false };
-  const transport = createConnectTransport({ baseUrl: "http://localhost", httpVersion: "1.1", nodeOptions });
-  const answer = await createClient(NodeService, transport)
+  const answer = await clientAt(found.api.unix)
     .getNode({ node: found.nodeId }, { signal, timeoutMs: CALL_TIMEOUT_MS })
     .catch(() => undefined);
   return {
@@ -51,6 +52,27 @@ export async function findOwnNode(config: Config, signal: AbortSignal): Promise<
     metricsBind: parseServerAddress(URL.parse(found.metrics)?.host ?? ""),
     etcdProblem: answer?.node?.etcdProblem,
   };
+}
+
+/** Lets the running node make the checks, with its own settings. Undefined: none runs, or it does not answer. */
+export async function askOwnNode(
+  config: Config,
+  signal: AbortSignal,
+): Promise<readonly DiagnoseTelemetryResponse[] | undefined> {
+  const found = await readOwnEndpoints(config);
+  if (found === undefined) return undefined;
+  const answer = await clientAt(found.api.unix)
+    .diagnoseNode({ node: found.nodeId }, { signal, timeoutMs: DIAGNOSIS_TIMEOUT_MS })
+    .catch(() => undefined);
+  return answer && checksToMessages(answer.hostChecks);
+}
+
+function clientAt(socketPath: string) {
+  const nodeOptions = { socketPath, agent: false };
+  return createClient(
+    NodeService,
+    createConnectTransport({ baseUrl: "http://localhost", httpVersion: "1.1", nodeOptions }),
+  );
 }
 
 /** The package's node runs as root, so other users cannot ask it. */

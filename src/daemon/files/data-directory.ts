@@ -6,6 +6,7 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
+import { NODE_FILE } from "#config/paths.ts";
 import { makeDirectories } from "#config/make-directories.ts";
 import { BlixardError } from "#base/errors.ts";
 import { unlessMissing } from "#base/system-error.ts";
@@ -70,7 +71,7 @@ export async function ensureNodeIdentity(
   configuredId: string | undefined,
   newClusterId: (nodeId: string) => Promise<string> = async () => randomUUID(),
 ): Promise<NodeIdentity> {
-  const path = join(directory, "node.json");
+  const path = join(directory, NODE_FILE);
   const text = await unlessMissing(readFile(path, "utf8")).catch((error: unknown) => {
     throw toStorageError(error, directory);
   });

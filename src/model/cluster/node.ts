@@ -45,6 +45,8 @@ export interface NodeRegistration {
   readonly lacksKvm?: boolean | undefined;
   /** Names the limits of guests that do not apply, with the reason. It is absent or empty if all apply. */
   readonly missingLimits?: string | undefined;
+  /** The file system of its data directory is full. */
+  readonly hasFullDisk?: boolean | undefined;
   readonly hypervisorVersion: string;
   /** Absent: unknown. The node still refuses guests that it cannot run. */
   readonly processor?: Processor | undefined;

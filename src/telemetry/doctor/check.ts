@@ -63,7 +63,7 @@ export function skipped(message: string): Verdict {
 }
 
 /** The worst outcome; `ok` if there were no checks. */
-export function summarize(checks: readonly Check[], traceId: string): DoctorSummary {
+export function summarize(checks: readonly Pick<Check, "outcome">[], traceId: string): DoctorSummary {
   const count = (outcome: CheckOutcome): number => checks.filter((check) => check.outcome === outcome).length;
   const failed = count("failed");
   const warnings = count("warning");

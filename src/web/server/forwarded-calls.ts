@@ -21,7 +21,7 @@ import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { readDataTime, writeDataTime } from "#wire/data-time.ts";
+import { forwardDataTime } from "#wire/data-time.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 
 type UnaryOptions = Required<Pick<CallOptions, "signal" | "onHeader">>;
@@ -117,7 +117,7 @@ export function createForwarder(node: CalledNode): Forwarder {
 function addCalls(router: ConnectRouter, node: CalledNode): void {
   for (const method of unaryMethods) {
     router.rpc(method, async (request: Message, { signal, responseHeader }) => {
-      const onHeader = (header: Headers): void => writeDataTime(responseHeader, readDataTime(header));
+      const onHeader = (header: Headers): void => forwardDataTime(header, responseHeader);
       try {
         return await node.unary(method, request, { signal, onHeader });
       } catch (error) {

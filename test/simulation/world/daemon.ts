@@ -145,7 +145,7 @@ export async function startDaemon(
   const listener = createApiListener({
     process,
     services: createNodeServices(environment, node),
-    news: readClusterNews(node),
+    news: readClusterNews(environment, node),
     telemetry,
     identify: (credentials) => surroundings.identify(credentials, link.server?.view()),
     acceptTunnel: (socket, nodeId) => guests.accept(socket as Socket, socket as Socket, nodeId),
@@ -199,6 +199,7 @@ function createEnvironment(
     tasks,
     logger,
     metricsEndpoint: undefined,
+    isDiskFull: () => false,
   };
 }
 

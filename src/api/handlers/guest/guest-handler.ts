@@ -83,7 +83,7 @@ export function createGuestHandler(ports: ServerPorts): ServiceImpl<typeof Guest
       return {};
     },
     runCommand: (request, context) =>
-      collectOutput(exec(requestsOf(request), context), context.values.get(callKey)?.pace),
+      collectOutput(exec(requestsOf(request), context), request, context.values.get(callKey)?.pace),
     async *readFiles(request, { signal }) {
       const { vmId, calls, context } = locate(request.vm, request.project, signal);
       yield* withOwnErrors(calls.readFiles({ ...request, vm: vmId }, context), signal);
@@ -103,25 +103,38 @@ async function* requestsOf({ vm, project, command, stdin }: RunCommandRequest): 
   if (stdin.length > 0) yield create(ExecRequestSchema, { message: { case: "stdin", value: stdin } });
 }
 
-async function collectOutput(responses: AsyncIterable<ExecResponse>, pace: Pace | undefined) {
+async function collectOutput(
+  responses: AsyncIterable<ExecResponse>,
+  request: RunCommandRequest,
+  pace: Pace | undefined,
+) {
   const outputs = {
     stdout: new LimitedBuffer(MAXIMUM_GUEST_DATA_BYTES),
     stderr: new LimitedBuffer(MAXIMUM_GUEST_DATA_BYTES),
   };
   let exit: CommandExit | undefined;
-  for await (const { event } of responses) {
-    if (event.case === "stdout" || event.case === "stderr") {
-      outputs[event.case].add(event.value);
-      // Output beyond the limit is dropped, so no reader would ever slow the command down.
-      await pace?.(event.value.length);
+  let timedOut = false;
+  try {
+    for await (const { event } of responses) {
+      if (event.case === "stdout" || event.case === "stderr") {
+        outputs[event.case].add(event.value);
+        // Output beyond the limit is dropped, so no reader would ever slow the command down.
+        await pace?.(event.value.length);
+      }
+      // The loop goes on to the end, because a node closes connections on which many calls are cancelled.
+      if (event.case === "exit") exit = event.value;
     }
-    // The loop goes on to the end, because a node closes connections on which many calls are cancelled.
-    if (event.case === "exit") exit = event.value;
+  } catch (error) {
+    timedOut =
+      request.command?.timeout !== undefined && error instanceof BlixardError && error.code === "DEADLINE_EXCEEDED";
+    // An error has no room for the output, and a caller that does not expect `timedOut` would read it as success.
+    if (!timedOut || !request.outputAtTimeout) throw error;
   }
-  if (exit === undefined)
+  if (exit === undefined && !timedOut)
     throw new BlixardError("INTERNAL", "the node of the VM did not say how the command has ended");
   const { stdout, stderr } = outputs;
-  return { exit, stdout: stdout.bytes, stderr: stderr.bytes, truncated: stdout.isTruncated || stderr.isTruncated };
+  const truncated = stdout.isTruncated || stderr.isTruncated;
+  return { ...(exit && { exit }), stdout: stdout.bytes, stderr: stderr.bytes, truncated, timedOut };
 }
 
 async function* withOwnErrors<T>(messages: AsyncIterable<T>, signal: AbortSignal): AsyncGenerator<T> {

@@ -17,7 +17,12 @@ export const clusterKeySave = defineCommand({
   async run({ node, io, printer }, { file }) {
     const path = file === "-" ? "/dev/stdout" : file;
     {
-      await using output = await openOutputFile(path, { stdout: io.stdout, mode: 0o600, isSecret: true });
+      await using output = await openOutputFile(path, {
+        stdout: io.stdout,
+        signal: io.interrupted,
+        mode: 0o600,
+        isSecret: true,
+      });
       await output.write(Buffer.from((await node.client(ClusterService).saveClusterKey({})).keyFile));
       await output.finish();
     }

@@ -92,7 +92,12 @@ export const clusterSnapshot = defineCommand({
     const path = file === "-" ? "/dev/stdout" : file;
     let bytes = 0;
     {
-      await using output = await openOutputFile(path, { stdout: io.stdout, mode: 0o600, isSecret: true });
+      await using output = await openOutputFile(path, {
+        stdout: io.stdout,
+        signal: io.interrupted,
+        mode: 0o600,
+        isSecret: true,
+      });
       using progress = createProgress(io, file);
       for await (const { data } of node.client(ClusterService).saveSnapshot({}, { timeoutMs: 0 })) {
         await output.write(data);

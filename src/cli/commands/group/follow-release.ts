@@ -11,7 +11,7 @@ import {
   servingText,
 } from "#kinds/group/group-texts.ts";
 import { assignedOf, isInProgress, targetOf, versionOf } from "#kinds/group/versions.ts";
-import { addProjectToCommands, DEFAULT_PROJECT } from "#model/project.ts";
+import { withCommandsIn } from "#model/project.ts";
 import { logOfRelease } from "#view/group/release-texts.ts";
 import type { CommandContext } from "../../context.ts";
 import { showLastLines } from "../../log/last-lines.ts";
@@ -110,6 +110,5 @@ function releaseFailed(group: Group, number: number): BlixardError {
 
 /** An apply can have groups of several projects. */
 function withProject({ metadata }: Group, text: string): string {
-  const { project = DEFAULT_PROJECT } = metadata ?? {};
-  return project === DEFAULT_PROJECT ? text : addProjectToCommands(text, project);
+  return withCommandsIn(metadata?.project ?? "", text);
 }

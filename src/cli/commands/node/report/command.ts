@@ -62,7 +62,12 @@ export const nodeReport = defineCommand({
     const timeMs = io.now();
     const name = `blixard-report-${new Date(timeMs).toISOString().replaceAll(/[-:]|\.\d+/g, "")}`;
     const file = resolve(io.workingDirectory, given ?? `${name}.tar.gz`);
-    await using output = await openOutputFile(file, { stdout: io.stdout, mode: 0o600, isSecret: true });
+    await using output = await openOutputFile(file, {
+      stdout: io.stdout,
+      signal: io.interrupted,
+      mode: 0o600,
+      isSecret: true,
+    });
 
     const timeoutMs = options.timeout ?? DEFAULT_TIMEOUT_MS;
     await printer.note(
@@ -106,7 +111,7 @@ async function collect({ io, trace, signal }: CommandContext, sources: Sources, 
       find: () => findNode(target, { environment, workingDirectory: io.workingDirectory }),
       trace,
       interrupted: () => signal,
-      onOutdated: () => warnings.add("The node cannot reach a majority of the servers, so its state may be old."),
+      onOutdated: ({ cause }) => warnings.add(`The state may be old, because ${cause}.`),
     });
   // The current context may belong to another cluster.
   await using local = connect({ dataDir });

@@ -54,7 +54,9 @@ export const vmExport = defineCommand({
       if (outputs.length > 0 && kind !== "file")
         usageError(`${first} takes only one disk, and ${vm} has several`, "Choose one with --disk.");
       await requireFree(pathOf(file), file, force);
-      const target = cleanUp.use(await openOutputFile(pathOf(file), { stdout: io.stdout, mode: 0o600 }));
+      const target = cleanUp.use(
+        await openOutputFile(pathOf(file), { stdout: io.stdout, signal: io.interrupted, mode: 0o600 }),
+      );
       outputs.push({ disk, file, target, sizeBytes, writtenBytes: 0 });
     }
 
