@@ -22,6 +22,8 @@ scenario("a suspended guest continues if it is started while its hypervisor cann
 
 scenario("a VM boots again if it is started while its hypervisor cannot be ended", async (scene) => {
   await scene.createVm("db", WITH_DISK);
+  // The node may act on the request before its answer arrives.
+  scene.cluster.hostFaults.call_fails = 1;
   await scene.vms.stopVm({ vm: "db", force: true });
   await startWhileStopping(scene);
   assert.equal(scene.boots, 2);
