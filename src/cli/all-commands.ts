@@ -15,7 +15,7 @@ export const nouns: Readonly<Record<string, string>> = {
   explain: "why VMs and nodes are as they are",
   image: "images that VMs boot from",
   template: "saved guests from which VMs continue",
-  trash: "what can be restored: deleted VMs and volumes, older data, orphans",
+  trash: "what can be restored: deleted VMs, volumes and secrets, older data, orphans",
   node: "machines that run VMs",
   guardian: "the process that runs a node's guests",
   cluster: "the cluster and its consensus",

@@ -51,8 +51,8 @@ const BOUNDED_CACHES = new Set([
   "windows",
   // The requests of members, for ten minutes: telemetry/guest/group/member-counts.ts.
   "members",
-  // When the leader has first seen a period, for ten minutes: control/loop/expiry.ts.
-  "expiry.watches",
+  // When the leader has first seen a period, for 15 minutes after its end: control/loop/expiry.ts.
+  "measuredPeriods",
   // The last spans, one example for each bucket, the last lines of etcd, and the last events of its gRPC client.
   "get.traces",
   "shelves",

@@ -47,15 +47,17 @@ const MAXIMUM_IDLE_SAVES = 15;
 const MAXIMUM_SAVED_PERIODS = 32_000;
 const KEY_LENGTH = 12;
 
+type SavedClock = Omit<MeasuredTime, "seconds">;
+
 export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper {
   /** Each period has begun before this monotonic time. */
-  const watches = new Map<string, { beginMs: number; idleSaves: number }>();
-  let saved: { readonly record: MeasuredTime; readonly monotonicMs: number } | undefined;
+  const measuredPeriods = new Map<string, { beginMs: number; idleSaves: number }>();
+  let saved: { readonly clock: SavedClock; readonly isEmpty: boolean; readonly monotonicMs: number } | undefined;
   let nextSaveMs = 0;
 
   const expiry: Expiry = ({ subject, startTimeMs, durationMs }) => {
     const key = hash("sha256", `${subject} ${startTimeMs}`, "base64url").slice(0, KEY_LENGTH);
-    const watch = watches.getOrInsert(key, { beginMs: clock.monotonicMs(), idleSaves: 0 });
+    const watch = measuredPeriods.getOrInsert(key, { beginMs: clock.monotonicMs(), idleSaves: 0 });
     watch.idleSaves = 0;
     return watch.beginMs + durationMs - clock.monotonicMs();
   };
@@ -64,15 +66,18 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
   function merge(stored: MeasuredTime["seconds"]): MeasuredTime["seconds"] {
     const nowMs = clock.monotonicMs();
     for (const [key, seconds] of Object.entries(stored)) {
-      const watch = watches.getOrInsert(key, { beginMs: nowMs, idleSaves: 0 });
+      const watch = measuredPeriods.getOrInsert(key, { beginMs: nowMs, idleSaves: 0 });
       watch.beginMs = Math.min(watch.beginMs, nowMs - seconds * 1000);
     }
-    for (const [key, watch] of watches) if (++watch.idleSaves > MAXIMUM_IDLE_SAVES) watches.delete(key);
-    const all = Array.from(watches, ([key, { beginMs }]) => [key, Math.floor((nowMs - beginMs) / 1000)] as const);
+    for (const [key, watch] of measuredPeriods) if (++watch.idleSaves > MAXIMUM_IDLE_SAVES) measuredPeriods.delete(key);
+    const all = Array.from(
+      measuredPeriods,
+      ([key, { beginMs }]) => [key, Math.floor((nowMs - beginMs) / 1000)] as const,
+    );
     return Object.fromEntries(all.toSorted((left, right) => right[1] - left[1]).slice(0, MAXIMUM_SAVED_PERIODS));
   }
 
-  function judgeClock({ timeMs, leadMs, jumpTimeMs }: MeasuredTime) {
+  function judgeClock({ timeMs, leadMs, jumpTimeMs }: SavedClock): SavedClock {
     const nowMs = Math.round(clock.now());
     const stepMs = nowMs - timeMs;
     if (stepMs > JUMP_MS) return { timeMs: nowMs, leadMs: stepMs, jumpTimeMs: nowMs };
@@ -85,15 +90,15 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
     name: "time",
     async reconcile({ term }) {
       if (clock.monotonicMs() < nextSaveMs) return nothingDone;
-      const isIdle = saved !== undefined && watches.size + Object.keys(saved.record.seconds).length === 0;
+      const isIdle = saved?.isEmpty === true && measuredPeriods.size === 0;
       if (isIdle && clock.monotonicMs() < (saved?.monotonicMs ?? 0) + IDLE_INTERVAL_MS) return nothingDone;
       const previous = await readRecord(store, measuredTimeKey, measuredTimeCodec, { signal: term.signal });
       const stored = previous?.value ?? { seconds: {}, timeMs: Math.round(clock.now()), leadMs: 0, jumpTimeMs: 0 };
-      const record = { ...stored, seconds: merge(stored.seconds), ...judgeClock(stored) };
-      const put = putRecord(measuredTimeKey, measuredTimeCodec, record);
+      const [seconds, judged] = [merge(stored.seconds), judgeClock(stored)];
+      const put = putRecord(measuredTimeKey, measuredTimeCodec, { ...stored, ...judged, seconds });
       if ((await transactInTerm(store, term, [put], [unchanged(measuredTimeKey, previous)])) === undefined)
         return nothingDone;
-      saved = { record, monotonicMs: clock.monotonicMs() };
+      saved = { clock: judged, isEmpty: Object.keys(seconds).length === 0, monotonicMs: clock.monotonicMs() };
       nextSaveMs = saved.monotonicMs + SAVE_INTERVAL_MS;
       return nothingDone;
     },
@@ -103,5 +108,5 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
     },
   };
 
-  return { expiry, reconciler, leadMs: () => (saved ? judgeClock(saved.record).leadMs : Infinity) };
+  return { expiry, reconciler, leadMs: () => (saved ? judgeClock(saved.clock).leadMs : Infinity) };
 }
