@@ -212,7 +212,8 @@ test("every valid value is printed in a form that can be loaded again", () => {
       });
       assert.equal(first.config.node.reserved.memoryBytes, memoryBytes);
       assert.equal(first.config.observability.tracing.timeoutMs, timeoutMs);
-      assert.equal(JSON.stringify(second.config), JSON.stringify(first.config));
+      // The printed file sets every key, so it also chooses the address of the metrics page.
+      assert.equal(JSON.stringify(second.config), JSON.stringify({ ...first.config, hasDefaultMetricsBind: false }));
     }),
   );
 });
