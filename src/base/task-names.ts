@@ -48,6 +48,7 @@ export type TaskName =
   | "prepared_guest"
   | "proxy"
   | "resolver"
+  | "sealing"
   | "server_role"
   | "silent_servers"
   | "status_reports"

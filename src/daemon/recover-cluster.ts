@@ -99,7 +99,7 @@ export async function recoverCluster(options: RecoverClusterOptions): Promise<Re
     fill: snapshotFile === undefined ? undefined : (store) => restoreSnapshot(store, createReadStream(snapshotFile)),
     inspect: async (store) => {
       recovered = { ...(await describeStore(store)), loss: await keys.complete(store) };
-      await createPlacementRepository(store).distrustAll({
+      await createPlacementRepository(keys.open(store)).distrustAll({
         reason: "the cluster was recovered",
         timeMs: clock.now(),
       });

@@ -62,6 +62,9 @@ test("etcd's files and a snapshot have no secret, and a recovery takes the key o
   await node.json(["certificate", "create", "shop", ...pem]);
   const otlp = ["--otlp-endpoint", "http://127.0.0.1:1", "--otlp-header", `token=${PASSWORD}`];
   await node.json(["project", "create", "shop", ...otlp]);
+  await node.importDisk("demo");
+  const settings = ["--cmdline", `password=${PASSWORD}`, "--constraint", "machine=node-1"];
+  await node.json(["vm", "create", "web", "--image", "demo", "--stopped", ...settings]);
   const [snapshot, keyFile] = [join(node.directory, "saved", "snapshot"), join(node.directory, "cluster.key")];
   await mkdir(dirname(snapshot));
   await node.json(["cluster", "snapshot", snapshot]);
@@ -86,14 +89,20 @@ test("etcd's files and a snapshot have no secret, and a recovery takes the key o
   assert.equal((await recover(machine, "--snapshot", snapshot, "--key-file", keyFile, "--yes")).exitCode, 0);
   await machine.startDaemon();
   assert.equal(await setPassword(machine, "update"), 1);
+  assert.ok((await machine.cli(["vm", "get", "web"])).stdout.includes(PASSWORD));
   await machine.endDaemon();
 
   await rm(keyPathOf(node));
   const start = await node.cli(["node", "run", "--config", node.configFile]);
   assert.match(start.stderr, /CLUSTER_KEY_MISSING[^]*--without-key/);
   const { stdout, stderr } = await recover(node, "--without-key", "--yes");
-  assert.match(stdout, /authorities are lost[^]*certificate shop\n +project shop\n +secret db-password\n/, stderr);
+  assert.match(
+    stdout,
+    /authorities are lost[^]*certificate shop\n +project shop\n +secret db-password\n +VM web\n/,
+    stderr,
+  );
   await node.startDaemon();
+  assert.match((await node.cli(["vm", "restart", "web"])).stderr, /has lost the command line of VM web/);
   assert.match((await node.cli(["secret", "get", "db-password"])).stdout, /^Value +lost$/m);
   assert.match((await node.cli(["certificate", "get", "shop"])).stdout, /A recovery has lost its key/);
   assert.equal(await setPassword(node, "update"), 2);

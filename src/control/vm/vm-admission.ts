@@ -8,6 +8,7 @@ import { vmAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { projectKind } from "#kinds/project.ts";
 import { parseImageName, parseVmName, parseVmReference } from "#model/names.ts";
+import { refuseLostSettings } from "#model/secret/lost-settings.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
 import { imageNameOf, type NewVmSpecInput, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import type { VmChanges } from "#model/vm/vm-update.ts";
@@ -180,6 +181,9 @@ async function changeVm(
     const started = startsWithPendingSettings(cache.snapshot(), kind, vm)
       ? withPendingSettings({ ...next, pending: vm.intent.pending }, current)
       : next;
+    // The guest that runs would end, and the next one could not start.
+    if ((kind === "restart" || kind === "suspend") && options.isForOwner !== true)
+      refuseLostSettings(started.spec, current.name, current.owner);
     const release = input.beginsRelease === true ? releaseBeforeWait(vm, started) : releaseAfter(kind, vm, started);
     return release === started.release ? started : { ...started, release };
   };

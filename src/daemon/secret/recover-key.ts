@@ -6,8 +6,9 @@ import { Secret } from "#base/secret.ts";
 import { listFirst } from "#model/names.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { acceptLoss, findLoss, type Loss, recordsWithSecrets } from "#store/secret/change-key.ts";
-import { type ClusterKeys, createKey, formatKeys, parseKeys } from "#store/secret/keyring.ts";
+import { type ClusterKeys, createKey, createKeyring, formatKeys, parseKeys } from "#store/secret/keyring.ts";
 import type { StoredRecord } from "#store/secret/sealed-record.ts";
+import { createSealingStore } from "#store/secret/sealing-store.ts";
 import { keyFileIn } from "./server-keyring.ts";
 
 export interface KeyChoice {
@@ -46,7 +47,14 @@ export async function prepareKeyRecovery(dataDir: string, { keyFile, withoutKey 
     return loss;
   }
 
-  return { check, complete };
+  /** Call this after `complete`. */
+  function open(raw: KeyValueStore): KeyValueStore {
+    const keyMissing = (keyId: string) =>
+      new BlixardError("CLUSTER_KEY_MISSING", `the cluster's key ${keyId} is not in ${own.path}`);
+    return createSealingStore(raw, createKeyring({ file: own, askOthers: () => [], keyMissing }));
+  }
+
+  return { check, complete, open };
 }
 
 async function readGiven(path: string): Promise<ClusterKeys> {

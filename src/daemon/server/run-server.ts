@@ -25,6 +25,7 @@ import type { OwnServer } from "../cluster/server-link.ts";
 import { createNodeArchive } from "../files/node-archive.ts";
 import { Lifecycle, type StopFailure } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
+import { keepRecordsSealed } from "../secret/keep-records-sealed.ts";
 import { createServerKeyring, keyFileIn } from "../secret/server-keyring.ts";
 import { createConsensusReader } from "./consensus-reader.ts";
 import { downloadPartsInto } from "./restored-images.ts";
@@ -119,6 +120,7 @@ async function startParts(
   signal.throwIfAborted();
   const trust = await startTrust(environment, nodeStore, link, lifecycles.duties);
   await useOtherMembers(environment, nodeStore, link.peers, lifecycles.clients);
+  lifecycles.duties.start("encryption of records", keepRecordsSealed(environment, nodeStore));
   const options = {
     link,
     images,

@@ -1,5 +1,6 @@
 /** A liveness check ends a guest that hangs, so that the restart policy can start it again. Pure. */
 import { invalid } from "../names.ts";
+import { LOST_VALUE } from "../secret/lost-settings.ts";
 
 /**
  * - `starting`: the check has not passed yet, and the program still has time to start.
@@ -27,8 +28,9 @@ export interface LivenessSettings {
   readonly guestAgent: boolean | undefined;
 }
 
+/** A lost command would fail, and end a guest that cannot start again. */
 export function hasLivenessCheck({ livePort, liveCommand }: LivenessSettings): boolean {
-  return livePort !== 0 || liveCommand !== "";
+  return livePort !== 0 || (liveCommand !== "" && liveCommand !== LOST_VALUE);
 }
 
 export function liveTimeoutOf({ liveTimeoutMs }: LivenessSettings): number {
@@ -58,7 +60,7 @@ export function checkLivenessSettings(settings: LivenessSettings, field: string)
   if (livePort !== 0 && liveCommand !== "") {
     throw invalid(`${field}.liveCommand`, "the liveness check has both a port and a command", "Leave out one of them.");
   }
-  if (liveTimeoutMs !== 0 && !hasLivenessCheck(settings)) {
+  if (liveTimeoutMs !== 0 && livePort === 0 && liveCommand === "") {
     const hint = "Add `--live-port PORT` or `--live-command COMMAND`.";
     throw invalid(`${field}.liveTimeout`, "the VM has no liveness check", hint);
   }

@@ -1,5 +1,6 @@
 /** Changes to the settings of an existing VM. Pure. */
 import { describe, findRepeatedKey, invalid, keyOfPair } from "../names.ts";
+import { isLost } from "../secret/lost-settings.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { parseVmDisks, type VmDisk, type VmDiskInput, parseVmVolumes, splitVolume } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
@@ -61,6 +62,8 @@ export function costOf(
   // A guest mounts a disk at another path only when it boots.
   if (disks.some((one) => disks.some((other) => one.name === other.name && one.path !== other.path)))
     return "next-start";
+  // The root disk was made with the user data that comes back.
+  if (name === "userData" && settings.some(({ spec }) => isLost(spec, name))) return "next-start";
   const { change = "never" } = vmFields[name];
   const hasRoot = settings.some(({ imageDiskBytes }) => imageDiskBytes > 0);
   return change === "new-root-disk" && !hasRoot ? "next-start" : change;

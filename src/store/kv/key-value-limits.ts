@@ -8,6 +8,8 @@ export const MAXIMUM_TRANSACTION_BYTES = 1.5 * 1024 * 1024;
 export const MAXIMUM_KEY_LENGTH = 1024;
 /** The limits for a transaction that combines several writes. It may need a few more comparisons. */
 export const batchLimits = { operations: 120, bytes: 1024 * 1024 };
+/** A record with secrets is stored twice: encrypted, and without them. */
+export const SEALED_GROWTH = 2;
 
 /** Splits the items, in order, into batches that fit into one transaction each. Pure. */
 export function* inBatches<T>(items: Iterable<T>, sizeOf: (item: T) => typeof batchLimits): Generator<T[]> {

@@ -1,19 +1,25 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create, type DescMessage, getOption } from "@bufbuild/protobuf";
-import { secret } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import { file_blixard_store_v1_records } from "#gen/store/blixard/store/v1/records_pb.ts";
+import { BackupJobSchema, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
+import { BackupTargetStatusSchema } from "#gen/api/blixard/v1/backup_target_pb.ts";
+import { for_operators as forOperators } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import { VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { file_blixard_store_v1_records, VmAnswerRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import { secretKind, type StoredSecret } from "#kinds/secret/secret.ts";
+import { placeholders } from "#model/secret/lost-settings.ts";
+import { secretFields } from "#model/vm/vm-spec.ts";
+import { intentOf } from "#test/support/cache-scene.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryKeyring } from "#test/support/memory-keyring.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
-import { objectKey, STORE_PREFIX } from "../kv/keys.ts";
-import { objectCodec } from "../records/codecs.ts";
+import { objectKey, STORE_PREFIX, vmKey } from "../kv/keys.ts";
+import { objectCodec, vmIntentCodec } from "../records/codecs.ts";
 import { getKey, putRecord, readRecord } from "../writes/transaction-parts.ts";
-import { findLoss, recordsWithSecrets, replaceKey } from "./change-key.ts";
+import { findLoss, recordsWithSecrets, replaceKey, sealWithPresentKey } from "./change-key.ts";
 import { createKey, formatKeys } from "./keyring.ts";
-import { schemasWithSecrets } from "./sealed-record.ts";
+import { canHaveSecrets, schemasWithSecrets } from "./public-part.ts";
 import { createSealingStore } from "./sealing-store.ts";
 
 const codec = objectCodec(secretKind);
@@ -96,14 +102,49 @@ test("a server takes a missing key only from a server that has the right one", a
   assert.deepEqual([...(await other.all()).keys()], [...(await keyring.all()).keys()]);
 });
 
-test("every record with a secret field is sealed", () => {
+test("plain records of VMs get encrypted, keep their content, and overwrite no newer change", async () => {
+  const { raw, keyring, store } = await prepare();
+  const intentWith = (id: string, value: string) => {
+    const intent = intentOf(id, 1);
+    return { ...intent, spec: { ...intent.spec, environment: [`PASSWORD=${value}`] } };
+  };
+  const put = (into: KeyValueStore, id: string, value: string) =>
+    into.transact({ compare: [], success: [putRecord(vmKey(id), vmIntentCodec, intentWith(id, value))] });
+  const ids = Array.from({ length: 600 }, (_, index) => `vm-${index}`);
+  for (const id of ids) await put(raw, id, "sesame");
+  let change: Promise<unknown> | undefined;
+  const overtaken: KeyValueStore = {
+    ...raw,
+    transact: (transaction) => (change ??= put(store, "vm-0", "newer sesame")).then(() => raw.transact(transaction)),
+  };
+  await sealWithPresentKey({ raw: overtaken, keyring }, {});
+  const { entries, revision } = await raw.range(STORE_PREFIX);
+  assert.ok(!entries.some(({ value }) => Buffer.from(value).includes("sesame")));
+  for (const id of ids) {
+    const expected = vmIntentCodec.encode(intentWith(id, id === "vm-0" ? "newer sesame" : "sesame"));
+    assert.deepEqual((await store.get(vmKey(id)))?.value, expected);
+  }
+  await sealWithPresentKey({ raw, keyring }, {});
+  assert.equal((await raw.range(STORE_PREFIX)).revision, revision, "a second pass writes nothing");
+  await assert.rejects(readRecord(raw, vmKey("vm-1"), vmIntentCodec), { code: "STORE_CORRUPT" }, "nobody misreads it");
+});
+
+test("every setting of a VM that somebody may not see is encrypted", () => {
+  const hidden = VmSpecSchema.fields
+    .filter((field) => getOption(field, forOperators))
+    .map(({ localName }) => localName);
+  assert.deepEqual(Object.keys(placeholders).toSorted(), [...hidden, ...secretFields].toSorted());
+});
+
+test("every record that can have a secret is sealed", () => {
   const partsOf = (schema: DescMessage): readonly DescMessage[] => [
     schema,
     ...schema.fields.flatMap(({ message }) => (message ? partsOf(message) : [])),
   ];
-  const sealed = new Set(schemasWithSecrets.values().flatMap(partsOf));
-  for (const schema of file_blixard_store_v1_records.messages) {
-    const hasSecret = partsOf(schema).some(({ fields }) => fields.some((field) => getOption(field, secret)));
-    assert.ok(!hasSecret || sealed.has(schema), `${schema.name} is missing in schemasWithSecrets`);
-  }
+  // Answers are parts of the records of operations.
+  const sealed = new Set([VmAnswerRecordSchema, ...schemasWithSecrets.values()].flatMap(partsOf));
+  for (const schema of file_blixard_store_v1_records.messages)
+    assert.ok(!canHaveSecrets(schema) || sealed.has(schema), `${schema.name} is missing in schemasWithSecrets`);
+  for (const schema of [BackupSchema, BackupJobSchema, BackupTargetStatusSchema])
+    assert.ok(!canHaveSecrets(schema), `${schema.name} is missing in schemasWithSecrets`);
 });

@@ -11,12 +11,16 @@ import { clusterKeyCodec } from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { readRecord, replaceRecord, unchanged } from "../writes/transaction-parts.ts";
 import type { Keyring } from "./keyring.ts";
-import { isSealed, openRecord, parseSealed, publicPartOf, sealRecord } from "./sealed-record.ts";
+import { publicPartOf } from "./public-part.ts";
+import { isSealed, openRecord, parseSealed, sealRecord } from "./sealed-record.ts";
 
 /** No codec accepts this, so readers report the one record as corrupt, and go on with the others. */
 const UNREADABLE = Uint8Array.of(0xff);
 
 export function createSealingStore(raw: KeyValueStore, keyring: Keyring): KeyValueStore {
+  /** It may be outdated, because each write compares it. */
+  let lastKnown: Versioned<ClusterKeyRecord> | undefined;
+
   async function open(entry: KeyValue): Promise<KeyValue> {
     if (!isSealed(entry)) return entry;
     const sealed = parseSealed(entry);
@@ -33,7 +37,7 @@ export function createSealingStore(raw: KeyValueStore, keyring: Keyring): KeyVal
     const { compare, success } = transaction;
     const publicParts = success.map((each) => (each.kind === "put" ? publicPartOf(each) : undefined));
     if (publicParts.every((part) => part === undefined)) return raw.transact(transaction, options);
-    for (let present = await ensureClusterKey(raw, keyring, options); ;) {
+    for (let present = (lastKnown ??= await ensureClusterKey(raw, keyring, options)); ;) {
       const { keyId } = present.value;
       const key = await keyring.find(keyId);
       const sealed = success.map((each, index) => {
@@ -45,7 +49,7 @@ export function createSealingStore(raw: KeyValueStore, keyring: Keyring): KeyVal
       const result = await raw.transact({ ...transaction, compare: guarded, success: sealed }, options);
       const latest = result.succeeded ? present : await ensureClusterKey(raw, keyring, options);
       if (latest.modRevision === present.modRevision) return result;
-      present = latest;
+      present = lastKnown = latest;
     }
   };
 

@@ -3,7 +3,7 @@
  * write in it, the records on which the decision was based. Writes whose records have changed are skipped and reported;
  * the others are applied.
  */
-import { inBatches, operationBytes } from "../kv/key-value-limits.ts";
+import { inBatches, operationBytes, SEALED_GROWTH } from "../kv/key-value-limits.ts";
 import type { KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
 import { checkTerm, type LeaderTerm, termCompare } from "../kv/leader-term.ts";
 import { getKey, type RevisionCompare } from "./transaction-parts.ts";
@@ -62,6 +62,6 @@ export async function applyControlWrites(
 export function planBatches(writes: Iterable<ControlWrite>): Generator<ControlWrite[]> {
   return inBatches(writes, ({ compare, operations }) => ({
     operations: Math.max(compare.length, operations.length),
-    bytes: operations.reduce((sum, operation) => sum + operationBytes(operation), 0),
+    bytes: SEALED_GROWTH * operations.reduce((sum, operation) => sum + operationBytes(operation), 0),
   }));
 }

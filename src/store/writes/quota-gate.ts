@@ -51,8 +51,8 @@ interface Waiting {
   readonly reject: (error: unknown) => void;
 }
 
-/** With the guard, they fill what `batchLimits` leaves free. */
-const MAXIMUM_PROJECTS = 7;
+/** With the guard and the cluster's key, they fill what `batchLimits` leaves free. */
+const MAXIMUM_PROJECTS = 6;
 const CACHE_TIMEOUT_MS = 10_000;
 /** Each lost race means that another server has succeeded, so this is only reached if something is broken. */
 const MAXIMUM_LOST_RACES = 1_000;

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import type { ClusterKeys } from "#store/secret/keyring.ts";
 import { acceptRisk, allow, allowGoingBack } from "../workload/permits.ts";
 import { skipDay } from "../world/skip-day.ts";
 import type { Scene } from "./scene.ts";
@@ -66,11 +67,14 @@ export async function deleteOrphan(scene: Scene, vm: string): Promise<void> {
 }
 
 /** Saves a snapshot of the store. The result stops these daemons and goes back to it, like `cluster recover`. */
-export async function saveStore(scene: Scene, machines = scene.machines): Promise<() => Promise<void>> {
+export async function saveStore(
+  scene: Scene,
+  machines = scene.machines,
+): Promise<(keys?: ClusterKeys) => Promise<void>> {
   const pieces = await Array.fromAsync(scene.client(ClusterService).saveSnapshot({}), ({ data }) => data);
-  return async () => {
+  return async (keys) => {
     await Promise.all(machines.map((machine) => machine.stopDaemon()));
-    await scene.cluster.recoverStore(pieces);
+    await scene.cluster.recoverStore(pieces, keys);
   };
 }
 

@@ -27,7 +27,8 @@ import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createSeededRandom, type SeededRandom } from "#test/support/seeded-random.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
 import { createSealingStore } from "#store/secret/sealing-store.ts";
-import { createKey, formatKeys } from "#store/secret/keyring.ts";
+import { acceptLoss } from "#store/secret/change-key.ts";
+import { type ClusterKeys, createKey, formatKeys } from "#store/secret/keyring.ts";
 import { createMemoryKeyFile, createMemoryKeyring } from "#test/support/memory-keyring.ts";
 import type { ApiListener, Credentials } from "./api-listener.ts";
 import { createTransport } from "./api-transport.ts";
@@ -82,8 +83,8 @@ export interface SimulatedCluster {
   view(): StoreView;
   /** Calls the API of a node as a user. */
   transportTo(nodeId: string, credentials: Credentials): Transport;
-  /** Does what `cluster recover` does with this snapshot. No server may run. */
-  recoverStore(snapshot: readonly Uint8Array[]): Promise<void>;
+  /** Does what `cluster recover` does with this snapshot. No server may run. @param keys what others open is lost */
+  recoverStore(snapshot: readonly Uint8Array[], keys?: ClusterKeys): Promise<void>;
 }
 
 export interface ClusterObserver {
@@ -199,7 +200,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
     view: () => cache.snapshot(),
     transportTo: (to, credentials) =>
       createTransport({ scheduler, network, credentials, from: users, to, silenceMs: 15_000 }),
-    async recoverStore(snapshot) {
+    async recoverStore(snapshot, keys) {
       wasRecovered = true;
       const recovered = createMemoryKeyValueStore({ clock });
       await restoreSnapshot(
@@ -208,7 +209,8 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
           yield* snapshot;
         })(),
       );
-      await createPlacementRepository(recovered).distrustAll({
+      if (keys !== undefined) await acceptLoss(recovered, keys);
+      await createPlacementRepository(createSealingStore(recovered, keyring)).distrustAll({
         reason: "the cluster was recovered",
         timeMs: clock.now(),
       });

@@ -22,7 +22,9 @@ export const clusterRecover = defineCommand({
       "The file of `blixard cluster key save`. A server of the cluster has the key already.",
       { complete: "file" },
     ),
-    withoutKey: flag("If the cluster's key is missing, give up all secrets and the certificate authorities."),
+    withoutKey: flag(
+      "If the cluster's key is missing, give up all secrets, the certificate authorities, and the variables, commands and user data of VMs.",
+    ),
     yes: flag("Perform the recovery. Without this option, the command only shows the plan."),
     ...configOptions,
   },
@@ -48,7 +50,9 @@ export const clusterRecover = defineCommand({
       await say("Later changes would be lost. Other servers would start empty. The data from before would be kept.");
       if (snapshot !== undefined) for (const line of lossLines(snapshot.loss)) await say(line);
       else if (withoutKey)
-        await say("If the key is missing, all secrets and the certificate authorities would be lost.");
+        await say(
+          "If the key is missing, all secrets, the certificate authorities, and the variables, commands and user data of VMs would be lost.",
+        );
       usageError("nothing was changed", "To perform the recovery, repeat the command with --yes.");
     }
     const onMessage = (message: string): void => void printer.note(message).catch(() => undefined);
@@ -69,7 +73,9 @@ function lossLines({ missingKeyIds, hasAuthorities, objects }: RecoveredCluster[
     hasAuthorities
       ? "The certificate authorities are lost. Start each other node once with --join and a token of `blixard cluster token create --role node --name NODE`. Users need a new token, too."
       : "",
-    objects.length > 0 ? "These objects lose their values and keys. Give them again with `update` or `apply`:" : "",
+    objects.length > 0
+      ? "These lose their values, keys, variables, commands and user data. Give them again with `update` or `apply`:"
+      : "",
     ...objects.map((object) => `  ${object}`),
   ].filter(Boolean);
 }
@@ -77,7 +83,7 @@ function lossLines({ missingKeyIds, hasAuthorities, objects }: RecoveredCluster[
 export const clusterSnapshot = defineCommand({
   summary: "Saves the cluster's state to a file.",
   description:
-    "A snapshot contains the records of VMs, images, nodes and users. It does not contain the disks of VMs or the content of images. Its secrets are encrypted, so a new machine also needs the file of `blixard cluster key save`. The plain variables and user data of VMs are not encrypted.",
+    "A snapshot contains the records of VMs, images, nodes and users. It does not contain the disks of VMs or the content of images. Its secrets are encrypted, and so are the variables, commands and user data of VMs. So a new machine also needs the file of `blixard cluster key save`.",
   arguments: {
     file: { description: "File to write, or `-` for standard output. An existing file is replaced.", complete: "file" },
   },

@@ -247,8 +247,8 @@ export const for_operators: GenExtension<FieldOptions, boolean> = /*@__PURE__*/
   extDesc(file_blixard_v1_method_rules, 1);
 
 /**
- * The field is encrypted in the store, and no answer contains it. In an object, only the direct fields of
- * `spec` and `assigned` can have this option.
+ * The field is encrypted in the store, and no answer contains it. In the `spec` and `assigned` of an object,
+ * only direct fields can have this option.
  *
  * @generated from extension: bool secret = 50353;
  */
