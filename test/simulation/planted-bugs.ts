@@ -47,7 +47,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: " || olderDisksWith(view, user).length > 0",
     wrong: "",
     mix: "unattended",
-    seed: 3,
+    seed: 115,
   },
   "forgotten-disks": {
     commit: "4ec87894",
@@ -55,14 +55,14 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: 'state: "found", reason, timeMs',
     wrong: 'state: "older", reason, timeMs',
     mix: "unattended",
-    seed: 33,
+    seed: 48,
   },
   "early-stop": {
     file: "control/group/plan-members.ts",
     right: "if (serving <= minimum && !isUnwanted(member)) return false;",
     wrong: "",
     mix: "releases",
-    seed: 2,
+    seed: 6,
   },
   "blamed-restart": {
     file: "model/vm/vm-exit.ts",
