@@ -5,6 +5,7 @@ import { backupEntries } from "#control/backup/explain-backups.ts";
 import { explainNode } from "#control/explain/explain-node.ts";
 import { explainVm } from "#control/explain/explain-vm.ts";
 import { inOrder, markIfInFuture, type TimelineEntry } from "#control/explain/timeline.ts";
+import { withCommandsIn } from "#model/project.ts";
 import { findNode, findVm } from "#store/cache/find.ts";
 import { mapModel } from "#wire/mapping.ts";
 import type { ServerPorts } from "../ports.ts";
@@ -19,7 +20,9 @@ export function createExplainHandler(ports: ServerPorts): ServiceImpl<typeof Exp
       const vm = findVm(view, reference, project);
       const { summary, entries } = explainVm(view, vm);
       const all = inOrder([...entries, ...backupEntries(view.backups, vm.intent)]);
-      return { vmId: vm.intent.id, name: vm.intent.name, summary, entries: all.map(present) };
+      const inProject = (text: string): string => withCommandsIn(vm.intent.project, text);
+      const shown = all.map((entry) => present({ ...entry, message: inProject(entry.message) }));
+      return { vmId: vm.intent.id, name: vm.intent.name, summary: inProject(summary), entries: shown };
     },
     async explainNode({ node: reference }, { signal }) {
       const view = cache.snapshot();
