@@ -160,7 +160,7 @@ for (const kind of allKinds) {
         const { errors } = await run(api, ...wordsOf(used.kind), "delete", used.name);
         assert.match(errors, new RegExp(`always exists|${nounOf(kind.name)} ${name}`), pathOf(used));
       }
-      await succeed(api, ...wordsOf(kind.name), "delete", name);
+      await succeed(api, ...wordsOf(kind.name), "delete", name, ...(kind.remains === undefined ? [] : ["--purge"]));
       assert.deepEqual(await storedKeys(api), before);
       assert.match(
         (await run(api, ...wordsOf(kind.name), "delete", name)).errors,
