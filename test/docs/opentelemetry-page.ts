@@ -9,7 +9,7 @@ import { parseSnippets } from "./markdown.ts";
 
 /** The blocks below each heading, in their order. Commands (`sh node`) have no name: `guides.test.ts` runs them. */
 const BLOCKS_BY_SECTION = {
-  "Quick setup": ["metrics", "metricsServer", "tracing"],
+  "Quick setup": ["quickSetup"],
   "The Collector": ["collector", "pushingNode", "scrapingCollector", "scrapedNode"],
   "Grafana Cloud": ["grafanaCloud"],
   Datadog: ["datadog"],
@@ -35,6 +35,10 @@ type PageBlocks = Readonly<Record<(typeof BLOCKS_BY_SECTION)[keyof typeof BLOCKS
 
 export const pageText = readFileSync(join(import.meta.dirname, "../../docs/how-to/opentelemetry.md"), "utf8");
 export const pageBlocks = nameBlocks(pageText);
+
+const [metrics = "", metricsServer = "", tracing = ""] = pageBlocks.quickSetup.split(/^(?=\[)/m);
+/** The page promises that each of them also works alone. */
+export const quickSetupTables = { metrics, metricsServer, tracing };
 
 /** @throws AssertionError if a block has no name, or a name has no block */
 export function nameBlocks(markdown: string): PageBlocks {

@@ -9,7 +9,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { before, test } from "node:test";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
-import { pageBlocks } from "#test/docs/opentelemetry-page.ts";
+import { pageBlocks, quickSetupTables } from "#test/docs/opentelemetry-page.ts";
 import { startOtlpReceiver } from "#test/support/otlp-receiver.ts";
 import { isInPrivateNetwork, runInPrivateNetwork } from "#test/support/private-network.ts";
 import { startPrometheus } from "#test/support/prometheus.ts";
@@ -40,10 +40,10 @@ function guideTests(): void {
     }
   });
 
-  test("all three blocks of the guide work unchanged: metrics on port 9090, traces and metrics to port 4317", async () => {
+  test("the guide's configuration works unchanged: metrics on port 9090, traces and metrics to port 4317", async () => {
     await using collector = await startOtlpReceiver({ grpcPort: 4317 });
     await using node = await TestNode.start({
-      toml: pageBlocks.metrics + pageBlocks.metricsServer + pageBlocks.tracing,
+      toml: pageBlocks.quickSetup,
       environment,
     });
     const families = ["blixard.raft", "blixard.vm", "blixard.node", "blixard.peer"];
@@ -62,11 +62,11 @@ function guideTests(): void {
   });
 
   for (const [name, toml] of [
-    ["metrics", pageBlocks.metrics],
-    ["http_server", pageBlocks.metricsServer],
-    ["tracing", pageBlocks.tracing],
+    ["metrics", quickSetupTables.metrics],
+    ["http_server", quickSetupTables.metricsServer],
+    ["tracing", quickSetupTables.tracing],
   ] as const) {
-    test(`the guide's ${name} block works alone`, async () => {
+    test(`the guide's ${name} table works alone`, async () => {
       await using node = await TestNode.start({ toml, environment });
       assert.equal((await node.cli(["vm", "list"])).exitCode, 0);
       assert.match(await scrapePage("http://127.0.0.1:9090/metrics"), /^blixard_node_/m);
@@ -74,7 +74,7 @@ function guideTests(): void {
   }
 
   test("the page passes the strict parsers of both formats", async () => {
-    await using node = await TestNode.start({ toml: pageBlocks.metrics + pageBlocks.metricsServer, environment });
+    await using node = await TestNode.start({ toml: quickSetupTables.metrics + quickSetupTables.metricsServer, environment });
     await node.cli(["vm", "list"]);
     const openMetrics = await fetch("http://localhost:9090/metrics", { headers: OPENMETRICS });
     assert.equal(openMetrics.headers.get("content-type"), "application/openmetrics-text; version=1.0.0; charset=utf-8");

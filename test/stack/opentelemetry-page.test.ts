@@ -12,7 +12,7 @@ import { get, type RequestOptions } from "node:https";
 import { join } from "node:path";
 import { text as readText } from "node:stream/consumers";
 import { after, before, test } from "node:test";
-import { pageBlocks } from "#test/docs/opentelemetry-page.ts";
+import { pageBlocks, quickSetupTables } from "#test/docs/opentelemetry-page.ts";
 import { callPlain } from "#test/support/http-calls.ts";
 import { type OtlpReceiver, type OtlpReceiverOptions, startOtlpReceiver } from "#test/support/otlp-receiver.ts";
 import { createPrometheusApi } from "#test/support/prometheus-api.ts";
@@ -97,7 +97,7 @@ test("the Collector's exporter for X-Ray delivers a VM's trace, which can be fou
 });
 
 test("Prometheus finds the node through its list, and scrapes it", async () => {
-  await using node = await startNode(pageBlocks.metricsServer);
+  await using node = await startNode(quickSetupTables.metricsServer);
   await using _prometheus = await startPrometheus(pageBlocks.prometheus);
   await createVm(node);
   const [series] = await runningVmArrives();
@@ -139,7 +139,7 @@ test("all signals reach a receiver with a private authority, and have the header
 });
 
 test("the spool has its limit, and metrics from the time of an outage arrive afterwards", async () => {
-  await using node = await startNode(`${pageBlocks.spool}${TO_RECEIVER}${pageBlocks.metricsServer}`);
+  await using node = await startNode(`${pageBlocks.spool}${TO_RECEIVER}${quickSetupTables.metricsServer}`);
   await createVm(node);
   const spooledMetrics = /^blixard_telemetry_spool_item_count\{.*signal="metrics".*\} [1-9]/m;
   const page = await waitFor("metrics in the spool", async () => {
