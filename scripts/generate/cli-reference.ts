@@ -1,5 +1,5 @@
 /** Generates docs/reference/cli.md from the commands of the CLI. */
-import { type CommandHelp, describeCommands } from "./command-help.ts";
+import { type CommandHelp, describeCommands, type Input } from "./command-help.ts";
 import { escapeCell } from "./markdown.ts";
 import type { GeneratedFiles } from "./output.ts";
 
@@ -35,8 +35,9 @@ const INTRODUCTION = `# Command line
 `;
 
 export async function renderCliReference(): Promise<string> {
-  const chapters = (await describeCommands()).map(commandChapter);
-  return [INTRODUCTION, "## Commands\n", ...chapters].join("\n");
+  const { commonOptions, commands } = await describeCommands();
+  const common = `## Common options\n\nEach command lists those that it takes.\n${inputTable(commonOptions)}`;
+  return [INTRODUCTION, common, "## Commands\n", ...commands.map(commandChapter)].join("\n");
 }
 
 export async function generateCliReference(): Promise<GeneratedFiles> {
@@ -44,11 +45,13 @@ export async function generateCliReference(): Promise<GeneratedFiles> {
 }
 
 function commandChapter(command: CommandHelp): string {
-  const { name, text, usage } = command;
-  return `### blixard ${name}\n\n${text}\n\n\`\`\`\n${usage}\n\`\`\`\n${inputTable(command)}\n${exampleBlock(command)}`;
+  const { name, text, usage, inputs, commonOptionNames } = command;
+  const common =
+    commonOptionNames.length === 0 ? "" : `\n[Also](#common-options): \`${commonOptionNames.join(" ")}\`\n`;
+  return `### blixard ${name}\n\n${text}\n\n\`\`\`\n${usage}\n\`\`\`\n${inputTable(inputs)}${common}\n${exampleBlock(command)}`;
 }
 
-function inputTable({ inputs }: CommandHelp): string {
+function inputTable(inputs: readonly Input[]): string {
   if (inputs.length === 0) return "";
   return `\n| input | meaning |\n|---|---|\n${inputs.map(([form, meaning]) => `| \`${escapeCell(form)}\` | ${escapeCell(meaning)} |\n`).join("")}`;
 }

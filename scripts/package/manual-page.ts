@@ -12,6 +12,7 @@ const FILES = {
 };
 
 export async function renderManualPage(version: string, date: Date): Promise<string> {
+  const { commonOptions, commands } = await describeCommands();
   return [
     `.TH BLIXARD 1 ${date.toISOString().slice(0, 10)} "Blixard ${version}" "User Commands"`,
     // Without justification and hyphenation, options can be searched for.
@@ -22,20 +23,23 @@ export async function renderManualPage(version: string, date: Date): Promise<str
     topDescription.split("\n\n").map(toRoff).join("\n.PP\n"),
     ".SH EXAMPLES",
     renderExamples(topExamples),
+    ".SH COMMON OPTIONS\nEach command lists those that it takes.",
+    ...commonOptions.map(renderItem),
     ".SH COMMANDS",
-    ...(await describeCommands()).flatMap(renderCommand),
+    ...commands.flatMap(renderCommand),
     ".SH FILES",
     ...Object.entries(FILES).map(renderItem),
     ".SH SEE ALSO\n.BR qemu\\-system\\-x86_64 (1),\n.BR systemctl (1)\n",
   ].join("\n");
 }
 
-function renderCommand({ name, text, usage, inputs, examples }: CommandHelp): string[] {
+function renderCommand({ name, text, usage, inputs, commonOptionNames, examples }: CommandHelp): string[] {
   return [
     `.SS blixard ${toRoff(name)}`,
     `\\fB${toRoff(usage)}\\fR\n.PP`,
     toRoff(text),
     ...inputs.map(renderItem),
+    ...(commonOptionNames.length === 0 ? [] : [`.PP\nCommon options: ${toRoff(commonOptionNames.join(" "))}`]),
     renderExamples(examples),
   ];
 }

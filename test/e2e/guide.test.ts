@@ -74,7 +74,10 @@ function guideTests(): void {
   }
 
   test("the page passes the strict parsers of both formats", async () => {
-    await using node = await TestNode.start({ toml: quickSetupTables.metrics + quickSetupTables.metricsServer, environment });
+    await using node = await TestNode.start({
+      toml: quickSetupTables.metrics + quickSetupTables.metricsServer,
+      environment,
+    });
     await node.cli(["vm", "list"]);
     const openMetrics = await fetch("http://localhost:9090/metrics", { headers: OPENMETRICS });
     assert.equal(openMetrics.headers.get("content-type"), "application/openmetrics-text; version=1.0.0; charset=utf-8");
