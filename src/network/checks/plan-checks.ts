@@ -15,6 +15,7 @@ import {
 } from "#model/network/network.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { RUNTIME_SOCKET_LINE } from "../haproxy/haproxy-program.ts";
+import { HEADER_LIMIT_LINES } from "../haproxy/header-limits.ts";
 import { quote, section } from "../haproxy/quote.ts";
 import type { StatisticsRow } from "../haproxy/runtime-socket.ts";
 import { encodeHealthCall, healthAnswerSteps } from "./grpc-health.ts";
@@ -67,6 +68,7 @@ export function planCheckerConfiguration(): string {
       `maxconn ${CHECKER_DESCRIPTORS / 2 - 64}`,
       "max-spread-checks 20ms",
       "tune.ssl.cachesize 0",
+      ...HEADER_LIMIT_LINES,
     ]),
     section("defaults", [
       "balance roundrobin",

@@ -4,9 +4,12 @@
  * No rule depends on the routes. One look-up in a map gives a request the variable `txn.route`, whose fields `plan-maps.ts`
  * describes. Each further rule on the path of an ordinary request costs about 1 % of HAProxy's processor time.
  */
+import { hash } from "node:crypto";
 import type { JailUser } from "#process/jail/user-ids.ts";
 import { RUNTIME_SOCKET_LINE } from "../haproxy/haproxy-program.ts";
+import { HEADER_LIMIT_LINES, MAXIMUM_HEADER_BYTES, MAXIMUM_HEADER_LINES } from "../haproxy/header-limits.ts";
 import { quote, section } from "../haproxy/quote.ts";
+import { BODY_FILTER, BODY_FILTER_LOADING, planBodyFilter } from "./body-filter.ts";
 import { GRPC_STATUS_LINE, planRecording, planTracing, SAMPLE_RATE } from "./plan-telemetry.ts";
 import type { ProxyService } from "./proxy-goal.ts";
 import {
@@ -18,6 +21,7 @@ import {
   ROUTES_MAP,
   SUCCESSOR_BACKEND,
 } from "./proxy-names.ts";
+import { UPLOADING } from "./request-record.ts";
 
 export interface ProxySettings {
   readonly http: Listener;
@@ -72,13 +76,17 @@ const POOL_OPTIONS = [
 const BY_PROJECT = "stick-table type string len 101 size 100k expire 1m store conn_cur";
 /** A browser opens six. */
 const FEW_CONNECTIONS = 8;
+const TOO_LARGE = `has more than ${MAXIMUM_HEADER_BYTES / 1024} KiB or ${MAXIMUM_HEADER_LINES} lines of headers`;
+const CLIENT_PAUSED = "The rest of the request did not arrive within the route's timeout.";
+const VM_SILENT = "The application did not answer within the route's timeout.";
+const TIMEOUT_TEXT = `%[var(${UPLOADING},0),iif("${CLIENT_PAUSED}","${VM_SILENT}")]`;
 
 /** What one project, and one client's address, may have open. */
 export const shareOf = ({ maxConnections }: Pick<ProxySettings, "maxConnections">): number =>
   Math.floor(maxConnections / 4);
 
-function answer(status: number, text: string): string {
-  return `status ${status} content-type text/plain string ${quote(text)}\\n hdr cache-control no-store`;
+function answer(status: number, text: string, kind: "string" | "lf-string" = "string"): string {
+  return `status ${status} content-type text/plain ${kind} ${quote(text)}\\n hdr cache-control no-store`;
 }
 
 /** Returns the sections that do not depend on the cluster's objects. */
@@ -96,6 +104,10 @@ export function planHead(settings: ProcessSettings): string {
       // HAProxy wants a descriptor for the check of each server, but few checks run at the same time.
       "no strict-limits",
       ...TLS_LINES,
+      ...HEADER_LIMIT_LINES,
+      // Another script needs a new process, so the section must differ.
+      `# ${hash("sha256", BODY_FILTER)}`,
+      ...BODY_FILTER_LOADING,
       // Clients resume with tickets. The default cache takes 4 MiB from the start.
       "tune.ssl.cachesize 500",
       // The maps are trees. To cache their results costs more than to search them.
@@ -124,9 +136,9 @@ export function planHead(settings: ProcessSettings): string {
       // A replaced process answers one more request on an idle connection. Closing it could cross that request.
       "option idle-close-on-response",
       "option abortonclose",
-      `http-error ${answer(502, "The application closed the connection, or its answer is not valid HTTP.")}`,
+      `http-error ${answer(502, `The application closed the connection, or its answer is not valid HTTP, or ${TOO_LARGE}.`)}`,
       `http-error ${answer(503, "No VM of this service is ready and accepts connections.")}`,
-      `http-error ${answer(504, "The application did not answer within the route's timeout.")}`,
+      `http-error ${answer(504, TIMEOUT_TEXT, "lf-string")}`,
       `http-error ${answer(429, "This project has too many requests. Try again later.")} hdr retry-after 1 hdr connection close`,
     ]),
     section("backend projects from tcp", [`${BY_PROJECT},${SAMPLE_RATE}`]),
@@ -146,6 +158,7 @@ export function planHead(settings: ProcessSettings): string {
       "http-request del-header blixard-route",
       "http-request set-var(txn.scheme) req.fhdr(x-forwarded-proto)",
       ...planRecording(DESCRIPTORS.records, "%[var(txn.scheme,http)]", routeField("name")),
+      ...planBodyFilter(IS_GRPC, CLIENT_PAUSED),
       ...USE_ROUTE,
     ]),
   ].join("");
@@ -225,6 +238,7 @@ export function planHttpFrontend(
     `http-request add-header forwarded for=%[var(sess.client)];proto=${scheme}`,
     // After this upgrade, the proxy would not see the connection's further requests.
     "http-request del-header upgrade if { req.hdr(upgrade) -i -m sub h2 }",
+    ...planBodyFilter(IS_GRPC, CLIENT_PAUSED),
     ...USE_ROUTE,
     `default_backend ${SUCCESSOR_BACKEND}`,
   ]);

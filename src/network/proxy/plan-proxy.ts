@@ -1,4 +1,5 @@
 /** Turns the goal into all that a process of the proxy should have. Pure. */
+import { BODY_FILTER, BODY_FILTER_NAME } from "./body-filter.ts";
 import {
   planBackend,
   planHead,
@@ -167,6 +168,7 @@ export function planFiles({ head, frontends, backends, maps, certificates }: Pro
       ...[...maps].map(
         ([name, entries]) => [name, [...entries].map(([key, value]) => `${key} ${value}\n`).join("")] as const,
       ),
+      [BODY_FILTER_NAME, BODY_FILTER],
       [CERTIFICATE_LIST, certificates.map(listLineOf).join("")],
       ...certificates.map(({ fileName, pem }) => [fileName, pem] as const),
     ]),

@@ -34,7 +34,7 @@ const RECORD_NAME = "parts.json";
 const SUCCESSOR_SOCKET = `:${SUCCESSOR_PORT.toString(16).toUpperCase()} 00000000:0000 0A`;
 /** The arguments of `show stat`. */
 const ROWS = { frontends: "-1 1 -1", backends: "-1 2 -1" };
-/** A command must fit into one of HAProxy's buffers, which have 16 KiB. */
+/** A command must fit into one of HAProxy's buffers, which have at least 16 KiB. */
 const MAXIMUM_COMMAND_BYTES = 15_000;
 /** Only a new process frees the memory of servers that have left, about 9 KiB each. */
 const MAXIMUM_LEFT_SERVERS = 2_000;

@@ -1,8 +1,8 @@
 /**
  * The line that the proxy writes when a request has ended: its format, and its meaning. Pure.
  *
- *   END_TIME DURATION SAMPLE BACKEND SERVER ROUTE SCHEME METHOD STATUS GRPC_STATUS TERMINATION
- *                            └───────────────────────── its kind ────────────────────────────┘
+ *   END_TIME DURATION SAMPLE BACKEND SERVER ROUTE SCHEME METHOD STATUS GRPC_STATUS TERMINATION UPLOADING
+ *                            └────────────────────────────── its kind ─────────────────────────────────┘
  *
  * Most requests are of a few kinds, so the reader parses each kind only once. A value that is missing is `-`.
  */
@@ -41,12 +41,17 @@ export interface RequestSample {
 }
 
 export const SWITCHING_PROTOCOLS = 101;
+/** `body-filter.ts` adds this to the status of an answer that was cut off. No valid status is so high. */
+export const CUT_OFF_STATUS_OFFSET = 1000;
+/** `body-filter.ts` sets this variable while the client has not sent its whole request. */
+export const UPLOADING = "txn.uploading";
+const REQUEST_TIMEOUT = 408;
 
 /** @param route an expression for the name of the route */
 export function planRecordFormat(scheme: string, route: string): string {
   // When a request has ended, `method` no longer knows PATCH. With `%HM`, a client could make the line long.
   const method = "capture.req.method,bytes(0,8)";
-  return `%[date(0,us)] %Ta %[var(txn.sample)] %b %s %[${route}] ${scheme} %[${method}] %ST %[var(txn.grpc_status)] %ts`;
+  return `%[date(0,us)] %Ta %[var(txn.sample)] %b %s %[${route}] ${scheme} %[${method}] %ST %[var(txn.grpc_status)] %ts %[var(${UPLOADING})]`;
 }
 
 /** A connection that fails without a request has the reason in place of a backend. */
@@ -68,20 +73,30 @@ export const SAMPLE_FORMAT = [
   ofStranger("path", 256),
 ].join("|");
 
-const KIND = /^(\S+) (\S+) (\S+) (https?) (\S+) (-?\d+) (\S+) (\S)(\S)$/;
+const KIND = /^(\S+) (\S+) (\S+) (https?) (\S+) (-?\d+) (\S+) (\S)(\S)(?: (\S))?$/;
 
 /** Undefined: the text is not a kind. */
 export function parseKind(text: string): RequestKind | undefined {
-  const [, backend, chosen = "", routeName = "", scheme = "", word, code, grpc, cause = "", phase = ""] =
-    KIND.exec(text) ?? [];
+  const [, backend, chosen = "", routeName = "", scheme = "", word, code, grpc, ...ending] = KIND.exec(text) ?? [];
   if (backend === undefined) return undefined;
   const server = chosen.startsWith("<") ? undefined : chosen;
   const grpcStatus = grpc === "-" ? undefined : (grpcStatusNames[Number(grpc)] ?? "UNKNOWN");
+  const { sent, cause, phase } = readEnding(Number(code), ending);
   // HAProxy records a status even if nobody was there to get it.
-  const status = Number(code) < 100 || (cause === "C" && !"DL".includes(phase)) ? undefined : Number(code);
+  const status = sent < 100 || (cause === "C" && !"DL".includes(phase)) ? undefined : sent;
   const method = methods.find((each) => each === word) ?? "_OTHER";
   const facts = { backend, server, routeName, scheme, method, status, grpcStatus };
   return { ...facts, result: resultOf(facts, cause, phase) };
+}
+
+/** Returns what a version of HAProxy that needs no `body-filter.ts` would have recorded. */
+function readEnding(code: number, [cause = "", phase = "", uploading]: readonly (string | undefined)[]) {
+  // The filter appears as the cause if HAProxy had not found one yet.
+  const isCutOff = code >= CUT_OFF_STATUS_OFFSET && cause === "L";
+  const sent = code % CUT_OFF_STATUS_OFFSET;
+  if (uploading === "1" && cause === "s" && phase !== "C")
+    return { sent: phase === "H" ? REQUEST_TIMEOUT : sent, cause: "c", phase };
+  return isCutOff ? { sent, cause: "S", phase: "D" } : { sent, cause, phase };
 }
 
 /** HAProxy's manual explains the letters, in the section on the state at disconnection. */
