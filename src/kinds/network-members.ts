@@ -31,7 +31,7 @@ export const memberKind: DerivedKind<NetworkMember> = {
     const { group, networkId, address, ownNetwork } = place;
     const { intent, placement } = vm;
     const { id: vmId, name, spec } = intent;
-    const { passingServiceIds, failingServiceIds, ...health } = healthOf(vm);
+    const { passingServiceIds, failingServiceIds, busyServiceIds, ...health } = healthOf(vm);
     const message = create(NetworkMemberSchema, {
       vmId,
       name,
@@ -49,6 +49,7 @@ export const memberKind: DerivedKind<NetworkMember> = {
       ...health,
       passingServiceIds: [...passingServiceIds],
       failingServiceIds: [...failingServiceIds],
+      busyServiceIds: [...busyServiceIds],
     });
     return { group, message };
   },

@@ -1,7 +1,13 @@
 /** A service is one name and address for the ready VMs that it selects. */
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
-import { type Service, ServiceSchema, ServiceService, type ServiceSpec } from "#gen/api/blixard/v1/service_pb.ts";
+import {
+  type Service,
+  type ServiceMember,
+  ServiceSchema,
+  ServiceService,
+  type ServiceSpec,
+} from "#gen/api/blixard/v1/service_pb.ts";
 import { isWithinLast } from "#base/clock.ts";
 import { type Power, powerOfPort } from "#model/access/host-access.ts";
 import { describe, invalid } from "#model/names.ts";
@@ -11,7 +17,7 @@ import type { NetworkService, ServicePort } from "#model/network/network.ts";
 import { isLanAddress, readCheck, readSelector } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
 import { selects } from "#model/network/plan-connection.ts";
-import { NOT_CHECKED_YET, whyNotServing } from "#model/network/service-members.ts";
+import { NOT_CHECKED_YET, receiversOf, whyNotServing } from "#model/network/service-members.ts";
 import { parseServicePorts, requireDistinct, servicePortText } from "#model/network/service-ports.ts";
 import {
   choiceField,
@@ -129,6 +135,13 @@ export const serviceKind: Kind<Service> = defineKind({
       title: "Check's port",
       summary: "Port of the VMs that the check calls, instead of the target of the first TCP port",
     }),
+    checkTimeout: durationField({
+      title: "Check's timeout",
+      summary: "How long the check may take. It is also the pause between two checks",
+      otherwise: "2s",
+      minimum: 1_000,
+      maximum: 60_000,
+    }),
     drainTimeout: durationField({
       title: "Drain timeout",
       summary: "How long a VM that is about to stop may take to finish its requests",
@@ -150,6 +163,7 @@ export const serviceKind: Kind<Service> = defineKind({
     "check",
     "checkHost",
     "checkPort",
+    "checkTimeout",
     "drainTimeout",
   ],
   normalize,
@@ -185,16 +199,19 @@ export const serviceKind: Kind<Service> = defineKind({
       const isNew = changesMs.some((timeMs) => isWithinLast(FIRST_CHECK_MS, timeMs, nowMs));
       return isNew ? problem : "its node reports no result of its check";
     };
-    const members = vmsIn(view, findNetwork(view, object.metadata.project, object.spec.network))
+    const selected = vmsIn(view, findNetwork(view, object.metadata.project, object.spec.network))
       .filter(({ intent }) => selects(service.selector, intent.spec.labels))
+      .toArray();
+    const receivers = new Set(receiversOf(service, selected));
+    const members = selected
       .map((vm) => ({
         vmName: vm.intent.name,
         address: vm.intent.networkAddress?.address ?? "",
         nodeId: vm.placement?.nodeId ?? "",
         problem: problemOf(vm),
         check: lastCheckOf(vm, service.id),
+        lastResort: receivers.has(vm) && problemOf(vm) !== "",
       }))
-      .toArray()
       .toSorted(
         (left, right) => +(left.problem === "") - +(right.problem === "") || (left.vmName < right.vmName ? -1 : 1),
       );
@@ -215,9 +232,9 @@ export const serviceKind: Kind<Service> = defineKind({
     { title: "Serving", text: ({ status }) => `${status?.servingCount ?? 0} of ${status?.selectedCount ?? 0}` },
   ],
   details: ({ status }) =>
-    (status?.members ?? []).map(({ vmName, address, nodeId, problem }, index) => [
+    (status?.members ?? []).map(({ vmName, address, nodeId, ...member }, index) => [
       index === 0 ? "VMs" : "",
-      `${vmName} at ${address}${nodeId === "" ? "" : ` on ${nodeId}`} ${problem === "" ? "gets connections" : `gets no connections: ${problem}`}`,
+      `${vmName} at ${address}${nodeId === "" ? "" : ` on ${nodeId}`} ${connectionsText(member)}`,
       vmName,
     ]),
   warnings,
@@ -234,6 +251,7 @@ export function serviceOf({
   assigned,
 }: ObjectOf<Service>): NetworkService & { readonly address: string } {
   const ports = parseServicePorts(spec);
+  const check = readCheck(spec.check, checkPortOf(spec, ports), spec.checkHost || undefined);
   return {
     id: metadata.id,
     networkId: assigned?.networkId ?? "",
@@ -243,7 +261,7 @@ export function serviceOf({
     ports,
     floatingAddress: spec.address || undefined,
     sendsProxyHeader: spec.proxyProtocol,
-    check: readCheck(spec.check, checkPortOf(spec, ports), spec.checkHost || undefined),
+    check: check && { ...check, ...(spec.checkTimeout && { timeoutMs: durationMs(spec.checkTimeout) }) },
     drainTimeoutMs: spec.drainTimeout === undefined ? DEFAULT_DRAIN_TIMEOUT_MS : durationMs(spec.drainTimeout),
   };
 }
@@ -284,10 +302,21 @@ function lastCheckOf({ status }: Vm, serviceId: string) {
   return check && { ...check, passing: check.isPassing, time: timeOf(check.timeMs) };
 }
 
-function warnings({ spec, status }: ObjectOf<Service>): readonly string[] {
+function connectionsText({ problem, lastResort }: Pick<ServiceMember, "problem" | "lastResort">): string {
+  if (problem === "") return "gets connections";
+  return lastResort ? `gets connections as a last resort: ${problem}` : `gets no connections: ${problem}`;
+}
+
+function warnings({ metadata, spec, status }: ObjectOf<Service>): readonly string[] {
   if (status === undefined) return [];
   const { selectedCount, servingCount, members } = status;
   if (selectedCount === 0) return [noMatchText(spec.network, spec.select)];
+  const slow = members.find(({ lastResort }) => lastResort);
+  if (slow !== undefined) {
+    return [
+      `No VM passes the check, so those that only answer too late get the connections. ${slow.vmName}: ${slow.problem}. If that is normal, run \`blixard service update ${metadata.name} --check-timeout DURATION\`.`,
+    ];
+  }
   // Every new service waits a moment for its first checks.
   const first = members.find(({ problem }) => problem !== "" && problem !== NOT_CHECKED_YET);
   if (first === undefined) return [];
@@ -312,7 +341,7 @@ function normalize(spec: ServiceSpec): ServiceSpec {
   };
 }
 
-function requireValidCheck({ check, checkHost, checkPort }: ServiceSpec, port: number): void {
+function requireValidCheck({ check, checkHost, checkPort, checkTimeout }: ServiceSpec, port: number): void {
   if (check !== "" && readCheck(check, port, undefined) === undefined)
     throw invalid(
       "spec.check",
@@ -327,6 +356,8 @@ function requireValidCheck({ check, checkHost, checkPort }: ServiceSpec, port: n
     );
   if (check === "" && checkPort !== 0)
     throw invalid("spec.checkPort", "the service has no check", "Add one, or leave its port out.");
+  if (check === "" && checkTimeout !== undefined)
+    throw invalid("spec.checkTimeout", "the service has no check", "Add one, or leave its timeout out.");
   if (checkHost === "") return;
   if (check === "" || check === "tcp")
     throw invalid(

@@ -106,6 +106,8 @@ describe("the node of a VM that rules close to everybody", { skip: skipWithoutRo
       httpWithoutHost: [http(ports.http, CHECKED_PATH), "status 404"],
       httpWithoutEnd: [http(ports.large), PASSES],
       httpSilent: [http(ports.silent), "no answer within 2 s"],
+      httpSlow: [{ ...http(ports.slow), timeoutMs: 1_000 }, "no answer within 1 s"],
+      httpSlowWithTime: [{ ...http(ports.slow), timeoutMs: 30_000 }, PASSES],
       httpToGrpc: [http(ports.grpc), "the answer is not valid HTTP"],
       https: [{ ...http(ports.https, CHECKED_PATH, CHECKED_HOST), kind: "https" }, PASSES],
       httpsToHttp: [{ ...http(ports.http), kind: "https" }, "the TLS handshake has failed"],
@@ -124,7 +126,12 @@ describe("the node of a VM that rules close to everybody", { skip: skipWithoutRo
       cases.map(([id]) => `${id}: ${historyOf(id).at(-1)}`),
       cases.map(([id, [, wanted]]) => `${id}: ${wanted}`),
     );
-    assert.equal(await scene.count(scene.node(1), "networkChecks", "passed"), 8);
+    assert.equal(await scene.count(scene.node(1), "networkChecks", "passed"), 9);
+    const timedOut = scene.checks.at(-1)?.results.filter((result) => result.timedOut);
+    assert.deepEqual(
+      timedOut?.map(({ serviceId }) => serviceId),
+      ["httpSilent", "httpSlow"],
+    );
   });
 
   it("needs one success at first, then three failures in a row, and then two successes", async () => {

@@ -49,6 +49,8 @@ describe("a service", () => {
       { protocol: "udp", port: 81, targetPort: 8080, published: { hostAddress: "127.0.0.1", hostPort: 88 } },
     ]);
     assert.deepEqual(stored("one").check, { kind: "grpc", port: 9000, service: "shop.Cart", host: undefined });
+    await succeed("service update one --check-timeout 5s");
+    assert.equal(stored("one").check?.timeoutMs, 5_000);
   });
 
   test("is refused if its ports are unclear or contradict each other", async (context) => {
@@ -63,6 +65,7 @@ describe("a service", () => {
       ["--port 80 --port 81 --publish 88:80 --publish 0.0.0.0:88:81", /nodes' port 88 is used twice/],
       ["--port 80 --port 81 --publish 81:80 --address 192.0.2.50", /address's port 81 is used twice/],
       ["--port 53/udp --proxy-protocol", /needs a TCP port/],
+      ["--port 80 --check-timeout 5s", /has no check/],
       ["--port 80 --check tcp --check-host shop.test", /only checks with HTTP/],
       ["--port 80 --check http:/ --check-host %[src]", /is not a host name/],
     ] as const)

@@ -16,12 +16,15 @@ export const checkedPorts = {
   silent: 9005,
   flaky: 9006,
   large: 9007,
+  slow: 9008,
 };
 export const CHECKED_HOST = "shop.example";
 /** It has characters that mean something in HAProxy's commands and formats. */
 export const CHECKED_PATH = `/a;b%20'$c'?%[d]=${"e".repeat(900)}`;
 export const LONG_SERVICE = `shop.${"v".repeat(200)}`;
 
+/** It is above the default timeout of checks. */
+const SLOW_ANSWER_MS = 2_500;
 const PROXY_SIGNATURE = "\r\n\r\n\0\r\nQUIT\n";
 
 /** It passes only with the right names. */
@@ -76,7 +79,10 @@ if (import.meta.main) {
     createHttpServer(answerHttp).listen(checkedPorts.http),
     createHttpsServer({ key: pem, cert: pem }, answerHttp).listen(checkedPorts.https),
     createHttpServer(answerInTurn()).listen(checkedPorts.flaky),
-    createHttpServer((_, response) => response.writeHead(302).write("x".repeat(2 ** 20))).listen(checkedPorts.large),
+    createHttpServer((_, response) =>
+      response.writeHead(302, { "set-cookie": "a=".padEnd(30_000, "b") }).write("x".repeat(2 ** 20)),
+    ).listen(checkedPorts.large),
+    createHttpServer((_, response) => setTimeout(() => response.end(), SLOW_ANSWER_MS)).listen(checkedPorts.slow),
     createServer(answerProxied).listen(checkedPorts.proxied),
     createServer().listen(checkedPorts.silent),
   ];

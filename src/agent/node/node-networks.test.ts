@@ -72,6 +72,19 @@ test("a VM needs no first result for a new service if it passes the same check a
   assert.deepEqual(await deliver(member("a")), { a: "" });
 });
 
+test("VMs whose check only times out get the connections while no VM passes it", async (context) => {
+  const { deliver } = prepare(context);
+  const [passing, failing] = [{ passingServiceIds: ["web"] }, { failingServiceIds: ["web"] }];
+  const busy = { ...failing, busyServiceIds: ["web"] };
+  const others = [member("broken", failing), member("stopping", { ...busy, isReady: false })];
+  await deliver(service({ select: ["app=web"], check: "tcp" }), member("a", passing), member("b", passing), ...others);
+  assert.deepEqual(await deliver(member("a", busy)), { a: "" });
+  assert.deepEqual(await deliver(member("b", busy)), { a: "web", b: "web" });
+  assert.deepEqual(await deliver(member("b", passing)), { a: "", b: "web" });
+  assert.deepEqual(await deliver({ ...member("b"), value: undefined }), { a: "web", b: undefined });
+  assert.deepEqual(await deliver(member("a", failing)), { a: "" });
+});
+
 test("a VM that has moved stays in its service until its check fails on the new node", async (context) => {
   const { deliver } = prepare(context);
   assert.deepEqual(await deliver(service({ select: ["app=web"], check: "tcp" }), member("a", { hasMoved: true })), {

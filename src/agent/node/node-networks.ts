@@ -19,7 +19,7 @@ import { ruleKind, ruleOf } from "#kinds/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
 import type { ClusterAddresses } from "#model/network/egress.ts";
 import type { NetworkMember, NetworkPeer, NetworkRoute, NetworkService } from "#model/network/network.ts";
-import { serves } from "#model/network/service-members.ts";
+import { isLastResort, serves } from "#model/network/service-members.ts";
 import { qualifiedName } from "#model/project.ts";
 import type { VmCheck } from "#model/vm/vm.ts";
 import type { Changed, MemberUses, NetworkChange, NetworkPlane } from "#network/network-plane.ts";
@@ -51,6 +51,8 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
   let servicesByNetwork = new Map<string, NetworkService[]>();
   /** The services of each member, as the plane has them. Members without any have no entry. */
   const servedIds = new Map<string, string>();
+  /** The members that fail a check only by a timeout. */
+  const busyIds = new Set<string>();
   const checks = new Map<string, readonly VmCheck[]>();
   const listeners = new Set<Parameters<NodeServices["onChecks"]>[0]>();
   const updated = Promise.withResolvers<void>();
@@ -89,14 +91,27 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
       const all = [...objects.list(serviceKind).values().map(serviceOf), ...ofVms];
       servicesByNetwork = Map.groupBy(all, ({ networkId }) => networkId);
     }
-    const memberOf = (message: MemberMessage): NetworkMember => {
+    const byOwnHealth = (message: MemberMessage): NetworkMember => {
       const ids = servedIds.get(message.vmId)?.split(",") ?? [];
       const served = earlier.get(message.networkId)?.filter(({ id }) => ids.includes(id));
       return toMember(message, servicesByNetwork.get(message.networkId), served);
     };
-    const members = new Map(convert(changesOf(memberKind, changes), memberOf));
-    // A changed service may have other members, although no VM has changed.
-    for (const member of services.size > 0 ? objects.list(memberKind).values().map(memberOf) : []) {
+    const [all, changed] = [objects.list(memberKind), changesOf(memberKind, changes)];
+    for (const { id, after } of changed) {
+      if (after?.busyServiceIds.length) busyIds.add(id);
+      else busyIds.delete(id);
+    }
+    const withMembers = new Set(busyIds.size > 0 ? all.values().flatMap((each) => byOwnHealth(each).serviceIds) : []);
+    const memberOf = (message: MemberMessage): NetworkMember => {
+      const member = byOwnHealth(message);
+      const candidates = busyIds.has(member.id) ? (servicesByNetwork.get(member.networkId) ?? []) : [];
+      const inNeed = candidates.filter((service) => !withMembers.has(service.id) && isLastResort(service, message));
+      return { ...member, serviceIds: [...member.serviceIds, ...inNeed.map(({ id }) => id)] };
+    };
+    const members = new Map(convert(changed, memberOf));
+    // A VM that has not changed can join or leave when a service changes, and a busy one when another VM does.
+    const affected = services.size > 0 ? [...all.values()] : [...busyIds].flatMap((id) => all.get(id) ?? []);
+    for (const member of affected.map(memberOf)) {
       if (member.serviceIds.join() !== (servedIds.get(member.id) ?? "")) members.set(member.id, member);
     }
     for (const [vmId, member] of members) noteServices(vmId, member);

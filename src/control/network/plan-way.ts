@@ -18,7 +18,7 @@ import { domainOf, type PortRange } from "#model/network/network.ts";
 import { OUTSIDE, portRangeText } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
 import { planConnection, selects } from "#model/network/plan-connection.ts";
-import { whyNotServing } from "#model/network/service-members.ts";
+import { receiversOf, whyNotServing } from "#model/network/service-members.ts";
 import { projectOption } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -295,8 +295,8 @@ export function wayToMembers(
     const hint = `Give its VMs these labels, or change ${command(wanted.project, `service update ${name} --select`)}.`;
     return stop(`service ${name} selects ${labels}, and no VM in the network has these labels`, hint);
   }
-  const serving = selected.filter((vm) => whyNotServing(service, vm) === "");
-  const idle = selected.filter((vm) => whyNotServing(service, vm) !== "");
+  const serving = receiversOf(service, selected);
+  const idle = [...new Set(selected).difference(new Set(serving))];
   const problems = listed(idle.map((vm) => `${vm.intent.name}: ${whyNotServing(service, vm)}`));
   if (serving.length === 0) {
     const hint = `${command(wanted.project, `service get ${name}`)} shows all of its VMs.`;

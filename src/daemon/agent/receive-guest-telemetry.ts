@@ -8,7 +8,7 @@ import type { ObjectOf } from "#kinds/kind.ts";
 import { memberKind } from "#kinds/network-members.ts";
 import { exportingProjectKind, projectKind } from "#kinds/project.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
-import { CHECK_INTERVAL_MS } from "#model/network/network.ts";
+import { timeoutOfCheck } from "#model/network/network.ts";
 import type { GuestSource, HttpCheck } from "#telemetry/guest-port.ts";
 import type { ProjectDestination } from "#telemetry/guest/guest-routes.ts";
 import type { OtlpProtocol } from "#telemetry/telemetry-options.ts";
@@ -62,7 +62,9 @@ function checksOf(source: GuestSource, objects: NodeObjects): readonly HttpCheck
   const ofServices = [...passingServiceIds, ...failingServiceIds].flatMap((id) => {
     const service = objects.list(serviceKind).get(id);
     const check = service && serviceOf(service).check;
-    return check?.kind === "http" || check?.kind === "https" ? { path: check.path, intervalMs: CHECK_INTERVAL_MS } : [];
+    return check?.kind === "http" || check?.kind === "https"
+      ? { path: check.path, intervalMs: timeoutOfCheck(check) }
+      : [];
   });
   const all = [...(source.checks?.() ?? []), ...ofServices];
   return all.map((check) => ({ ...check, path: check.path.replace(/\?.*/, "") }));

@@ -42,7 +42,7 @@ export interface NetworkMember {
   readonly epoch: number;
   /** Its guest is being sent to this node. */
   readonly nextNodeId: string | undefined;
-  /** The services that send it new connections: they select it, it is ready, and it passes their checks. */
+  /** The services that send it new connections: they select it, it is ready, and it passes their checks or is their last resort. */
   readonly serviceIds: readonly string[];
 }
 
@@ -103,14 +103,19 @@ export interface ServicePort {
  * The node of a VM runs it against this TCP port of the VM for as long as the guest runs. HTTP passes with a status of 200
  * to 399. HTTPS does not verify the guest's certificate. For gRPC, an empty `service` asks about the whole server.
  */
-export type HealthCheck = { readonly port: number } & (
+export type HealthCheck = { readonly port: number; readonly timeoutMs?: number } & (
   | { readonly kind: "tcp" }
   | { readonly kind: "http" | "https"; readonly path: string; readonly host: string | undefined }
   | { readonly kind: "grpc"; readonly service: string; readonly host: string | undefined }
 );
 
 export const CHECK_USER_AGENT = "blixard-health-check";
-export const CHECK_INTERVAL_MS = 2000;
+export const DEFAULT_CHECK_TIMEOUT_MS = 2000;
+
+/** It is also the pause between two checks, because HAProxy has only one setting for both that each check can choose. */
+export function timeoutOfCheck({ timeoutMs }: { readonly timeoutMs?: number | undefined }): number {
+  return timeoutMs ?? DEFAULT_CHECK_TIMEOUT_MS;
+}
 
 /** Sends the HTTP requests for a host name and a path to a service. Every node answers them. */
 export interface NetworkRoute {

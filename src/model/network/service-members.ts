@@ -15,6 +15,8 @@ export interface MemberHealth {
   readonly staysUp: boolean;
   readonly passingServiceIds: readonly string[];
   readonly failingServiceIds: readonly string[];
+  /** Of these, the ones whose checks only time out. */
+  readonly busyServiceIds: readonly string[];
   /** It passed its checks on its previous node, or it will fail them here in a moment. */
   readonly hasMoved: boolean;
 }
@@ -32,6 +34,7 @@ export function healthOf({ intent, placement, status }: Vm): MemberHealth {
     staysUp,
     passingServiceIds: checks.filter(({ isPassing }) => isPassing).map(({ serviceId }) => serviceId),
     failingServiceIds: checks.filter(({ isPassing }) => !isPassing).map(({ serviceId }) => serviceId),
+    busyServiceIds: checks.filter(({ timedOut }) => timedOut).map(({ serviceId }) => serviceId),
     hasMoved: isMoving || status.reason === GUEST_ARRIVED,
   };
 }
@@ -49,6 +52,24 @@ export function serves(
   if (member.failingServiceIds.includes(id)) return false;
   // Otherwise, a service that gets a check or another name would have no VM until the first results.
   return member.hasMoved || served.some((earlier) => earlier.id === id || hasSameContent(earlier.check, check));
+}
+
+/** Such a VM gets connections while no VM serves. A late answer is better than none, and overload must not become an outage. */
+export function isLastResort(
+  { id, selector }: Pick<NetworkService, "id" | "selector">,
+  member: Pick<MemberHealth, "isReady" | "busyServiceIds"> & { readonly labels: Readonly<Record<string, string>> },
+): boolean {
+  return member.isReady && member.busyServiceIds.includes(id) && selects(selector, member.labels);
+}
+
+/** Returns those of the VMs that get the service's new connections. */
+export function receiversOf(
+  service: Pick<NetworkService, "id" | "selector" | "check">,
+  vms: readonly Vm[],
+): readonly Vm[] {
+  const memberOf = (vm: Vm) => ({ ...healthOf(vm), labels: vm.intent.spec.labels });
+  const serving = vms.filter((vm) => serves(service, memberOf(vm)));
+  return serving.length > 0 ? serving : vms.filter((vm) => isLastResort(service, memberOf(vm)));
 }
 
 /**

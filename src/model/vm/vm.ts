@@ -340,6 +340,8 @@ export interface VmCheck {
   readonly isPassing: boolean;
   /** Explains why the check fails, for example "connection refused" or "status 503". */
   readonly message: string;
+  /** It fails because the VM does not answer in time. */
+  readonly timedOut?: boolean;
   /** It has passed or failed since this time. */
   readonly timeMs: number;
 }

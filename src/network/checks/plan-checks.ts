@@ -7,11 +7,11 @@
  */
 import * as z from "zod/mini";
 import {
-  CHECK_INTERVAL_MS,
   CHECK_USER_AGENT,
   type HealthCheck,
   type NetworkMember,
   type NetworkService,
+  timeoutOfCheck,
 } from "#model/network/network.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { RUNTIME_SOCKET_LINE } from "../haproxy/haproxy-program.ts";
@@ -29,6 +29,7 @@ const checkSchema = z.object({
   request: z.array(text),
   /** The server's address and options. */
   target: text,
+  timeoutMs: z.optional(z.number()),
 });
 
 /** One check of one guest. */
@@ -40,13 +41,14 @@ export const runSchema = z.object({
   phase: z.enum(["starting", "late", "steady"]),
   startTimeMs: z.number(),
   /** There is none until it has passed once or failed three times. */
-  verdict: z.optional(z.object({ isPassing: z.boolean(), message: text, timeMs: z.number() })),
+  verdict: z.optional(
+    z.object({ isPassing: z.boolean(), message: text, timedOut: z.exactOptional(z.boolean()), timeMs: z.number() }),
+  ),
 });
 
 type PlannedCheck = z.output<typeof checkSchema>;
 export type CheckRun = z.output<typeof runSchema>;
 
-export const CHECK_TIMEOUT_MS = 2_000;
 /** Each check in progress needs one. */
 export const CHECKER_DESCRIPTORS = 4_096;
 const START_PERIOD_MS = 60_000;
@@ -70,10 +72,8 @@ export function planCheckerConfiguration(): string {
       "tune.ssl.cachesize 0",
       ...HEADER_LIMIT_LINES,
     ]),
-    section("defaults", [
-      "balance roundrobin",
-      ...["connect", "check", "server"].map((step) => `timeout ${step} ${CHECK_TIMEOUT_MS}ms`),
-    ]),
+    // Without `timeout check`, a server's `inter` limits its whole check. HAProxy only warns if these two are missing.
+    section("defaults", ["balance roundrobin", "timeout connect 1h", "timeout server 1h"]),
     section("backend tcp", ["option tcp-check", `tcp-check ${connect}`]),
     section("backend http", [
       "option httpchk",
@@ -109,7 +109,8 @@ export function planChecks(
       ...(check.kind === "https" ? planTls(check.host) : []),
     ].join(" ");
     const request = requestOf(check, endpoint).map((field) => Buffer.from(field).toString("base64url"));
-    return [{ networkId, serviceId, backend: check.kind === "https" ? "http" : check.kind, request, target }];
+    const backend = check.kind === "https" ? "http" : check.kind;
+    return [{ networkId, serviceId, backend, request, target, ...(check.timeoutMs && { timeoutMs: check.timeoutMs }) }];
   });
 }
 
@@ -135,7 +136,7 @@ export function serverOf({ id, phase, check }: CheckRun): string {
 export function planAddServer(run: CheckRun, source: string): string {
   const server = serverOf(run);
   return [
-    `add server ${server} ${run.check.target} source ${source} check inter ${CHECK_INTERVAL_MS}ms ${paces[run.phase]}`,
+    `add server ${server} ${run.check.target} source ${source} check inter ${timeoutOfCheck(run.check)}ms ${paces[run.phase]}`,
     `enable health ${server}`,
     `enable server ${server}`,
     `set server ${server} health ${run.verdict?.isPassing === false ? "down" : "up"}`,
@@ -156,11 +157,12 @@ export function judgeRun(run: CheckRun, row: StatisticsRow, nowMs: number): Chec
     return { ...run, phase: "steady", verdict: { isPassing: true, message: "", timeMs: nowMs } };
   }
   // A star marks a check in progress, which has already erased the details of the last one.
-  if (status !== result && !result.endsWith("TOUT")) return run;
-  const message = describeFailure(result, row);
-  if (isDown && verdict?.message !== message) {
+  const timedOut = result.endsWith("TOUT");
+  if (status !== result && !timedOut) return run;
+  const message = timedOut ? `no answer within ${timeoutOfCheck(run.check) / 1000} s` : describeFailure(result, row);
+  if (isDown && (verdict?.message !== message || timedOut !== (verdict.timedOut ?? false))) {
     const timeMs = verdict?.isPassing === false ? verdict.timeMs : nowMs;
-    return { ...run, verdict: { isPassing: false, message, timeMs } };
+    return { ...run, verdict: { isPassing: false, message, ...(timedOut && { timedOut }), timeMs } };
   }
   // The clock may have been set back.
   return phase === "starting" && Math.abs(nowMs - run.startTimeMs) > START_PERIOD_MS ? { ...run, phase: "late" } : run;
@@ -171,7 +173,6 @@ export function judgeRun(run: CheckRun, row: StatisticsRow, nowMs: number): Chec
  * another server's check.
  */
 function describeFailure(result: string, { last_chk: detail = "", check_code: code, pxname }: StatisticsRow): string {
-  if (result.endsWith("TOUT")) return `no answer within ${CHECK_TIMEOUT_MS / 1000} s`;
   if (result === "L7STS") return `status ${Number(code)}`;
   if (result === "L6RSP") return "the TLS handshake has failed";
   if (result === "L4CON" && detail.includes("Connection refused")) return "connection refused";

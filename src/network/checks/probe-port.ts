@@ -3,7 +3,6 @@ import { BlixardError } from "#base/errors.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { runCommand } from "#process/run.ts";
 import type { PortState } from "../network-plane.ts";
-import { CHECK_TIMEOUT_MS } from "./plan-checks.ts";
 
 export interface PortProbe {
   readonly address: string;
@@ -13,6 +12,7 @@ export interface PortProbe {
 }
 
 const NOT_CONNECTED = 3;
+const PROBE_TIMEOUT_MS = 2_000;
 
 /**
  * Node.js cannot enter a namespace, and a guest that starts must not wait for the checker, so bash connects. The kernel
@@ -30,7 +30,7 @@ export async function probePort(
     command: findTool("nsenter", tools),
     args: [`--net=${routerPath}`, "--", findTool("bash", tools), "-c", script, "blixard-probe", address, String(port)],
     environment: { PATH: tools.path, LC_ALL: "C" },
-    timeoutMs: CHECK_TIMEOUT_MS,
+    timeoutMs: PROBE_TIMEOUT_MS,
     signal,
   });
   if (code === 0) return "listening";
