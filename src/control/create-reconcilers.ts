@@ -12,6 +12,7 @@ import type { Timekeeper } from "./loop/expiry.ts";
 import { createOperationReconciler } from "./loop/operation-reconciler.ts";
 import { createPlacementReconciler } from "./scheduler/placement-reconciler.ts";
 import { createVolumeReconciler } from "./disks/volume-reconciler.ts";
+import { createRouteReconciler } from "./network/route-reconciler.ts";
 import { createSecretReconciler } from "./secret/secret-reconciler.ts";
 
 export function createReconcilers(
@@ -30,6 +31,7 @@ export function createReconcilers(
     createDiskCopyReconciler(shared),
     createVolumeReconciler(shared, expiry),
     createSecretReconciler(store, clock, expiry),
+    createRouteReconciler(store),
     createNodeHistoryReconciler(nodes, clock),
     createOperationReconciler({
       clock,

@@ -122,6 +122,7 @@ export function certificateOf(certificate: ObjectOf<Certificate>): EdgeCertifica
     project,
     name,
     hosts: namesOf(certificate),
+    pendingHosts: uncoveredHosts(certificate),
     issued: served && { chainPem: served.chain, keyPem: servedKey, expiryTimeMs: msOf(served.expiryTime) },
     challengeThumbprint: challengeThumbprint || undefined,
   };

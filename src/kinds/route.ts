@@ -17,6 +17,7 @@ import { claimOfFloatingAddress, claimOfHost, claimOfListener } from "./claims.t
 import { type Claim, defineKind, type Kind, type KindView, type ObjectOf } from "./kind.ts";
 import { findNetwork, objectsIn, useOfNetwork, vmsIn } from "./network.ts";
 import { objectNotFound } from "./object-errors.ts";
+import { asServedIn, planFormer } from "./route-move.ts";
 import { ruleKind, ruleOf } from "./rule.ts";
 import { claimOfServicePort, floatingAddressField, requireOutsideOf, serviceKind, serviceOf } from "./service.ts";
 
@@ -143,7 +144,10 @@ export const routeKind: Kind<Route> = defineKind({
       `Name a port of the service, not of its VMs. It has ${service.spec.ports.join(", ")}.`,
     );
   },
-  assign: (route, view) => ({ certificateId: findCertificate(view, route)?.metadata.id ?? "" }),
+  assign: (route, view, { before }) => ({
+    certificateId: findCertificate(view, route)?.metadata.id ?? "",
+    former: planFormer(route, before?.assigned?.former ?? before?.spec, view),
+  }),
   claims,
   withoutClaims: (spec) => ({ ...spec, disabled: true }),
   status: statusOf,
@@ -158,10 +162,13 @@ export const routeKind: Kind<Route> = defineKind({
     },
   ],
   warnings,
-  isFailing: ({ status }) => status?.servingCount === 0 && status.selectedCount > 0,
+  isFailing: ({ assigned, status }) =>
+    assigned?.former === undefined && status?.servingCount === 0 && status.selectedCount > 0,
   delivery: {
-    group: ({ metadata, spec }, view) =>
-      useOfNetwork(view.object(serviceKind, metadata.project, spec.service)?.spec.network ?? ""),
+    group(route, view) {
+      const { metadata, spec } = asServedIn(view, route);
+      return useOfNetwork(view.object(serviceKind, metadata.project, spec.service)?.spec.network ?? "");
+    },
     isEverywhere: ({ spec }) => !spec.disabled,
     makesTelemetry: true,
   },
@@ -266,14 +273,19 @@ function statusOf(route: ObjectOf<Route>, view: KindView, nowMs: number) {
 }
 
 /** VMs that do not serve are among the warnings of the service. */
-function warnings({ metadata, spec, status }: ObjectOf<Route>): readonly string[] {
+function warnings({ metadata, spec, assigned, status }: ObjectOf<Route>): readonly string[] {
   if (spec.disabled) return [`It is disabled. \`blixard route update ${metadata.name} --reset disabled\` enables it.`];
   if (status?.certificateState === "pending" || status?.certificateState === "expired") {
-    const problem = status.certificateState === "pending" ? "is not issued for its host yet" : "has expired";
-    return [
-      `Its certificate ${problem}, so clients cannot connect. See \`blixard explain certificate ${spec.certificate}\`.`,
-    ];
+    const problem =
+      status.certificateState === "pending"
+        ? "is not issued for its host yet, so clients cannot use HTTPS"
+        : "has expired, so clients cannot connect";
+    return [`Its certificate ${problem}. See \`blixard explain certificate ${spec.certificate}\`.`];
   }
+  if (assigned?.former !== undefined)
+    return [
+      `No VM of service ${spec.service} serves yet, so service ${assigned.former.service} still gets the requests.`,
+    ];
   if (status?.selectedCount === 0) return [`Service ${spec.service} selects no VM now, so clients get the status 503.`];
   if (status === undefined || status.refusingCount === 0) return [];
   const { network, refusingCount, targetPort } = status;

@@ -25,6 +25,7 @@ test("it follows the name, the certificate, the route, the service and its membe
   await succeed("certificate create shop --host shop.test");
   await succeed("route update shop --certificate shop");
   assert.match(await fail(line), /certificate shop is not issued for shop.test yet/);
+  assert.match(await succeed(explain("http://shop.test/api")), /answers without TLS until certificate shop is issued/);
 
   await using folder = await mkdtempDisposable(join(tmpdir(), "blixard-explain-"));
   const path = join(folder.path, "both.pem");

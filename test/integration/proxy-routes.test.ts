@@ -202,6 +202,23 @@ describe("the proxy", { skip: skipWithoutRoot() }, () => {
     );
     assert.match((await send("http://early.test")).body, /certificate is not ready/);
   });
+
+  test("serves a host without TLS until its first certificate is issued, unless the host has another", async () => {
+    const issued = await scene.setCertificate("first");
+    const pending = { ...issued, pendingHosts: ["first.test", "secure.test"] };
+    scene.setRoute("first", "web", { certificateId: "first" });
+    scene.setRoute("admin", "web", { host: "secure.test", path: "/admin", certificateId: "first" });
+    for (const [certificate, expected] of [
+      [{ ...pending, issued: undefined }, ["web", "EPROTO", "308"]],
+      [pending, ["web", "EPROTO", "308"]],
+      [issued, ["308", "web", "308"]],
+    ] as const) {
+      scene.certificates.set("first", certificate);
+      await scene.apply();
+      const urls = ["http://first.test", "https://first.test", "http://secure.test/admin"];
+      assert.deepEqual(await Promise.all(urls.map((url) => get(url))), expected);
+    }
+  });
 });
 
 describe("the proxy, when VMs fail,", { skip: skipWithoutRoot() }, () => {

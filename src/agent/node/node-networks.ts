@@ -14,6 +14,7 @@ import { certificateKind, certificateOf } from "#kinds/certificate.ts";
 import { networkKind, networkOf } from "#kinds/network.ts";
 import { clusterAddressesOf, memberKind, nodeAddressesKind, peerKind } from "#kinds/network-members.ts";
 import { routeKind, routeOf } from "#kinds/route.ts";
+import { asServed } from "#kinds/route-move.ts";
 import { ownNetworkOf, publicationKind, serviceOfPublication } from "#kinds/publication.ts";
 import { ruleKind, ruleOf } from "#kinds/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
@@ -162,8 +163,10 @@ function changedRoutes(objects: Pick<NodeObjects, "list">, changes: readonly Obj
       .values()
       .map((each) => [qualifiedName(each.metadata), each]),
   );
-  for (const [id, route] of objects.list(routeKind)) {
-    const service = services.get(qualifiedName({ project: route.metadata.project, name: route.spec.service }));
+  for (const [id, stored] of objects.list(routeKind)) {
+    const findService = (name: string) => services.get(qualifiedName({ project: stored.metadata.project, name }));
+    const route = asServed(stored, findService);
+    const service = findService(route.spec.service);
     routes.set(id, service && routeOf(route, service));
   }
   return routes;

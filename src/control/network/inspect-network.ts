@@ -6,6 +6,7 @@ import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { addressScope, networkOf, objectsIn, vmsIn } from "#kinds/network.ts";
 import { publicationKind } from "#kinds/publication.ts";
 import { routeKind } from "#kinds/route.ts";
+import { asServedIn } from "#kinds/route-move.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { gatewayOf } from "#model/address-range.ts";
 import { GATEWAY, OUTSIDE } from "#model/network/network-texts.ts";
@@ -43,7 +44,9 @@ export async function inspectNetwork(
 ): Promise<InspectedNetwork> {
   const services = objectsIn(view(), serviceKind, network.metadata);
   const routes = view().objects(routeKind, { project: network.metadata.project });
-  const routedNames = new Set(routes.filter(({ spec }) => !spec.disabled).map(({ spec }) => spec.service));
+  const routedNames = new Set(
+    routes.filter(({ spec }) => !spec.disabled).map((route) => asServedIn(view(), route).spec.service),
+  );
   const vms = [...vmsIn(view(), network)];
   const isEverywhere =
     vms.some((vm) => publicationKind.derive?.(vm, view())?.isEverywhere) ||

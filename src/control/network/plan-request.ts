@@ -7,9 +7,11 @@ import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
 import type { Route } from "#gen/api/blixard/v1/route_pb.ts";
 import { minuteText, msOf } from "#kinds/backup-view.ts";
 import { certificateKind } from "#kinds/certificate.ts";
+import { uncoveredHosts } from "#kinds/certificate-schedule.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { findNetwork } from "#kinds/network.ts";
 import { findService, routeKind, routeOf } from "#kinds/route.ts";
+import { asServedIn } from "#kinds/route-move.ts";
 import { hostPortsOf, serviceKind } from "#kinds/service.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { coversHost, matchRoute } from "#model/network/match-route.ts";
@@ -55,7 +57,7 @@ export function planRequest(
 ): Way & { readonly entrance?: RequestEntrance } {
   const { project, host, source, addresses } = wanted;
   // Other projects' routes are not the caller's to see.
-  const all = [...view.objects(routeKind, { project })];
+  const all = Array.from(view.objects(routeKind, { project }), (route) => asServedIn(view, route));
   const ofHost = all.filter(({ spec }) => coversHost(spec.host, host));
   if (ofHost.length === 0 && source !== OUTSIDE) return planWay(view, wanted);
   const nodes = view.nodes().filter(({ removed }) => !removed);
@@ -207,6 +209,8 @@ function certificateSteps(
     const hint = `Call it with http://, or run ${command(project, `route update ${name} --certificate NAME`)}.`;
     return scheme === "http" ? [] : [blocked("tls", `route ${name} has no certificate`, hint)];
   }
+  if (scheme === "http" && uncoveredHosts(certificate).includes(host))
+    return [passed("proxy", `the proxy answers without TLS until certificate ${route.spec.certificate} is issued`)];
   const redirect = scheme === "http" ? [passed("proxy", "the proxy redirects the client to HTTPS")] : [];
   const { name, updated: change } = certificate.metadata;
   const { served, order, obstacle } = certificate.assigned ?? {};

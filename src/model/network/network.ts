@@ -154,6 +154,8 @@ export interface EdgeCertificate {
   readonly project: string;
   readonly name: string;
   readonly hosts: readonly string[];
+  /** It is ordered for these of its hosts, but not issued for them yet. Their routes go on without TLS. */
+  readonly pendingHosts?: readonly string[];
   /** Undefined: the authority has not issued it yet. */
   readonly issued: { readonly chainPem: string; readonly keyPem: string; readonly expiryTimeMs: number } | undefined;
   /** With this thumbprint of the ACME account, every node answers the HTTP-01 challenges for `hosts` without state. */

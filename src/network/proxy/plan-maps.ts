@@ -32,18 +32,23 @@ export function planMaps(goal: ProxyGoal): ProxyMaps {
   const [routes, owners] = [new Map<string, string>(), new Map<string, string>()];
   const certificates = new Map(goal.certificates.map((certificate) => [certificate.id, certificate]));
   const hostsByPem = new Map<string, Set<string>>();
+  const certificateOf = ({ certificateId = "", project }: ProxyRoute) =>
+    certificates.get(certificateId)?.project === project ? certificates.get(certificateId) : undefined;
+  const isPending = (route: ProxyRoute): boolean => certificateOf(route)?.pendingHosts?.includes(route.host) === true;
+  for (const route of goal.routes) {
+    const pem = certificateOf(route)?.pem;
+    if (pem === undefined || isPending(route)) continue;
+    owners.set(route.host, route.project);
+    hostsByPem.getOrInsert(pem, new Set()).add(route.host);
+  }
   for (const route of goal.routes) {
     const { id, host, project, certificateId } = route;
-    const certificate = certificates.get(certificateId ?? "");
-    const pem = certificate?.project === project ? certificate.pem : undefined;
-    const toHttps = toOwnAnswer(pem === undefined ? "no_certificate" : "redirect", id);
+    const isPlain = certificateId === undefined || (isPending(route) && !owners.has(host));
+    const toHttps = toOwnAnswer(owners.has(host) ? "redirect" : "no_certificate", id);
     for (const path of spellingsOfPath(route.path === "/" ? "/" : `${route.path}/`)) {
-      routes.set(`${host}${path}`, certificateId === undefined ? toService(route) : toHttps);
+      routes.set(`${host}${path}`, isPlain ? toService(route) : toHttps);
       routes.set(`${host}:${project}${path}`, toService(route));
     }
-    if (pem === undefined) continue;
-    owners.set(host, project);
-    hostsByPem.getOrInsert(pem, new Set()).add(host);
   }
   for (const { hosts, thumbprint } of goal.certificates.flatMap(({ challenge }) => challenge ?? [])) {
     for (const host of hosts) routes.set(`${host}${CHALLENGE_PATH}`, toOwnAnswer("challenge", thumbprint));

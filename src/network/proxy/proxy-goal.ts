@@ -52,6 +52,7 @@ const certificateSchema = z.object({
   ...identity,
   /** The chain and the key. */
   pem: z.optional(z.string()),
+  pendingHosts: z.optional(z.readonly(z.array(host))),
   challenge: z.optional(z.object({ hosts: z.array(host), thumbprint: word })),
 });
 

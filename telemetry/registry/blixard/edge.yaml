@@ -36,7 +36,7 @@ groups:
           members:
             - { id: no_route, value: no_route, brief: "No route has its host and path.", stability: development }
             - { id: redirect, value: redirect, brief: "It was redirected to HTTPS.", stability: development }
-            - { id: no_certificate, value: no_certificate, brief: "Its route has no certificate yet.", stability: development }
+            - { id: no_certificate, value: no_certificate, brief: "The proxy cannot use its route's certificate.", stability: development }
             - { id: challenge, value: challenge, brief: "It was a challenge of ACME.", stability: development }
             - { id: invalid, value: invalid, brief: "It was not valid or not complete.", stability: development }
             - { id: crowded, value: crowded, brief: "Its connection was closed, because the client's address or the project has too many.", stability: development }
