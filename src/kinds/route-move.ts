@@ -23,7 +23,8 @@ export function planFormer(
     );
   }
 
-  if (former === undefined || former.service === spec.service || former.disabled || spec.disabled) return undefined;
+  if (former === undefined || former.service === spec.service) return undefined;
+  if (former.disabled || spec.disabled || spec.redirect !== "") return undefined;
   // The old service was never meant to answer at another URL.
   if (former.host !== spec.host || former.path !== spec.path) return undefined;
   return hasServingVm(former.service) && !hasServingVm(spec.service) ? former : undefined;
@@ -36,8 +37,8 @@ export function asServed(
 ): ObjectOf<Route> {
   const former = route.assigned?.former;
   if (former === undefined || findService(former.service) === undefined) return route;
-  const { service, port, protocol } = former;
-  return { ...route, spec: { ...route.spec, service, port, protocol } };
+  const { service, port, protocol, stripPrefix } = former;
+  return { ...route, spec: { ...route.spec, service, port, protocol, stripPrefix } };
 }
 
 export function asServedIn(view: KindView, route: ObjectOf<Route>): ObjectOf<Route> {

@@ -1,4 +1,4 @@
-/** A route sends the HTTP requests for a host name and a path to a service. */
+/** A route sends the HTTP requests for a host name and a path to a service, or redirects them. */
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type Route, RouteSchema, RouteService, type RouteSpec } from "#gen/api/blixard/v1/route_pb.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
@@ -6,7 +6,7 @@ import { type Power, powerOfHost } from "#model/access/host-access.ts";
 import { covers } from "#model/certificate/web-certificate.ts";
 import { invalid } from "#model/names.ts";
 import { MAXIMUM_HOST_LENGTH, MAXIMUM_PATH_LENGTH, parseHostName, parseRoutePath } from "#model/network/host-name.ts";
-import type { NetworkRoute, RouteListener, ServicePort } from "#model/network/network.ts";
+import type { NetworkRoute, RouteEntrance, RouteListener, RouteRedirect, ServicePort } from "#model/network/network.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import { planConnection, selects } from "#model/network/plan-connection.ts";
 import { whyNotServing } from "#model/network/service-members.ts";
@@ -18,6 +18,7 @@ import { type Claim, defineKind, type Kind, type KindView, type ObjectOf } from 
 import { findNetwork, objectsIn, useOfNetwork, vmsIn } from "./network.ts";
 import { objectNotFound } from "./object-errors.ts";
 import { asServedIn, planFormer } from "./route-move.ts";
+import { hostsOf, normalizeOptions, optionFields, optionNames, requireUpgradedNodes } from "./route-options.ts";
 import { ruleKind, ruleOf } from "./rule.ts";
 import { claimOfServicePort, floatingAddressField, requireOutsideOf, serviceKind, serviceOf } from "./service.ts";
 
@@ -42,7 +43,7 @@ export const routeKind: Kind<Route> = defineKind({
     }),
     path: textField({
       title: "Path",
-      summary: "It gets this path and all below it, unless another route has a longer one. The VMs see the whole path",
+      summary: "It gets this path and all below it, unless another route has a longer one",
       otherwise: "/",
       placeholder: "PATH",
       maximumLength: MAXIMUM_PATH_LENGTH,
@@ -50,7 +51,7 @@ export const routeKind: Kind<Route> = defineKind({
     }),
     service: textField({
       title: "Service",
-      summary: "Name of the service whose VMs get the requests",
+      summary: "Name of the service whose VMs get the requests. A route needs this or a redirect",
       placeholder: "NAME",
       maximumLength: 63,
       pattern: /^[a-z0-9][a-z0-9-]*$/,
@@ -96,13 +97,14 @@ export const routeKind: Kind<Route> = defineKind({
       pattern: /^(100|\d{1,2}(\.\d{1,4})?)%$/,
       expectation: "a percentage from 0% to 100%, such as 0.5%",
     }),
+    ...optionFields,
     disabled: flagField({
       title: "Disabled",
       summary: "Keep the settings, but serve nothing, and let others have the host name and the address",
       default: false,
     }),
   },
-  required: ["host", "service"],
+  required: ["host"],
   changeable: [
     "host",
     "path",
@@ -113,27 +115,32 @@ export const routeKind: Kind<Route> = defineKind({
     "address",
     "timeout",
     "sampling",
+    ...optionNames,
     "disabled",
   ],
-  normalize: (spec) => ({
-    ...spec,
-    host: parseHostName(spec.host, "spec.host"),
-    path: parseRoutePath(spec.path, "spec.path"),
-  }),
+  normalize: (spec) =>
+    normalizeOptions({
+      ...spec,
+      host: parseHostName(spec.host, "spec.host"),
+      path: parseRoutePath(spec.path, "spec.path"),
+    }),
   uses: ({ service, certificate }) => [
-    { kind: serviceKind.name, name: service, field: "spec.service" },
+    ...(service === "" ? [] : [{ kind: serviceKind.name, name: service, field: "spec.service" }]),
     ...(certificate === "" ? [] : [{ kind: certificateKind.name, name: certificate, field: "spec.certificate" }]),
   ],
-  powers: ({ host, address }): readonly Power[] => [
+  powers: ({ host, aliases, address }): readonly Power[] => [
     powerOfHost("spec.host", host),
+    ...aliases.map((alias) => powerOfHost("spec.aliases", alias)),
     ...(address === ""
       ? []
       : [{ right: "host-ports", field: "spec.address", value: address, floatingAddress: address } as const]),
   ],
   validate(route, view) {
     const { metadata, spec } = route;
+    requireUpgradedNodes(spec, view);
     if (spec.disabled) return;
     requireCoverage(route, view);
+    if (spec.redirect !== "") return;
     const service = findService(view, route);
     requireOutsideOf(findNetwork(view, metadata.project, service.spec.network), spec.address);
     if (portOf(spec, service) !== undefined) return;
@@ -153,12 +160,17 @@ export const routeKind: Kind<Route> = defineKind({
   status: statusOf,
   columns: [
     { title: "URL", text: ({ spec }) => `${schemesOf(spec).at(-1)}://${spec.host}${spec.path}` },
-    { title: "Service", text: ({ spec }) => `${spec.service}${spec.port === 0 ? "" : `:${spec.port}`}` },
+    {
+      title: "Service",
+      text: ({ spec }) => spec.redirect || `${spec.service}${spec.port === 0 ? "" : `:${spec.port}`}`,
+    },
     { title: "Floating address", text: ({ spec }) => spec.address },
     {
       title: "Serving",
-      text: ({ spec, status }) =>
-        spec.disabled ? "disabled" : `${status?.servingCount ?? 0} of ${status?.selectedCount ?? 0}`,
+      text({ spec, status }) {
+        if (spec.disabled) return "disabled";
+        return spec.redirect === "" ? `${status?.servingCount ?? 0} of ${status?.selectedCount ?? 0}` : "redirects";
+      },
     },
   ],
   warnings,
@@ -167,6 +179,7 @@ export const routeKind: Kind<Route> = defineKind({
   delivery: {
     group(route, view) {
       const { metadata, spec } = asServedIn(view, route);
+      if (spec.redirect !== "") return { kind: routeKind.name, name: metadata.name };
       return useOfNetwork(view.object(serviceKind, metadata.project, spec.service)?.spec.network ?? "");
     },
     isEverywhere: ({ spec }) => !spec.disabled,
@@ -175,26 +188,41 @@ export const routeKind: Kind<Route> = defineKind({
 });
 
 /** Returns undefined if the route serves nothing. */
-export function routeOf(
-  { metadata, spec, assigned }: ObjectOf<Route>,
-  service: ObjectOf<Service>,
-): NetworkRoute | undefined {
+export function routeOf(route: ObjectOf<Route>, service: ObjectOf<Service>): NetworkRoute | undefined {
+  const { spec } = route;
   const port = portOf(spec, service);
   if (port === undefined || spec.disabled) return undefined;
   return {
-    id: metadata.id,
+    ...entranceOf(route),
     networkId: service.assigned?.networkId ?? "",
-    project: metadata.project,
-    name: metadata.name,
-    host: spec.host,
-    path: spec.path,
     serviceId: service.metadata.id,
     targetPort: port.targetPort,
     protocol: spec.protocol === "http2" ? "http2" : "http1",
-    certificateId: assigned?.certificateId || undefined,
+    stripsPrefix: spec.stripPrefix,
+    isSticky: spec.sticky,
     floatingAddress: spec.address || undefined,
     timeoutMs: spec.timeout === undefined ? DEFAULT_TIMEOUT_MS : durationMs(spec.timeout),
     samplingRatio: Number.parseFloat(spec.sampling || DEFAULT_SAMPLING) / 100,
+  };
+}
+
+/** Returns undefined if the route does not redirect. */
+export function redirectOf(route: ObjectOf<Route>): RouteRedirect | undefined {
+  const { redirect: url, disabled } = route.spec;
+  return url === "" || disabled ? undefined : { ...entranceOf(route), url };
+}
+
+function entranceOf({ metadata: { id, project, name }, spec, assigned }: ObjectOf<Route>): RouteEntrance {
+  const { host, aliases, path, trustedProxies } = spec;
+  return {
+    id,
+    project,
+    name,
+    host,
+    aliases,
+    path,
+    trustedProxies,
+    certificateId: assigned?.certificateId || undefined,
   };
 }
 
@@ -216,9 +244,10 @@ function findCertificate(view: KindView, { metadata, spec }: ObjectOf<Route>) {
 
 function requireCoverage(route: ObjectOf<Route>, view: KindView): void {
   const certificate = findCertificate(view, route);
-  if (certificate === undefined || covers(namesOf(certificate), route.spec.host)) return;
+  const missing = certificate && hostsOf(route.spec).find((host) => !covers(namesOf(certificate), host));
+  if (certificate === undefined || missing === undefined) return;
   const hint = `Its names are ${namesOf(certificate).join(", ")}. A star stands for exactly one label.`;
-  throw invalid("spec.certificate", `certificate ${route.spec.certificate} does not cover ${route.spec.host}`, hint);
+  throw invalid("spec.certificate", `certificate ${route.spec.certificate} does not cover ${missing}`, hint);
 }
 
 function portOf(spec: RouteSpec, service: ObjectOf<Service>): ServicePort | undefined {
@@ -229,21 +258,21 @@ function portOf(spec: RouteSpec, service: ObjectOf<Service>): ServicePort | unde
 
 function claims({ metadata: { project }, spec }: ObjectOf<Route>): readonly Claim[] {
   if (spec.disabled) return [];
-  const place = `${spec.host}${spec.path}`;
-  return [
-    claimOfHost(project, spec.host, "spec.host"),
+  const ofHost = (host: string): readonly Claim[] => [
+    claimOfHost(project, host, host === spec.host ? "spec.host" : "spec.aliases"),
     // In a scope of the cluster, a refusal would reveal the paths of other projects.
     {
       scope: `route-in-${project}`,
-      value: place,
+      value: `${host}${spec.path}`,
       field: "spec.path",
-      description: place,
+      description: `${host}${spec.path}`,
       hint: "Choose another host name or path.",
     },
-    { ...claimOfServicePort(project, spec.service, spec.port), sharedBy: project },
-    ...(spec.certificate === ""
-      ? []
-      : [{ ...claimOfCoverage(project, spec.certificate, spec.host), sharedBy: project }]),
+    ...(spec.certificate === "" ? [] : [{ ...claimOfCoverage(project, spec.certificate, host), sharedBy: project }]),
+  ];
+  return [
+    ...hostsOf(spec).flatMap(ofHost),
+    ...(spec.service === "" ? [] : [{ ...claimOfServicePort(project, spec.service, spec.port), sharedBy: project }]),
     ...schemesOf(spec).map((scheme) => claimOfListener(scheme, spec.address || undefined)),
     ...(spec.address === "" ? [] : [claimOfFloatingAddress(project, spec.address)]),
   ];
@@ -251,6 +280,9 @@ function claims({ metadata: { project }, spec }: ObjectOf<Route>): readonly Clai
 
 function statusOf(route: ObjectOf<Route>, view: KindView, nowMs: number) {
   const certificate = findCertificate(view, route);
+  const states = hostsOf(route.spec).map((host) => (certificate ? stateForHost(certificate, host, nowMs) : ""));
+  const certificateState = states.includes("pending") ? "pending" : (states[0] ?? "");
+  if (route.spec.redirect !== "") return { certificateState };
   const object = findService(view, route);
   const service = serviceOf(object);
   const network = findNetwork(view, route.metadata.project, object.spec.network);
@@ -268,7 +300,7 @@ function statusOf(route: ObjectOf<Route>, view: KindView, nowMs: number) {
     selectedCount: selected.length,
     refusingCount: selected.length - allowed.length,
     servingCount: allowed.filter((vm) => whyNotServing(service, vm) === "").length,
-    certificateState: certificate === undefined ? "" : stateForHost(certificate, route.spec.host, nowMs),
+    certificateState,
   };
 }
 
@@ -286,6 +318,7 @@ function warnings({ metadata, spec, assigned, status }: ObjectOf<Route>): readon
     return [
       `No VM of service ${spec.service} serves yet, so service ${assigned.former.service} still gets the requests.`,
     ];
+  if (spec.redirect !== "") return [];
   if (status?.selectedCount === 0) return [`Service ${spec.service} selects no VM now, so clients get the status 503.`];
   if (status === undefined || status.refusingCount === 0) return [];
   const { network, refusingCount, targetPort } = status;

@@ -12,6 +12,7 @@ import type {
   NetworkService,
   PortRange,
   PrivateNetwork,
+  RouteRedirect,
   TunnelEndpoint,
 } from "#model/network/network.ts";
 import type { ServiceTraffic } from "#model/network/traffic.ts";
@@ -65,6 +66,8 @@ export interface NetworkChange {
   readonly rules: Changed<NetworkRule>;
   readonly services: Changed<NetworkService>;
   readonly routes: Changed<NetworkRoute>;
+  /** Absent: there are none, or none has changed. */
+  readonly redirects?: Changed<RouteRedirect>;
   readonly certificates: Changed<EdgeCertificate>;
   /** Includes this node. */
   readonly peers: Changed<NetworkPeer>;

@@ -18,7 +18,17 @@ const route = fc.record({
   serviceId: fc.constantFrom("one", "two", "three"),
 });
 const damage = fc.tuple(
-  fc.constantFrom("id", "name", "host", "path", "project", "certificateId", "floatingAddress"),
+  fc.constantFrom(
+    "id",
+    "name",
+    "host",
+    "path",
+    "project",
+    "certificateId",
+    "floatingAddress",
+    "aliases",
+    "trustedProxies",
+  ),
   oddText,
 );
 
@@ -42,8 +52,19 @@ describe("any text in routes, services and certificates", { skip: skipWithoutRoo
       scene.routes.clear();
       for (const [index, one] of routes.entries()) scene.setRoute(`good-${index}`, one.serviceId, one);
       for (const [index, [field, odd]] of damages.entries()) {
-        scene.setRoute(`odd-${index}`, "one", { [field]: `${field === "path" ? "/" : ""}odd-${index}${odd}` });
+        const value = `${field === "path" ? "/" : ""}odd-${index}${odd}`;
+        const isList = field === "aliases" || field === "trustedProxies";
+        scene.setRoute(`odd-${index}`, "one", { [field]: isList ? [value] : value });
       }
+      const moved = {
+        id: "moved",
+        name: "moved",
+        project: "shop",
+        host: "moved.example",
+        path: "/",
+        certificateId: undefined,
+      };
+      scene.redirects.set("moved", { ...moved, url: `https://a.test/${text}|` });
       const secure = `${++hostPort}.example`;
       scene.setRoute("secure", "two", { host: secure, certificateId: "shop" });
       const chainPem = `${text}\n\n${issued.chainPem.replaceAll("\n", "\r\n\n")}${text}`;
@@ -58,6 +79,7 @@ describe("any text in routes, services and certificates", { skip: skipWithoutRoo
         damages.map((_, index) => `odd-${index}`),
       );
       assert.equal(await get(`https://${secure}`), "two");
+      assert.equal(await get("http://moved.example"), "404");
       for (const request of requests) {
         const url = `http://${request.host}${request.path}`;
         assert.equal(await get(url), matchRoute(routes, request)?.serviceId ?? "404", url);

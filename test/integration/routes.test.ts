@@ -6,7 +6,9 @@ import { followObjects } from "#agent/node/node-objects.ts";
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
 import { networkKind } from "#kinds/network.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
-import { createNetworkState } from "#network/plan/network-state.ts";
+import type { RouteRedirect } from "#model/network/network.ts";
+import type { NetworkChange } from "#network/network-plane.ts";
+import { applyChanges, createNetworkState } from "#network/plan/network-state.ts";
 import { createSimulatedPlane } from "#network/simulated-plane.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { startApi } from "#test/support/api-server.ts";
@@ -124,6 +126,40 @@ describe("a route", () => {
     assert.match(await fail(`route update secret-all --reset disabled ${RIVAL}`), /is already used/);
   });
 
+  test("holds its aliases like its host, and its certificate must cover them", async (context) => {
+    const { succeed, fail } = await prepareProjects(context);
+    const names = (domain: string) => Array.from({ length: 10 }, (_, index) => `h${index}.${domain}`);
+    const options = (option: string, all: readonly string[]) => all.map((name) => `--${option} ${name}`).join(" ");
+    await succeed(`certificate create shop ${options("host", ["shop.test", ...names("a.test"), ...names("b.test")])}`);
+    await succeed(route("shop", `shop.test --certificate shop ${options("alias", names("a.test"))}`));
+    await succeed(`route update shop ${options("alias", names("b.test"))}`);
+    assert.match(await fail("route update shop --alias other.test"), /does not cover other.test/);
+    assert.match(await fail(route("again", "H1.b.test")), /by route shop/);
+    await succeed(route("plain", "plain.test --alias www.plain.test"));
+    assert.match(await fail(route("thief", `thief.test --alias www.plain.test ${RIVAL}`)), /is already used/);
+  });
+
+  test("redirects without a service, and refuses settings that contradict each other", async (context) => {
+    const { succeed, fail } = await prepareProjects(context);
+    const www = "route create www --host www.shop.test";
+    for (const [options, reason] of [
+      ["--path /a", /a value is required[^]*or a redirect/],
+      ["--redirect shop.test", /is not a URL for a redirect/],
+      ["--redirect https://shop.test/?a=b", /without a query/],
+      ["--redirect https://shop.test/%[src]", /is not a path/],
+      ["--redirect https://www.shop.test/", /redirect to itself/],
+      ["--redirect https://shop.test --service web", /cannot have this setting/],
+      ["--service web --trusted-proxy lb.test", /not an IPv4 address or range/],
+    ] as const)
+      assert.match(await fail(`${www} ${options}`), reason);
+    assert.doesNotMatch(await succeed(`${www} --redirect https://Shop.test/ --trusted-proxy 10.0.0.5`), /503/);
+    assert.match(await succeed("route list"), /^www +http:\/\/www.shop.test\/ +https:\/\/shop.test +.*redirects/m);
+    assert.match(await succeed("route get www"), /10.0.0.5\/32/);
+    const explained = await succeed("explain connection http://www.shop.test/a --resolve 10.0.0.1");
+    assert.match(explained, /route www redirects www.shop.test\/ to https:\/\/shop.test/);
+    await succeed("route update www --reset redirect --service web --sticky --strip-prefix");
+  });
+
   test("and a published port cannot both have the port for HTTP", async (context) => {
     const { succeed, fail } = await prepareProjects(context);
     await succeed("service update web --publish 80");
@@ -150,9 +186,13 @@ describe("a route", () => {
     const controlPlane = { watchObjects: (signal: AbortSignal) => delivery.watch("node-3", signal) };
     const objects = followObjects({ controlPlane, clock, random: () => 0, tasks: api.telemetry.tasks });
     const state = createNetworkState("node-3");
+    const redirects = new Map<string, RouteRedirect>();
     const plane = {
       ...createSimulatedPlane("node-3", { address: "192.0.2.3", port: 7001, wireGuard: undefined }),
-      update: state.apply,
+      update(change: NetworkChange) {
+        state.apply(change);
+        applyChanges(redirects, change.redirects ?? new Map(), change.isComplete);
+      },
     };
     objects.start();
     context.after(() => objects.stop());
@@ -173,9 +213,14 @@ describe("a route", () => {
       ["service update web --port 82", "shop:82"],
       ["service update web --network store", "store:82"],
       ["route update shop --disabled", ""],
+      ["route update shop --reset disabled --reset service --redirect https://a.test", "https://a.test"],
+      ["route delete shop", ""],
     ] as const) {
       await succeed(line);
-      await waitFor(`the effect of ${line}`, () => served().join() === wanted);
+      await waitFor(
+        `the effect of ${line}`,
+        () => [...served(), ...redirects.values().map(({ url }) => url)].join() === wanted,
+      );
     }
   });
 

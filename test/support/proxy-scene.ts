@@ -5,7 +5,13 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { EdgeCertificate, NetworkMember, NetworkRoute, NetworkService } from "#model/network/network.ts";
+import type {
+  EdgeCertificate,
+  NetworkMember,
+  NetworkRoute,
+  NetworkService,
+  RouteRedirect,
+} from "#model/network/network.ts";
 import { readStatistics } from "#network/haproxy/runtime-socket.ts";
 import { KeptProxy, type ProxyOptions } from "#network/proxy/kept-proxy.ts";
 import type { ProxySettings } from "#network/proxy/plan-configuration.ts";
@@ -47,6 +53,7 @@ export async function createProxyScene(
   const members = new Map<string, NetworkMember>();
   const services = new Map<string, NetworkService>();
   const routes = new Map<string, NetworkRoute>();
+  const redirects = new Map<string, RouteRedirect>();
   const certificates = new Map<string, EdgeCertificate>();
   const networkOf = (serviceId: string): string => services.get(serviceId)?.networkId ?? assert.fail(serviceId);
   let vmCount = 0;
@@ -62,7 +69,7 @@ export async function createProxyScene(
   }
 
   const scene = {
-    ...{ runDir, telemetry, members, services, routes, certificates, ...startDaemon() },
+    ...{ runDir, telemetry, members, services, routes, redirects, certificates, ...startDaemon() },
     /** Gives the proxy the present content of the tables, and waits until it has applied that. */
     async apply(): Promise<void> {
       const networks = PROJECTS.map((id) => {
@@ -75,7 +82,7 @@ export async function createProxyScene(
           routes: own(routes),
         };
       });
-      scene.proxy.update(() => ({ networks, certificates: certificates.values() }));
+      scene.proxy.update(() => ({ networks, redirects: redirects.values(), certificates: certificates.values() }));
       await scene.proxy.settled();
       assert.ifError(telemetry.logs.find(({ level }) => level === "error")?.error);
     },

@@ -12,7 +12,7 @@ export const [HTTP_PORT, HTTPS_PORT] = [8080, 8443];
 /** Those of each VM. */
 export const PORTS = { http1: 3001, http2: 3002, echo: 3003 };
 
-/** They answer with their name. `/headers` returns those of the request, and `/hold` waits for `finish`. */
+/** They answer with their name. `/headers` returns those of the request, `…/url…` its URL, and `/hold` waits for `finish`. */
 export async function startWebServers(name: string, address: string) {
   const sockets = new Set<Socket>();
   const held: (() => void)[] = [];
@@ -23,6 +23,7 @@ export async function startWebServers(name: string, address: string) {
     vm.requestCount += 1;
     if (vm.dropsRequests) socket.destroy();
     else if (url === "/hold") held.push(() => response.end(name));
+    else if (url.includes("url")) response.end(url);
     else response.end(url === "/headers" ? JSON.stringify(headers) : name);
   }
   const servers = {

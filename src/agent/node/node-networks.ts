@@ -13,7 +13,7 @@ import type { Clock } from "#base/clock.ts";
 import { certificateKind, certificateOf } from "#kinds/certificate.ts";
 import { networkKind, networkOf } from "#kinds/network.ts";
 import { clusterAddressesOf, memberKind, nodeAddressesKind, peerKind } from "#kinds/network-members.ts";
-import { routeKind, routeOf } from "#kinds/route.ts";
+import { redirectOf, routeKind, routeOf } from "#kinds/route.ts";
 import { asServed } from "#kinds/route-move.ts";
 import { ownNetworkOf, publicationKind, serviceOfPublication } from "#kinds/publication.ts";
 import { ruleKind, ruleOf } from "#kinds/rule.ts";
@@ -126,6 +126,7 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
       peers: convert(changesOf(peerKind, changes), toPeer),
       services,
       routes: changedRoutes(objects, changes),
+      redirects: convert(changesOf(routeKind, changes), redirectOf),
       certificates: convert(changesOf(certificateKind, changes), certificateOf),
       members,
     };

@@ -10,12 +10,13 @@ import { certificateKind } from "#kinds/certificate.ts";
 import { uncoveredHosts } from "#kinds/certificate-schedule.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { findNetwork } from "#kinds/network.ts";
-import { findService, routeKind, routeOf } from "#kinds/route.ts";
+import { findService, redirectOf, routeKind, routeOf } from "#kinds/route.ts";
 import { asServedIn } from "#kinds/route-move.ts";
+import { hostsOf } from "#kinds/route-options.ts";
 import { hostPortsOf, serviceKind } from "#kinds/service.ts";
 import type { Node } from "#model/cluster/node.ts";
-import { coversHost, matchRoute } from "#model/network/match-route.ts";
-import type { RouteListener } from "#model/network/network.ts";
+import { coversHost, matchRoute, perHost } from "#model/network/match-route.ts";
+import type { NetworkRoute, RouteListener, RouteRedirect } from "#model/network/network.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
@@ -58,7 +59,7 @@ export function planRequest(
   const { project, host, source, addresses } = wanted;
   // Other projects' routes are not the caller's to see.
   const all = Array.from(view.objects(routeKind, { project }), (route) => asServedIn(view, route));
-  const ofHost = all.filter(({ spec }) => coversHost(spec.host, host));
+  const ofHost = all.filter(({ spec }) => hostsOf(spec).some((name) => coversHost(name, host)));
   if (ofHost.length === 0 && source !== OUTSIDE) return planWay(view, wanted);
   const nodes = view.nodes().filter(({ removed }) => !removed);
   const called = nodes.filter((node) => node.addresses.some((address) => addresses.includes(address)));
@@ -67,37 +68,48 @@ export function planRequest(
   const published = source === OUTSIDE && !isRouted ? wayToPublisher(view, wanted, called) : undefined;
   if (published !== undefined) return published;
   const served = ofHost.flatMap((object) => {
-    const service = findService(view, object);
-    const route = routeOf(object, service);
-    return route === undefined ? [] : [{ ...route, object, service }];
+    const route = object.spec.redirect === "" ? routeOf(object, findService(view, object)) : redirectOf(object);
+    return route === undefined ? [] : perHost({ ...route, object });
   });
   const route = matchRoute(served, wanted);
   if (route === undefined) return { steps: [missingRoute(wanted, ofHost)], targets: [] };
 
-  const { object, service, targetPort } = route;
-  const network = findNetwork(view, project, service.spec.network);
-  const floatingAddress = addresses.find((address) => address === route.floatingAddress);
-  const members = wayToMembers(view, network, { ...wanted, source: OUTSIDE, port: targetPort }, service);
-  const message = `route ${route.name} sends ${route.host}${route.path} to service ${service.metadata.name}`;
+  const { object } = route;
+  const floatingAddress = addresses.find((address) => address === object.spec.address);
+  const onward = wayFromRoute(view, wanted, route);
   // The handshake knows no path, so the certificate of any route of the host will do.
   const handshakes = [route, ...(wanted.scheme === "https" ? served : [])].map((each) =>
     certificateSteps(view, wanted, each.object, nowMs),
   );
   const steps = [
-    nameStep(wanted, called, route.floatingAddress),
+    nameStep(wanted, called, object.spec.address || undefined),
     ...listenerSteps(wanted, called, nodes, floatingAddress !== undefined),
     ...(handshakes.find((each) => each.every(({ result }) => result !== "blocked")) ?? handshakes[0] ?? []),
     ...(source === OUTSIDE ? [] : [egressStep(view, wanted, source)]),
-    { ...passed("route", message), change: object.metadata.updated },
-    ...members.steps,
+    { ...passed("route", `route ${route.name} ${onward.action}`), change: object.metadata.updated },
+    ...onward.steps,
   ];
   const obstacle = steps.findIndex(({ result }) => result === "blocked");
   if (obstacle !== -1) return { steps: steps.slice(0, obstacle + 1), targets: [] };
+  const { network, targets } = onward;
   return {
     steps,
-    targets: members.targets,
-    entrance: { network, nodeIds: called.map(({ id }) => id), floatingAddress },
+    targets,
+    ...(network && { entrance: { network, nodeIds: called.map(({ id }) => id), floatingAddress } }),
   };
+}
+
+function wayFromRoute(
+  view: View,
+  wanted: WantedRequest,
+  route: (NetworkRoute | RouteRedirect) & { readonly object: ObjectOf<Route> },
+): Way & { readonly action: string; readonly network?: ObjectOf<Network> } {
+  const place = `${route.host}${route.path}`;
+  if ("url" in route) return { action: `redirects ${place} to ${route.url}`, steps: [], targets: [] };
+  const service = findService(view, route.object);
+  const network = findNetwork(view, wanted.project, service.spec.network);
+  const members = wayToMembers(view, network, { ...wanted, source: OUTSIDE, port: route.targetPort }, service);
+  return { ...members, action: `sends ${place} to service ${service.metadata.name}`, network };
 }
 
 /** Returns undefined unless a service or a VM of the project publishes the port of the URL. */
@@ -137,7 +149,7 @@ function wayToPublisher(view: View, wanted: WantedRequest, called: readonly Node
 
 function missingRoute({ project, host, path }: WantedRequest, ofHost: readonly ObjectOf<Route>[]): Step {
   const disabled = matchRoute(
-    ofHost.map(({ spec, metadata }) => ({ ...spec, metadata })),
+    ofHost.flatMap(({ spec, metadata }) => perHost({ ...spec, metadata })),
     { host, path },
   )?.metadata;
   if (disabled !== undefined) {

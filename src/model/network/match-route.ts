@@ -14,6 +14,13 @@ export function coversHost(name: string, host: string): boolean {
   return name === host || name === wildcardOf(host);
 }
 
+/** Returns a copy of the route for each of its host names. */
+export function perHost<Route extends { readonly host: string; readonly aliases?: readonly string[] | undefined }>(
+  route: Route,
+): readonly Route[] {
+  return [route, ...(route.aliases ?? []).map((host) => ({ ...route, host }))];
+}
+
 /** Returns the routes in the order in which they are tried: exact names before wildcards, then longer paths first. */
 export function orderRoutes<Route extends Matcher>(routes: Iterable<Route>): readonly Route[] {
   const rankOf = ({ host }: Matcher): number => (host.startsWith("*") ? 1 : 0);

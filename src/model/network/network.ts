@@ -117,24 +117,42 @@ export function timeoutOfCheck({ timeoutMs }: { readonly timeoutMs?: number | un
   return timeoutMs ?? DEFAULT_CHECK_TIMEOUT_MS;
 }
 
-/** Sends the HTTP requests for a host name and a path to a service. Every node answers them. */
-export interface NetworkRoute {
+/** The HTTP requests that a route takes. Every node answers them. */
+export interface RouteEntrance {
   readonly id: string;
-  /** The network of its service. */
-  readonly networkId: string;
   readonly project: string;
   readonly name: string;
   /** Lower-case ASCII, without a dot at its end. A leading `*.` stands for exactly one label. */
   readonly host: string;
+  /** Further hosts. */
+  readonly aliases?: readonly string[];
   /** A prefix of whole segments, such as `/api`. Only `/` ends with a slash. */
   readonly path: string;
+  /** With a certificate, the route answers HTTPS, and redirects HTTP. */
+  readonly certificateId: string | undefined;
+  /** The ranges of load balancers whose `X-Forwarded-*` headers count. */
+  readonly trustedProxies?: readonly string[];
+}
+
+/** A route that sends its clients elsewhere. It belongs to no network. */
+export interface RouteRedirect extends RouteEntrance {
+  /** It replaces the host and the path, and has no slash at its end. */
+  readonly url: string;
+}
+
+/** A route that sends its requests to a service. */
+export interface NetworkRoute extends RouteEntrance {
+  /** The network of its service. */
+  readonly networkId: string;
   readonly serviceId: string;
   /** The TCP port of the VMs. */
   readonly targetPort: number;
   /** What the proxy speaks to the VMs. Requests of gRPC always use HTTP/2. */
   readonly protocol: "http1" | "http2";
-  /** With a certificate, the route answers HTTPS, and redirects HTTP. */
-  readonly certificateId: string | undefined;
+  /** The VMs get the requests without `path`. */
+  readonly stripsPrefix?: boolean;
+  /** A cookie keeps each client with one VM. */
+  readonly isSticky?: boolean;
   readonly floatingAddress: string | undefined;
   /** How long a VM may be silent while it has a request. */
   readonly timeoutMs: number;

@@ -13,6 +13,7 @@ import type {
   NetworkRoute,
   NetworkService,
   PrivateNetwork,
+  RouteRedirect,
 } from "#model/network/network.ts";
 import { checkerUsers, openUserIds } from "#process/jail/user-ids.ts";
 import type { GuestTelemetry } from "#telemetry/guest-port.ts";
@@ -70,6 +71,7 @@ export function createEdge(options: EdgeOptions): Edge {
   const members = createNetworkTable<NetworkMember>();
   const services = createNetworkTable<NetworkService>();
   const routes = createNetworkTable<NetworkRoute>();
+  const redirects = new Map<string, RouteRedirect>();
   const certificates = new Map<string, EdgeCertificate>();
   const peers = new Map<string, NetworkPeer>();
   const blocked = new Map<string, ReadonlySet<string>>();
@@ -125,7 +127,11 @@ export function createEdge(options: EdgeOptions): Edge {
     }));
 
   function updateCarriers(): void {
-    proxy.update(() => ({ networks: listNetworks(), certificates: certificates.values() }));
+    proxy.update(() => ({
+      networks: listNetworks(),
+      redirects: redirects.values(),
+      certificates: certificates.values(),
+    }));
     relay.update(() => listNetworks().flatMap(planUdpPorts));
   }
 
@@ -137,6 +143,7 @@ export function createEdge(options: EdgeOptions): Edge {
       const changedMembers = members.apply(change.members, isComplete);
       const changedServices = services.apply(change.services, isComplete);
       routes.apply(change.routes, isComplete);
+      applyChanges(redirects, change.redirects ?? new Map(), isComplete);
       applyChanges(certificates, change.certificates, isComplete);
       holder.update(() => ({ uses: listNetworks().flatMap((each) => planAddressUses(each, options.proxy)), peers }));
       updateCarriers();

@@ -296,8 +296,11 @@ export class KeptProxy {
   }
 }
 
-function isEmpty({ services, routes, certificates }: ProxyGoal): boolean {
-  return services.length + routes.length === 0 && certificates.every(({ challenge }) => challenge === undefined);
+function isEmpty({ services, routes, redirects, certificates }: ProxyGoal): boolean {
+  return (
+    services.length + routes.length + redirects.length === 0 &&
+    certificates.every(({ challenge }) => challenge === undefined)
+  );
 }
 
 /** Each connection needs two descriptors, and HAProxy inherits our limit. */

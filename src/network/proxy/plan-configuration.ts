@@ -1,8 +1,9 @@
 /**
  * The text of the proxy's configuration. Pure.
  *
- * No rule depends on the routes. One look-up in a map gives a request the variable `txn.route`, whose fields `plan-maps.ts`
- * describes. Each further rule on the path of an ordinary request costs about 1 % of HAProxy's processor time.
+ * No rule has a text of a route. One look-up in a map gives a request the variable `txn.route`: see `route-value.ts`.
+ * Each further rule on the path of an ordinary request costs about 1 % of HAProxy's processor time, so those for trusted
+ * load balancers and sticky sessions are left out until a route needs them.
  */
 import { hash } from "node:crypto";
 import type { JailUser } from "#process/jail/user-ids.ts";
@@ -10,6 +11,7 @@ import { RUNTIME_SOCKET_LINE } from "../haproxy/haproxy-program.ts";
 import { HEADER_LIMIT_LINES, MAXIMUM_HEADER_BYTES, MAXIMUM_HEADER_LINES } from "../haproxy/header-limits.ts";
 import { quote, section } from "../haproxy/quote.ts";
 import { BODY_FILTER, BODY_FILTER_LOADING, planBodyFilter } from "./body-filter.ts";
+import { planForwarding, planForwardingWithTrust } from "./plan-forwarding.ts";
 import { GRPC_STATUS_LINE, planRecording, planTracing, SAMPLE_RATE } from "./plan-telemetry.ts";
 import type { ProxyService } from "./proxy-goal.ts";
 import {
@@ -22,6 +24,7 @@ import {
   SUCCESSOR_BACKEND,
 } from "./proxy-names.ts";
 import { UPLOADING } from "./request-record.ts";
+import { routeField, toOwnAnswer } from "./route-value.ts";
 
 export interface ProxySettings {
   readonly http: Listener;
@@ -55,17 +58,15 @@ const SUCCESSOR_ADDRESS = `127.0.0.1:${SUCCESSOR_PORT}`;
 const HOST = "req.fhdr(host),field(1,:/),lower,rtrim(.)";
 const AS_WILDCARD = "regsub('^[a-z0-9_-]+','*')";
 const IS_GRPC = "{ req.fhdr(content-type),field(1,+;) -m str application/grpc }";
-/** HAProxy searches byte by byte, so the fields after the long names are counted from the end. */
-const ROUTE_FIELDS = { backend: 1, grpcBackend: 2, timeout: -3, name: -2, sampling: -1 };
-const routeField = (name: keyof typeof ROUTE_FIELDS): string => `var(txn.route),field(${ROUTE_FIELDS[name]},|)`;
+const STRIPS_PREFIX = `{ ${routeField("strippedPrefix")} -m beg / }`;
+/** No converter cuts off a variable length. So `PREFIX|PATH` is put together, and this matches all but the rest of the path. */
+const PREFIX_TWICE = String.raw`^(.*?)\|\1`;
 const USE_ROUTE = [
   `use_backend %[${routeField("grpcBackend")}] if ${IS_GRPC}`,
   `use_backend %[${routeField("backend")}]`,
 ];
 /** On the way to HTTP/2, HAProxy takes `Connection: upgrade` alone for a tunnel, and the request fails. */
 const NO_LONE_UPGRADE = "http-request del-header connection unless { req.fhdr(upgrade) -m found }";
-/** CGI, and many servers that follow it, take `_` for `-`. `planTracing` reads `traceparent` before it removes that. */
-const UNTRUSTED_HEADERS = "^(x[-_]forwarded.*|x[-_]real[-_]ip|forwarded|tracestate|baggage)$";
 const POOL_OPTIONS = [
   // This is the default. But HAProxy 2.6 gives 0 to a server that is added while it runs, and connects for each request.
   "pool-max-conn -1",
@@ -164,11 +165,6 @@ export function planHead(settings: ProcessSettings): string {
   ].join("");
 }
 
-/** Returns a value of `txn.route`. */
-export function toOwnAnswer(backend: string, id: string): string {
-  return [backend, backend, 0, id, 0].join("|");
-}
-
 function planOwnAnswers({ https }: ProxySettings): readonly string[] {
   const port = https.hostPort === 443 ? "" : `:${https.hostPort}`;
   const isToken = `{ path -m reg ${quote(`^${CHALLENGE_PATH}[A-Za-z0-9_-]+$`)} }`;
@@ -180,7 +176,11 @@ function planOwnAnswers({ https }: ProxySettings): readonly string[] {
       `return ${answer(404, "No route has this host name and path.")}`,
     ],
     no_certificate: [`return ${answer(503, "This route needs HTTPS, but its certificate is not ready.")}`],
-    redirect: [`redirect code 308 location https://%[${HOST}]${port}%[pathq]`],
+    redirect: [
+      `redirect code 308 location https://%[${HOST}]${port}%[pathq] unless { ${routeField("replacedPrefix")} -m beg / }`,
+      "set-var(txn.path) pathq",
+      `redirect code 308 location ${quote(`%[${routeField("url")}]%[${routeField("replacedPrefix")},concat(|,txn.path),regsub('${PREFIX_TWICE}','')]`)}`,
+    ],
     challenge: [
       `return status 200 content-type text/plain lf-string %[path,field(4,/)].%[${routeField("name")}] if ${isToken}`,
       `return ${answer(404, "This is not the token of a challenge.")}`,
@@ -204,6 +204,7 @@ export function planHttpFrontend(
   scheme: "http" | "https",
   listener: Listener,
   settings: ProxySettings,
+  trustsBalancers: boolean,
 ): string {
   const share = shareOf(settings);
   const owner = scheme === "https" ? "concat(:,sess.project)," : "";
@@ -232,10 +233,9 @@ export function planHttpFrontend(
     "http-request set-var(txn.path) path",
     `http-request set-var(txn.route) ${HOST},${key},map_beg(${ROUTES_MAP})`,
     `http-request set-var(txn.route) "${HOST},${AS_WILDCARD},${key},map_beg(${ROUTES_MAP},${toOwnAnswer("no_route", "-")})" unless { var(txn.route) -m found }`,
-    `http-request del-header ${quote(UNTRUSTED_HEADERS)} -m reg`,
-    "http-request add-header x-forwarded-for %[var(sess.client)]",
-    `http-request add-header x-forwarded-proto ${scheme}`,
-    `http-request add-header forwarded for=%[var(sess.client)];proto=${scheme}`,
+    ...(trustsBalancers ? planForwardingWithTrust : planForwarding)(scheme),
+    `http-request set-header x-forwarded-prefix %[${routeField("strippedPrefix")}] if ${STRIPS_PREFIX}`,
+    `http-request set-path ${quote(`%[${routeField("strippedPrefix")},concat(|,txn.path),regsub('${PREFIX_TWICE}/?',/)]`)} if ${STRIPS_PREFIX}`,
     // After this upgrade, the proxy would not see the connection's further requests.
     "http-request del-header upgrade if { req.hdr(upgrade) -i -m sub h2 }",
     ...planBodyFilter(IS_GRPC, CLIENT_PAUSED),
@@ -263,8 +263,9 @@ export function planTcpFrontend(
 export function planBackend(
   name: string,
   protocol: BackendName["protocol"],
-  { project }: ProxyService,
+  { id, project }: ProxyService,
   settings: ProxySettings,
+  hasStickyRoute: boolean,
 ): string {
   const share = shareOf(settings);
   const count = `track-sc0 str(${project}) table projects`;
@@ -282,9 +283,22 @@ export function planBackend(
     // A stream of gRPC may be silent for long, and its client has a deadline.
     `http-request set-timeout server ${routeField("timeout")}${protocol === "http2" ? ` unless ${IS_GRPC}` : ""}`,
     ...(protocol === "http2" ? [NO_LONE_UPGRADE] : []),
+    ...(hasStickyRoute ? planStickiness(id) : []),
     ...planTracing(project, routeField("sampling")),
     ...(protocol === "http2" ? [GRPC_STATUS_LINE] : []),
   ]);
+}
+
+/** The cookie names a VM, so it works on every node. HAProxy 2.6 cannot give its own cookies to servers that are added later. */
+function planStickiness(serviceId: string): readonly string[] {
+  const cookie = `blixard-${hash("sha256", serviceId).slice(0, 8)}`;
+  const isSticky = `{ ${routeField("sticky")} -m str 1 }`;
+  const vmId = "srv_name,field(1,:)";
+  return [
+    `http-request set-var(txn.vm) req.cook(${cookie}),field(1,:) if ${isSticky}`,
+    "use-server %[var(txn.vm)] if { var(txn.vm) -m found }",
+    `http-response add-header set-cookie ${quote(`${cookie}=%[${vmId}]; Path=/; HttpOnly`)} if ${isSticky} !{ ${vmId},strcmp(txn.vm) eq 0 }`,
+  ];
 }
 
 /**

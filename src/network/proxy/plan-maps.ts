@@ -2,14 +2,17 @@
  * Routes and certificates as HAProxy's maps and its list of certificates, which change while it runs. Pure.
  *
  * The key of a route is `HOST/PATH/`, and the longest prefix wins. With TLS it is `HOST:PROJECT/PATH/`, where the project
- * is that of the name in the handshake. Its value is `BACKEND|BACKEND FOR GRPC|TIMEOUT|NAME|SAMPLING`.
+ * is that of the name in the handshake. `route-value.ts` describes its value. The same map has the addresses of the load
+ * balancers that each route trusts.
  */
 import { spellingsOfPath } from "#model/network/host-name.ts";
 import { hash } from "node:crypto";
-import { CHALLENGE_PATH, toOwnAnswer } from "./plan-configuration.ts";
-import { SAMPLING_SCALE } from "./plan-telemetry.ts";
-import type { ProxyGoal, ProxyRoute } from "./proxy-goal.ts";
-import { backendNameOf, OWNERS_MAP, ROUTES_MAP } from "./proxy-names.ts";
+import { perHost } from "#model/network/match-route.ts";
+import { CHALLENGE_PATH } from "./plan-configuration.ts";
+import { hexPrefixesOf } from "./plan-forwarding.ts";
+import type { ProxyEntrance, ProxyGoal } from "./proxy-goal.ts";
+import { OWNERS_MAP, ROUTES_MAP } from "./proxy-names.ts";
+import { balancersKeyOf, toHttps, toOwnAnswer, toService, toUrl } from "./route-value.ts";
 
 export interface ServedCertificate {
   /** It changes with the other fields. */
@@ -32,23 +35,29 @@ export function planMaps(goal: ProxyGoal): ProxyMaps {
   const [routes, owners] = [new Map<string, string>(), new Map<string, string>()];
   const certificates = new Map(goal.certificates.map((certificate) => [certificate.id, certificate]));
   const hostsByPem = new Map<string, Set<string>>();
-  const certificateOf = ({ certificateId = "", project }: ProxyRoute) =>
+  const certificateOf = ({ certificateId = "", project }: ProxyEntrance) =>
     certificates.get(certificateId)?.project === project ? certificates.get(certificateId) : undefined;
-  const isPending = (route: ProxyRoute): boolean => certificateOf(route)?.pendingHosts?.includes(route.host) === true;
-  for (const route of goal.routes) {
+  const isPending = (route: ProxyEntrance): boolean =>
+    certificateOf(route)?.pendingHosts?.includes(route.host) === true;
+  const entrances = [...goal.routes, ...goal.redirects].flatMap(perHost);
+  for (const route of entrances) {
     const pem = certificateOf(route)?.pem;
     if (pem === undefined || isPending(route)) continue;
     owners.set(route.host, route.project);
     hostsByPem.getOrInsert(pem, new Set()).add(route.host);
   }
-  for (const route of goal.routes) {
+  for (const route of entrances) {
     const { id, host, project, certificateId } = route;
     const isPlain = certificateId === undefined || (isPending(route) && !owners.has(host));
-    const toHttps = toOwnAnswer(owners.has(host) ? "redirect" : "no_certificate", id);
-    for (const path of spellingsOfPath(route.path === "/" ? "/" : `${route.path}/`)) {
-      routes.set(`${host}${path}`, isPlain ? toService(route) : toHttps);
-      routes.set(`${host}:${project}${path}`, toService(route));
+    for (const path of spellingsOfPath(route.path)) {
+      const value = "url" in route ? toUrl(route, path) : toService(route, path);
+      const withoutTls = owners.has(host) ? toHttps(value) : toOwnAnswer("no_certificate", id);
+      const prefix = path === "/" ? "/" : `${path}/`;
+      routes.set(`${host}${prefix}`, isPlain ? value : withoutTls);
+      routes.set(`${host}:${project}${prefix}`, value);
     }
+    for (const start of route.trustedProxies?.flatMap(hexPrefixesOf) ?? [])
+      routes.set(`${balancersKeyOf(route)}${start}`, "1");
   }
   for (const { hosts, thumbprint } of goal.certificates.flatMap(({ challenge }) => challenge ?? [])) {
     for (const host of hosts) routes.set(`${host}${CHALLENGE_PATH}`, toOwnAnswer("challenge", thumbprint));
@@ -70,9 +79,4 @@ export function planMaps(goal: ProxyGoal): ProxyMaps {
 
 export function listLineOf({ fileName, hosts }: ServedCertificate): string {
   return `${fileName} ${hosts.join(" ")}\n`;
-}
-
-function toService(route: ProxyRoute): string {
-  const backends = [backendNameOf(route), backendNameOf({ ...route, protocol: "http2" })];
-  return [...backends, route.timeoutMs, route.name, Math.round(route.samplingRatio * SAMPLING_SCALE)].join("|");
 }

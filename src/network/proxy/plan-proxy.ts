@@ -62,7 +62,9 @@ export function planProxy(
 ): ProxyPlan {
   const maps = planMaps(goal);
   const routes = Map.groupBy(goal.routes, ({ serviceId }) => serviceId);
-  const needsHttp = goal.routes.length > 0 || goal.certificates.some(({ challenge }) => challenge !== undefined);
+  const needsHttp =
+    goal.routes.length + goal.redirects.length > 0 ||
+    goal.certificates.some(({ challenge }) => challenge !== undefined);
   return {
     ...maps,
     head: planHead(settings),
@@ -85,6 +87,7 @@ export function planProxy(
             service,
             sourceOf(service.networkId),
             settings,
+            protocol !== "tcp" && routed.some((route) => route.isSticky && route.targetPort === targetPort),
           ),
         ),
       );
@@ -92,7 +95,12 @@ export function planProxy(
   };
 }
 
-function planRouteFrontends(protocol: "http" | "https", { routes }: ProxyGoal, settings: ProcessSettings): Frontend[] {
+function planRouteFrontends(
+  protocol: "http" | "https",
+  { routes, redirects }: ProxyGoal,
+  settings: ProcessSettings,
+): Frontend[] {
+  const trustsBalancers = [...routes, ...redirects].some(({ trustedProxies = [] }) => trustedProxies.length > 0);
   const own = settings[protocol];
   const floating =
     own.hostAddress === ANY_ADDRESS ? [] : routes.flatMap(({ floatingAddress }) => floatingAddress ?? []);
@@ -105,7 +113,7 @@ function planRouteFrontends(protocol: "http" | "https", { routes }: ProxyGoal, s
       .filter(({ certificateId }) => protocol === "http" || certificateId !== undefined);
     return {
       ...{ ...listener, name, protocol, isFloating, title: "routes" },
-      text: planHttpFrontend(name, protocol, listener, settings),
+      text: planHttpFrontend(name, protocol, listener, settings, trustsBalancers),
       project: isFloating ? served[0]?.project : undefined,
       networkIds: [...new Set(served.map(({ networkId }) => networkId))],
     };
@@ -136,13 +144,14 @@ function planServiceBackend(
   service: ProxyService,
   source: string,
   settings: ProcessSettings,
+  hasStickyRoute: boolean,
 ): Backend {
   const name = backendNameOf(of);
   const { checked, lastResort } = planServerOptions(of, service, source);
   return {
     name,
     // The options of a server cannot change either. As a comment, they make the section differ when they do.
-    text: `${planBackend(name, of.protocol, service, settings)}  # ${checked}\n`,
+    text: `${planBackend(name, of.protocol, service, settings, hasStickyRoute)}  # ${checked}\n`,
     project: service.project,
     networkIds: [service.networkId],
     servers: service.members.flatMap(({ id, address }) => [

@@ -11,6 +11,7 @@ import type {
   NetworkRoute,
   NetworkService,
   PrivateNetwork,
+  RouteRedirect,
 } from "#model/network/network.ts";
 import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
 import { preferReachable } from "../plan/plan-members.ts";
@@ -32,17 +33,28 @@ const serviceSchema = z.object({
   members: z.array(z.object({ id: word, address: z.ipv4() })),
 });
 
-const routeSchema = z.object({
+const entranceSchema = z.object({
   ...identity,
   /** The records of requests have it. */
   name: word,
-  networkId: z.string(),
   host,
+  aliases: z.optional(z.readonly(z.array(host))),
   path: z.string().check(z.maxLength(2_048), z.regex(/^\/[\w.~/%-]*$/)),
+  certificateId: z.optional(word),
+  trustedProxies: z.optional(z.readonly(z.array(z.cidrv4()))),
+});
+
+const redirectSchema = z.extend(entranceSchema, {
+  url: z.string().check(z.maxLength(2_048), z.regex(/^https?:\/\/[\w.:~/%-]+$/)),
+});
+
+const routeSchema = z.extend(entranceSchema, {
+  networkId: z.string(),
   serviceId: word,
   targetPort: port,
   protocol: z.enum(["http1", "http2"]),
-  certificateId: z.optional(word),
+  stripsPrefix: z.optional(z.boolean()),
+  isSticky: z.optional(z.boolean()),
   floatingAddress: z.optional(z.ipv4()),
   timeoutMs: z.int().check(z.gte(1), z.lt(2 ** 31)),
   samplingRatio: z.number().check(z.gte(0), z.lte(1)),
@@ -59,11 +71,14 @@ const certificateSchema = z.object({
 export const goalSchema = z.object({
   services: z.array(serviceSchema),
   routes: z.array(routeSchema),
+  redirects: z.prefault(z.array(redirectSchema), []),
   certificates: z.array(certificateSchema),
 });
 
 export type ProxyGoal = z.output<typeof goalSchema>;
 export type ProxyService = z.output<typeof serviceSchema>;
+export type ProxyEntrance = z.output<typeof entranceSchema>;
+export type ProxyRedirect = z.output<typeof redirectSchema>;
 export type ProxyRoute = z.output<typeof routeSchema>;
 export type ProxyCertificate = z.output<typeof certificateSchema>;
 
@@ -81,12 +96,13 @@ export interface ProxyObjects {
     readonly routes: ReadonlyMap<string, NetworkRoute>;
     readonly blockedNodeIds?: ReadonlySet<string> | undefined;
   }>;
+  readonly redirects?: Iterable<RouteRedirect>;
   readonly certificates: Iterable<EdgeCertificate>;
 }
 
 /** An object that the proxy cannot use is left out, and does not affect the others. */
 export function planGoal(objects: ProxyObjects): { goal: ProxyGoal; problems: readonly ProxyProblem[] } {
-  const goal: ProxyGoal = { services: [], routes: [], certificates: [] };
+  const goal: ProxyGoal = { services: [], routes: [], redirects: [], certificates: [] };
   const problems: ProxyProblem[] = [];
 
   function accept<Value>(schema: z.ZodMiniType<Value>, value: Value, title: string, ...networkIds: string[]): Value[] {
@@ -119,6 +135,8 @@ export function planGoal(objects: ProxyObjects): { goal: ProxyGoal; problems: re
       goal.services.push(...accept(serviceSchema, used, `service ${service.name}`, network.id));
     }
   }
+  for (const redirect of objects.redirects ?? [])
+    goal.redirects.push(...accept(redirectSchema, redirect, `route ${redirect.name}`));
   for (const { issued, hosts, challengeThumbprint: thumbprint, ...rest } of objects.certificates) {
     const pem = issued && `${blocksOf(issued.chainPem, /^CERTIFICATE$/)}${blocksOf(issued.keyPem, /PRIVATE KEY$/)}`;
     const challenge = thumbprint === undefined ? undefined : { hosts: [...hosts], thumbprint };

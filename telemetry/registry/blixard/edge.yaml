@@ -35,7 +35,7 @@ groups:
         type:
           members:
             - { id: no_route, value: no_route, brief: "No route has its host and path.", stability: development }
-            - { id: redirect, value: redirect, brief: "It was redirected to HTTPS.", stability: development }
+            - { id: redirect, value: redirect, brief: "It was redirected, to HTTPS or to the URL of its route.", stability: development }
             - { id: no_certificate, value: no_certificate, brief: "The proxy cannot use its route's certificate.", stability: development }
             - { id: challenge, value: challenge, brief: "It was a challenge of ACME.", stability: development }
             - { id: invalid, value: invalid, brief: "It was not valid or not complete.", stability: development }
