@@ -8,6 +8,7 @@ import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { membersWithServices, standingOf } from "#kinds/serving.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { awaitsSuccessor } from "../moves/successor.ts";
 import { findObstacle, mustMakeRoom } from "./find-obstacle.ts";
 import { followMember, isServing, type Member } from "./members.ts";
 import type { Obstacle, Reason } from "./release-failure.ts";
@@ -48,9 +49,10 @@ export function watchGroup(
 ): GroupWatch {
   const elapsedMs = Math.min(nowMs - (earlier?.seenAtMs ?? nowMs), MAXIMUM_STEP_MS);
   const known = new Map(earlier?.members.map((member) => [member.vm.intent.id, member]));
-  const members = membersWithServices(view, group.metadata.id).map(({ vm, services }) =>
-    followMember(known.get(vm.intent.id), vm, standingOf(vm, services), elapsedMs),
-  );
+  const members = membersWithServices(view, group.metadata.id).map(({ vm, services }) => ({
+    ...followMember(known.get(vm.intent.id), vm, standingOf(vm, services), elapsedMs),
+    awaitsSuccessor: awaitsSuccessor(view, vm),
+  }));
   const [newest] = assignedOf(group).versions;
   const before = earlier && assignedOf(earlier.group).versions[0];
   const same =

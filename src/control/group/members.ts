@@ -19,6 +19,8 @@ export interface Member extends Standing {
   readonly waitedMs: number;
   /** Its present guest has served, so a check that fails does not mean that its program still starts. */
   readonly hasServed: boolean;
+  /** A drain waits until another member serves in its place. */
+  readonly awaitsSuccessor?: boolean;
 }
 
 /** @param elapsedMs the time since `earlier` was seen */
@@ -67,7 +69,7 @@ export function isWrittenOff({ vm, phase, phaseMs }: Member): boolean {
 
 /** Such members make up the group's count. */
 export function isCounted(member: Member): boolean {
-  return isStaying(member) && !isWrittenOff(member);
+  return isStaying(member) && !isWrittenOff(member) && member.awaitsSuccessor !== true;
 }
 
 /** It finishes its requests or shuts down, and still needs its room. */

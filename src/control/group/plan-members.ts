@@ -42,7 +42,11 @@ export function planMembers(goal: MemberGoal, members: readonly Member[]): Membe
   // A lost canary goes before its successor comes, so that its node cannot return with a second one.
   const isCanary = ({ version }: Member): boolean => release?.isCanary === true && version === release.version;
   const lost = members.filter((each) => isStaying(each) && isWrittenOff(each) && (isComplete || isCanary(each)));
-  return { create, remove: [...keepServing(goal, members, remove), ...lost] };
+  const hasSuccessors = members.filter(isCounted).filter(isSteady).length >= goal.count;
+  const replaced = members.filter(
+    (each) => hasSuccessors && each.awaitsSuccessor && isStaying(each) && !isWrittenOff(each),
+  );
+  return { create, remove: [...keepServing(goal, members, [...replaced, ...remove]), ...lost] };
 }
 
 /** Members of other versions are left from a release that has failed or was cancelled. They are replaced all at once. */

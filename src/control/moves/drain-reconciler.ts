@@ -45,13 +45,13 @@ export function createDrainReconciler(options: ReconcilerOptions & { readonly no
       isWaiting = waitsForRetry(current, timeMs);
       const departures = planDrain(current, { timeMs, maximumVmsPerNode });
       const writes = departures.flatMap((departure) => {
-        const isEviction = departure.kind === "eviction";
-        const records = recordsOf(current, (isEviction ? departure : departure.planned).placement.vmId);
-        const placement = isEviction
-          ? { ...departure.placement, isLeaving: true }
-          : traceMigration(telemetry, records.vm.value, departure.planned);
+        const isMigration = departure.kind === "migration";
+        const records = recordsOf(current, (isMigration ? departure.planned : departure).placement.vmId);
+        const placement = isMigration
+          ? traceMigration(telemetry, records.vm.value, departure.planned)
+          : { ...departure.placement, isLeaving: departure.kind === "eviction" };
         const write = planOne(pass, () => toPlacementWrite({ records, placement, timeMs }));
-        return write === undefined ? [] : { what: isEviction ? "drained" : "migrating", ...write };
+        return write === undefined ? [] : { what: isMigration ? "migrating" : "drained", ...write };
       });
       for (const [what, batch] of Map.groupBy(writes, (write) => write.what)) {
         steps.push(outcomeOfBatch(what, await placements.apply(term, batch)));

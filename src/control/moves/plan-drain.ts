@@ -24,6 +24,7 @@ import { compareStrings } from "#store/cache/sorted-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { isSuspended } from "#model/vm/vm-intent.ts";
 import { drainTimeOf, type MigrationRequest, planMigration, type PlannedMigration } from "./plan-migration.ts";
+import { awaitsSuccessor, hasWaitedTooLong, needsSuccessor } from "./successor.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type PlacementDecision, planPlacements } from "../scheduler/plan-placements.ts";
 
@@ -41,6 +42,8 @@ const MAXIMUM_EXPLAINED_VMS = 64;
 export type Departure =
   /** The VM is stopped, and starts on another node. */
   | { readonly kind: "eviction"; readonly placement: VmPlacement }
+  /** Its group starts another member, and then deletes this one. */
+  | { readonly kind: "replacement"; readonly placement: VmPlacement }
   | { readonly kind: "migration"; readonly planned: PlannedMigration };
 
 export interface DrainLimits {
@@ -52,13 +55,15 @@ export function planDrain(view: StoreView, limits: DrainLimits): readonly Depart
   return drainedNodeIds(view).flatMap((nodeId) => planNode(view, nodeId, limits));
 }
 
-/** Returns whether a VM waits for its next attempt, so that time alone may change the plan. */
+/** Returns whether a VM waits for its next attempt or for a successor, so that time alone may change the plan. */
 export function waitsForRetry(view: StoreView, nowMs: number): boolean {
-  return drainedNodeIds(view).some((nodeId) =>
-    view
-      .vmIdsOnNode(nodeId)
-      .values()
-      .some((vmId) => isTooEarly(lastFailure(view, nodeId, vmId), nowMs)),
+  return drainedNodeIds(view).some(
+    (nodeId) =>
+      view
+        .vmIdsOnNode(nodeId)
+        .values()
+        .some((vmId) => isTooEarly(lastFailure(view, nodeId, vmId), nowMs)) ||
+      awaitingSuccessors(view, nodeId).length > 0,
   );
 }
 
@@ -66,8 +71,16 @@ function drainedNodeIds(view: StoreView): readonly string[] {
   return view.nodesToLeave().flatMap(({ id, draining, alive }) => (draining && alive ? [id] : []));
 }
 
+function awaitingSuccessors(view: StoreView, nodeId: string): readonly Vm[] {
+  return [...view.vmIdsOnNode(nodeId)].flatMap((vmId) => view.vm(vmId) ?? []).filter((vm) => awaitsSuccessor(view, vm));
+}
+
 function planNode(view: StoreView, nodeId: string, limits: DrainLimits): readonly Departure[] {
-  const leaving = leavingVmIds(view, nodeId);
+  const awaiting = awaitingSuccessors(view, nodeId);
+  // Its successor may have taken the last room, so this does not look for any. The group keeps the better of the two.
+  const { placement } = awaiting.find((vm) => hasWaitedTooLong(vm, limits.timeMs)) ?? {};
+  if (placement !== undefined) return [{ kind: "eviction", placement }];
+  const leaving = [...leavingVmIds(view, nodeId), ...awaiting.map(({ intent }) => intent.id)];
   const free = MAXIMUM_LEAVING_VMS - leaving.length;
   if (free <= 0) return [];
   const busyServiceIds = new Set(leaving.flatMap((vmId) => serviceIdsOf(view, vmId)));
@@ -118,7 +131,10 @@ function planDeparture(
       return { kind: "migration", planned: { ...planned, migration } };
     }
   }
-  return mayEvict(vm) ? { kind: "eviction", placement: vm.placement } : undefined;
+  if (!mayEvict(vm)) return undefined;
+  if (!needsSuccessor(view, vm)) return { kind: "eviction", placement: vm.placement };
+  const successorTimeMs = Math.max(Math.round(limits.timeMs), drainTimeOf(view, nodeId));
+  return { kind: "replacement", placement: { ...vm.placement, successorTimeMs } };
 }
 
 function mayEvict(vm: Vm): boolean {
@@ -254,6 +270,7 @@ function mayLeave(view: StoreView, nodeId: string, { id, desiredState }: VmInten
   return (
     vm !== undefined &&
     currentMigration(vm.placement) === undefined &&
+    !awaitsSuccessor(view, vm) &&
     !keepsMemory(vm) &&
     !wasCancelled(view, nodeId, id) &&
     (mayEvict(vm) || mayMigrate(view, nodeId, vm)) &&

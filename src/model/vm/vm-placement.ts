@@ -34,6 +34,8 @@ export interface VmPlacement {
   readonly volumes: readonly (VmDisk & { readonly volume: DiskVolume })[];
   /** Its node ends the guest and gives the VM up, because of a drain or a deletion. */
   readonly isLeaving: boolean;
+  /** A drain has asked its group at this time to replace it. See `control/moves/successor.ts`. */
+  readonly successorTimeMs?: number | undefined;
   /** A guest may have started without fencing because of its volumes. The VM stays on its node until it has stopped. */
   readonly isUnfenced?: boolean | undefined;
   /** A guest has reported that it is ready, so a silent one has not booted. Only for VMs with two disk copies. */

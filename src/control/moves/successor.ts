@@ -1,0 +1,35 @@
+/** The last member of a group that serves is not restarted for a drain. Its group starts a successor, and then deletes it. Pure. */
+import { groupKind } from "#kinds/group/group.ts";
+import { surgeOf } from "#kinds/group/group-spec.ts";
+import { assignedOf, goodOf, isInProgress } from "#kinds/group/versions.ts";
+import { membersWithServices, standingOf } from "#kinds/serving.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { drainTimeOf } from "./plan-migration.ts";
+
+/** A successor may lack quota, or never serve. The drain then restarts the member after all. */
+const SUCCESSOR_TIMEOUT_MS = 300_000;
+
+export function needsSuccessor(view: StoreView, { intent }: Vm): boolean {
+  const group = view.objectById(groupKind, intent.owner?.id ?? "");
+  const good = group && goodOf(group);
+  if (group === undefined || good === undefined || surgeOf(group.spec, good) === 0) return false;
+  // A release replaces members by rules of its own.
+  if (isInProgress(assignedOf(group).versions[0])) return false;
+  const [only, ...others] = membersWithServices(view, group.metadata.id).filter(
+    ({ vm, services }) => services.length > 0 && standingOf(vm, services).phase === "serving",
+  );
+  return only?.vm.intent.id === intent.id && others.length === 0;
+}
+
+/** The request ends with its drain. */
+export function awaitsSuccessor(view: StoreView, { placement }: Vm): boolean {
+  const { nodeId = "", successorTimeMs, isLeaving } = placement ?? {};
+  if (successorTimeMs === undefined || isLeaving) return false;
+  return view.node(nodeId)?.draining === true && successorTimeMs >= drainTimeOf(view, nodeId);
+}
+
+/** Another server may have noted the time, and its clock may be far ahead. */
+export function hasWaitedTooLong({ placement }: Vm, nowMs: number): boolean {
+  return Math.abs(nowMs - (placement?.successorTimeMs ?? nowMs)) >= SUCCESSOR_TIMEOUT_MS;
+}
