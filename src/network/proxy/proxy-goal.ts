@@ -39,7 +39,7 @@ const entranceSchema = z.object({
   name: word,
   host,
   aliases: z.optional(z.readonly(z.array(host))),
-  path: z.string().check(z.maxLength(2_048), z.regex(/^\/[\w.~/%-]*$/)),
+  path: z.string().check(z.maxLength(2_048), z.regex(/^\/(?:[\w.~/-]|%[\dA-F]{2})*$/)),
   certificateId: z.optional(word),
   trustedProxies: z.optional(z.readonly(z.array(z.cidrv4()))),
 });
