@@ -42,42 +42,46 @@ scenario("a volume that the store has forgotten can be purged", { nodes: 2 }, as
 });
 
 for (const state of ["leaving", "released"]) {
-  scenario(`an outdated file is no copy if the store goes back to when its volume was ${state}`, async (scene) => {
-    await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
-    const { second } = await scene.createCopiedVm({ volumes: ["data"], diskCopies: 1 });
-    const gate = Promise.withResolvers<void>();
-    Object.assign(scene.quirks, state === "leaving" ? { busyVolumes: true } : { beforeRelease: gate.promise });
-    await scene.settle(scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] }));
-    const vm = scene.cluster.view().findVm("db", "default") ?? assert.fail();
-    assert.equal(volumesOf(vm).find(({ name }) => name === "data")?.volume.state, state);
-    const recover = await saveStore(scene);
-    scene.quirks.busyVolumes = false;
-    gate.resolve();
-    await scene.pass(60_000);
-    await scene.change("stop", "db");
-    second.powerOff();
-    await scene.pass(60_000);
-    await scene.vms.updateVm({ vm: "db", spec: { volumes: ["data"] } });
-    await scene.change("start", "db");
-    await scene.change("stop", "db");
+  scenario(
+    `an outdated file is no copy if the store goes back to when its volume was ${state}`,
+    { nodes: 2 },
+    async (scene) => {
+      await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+      const { second } = await scene.createCopiedVm({ volumes: ["data"], diskCopies: 1 });
+      const gate = Promise.withResolvers<void>();
+      Object.assign(scene.quirks, state === "leaving" ? { busyVolumes: true } : { beforeRelease: gate.promise });
+      await scene.settle(scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] }));
+      const vm = scene.cluster.view().findVm("db", "default") ?? assert.fail();
+      assert.equal(volumesOf(vm).find(({ name }) => name === "data")?.volume.state, state);
+      const recover = await saveStore(scene);
+      scene.quirks.busyVolumes = false;
+      gate.resolve();
+      await scene.pass(60_000);
+      await scene.change("stop", "db");
+      second.powerOff();
+      await scene.pass(60_000);
+      await scene.vms.updateVm({ vm: "db", spec: { volumes: ["data"] } });
+      await scene.change("start", "db");
+      await scene.change("stop", "db");
 
-    await recover();
-    expectEarlierData(scene);
-    for (const machine of scene.machines) machine.start();
-    await scene.pass(120_000);
-    const { assigned } = await scene.volumes.getVolume({ name: "data" });
-    const contents = assigned?.diskSets
-      .filter((set) => set.state === "current")
-      .map(
-        ({ id, nodeId }) =>
-          scene
-            .machine(nodeId)
-            .host.storedDisks()
-            .find(({ path }) => path.includes(id))?.content,
-      );
-    assert.equal(contents?.length, 2);
-    assert.equal(contents[0], contents[1]);
-  });
+      await recover();
+      expectEarlierData(scene);
+      for (const machine of scene.machines) machine.start();
+      await scene.pass(120_000);
+      const { assigned } = await scene.volumes.getVolume({ name: "data" });
+      const contents = assigned?.diskSets
+        .filter((set) => set.state === "current")
+        .map(
+          ({ id, nodeId }) =>
+            scene
+              .machine(nodeId)
+              .host.storedDisks()
+              .find(({ path }) => path.includes(id))?.content,
+        );
+      assert.equal(contents?.length, 2);
+      assert.equal(contents[0], contents[1]);
+    },
+  );
 }
 
 scenario("a repeated restore ends although the data of its volume has moved away with its VM", async (scene) => {
