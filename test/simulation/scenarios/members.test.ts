@@ -3,9 +3,13 @@ import assert from "node:assert/strict";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { createOwnerWrites } from "#control/owner/owner-writes.ts";
 import { groupKind } from "#kinds/group/group.ts";
+import { Secret } from "#base/secret.ts";
+import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { createWatchCache } from "#store/cache/watch-cache.ts";
 import { leadershipKey } from "#store/kv/keys.ts";
+import { createSealingStore } from "#store/secret/sealing-store.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
+import { createMemoryKeyring } from "#test/support/memory-keyring.ts";
 import { createTrace } from "#test/support/agent-fixtures.ts";
 import { randomUuid } from "../world/daemon.ts";
 import { loseQuorum } from "../world/cluster.ts";
@@ -100,7 +104,12 @@ scenario("members get a new label and a new limit while they run", async (scene)
 scenario("a write of an earlier pass, for a changed group, or of a deposed leader has no effect", async (scene) => {
   const web = await startWeb(scene);
   const { cluster, telemetry } = scene;
-  const { store, clock } = cluster;
+  const { clock } = cluster;
+  const { keyFile } = await scene.client(ClusterService).saveClusterKey({});
+  const store = createSealingStore(
+    cluster.store,
+    createMemoryKeyring(() => [new Secret(keyFile)]),
+  );
   const cache = createWatchCache({ ...telemetry, store, clock, random: () => 0 });
   await cache.start();
   const writes = createOwnerWrites({
