@@ -109,6 +109,10 @@ export function planHead(settings: ProcessSettings): string {
       // Another script needs a new process, so the section must differ.
       `# ${hash("sha256", BODY_FILTER)}`,
       ...BODY_FILTER_LOADING,
+      // With it, HAProxy 3.0 does not notice that a slow client has left, and keeps its request for ten minutes.
+      ".if version_atleast(2.9)",
+      "tune.h2.zero-copy-fwd-send off",
+      ".endif",
       // Clients resume with tickets. The default cache takes 4 MiB from the start.
       "tune.ssl.cachesize 500",
       // The maps are trees. To cache their results costs more than to search them.
