@@ -52,7 +52,7 @@ export function readClusterNews(
   const hasMember = (): boolean => link.server !== undefined && config.store.endpoints === undefined;
   return {
     fullServerId: () => (hasMember() && isDiskFull() ? nodeId : undefined),
-    outdatedSinceMs: () => link.server?.outdatedSinceMs(),
+    outdatedSinceMs: (graceMs) => link.server?.outdatedSinceMs(graceMs),
     serverAddresses: () => [
       ...link.publicServers(),
       ...(link.server === undefined ? [] : [ownAddress()]),

@@ -1,6 +1,6 @@
 /**
  * Age of a response. A server without a quorum still returns its last known state, and a header contains its time.
- * Responses without this header are up to date.
+ * Responses without this header are up to date, or at most a few seconds behind.
  */
 export const DATA_TIME_HEADER = "blixard-data-time";
 const FULL_DISK_HEADER = "blixard-full-disk";

@@ -31,6 +31,7 @@ import type { ErrorCode } from "#base/errors.ts";
 import { vmKey } from "#store/kv/keys.ts";
 import { CONTROL_ROLE, createLeadership } from "#store/writes/leadership.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { readDataTime } from "#wire/data-time.ts";
 import { noMachines, startApi, type ApiFixture, type ApiFixtureOptions } from "#test/support/api-server.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { anImage, aRegistration } from "#test/support/store-fixtures.ts";
@@ -265,6 +266,18 @@ test("a node with outdated data does not claim that a VM or image does not exist
   );
   outdatedSinceMs = undefined;
   await assert.rejects(getVm(), fails("VM_NOT_FOUND"));
+});
+
+test("a node reports a lost quorum only if its watch does not return at once", async (context) => {
+  let brokenForMs = 800;
+  const api = await start(context, { outdatedSinceMs: (graceMs = 0) => (brokenForMs < graceMs ? undefined : 1) });
+  const times: (number | undefined)[] = [];
+  const list = () => api.client(VmService).listVms({}, { onHeader: (header) => times.push(readDataTime(header)) });
+  await list();
+  await assert.rejects(api.client(VmService).getVm({ vm: "web" }), fails("STORE_UNAVAILABLE"));
+  brokenForMs = 5000;
+  await list();
+  assert.deepEqual(times, [undefined, 1]);
 });
 
 test("the serial log is complete, and reports missing bytes", async (context) => {

@@ -92,7 +92,7 @@ export interface ApiFixture {
 
 export interface ApiFixtureOptions extends BackupFixtureOptions {
   /** Default: the store is being followed. */
-  readonly outdatedSinceMs?: () => number | undefined;
+  readonly outdatedSinceMs?: (graceMs?: number) => number | undefined;
   readonly serverAddresses?: () => readonly string[];
   /** Of another fixture: both are then servers of one cluster. */
   readonly store?: MemoryKeyValueStore;

@@ -36,12 +36,15 @@ const STORE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
   "NOT_LEADER",
 ]);
 
+/** A server opens its watch again whenever it changes to another member of the store. That is not a lost quorum. */
+const RECONNECTION_MS = 3000;
+
 /** Calls need these facts about the cluster. Responses have the first four in their headers. */
 export interface ClusterNews {
   /** Returns this node's ID while it has a member of the store, and its disk is full. */
   readonly fullServerId?: () => string | undefined;
   /** Returns the time since which this node no longer follows the cluster's state. Undefined: it does. */
-  readonly outdatedSinceMs?: () => number | undefined;
+  readonly outdatedSinceMs?: (graceMs?: number) => number | undefined;
   /** `host:port` of all servers. */
   readonly serverAddresses?: () => readonly string[];
   /** Fingerprints of the keys of removed servers. */
@@ -98,7 +101,7 @@ export function createCallInterceptor(
       const audit = beginAudit(logger, call, enterProject(checkSigned(request, call), call, projects?.()));
       const response = await unlessAborted(next(withPace(audit.request, call)), request.signal);
       audit.accepted();
-      writeDataTime(response.header, outdatedSinceMs?.(), fullServerId?.());
+      writeDataTime(response.header, outdatedSinceMs?.(RECONNECTION_MS), fullServerId?.());
       if (call?.caller.principal.kind === "user") {
         writeServersHeader(response.header, serverAddresses?.() ?? []);
         writeRefusedKeysHeader(response.header, refusedKeys?.() ?? []);

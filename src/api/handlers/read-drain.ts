@@ -33,7 +33,7 @@ export async function readDrain(ports: ServerPorts, reference: string, signal: A
   const view = cache.snapshot();
   const node = findNode(view, id);
   const remaining = explainDrain(view, id, ports.maximumVmsPerNode);
-  const members = cache.outdatedSinceMs === undefined ? listed : undefined;
+  const members = cache.outdatedSinceMs() === undefined ? listed : undefined;
   const answers = own?.answers === true;
   const facts = { remaining, answers, members, images, nowMs: ports.clock.now() };
   const { safe, obstacles, warnings } = judgeSwitchOff(view, node, facts);

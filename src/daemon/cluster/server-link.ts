@@ -30,7 +30,7 @@ export interface OwnServer {
   readonly controlPlane: ControlPlane;
   readonly view: () => StoreView;
   /** Returns the time since which the view no longer follows the store. Undefined: it does. */
-  readonly outdatedSinceMs: () => number | undefined;
+  readonly outdatedSinceMs: (graceMs?: number) => number | undefined;
   readonly renewCertificate: CertificateRenewerOptions["renew"];
   readonly reportTrust: TrustFollowerOptions["report"];
   readonly services: (local: NodePorts, ownAddress: () => string) => readonly ServedService[];

@@ -151,7 +151,7 @@ export async function startServer(
   return {
     controlPlane: controlPlaneFor(nodeId, instanceId),
     view,
-    outdatedSinceMs: () => cache.outdatedSinceMs,
+    outdatedSinceMs: cache.outdatedSinceMs,
     renewCertificate: trust.renewCertificate,
     reportTrust: trust.reportTrust,
     services(local, ownAddress) {

@@ -98,11 +98,13 @@ test("while the store is unreachable, the cache tries again and keeps its conten
   assert.notEqual(cache.snapshot().vm("vm-2"), undefined);
 });
 
-test("the cache knows since when it is outdated", async () => {
+test("the cache knows since when it is outdated, and can allow its watch a moment to reconnect", async () => {
   await using scene = createCacheScene();
   const { openCache, put, store } = scene;
   let report: ((isFollowing: boolean) => void) | undefined;
+  let monotonicMs = 0;
   const cache = await openCache({
+    clock: { ...createSystemClock(), monotonicMs: () => monotonicMs },
     store: {
       ...store,
       watch(prefix, from, signal, onFollowing) {
@@ -113,11 +115,17 @@ test("the cache knows since when it is outdated", async () => {
   });
   await cache.waitForRevision(await put(vmKey("vm-1"), vmIntentCodec.encode(intentOf("vm-1", 1))));
   const heardTimeMs = Date.now() + 1;
-  assert.equal(cache.outdatedSinceMs, undefined);
+  assert.equal(cache.outdatedSinceMs(), undefined);
   report?.(false);
-  assert.ok(cache.outdatedSinceMs !== undefined && cache.outdatedSinceMs <= heardTimeMs);
+  assert.ok((cache.outdatedSinceMs() ?? Infinity) <= heardTimeMs);
+  monotonicMs += 999;
+  // Each failed attempt to open the watch reports this again.
+  report?.(false);
+  assert.equal(cache.outdatedSinceMs(1000), undefined);
+  monotonicMs += 1;
+  assert.equal(cache.outdatedSinceMs(1000), cache.outdatedSinceMs());
   report?.(true);
-  assert.equal(cache.outdatedSinceMs, undefined);
+  assert.equal(cache.outdatedSinceMs(), undefined);
 });
 
 test("an unreadable record does not hide others", async () => {

@@ -42,8 +42,9 @@ export interface WatchCache extends AsyncDisposable {
   /**
    * Time until which the view is complete, by the wall clock. Undefined: it is up to date, because the store is being
    * followed.
+   * @param graceMs a watch that broke less than this long ago still counts as following
    */
-  readonly outdatedSinceMs: number | undefined;
+  outdatedSinceMs(graceMs?: number): number | undefined;
   snapshot(): StoreView;
   /**
    * Resolves when the view contains this revision.
@@ -81,7 +82,8 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
   const stopping = new AbortController();
   let tables = createStoreTables(() => clock.monotonicMs());
 
-  let isFollowing = false;
+  /** When the watch broke, by the monotonic clock. Undefined: it follows the store. */
+  let brokenMs: number | undefined = -Infinity;
   /** Last response of the store, by the wall clock. */
   let heardTimeMs = clock.now();
 
@@ -108,7 +110,7 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
   }
 
   function setFollowing(following: boolean): void {
-    isFollowing = following;
+    brokenMs = following ? undefined : (brokenMs ?? clock.monotonicMs());
     if (following) heardTimeMs = clock.now();
   }
 
@@ -159,7 +161,7 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
     try {
       await follow(signal, onProgress);
     } catch (error) {
-      isFollowing = false;
+      setFollowing(false);
       if (toBlixardError(error).code !== "STORE_COMPACTED") throw error;
       logger.info("the store's history was compacted; listing all records again");
     }
@@ -184,9 +186,8 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
     get revision() {
       return tables.view.revision;
     },
-    get outdatedSinceMs() {
-      return isFollowing ? undefined : heardTimeMs;
-    },
+    outdatedSinceMs: (graceMs = 0) =>
+      brokenMs === undefined || clock.monotonicMs() - brokenMs < graceMs ? undefined : heardTimeMs,
     snapshot: () => tables.view,
     waitForRevision: gate.wait,
     subscribe: feed.subscribe,
