@@ -27,7 +27,8 @@ const SEEDS = { level: "long", limitMinutes: 60, slots: Infinity } as const;
 const QUICK = { level: "quick", limitMinutes: 20 } as const;
 const CI = { level: "ci", limitMinutes: 20 } as const;
 const LONG = { level: "long", limitMinutes: 20 } as const;
-const CLUSTERS = { level: "long", limitMinutes: 40, slots: 2 } as const;
+/** A cluster needs about half a processor, but much more while its guests boot. Two cores have room for three. */
+const CLUSTERS = { level: "long", limitMinutes: 40, slots: 1.25 } as const;
 /** Without KVM, a distribution needs minutes to boot. */
 const DISTRIBUTIONS = {
   level: "distributions",
