@@ -4,7 +4,7 @@ import { randomBytes, randomInt } from "node:crypto";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { readProcessStat } from "#process/identity.ts";
-import { openCopySession } from "#runtime/copy/copy-session.ts";
+import { openCopySession } from "#disks/protocol/copy-session.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { type CopyHost, createCopyScene, DISK } from "#test/support/copy-scene.ts";
 import { never } from "#test/support/qemu-scene.ts";

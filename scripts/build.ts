@@ -65,7 +65,7 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
     ...(await bundleAlone("src/network/edge/main.ts", join(partialDir, "network-program.js"))),
     ...(await bundleAlone("src/backup/main.ts", join(partialDir, "backup-worker.js"))),
     ...(await bundleAlone("src/certificate/main.ts", join(partialDir, "acme-worker.js"))),
-    ...(await bundleAlone("src/runtime/qemu/copy/relay-main.ts", join(partialDir, "copy-relay.js"))),
+    ...(await bundleAlone("src/disks/qemu/relay-main.ts", join(partialDir, "copy-relay.js"))),
   ];
   await mkdir(join(partialDir, "web"));
   for (const [name, content] of await bundlePages()) await writeFile(join(partialDir, "web", name), content);

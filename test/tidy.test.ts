@@ -152,6 +152,16 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
+/** Disks have one home for all layers. Each of its parts follows the rules of the layer that is named here. */
+const layersOfDisks: Readonly<Record<string, string>> = {
+  rules: "model",
+  leader: "control",
+  node: "agent",
+  protocol: "runtime",
+  qemu: "runtime",
+  memory: "runtime",
+};
+
 /** These commands load the daemon, and only when they run. */
 const commandsWithDaemon = ["cluster/recover", "doctor", "node/report/command", "node/run"];
 
@@ -165,7 +175,7 @@ const code = tracked.filter((file) => /\.(tsx?|mjs)$/.test(file) && !file.starts
 
 describe("folders", () => {
   test("every folder belongs to a layer", () => {
-    assert.deepEqual(folders.toSorted(), Object.keys(layers).toSorted());
+    assert.deepEqual(folders.toSorted(), [...Object.keys(layers), "disks"].toSorted());
   });
 
   test("every top folder says what it is for in its README.md", () => {
@@ -211,6 +221,9 @@ describe("folders", () => {
     assert.equal(mayImport("src/cli/commands/vm/list.ts", "#daemon/start-node.ts"), false);
     assert.equal(mayImport("src/daemon/start-node.ts", "node:child_process"), false);
     assert.equal(mayImport("src/model/vm/vm.ts", "node:fs"), false);
+    assert.equal(mayImport("src/model/vm/vm.ts", "#disks/rules/disk-set.ts"), true);
+    assert.equal(mayImport("src/disks/node/disk-steps.ts", "../leader/trash.ts"), false);
+    assert.equal(mayImport("src/disks/rules/disk-set.ts", "#store/kv/keys.ts"), false);
   });
 
   test("a folder names its own files by relative paths", () => {
@@ -225,6 +238,8 @@ describe("folders", () => {
     for (const file of programSources) {
       for (const target of importsOf(file)) {
         const [from, to] = siblingFoldersOf(file, target) ?? [];
+        // The layers say what may import the parts of `disks`, and what these may import.
+        if (from === "src/disks" || to === "src/disks") continue;
         if (from !== undefined && to !== undefined) imports.set(from, (imports.get(from) ?? new Set<string>()).add(to));
       }
     }
@@ -236,7 +251,7 @@ describe("folders", () => {
     const ambient =
       /\bDate\.now\b|\bnew Date\(\)|\bset(?:Timeout|Interval|Immediate)\(|\bperformance\.now\b|\bMath\.random\b|\brandom(?:UUID|Bytes|Int)\b|["']node:timers/g;
     assertNone(
-      sources.filter((file) => ["base", "model", "kinds", "control"].includes(folderOf(file)) && !isTest(file)),
+      sources.filter((file) => ["base", "model", "kinds", "control"].includes(layerOf(file)) && !isTest(file)),
       (_, text) => withoutComments(text).match(ambient) ?? [],
     );
   });
@@ -402,16 +417,19 @@ function targetOf(file: string, specifier: string): string {
 }
 
 function mayImport(file: string, specifier: string): boolean {
-  const folder = folderOf(file);
-  if (/^(node:)?(child_process|cluster)$/.test(specifier)) return folder === "process";
-  if (specifier.startsWith("node:")) return !["base", "model", "kinds"].includes(folder);
-  if (!specifier.startsWith("#")) return true;
-  return allowedFor(file).some((allowed) => specifier === `#${allowed}` || specifier.startsWith(`#${allowed}/`));
+  const layer = layerOf(file);
+  if (/^(node:)?(child_process|cluster)$/.test(specifier)) return layer === "process";
+  if (specifier.startsWith("node:")) return !["base", "model", "kinds"].includes(layer);
+  if (!/^[#.]/.test(specifier)) return true;
+  const target = targetOf(file, specifier);
+  const isAllowed = (allowed: string): boolean =>
+    allowed === layerOf(target) || target === `src/${allowed}` || target.startsWith(`src/${allowed}/`);
+  return folderOf(target) === "" ? specifier.startsWith(".") : [layer, ...allowedFor(file)].some(isAllowed);
 }
 
 function allowedFor(file: string): readonly string[] {
   if (file === "src/main.ts") return ["cli"];
-  const allowed = ["base", ...(layers[folderOf(file)] ?? [])];
+  const allowed = ["base", ...(layers[layerOf(file)] ?? [])];
   return commandsWithDaemon.some((command) => file === `src/cli/commands/${command}.ts`)
     ? [...allowed, "daemon"]
     : allowed;
@@ -419,6 +437,10 @@ function allowedFor(file: string): readonly string[] {
 
 function folderOf(file: string): string {
   return /^src\/([^/]+)\//.exec(file)?.[1] ?? "";
+}
+
+function layerOf(file: string): string {
+  return layersOfDisks[/^src\/disks\/([^/]+)/.exec(file)?.[1] ?? ""] ?? folderOf(file);
 }
 
 function foldersAbove(file: string): string[] {

@@ -9,11 +9,11 @@
  */
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
-import { DEFAULT_SCRUB_INTERVAL_MS, incomingCopyOf } from "#model/vm/disk-copy.ts";
+import { DEFAULT_SCRUB_INTERVAL_MS, incomingCopyOf } from "#disks/rules/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
-import type { VolumeFile } from "#model/vm/vm-volumes.ts";
+import type { VolumeFile } from "#disks/rules/vm-volumes.ts";
 import { backoffMs, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
 import { COPY_CHANNEL, VOLUME_CHANNEL } from "#runtime/other-hosts.ts";
 import type { GuestState, Machine, Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
@@ -36,7 +36,7 @@ import { createUsageRecorder, type UsageHistories, type UsageRecorder } from "./
 import { createGuests } from "./vm/guest-command.ts";
 import { keepsCopy } from "./state/plan-vm-step.ts";
 import type { VmEnvironment } from "./vm/vm-environment.ts";
-import { changeVmSnapshots } from "./vm/vm-snapshots.ts";
+import { changeVmSnapshots } from "#disks/node/vm-snapshots.ts";
 import type { VmSupervisor } from "./vm/vm-supervisor.ts";
 import { createVmTelemetry } from "./vm/vm-telemetry.ts";
 

@@ -7,7 +7,7 @@
  */
 import { nodeStartRecover } from "#gen/telemetry/spans.ts";
 import { momentOf } from "#base/clock.ts";
-import { isLive } from "#model/disks/disk-set.ts";
+import { isLive } from "#disks/rules/disk-set.ts";
 import { asFormer } from "#model/vm/vm-assignments.ts";
 import { isOutdated } from "#model/vm/vm-placement.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
@@ -18,7 +18,7 @@ import { type FoundOnHost, observeOrphan, restoreObservation } from "./state/res
 import type { VmEnvironment } from "./vm/vm-environment.ts";
 import type { VmObservation } from "./state/vm-observation.ts";
 import { createVmSupervisor, type VmSupervisor } from "./vm/vm-supervisor.ts";
-import { withMachineVolumes } from "./state/volume-observation.ts";
+import { withMachineVolumes } from "#disks/node/volume-observation.ts";
 
 export interface AssignedVms {
   /** Finds what an earlier daemon left. The first snapshot of assignments decides what happens to it. Resolves with the number of running guests. */

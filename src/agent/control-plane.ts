@@ -2,7 +2,7 @@
  * The agent's interface to the control plane. On a server, `control/cluster/node-gateway.ts` implements it in the same process.
  * Other nodes call a server (`peer/`). The agent never uses the store.
  */
-import type { DiskCopyChange } from "#model/vm/disk-copy.ts";
+import type { DiskCopyChange } from "#disks/rules/disk-copy.ts";
 import type { ConfirmedHeartbeat } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { ImageManifest, ImageReference } from "#model/image/image.ts";
@@ -14,7 +14,7 @@ import type { MigrationEnd } from "#model/vm/vm-migration.ts";
 import type { VmMigration } from "#model/vm/vm-placement.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import type { ObjectUpdate } from "#kinds/delivered-object.ts";
-import type { VolumeChange } from "#model/vm/vm-volumes.ts";
+import type { VolumeChange } from "#disks/rules/vm-volumes.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 export interface Heartbeat extends ConfirmedHeartbeat {

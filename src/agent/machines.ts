@@ -5,7 +5,7 @@
 import type { LogQuery, NodeLogPage } from "#model/log/log-query.ts";
 import type { NodeUsage, UsagePoint, VmUsage } from "#model/usage.ts";
 import type { EarlierStay, LogPosition } from "#model/vm/vm-log.ts";
-import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
+import type { SnapshotChange, VmSnapshot } from "#disks/rules/vm-snapshot.ts";
 import type { GuestCommand, GuestFiles, GuestProcess } from "#runtime/guest-channel.ts";
 import type { GuestSave, MachineConsole } from "#runtime/runtime.ts";
 

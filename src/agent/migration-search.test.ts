@@ -7,14 +7,14 @@ import { test } from "node:test";
 import type { Moment } from "#base/clock.ts";
 import { nextEpoch, type VmMigration, type VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import { changeDiskCopy, completeDiskCopy, outgoingCopyOf } from "#model/vm/disk-copy.ts";
+import { changeDiskCopy, completeDiskCopy, outgoingCopyOf } from "#disks/rules/disk-copy.ts";
 import { moveVm } from "#model/vm/move-vm.ts";
 import { asFormer, completePlacement, planAssignments } from "#model/vm/vm-assignments.ts";
 import { endMigration, type MigrationEnd } from "#model/vm/vm-migration.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
 import { intentOf } from "#test/support/cache-scene.ts";
 import { aPlacement } from "#test/support/placement-fixtures.ts";
-import { copyKept } from "./state/copy-observation.ts";
+import { copyKept } from "#disks/node/copy-observation.ts";
 import {
   arrivalFailed,
   guestArrived,

@@ -15,7 +15,7 @@ import type { BackupRequests } from "#control/backup/backup-requests.ts";
 import type { Membership } from "#control/cluster/membership.ts";
 import type { NodeAdmission } from "#control/cluster/node-admission.ts";
 import type { ServerAdmission } from "#control/cluster/server-admission.ts";
-import type { Trash } from "#control/disks/trash.ts";
+import type { Trash } from "#disks/leader/trash.ts";
 import type { PlacementRequests } from "#control/moves/placement-requests.ts";
 import type { ObjectAdmission } from "#control/objects/object-admission.ts";
 import type { TraceRules } from "#control/trace-rules.ts";

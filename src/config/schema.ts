@@ -5,7 +5,7 @@
  * docs/reference/configuration.md and the type `Config` follow. Rules between keys belong in `rules.ts`, `OTEL_*`
  * variables in `otel-variables.ts`.
  */
-import { DEFAULT_SCRUB_INTERVAL_MS } from "#model/vm/disk-copy.ts";
+import { DEFAULT_SCRUB_INTERVAL_MS } from "#disks/rules/disk-copy.ts";
 import type { Destinations } from "./destinations.ts";
 import { acmeKeys } from "./acme-keys.ts";
 import { list } from "./collection-kinds.ts";

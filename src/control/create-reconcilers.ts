@@ -5,13 +5,13 @@ import { createOperationRepository } from "#store/writes/operations.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import type { ReconcilerOptions } from "./loop/reconciler.ts";
 import { createAssignmentReconciler } from "./vm/assignment-reconciler.ts";
-import { createDiskCopyReconciler } from "./disks/disk-copy-reconciler.ts";
+import { createDiskCopyReconciler } from "#disks/leader/disk-copy-reconciler.ts";
 import { createDrainReconciler } from "./moves/drain-reconciler.ts";
 import { createNodeHistoryReconciler } from "./cluster/node-history-reconciler.ts";
 import type { Timekeeper } from "./loop/expiry.ts";
 import { createOperationReconciler } from "./loop/operation-reconciler.ts";
 import { createPlacementReconciler } from "./scheduler/placement-reconciler.ts";
-import { createVolumeReconciler } from "./disks/volume-reconciler.ts";
+import { createVolumeReconciler } from "#disks/leader/volume-reconciler.ts";
 import { createRouteReconciler } from "./network/route-reconciler.ts";
 import { createSecretReconciler } from "./secret/secret-reconciler.ts";
 

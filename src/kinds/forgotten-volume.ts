@@ -2,10 +2,10 @@
 import { create } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { VolumeSchema } from "#gen/api/blixard/v1/volume_pb.ts";
-import { isDiskSetId, newDiskSet } from "#model/disks/disk-set.ts";
+import { isDiskSetId, newDiskSet } from "#disks/rules/disk-set.ts";
 import { isObjectId } from "#model/names.ts";
 import { diskSizeLimits } from "#model/vm/vm-disk.ts";
-import type { FoundFile } from "#model/vm/vm-volumes.ts";
+import type { FoundFile } from "#disks/rules/vm-volumes.ts";
 import { TRASH } from "./kind.ts";
 import type { Reporter } from "./volume-changes.ts";
 import { dataOf, type VolumeObject, withData } from "./volume.ts";

@@ -14,8 +14,8 @@ import {
   MAXIMUM_FOUND_SETS_PER_NODE,
   newDiskSet,
   retireDiskSet,
-} from "#model/disks/disk-set.ts";
-import { currentDiskCopy, mayStartElsewhere, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
+} from "#disks/rules/disk-set.ts";
+import { currentDiskCopy, mayStartElsewhere, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { MAXIMUM_DISKS, requireMountableSize, splitVolume, type WantedVolume } from "#model/vm/vm-disk.ts";
@@ -30,7 +30,7 @@ import {
   type VolumeDisk,
   volumesOf,
   withVolumeState,
-} from "#model/vm/vm-volumes.ts";
+} from "#disks/rules/vm-volumes.ts";
 import type { KindView } from "./kind.ts";
 import { objectNotFound } from "./object-errors.ts";
 import {

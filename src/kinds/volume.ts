@@ -1,4 +1,4 @@
-/** A volume is a disk that outlives its VM. `model/vm/vm-volumes.ts` has the rules for its data. */
+/** A volume is a disk that outlives its VM. `disks/rules/vm-volumes.ts` has the rules for its data. */
 import { create } from "@bufbuild/protobuf";
 import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { type DiskSet as DiskSetMessage, DiskSetSchema } from "#gen/api/blixard/v1/disk_set_pb.ts";
@@ -12,12 +12,12 @@ import {
 } from "#gen/api/blixard/v1/volume_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { type DiskSet, type DiskSetState, expireWithOwner, isRestorable, TRASH_MS } from "#model/disks/disk-set.ts";
+import { type DiskSet, type DiskSetState, expireWithOwner, isRestorable, TRASH_MS } from "#disks/rules/disk-set.ts";
 import { invalid } from "#model/names.ts";
 import { noUsage } from "#model/quota.ts";
 import { isGone } from "#model/cluster/node.ts";
-import { completeDiskCopy } from "#model/vm/disk-copy.ts";
-import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
+import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -32,7 +32,7 @@ import {
   isWanted,
   type VolumeDisk,
   volumesOf,
-} from "#model/vm/vm-volumes.ts";
+} from "#disks/rules/vm-volumes.ts";
 import { minuteText } from "./backup-view.ts";
 import { defineKind, type Kind, type KindView, nameOf, type ObjectOf, TRASH } from "./kind.ts";
 import { projectKind } from "./project.ts";

@@ -7,7 +7,7 @@ import type { ImageManifest } from "./image/image.ts";
 import type { VmPlacement } from "./vm/vm-placement.ts";
 import type { Vm, VmIntent, VmSettings } from "./vm/vm.ts";
 import { heldSettings, isSuspended } from "./vm/vm-intent.ts";
-import { effectiveSpecOf, volumeDisksOf } from "./vm/vm-volumes.ts";
+import { effectiveSpecOf, volumeDisksOf } from "#disks/rules/vm-volumes.ts";
 
 export type Usage = VmShare;
 export type Resource = keyof Usage;

@@ -2,7 +2,7 @@
 import type { BackupGuest, ChangeHint, PartDestination, PartSource, BackupPart } from "#model/backup/archive.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
-import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
+import type { VolumeDisk, VolumeFile } from "#disks/rules/vm-volumes.ts";
 
 export interface DiskBackups {
   /**

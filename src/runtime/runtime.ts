@@ -15,7 +15,7 @@ import type { ImageFileRole, MaterializedImage, SavedGuest, SavedMachine } from 
 import type { TraceContext } from "#base/trace-context.ts";
 import type { VmLimits } from "#model/vm/vm-limits.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
-import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
+import type { SnapshotChange, VmSnapshot } from "#disks/rules/vm-snapshot.ts";
 import type { DiskDifference } from "#model/vm/vm-placement.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { Accelerator, DiskSetReport, KeptVm, ReadinessSource, RuntimeDriver, VmSpec } from "#model/vm/vm.ts";
@@ -23,7 +23,7 @@ import type { DiskBackups } from "./disk-backups.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import type { LogFiles } from "./log-files.ts";
 import type { ConnectChannel, CopyRoute } from "./other-hosts.ts";
-import type { Volumes } from "./volumes.ts";
+import type { Volumes } from "#disks/protocol/volumes.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 export interface RuntimeCapabilities {
@@ -179,7 +179,7 @@ export interface DiskLabel extends Pick<DiskSetReport, "id" | "hasRun"> {
   readonly isUnfinished?: true;
 }
 
-/** Keeps the disk sets of a VM on this host apart (`agent/vm/claim-disks.ts`). Every change is durable. */
+/** Keeps the disk sets of a VM on this host apart (`disks/node/claim-disks.ts`). Every change is durable. */
 export interface DiskSets {
   /** Reads the label of the active set, which is in the VM's directory. */
   readLabel(vmId: string): Promise<DiskLabel | undefined>;

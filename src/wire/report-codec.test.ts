@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { DiskCopyChange } from "#model/vm/disk-copy.ts";
+import type { DiskCopyChange } from "#disks/rules/disk-copy.ts";
 import { diskCopyChangeMapping, migrationEndMapping } from "./report-codec.ts";
 
 test("each kind of report arrives with its own fields", () => {

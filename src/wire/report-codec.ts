@@ -5,9 +5,9 @@ import {
   MigrationEndSchema,
 } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { invalid } from "#model/names.ts";
-import type { DiskCopyChange } from "#model/vm/disk-copy.ts";
+import type { DiskCopyChange } from "#disks/rules/disk-copy.ts";
 import type { MigrationEnd } from "#model/vm/vm-migration.ts";
-import { type VolumeChange, volumeChangeKinds } from "#model/vm/vm-volumes.ts";
+import { type VolumeChange, volumeChangeKinds } from "#disks/rules/vm-volumes.ts";
 import type { Codec } from "./field-rules.ts";
 import { mapModel } from "./mapping.ts";
 

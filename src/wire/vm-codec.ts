@@ -17,7 +17,7 @@ import {
   VmSettingsRecordSchema,
   VolumeDiskRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
-import { type DiskSet, diskSetStates } from "#model/disks/disk-set.ts";
+import { type DiskSet, diskSetStates } from "#disks/rules/disk-set.ts";
 import type { DiskVolume } from "#model/vm/vm-disk.ts";
 import {
   type PlacementEvent,
@@ -29,7 +29,7 @@ import {
   vmMoveReasons,
   type VmPlacement,
 } from "#model/vm/vm-placement.ts";
-import { type VolumeDisk, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { type VolumeDisk, volumeDisksOf } from "#disks/rules/vm-volumes.ts";
 import {
   type VmAssignment,
   type VmIntent,

@@ -4,7 +4,7 @@ import { toBinary } from "@bufbuild/protobuf";
 import { VmSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { doneReportOf, firstVolumesOf } from "#model/vm/vm-volumes.ts";
+import { doneReportOf, firstVolumesOf } from "#disks/rules/vm-volumes.ts";
 import { aPlacement } from "#test/support/placement-fixtures.ts";
 import { aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import { vmToMessage } from "./vm-message.ts";

@@ -11,7 +11,7 @@ import {
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { ChangeSchema, type Metadata, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import type { DiskVolume, VmDisk } from "#model/vm/vm-disk.ts";
 import type { VmDiskCopy, VmMigration, VmMove } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent, VmOperation, VmRelease } from "#model/vm/vm.ts";
@@ -20,7 +20,7 @@ import { withCommandsIn } from "#model/project.ts";
 import { needsStop } from "#model/vm/vm-intent.ts";
 import { differingSettings, findRootChange } from "#model/vm/vm-update.ts";
 import { creationOf, statusWithHistory } from "#model/vm/vm-history.ts";
-import { areVolumesSettled, effectiveSpecOf, isOwn, volumeDisksOf, warningsOf } from "#model/vm/vm-volumes.ts";
+import { areVolumesSettled, effectiveSpecOf, isOwn, volumeDisksOf, warningsOf } from "#disks/rules/vm-volumes.ts";
 import { timeToMessage, traceCodec } from "./common-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
 import { vmSpecToReply } from "./vm-spec-codec.ts";

@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 import { readFile, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
+import type { SnapshotChange } from "#disks/rules/vm-snapshot.ts";
 import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { findCacheDir } from "#config/paths.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
-import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
+import type { VolumeDisk } from "#disks/rules/vm-volumes.ts";
 import type { LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
 import {
   createQemuScene,

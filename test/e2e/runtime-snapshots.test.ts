@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 import { readFile, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import type { SnapshotChange, SnapshotRecord } from "#model/vm/vm-snapshot.ts";
+import type { SnapshotChange, SnapshotRecord } from "#disks/rules/vm-snapshot.ts";
 import type { LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
 import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test, type TestContext } from "node:test";
 import { runCli } from "#cli/run-cli.ts";
-import { doneReportOf, firstVolumesOf } from "#model/vm/vm-volumes.ts";
+import { doneReportOf, firstVolumesOf } from "#disks/rules/vm-volumes.ts";
 import { placementKey } from "#store/kv/keys.ts";
 import { placementCodec } from "#store/records/codecs.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";

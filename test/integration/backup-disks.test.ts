@@ -12,7 +12,7 @@ import { chunkKey } from "#backup/format/repository.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { createMachineBackups } from "#runtime/qemu/backup/machine-backups.ts";
-import { readKeptVm } from "#runtime/qemu/disks/vm-description.ts";
+import { readKeptVm } from "#disks/qemu/vm-description.ts";
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";
 import { vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
 import { query } from "#runtime/qemu/monitor/qmp-query.ts";

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { it } from "node:test";
 import { promisify } from "node:util";
 import { readVolume, restoreVolume } from "#runtime/qemu/backup/detached-volumes.ts";
-import { findVolumeFile, moveToVolumeFile } from "#runtime/qemu/disks/volume-files.ts";
+import { findVolumeFile, moveToVolumeFile } from "#disks/qemu/volume-files.ts";
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";
 import { archive, prepareScene } from "#test/support/archive-contract.ts";
 import { aDescription, call, folderTarget, temporaryFolder } from "#test/support/archive-scene.ts";

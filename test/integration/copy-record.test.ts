@@ -1,10 +1,10 @@
 /** The record of snapshots that a copy keeps, with real disk files. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { noSnapshots, type SnapshotRecord, withDiskTags } from "#model/vm/vm-snapshot.ts";
-import { sendRecord } from "#runtime/copy/catch-up.ts";
-import { openCopySession } from "#runtime/copy/copy-session.ts";
-import { readSnapshotRecord } from "#runtime/qemu/disks/snapshot-record.ts";
+import { noSnapshots, type SnapshotRecord, withDiskTags } from "#disks/rules/vm-snapshot.ts";
+import { sendRecord } from "#disks/protocol/catch-up.ts";
+import { openCopySession } from "#disks/protocol/copy-session.ts";
+import { readSnapshotRecord } from "#disks/qemu/snapshot-record.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createCopyScene } from "#test/support/copy-scene.ts";
 import { never } from "#test/support/qemu-scene.ts";

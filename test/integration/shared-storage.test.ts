@@ -12,7 +12,7 @@ import { BackupSchema, BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { doneReportOf, firstVolumesOf } from "#model/vm/vm-volumes.ts";
+import { doneReportOf, firstVolumesOf } from "#disks/rules/vm-volumes.ts";
 import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";

@@ -1,10 +1,10 @@
 /** Everything that can go wrong in a run. Each fault ends by itself, or at the latest when `endFaults` is called. */
 import { succeeds } from "#base/waiting.ts";
-import { TRASH_MS } from "#model/disks/disk-set.ts";
+import { TRASH_MS } from "#disks/rules/disk-set.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { SimulatedFault } from "#runtime/simulated/simulated-host.ts";
-import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { liveDisksOn } from "#model/vm/move-vm.ts";
 import { isVolume } from "./checker/ledger.ts";
 import { pickAny, pickVm, type Scene } from "./workload/operation.ts";

@@ -19,7 +19,7 @@ export interface PlantedBug {
 export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   "unproved-successor": {
     commit: "3b8411d5",
-    file: "model/disks/disk-set.ts",
+    file: "disks/rules/disk-set.ts",
     right: 'set.state === "older" && hasProvedGood',
     wrong: 'set.state === "older"',
     mix: "unattended",
@@ -27,7 +27,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
   "silent-guest": {
     commit: "133ba2b6",
-    file: "model/vm/vm-disk-sets.ts",
+    file: "disks/rules/vm-disk-sets.ts",
     right: "hasStarted && !isSilent",
     wrong: "hasStarted",
     mix: "unattended",
@@ -35,7 +35,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
   "single-file": {
     commit: "02f727d5",
-    file: "control/disks/plan-attachments.ts",
+    file: "disks/leader/plan-attachments.ts",
     right: ".length >= volume.spec.copies) return undefined",
     wrong: ".length > 0) return undefined",
     mix: "dense",
@@ -43,7 +43,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
   "early-detach": {
     commit: "1904a4a0",
-    file: "control/disks/plan-attachments.ts",
+    file: "disks/leader/plan-attachments.ts",
     right: " || olderDisksWith(view, user).length > 0",
     wrong: "",
     mix: "unattended",
@@ -51,7 +51,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
   "forgotten-disks": {
     commit: "4ec87894",
-    file: "model/vm/vm-disk-sets.ts",
+    file: "disks/rules/vm-disk-sets.ts",
     right: 'state: "found", reason, timeMs',
     wrong: 'state: "older", reason, timeMs',
     mix: "unattended",

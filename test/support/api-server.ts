@@ -60,7 +60,7 @@ import { createVmWriter, type VmWriter } from "#store/writes/vm-writer.ts";
 import { createQuotaGate, type QuotaGate } from "#store/writes/quota-gate.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createObjectDelivery, type ObjectDelivery } from "#control/objects/object-delivery.ts";
-import { createTrash } from "#control/disks/trash.ts";
+import { createTrash } from "#disks/leader/trash.ts";
 import { createPlacementRequests } from "#control/moves/placement-requests.ts";
 import { type CardinalityReader, inspectTelemetry } from "#daemon/node-services.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";

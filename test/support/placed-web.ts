@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { DescService } from "@bufbuild/protobuf";
 import type { Client } from "@connectrpc/connect";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { DiskSet } from "#model/disks/disk-set.ts";
+import type { DiskSet } from "#disks/rules/disk-set.ts";
 import type { VmState, VmStatus } from "#model/vm/vm.ts";
 import { placementKey } from "#store/kv/keys.ts";
 import { placementCodec } from "#store/records/codecs.ts";

@@ -1,5 +1,5 @@
 /** Says where a VM and its disks are, as the leader would record it. */
-import type { DiskSet } from "#model/disks/disk-set.ts";
+import type { DiskSet } from "#disks/rules/disk-set.ts";
 import { newPlacement } from "#model/vm/move-vm.ts";
 import { planRequest } from "#model/vm/vm-assignments.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";

@@ -1,6 +1,6 @@
 /** For tests that work on the files of a VM with the real tools, and without a guest. */
 import { findCacheDir } from "#config/paths.ts";
-import type { VmFiles } from "#runtime/qemu/disks/confined-qemu-img.ts";
+import type { VmFiles } from "#disks/qemu/confined-qemu-img.ts";
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";
 import { vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
 

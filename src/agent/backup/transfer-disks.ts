@@ -22,7 +22,7 @@ import { accessOf } from "#kinds/backup-target.ts";
 import { backupOf } from "#kinds/backup-view.ts";
 import { dataOf, type VolumeObject } from "#kinds/volume.ts";
 import type { BackupPart, PartSource, TargetAccess } from "#model/backup/archive.ts";
-import { isLive } from "#model/disks/disk-set.ts";
+import { isLive } from "#disks/rules/disk-set.ts";
 import { type ImageManifest, imageOfVm, type MaterializedImage } from "#model/image/image.ts";
 import { diskBytesOfImage } from "#model/image/vm-from-image.ts";
 import { describe, invalid } from "#model/names.ts";
@@ -30,15 +30,21 @@ import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { isSender } from "#model/vm/vm-migration.ts";
-import { incomingCopyOf } from "#model/vm/disk-copy.ts";
-import { diskNamesOf, findAwaitedVolume, guestSpecOf, type VolumeDisk, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { incomingCopyOf } from "#disks/rules/disk-copy.ts";
+import {
+  diskNamesOf,
+  findAwaitedVolume,
+  guestSpecOf,
+  type VolumeDisk,
+  volumeDisksOf,
+} from "#disks/rules/vm-volumes.ts";
 import type { Runtime } from "#runtime/runtime.ts";
 import type { ActiveSpan, Telemetry } from "#telemetry/port.ts";
 import type { AgentVm } from "../agent.ts";
 import { IMAGE_PART, imageRoles } from "../backups.ts";
 import type { ControlPlane } from "../control-plane.ts";
 import type { ImageSource } from "../image-source.ts";
-import { claimForRestore, markDisksAsMade } from "../vm/claim-disks.ts";
+import { claimForRestore, markDisksAsMade } from "#disks/node/claim-disks.ts";
 
 export interface TransferEnvironment {
   readonly nodeId: string;

@@ -15,16 +15,16 @@
  * may be new, restored or damaged. The node keeps it unchanged until an operator adopts or deletes it.
  */
 import { hasSameContent } from "#base/same-content.ts";
-import { COPY_DAMAGED } from "#model/vm/vm-disk-sets.ts";
+import { COPY_DAMAGED } from "#disks/rules/vm-disk-sets.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { haveSameLimits } from "#model/vm/vm-limits.ts";
 import { isSender } from "#model/vm/vm-migration.ts";
-import { isCopyPrepared } from "./copy-observation.ts";
+import { isCopyPrepared } from "#disks/node/copy-observation.ts";
 import type { StopPurpose } from "./machine-observation.ts";
 import { isKept, type VmObservation } from "./vm-observation.ts";
-import { findAwaitedVolume } from "#model/vm/vm-volumes.ts";
-import { volumesDueAtMs, WAITING_FOR_VOLUME } from "./volume-observation.ts";
+import { findAwaitedVolume } from "#disks/rules/vm-volumes.ts";
+import { volumesDueAtMs, WAITING_FOR_VOLUME } from "#disks/node/volume-observation.ts";
 
 export type VmGoal =
   | { readonly kind: "assigned"; readonly assignment: VmAssignment }

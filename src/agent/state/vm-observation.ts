@@ -10,7 +10,7 @@
  * affect delays.
  */
 import type { BlixardError } from "#base/errors.ts";
-import type { DiskSet } from "#model/disks/disk-set.ts";
+import type { DiskSet } from "#disks/rules/disk-set.ts";
 import type { SavedMachine } from "#model/image/image.ts";
 import type { VolumeReport } from "#model/vm/vm-disk.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
@@ -18,7 +18,7 @@ import type { VmLimits } from "#model/vm/vm-limits.ts";
 import type { VmMigration } from "#model/vm/vm-placement.ts";
 import { transition } from "#model/vm/vm-transitions.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
-import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
+import type { VolumeDisk } from "#disks/rules/vm-volumes.ts";
 import {
   type DiskSetReport,
   type ReadinessSource,

@@ -29,13 +29,18 @@ import {
   stopMachine,
   suspendMachine,
 } from "./step-effects.ts";
-import { copyUnusable } from "../state/copy-observation.ts";
-import { areDisksMade, markDisksAsMade, markDisksAsRun } from "./claim-disks.ts";
-import { chooseDisks, followDiskSets, keepCopy, removeVm, useOwnDisks } from "./disk-steps.ts";
-import { awaitsVolume, volumeReportsOf, WAITING_FOR_VOLUME, withMachineVolumes } from "../state/volume-observation.ts";
+import { copyUnusable } from "#disks/node/copy-observation.ts";
+import { areDisksMade, markDisksAsMade, markDisksAsRun } from "#disks/node/claim-disks.ts";
+import { chooseDisks, followDiskSets, keepCopy, removeVm, useOwnDisks } from "#disks/node/disk-steps.ts";
+import {
+  awaitsVolume,
+  volumeReportsOf,
+  WAITING_FOR_VOLUME,
+  withMachineVolumes,
+} from "#disks/node/volume-observation.ts";
 import { drainGuest } from "./drain-step.ts";
 import { endHungGuest } from "./vm-liveness.ts";
-import { followVolumes } from "./volume-steps.ts";
+import { followVolumes } from "#disks/node/volume-steps.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 /** @param superseded aborted when the VM should do something else */

@@ -21,13 +21,13 @@ import {
 } from "../state/migration-observation.ts";
 import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
 import { continueMachine, publishPorts, receiveMachine, type StepOrder } from "./step-effects.ts";
-import { claimForTransfer, markDisksAsRun } from "./claim-disks.ts";
-import { readDiskSets, readSnapshots } from "./disk-steps.ts";
-import { requireReachable, routeTo, whileReachable } from "./copy-keeper.ts";
+import { claimForTransfer, markDisksAsRun } from "#disks/node/claim-disks.ts";
+import { readDiskSets, readSnapshots } from "#disks/node/disk-steps.ts";
+import { requireReachable, routeTo, whileReachable } from "#disks/node/copy-keeper.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { errorType } from "./vm-telemetry.ts";
-import { doneReportOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
-import { withMachineVolumes } from "../state/volume-observation.ts";
+import { doneReportOf, volumeDisksOf } from "#disks/rules/vm-volumes.ts";
+import { withMachineVolumes } from "#disks/node/volume-observation.ts";
 
 /** Sends the guest to another node. It continues here if that fails. */
 export async function migrate(context: StepContext, order: StepOrder, signal: AbortSignal): Promise<void> {

@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Machine, MachineEvent } from "#runtime/runtime.ts";
-import type { DiskCopier } from "./disk-copier.ts";
+import type { DiskCopier } from "#disks/node/disk-copier.ts";
 import type { GuestOffer } from "./guest-offer.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { VmImage } from "./vm-image.ts";

@@ -18,7 +18,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 import { retryWhile, unlessAborted } from "#base/waiting.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { isSender } from "#model/vm/vm-migration.ts";
-import { outgoingCopyOf } from "#model/vm/disk-copy.ts";
+import { outgoingCopyOf } from "#disks/rules/disk-copy.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import { givesUpMemory } from "#model/vm/vm-assignments.ts";
 import type { VmAssignment, VmState } from "#model/vm/vm.ts";
@@ -28,7 +28,7 @@ import type { VmEnvironment } from "./vm-environment.ts";
 import type { VmImage } from "./vm-image.ts";
 import type { StopPurpose } from "../state/machine-observation.ts";
 import type { StepTrace } from "./vm-operation.ts";
-import { guestSpecOf } from "#model/vm/vm-volumes.ts";
+import { guestSpecOf } from "#disks/rules/vm-volumes.ts";
 
 const PERMIT_RETRY = { initialMs: 100, maximumMs: 2000 };
 

@@ -4,7 +4,7 @@
  */
 import type { TraceContext } from "#base/trace-context.ts";
 import { BlixardError } from "#base/errors.ts";
-import { incomingCopyOf } from "#model/vm/disk-copy.ts";
+import { incomingCopyOf } from "#disks/rules/disk-copy.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import type { DiskFault, Machine, MachineEvent } from "#runtime/runtime.ts";

@@ -6,7 +6,7 @@ import { isKept, type VmObservation } from "../state/vm-observation.ts";
 import { resourcesOf } from "#model/cluster/vm-resources.ts";
 import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import { volumeReportsOf } from "../state/volume-observation.ts";
+import { volumeReportsOf } from "#disks/node/volume-observation.ts";
 
 export interface VmLife {
   readonly vmId: string;

@@ -16,12 +16,12 @@ import { asFormer } from "#model/vm/vm-assignments.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmCheck, VmStatus } from "#model/vm/vm.ts";
 import { isSameExit } from "#model/vm/vm-history.ts";
-import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
-import type { VolumeFile } from "#model/vm/vm-volumes.ts";
+import type { VmSnapshot } from "#disks/rules/vm-snapshot.ts";
+import type { VolumeFile } from "#disks/rules/vm-volumes.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { Machine, MachineEvent, RecoveredMachine } from "#runtime/runtime.ts";
-import { createDiskCopier, type DiskCopier } from "./disk-copier.ts";
+import { createDiskCopier, type DiskCopier } from "#disks/node/disk-copier.ts";
 import { executeStep } from "./execute-step.ts";
 import { createGuestOffers, type GuestOffers } from "./guest-offer.ts";
 import type { GuestSignals } from "../guest/guest-signals.ts";
@@ -38,7 +38,7 @@ import {
   type VmObservation,
   vmRemoved,
 } from "../state/vm-observation.ts";
-import { mayRelease } from "../state/volume-observation.ts";
+import { mayRelease } from "#disks/node/volume-observation.ts";
 import { ownTrace } from "./vm-operation.ts";
 import type { StepContext, SupervisedVm } from "./step-context.ts";
 import { createVmImage } from "./vm-image.ts";
@@ -46,7 +46,7 @@ import { createLivenessFollower } from "./vm-liveness.ts";
 import { createVmSignals } from "./vm-signals.ts";
 import { identityOf, olderDiskBytesOf, statusOf, type VmLife } from "./vm-status.ts";
 import { adoptMachine } from "./step-effects.ts";
-import { describeOrphan, readDiskSets, readSnapshots } from "./disk-steps.ts";
+import { describeOrphan, readDiskSets, readSnapshots } from "#disks/node/disk-steps.ts";
 import { createHeldSecrets } from "../secret/held-secrets.ts";
 
 export interface VmSupervisor {

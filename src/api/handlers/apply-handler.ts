@@ -12,7 +12,7 @@ import { BlixardError } from "#base/errors.ts";
 import { splitFirst } from "#base/streams.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import { isUnproved } from "#model/vm/vm-intent.ts";
-import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
+import { areVolumesSettled } from "#disks/rules/vm-volumes.ts";
 import { createApplier } from "#control/apply/applier.ts";
 import { exportProject } from "#control/apply/export-project.ts";
 import { findMissingCopies } from "#control/apply/missing-copies.ts";

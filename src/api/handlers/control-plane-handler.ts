@@ -13,7 +13,7 @@ import type {
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid, parseVmReference } from "#model/names.ts";
-import { isAboutVm } from "#model/vm/vm-volumes.ts";
+import { isAboutVm } from "#disks/rules/vm-volumes.ts";
 import { createTurnQueue } from "#base/turns.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import { parseServerAddress } from "#trust/invitation.ts";

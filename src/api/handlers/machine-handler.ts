@@ -8,7 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { TraceQuery } from "#model/telemetry/trace-search.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
-import { snapshotChangeKinds } from "#model/vm/vm-snapshot.ts";
+import { snapshotChangeKinds } from "#disks/rules/vm-snapshot.ts";
 import { loopToMessage, taskToMessage } from "#wire/node-message.ts";
 import { vmSnapshotMapping } from "#wire/vm-snapshot-codec.ts";
 import { logChunkMapping, logPartMapping, logPieceMapping, readLogMapping } from "#peer/log-messages.ts";

@@ -4,7 +4,7 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { SearchVmsRequestSchema, VmOrder, VmState, VmTroubleKind } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { doneReportOf, firstVolumesOf } from "#model/vm/vm-volumes.ts";
+import { doneReportOf, firstVolumesOf } from "#disks/rules/vm-volumes.ts";
 import { aDiskSet } from "#test/support/placement-fixtures.ts";
 import { aSpec } from "#test/support/store-fixtures.ts";
 import { aStoredVm, type VmParts } from "#test/support/stored-vm.ts";

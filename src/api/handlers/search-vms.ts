@@ -12,8 +12,8 @@ import {
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { invalid } from "#model/names.ts";
-import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
-import { warningsOf } from "#model/vm/vm-volumes.ts";
+import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
+import { warningsOf } from "#disks/rules/vm-volumes.ts";
 import type { Vm, VmState } from "#model/vm/vm.ts";
 import { compareStrings, createSortedSet } from "#store/cache/sorted-set.ts";
 import { compareNames as compareVmNames } from "#store/cache/vm-index.ts";

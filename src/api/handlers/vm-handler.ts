@@ -1,7 +1,7 @@
 /** VmService: passes requests to admission and reads from the cache. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { volumesOf } from "#model/vm/vm-volumes.ts";
+import { volumesOf } from "#disks/rules/vm-volumes.ts";
 import { summarizeBackups } from "#control/backup/explain-backups.ts";
 import { type ChangeKind, refuseWhileRestored } from "#control/vm/operation-legality.ts";
 import { callerWithFile, parseOrigin } from "#model/applied.ts";
@@ -9,12 +9,12 @@ import { parseOperationId, parseSnapshotName } from "#model/names.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import { checkVariableNames } from "#model/vm/variable-mistakes.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { requireSteadyVolumes, type SnapshotChange } from "#model/vm/vm-snapshot.ts";
+import { requireSteadyVolumes, type SnapshotChange } from "#disks/rules/vm-snapshot.ts";
 import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { estimateVmBytes, listedVmToMessage, vmToMessage } from "#wire/vm-message.ts";
 import { findVm } from "#store/cache/find.ts";
-import { createSnapshotQuota } from "#control/disks/snapshot-quota.ts";
+import { createSnapshotQuota } from "#disks/leader/snapshot-quota.ts";
 import { vmSnapshotMapping } from "#wire/vm-snapshot-codec.ts";
 import { principalOf, requestOf } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";

@@ -9,7 +9,7 @@ import {
   type TrashItem,
   TrashService,
 } from "#gen/api/blixard/v1/trash_pb.ts";
-import { TRASH_MS } from "#model/disks/disk-set.ts";
+import { TRASH_MS } from "#disks/rules/disk-set.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { ageText } from "#view/time.ts";
 import {

@@ -7,7 +7,7 @@ import type { Claim, Kind, ObjectOf } from "#kinds/kind.ts";
 import { linksOf } from "#kinds/links.ts";
 import { claimOfVolume, linksOfVm } from "#kinds/vm-links.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
-import { isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
+import { isOwn, volumesOf } from "#disks/rules/vm-volumes.ts";
 
 export function heldByObject(kind: Kind, object: ObjectOf | undefined): readonly Claim[] {
   return linksOf(kind, object).claims;

@@ -8,7 +8,7 @@ import type { Vm, VmIntent, VmSpec } from "#model/vm/vm.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { isStopped, isSuspended, wantedSettings } from "#model/vm/vm-intent.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
-import { hasArrived, volumesOf } from "#model/vm/vm-volumes.ts";
+import { hasArrived, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { publishedPortsOf } from "#model/vm/vm-network.ts";
 import { planSettings } from "../vm/plan-vm-update.ts";
 import { type Need, type Planning, stepFor, type Target, type Transition, type Way } from "./steps.ts";

@@ -2,9 +2,9 @@
 import type { KindView } from "#kinds/kind.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
 import { isInVm, statusOfVolume, userOf, volumeKind, whyVmHasNoCopy } from "#kinds/volume.ts";
-import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
+import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import type { Target } from "./steps.ts";
 
 /** See `ApplyPlan.missing_copies`. A VM that does not run gets no copy, and neither does anything on a single node. */

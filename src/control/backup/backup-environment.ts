@@ -12,7 +12,7 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { BackupRepository } from "#store/repositories/backup-repository.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import type { Trash } from "../disks/trash.ts";
+import type { Trash } from "#disks/leader/trash.ts";
 import type { ObjectAdmission } from "../objects/object-admission.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
 

@@ -1,7 +1,7 @@
 /** Finds the data of a detached volume. No other file in this folder knows how the store records its place. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { completeFilesOf, dataOf, volumeKind, type VolumeObject, withData } from "#kinds/volume.ts";
-import { type DiskSet, newDiskSet } from "#model/disks/disk-set.ts";
+import { type DiskSet, newDiskSet } from "#disks/rules/disk-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 export function hasData(volume: VolumeObject): boolean {

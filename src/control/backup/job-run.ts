@@ -13,7 +13,7 @@ import { isGone } from "#model/cluster/node.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
-import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
+import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";

@@ -5,7 +5,13 @@ import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { statusOfVolume, userOf, type VolumeObject } from "#kinds/volume.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
-import { areVolumesSettled, effectiveSpecOf, findAwaitedVolume, isOwn, wantedVolumesOf } from "#model/vm/vm-volumes.ts";
+import {
+  areVolumesSettled,
+  effectiveSpecOf,
+  findAwaitedVolume,
+  isOwn,
+  wantedVolumesOf,
+} from "#disks/rules/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { filesOf, requireVolume } from "./detached-volumes.ts";

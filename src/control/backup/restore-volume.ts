@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import { msOf } from "#kinds/backup-view.ts";
 import { userOf } from "#kinds/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
-import { newDiskSetId } from "#model/disks/disk-set.ts";
+import { newDiskSetId } from "#disks/rules/disk-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { hasData, requireVolume, withFile } from "./detached-volumes.ts";

@@ -17,7 +17,7 @@ import { isGone } from "#model/cluster/node.ts";
 import { restoring } from "#model/cluster/join-vm.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
-import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
+import { areVolumesSettled } from "#disks/rules/vm-volumes.ts";
 import { planIntentChange } from "#model/vm/vm-intent.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";

@@ -8,7 +8,7 @@ import type { KeyValueStore, StoreOperation } from "#store/kv/key-value-store.ts
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createTurns } from "#base/turns.ts";
-import { completeDiskCopy, type DiskCopyChange } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy, type DiskCopyChange } from "#disks/rules/disk-copy.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";

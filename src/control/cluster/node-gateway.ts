@@ -9,7 +9,7 @@ import { endMigration } from "#model/vm/vm-migration.ts";
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import type { Clock } from "#base/clock.ts";
 import { toleratedLosses } from "#model/cluster/consensus.ts";
-import { acceptsDiskCopyChange, changeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
+import { acceptsDiskCopyChange, changeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";

@@ -2,7 +2,7 @@
  * Explains where a VM is and why, from users' requests, the scheduler's decisions, exits of its guest, and events of
  * its nodes. Pure.
  */
-import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import type { PlacementEvent, VmMove, VmMoveReason } from "#model/vm/vm-placement.ts";
 import { type VmExit, exitMeanings, isFaultOfGuest } from "#model/vm/vm-exit.ts";
 import type { Vm, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
@@ -13,7 +13,7 @@ import { expireTimeOf } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, fromHistory, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
-import { describeVmDisk, effectiveSpecOf, isLeaving, volumesOf } from "#model/vm/vm-volumes.ts";
+import { describeVmDisk, effectiveSpecOf, isLeaving, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { livenessWarningOf } from "#model/liveness/liveness.ts";
 
 export type VmHistoryView = Pick<StoreView, "nodeHistories" | "policy" | "status">;

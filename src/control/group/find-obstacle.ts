@@ -12,7 +12,7 @@ import { fitToImage, newIntent, parseNewVmSpec } from "#model/image/vm-from-imag
 import { growthOfVm } from "#model/quota.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
-import { volumesOf } from "#model/vm/vm-volumes.ts";
+import { volumesOf } from "#disks/rules/vm-volumes.ts";
 import { checkQuota } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { isRefusal } from "../owner/owner-writes.ts";

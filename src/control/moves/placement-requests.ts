@@ -8,7 +8,7 @@ import { findVm } from "#store/cache/find.ts";
 import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
 import { recordsOf } from "#store/writes/placement-write.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
-import { planScrub } from "../disks/plan-scrub.ts";
+import { planScrub } from "#disks/leader/plan-scrub.ts";
 import type { Request } from "../request.ts";
 import { planCancellation, planMigration } from "./plan-migration.ts";
 

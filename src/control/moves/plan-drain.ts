@@ -17,7 +17,7 @@ import { serviceKind, serviceOf } from "#kinds/service.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import type { VmMigration, VmPlacement } from "#model/vm/vm-placement.ts";
-import { effectiveSpecOf, findVolumeReport, isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
+import { effectiveSpecOf, findVolumeReport, isOwn, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { PAUSED, SUSPENDED, type Vm, type VmIntent } from "#model/vm/vm.ts";
 import { currentMigration, GUEST_SENT } from "#model/vm/vm-migration.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";

@@ -1,5 +1,5 @@
 /** Decides whether a running VM can move to another node without a stop, and to which one. Pure. */
-import { beginDiskCopy, completeDiskCopy, endNextDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
+import { beginDiskCopy, completeDiskCopy, endNextDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
@@ -8,7 +8,7 @@ import { takesWidthOfHost } from "#model/cluster/address-width.ts";
 import { findLack, isOtherClock, type Processor, processorOfGuest, TCG_CPU } from "#model/cluster/processor.ts";
 import { nodeNotFound } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import { hasDifferences } from "#model/vm/vm-disk-sets.ts";
+import { hasDifferences } from "#disks/rules/vm-disk-sets.ts";
 import { callOffMigration, currentMigration } from "#model/vm/vm-migration.ts";
 import { nextEpoch, type VmMigration, type VmMoveReason, type VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";

@@ -1,8 +1,8 @@
 /** Creates the scheduler's input from the store's view. Pure. */
-import { completeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { networkKind } from "#kinds/network.ts";
 import { hasStopped } from "#model/cluster/node.ts";
-import { keepsFoundDisks } from "#model/vm/vm-disk-sets.ts";
+import { keepsFoundDisks } from "#disks/rules/vm-disk-sets.ts";
 import { fixedPortsOf, requiredAddressesOf } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
@@ -11,7 +11,7 @@ import { neighbourOf } from "#store/cache/vm-index.ts";
 import { MAXIMUM_NAMED_VMS, type PendingVm, type SchedulableNode } from "./nodes-and-vms.ts";
 import type { PlacementSnapshot } from "./plan-placements.ts";
 import { completeFilesOf, dataOf, detachedVolumeBytes, volumeKind } from "#kinds/volume.ts";
-import { volumesOf } from "#model/vm/vm-volumes.ts";
+import { volumesOf } from "#disks/rules/vm-volumes.ts";
 
 /** @param leaving VMs that will leave their nodes */
 export function placementSnapshot(

@@ -1,11 +1,11 @@
 /** Decides which VMs must move to another node, and why. Pure. */
 import type { Node } from "#model/cluster/node.ts";
-import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
-import { COPY_DAMAGED } from "#model/vm/vm-disk-sets.ts";
+import { COPY_DAMAGED } from "#disks/rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmDiskCopy, VmMoveReason } from "#model/vm/vm-placement.ts";
-import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
+import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 export interface PlannedMove {

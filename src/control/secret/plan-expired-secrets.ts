@@ -2,7 +2,7 @@
 import { TRASH } from "#kinds/kind.ts";
 import { secretKind, type StoredSecret } from "#kinds/secret/secret.ts";
 import { hasValue } from "#kinds/secret/secret-value.ts";
-import { TRASH_MS } from "#model/disks/disk-set.ts";
+import { TRASH_MS } from "#disks/rules/disk-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { listTrash } from "#store/cache/trash-content.ts";
 import { deletionTimeMs, type SecretEntry } from "#store/cache/trashed-secrets.ts";

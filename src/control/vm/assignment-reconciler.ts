@@ -4,7 +4,7 @@ import { userOf, volumeKind } from "#kinds/volume.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import type { ControlWrite } from "#store/writes/control-batch.ts";
 import { type PlacementWrite, toPlacementWrite, toWithdrawal } from "#store/writes/placement-write.ts";
-import { createTrashExpiry } from "../disks/trash-expiry.ts";
+import { createTrashExpiry } from "#disks/leader/trash-expiry.ts";
 import type { Expiry } from "../loop/expiry.ts";
 import {
   outcomeOf,

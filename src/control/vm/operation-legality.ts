@@ -1,7 +1,7 @@
 /** Decides whether an operation is possible in the VM's current state, and what to do otherwise. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { isBeingDeleted, isSuspended } from "#model/vm/vm-intent.ts";
-import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
+import { areVolumesSettled } from "#disks/rules/vm-volumes.ts";
 import type { Vm, VmIntent, VmOperationKind, VmState } from "#model/vm/vm.ts";
 import { cannotBeSuspended, hasSecrets } from "#model/secret/vm-secrets.ts";
 

@@ -8,7 +8,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
-import { mayStartWithoutDisks } from "#model/vm/disk-copy.ts";
+import { mayStartWithoutDisks } from "#disks/rules/disk-copy.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { NodeResources } from "#model/cluster/node.ts";

@@ -4,20 +4,20 @@
  */
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { isGone } from "#model/cluster/node.ts";
-import { expireWithOwner, type HasExpired, planDeletions } from "#model/disks/disk-set.ts";
-import { completeDiskCopy, endDiskCopy } from "#model/vm/disk-copy.ts";
+import { expireWithOwner, type HasExpired, planDeletions } from "#disks/rules/disk-set.ts";
+import { completeDiskCopy, endDiskCopy } from "#disks/rules/disk-copy.ts";
 import { newPlacement } from "#model/vm/move-vm.ts";
 import { newestOperation, roleOf } from "#model/vm/vm-assignments.ts";
-import { followDiskReports, hasReported, keepsFoundDisks, successorOf } from "#model/vm/vm-disk-sets.ts";
+import { followDiskReports, hasReported, keepsFoundDisks, successorOf } from "#disks/rules/vm-disk-sets.ts";
 import { isBeingDeleted, isEnding } from "#model/vm/vm-intent.ts";
 import { callOffMigration, currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type PlacementWrite, recordsOf } from "#store/writes/placement-write.ts";
-import { planReturn } from "../disks/go-back.ts";
-import { planAttachments } from "../disks/plan-attachments.ts";
-import { withoutUnreachable } from "../disks/plan-volumes.ts";
+import { planReturn } from "#disks/leader/go-back.ts";
+import { planAttachments } from "#disks/leader/plan-attachments.ts";
+import { withoutUnreachable } from "#disks/leader/plan-volumes.ts";
 import { freshRequest } from "../scheduler/fresh-request.ts";
 import { damageOf } from "../scheduler/plan-moves.ts";
 

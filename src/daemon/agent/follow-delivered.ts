@@ -9,7 +9,7 @@ import {
   followVolumeFiles,
   type NodeVolumesOptions,
   reportFoundFiles,
-} from "#agent/node/node-volumes.ts";
+} from "#disks/node/node-volumes.ts";
 import type { Task } from "#base/tasks.ts";
 import { createUsesReader } from "#peer/cluster-networks.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";

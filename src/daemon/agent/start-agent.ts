@@ -21,7 +21,7 @@ import { serviceKind } from "#kinds/service.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { recentUsage } from "#model/usage.ts";
-import type { VolumeFile } from "#model/vm/vm-volumes.ts";
+import type { VolumeFile } from "#disks/rules/vm-volumes.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
 import { peerUrlOf } from "#store/etcd/member/peer-listener.ts";
 import { planNodeAddresses, planPublicAddress } from "../addresses/advertised-address.ts";

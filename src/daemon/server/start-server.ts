@@ -58,7 +58,7 @@ import { createTurns } from "#base/turns.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
-import { createTrash } from "#control/disks/trash.ts";
+import { createTrash } from "#disks/leader/trash.ts";
 import { createRemoteMachines } from "#peer/remote-machines.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
 import { createJobRepository } from "#store/repositories/job-repository.ts";

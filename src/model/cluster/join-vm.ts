@@ -1,5 +1,5 @@
 /** Combines intent, placement and status to one VM. Pure. */
-import { effectiveSpecOf } from "../vm/vm-volumes.ts";
+import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import type { Node } from "./node.ts";
 import { judgeLostVm } from "./node-loss.ts";
 import { summarizeRefusals } from "../vm/refusal-groups.ts";

@@ -4,8 +4,8 @@
  * It may start on another node if its user allows this or its data is complete there, and if no guest of it can still
  * run: either the node had set its fencing deadline, or an operator has declared that the machine will not return.
  */
-import { completeDiskCopy, currentDiskCopy } from "../vm/disk-copy.ts";
-import { olderDisksOf } from "../vm/vm-disk-sets.ts";
+import { completeDiskCopy, currentDiskCopy } from "#disks/rules/disk-copy.ts";
+import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import type { Node } from "./node.ts";
 import type { VmPlacement } from "../vm/vm-placement.ts";
 import type { VmSpec } from "../vm/vm.ts";

@@ -1,10 +1,17 @@
 /** Says what a placement is still worth after the store has gone back to a snapshot. Pure. */
-import { assumeComplete, type Cause, type DiskSet, isRestorable, NOTHING_TO_KEEP, PURGED } from "../disks/disk-set.ts";
-import { endDiskCopy } from "../vm/disk-copy.ts";
-import { changeDisksOn, retireDisksOn } from "../vm/vm-disk-sets.ts";
+import {
+  assumeComplete,
+  type Cause,
+  type DiskSet,
+  isRestorable,
+  NOTHING_TO_KEEP,
+  PURGED,
+} from "#disks/rules/disk-set.ts";
+import { endDiskCopy } from "#disks/rules/disk-copy.ts";
+import { changeDisksOn, retireDisksOn } from "#disks/rules/vm-disk-sets.ts";
 import { callOffMigration } from "../vm/vm-migration.ts";
 import type { VmPlacement } from "../vm/vm-placement.ts";
-import { isLeaving } from "../vm/vm-volumes.ts";
+import { isLeaving } from "#disks/rules/vm-volumes.ts";
 
 /**
  * The store may lack that a copy or a move has ended, and also that its set has become complete. A guest may have run on

@@ -2,7 +2,7 @@
  * Resources that a VM uses on its node, from its placement to its deletion, even while it is stopped, so that it can
  * always start again. Pure.
  */
-import { effectiveSpecOf } from "../vm/vm-volumes.ts";
+import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import type { NodeResources } from "./node.ts";
 import type { Vm, VmIntent } from "../vm/vm.ts";
 

@@ -1,7 +1,7 @@
 /** Gives a VM a node. Every first placement, failover, migration and restore ends here. Pure. */
-import { changeDiskSets, type DiskSet, isLive } from "../disks/disk-set.ts";
-import { currentDiskCopy, endNextDiskCopy } from "./disk-copy.ts";
-import { retireDisksOn, useDiskSet } from "./vm-disk-sets.ts";
+import { changeDiskSets, type DiskSet, isLive } from "#disks/rules/disk-set.ts";
+import { currentDiskCopy, endNextDiskCopy } from "#disks/rules/disk-copy.ts";
+import { retireDisksOn, useDiskSet } from "#disks/rules/vm-disk-sets.ts";
 import { addCounts, addExits, addPlacement, exitsOf } from "./vm-history.ts";
 import { nextEpoch, type PlacementEvent, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
 import type { VmStatus } from "./vm.ts";

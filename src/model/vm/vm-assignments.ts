@@ -4,16 +4,16 @@
  */
 import { hasSameContent } from "#base/same-content.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import { type DiskSet, newDiskSet, newDiskSetId } from "../disks/disk-set.ts";
-import { currentDiskCopy, endDiskCopy, nextDiskCopyOf } from "./disk-copy.ts";
+import { type DiskSet, newDiskSet, newDiskSetId } from "#disks/rules/disk-set.ts";
+import { currentDiskCopy, endDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { liveDisksOn } from "./move-vm.ts";
-import { hasLastingData } from "./vm-disk-sets.ts";
+import { hasLastingData } from "#disks/rules/vm-disk-sets.ts";
 import { creationOf } from "./vm-history.ts";
 import { haveSameLimits, limitsOf } from "./vm-limits.ts";
 import { callOffMigration, currentMigration, whyCopyIsUseless } from "./vm-migration.ts";
 import { nextEpoch, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
 import { parseVmSpec } from "./vm-spec.ts";
-import { effectiveSpecOf, isOwn } from "./vm-volumes.ts";
+import { effectiveSpecOf, isOwn } from "#disks/rules/vm-volumes.ts";
 import type { NodePart, NodeRole, Vm, VmAssignment, VmIntent, VmOperation, VmRequest } from "./vm.ts";
 
 /** Stands in for settings that the cluster does not have, or must not send. */

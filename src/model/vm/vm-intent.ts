@@ -1,8 +1,8 @@
 /** Applies an accepted operation to what users want of a VM. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { NOTHING_TO_KEEP, PURGED, TRASH_MS } from "../disks/disk-set.ts";
-import { mayStartElsewhere } from "./disk-copy.ts";
-import { hasLastingData } from "./vm-disk-sets.ts";
+import { NOTHING_TO_KEEP, PURGED, TRASH_MS } from "#disks/rules/disk-set.ts";
+import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
+import { hasLastingData } from "#disks/rules/vm-disk-sets.ts";
 import {
   type DesiredVmState,
   MAXIMUM_OPERATIONS,
@@ -13,7 +13,7 @@ import {
   type VmRelease,
   type VmSettings,
 } from "./vm.ts";
-import { effectiveSpecOf, isOwn } from "./vm-volumes.ts";
+import { effectiveSpecOf, isOwn } from "#disks/rules/vm-volumes.ts";
 
 export interface IntentOperation extends VmOperation {
   readonly kind: Exclude<VmOperation["kind"], "create" | "adopt" | "update">;

@@ -9,7 +9,7 @@
  * `log/log-frames.ts` has the format of their content.
  */
 import { isWithinLast } from "#base/clock.ts";
-import { outgoingCopyOf } from "./disk-copy.ts";
+import { outgoingCopyOf } from "#disks/rules/disk-copy.ts";
 import type { VmPlacement } from "./vm-placement.ts";
 import type { VmAssignment } from "./vm.ts";
 import { isSender } from "./vm-migration.ts";

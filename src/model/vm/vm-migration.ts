@@ -14,9 +14,9 @@
  * A's disks are equal to B's then, and the guest's writes on B wait until A has them. So there is always a complete copy.
  * If a third node has the complete copy, a copy on B replaces it first (`disk-copy.ts`).
  */
-import { completeDiskCopy, endDiskCopy, endNextDiskCopy, nextDiskCopyOf } from "./disk-copy.ts";
+import { completeDiskCopy, endDiskCopy, endNextDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { liveDisksOn, moveVm } from "./move-vm.ts";
-import { retireDisksOn } from "./vm-disk-sets.ts";
+import { retireDisksOn } from "#disks/rules/vm-disk-sets.ts";
 import type { VmMigration, VmPlacement } from "./vm-placement.ts";
 import type { VmAssignment, VmStatus } from "./vm.ts";
 

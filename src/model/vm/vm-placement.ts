@@ -1,6 +1,6 @@
 /** Declares where the scheduler has put a VM and its disk copy, how the VM moves, and why nodes were refused. */
 import type { TraceContext } from "#base/trace-context.ts";
-import type { DiskSet } from "../disks/disk-set.ts";
+import type { DiskSet } from "#disks/rules/disk-set.ts";
 import type { DiskVolume, VmDisk } from "./vm-disk.ts";
 import type { VmExit } from "./vm-exit.ts";
 

@@ -6,7 +6,7 @@
 import type { ValueSources } from "../applied.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { VmLiveness } from "../liveness/liveness.ts";
-import type { DiskSet } from "../disks/disk-set.ts";
+import type { DiskSet } from "#disks/rules/disk-set.ts";
 import type { VolumeReport, WantedVolume } from "./vm-disk.ts";
 import type { VmExit, VmExitCause } from "./vm-exit.ts";
 import type { VmSpecValues } from "./vm-fields.ts";

@@ -13,8 +13,8 @@ import type { MachineBackups } from "./backup/machine-backups.ts";
 import { beginRestore, discardRestore } from "./backup/restore-disks.ts";
 import { findLackOfSpace, removeScratchFolder } from "./backup/scratch-space.ts";
 import { holdStoppedDisks } from "./backup/stopped-disks.ts";
-import type { VmFiles } from "./disks/confined-qemu-img.ts";
-import { requireVolume } from "./disks/volume-files.ts";
+import type { VmFiles } from "#disks/qemu/confined-qemu-img.ts";
+import { requireVolume } from "#disks/qemu/volume-files.ts";
 import { isVmId, vmDirectoryOf } from "./host/vm-directory.ts";
 
 export interface QemuBackups extends DiskBackups {

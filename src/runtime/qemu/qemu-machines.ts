@@ -8,7 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import { readIdentity } from "#process/identity.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { LaunchRequest, RecoveredMachine } from "../runtime.ts";
-import { GuestEndedError } from "../volumes.ts";
+import { GuestEndedError } from "#disks/protocol/volumes.ts";
 import type { MachineEnvironment } from "./machine/machine-effects.ts";
 import type { BridgedGuest } from "./network/bridge-watch.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";

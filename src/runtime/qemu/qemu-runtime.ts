@@ -17,12 +17,17 @@ import type { GuardianClient } from "#guardian/guardian-client.ts";
 import { nodeStartGuardian } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Repetition } from "#base/tasks.ts";
-import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
+import type { SnapshotChange } from "#disks/rules/vm-snapshot.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { removeTree } from "#process/foreign-folder.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { changeSnapshots, continueRestore, finishSnapshots, type SnapshotDisks } from "../change-snapshots.ts";
+import {
+  changeSnapshots,
+  continueRestore,
+  finishSnapshots,
+  type SnapshotDisks,
+} from "#disks/protocol/change-snapshots.ts";
 import type { CopyRoute } from "../other-hosts.ts";
 import type { LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
 import { createVmQueues, takeTurn, type VmQueues } from "../vm-queues.ts";
@@ -31,14 +36,14 @@ import { createEndedGuests, type EndedGuests } from "./machine/ended-guests.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import { createGuardianLink, type GuardianLink } from "./monitor/guardian-link.ts";
-import { type CopyServer, createCopyServer } from "../copy/copy-server.ts";
-import { createCopyFiles } from "./copy/copy-files.ts";
-import { openCopySession } from "../copy/copy-session.ts";
-import { type AroundSnapshot, withCopiedSnapshots } from "../copy/copy-snapshots.ts";
-import type { CopyPorts } from "./copy/disk-server.ts";
-import { endRelay } from "./copy/relay-link.ts";
-import { readSnapshotRecord } from "./disks/snapshot-record.ts";
-import { listKeptVmIds, readKeptVm, readVmDescription } from "./disks/vm-description.ts";
+import { type CopyServer, createCopyServer } from "#disks/protocol/copy-server.ts";
+import { createCopyFiles } from "#disks/qemu/copy-files.ts";
+import { openCopySession } from "#disks/protocol/copy-session.ts";
+import { type AroundSnapshot, withCopiedSnapshots } from "#disks/protocol/copy-snapshots.ts";
+import type { CopyPorts } from "#disks/qemu/disk-server.ts";
+import { endRelay } from "#disks/qemu/relay-link.ts";
+import { readSnapshotRecord } from "#disks/qemu/snapshot-record.ts";
+import { listKeptVmIds, readKeptVm, readVmDescription } from "#disks/qemu/vm-description.ts";
 import { createGuardianProbes, type GuardianProbes, isProbe } from "./host/guardian-probes.ts";
 import { createHostOffers, type HostOffers } from "./machine/host-offer.ts";
 import { launchVm } from "./launch/launch.ts";
@@ -49,7 +54,7 @@ import { createQemuBackups, type QemuBackups } from "./qemu-backups.ts";
 import { createQemuMachines, type QemuMachines } from "./qemu-machines.ts";
 import { createRenewalQueue } from "./guest/renewal-queue.ts";
 import { discardCapture, type TemplateFiles, captureTemplate } from "./saved/capture-template.ts";
-import { openSnapshotDisks } from "./saved/snapshot-disks.ts";
+import { openSnapshotDisks } from "#disks/qemu/snapshot-disks.ts";
 import { stayConnected } from "./monitor/stay-connected.ts";
 import { isSuspended, readSuspension, suspendGuest } from "./saved/suspended-guest.ts";
 import { confineProbe } from "./host/confinement.ts";
@@ -58,8 +63,8 @@ import { type DiskAccess, probeDiskAccess } from "./host/host-io.ts";
 import { type VmDirectory, vmDirectoryOf } from "./host/vm-directory.ts";
 import { createDiskLogFiles } from "./machine/vm-log.ts";
 import { removeLeftTap } from "./network/vm-network.ts";
-import { createDiskSets } from "./disks/disk-sets.ts";
-import { createQemuVolumes } from "./qemu-volumes.ts";
+import { createDiskSets } from "#disks/qemu/disk-sets.ts";
+import { createQemuVolumes } from "#disks/qemu/qemu-volumes.ts";
 
 export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir"> {
   /** Contains `vms/`, `vm-logs/` and `guardian/`. The caller must have locked it. */

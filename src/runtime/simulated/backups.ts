@@ -1,18 +1,18 @@
 /** Holds disks for a backup, and writes restored ones, as in `qemu/qemu-backups.ts` and `qemu/backup/`. */
 import { BlixardError } from "#base/errors.ts";
 import type { PartDestination, PartSource } from "#model/backup/archive.ts";
-import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
-import { continueRestore } from "../change-snapshots.ts";
+import { volumeDisksOf } from "#disks/rules/vm-volumes.ts";
+import { continueRestore } from "#disks/protocol/change-snapshots.ts";
 import type { DiskBackups, DiskReading, DiskRestore, DiskRestoreRequest, ReadRequest } from "../disk-backups.ts";
 import { gaveWayTo } from "../qemu/backup/held-disks.ts";
-import { descriptionOf } from "../qemu/disks/vm-description.ts";
+import { descriptionOf } from "#disks/qemu/vm-description.ts";
 import type { VmQueues } from "../vm-queues.ts";
 import type { Guest } from "./guest.ts";
-import { type DiskFile, diskNamesOf, lastDescriptionOf, ROOT } from "./host-files.ts";
+import { type DiskFile, diskNamesOf, lastDescriptionOf, ROOT } from "#disks/memory/host-files.ts";
 import type { Daemon } from "./daemon.ts";
 import { diskMissing, type DiskUse, endUse, type Host, requireUsable } from "./host-state.ts";
-import { openSnapshotDisks } from "./snapshots.ts";
-import { requireFile, requireVolume, storeFile } from "./volumes.ts";
+import { openSnapshotDisks } from "#disks/memory/snapshots.ts";
+import { requireFile, requireVolume, storeFile } from "#disks/memory/volumes.ts";
 
 export function createBackups(daemon: Daemon, inOrder: VmQueues): DiskBackups {
   const { host } = daemon;

@@ -1,27 +1,27 @@
 /** The runtime of one daemon on a simulated host. It puts its parts together as `qemu/qemu-runtime.ts` does. */
 import { BlixardError } from "#base/errors.ts";
 import type { ImageFileRole } from "#model/image/image.ts";
-import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
-import { changeSnapshots, finishSnapshots } from "../change-snapshots.ts";
-import { type AroundSnapshot, withCopiedSnapshots } from "../copy/copy-snapshots.ts";
+import type { SnapshotChange } from "#disks/rules/vm-snapshot.ts";
+import { changeSnapshots, finishSnapshots } from "#disks/protocol/change-snapshots.ts";
+import { type AroundSnapshot, withCopiedSnapshots } from "#disks/protocol/copy-snapshots.ts";
 import type { CopyRoute } from "../other-hosts.ts";
 import type { GuestSave, LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
 import { createVmQueues, type VmQueues } from "../vm-queues.ts";
 import { createBackups } from "./backups.ts";
-import { type CopyServer, createCopyServer } from "../copy/copy-server.ts";
-import { createCopyFiles } from "./copy-files.ts";
-import { requireCompleteCopy } from "./disk-mirror.ts";
-import { createDiskSets, removeDirectory } from "./disk-sets.ts";
+import { type CopyServer, createCopyServer } from "#disks/protocol/copy-server.ts";
+import { createCopyFiles } from "#disks/memory/copy-files.ts";
+import { requireCompleteCopy } from "#disks/memory/disk-mirror.ts";
+import { createDiskSets, removeDirectory } from "#disks/memory/disk-sets.ts";
 import type { Guest } from "./guest.ts";
-import { ROOT } from "./host-files.ts";
+import { ROOT } from "#disks/memory/host-files.ts";
 import type { Daemon } from "./daemon.ts";
 import { endUse } from "./host-state.ts";
 import { beginGuest, launchGuest } from "./launch.ts";
 import { createMachine, type SimulatedMachine } from "./machine.ts";
 import { simulatedState } from "./migration.ts";
-import { openSession } from "./sessions.ts";
-import { openSnapshotDisks } from "./snapshots.ts";
-import { createVolumes } from "./volumes.ts";
+import { openSession } from "#disks/memory/sessions.ts";
+import { openSnapshotDisks } from "#disks/memory/snapshots.ts";
+import { createVolumes } from "#disks/memory/volumes.ts";
 
 interface Parts {
   readonly daemon: Daemon;

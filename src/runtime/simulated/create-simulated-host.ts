@@ -1,12 +1,12 @@
 /** Creates a host without real guests. `simulated-host.ts` says what it promises. */
 import type { Clock } from "#base/clock.ts";
 import { NOT_NEEDED } from "#base/waiting.ts";
-import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
+import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import { createMemoryLogFiles } from "../log-files.ts";
 import { fileOfPart } from "./backups.ts";
 import { createRuntime } from "./create-runtime.ts";
 import type { Guest } from "./guest.ts";
-import { HostFiles, JOURNAL_MS, overwriteFile, writeFile } from "./host-files.ts";
+import { HostFiles, JOURNAL_MS, overwriteFile, writeFile } from "#disks/memory/host-files.ts";
 import { Daemon } from "./daemon.ts";
 import { endUse, type Host } from "./host-state.ts";
 import { EMPTY, type SimulatedHost, type SimulatedHostOptions } from "./simulated-host.ts";

@@ -1,7 +1,7 @@
 /** One daemon acts on its simulated host through these waits, so that it can be killed between any two steps. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { GuestEndedError } from "../volumes.ts";
+import { GuestEndedError } from "#disks/protocol/volumes.ts";
 import type { Guest } from "./guest.ts";
 import { endUse, type Host } from "./host-state.ts";
 import type { SimulatedWork } from "./simulated-host.ts";

@@ -5,7 +5,7 @@ import { NOT_NEEDED } from "#base/waiting.ts";
 import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import type { CopyAtRest, DiskFault, GuestBoot, LaunchRequest, MachineEvent } from "../runtime.ts";
-import { type DiskFile, fingerprintsOf, syncFile, writeFile } from "./host-files.ts";
+import { type DiskFile, fingerprintsOf, syncFile, writeFile } from "#disks/memory/host-files.ts";
 import { endUse, type Host } from "./host-state.ts";
 import { type DiskWrite, GARBAGE, type GuestDisk, type SimulatedGuest } from "./simulated-host.ts";
 
@@ -15,7 +15,7 @@ export interface OpenDisk extends Omit<GuestDisk, "content"> {
   content: number;
 }
 
-/** Simulates `qemu/copy/mirror-state.ts`. While a guest has a mirror, writes complete only when the copy has them. */
+/** Simulates `disks/qemu/mirror-state.ts`. While a guest has a mirror, writes complete only when the copy has them. */
 export interface Mirror {
   readonly epoch: number;
   isComplete: boolean;

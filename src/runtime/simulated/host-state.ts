@@ -2,7 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { MemoryLogFiles } from "../log-files.ts";
-import type { DiskFile, HostFiles } from "./host-files.ts";
+import type { DiskFile, HostFiles } from "#disks/memory/host-files.ts";
 import type { HostEvent, SimulatedGuest, SimulatedHostOptions } from "./simulated-host.ts";
 
 export interface Host<Guest = SimulatedGuest> extends SimulatedHostOptions {

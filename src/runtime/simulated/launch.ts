@@ -1,12 +1,12 @@
 /** Launches a simulated guest, as in `qemu/launch/launch.ts`. */
 import { BlixardError } from "#base/errors.ts";
-import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
+import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import type { LaunchRequest } from "../runtime.ts";
 import { Guest } from "./guest.ts";
-import { fingerprintsOf } from "./host-files.ts";
+import { fingerprintsOf } from "#disks/memory/host-files.ts";
 import type { Daemon } from "./daemon.ts";
 import { type Host, requireUsable } from "./host-state.ts";
-import { forgetSuspension, makeDisks, planDisks } from "./vm-disks.ts";
+import { forgetSuspension, makeDisks, planDisks } from "#disks/memory/vm-disks.ts";
 
 export async function launchGuest(daemon: Daemon, request: LaunchRequest, signal: AbortSignal): Promise<Guest> {
   const { host } = daemon;

@@ -5,12 +5,12 @@ import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
 import { publishedPortsOf, suitsEveryNode } from "#model/vm/vm-network.ts";
 import { createMachineEvents } from "../machine-events.ts";
 import type { Hindrance, Machine, MachineEvent } from "../runtime.ts";
-import { createDiskCopy } from "./disk-mirror.ts";
+import { createDiskCopy } from "#disks/memory/disk-mirror.ts";
 import type { Guest } from "./guest.ts";
 import type { Daemon } from "./daemon.ts";
 import { createMigration } from "./migration.ts";
 import { createSimulatedChannel } from "./simulated-channel.ts";
-import { forgetSuspension } from "./vm-disks.ts";
+import { forgetSuspension } from "#disks/memory/vm-disks.ts";
 
 export interface SimulatedMachine extends Machine {
   /** The daemon stops, so the events end. The guest keeps running. */

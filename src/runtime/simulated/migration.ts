@@ -1,13 +1,13 @@
 /** Sends a guest to another host, and receives one, as in `qemu/transfer/`. */
 import { BlixardError } from "#base/errors.ts";
-import { serveLocally } from "../copy/copy-server.ts";
+import { serveLocally } from "#disks/protocol/copy-server.ts";
 import { type ConnectChannel, MEMORY_CHANNEL } from "../other-hosts.ts";
 import type { GuestState, MachineMigration } from "../runtime.ts";
-import { requireCompleteCopy } from "./disk-mirror.ts";
+import { requireCompleteCopy } from "#disks/memory/disk-mirror.ts";
 import type { Guest } from "./guest.ts";
 import type { Daemon } from "./daemon.ts";
-import { openSession } from "./sessions.ts";
-import { forgetSuspension } from "./vm-disks.ts";
+import { openSession } from "#disks/memory/sessions.ts";
+import { forgetSuspension } from "#disks/memory/vm-disks.ts";
 
 export const simulatedState: GuestState = {
   machine: {

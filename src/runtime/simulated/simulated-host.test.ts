@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
+import type { VolumeDisk } from "#disks/rules/vm-volumes.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { aLaunchRequest } from "#test/support/simulated-hosts.ts";
-import { serveLocally } from "../copy/copy-server.ts";
-import { sendFile } from "../copy/file-session.ts";
+import { serveLocally } from "#disks/protocol/copy-server.ts";
+import { sendFile } from "#disks/protocol/file-session.ts";
 import type { CopyRoute } from "../other-hosts.ts";
 import type { LaunchRequest, Machine } from "../runtime.ts";
 import { createSimulatedHost } from "./create-simulated-host.ts";
 import { EMPTY, GARBAGE, type HostEvent, type SimulatedHost } from "./simulated-host.ts";
-import { HostFiles } from "./host-files.ts";
+import { HostFiles } from "#disks/memory/host-files.ts";
 
 const never = new AbortController().signal;
 const request = aLaunchRequest("vm");

@@ -8,7 +8,7 @@ import { readCertificate } from "#certificate/read-certificate.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
 import { type AuthorityState, noAuthorities, withoutPrivateKeys } from "#model/access/authority.ts";
 import type { ServerPart } from "#model/cluster/consensus.ts";
-import { isLive } from "#model/disks/disk-set.ts";
+import { isLive } from "#disks/rules/disk-set.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import { isOutdated, type VmPlacement } from "#model/vm/vm-placement.ts";

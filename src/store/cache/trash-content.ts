@@ -1,11 +1,11 @@
-/** Lists the data that nodes keep although no VM or volume uses it (`control/disks/trash.ts`). Pure. */
+/** Lists the data that nodes keep although no VM or volume uses it (`disks/leader/trash.ts`). Pure. */
 import { create } from "@bufbuild/protobuf";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { type TrashItem, TrashItemSchema } from "#gen/api/blixard/v1/trash_pb.ts";
 import { dataOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
-import { type Cause, type DiskSet, isRestorable, PURGED } from "#model/disks/disk-set.ts";
+import { type Cause, type DiskSet, isRestorable, PURGED } from "#disks/rules/disk-set.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";

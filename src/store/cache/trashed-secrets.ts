@@ -7,7 +7,7 @@ import { projectKind } from "#kinds/project.ts";
 import { secretKind, type StoredSecret } from "#kinds/secret/secret.ts";
 import { hasValue } from "#kinds/secret/secret-value.ts";
 import { volumeKind } from "#kinds/volume.ts";
-import { TRASH_MS } from "#model/disks/disk-set.ts";
+import { TRASH_MS } from "#disks/rules/disk-set.ts";
 import { listFirst } from "#model/names.ts";
 import { secretNamesOf } from "#model/secret/vm-secrets.ts";
 import type { VmIntent } from "#model/vm/vm.ts";

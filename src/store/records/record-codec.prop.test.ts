@@ -57,7 +57,7 @@ import {
 import type { RecordCodec } from "./record-codec.ts";
 import fc from "fast-check";
 import * as schemas from "#gen/store/blixard/store/v1/records_pb.ts";
-import { diskSetStates } from "#model/disks/disk-set.ts";
+import { diskSetStates } from "#disks/rules/disk-set.ts";
 import { livenessStates } from "#model/liveness/liveness.ts";
 import { diskVolumeStates } from "#model/vm/vm-disk.ts";
 

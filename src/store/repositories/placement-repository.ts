@@ -2,7 +2,7 @@
 import { TRASH } from "#kinds/kind.ts";
 import { dataOf, volumeKind, withData } from "#kinds/volume.ts";
 import { distrustRecovered } from "#model/cluster/recovered-placement.ts";
-import { type Cause, expireWithOwner } from "#model/disks/disk-set.ts";
+import { type Cause, expireWithOwner } from "#disks/rules/disk-set.ts";
 import { noUsage } from "#model/quota.ts";
 import { newPlacement } from "#model/vm/move-vm.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";

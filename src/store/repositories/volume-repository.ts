@@ -3,7 +3,7 @@ import { planForgottenVolume } from "#kinds/forgotten-volume.ts";
 import { nameOf, type ObjectName } from "#kinds/kind.ts";
 import { followFileReport, followVmReport, type Reporter } from "#kinds/volume-changes.ts";
 import { volumeKind, type VolumeObject } from "#kinds/volume.ts";
-import { type FoundFile, isAboutVm, type VolumeChange } from "#model/vm/vm-volumes.ts";
+import { type FoundFile, isAboutVm, type VolumeChange } from "#disks/rules/vm-volumes.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
 import { kindPrefix, objectKey } from "../kv/keys.ts";

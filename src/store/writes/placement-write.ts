@@ -11,7 +11,7 @@ import { vmNotFound } from "#model/not-found.ts";
 import { qualifiedName } from "#model/project.ts";
 import { completePlacement, planAssignments, planRecall } from "#model/vm/vm-assignments.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
-import { firstVolumesOf } from "#model/vm/vm-volumes.ts";
+import { firstVolumesOf } from "#disks/rules/vm-volumes.ts";
 import type { VmAssignment, VmIntent, VmRequest } from "#model/vm/vm.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
 import type { StoreView } from "../cache/store-view.ts";

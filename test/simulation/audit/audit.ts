@@ -8,7 +8,7 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { backupPolicyKind } from "#kinds/backup-policy.ts";
 import { groupKind } from "#kinds/group/group.ts";
 import { projectKind } from "#kinds/project.ts";
-import { hasArrived, volumesOf } from "#model/vm/vm-volumes.ts";
+import { hasArrived, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { jobKind } from "#kinds/job/job.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { aboutVm, ask, IMAGES, PROJECTS, type Scene } from "../workload/operation.ts";

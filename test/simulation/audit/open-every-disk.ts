@@ -2,9 +2,9 @@
 import { type TrashItem, TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { statusOfVolume, type VolumeObject } from "#kinds/volume.ts";
-import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { hasArrived, isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
+import { hasArrived, isOwn, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { isWanted, type LedgerDisk } from "../checker/ledger.ts";
 import { planRestore } from "../workload/disk-operations.ts";
 import { aboutVm, ask, carryOut, listTrash, listVolumes, type Scene } from "../workload/operation.ts";

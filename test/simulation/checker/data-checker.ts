@@ -8,8 +8,8 @@
  * - Data that was on two machines stays on two, in some version, until a fault or its user changes that.
  */
 import { dataOf, volumeKind } from "#kinds/volume.ts";
-import type { DiskSet } from "#model/disks/disk-set.ts";
-import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import type { DiskSet } from "#disks/rules/disk-set.ts";
+import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { EMPTY, GARBAGE, type GuestDisk, type HostEvent } from "#runtime/simulated/simulated-host.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";

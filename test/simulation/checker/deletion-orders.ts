@@ -1,6 +1,6 @@
 /** The leader cannot take back the order to delete a disk set. So the checker judges it by what was known at that time. */
 import { dataOf, userOf, volumeKind } from "#kinds/volume.ts";
-import type { DiskSet } from "#model/disks/disk-set.ts";
+import type { DiskSet } from "#disks/rules/disk-set.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 
 export interface DeletionOrders {

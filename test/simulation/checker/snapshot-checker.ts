@@ -1,5 +1,5 @@
 /** Checks that a complete copy has every snapshot of its VM. Otherwise, only a restore after a failover would show that. */
-import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import type { StoredDisk } from "#runtime/simulated/simulated-host.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 

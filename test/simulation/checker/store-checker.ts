@@ -4,12 +4,12 @@
  */
 import { projectKind } from "#kinds/project.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
-import { completeDiskCopy } from "#model/vm/disk-copy.ts";
-import { hasDifferences } from "#model/vm/vm-disk-sets.ts";
+import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
+import { hasDifferences } from "#disks/rules/vm-disk-sets.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { currentMigration, MIGRATION_FAILED } from "#model/vm/vm-migration.ts";
-import { volumesOf } from "#model/vm/vm-volumes.ts";
+import { volumesOf } from "#disks/rules/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 

@@ -5,7 +5,7 @@ import { succeeds } from "#base/waiting.ts";
 import { vmDiskCopyDiffering, vmDiskCopyMissing } from "#gen/telemetry/metrics.ts";
 import { COPY_CHANNEL } from "#runtime/other-hosts.ts";
 import { GARBAGE } from "#runtime/simulated/simulated-host.ts";
-import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { nodeProperties } from "#view/node-texts.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { deleteOlderDisks, listOlderDisks } from "./recovery.ts";

@@ -6,7 +6,7 @@ import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
-import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { listItems, listOlderDisks, passDay, restoreFromTrash, restoreOlderDisks, saveStore } from "./recovery.ts";

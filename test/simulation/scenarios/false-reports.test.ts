@@ -3,7 +3,7 @@
  * Only the lies know how reports are stored.
  */
 import assert from "node:assert/strict";
-import { newDiskSetId } from "#model/disks/disk-set.ts";
+import { newDiskSetId } from "#disks/rules/disk-set.ts";
 import { imagesOfNode } from "#control/access/node-rights.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";

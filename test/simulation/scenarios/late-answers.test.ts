@@ -1,6 +1,6 @@
 /** The cluster begins a new copy while the VM's node still waits for an answer about the previous one. */
 import assert from "node:assert/strict";
-import { currentDiskCopy } from "#model/vm/disk-copy.ts";
+import { currentDiskCopy } from "#disks/rules/disk-copy.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { STORE } from "../world/remote-store.ts";
 import { type Scene, scenario, WITH_COPY } from "./scene.ts";

@@ -1,7 +1,7 @@
 /** A store that has gone back to a snapshot lists the files of volumes, and never mixes two states of one. */
 import assert from "node:assert/strict";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
-import { volumesOf } from "#model/vm/vm-volumes.ts";
+import { volumesOf } from "#disks/rules/vm-volumes.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { giveUp } from "../workload/permits.ts";
 import { addTarget } from "./backup-steps.ts";

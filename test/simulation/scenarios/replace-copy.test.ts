@@ -1,7 +1,7 @@
 /** A drain and a move to a third node replace the copy of a VM's disks, and the VM has a complete one all the time. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { completeDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { play, type Scene, scenario } from "./scene.ts";
 

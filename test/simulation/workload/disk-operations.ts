@@ -2,7 +2,7 @@
 import { type TrashItem, TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { volumesOf } from "#model/vm/vm-volumes.ts";
+import { volumesOf } from "#disks/rules/vm-volumes.ts";
 import { GARBAGE } from "#runtime/simulated/simulated-host.ts";
 import { isVolume, type LedgerDisk, type Moment, type Permit } from "../checker/ledger.ts";
 import {

@@ -12,7 +12,7 @@ import {
 import { networkKind } from "#kinds/network.ts";
 import { secretKind } from "#kinds/secret/secret.ts";
 import { userOf, volumeKind } from "#kinds/volume.ts";
-import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import type { DesiredVmState, Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted, isSuspended } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";

@@ -1,5 +1,5 @@
 /** Lets a day pass at once. Simulating its heartbeats would take minutes. */
-import { TRASH_MS } from "#model/disks/disk-set.ts";
+import { TRASH_MS } from "#disks/rules/disk-set.ts";
 import { measuredTimeKey } from "#store/kv/keys.ts";
 import { measuredTimeCodec } from "#store/records/codecs.ts";
 import { putRecord, readRecord } from "#store/writes/transaction-parts.ts";

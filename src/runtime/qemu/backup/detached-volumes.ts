@@ -3,10 +3,10 @@ import { randomUUID } from "node:crypto";
 import { constants, copyFile, mkdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
-import type { VolumeFile } from "#model/vm/vm-volumes.ts";
+import type { VolumeFile } from "#disks/rules/vm-volumes.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { DiskRestore, VolumeRestoreRequest } from "../../disk-backups.ts";
-import type { VmFiles } from "../disks/confined-qemu-img.ts";
+import type { VmFiles } from "#disks/qemu/confined-qemu-img.ts";
 import {
   createDisk,
   diskFileName,
@@ -14,8 +14,8 @@ import {
   readVirtualSize,
   replaceFile,
   withStorageErrors,
-} from "../disks/vm-disks.ts";
-import { findVolumeFile, moveToVolumeFile } from "../disks/volume-files.ts";
+} from "#disks/qemu/vm-disks.ts";
+import { findVolumeFile, moveToVolumeFile } from "#disks/qemu/volume-files.ts";
 import { vmDirectoryOf } from "../host/vm-directory.ts";
 import { requireRoom } from "./restore-disks.ts";
 import { serveDisks } from "./storage-daemon.ts";

@@ -12,8 +12,8 @@ import { findDataBlocks } from "#nbd/find-blocks.ts";
 import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { ExportedDisk } from "../../disk-backups.ts";
-import type { VmFiles } from "../disks/confined-qemu-img.ts";
-import { diskFileName, ensureDisks } from "../disks/vm-disks.ts";
+import type { VmFiles } from "#disks/qemu/confined-qemu-img.ts";
+import { diskFileName, ensureDisks } from "#disks/qemu/vm-disks.ts";
 import { serveDisks } from "./storage-daemon.ts";
 import { SCRATCH_FOLDER } from "./scratch-space.ts";
 

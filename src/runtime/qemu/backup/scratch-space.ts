@@ -6,9 +6,9 @@ import { BlixardError } from "#base/errors.ts";
 import type { PartSource } from "#model/backup/archive.ts";
 import { connectNbd } from "#nbd/nbd-client.ts";
 import { readSpace } from "#process/free-space.ts";
-import type { VmFiles } from "../disks/confined-qemu-img.ts";
-import { createSparseFile } from "../disks/sparse-file.ts";
-import { exists, withStorageErrors } from "../disks/vm-disks.ts";
+import type { VmFiles } from "#disks/qemu/confined-qemu-img.ts";
+import { createSparseFile } from "#disks/qemu/sparse-file.ts";
+import { exists, withStorageErrors } from "#disks/qemu/vm-disks.ts";
 import { UEFI_VARIABLES } from "../plan/qemu-plan.ts";
 import { type StorageDaemon, serveDisks } from "./storage-daemon.ts";
 

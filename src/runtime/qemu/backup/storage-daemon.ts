@@ -6,8 +6,8 @@ import type { MaterializedDisk } from "#model/image/image.ts";
 import { listenInChild } from "#process/child-listener.ts";
 import { findTool } from "#process/find-tool.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
-import type { VmFiles } from "../disks/confined-qemu-img.ts";
-import { diskFileName, OVERLAY_NAME } from "../disks/vm-disks.ts";
+import type { VmFiles } from "#disks/qemu/confined-qemu-img.ts";
+import { diskFileName, OVERLAY_NAME } from "#disks/qemu/vm-disks.ts";
 
 export interface ExportedFiles {
   readonly folder: string;

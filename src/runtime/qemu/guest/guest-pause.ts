@@ -13,7 +13,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { atMost, backoffMs, pause, succeeds } from "#base/waiting.ts";
 import type { MachineEvent } from "../../runtime.ts";
-import { findDiskFault, parseDiskFault } from "../disks/disk-fault.ts";
+import { findDiskFault, parseDiskFault } from "#disks/qemu/disk-fault.ts";
 import type { Execute, QmpEvent } from "../monitor/qmp-client.ts";
 import { type GuestActivity, readActivity } from "../monitor/run-state.ts";
 import { notPaused, type PauseEffect, type PauseEvent, stepPause } from "./pause-state.ts";

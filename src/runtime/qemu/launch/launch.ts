@@ -13,20 +13,20 @@ import { replaceDurableFile } from "#process/durable-file.ts";
 import { readDeviceState } from "#process/jail/own-devices.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../../runtime.ts";
-import { startWithCopy, withStagedVolumes } from "../copy/mirror-state.ts";
+import { startWithCopy, withStagedVolumes } from "#disks/qemu/mirror-state.ts";
 import { machineNameOf } from "../plan/qemu-arguments.ts";
 import { buildCloudInitSeed } from "./cloud-init-seed.ts";
 import { containerSettings } from "../seed/container-settings.ts";
 import type { QemuDisk, QemuPlan } from "../plan/qemu-plan.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
-import { descriptionOf, readLastDescription, writeVmDescription } from "../disks/vm-description.ts";
+import { descriptionOf, readLastDescription, writeVmDescription } from "#disks/qemu/vm-description.ts";
 import {
   allowTemplateAgain,
   bootsFromFreshRoot,
   discardRootDisk,
   onOwnBase,
   replaceRootDisk,
-} from "../disks/root-disk.ts";
+} from "#disks/qemu/root-disk.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { hasHypervisorEgress, type Launch, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
@@ -37,11 +37,11 @@ import type { VmDirectory } from "../host/vm-directory.ts";
 import { planContinuation } from "../plan/machine-compatibility.ts";
 import { networkQueuesOf } from "../plan/guest-devices.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
-import { ensureDisks, ensureUefiVariables, OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
+import { ensureDisks, ensureUefiVariables, OVERLAY_NAME, withStorageErrors } from "#disks/qemu/vm-disks.ts";
 import { ensureNetwork, removeTap, type VmNetworkPlan } from "../network/vm-network.ts";
-import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
-import { prepareFileSystem } from "../disks/file-system.ts";
-import { requireVolume } from "../disks/volume-files.ts";
+import { volumeDisksOf } from "#disks/rules/vm-volumes.ts";
+import { prepareFileSystem } from "#disks/qemu/file-system.ts";
+import { requireVolume } from "#disks/qemu/volume-files.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
 
 // Another program may take a chosen port before QEMU opens it.

@@ -1,6 +1,6 @@
 /** Plans the launch of a VM: the machine that QEMU creates, and the guardian's command. Starts nothing. */
 import { encodeSecrets, type GuestCommand, type PowerOff } from "#guardian/protocol.ts";
-import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
+import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { MaterializedImage, SavedMachine } from "#model/image/image.ts";
 import { stopTimeoutOf } from "#model/vm/guest-timeouts.ts";

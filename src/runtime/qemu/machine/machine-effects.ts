@@ -10,7 +10,7 @@ import type { ReadinessSource } from "#model/vm/vm.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { MachineEvents } from "../../machine-events.ts";
-import type { VmFiles } from "../disks/confined-qemu-img.ts";
+import type { VmFiles } from "#disks/qemu/confined-qemu-img.ts";
 import type { AgentLink } from "../guest/agent-link.ts";
 import { watchBootSector } from "../guest/boot-sector.ts";
 import type { GuestPause } from "../guest/guest-pause.ts";
@@ -33,7 +33,7 @@ import {
   planAdoption,
 } from "./machine-state.ts";
 import { query } from "../monitor/qmp-query.ts";
-import type { MachineVolumes } from "./machine-volumes.ts";
+import type { MachineVolumes } from "#disks/qemu/machine-volumes.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 /** All machines of a host have this in common. */

@@ -18,8 +18,8 @@ import { createMachineEvents } from "../../machine-events.ts";
 import type { Machine } from "../../runtime.ts";
 import { createMachineBackups, type MachineBackups } from "../backup/machine-backups.ts";
 import type { ChannelFault } from "../channel/agent-port.ts";
-import { createDiskMirror, type DiskMirror } from "../copy/mirror-disks.ts";
-import { hasRoom } from "../disks/vm-disks.ts";
+import { createDiskMirror, type DiskMirror } from "#disks/qemu/mirror-disks.ts";
+import { hasRoom } from "#disks/qemu/vm-disks.ts";
 import { AgentLink } from "../guest/agent-link.ts";
 import { createGuestPause, type HaltedWork } from "../guest/guest-pause.ts";
 import { bestReadiness } from "../guest/guest-readiness.ts";
@@ -45,12 +45,12 @@ import {
 } from "./machine-effects.ts";
 import { createMachineEnd } from "./machine-end.ts";
 import { applyLimits } from "./machine-limits.ts";
-import { createMachineSnapshots, type MachineSnapshots } from "./machine-snapshots.ts";
+import { createMachineSnapshots, type MachineSnapshots } from "#disks/qemu/machine-snapshots.ts";
 import { bootMsOf, type MachineInput, type MachineState, newMachineState, stepMachine } from "./machine-state.ts";
 import { readHindrance, readMachineUsage, readThrottledSeconds } from "./machine-usage.ts";
 import { openConsole } from "./vm-console.ts";
-import { createMachineVolumes, type MachineVolumes } from "./machine-volumes.ts";
-import { deletePreviousRoots } from "../disks/root-disk.ts";
+import { createMachineVolumes, type MachineVolumes } from "#disks/qemu/machine-volumes.ts";
+import { deletePreviousRoots } from "#disks/qemu/root-disk.ts";
 
 export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
   readonly note: InstanceNote;

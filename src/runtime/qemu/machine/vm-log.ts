@@ -12,7 +12,7 @@ import { unlessMissing } from "#base/system-error.ts";
 import { pause, succeeds } from "#base/waiting.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import type { LogFiles } from "../../log-files.ts";
-import { withStorageErrors } from "../disks/vm-disks.ts";
+import { withStorageErrors } from "#disks/qemu/vm-disks.ts";
 import { isVmId, vmDirectoryOf } from "../host/vm-directory.ts";
 
 export interface DiskLogFilesOptions {

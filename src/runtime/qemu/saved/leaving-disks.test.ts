@@ -5,20 +5,20 @@ import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
-import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
-import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
+import type { SnapshotChange } from "#disks/rules/vm-snapshot.ts";
+import type { VolumeDisk } from "#disks/rules/vm-volumes.ts";
 import { findTool } from "#process/find-tool.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { diskSetId } from "#test/support/placement-fixtures.ts";
 import { launchRequest } from "#test/support/qemu-scene.ts";
 import { vmFilesIn } from "#test/support/vm-files.ts";
-import { changeSnapshots } from "../../change-snapshots.ts";
-import { inspectDisk, qemuImgOnDisk } from "../disks/confined-qemu-img.ts";
-import { createDiskSets } from "../disks/disk-sets.ts";
-import { replaceRootDisk } from "../disks/root-disk.ts";
-import { changeSnapshotRecord } from "../disks/snapshot-record.ts";
-import { describeDisk, descriptionOf, writeVmDescription } from "../disks/vm-description.ts";
-import { createDisk, exists, readVirtualSize } from "../disks/vm-disks.ts";
+import { changeSnapshots } from "#disks/protocol/change-snapshots.ts";
+import { inspectDisk, qemuImgOnDisk } from "#disks/qemu/confined-qemu-img.ts";
+import { createDiskSets } from "#disks/qemu/disk-sets.ts";
+import { replaceRootDisk } from "#disks/qemu/root-disk.ts";
+import { changeSnapshotRecord } from "#disks/qemu/snapshot-record.ts";
+import { describeDisk, descriptionOf, writeVmDescription } from "#disks/qemu/vm-description.ts";
+import { createDisk, exists, readVirtualSize } from "#disks/qemu/vm-disks.ts";
 import {
   createVolumeFiles,
   findOtherDisks,
@@ -26,8 +26,8 @@ import {
   requireVolume,
   setDiskAside,
   stageVolume,
-} from "../disks/volume-files.ts";
-import { openSnapshotDisks } from "./snapshot-disks.ts";
+} from "#disks/qemu/volume-files.ts";
+import { openSnapshotDisks } from "#disks/qemu/snapshot-disks.ts";
 
 const MEBIBYTE = 2 ** 20;
 const volumeId = randomUUID();

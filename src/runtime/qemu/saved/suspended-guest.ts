@@ -16,7 +16,7 @@ import type { LaunchHost } from "../machine/launch-host.ts";
 import { readResidentBytes } from "../machine/machine-usage.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
-import { hasRoom, withStorageErrors } from "../disks/vm-disks.ts";
+import { hasRoom, withStorageErrors } from "#disks/qemu/vm-disks.ts";
 import { cannotBeSuspended } from "#model/secret/vm-secrets.ts";
 
 export type Suspension = Pick<SavedGuest, "machine" | "bootMs">;

@@ -6,7 +6,7 @@ import { removeTree } from "#process/foreign-folder.ts";
 import type { GuestUser } from "../host/confinement.ts";
 import { connectToQemu } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
-import { withStorageErrors } from "../disks/vm-disks.ts";
+import { withStorageErrors } from "#disks/qemu/vm-disks.ts";
 
 /** Only here may QEMU create sockets. */
 const DIRECTORY = "arrival";

@@ -16,7 +16,7 @@ export const file_blixard_v1_disk_set: GenFile = /*@__PURE__*/
 
 /**
  * A disk set is all disks of one VM on one node, or the file of one detached volume on one node.
- * src/model/disks/disk-set.ts explains its states, and says when it is deleted.
+ * src/disks/rules/disk-set.ts explains its states, and says when it is deleted.
  *
  * @generated from message blixard.v1.DiskSet
  */

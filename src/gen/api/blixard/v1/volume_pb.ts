@@ -87,7 +87,7 @@ export const VolumeSpecSchema: GenMessage<VolumeSpec> = /*@__PURE__*/
   messageDesc(file_blixard_v1_volume, 1);
 
 /**
- * Says where the data is. src/model/vm/vm-volumes.ts has the rules.
+ * Says where the data is. src/disks/rules/vm-volumes.ts has the rules.
  *
  * @generated from message blixard.v1.VolumeAssigned
  */

@@ -422,7 +422,7 @@ export const ChangeDiskCopyRequestSchema: GenMessage<ChangeDiskCopyRequest> = /*
  */
 export type DiskCopyChange = Message<"blixard.node.v1.DiskCopyChange"> & {
   /**
-   * "complete", "ended", "abandoned" or "scrubbed". `src/model/vm/disk-copy.ts` explains them.
+   * "complete", "ended", "abandoned" or "scrubbed". `src/disks/rules/disk-copy.ts` explains them.
    *
    * @generated from field: string kind = 1;
    */

@@ -1,0 +1,65 @@
+/**
+ * Gives VMs with two disk copies a second node. It begins a copy when the guest runs and has none. It replaces copies on
+ * drained nodes, and ends those that are damaged or whose nodes have left.
+ * If a second node is lost, the first one ends the copy, and this loop begins another.
+ */
+import { vmDiskCopyDiffering, vmDiskCopyMissing, vmOlderDisks } from "#gen/telemetry/metrics.ts";
+import { completeDiskCopy } from "../rules/disk-copy.ts";
+import { olderDisksOf } from "../rules/vm-disk-sets.ts";
+import { recordsOf, toPlacementWrite } from "#store/writes/placement-write.ts";
+import { createDiskCopyPlanner, needsNextCopy, wantsDiskCopy } from "./plan-disk-copies.ts";
+import {
+  joinOutcomes,
+  outcomeOfBatch,
+  type PassOutcome,
+  planEach,
+  type Reconciler,
+  type ReconcilerOptions,
+} from "#control/loop/reconciler.ts";
+import { createVmGauge } from "./vm-gauge.ts";
+
+export function createDiskCopyReconciler(options: ReconcilerOptions): Reconciler {
+  const { placements, clock, telemetry, maximumVmsPerNode } = options;
+  const missing = createVmGauge(
+    (attributes) => telemetry.metrics.bind(vmDiskCopyMissing, attributes),
+    (vm) => (wantsDiskCopy(vm) && completeDiskCopy(vm.placement) === undefined ? 1 : 0),
+  );
+  const differing = createVmGauge(
+    (attributes) => telemetry.metrics.bind(vmDiskCopyDiffering, attributes),
+    (vm) => completeDiskCopy(vm.placement)?.scrub?.differences.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0,
+  );
+  const older = createVmGauge(
+    (attributes) => telemetry.metrics.bind(vmOlderDisks, attributes),
+    ({ placement }) => olderDisksOf(placement).length,
+  );
+  const gauges = [missing, differing, older];
+  const drainedVmIds = new Set<string>();
+
+  return {
+    name: "disk_copy",
+    waitingVmIds: () => [...missing.vmIds(), ...drainedVmIds],
+    termEnded() {
+      for (const gauge of gauges) gauge.clear();
+      drainedVmIds.clear();
+    },
+    async reconcile(pass) {
+      const { term, view, vmIds } = pass;
+      for (const gauge of gauges) gauge.forgetDeleted(view());
+      const plan = createDiskCopyPlanner(maximumVmsPerNode);
+      const plans = await planEach(pass, vmIds ?? [...view().intents.keys()], (vmId) => {
+        for (const gauge of gauges) gauge.follow(view(), vmId);
+        if (needsNextCopy(view(), view().vm(vmId)?.placement)) drainedVmIds.add(vmId);
+        else drainedVmIds.delete(vmId);
+        const timeMs = clock.now();
+        const planned = plan(view(), vmId, timeMs);
+        if (planned === undefined) return [];
+        return { kind: planned.kind, ...toPlacementWrite({ records: recordsOf(view(), vmId), ...planned, timeMs }) };
+      });
+      const steps: PassOutcome[] = [];
+      for (const [kind, writes] of Map.groupBy(plans, (each) => each.kind)) {
+        steps.push(outcomeOfBatch(kind, await placements.apply(term, writes)));
+      }
+      return joinOutcomes(steps);
+    },
+  };
+}

@@ -1,0 +1,145 @@
+/** Lets a VM continue from an older disk set: on request, or because its copy is unusable. Pure. */
+import { BlixardError } from "#base/errors.ts";
+import { releaseAgain } from "#kinds/volume-changes.ts";
+import { dataOf, remainingFilesOf, volumeKind } from "#kinds/volume.ts";
+import type { DiskSet } from "../rules/disk-set.ts";
+import { mayStartElsewhere } from "../rules/disk-copy.ts";
+import { moveVm } from "#model/vm/move-vm.ts";
+import { activeNodesOf } from "#model/vm/vm-assignments.ts";
+import { disksToReturnTo } from "../rules/vm-disk-sets.ts";
+import { isEnding } from "#model/vm/vm-intent.ts";
+import { currentMigration } from "#model/vm/vm-migration.ts";
+import type { VmMove, VmPlacement } from "#model/vm/vm-placement.ts";
+import { effectiveSpecOf, findVolumeReport, hasArrived, isOwn, volumesOf } from "../rules/vm-volumes.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { type PlacementWrite, recordsOf, versionedVolume, type VolumeWrite } from "#store/writes/placement-write.ts";
+import { freshRequest } from "#control/scheduler/fresh-request.ts";
+import type { Attachments } from "./plan-attachments.ts";
+
+/** No guest of the VM may run. The disks that it has until now fall under the usual rule. */
+export function planGoingBack(
+  view: StoreView,
+  before: VmPlacement,
+  disks: DiskSet,
+  { timeMs, trace, caller }: Pick<VmMove, "timeMs" | "trace" | "caller">,
+): PlacementWrite {
+  const { vmId, nodeId: fromNodeId = "" } = before;
+  const records = recordsOf(view, vmId);
+  const move = { fromNodeId, reason: "older_disks", timeMs, trace, ...(caller && { caller }) } as const;
+  const placement = moveVm(before, { nodeId: disks.nodeId, disks, timeMs, move }, view.status(fromNodeId, vmId)?.value);
+  return {
+    records,
+    placement,
+    timeMs,
+    request: { ...freshRequest(view, records.vm.value, placement, trace), completion: undefined },
+    lostNodeId: view.node(fromNodeId)?.alive === true ? undefined : before.nodeId,
+  };
+}
+
+/**
+ * Older disks give a released volume other content, so its file needs another ID. A node that returns with the earlier
+ * file would otherwise count as a copy.
+ */
+export function renewReleasedFiles(view: StoreView, placement: VmPlacement, timeMs: number): Attachments {
+  const cause = { reason: "its VM went back to older disks", timeMs };
+  const volumes: VolumeWrite[] = [];
+  const disks = placement.volumes.map((disk) => {
+    const volume = view.objectById(volumeKind, disk.volume.id);
+    if (disk.volume.state !== "released" || volume === undefined) return disk;
+    const next = releaseAgain(volume, disk, cause);
+    volumes.push({ before: versionedVolume(view, volume), after: next.volume });
+    return next.disk;
+  });
+  return { placement: { ...placement, volumes: disks }, volumes };
+}
+
+/** A VM that cannot start from its copy returns to the disks that it has left. */
+export function planReturn(view: StoreView, vm: Vm, timeMs: number): PlacementWrite | undefined {
+  const { intent, placement, status } = vm;
+  // With a newer request, the node may try to start the guest at this moment.
+  if (placement === undefined || isEnding(vm) || status.observedGeneration !== intent.generation) return undefined;
+  const disks = disksToReturnTo(placement, status);
+  if (disks === undefined || whyNoRoom(view, vm, disks) !== undefined) return undefined;
+  // A volume that has arrived since would be left behind.
+  if (volumesOf(vm).some((disk) => hasArrived(disk) && !isOwn(disk) && !disks.volumeIds.includes(disk.volume.id)))
+    return undefined;
+  return planGoingBack(view, placement, disks, { timeMs, trace: undefined });
+}
+
+/** The node has reserved only the space of the disks. */
+function whyNoRoom(view: StoreView, { intent, placement }: Vm, { nodeId }: DiskSet): string | undefined {
+  const node = view.node(nodeId);
+  if (node?.alive !== true) return `${nodeId} does not answer`;
+  const freeBytes = node.capacity.memoryBytes - view.allocation(nodeId).memoryBytes;
+  const hasRoom = activeNodesOf(placement).includes(nodeId) || freeBytes >= intent.spec.memoryBytes;
+  return hasRoom ? undefined : `${nodeId} has too little free memory`;
+}
+
+/**
+ * @param graceLeftMs for this long, guests may run on nodes whose daemons were stopped before this server started
+ * @throws BlixardError VM_STATE_CONFLICT
+ */
+export function checkGoingBack(view: StoreView, vm: Vm, older: DiskSet, graceLeftMs: number): void {
+  const refusal = whyNoRoom(view, vm, older);
+  if (refusal !== undefined)
+    throw conflict(vm, refusal, "`blixard node list` shows the nodes and what they have left.");
+  requireNoGuest(view, vm, graceLeftMs);
+  checkVolumes(view, vm, older);
+}
+
+/** The VM must not run twice. */
+function requireNoGuest(view: StoreView, vm: Vm, graceLeftMs: number): void {
+  const { intent, placement, status } = vm;
+  const { name } = intent;
+  const node = view.node(placement?.nodeId ?? "");
+  if (currentMigration(placement) !== undefined) {
+    throw conflict(vm, "it is moving", `\`blixard vm watch ${name}\` shows when that is over.`);
+  }
+  if (node?.alive === true) {
+    const isDown = status.state === "stopped" || status.state === "failed";
+    if (isDown && status.observedGeneration === intent.generation && status.nextRestartTimeMs === undefined) return;
+    throw conflict(vm, `it is ${status.state} on ${node.id}`, `Stop it first: \`blixard vm stop ${name} --wait\`.`);
+  }
+  if (node === undefined || node.removed) return;
+  if (node.fenced && mayStartElsewhere(effectiveSpecOf(vm))) {
+    if (node.seenAlive || graceLeftMs <= 0) return;
+    throw conflict(
+      vm,
+      `this server has just started and has not heard from ${node.id} yet, so the guest may still run there`,
+      `Start ${node.id}, or try again in ${Math.ceil(graceLeftMs / 1000)} s.`,
+    );
+  }
+  throw conflict(
+    vm,
+    `${node.id} does not answer, and the guest may still run there`,
+    `Start ${node.id} again. If its machine is off and stays off: \`blixard node remove ${node.id} --force\`.`,
+  );
+}
+
+/** A volume may go back with the other disks, but must not be left behind in the present ones, which are deleted later. */
+function checkVolumes(view: StoreView, vm: Vm, older: DiskSet): void {
+  const node = view.node(vm.placement?.nodeId ?? "");
+  for (const disk of volumesOf(vm).filter(hasArrived)) {
+    const volume = view.objectById(volumeKind, disk.volume.id);
+    const detach = `\`blixard volume detach ${disk.name} --wait\``;
+    const hasFile = volume !== undefined && remainingFilesOf(view, dataOf(volume)).length > 0;
+    const getsFile = node?.alive === true && findVolumeReport(vm.status, disk) === undefined;
+    // The older disks would replace a file that has the volume's present data.
+    if (disk.volume.state === "released" && (hasFile || getsFile)) {
+      throw conflict(vm, `volume ${disk.name} is being detached`, `${detach} waits for that.`);
+    }
+    // The next start creates an own disk that they lack.
+    if (isOwn(disk) || older.volumeIds.includes(disk.volume.id)) continue;
+    const first =
+      node?.alive === false && !node.removed
+        ? `Its data is on ${node.id}: start that node. If the machine is destroyed, \`blixard node remove ${node.id} --force\`. Then detach the volume`
+        : "Detach it first";
+    throw conflict(vm, `they are from before volume ${disk.name} was attached`, `${first}: ${detach}.`);
+  }
+}
+
+function conflict({ intent }: Vm, reason: string, hint: string): BlixardError {
+  const message = `VM ${intent.name} cannot go back to its older disks: ${reason}`;
+  return new BlixardError("VM_STATE_CONFLICT", message, { field: "item", hint });
+}

@@ -1,0 +1,189 @@
+/** Decides which VMs get a copy of their disks, on which node, and which copies are replaced or end. Pure. */
+import { completeFilesOf, dataOf, volumeKind } from "#kinds/volume.ts";
+import {
+  beginDiskCopy,
+  completeDiskCopy,
+  currentDiskCopy,
+  endDiskCopy,
+  endNextDiskCopy,
+  nextDiskCopyOf,
+  refusedDiskCopy,
+  waitsForRetry,
+} from "../rules/disk-copy.ts";
+import { hasStopped, type Node } from "#model/cluster/node.ts";
+import { olderDisksOf } from "../rules/vm-disk-sets.ts";
+import { isEnding } from "#model/vm/vm-intent.ts";
+import type { PlacementRefusal, VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { currentMigration } from "#model/vm/vm-migration.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { pendingOf, placementSnapshot } from "#control/scheduler/placement-snapshot.ts";
+import { damageOf } from "#control/scheduler/plan-moves.ts";
+import { createPlacementPlanner, type PlacementPlanner } from "#control/scheduler/plan-placements.ts";
+import { effectiveSpecOf, findVolumeReport, isSettled, type VolumeDisk, volumesOf } from "../rules/vm-volumes.ts";
+
+export interface DiskCopyPlan {
+  /** A copy is refused if no node is suitable. It ends if it is damaged, or if its node cannot keep it. */
+  readonly kind: "begun" | "refused" | "ended";
+  readonly placement: VmPlacement;
+}
+
+/** A planner serves one pass: each decision takes the earlier ones into account. */
+export type DiskCopyPlanner = (view: StoreView, vmId: string, timeMs: number) => DiskCopyPlan | undefined;
+
+const MAXIMUM_NAMED_NODES = 3;
+const MAXIMUM_PREFERRED_NODES = 16;
+const PATIENCE_MS = 5_000;
+
+export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanner {
+  /** Only the same release certainly keeps copies in the same way. */
+  const planners = new Map<string, PlacementPlanner>();
+
+  function plannerFor(view: StoreView, { version, driver }: Node): PlacementPlanner {
+    return planners.getOrInsertComputed(`${driver} ${version}`, () => {
+      const snapshot = placementSnapshot(view, [], maximumVmsPerNode);
+      const nodes = snapshot.nodes.filter(({ id }) => {
+        const node = view.node(id);
+        return node?.version === version && node.driver === driver && node.apiAddress !== undefined;
+      });
+      return createPlacementPlanner({ ...snapshot, nodes });
+    });
+  }
+
+  return (view, vmId, timeMs) => {
+    const vm = view.vm(vmId);
+    if (vm?.placement === undefined || !wantsDiskCopy(vm)) return undefined;
+    const { intent, placement, status } = vm;
+    const current = currentDiskCopy(placement);
+    const ended = planEnd(view, placement, timeMs);
+    if (ended !== undefined) return { kind: "ended", placement: ended };
+    if (current !== undefined && !needsNextCopy(view, placement)) return undefined;
+    const from = view.node(placement.nodeId ?? "");
+    if (from === undefined || placement.isLeaving) return undefined;
+    // Its copy would end again when the guest starts or moves.
+    if (status.state !== "running" || currentMigration(placement) !== undefined) return undefined;
+    // Until it has restarted, its guest may have other disks than its settings say.
+    if (status.observedRestartGeneration < intent.restartGeneration) return undefined;
+    if (!volumesOf(vm).every((disk) => isSettled(vm, disk) || isStuck(view, vm, disk))) return undefined;
+    const pending = { ...pendingOf(view, intent), preferredNodeIds: preferredNodesOf(view, placement) };
+    // It is about to give the VM up. Another node would need all data.
+    const isLeaving = pending.leavingNodeIds.includes(pending.preferredNodeIds[0] ?? "");
+    if (isLeaving && Math.abs(timeMs - (placement.diskCopy?.timeMs ?? 0)) < PATIENCE_MS) return undefined;
+    const decision = plannerFor(view, from).place(pending);
+    // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
+    if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(placement, one)))
+      return undefined;
+    const to = view.node(decision.nodeId ?? "");
+    if (to === undefined) {
+      if (current === undefined) return refuse(placement, decision.refusals, timeMs);
+      // A failure of the next copy's node must not cost the complete copy.
+      const tried = view.node(placement.nextDiskCopy?.toNodeId ?? "");
+      if (tried !== undefined && !tried.removed && !tried.cordoned && (!tried.alive || hasStopped(tried)))
+        return undefined;
+      const reason = `${current.toNodeId} was drained, and no other node is suitable`;
+      return { kind: "ended", placement: endDiskCopy(placement, { reason, timeMs }) };
+    }
+    const last = current === undefined ? placement.diskCopy : placement.nextDiskCopy;
+    if (waitsForRetry(last, timeMs)) return undefined;
+    const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
+    return { kind: "begun", placement: beginDiskCopy(placement, route, timeMs) };
+  };
+}
+
+/**
+ * The guest does not let the volume go, or no node that has its file answers. That can last for days, in which the VM
+ * needs a copy.
+ */
+function isStuck(view: StoreView, { status }: Vm, disk: VolumeDisk): boolean {
+  if (disk.volume.state === "leaving") return findVolumeReport(status, disk)?.isDone === false;
+  const volume = view.objectById(volumeKind, disk.volume.id);
+  if (disk.volume.state !== "waiting" || volume === undefined) return false;
+  const data = dataOf(volume);
+  return data.hasData && !completeFilesOf(data).some(({ nodeId }) => view.node(nodeId)?.alive === true);
+}
+
+/** The complete copy is on a drained node, and nothing replaces it yet. */
+export function needsNextCopy(view: StoreView, placement: VmPlacement | undefined): boolean {
+  const node = view.node(completeDiskCopy(placement)?.toNodeId ?? "");
+  return node?.draining === true && node.alive && nextDiskCopyOf(placement) === undefined;
+}
+
+/**
+ * Returns the node with the VM's latest older disks, because only differences are sent to it. If copies keep failing,
+ * the nodes take turns instead: the VM's node may be unable to reach some of them.
+ */
+function preferredNodesOf(view: StoreView, placement: VmPlacement): readonly string[] {
+  const { failures = 0, toNodeId = "" } = placement.nextDiskCopy ?? placement.diskCopy ?? {};
+  const isUsable = (nodeId: string): boolean => {
+    const node = view.node(nodeId);
+    return nodeId !== placement.nodeId && node?.alive === true && !node.cordoned;
+  };
+  const usableOf = (nodeIds: readonly string[]): readonly string[] => nodeIds.filter(isUsable);
+  if (failures <= 1) return usableOf(olderDisksOf(placement).map(({ nodeId }) => nodeId)).slice(-1);
+  const all = usableOf(view.nodes().map(({ id }) => id)).toSorted();
+  return [...all.filter((id) => id > toNodeId), ...all.filter((id) => id < toNodeId)].slice(0, MAXIMUM_PREFERRED_NODES);
+}
+
+function isAboutToFit(placement: VmPlacement, { nodeId, reason }: PlacementRefusal): boolean {
+  return reason === "leaving" && nodeId !== placement.nodeId && nodeId !== "";
+}
+
+export function wantsDiskCopy(vm: Vm): boolean {
+  return effectiveSpecOf(vm).diskCopies > 1 && !isEnding(vm);
+}
+
+function planEnd(view: StoreView, placement: VmPlacement, timeMs: number): VmPlacement | undefined {
+  const copy = currentDiskCopy(placement);
+  if (copy === undefined) return undefined;
+  const fault = findFault(view, placement.vmId, copy);
+  if (fault !== undefined) return endDiskCopy(placement, { ...fault, timeMs });
+  const next = nextDiskCopyOf(placement);
+  if (next === undefined) return undefined;
+  const end = findFault(view, placement.vmId, next) ?? whyNotReplaced(view, placement, copy);
+  return end && endNextDiskCopy(placement, { ...end, timeMs });
+}
+
+function findFault(view: StoreView, vmId: string, copy: VmDiskCopy) {
+  const damage = damageOf(view, vmId, copy);
+  const why = damage === undefined ? whyUseless(view, copy) : `reports that ${damage}`;
+  return why === undefined ? undefined : { reason: `${copy.toNodeId} ${why}`, hasFailed: damage !== undefined };
+}
+
+function whyUseless(view: StoreView, { state, fromNodeId, toNodeId }: VmDiskCopy): string | undefined {
+  const node = view.node(toNodeId);
+  if (node === undefined || node.removed) return "was removed";
+  if (state === "copying") return node.draining ? "was drained" : node.alive ? undefined : "does not answer";
+  // A complete copy is worth something while its node may return, and above all while the VM's node is lost.
+  const isSwitchedOff = node.draining && !node.alive && view.node(fromNodeId)?.alive === true;
+  return isSwitchedOff ? "was drained and switched off" : undefined;
+}
+
+function whyNotReplaced(view: StoreView, placement: VmPlacement, { toNodeId }: VmDiskCopy) {
+  const node = view.node(toNodeId);
+  if (node?.alive !== true) return { reason: `${toNodeId} does not answer` };
+  if (view.vm(placement.vmId)?.status.state === "stopped") return { reason: "the VM has stopped" };
+  const isWanted = node.draining || currentMigration(placement) !== undefined;
+  return isWanted ? undefined : { reason: `the drain of ${toNodeId} has ended` };
+}
+
+/** The reason leaves out figures, because they change all the time. */
+function refuse(
+  placement: VmPlacement,
+  refusals: readonly PlacementRefusal[],
+  timeMs: number,
+): DiskCopyPlan | undefined {
+  const others = refusals.filter(({ nodeId, reason }) => nodeId !== placement.nodeId && reason !== "no_nodes");
+  const named = others.slice(0, MAXIMUM_NAMED_NODES).map(({ nodeId, reason }) => {
+    if (reason === "found_disks") return `${nodeId} (keeps found disks of the VM in the trash)`;
+    const words = reason === "leaving" ? "still has the VM's earlier files" : reason.replaceAll("_", " ");
+    const isTaken = reason === "insufficient_disk" && olderDisksOf(placement).some((older) => older.nodeId === nodeId);
+    return nodeId === "" ? words : `${nodeId} (${words}${isTaken ? " beside the VM's older disks" : ""})`;
+  });
+  const more = others.length > named.length ? `, and ${others.length - named.length} more` : "";
+  const reason =
+    others.length === 0
+      ? "there is no other node with the same release and a fixed address (node.bind)"
+      : `no other node is suitable: ${named.join(", ")}${more}`;
+  if (placement.diskCopy?.reason === reason) return undefined;
+  return { kind: "refused", placement: { ...placement, diskCopy: refusedDiskCopy(placement, reason, timeMs) } };
+}

@@ -1,0 +1,162 @@
+/** The file system of a simulated host. It has the directories of `qemu/host/vm-directory.ts`, and the files of volumes. */
+import type { Clock } from "#base/clock.ts";
+import type { VmDescription } from "#model/vm/vm.ts";
+import { noSnapshots, type SnapshotRecord } from "../rules/vm-snapshot.ts";
+import type { DiskLabel } from "#runtime/runtime.ts";
+import { type DiskWrite, EMPTY, GARBAGE, type StoredDisk } from "#runtime/simulated/simulated-host.ts";
+
+export interface DiskState {
+  content: number;
+  sizeBytes: number;
+}
+
+/** Hard links share this object. */
+export interface DiskFile extends DiskState {
+  readonly id: number;
+  syncedContent: number;
+  /** This count stands for the time of the last change. */
+  changes: number;
+  isCorrupt?: boolean;
+  /** The keys are tags. */
+  readonly snapshots: Map<string, Readonly<DiskState>>;
+}
+
+export interface VmDirectory {
+  /** A disk has its own name. The names of other files, such as `data.arriving`, contain a dot or a slash. */
+  readonly files: Map<string, DiskFile>;
+  record: SnapshotRecord;
+  label?: DiskLabel | undefined;
+  description?: VmDescription | undefined;
+  copyDescription?: VmDescription | undefined;
+  /** A copy consists of these files. */
+  copyFiles?: ReadonlyMap<string, DiskFile> | undefined;
+  isSuspended?: boolean;
+  isRestoring?: boolean;
+}
+
+export const ROOT = "root";
+/** A file system writes its journal after this time at the latest. */
+export const JOURNAL_MS = 30_000;
+
+export class HostFiles {
+  readonly vms = new Map<string, VmDirectory>();
+  /** The keys are `<VM ID>.older/<ID of the set>`. */
+  readonly older = new Map<string, VmDirectory>();
+  readonly volumes = new Map<string, DiskFile>();
+  readonly #clock: Clock;
+  #unsynced: { readonly atMs: number; readonly undo: () => void }[] = [];
+  #fileCount = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Creates the directory if it is missing. */
+  directoryOf(vmId: string): VmDirectory {
+    return this.vms.getOrInsertComputed(vmId, () => ({ files: new Map(), record: noSnapshots }));
+  }
+
+  olderOf(vmId: string): { readonly id: string; readonly directory: VmDirectory }[] {
+    const prefix = `${vmId}.older/`;
+    return [...this.older]
+      .filter(([path]) => path.startsWith(prefix))
+      .map(([path, directory]) => ({ id: path.slice(prefix.length), directory }));
+  }
+
+  keptVmIds(): string[] {
+    return [...new Set([...this.vms.keys(), ...this.older.keys().map((path) => path.replace(/\.older\/\w+$/, ""))])];
+  }
+
+  createFile(sizeBytes: number, content = EMPTY, snapshots: Iterable<[string, DiskState]> = []): DiskFile {
+    const id = ++this.#fileCount;
+    return { id, sizeBytes, content, syncedContent: content, changes: 0, snapshots: new Map(snapshots) };
+  }
+
+  /** The real runtime does not sync most removals, so a power loss can undo them. */
+  unlink<T>(folder: Map<string, T>, name: string): boolean {
+    const removed = folder.get(name);
+    if (removed !== undefined) this.#remember(() => folder.set(name, removed));
+    return folder.delete(name);
+  }
+
+  unlinkRecord(directory: VmDirectory | undefined, name: "description" | "copyFiles"): void {
+    const removed = directory?.[name];
+    if (directory === undefined || removed === undefined) return;
+    this.#remember(() => Object.assign(directory, { [name]: removed }));
+    directory[name] = undefined;
+  }
+
+  #remember(undo: () => void): void {
+    this.#unsynced.push({ atMs: this.#clock.monotonicMs(), undo });
+  }
+
+  /** As in a file system with a journal, each durable change makes all earlier removals durable. */
+  syncJournal(): void {
+    this.#unsynced.length = 0;
+  }
+
+  losePower(): void {
+    const sinceMs = this.#clock.monotonicMs() - JOURNAL_MS;
+    for (const { atMs, undo } of this.#unsynced.toReversed()) if (atMs > sinceMs) undo();
+    this.#unsynced = [];
+    for (const [, folder] of this.#folders()) for (const file of folder.values()) file.content = file.syncedContent;
+  }
+
+  storedDisks(): StoredDisk[] {
+    return this.#folders().flatMap(([path, folder, record]) =>
+      [...folder].map(([name, file]) => ({
+        path: `${path}/${name}`,
+        fileId: file.id,
+        content: file.content,
+        snapshots: () =>
+          record.snapshots
+            .filter(({ tag, disks }) => disks.includes(name) && file.snapshots.has(tag))
+            .map((snapshot) => snapshot.name),
+        destroy: () => void folder.delete(name),
+        rot: () => void (file.content = file.syncedContent = GARBAGE),
+        corrupt: () => void Object.assign(file, { content: GARBAGE, syncedContent: GARBAGE, isCorrupt: true }),
+      })),
+    );
+  }
+
+  #folders(): (readonly [string, Map<string, DiskFile>, SnapshotRecord])[] {
+    const directories = [...this.vms, ...this.older].map(
+      ([path, { files, record }]) => [`vms/${path}`, files, record] as const,
+    );
+    return [...directories, ["volumes", this.volumes, noSnapshots]];
+  }
+}
+
+/** The root disk comes first. */
+export function diskNamesOf(directory: VmDirectory | undefined): string[] {
+  const names = [...(directory?.files.keys() ?? [])].filter((name) => !/[./]/.test(name)).toSorted();
+  return [...names.filter((name) => name === ROOT), ...names.filter((name) => name !== ROOT)];
+}
+
+export function lastDescriptionOf(directory: VmDirectory | undefined): VmDescription | undefined {
+  return directory?.description ?? directory?.copyDescription;
+}
+
+export function writeFile(file: DiskFile, { before, after }: Omit<DiskWrite, "name">, sync: boolean): void {
+  const fits = file.content !== GARBAGE && (file.content === before || file.content === after);
+  file.content = before === undefined || fits ? after : GARBAGE;
+  file.changes++;
+  if (sync) syncFile(file);
+}
+
+export function overwriteFile(file: DiskFile, content: number): void {
+  writeFile(file, { before: undefined, after: content }, true);
+}
+
+export function syncFile(file: DiskFile): void {
+  file.syncedContent = file.content;
+}
+
+/** A fingerprint changes when its disk is replaced or written to. A missing file has none. */
+export function fingerprintsOf(directory: VmDirectory | undefined, names: Iterable<string>): Map<string, string> {
+  const entries = [...names].flatMap((name) => {
+    const file = directory?.files.get(name);
+    return file === undefined ? [] : [[name, `${file.id} ${file.changes}`] as const];
+  });
+  return new Map(entries);
+}

@@ -1,0 +1,173 @@
+/**
+ * Compares a disk with its copy by hashes, and sends what differs. No record of changes is trusted, so it is right after
+ * every kind of crash.
+ *
+ *   windows that have data on either side ─► hashes of large blocks ─► where they differ: hashes of small blocks ─► data
+ *
+ * The guest may write meanwhile, if each of its writes also goes to the copy. A block that is equal once stays so. One that
+ * differs is read and sent under a lock, so that older data never overwrites a write of the guest.
+ */
+import { hash } from "node:crypto";
+import { BlixardError } from "#base/errors.ts";
+import { ALLOCATION, type ByteRange, hasData, type NbdClient } from "#nbd/nbd-client.ts";
+import type { CopySession, SessionAnswer, SessionRequest } from "../protocol/copy-session.ts";
+
+export type BlockDevice = Pick<NbdClient, "sizeBytes" | "read" | "write" | "writeZeros" | "ranges">;
+
+export interface ComparedDisk {
+  readonly name: string;
+  readonly source: BlockDevice;
+  readonly session: CopySession;
+  /** Works like `RelayLink.whileLocked`. */
+  readonly whileLocked: (range: ByteRange, work: () => Promise<void>) => Promise<readonly ByteRange[]>;
+}
+
+const WINDOW_BYTES = 2 ** 23;
+const LARGE_BLOCK_BYTES = 2 ** 18;
+const SMALL_BLOCK_BYTES = 2 ** 12;
+/** The guest's writes to a locked range wait until it is sent. */
+const MAXIMUM_LOCK_BYTES = 2 ** 21;
+const DIGEST_BYTES = 16;
+/** Beyond that, a scrub only counts. */
+const MAXIMUM_SUSPECTS = 10_000;
+const ZEROS = Buffer.alloc(LARGE_BLOCK_BYTES);
+
+/** A source to which nobody writes needs no lock. */
+export const withoutLock: ComparedDisk["whileLocked"] = async (_range, work) => (await work(), []);
+
+/** Makes the copy equal to the source. */
+export async function sendDifferences(disk: ComparedDisk): Promise<void> {
+  const { name, session, whileLocked } = disk;
+  for await (const suspect of findSuspects(disk, async () => {})) {
+    await whileLocked(suspect, async () => {
+      const { differing, dataOf } = await compare(disk, suspect, SMALL_BLOCK_BYTES);
+      const marked = differing.map((block) => ({ ...block, isZero: isZero(dataOf(block)) }));
+      const ranges = joinRanges(marked, Infinity, (left, right) => left.isZero === right.isZero);
+      const data = Buffer.concat(ranges.filter((range) => !range.isZero).map(dataOf));
+      if (ranges.length > 0) await session.ask({ kind: "write", disk: name, ranges }, { data });
+    });
+  }
+}
+
+/**
+ * Number of bytes that differ, in whole small blocks. It changes nothing.
+ * @param rest is called after each window, and may wait
+ * @param settle waits until writes that the guest has begun have reached the relay
+ */
+export async function countDifferences(
+  disk: ComparedDisk,
+  rest = async (): Promise<void> => {},
+  settle = rest,
+): Promise<number> {
+  const found: { readonly suspect: ByteRange; readonly offsets: ReadonlySet<number> }[] = [];
+  let blocks = 0;
+  for await (const suspect of findSuspects(disk, rest)) {
+    const offsets = await findQuietDifferences(disk, suspect);
+    if (found.length === MAXIMUM_SUSPECTS) blocks += offsets.size;
+    else if (offsets.size > 0) found.push({ suspect, offsets });
+  }
+  if (found.length > 0) await settle();
+  for (const { suspect, offsets } of found) {
+    blocks += offsets.intersection(await findQuietDifferences(disk, suspect)).size;
+  }
+  return blocks * SMALL_BLOCK_BYTES;
+}
+
+/** Offsets of the small blocks that differ, although no write to them is under way. */
+async function findQuietDifferences(disk: ComparedDisk, suspect: ByteRange): Promise<ReadonlySet<number>> {
+  let differing: readonly ByteRange[] = [];
+  const touched = await disk.whileLocked(suspect, async () => {
+    ({ differing } = await compare(disk, suspect, SMALL_BLOCK_BYTES));
+  });
+  const isTouched = (block: ByteRange): boolean =>
+    touched.some(({ offset, length }) => offset < block.offset + block.length && block.offset < offset + length);
+  return new Set(differing.filter((block) => !isTouched(block)).map(({ offset }) => offset));
+}
+
+/** Ranges that differed when they were read. That may be due to a write that was under way. */
+async function* findSuspects(disk: ComparedDisk, rest: () => Promise<void>): AsyncGenerator<ByteRange> {
+  const { name, source, session } = disk;
+  const [own, other] = await Promise.all([markWindows(source), session.ask({ kind: "windows", disk: name })]);
+  for (const [index, isUsed] of own.entries()) {
+    if (isUsed === 0 && other.data[index] === 0) continue;
+    const offset = index * WINDOW_BYTES;
+    const window = { offset, length: Math.min(WINDOW_BYTES, source.sizeBytes - offset) };
+    yield* joinRanges((await compare(disk, window, LARGE_BLOCK_BYTES)).differing, MAXIMUM_LOCK_BYTES);
+    await rest();
+  }
+}
+
+async function compare({ name, source, session }: ComparedDisk, range: ByteRange, blockBytes: number) {
+  const [data, { data: digests }] = await Promise.all([
+    source.read(range.offset, range.length),
+    session.ask({ kind: "hash", disk: name, ...range, blockBytes }),
+  ]);
+  const dataOf = ({ offset, length }: ByteRange): Buffer =>
+    data.subarray(offset - range.offset, offset - range.offset + length);
+  const differing: ByteRange[] = [];
+  for (let at = 0, index = 0; at < range.length; at += blockBytes, index++) {
+    const block = { offset: range.offset + at, length: Math.min(blockBytes, range.length - at) };
+    const digest = digests.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES);
+    const isBlank = digest.length === DIGEST_BYTES && isZero(digest);
+    if (!(isBlank ? isZero(dataOf(block)) : digestOf(dataOf(block)).equals(digest))) differing.push(block);
+  }
+  return { differing, dataOf };
+}
+
+/** This is the other host's half. */
+export async function answerComparison(
+  disk: BlockDevice,
+  request: SessionRequest,
+  data: Buffer,
+): Promise<SessionAnswer> {
+  if (request.kind === "windows") return { data: await markWindows(disk) };
+  if (request.kind === "hash")
+    return { data: hashBlocks(await disk.read(request.offset, request.length), request.blockBytes) };
+  if (request.kind !== "write" || request.ranges.reduce((sum, { length }) => sum + length, 0) > WINDOW_BYTES) {
+    throw new BlixardError("INVALID_ARGUMENT", "the request is no part of a comparison");
+  }
+  let end = 0;
+  const writes = request.ranges.map(({ offset, length, isZero }) =>
+    isZero ? disk.writeZeros(offset, length) : disk.write(offset, data.subarray(end, (end += length))),
+  );
+  await Promise.all(writes);
+  return {};
+}
+
+/** One byte for each window: 1 if it may contain something other than zeros. */
+async function markWindows(disk: BlockDevice): Promise<Buffer> {
+  const windows = Buffer.alloc(Math.ceil(disk.sizeBytes / WINDOW_BYTES));
+  for await (const { offset, length } of disk.ranges(ALLOCATION, hasData)) {
+    windows.fill(1, Math.floor(offset / WINDOW_BYTES), Math.ceil((offset + length) / WINDOW_BYTES));
+  }
+  return windows;
+}
+
+/** The beginning of each block's SHA-256. Zeros stand for a block of zeros. */
+function hashBlocks(data: Buffer, blockBytes: number): Buffer {
+  const digests = Buffer.alloc(Math.ceil(data.length / blockBytes) * DIGEST_BYTES);
+  for (let at = 0, index = 0; at < data.length; at += blockBytes, index++) {
+    const block = data.subarray(at, at + blockBytes);
+    if (!isZero(block)) digestOf(block).copy(digests, index * DIGEST_BYTES);
+  }
+  return digests;
+}
+
+const digestOf = (block: Buffer): Buffer => hash("sha256", block, "buffer").subarray(0, DIGEST_BYTES);
+const isZero = (block: Buffer): boolean => block.equals(ZEROS.subarray(0, block.length));
+
+function joinRanges<Range extends ByteRange>(
+  ranges: readonly Range[],
+  maximumBytes: number,
+  belongTogether: (left: Range, right: Range) => boolean = () => true,
+): Range[] {
+  const joined: Range[] = [];
+  for (const range of ranges) {
+    const last = joined.at(-1);
+    const follows = last !== undefined && last.offset + last.length === range.offset && belongTogether(last, range);
+    if (follows && last.length < maximumBytes)
+      joined[joined.length - 1] = { ...last, length: last.length + range.length };
+    else joined.push(range);
+  }
+  return joined;
+}

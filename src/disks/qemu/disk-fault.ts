@@ -1,0 +1,34 @@
+/** Reads from QEMU which write to a disk failed on the host. Pure. */
+import type { DiskFault } from "#runtime/runtime.ts";
+import { isDiskNode } from "#runtime/qemu/plan/disk-arguments.ts";
+import type { QmpReply } from "#runtime/qemu/monitor/qmp-query.ts";
+
+/** Parses QEMU's event BLOCK_IO_ERROR. Undefined if the guest got the error and keeps running. */
+export function parseDiskFault(
+  data: Readonly<Record<string, unknown>>,
+  names: readonly string[],
+): DiskFault | undefined {
+  if (data["action"] !== "stop") return undefined;
+  const message = typeof data["reason"] === "string" ? data["reason"].slice(0, 200) : "unknown error";
+  return {
+    // QEMU reports an exceeded quota only by its message.
+    reason: data["nospace"] === true || /quota exceeded|too large/i.test(message) ? "disk_full" : "disk_error",
+    disk: diskName(data["node-name"], names),
+    message,
+  };
+}
+
+/** Finds the fault of a halted guest in the reply to `query-block`, because an earlier daemon received the event. */
+export function findDiskFault(blocks: QmpReply<"query-block">, names: readonly string[]): DiskFault {
+  const block = blocks.find((entry) => entry["io-status"] === "nospace" || entry["io-status"] === "failed");
+  const isFull = block?.["io-status"] === "nospace";
+  return {
+    reason: isFull ? "disk_full" : "disk_error",
+    disk: diskName(block?.inserted?.["node-name"], names),
+    message: isFull ? "No space left on device" : "a write failed",
+  };
+}
+
+function diskName(node: unknown, names: readonly string[]): string {
+  return names.find((name) => isDiskNode(node, name)) ?? "unknown";
+}

@@ -1,0 +1,187 @@
+/**
+ * Runs qemu-nbd for one disk, confined like the VM's QEMU. It has no network of its own, only the socket that it inherits,
+ * and ends when its last client has left.
+ */
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { chmod, chown, mkdir, open, readdir, writeFile } from "node:fs/promises";
+import { createServer, type Server } from "node:net";
+import { join } from "node:path";
+import * as z from "zod/mini";
+import { BlixardError } from "#base/errors.ts";
+import { KEEP_ALIVE } from "#base/keep-alive.ts";
+import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
+import type { DiskFormat } from "#model/image/image.ts";
+import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
+import { descriptorOf, listenInChild, tuneListener } from "#process/child-listener.ts";
+import { findTool, toolEnvironment } from "#process/find-tool.ts";
+import { isAlive } from "#process/identity.ts";
+import { endKeptProcess, findKeptProcess, type KeptCommand, startKeptProcess } from "#process/keeper/kept-process.ts";
+import { spawnProcess } from "#process/spawn.ts";
+import type { SourceDisk } from "../protocol/catch-up.ts";
+import type { VmFiles } from "./confined-qemu-img.ts";
+import { diskFileName } from "./vm-disks.ts";
+import { diskTables } from "#runtime/qemu/plan/disk-arguments.ts";
+import { sendDifferences, withoutLock } from "./compare-disks.ts";
+import { KEY_IDENTITY } from "./secure-nbd.ts";
+
+export interface ServedDisk {
+  readonly name: string;
+  /** The image below an overlay. */
+  readonly base: { readonly path: string; readonly format: DiskFormat } | undefined;
+}
+
+/** The servers of copies listen on these ports. Each disk has a port of its own. */
+export interface CopyPorts {
+  readonly host: string;
+  readonly first: number;
+  readonly count: number;
+}
+
+const serverSchema = z.object({ port: z.int(), key: z.string() });
+export type DiskServer = z.output<typeof serverSchema>;
+
+/** The listener is the first one, as with systemd's socket activation. */
+const BASE_DESCRIPTOR = 4;
+const ACTIVATE = 'LISTEN_FDS=1 LISTEN_PID=$$ exec "$@"';
+const RECORD_NAME = /^server-(.+)\.json$/;
+/** The relay, this node's daemon, and two that have not ended yet. */
+const MAXIMUM_CLIENTS = 4;
+
+/**
+ * Accepts writes from those who have the key. It syncs each one, because QEMU does not pass on when the guest does.
+ * It outlives the daemon. End the previous server of the disk first.
+ * @throws BlixardError PORT_TAKEN, TOOL_MISSING, DISK_FULL
+ */
+export async function startDiskServer(files: VmFiles, disk: ServedDisk, ports: CopyPorts): Promise<DiskServer> {
+  const key = randomBytes(32).toString("hex");
+  const keyFolder = await writeKey(files, disk.name, key);
+  await using base = disk.base && (await open(disk.base.path, "r"));
+  const tls = [
+    `--object=tls-creds-psk,id=tls,endpoint=server,dir=${keyFolder.replaceAll(",", ",,")}`,
+    "--tls-creds=tls",
+  ];
+  const options = [...tls, "--cache=writethrough", "--discard=unmap", `--shared=${MAXIMUM_CLIENTS}`];
+  const command = planServer(files, disk, options, { keyFolder });
+  const { listener, port } = await listenOnFreePort(ports);
+  const extra = [descriptorOf(listener), ...(base ? [base.fd] : [])];
+  const starting = startKeptProcess(recordPathOf(files, disk.name), { ...command, extra }, { port, key });
+  listener.close();
+  await starting;
+  return { port, key };
+}
+
+/** Undefined: none runs. */
+export function findDiskServer(files: VmFiles, disk: string): DiskServer | undefined {
+  const found = findKeptProcess(recordPathOf(files, disk), serverSchema);
+  return found !== undefined && isAlive(found.identity) ? found.note : undefined;
+}
+
+/** Returns the names of the disks that may have a server, also one of an earlier daemon. */
+export async function listServedDisks({ directory }: VmFiles): Promise<readonly string[]> {
+  const names = (await unlessMissing(readdir(directory.root))) ?? [];
+  return names.flatMap((name) => RECORD_NAME.exec(name)?.[1] ?? []);
+}
+
+/** Afterwards, it writes no more. Idempotent. @throws BlixardError HYPERVISOR_UNRESPONSIVE */
+export async function endDiskServer(files: VmFiles, disk: string): Promise<void> {
+  const left = await endKeptProcess(recordPathOf(files, disk), { graceMs: 0, waitsForThreads: true });
+  if (left === undefined) return;
+  throw new BlixardError("HYPERVISOR_UNRESPONSIVE", `process ${left.pid} writes to a copy, and does not end`);
+}
+
+function recordPathOf({ directory }: VmFiles, disk: string): string {
+  return join(directory.root, `server-${disk}.json`);
+}
+
+/** Implements `SourceDisk.send`. */
+export function senderOf(files: VmFiles, disk: ServedDisk): SourceDisk["send"] {
+  return async (session, name, tag) => {
+    using source = await openUnchanging(files, disk, tag);
+    await sendDifferences({ name, source, session, whileLocked: withoutLock });
+  };
+}
+
+/** A guest may use the disk while a snapshot is read, because its tables and data never change. */
+async function openUnchanging(files: VmFiles, disk: ServedDisk, tag: string | undefined): Promise<NbdClient> {
+  await using base = disk.base && (await open(disk.base.path, "r"));
+  const options = ["--read-only", ...(tag === undefined ? [] : [`--load-snapshot=snapshot.name=${tag}`])];
+  const command = planServer(files, disk, options, { isShared: true });
+  const { started, listener } = listenInChild(files.directory.root, "snapshot.sock", (descriptor) =>
+    spawnProcess({
+      ...command,
+      extra: [descriptor, ...(base ? [base.fd] : [])],
+      detached: true,
+      parentDeathSignal: "KILL",
+    }),
+  );
+  try {
+    const child = await started;
+    const connection = await listener.connect();
+    if (connection === undefined) throw new BlixardError("TOOL_FAILED", "qemu-nbd has ended");
+    connection.once("close", () => child.kill("SIGKILL"));
+    return await connectNbd(connection, "", [ALLOCATION]);
+  } finally {
+    listener.close();
+  }
+}
+
+function planServer(
+  { vmId, directory, host: { confinement, tools } }: VmFiles,
+  { name, base }: ServedDisk,
+  options: readonly string[],
+  { keyFolder, isShared = false }: { readonly keyFolder?: string; readonly isShared?: boolean },
+): KeptCommand {
+  const program = findTool("qemu-nbd", tools);
+  const file = { driver: "file", filename: diskFileName(name) };
+  const more = isShared ? { "force-share": true } : {};
+  // Never open the backing file that the header of the disk names.
+  const node = { driver: "qcow2", file, backing: base ? baseNode(base.format) : null, ...diskTables, ...more };
+  const reads = keyFolder === undefined ? [] : [keyFolder];
+  const jailed = confinement.confine(vmId, findTool("sh", tools), {
+    folder: directory.guest,
+    reads,
+    starts: [program],
+  });
+  // The description shows in `ps` which VM the server belongs to.
+  const description = `--description=${directory.root}`;
+  return {
+    ...jailed,
+    args: ["-c", ACTIVATE, "sh", program, description, ...options, `json:${JSON.stringify(node)}`],
+    environment: toolEnvironment(program, tools),
+    stderr: "ignore",
+  };
+}
+
+function baseNode(format: DiskFormat): unknown {
+  const file = { driver: "file", filename: `/proc/self/fd/${BASE_DESCRIPTOR}`, "read-only": true };
+  return { driver: format, "read-only": true, file, ...(format === "qcow2" ? { backing: null } : {}) };
+}
+
+/** @returns its directory */
+async function writeKey({ vmId, directory, host }: VmFiles, disk: string, key: string): Promise<string> {
+  const folder = join(directory.root, `key-${disk}`);
+  const user = host.confinement.userOf(vmId);
+  await mkdir(folder, { recursive: true });
+  await chmod(folder, 0o711);
+  await writeFile(join(folder, "keys.psk"), `${KEY_IDENTITY}:${key}\n`, { mode: 0o600 });
+  if (user !== undefined) await chown(join(folder, "keys.psk"), user.uid, user.gid);
+  return folder;
+}
+
+async function listenOnFreePort({ host, first, count }: CopyPorts): Promise<{ listener: Server; port: number }> {
+  for (let port = first; port < first + count; port++) {
+    const listener = createServer((socket) => socket.destroy());
+    try {
+      await once(listener.listen({ host, port }), "listening");
+      tuneListener(listener, KEEP_ALIVE);
+      return { listener, port };
+    } catch (error) {
+      listener.close();
+      if (systemCodeOf(error) !== "EADDRINUSE") throw error;
+    }
+  }
+  throw new BlixardError("PORT_TAKEN", `all ports for copies of disks are taken: ${first} to ${first + count - 1}`, {
+    hint: "Choose other ports with runtime.first_copy_port.",
+  });
+}

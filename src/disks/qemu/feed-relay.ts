@@ -1,0 +1,107 @@
+/** Looks after a relay for the daemon: restarts it, gets tickets for it, and finds out how long writes wait. */
+import type { Clock } from "#base/clock.ts";
+import { causeChain } from "#base/errors.ts";
+import type { Tasks } from "#base/tasks.ts";
+import { backoffMs } from "#base/waiting.ts";
+import { createWakeSignal } from "#base/wake-signal.ts";
+import type { CopyRoute } from "#runtime/other-hosts.ts";
+import { openCopySession } from "../protocol/copy-session.ts";
+import type { RelayLink, RelayStatus } from "./relay-link.ts";
+
+export interface RelayFeed {
+  /** Writes have been waiting, or the relay has been away, for this long. It is 0 if neither applies. */
+  readonly waitingMs: number;
+  /** It has a connection for each disk. */
+  readonly isConnected: boolean;
+  /** Explains why a connection is missing. It may be empty. */
+  readonly problem: string;
+  /** The servers have just ended, so it is worth asking at once. */
+  hurry(): void;
+}
+
+export interface RelayFeedOptions {
+  readonly route: CopyRoute;
+  /** Connects to the relay, and starts it if necessary. */
+  readonly openRelay: () => Promise<RelayLink>;
+  readonly onWait: (wait: RelayStatus["waits"][number]) => void;
+  readonly clock: Clock;
+  readonly vmId: string;
+  readonly tasks: Tasks;
+}
+
+const POLL_MS = 200;
+const CONNECTING_POLL_MS = 10;
+const TICKET_TIMEOUT_MS = 10_000;
+const RETRY = { initialMs: 50, maximumMs: 1_000 };
+
+/** Continues until the signal is aborted. */
+export function feedRelay(options: RelayFeedOptions, signal: AbortSignal): RelayFeed {
+  const { route, openRelay, onWait, clock, vmId, tasks } = options;
+  const task = { name: "disk_copy", vmId, signal } as const;
+  const wake = createWakeSignal(clock);
+  let status: RelayStatus | undefined;
+  /** The relay last answered at this time. */
+  let statusAtMs = clock.monotonicMs();
+  let problem = "";
+  let attempts = 0;
+  let retryAtMs = 0;
+  let isAsking = false;
+
+  async function getTickets(relay: RelayLink, disks: RelayStatus["needTickets"]): Promise<void> {
+    isAsking = true;
+    using session = openCopySession(route, clock, signal);
+    try {
+      for (const { name: disk, sizeBytes } of disks) {
+        const { ticket } = await session.ask({ kind: "ticket", disk, sizeBytes }, { timeoutMs: TICKET_TIMEOUT_MS });
+        if (ticket !== undefined) await relay.connect(route.epoch, disk, { ...ticket, host: route.host });
+      }
+      problem = "";
+    } catch (error) {
+      problem = causeChain(error).at(-1) ?? "";
+    } finally {
+      retryAtMs = clock.monotonicMs() + backoffMs(attempts++, RETRY);
+      isAsking = false;
+      wake.wake();
+    }
+  }
+
+  async function follow(): Promise<void> {
+    const mayAsk = !isAsking && clock.monotonicMs() >= retryAtMs;
+    const relay = await openRelay();
+    status = await relay.status(route.epoch);
+    statusAtMs = clock.monotonicMs();
+    for (const wait of status.waits) onWait(wait);
+    // A program may give up, and send its span, before the write completes.
+    if (status.waitingMs >= POLL_MS) onWait({ startTimeMs: clock.now() - status.waitingMs, timeMs: clock.now() });
+    if (status.isConnected && status.waitingMs < POLL_MS) attempts = 0;
+    // The other host may hang, and the waits must still be measured.
+    const { needTickets } = status;
+    if (mayAsk && needTickets.length > 0) tasks.run(task, () => getTickets(relay, needTickets));
+  }
+
+  const following = tasks.repeat({ ...task, clock, backoff: POLL_MS, wake }, async () => {
+    await follow().catch((error: unknown) => {
+      status = undefined;
+      throw error;
+    });
+    return status?.isConnected === false && attempts <= 1 ? CONNECTING_POLL_MS : POLL_MS;
+  });
+  following.start();
+
+  return {
+    get waitingMs() {
+      const silenceMs = clock.monotonicMs() - statusAtMs;
+      return status === undefined ? silenceMs : status.waitingMs;
+    },
+    get isConnected() {
+      return status?.isConnected === true;
+    },
+    get problem() {
+      return status === undefined ? "the process that sends them does not answer" : problem || status.problem;
+    },
+    hurry() {
+      attempts = retryAtMs = 0;
+      wake.wake();
+    },
+  };
+}

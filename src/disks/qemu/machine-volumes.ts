@@ -1,0 +1,168 @@
+/** Attaches, grows and detaches volumes while the guest runs. QEMU knows which it has, also after a restart of the daemon. */
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { withDeadline } from "#base/waiting.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
+import type { VolumeDisk } from "../rules/vm-volumes.ts";
+import type { GuestChannel } from "#runtime/guest-channel.ts";
+import { diskFileName, OVERLAY_NAME } from "./vm-disks.ts";
+import type { Execute } from "#runtime/qemu/monitor/qmp-client.ts";
+import { query } from "#runtime/qemu/monitor/qmp-query.ts";
+import type { InstanceNote } from "#runtime/qemu/plan/instance-note.ts";
+import {
+  guestDiskWord,
+  nodeOfDisk,
+  planVolumeDevice,
+  slotsOf,
+  volumeOfNode,
+} from "#runtime/qemu/plan/disk-arguments.ts";
+
+export interface MachineVolumes {
+  /** The instance's note, with the disks that the machine has now. */
+  readonly note: InstanceNote;
+  /** Asks QEMU for them. */
+  refresh(): Promise<void>;
+  /**
+   * Returns the SCSI target that the disk has, or would get. That is the store's choice, unless the machine uses it
+   * otherwise: a recovered store may have forgotten a disk, or know it at another target.
+   */
+  slotOf(disk: VmDisk): number;
+  /** 0: a daemon ended halfway. Undefined: the machine has nothing of it. */
+  pluggedBytes(disk: VolumeDisk): Promise<number | undefined>;
+  plug(disk: VolumeDisk): Promise<void>;
+  unplug(disk: VolumeDisk): Promise<void>;
+}
+
+const UNPLUG = { attempts: 100, pauseMs: 50 };
+/** Growing a large file system takes a while. */
+const GUEST_TIMEOUT_MS = 120_000;
+const MAXIMUM_MESSAGE_LENGTH = 300;
+const NOT_FOUND_EXIT_CODE = 127;
+const NOT_GROWN_EXIT_CODE = 3;
+/** Runs the command after the disk's name, unless the guest uses that disk or a partition. Every guest has these tools. */
+const UNLESS_IN_USE = String.raw`link=/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_$0
+[ -e "$link" ] || exec "$@"
+device=$(basename "$(readlink "$link")")
+use=
+for holder in /sys/block/$device/holders/* /sys/block/$device/$device*/holders/*; do
+	[ ! -e "$holder" ] || use="uses it for LVM, RAID or encryption. End that"
+done
+! grep -qs "^/dev/$device[0-9]* " /proc/swaps || use="swaps to it. Run swapoff"
+! grep -qE "^(/dev/$device[0-9]*|$link) " /proc/mounts || use="has mounted it. Unmount it"
+[ -n "$use" ] || exec "$@"
+echo "the guest $use there, or stop the VM" >&2
+exit 1`;
+
+export function createMachineVolumes(launched: InstanceNote, execute: Execute, clock: Clock): MachineVolumes {
+  let { disks } = launched;
+  let { saved } = launched.machine;
+  const listNodes = () => query(execute, "query-named-block-nodes", { flat: true });
+  const hasDevice = async (id: string): Promise<boolean> =>
+    (await query(execute, "query-block")).some(({ qdev }) => qdev === id);
+
+  async function nodeBytes(disk: VolumeDisk): Promise<number | undefined> {
+    return (await listNodes()).find((node) => node["node-name"] === nodeOfDisk(disk.name))?.image?.["virtual-size"];
+  }
+
+  async function refresh(): Promise<void> {
+    const names = (await listNodes()).flatMap((node) => volumeOfNode(node["node-name"]) ?? []).toSorted();
+    disks = launched.disks.includes(OVERLAY_NAME) ? [OVERLAY_NAME, ...names] : names;
+    const plugged = [];
+    for (const name of names) {
+      const id = nodeOfDisk(name);
+      const property = { path: `/machine/peripheral/${id}`, property: "scsi-id" };
+      if (await hasDevice(id)) plugged.push({ name, slot: await query(execute, "qom-get", property) });
+    }
+    saved = { ...launched.machine.saved, diskSlots: [], ...slotsOf(plugged) };
+  }
+
+  function slotOf({ name, volume }: VmDisk): number {
+    const { diskSlots = [] } = saved;
+    if (diskSlots.includes(name)) return diskSlots.indexOf(name);
+    return volume === undefined || diskSlots[volume.slot] ? [...diskSlots, ""].indexOf("") : volume.slot;
+  }
+
+  return {
+    note: {
+      ...launched,
+      machine: {
+        ...launched.machine,
+        get saved() {
+          return saved;
+        },
+      },
+      get disks() {
+        return disks;
+      },
+    },
+    refresh,
+    slotOf,
+    async pluggedBytes(disk) {
+      const sizeBytes = await nodeBytes(disk);
+      return sizeBytes === undefined || (await hasDevice(nodeOfDisk(disk.name))) ? sizeBytes : 0;
+    },
+    async plug(disk) {
+      const { plan } = launched.machine;
+      const { name, sizeBytes: size } = disk;
+      const { node, device } = planVolumeDevice(plan, { name, fileName: diskFileName(name), slot: slotOf(disk) });
+      if ((await nodeBytes(disk)) === undefined) await execute("blockdev-add", node);
+      await refresh();
+      if (((await nodeBytes(disk)) ?? 0) < size) await execute("block_resize", { "node-name": device.id, size });
+      if (!(await hasDevice(device.id))) await execute("device_add", device);
+      await refresh();
+    },
+    async unplug(disk) {
+      const id = nodeOfDisk(disk.name);
+      if (await hasDevice(id)) await execute("device_del", { id });
+      // The device gives its node up a moment later.
+      for (let attempt = 1; (await nodeBytes(disk)) !== undefined; attempt++) {
+        await execute("blockdev-del", { "node-name": id }).catch(async (error: unknown) => {
+          if (attempt === UNPLUG.attempts) throw error;
+          await clock.delay(UNPLUG.pauseMs);
+        });
+      }
+      await refresh();
+    },
+  };
+}
+
+/**
+ * Runs `images/demo/disks` in the guest. Other guests find disks without a path themselves.
+ * @throws BlixardError GUEST_*, DISK_NOT_GROWN
+ */
+export async function tellGuest(
+  { guest, volumes }: { readonly guest: GuestChannel; readonly volumes: MachineVolumes },
+  clock: Clock,
+  verb: "add" | "remove",
+  disk: VmDisk,
+): Promise<void> {
+  const word = guestDiskWord(disk, volumes.slotOf(disk));
+  const isOptional = disk.path === undefined;
+  const guard = isOptional && verb === "remove" ? ["/bin/sh", "-c", UNLESS_IN_USE, disk.name] : [];
+  const command = { argv: [...guard, "/bin/blixard-disks", verb, word], isOutsideContainer: true };
+  try {
+    await withDeadline(clock, GUEST_TIMEOUT_MS, undefined, async (signal) => {
+      using program = await guest.run(command, signal);
+      program.stdin.end();
+      program.stdout.resume();
+      let message = "";
+      program.stderr.on(
+        "data",
+        (data: Buffer) => (message = `${message}${data.toString()}`.slice(0, MAXIMUM_MESSAGE_LENGTH)),
+      );
+      const exit = await program.exit;
+      const code = exit.kind === "exited" ? exit.code : 1;
+      if (code === NOT_FOUND_EXIT_CODE) throw new BlixardError("GUEST_AGENT_MISSING", "the guest cannot mount disks");
+      const failure = code === NOT_GROWN_EXIT_CODE ? "DISK_NOT_GROWN" : "GUEST_REQUEST_FAILED";
+      if (code !== 0) throw new BlixardError(failure, message.trim().replaceAll("\n", "; "));
+    });
+  } catch (error) {
+    // Such a guest finds the disk without the agent, so it does not matter whether that answers.
+    if (isOptional && verb === "add" && !volumes.note.expectsAgent) return;
+    if (toBlixardError(error).code !== "GUEST_AGENT_MISSING") throw error;
+    if (isOptional || verb === "remove") return;
+    throw new BlixardError("GUEST_AGENT_MISSING", `the guest has not mounted it at ${disk.path}`, {
+      hint: "Only container images with Blixard's agent mount disks. Attach it without a path, and mount it in the guest.",
+    });
+  }
+}

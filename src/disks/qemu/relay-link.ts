@@ -1,0 +1,169 @@
+/** The daemon's side of a guest's relay (`relay-main.ts`): starts it, finds that of an earlier daemon, and ends it. */
+import { open } from "node:fs/promises";
+import { join } from "node:path";
+import * as z from "zod/mini";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
+import { atMost } from "#base/waiting.ts";
+import type { ByteRange } from "#nbd/nbd-client.ts";
+import { listenAtPath } from "#process/child-listener.ts";
+import { isAlive, isSameProcess, type ProcessIdentity } from "#process/identity.ts";
+import { identitySchema } from "#process/identity-schema.ts";
+import { filesOfEntry } from "#process/jail/program-files.ts";
+import {
+  endKeptProcess,
+  findKeptProcess,
+  removeKeptProcess,
+  replaceNote,
+  startKeptProcess,
+  waitForGreeting,
+} from "#process/keeper/kept-process.ts";
+import { createLineSplitter } from "#process/line-splitter.ts";
+import { COMPILER_GUARD } from "#process/node-flags.ts";
+import type { ChildHandle } from "#process/spawn.ts";
+import type { VmFiles } from "./confined-qemu-img.ts";
+import { exists } from "./vm-disks.ts";
+import { connectToQemu } from "#runtime/qemu/monitor/qemu-socket.ts";
+import { CONTROL_SOCKET, QEMU_SOCKET, type RelayCommand, type RelaySettings } from "./relay-protocol.ts";
+import type { Ticket } from "./secure-nbd.ts";
+
+/** Methods reject with BlixardError HYPERVISOR_FAILED if the relay has ended or hangs. Disposing of it leaves the relay running. */
+export interface RelayLink extends Disposable {
+  readonly isOpen: boolean;
+  configure(settings: RelaySettings): Promise<void>;
+  setTargets(epochs: readonly number[]): Promise<void>;
+  status(epoch: number): Promise<RelayStatus>;
+  connect(epoch: number, disk: string, ticket: Ticket): Promise<void>;
+  /**
+   * No new write of the guest to this range reaches the copy during `work`.
+   * @returns the writes that were under way or held back meanwhile
+   */
+  whileLocked(epoch: number, disk: string, range: ByteRange, work: () => Promise<void>): Promise<readonly ByteRange[]>;
+  /** The guest's writes no longer wait for the copy. */
+  release(): Promise<void>;
+}
+
+const disksSchema = z.array(z.object({ name: z.string(), sizeBytes: z.number() }));
+const statusSchema = z.object({
+  /** The oldest write that is not confirmed has waited for this long. */
+  waitingMs: z.number(),
+  isConnected: z.boolean(),
+  needTickets: disksSchema,
+  /** Explains why the last connection or write failed. It is empty if a write has succeeded since. */
+  problem: z.string(),
+  /** Long waits that have ended since the last status. */
+  waits: z.array(z.object({ startTimeMs: z.number(), timeMs: z.number() })),
+});
+export type RelayStatus = z.output<typeof statusSchema>;
+const rangesSchema = z.array(z.object({ offset: z.number(), length: z.number() }));
+const noteSchema = z.object({ hypervisor: identitySchema, settings: z.object({ disks: disksSchema }) });
+
+/** When run from source, it is in this folder; in a bundle, it is beside the entry point. */
+const ENTRY = join(import.meta.dirname, import.meta.filename.endsWith(".ts") ? "relay-main.ts" : "../copy-relay.js");
+const RECORD = "relay.json";
+const TIMEOUT_MS = 20_000;
+const MAXIMUM_LINE_BYTES = 2 ** 20;
+
+/** Ends the VM's previous relay first. @param hypervisor the relay ends with this process */
+export async function startRelay(
+  { vmId, directory: { root, guest }, host: { confinement } }: VmFiles,
+  hypervisor: ProcessIdentity,
+  settings: RelaySettings,
+  clock: Clock,
+): Promise<RelayLink> {
+  // Its record stays, for the next attempt if this one fails.
+  await endKeptProcess(join(root, RECORD), { graceMs: 0 });
+  await using stat = await open(`/proc/${hypervisor.pid}/stat`).catch(() => undefined);
+  if (stat === undefined || !isAlive(hypervisor)) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
+  // It carries the guest's writes, so it keeps the node's priority.
+  const rules = { isRelay: true, network: "host", reads: filesOfEntry(ENTRY), niceness: undefined } as const;
+  const jailed = confinement.confine(vmId, process.execPath, rules);
+  const args = [COMPILER_GUARD, ENTRY, root, JSON.stringify(settings)];
+  const start = (...listeners: readonly number[]): Promise<ChildHandle> =>
+    startKeptProcess(
+      join(root, RECORD),
+      { ...jailed, args, extra: [...listeners, stat.fd], stdout: "pipe", stderr: "ignore" },
+      { hypervisor, settings },
+    );
+  const child = await listenAtPath(join(root, CONTROL_SOCKET), (control) =>
+    listenAtPath(join(guest, QEMU_SOCKET), (qemu) => start(control, qemu), confinement.userOf(vmId)),
+  );
+  try {
+    if ((await atMost(clock, TIMEOUT_MS, waitForGreeting(child))) !== true) throw relayFailed("does not start");
+    return await openLink(root, clock);
+  } catch (error) {
+    child.kill("SIGKILL");
+    throw error;
+  }
+}
+
+/** Returns whether a relay was started, and `endRelay` has not been called since. */
+export function hasRelay(root: string): Promise<boolean> {
+  return exists(join(root, RECORD));
+}
+
+export async function endRelay(root: string): Promise<void> {
+  await removeKeptProcess(join(root, RECORD), { graceMs: 0 });
+}
+
+/** Returns the settings of this QEMU's relay, even after a crash. It ignores a relay of the VM's previous QEMU. */
+export function readRelaySettings(root: string, qemu: ProcessIdentity): RelaySettings | undefined {
+  const note = readNote(root);
+  return note && isSameProcess(note.hypervisor, qemu) ? note.settings : undefined;
+}
+
+/** Undefined: this QEMU has none that runs. */
+export async function connectRelay(root: string, qemu: ProcessIdentity, clock: Clock): Promise<RelayLink | undefined> {
+  return readRelaySettings(root, qemu) && openLink(root, clock).catch(() => undefined);
+}
+
+function readNote(root: string) {
+  return findKeptProcess(join(root, RECORD), noteSchema)?.note;
+}
+
+async function openLink(root: string, clock: Clock): Promise<RelayLink> {
+  const socket = await connectToQemu(root, CONTROL_SOCKET);
+  const waiting: ((line: string | undefined) => void)[] = [];
+  const lines = createLineSplitter({ maximumBytes: MAXIMUM_LINE_BYTES, onLine: (line) => waiting.shift()?.(line) });
+  socket.on("data", (chunk: Buffer) => lines.push(chunk)).on("error", () => undefined);
+  socket.once("end", () => socket.destroy());
+  socket.once("close", () => waiting.splice(0).map((resolve) => resolve(undefined)));
+
+  async function ask<Schema extends z.ZodMiniType>(command: RelayCommand, schema: Schema): Promise<z.output<Schema>> {
+    if (socket.destroyed) throw relayFailed("has ended");
+    const line = new Promise<string | undefined>((resolve) => waiting.push(resolve));
+    socket.write(`${JSON.stringify(command)}\n`);
+    const answer = matchJson(schema, (await atMost(clock, TIMEOUT_MS, line)) ?? "");
+    if (answer !== undefined) return answer;
+    socket.destroy();
+    throw relayFailed("does not answer");
+  }
+
+  return {
+    get isOpen() {
+      return !socket.destroyed;
+    },
+    async configure(settings) {
+      replaceNote(join(root, RECORD), { ...readNote(root), settings });
+      await ask({ kind: "configure", settings }, z.null());
+    },
+    setTargets: async (epochs) => void (await ask({ kind: "targets", epochs }, z.null())),
+    status: (epoch) => ask({ kind: "status", epoch }, statusSchema),
+    connect: async (epoch, disk, ticket) => void (await ask({ kind: "connect", epoch, disk, ticket }, z.null())),
+    async whileLocked(epoch, disk, range, work) {
+      await ask({ kind: "lock", epoch, disk, range }, z.null());
+      const outcome = await Promise.allSettled([work()]);
+      // The answer also proves that this relay has held the lock all the time.
+      const touched = await ask({ kind: "unlock" }, rangesSchema);
+      if (outcome[0].status === "rejected") throw outcome[0].reason;
+      return touched;
+    },
+    release: async () => void (await ask({ kind: "release" }, z.null())),
+    [Symbol.dispose]: () => void socket.destroy(),
+  };
+}
+
+function relayFailed(what: string): BlixardError {
+  return new BlixardError("HYPERVISOR_FAILED", `the process that sends writes to the copy ${what}`);
+}
