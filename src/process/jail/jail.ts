@@ -55,6 +55,10 @@ export interface JailRules {
   readonly nominalCapabilities?: readonly string[];
   /** setns(2) succeeds without any effect. Even to enter its own namespace, a program would need `sys_admin`. */
   readonly ignoresSetns?: boolean;
+  /** Setting SO_REUSEADDR succeeds without any effect. With that option, every user of the host could take a UDP port over. */
+  readonly ignoresAddressReuse?: boolean;
+  /** It may talk to nftables, which also needs `net_admin`. */
+  readonly usesNftables?: boolean;
   /**
    * A program in another network that opens its own ports on the host, as HAProxy does. Pass a descriptor of the host's
    * network in `extra`, where it gets this number. The program finds it as the namespace `host` of ip-netns(8). It starts

@@ -27,7 +27,7 @@ const REFUSED_CALLS = {
   userfaultfd: 323,
   pidfd_getfd: 438,
 };
-const CALLS = { socket: 41, socketpair: 53, clone: 56, io_uring_setup: 425, clone3: 435 };
+const CALLS = { socket: 41, socketpair: 53, setsockopt: 54, clone: 56, io_uring_setup: 425, clone3: 435 };
 const FIRST_X32_CALL = 0x40000000;
 const AUDIT_ARCH_X86_64 = 0xc000003e;
 const NAMESPACE_FLAGS = 0x7e020000;
@@ -38,9 +38,12 @@ const FAMILIES = { unix: 1, inet: 2, inet6: 10, netlink: 16, packet: 17 };
 const IP_PROTOCOLS = { default: 0, icmp: 1, tcp: 6, udp: 17, icmpv6: 58 };
 /** With `net_admin`, others would reach nftables and the keys of the tunnels. */
 const NETLINK_PROTOCOLS = { route: 0 };
+const NETLINK_NETFILTER = 12;
+const SOL_SOCKET = 1;
+const SO_REUSEADDR = 2;
 
 /** Offsets in `struct seccomp_data`. */
-const FIELDS = { call: 0, architecture: 4, firstArgument: 16, thirdArgument: 32 };
+const FIELDS = { call: 0, architecture: 4, firstArgument: 16, secondArgument: 24, thirdArgument: 32 };
 const TESTS = { equals: 0x15, isAtLeast: 0x35, hasBitOf: 0x45 };
 
 type Instruction = readonly [code: number, skipIfTrue: number, skipIfFalse: number, value: number];
@@ -65,6 +68,8 @@ const allowProtocols = (protocols: Readonly<Record<string, number>>): Instructio
 interface FilterRules {
   readonly usesIoUring?: boolean;
   readonly ignoresSetns?: boolean;
+  readonly ignoresAddressReuse?: boolean;
+  readonly usesNftables?: boolean;
   readonly opensHostPorts?: object;
   readonly nominalCapabilities?: readonly string[];
 }
@@ -73,13 +78,21 @@ interface FilterRules {
 export function planSystemCallFilter(rules: FilterRules): Buffer | undefined {
   const { usesIoUring = false, ignoresSetns = false, nominalCapabilities } = rules;
   if (process.arch !== "x64") return undefined;
+  const netlinkProtocols = { ...NETLINK_PROTOCOLS, ...(rules.usesNftables && { netfilter: NETLINK_NETFILTER }) };
   const local = when("equals", FAMILIES.unix, allow);
   const families = [
     ...local,
     ...when("equals", FAMILIES.packet, allow),
     ...[FAMILIES.inet, FAMILIES.inet6].flatMap((family) => when("equals", family, ...allowProtocols(IP_PROTOCOLS))),
-    ...when("equals", FAMILIES.netlink, ...allowProtocols(NETLINK_PROTOCOLS)),
+    ...when("equals", FAMILIES.netlink, ...allowProtocols(netlinkProtocols)),
   ];
+  const socketOptions = when(
+    "equals",
+    SOL_SOCKET,
+    load("thirdArgument"),
+    ...when("equals", SO_REUSEADDR, ignore),
+    allow,
+  );
   const namespaces = when("hasBitOf", NAMESPACE_FLAGS, refuse("EPERM"));
   const onlyUsers = [load("firstArgument"), ...when("equals", USER_NAMESPACE_FLAG, allow), refuse("EPERM")];
   const calls = [
@@ -87,6 +100,9 @@ export function planSystemCallFilter(rules: FilterRules): Buffer | undefined {
     ...when("isAtLeast", FIRST_X32_CALL, refuse("ENOSYS")),
     ...(rules.opensHostPorts === undefined ? [] : when("equals", REFUSED_CALLS.setns, allow)),
     ...(ignoresSetns ? when("equals", REFUSED_CALLS.setns, ignore) : []),
+    ...(rules.ignoresAddressReuse
+      ? when("equals", CALLS.setsockopt, load("secondArgument"), ...socketOptions, allow)
+      : []),
     ...(nominalCapabilities === undefined ? [] : when("equals", REFUSED_CALLS.unshare, ...onlyUsers)),
     ...Object.values(REFUSED_CALLS).flatMap((call) => when("equals", call, refuse("EPERM"))),
     ...(usesIoUring ? [] : when("equals", CALLS.io_uring_setup, refuse("ENOSYS"))),
