@@ -155,6 +155,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
 /** Disks have one home for all layers. Each of its parts follows the rules of the layer that is named here. */
 const layersOfDisks: Readonly<Record<string, string>> = {
   rules: "model",
+  volumes: "kinds",
   leader: "control",
   node: "agent",
   protocol: "runtime",

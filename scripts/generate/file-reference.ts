@@ -4,7 +4,7 @@ import { fileKeys, type TableFormat, tableFormats } from "#cli/file/file-format.
 import type { FileKey } from "#cli/file/file-keys.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { requestFieldName, vmFieldEntries } from "#model/vm/vm-fields.ts";
-import { needsRelease } from "#kinds/group/versions.ts";
+import { needsRelease } from "#kinds/declared/group/versions.ts";
 import { escapeCell } from "./markdown.ts";
 import type { GeneratedFiles } from "./output.ts";
 

@@ -1,19 +1,19 @@
 /** The table of kinds. `kind.ts` says what follows from it. */
-import { backupPolicyKind } from "./backup-policy.ts";
-import { backupTargetKind } from "./backup-target.ts";
-import { certificateKind } from "./certificate.ts";
-import { groupKind } from "./group/group.ts";
-import { jobKind } from "./job/job.ts";
+import { backupPolicyKind } from "./declared/backup/backup-policy.ts";
+import { backupTargetKind } from "./declared/backup/backup-target.ts";
+import { certificateKind } from "./declared/certificate/certificate.ts";
+import { groupKind } from "./declared/group/group.ts";
+import { jobKind } from "./declared/job/job.ts";
 import type { DerivedKind, Kind } from "./kind.ts";
-import { networkKind } from "./network.ts";
-import { memberKind, nodeAddressesKind, peerKind } from "./network-members.ts";
-import { exportingProjectKind, projectKind } from "./project.ts";
-import { routeKind } from "./route.ts";
-import { publicationKind } from "./publication.ts";
-import { ruleKind } from "./rule.ts";
-import { secretKind } from "./secret/secret.ts";
-import { serviceKind } from "./service.ts";
-import { volumeKind } from "./volume.ts";
+import { networkKind } from "./declared/network/network.ts";
+import { memberKind, nodeAddressesKind, peerKind } from "./declared/network/network-members.ts";
+import { exportingProjectKind, projectKind } from "./declared/project.ts";
+import { routeKind } from "./declared/network/route.ts";
+import { publicationKind } from "./declared/network/publication.ts";
+import { ruleKind } from "./declared/network/rule.ts";
+import { secretKind } from "./declared/secret/secret.ts";
+import { serviceKind } from "./declared/network/service.ts";
+import { volumeKind } from "./declared/volume.ts";
 
 /** Each kind comes after those that it uses. */
 export const allKinds: readonly Kind[] = [

@@ -39,7 +39,7 @@ import type {
 import type { VmFieldName, VmSpecValues } from "#model/vm/vm-fields.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import type { BackupView } from "./backup-view.ts";
-import type { SecretPurpose } from "./secret/secret-value.ts";
+import type { SecretPurpose } from "./declared/secret/secret-value.ts";
 
 export interface KindMessage extends Message {
   metadata?: Metadata | undefined;
@@ -213,7 +213,7 @@ interface KindRules<T extends KindMessage> {
   settle?(spec: SpecOf<T>, request: SpecRequest<T>): SpecOf<T>;
   /** A recovery without the cluster's key has emptied the secret fields. This removes what is useless without them. */
   afterKeyLoss?(object: ObjectOf<T>): ObjectOf<T>;
-  /** These secret fields can name a secret of this purpose instead of a value: see `secret/secret-references.ts`. */
+  /** These secret fields can name a secret of this purpose instead of a value: see `secret-references.ts`. */
   readonly secretPurposes?: Readonly<Record<string, SecretPurpose>>;
   /** The object's project is used without being named here. */
   uses?(spec: SpecOf<T>): readonly Use[];

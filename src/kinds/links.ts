@@ -1,7 +1,7 @@
 /** Finds the links of an object or a VM: the objects that it uses, and the unique values that it holds. Pure. */
 import { type Claim, type Kind, type ObjectName, type ObjectOf, TRASH } from "./kind.ts";
-import { projectKind } from "./project.ts";
-import { usesOfReferences } from "./secret/secret-references.ts";
+import { projectKind } from "./declared/project.ts";
+import { usesOfReferences } from "./secret-references.ts";
 import { imageOfPinned, usesOfVm, vmOf } from "./vm-settings.ts";
 
 export interface UsedObject extends ObjectName {

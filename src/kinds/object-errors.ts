@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import { listFirst } from "#model/names.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { type Claim, nounOf, type ObjectName } from "./kind.ts";
-import { projectKind } from "./project.ts";
+import { projectKind } from "./declared/project.ts";
 
 const MAXIMUM_USERS_NAMED = 5;
 

@@ -17,7 +17,7 @@ import {
 } from "./kind.ts";
 import { usesOf } from "./links.ts";
 import { objectChanged, objectInUse, objectNameTaken, objectNotFound } from "./object-errors.ts";
-import { resolveReferences, withReferences } from "./secret/secret-references.ts";
+import { resolveReferences, withReferences } from "./secret-references.ts";
 import { buildSpec, changedFields, type FieldValue, isSet, parseSpec, readField } from "./spec.ts";
 import { changedVmFields, MAXIMUM_OWNER_NAME_LENGTH, mergeVmSettings, namesStartSetting, vmOf } from "./vm-settings.ts";
 

@@ -30,8 +30,8 @@ import { isAbsent, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { checkVariables, differingFields } from "#model/vm/vm-update.ts";
 import { vmSpecFromMessage, vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import type { FixedVmFields, Kind, KindView, ObjectOf, PinnedVm, Use } from "./kind.ts";
-import { useOfSecret } from "./secret/secret.ts";
-import { pinSecrets } from "./secret/vm-secrets.ts";
+import { useOfSecret } from "./declared/secret/secret.ts";
+import { pinSecrets } from "./declared/secret/vm-secrets.ts";
 
 /** An object keeps several copies of its settings, and must fit into one transaction together with its answer. */
 const MAXIMUM_SETTINGS_BYTES = 96 * 1024;

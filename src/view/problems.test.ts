@@ -4,11 +4,11 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { GetClusterStatusResponseSchema } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { NodeSchema, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import { type VmSchema, VmState, VmTroubleKind, VmTroubleSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
-import { projectKind } from "#kinds/project.ts";
-import { serviceKind } from "#kinds/service.ts";
-import { volumeKind } from "#kinds/volume.ts";
+import { projectKind } from "#kinds/declared/project.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 import { fakeVm } from "#test/support/fake-vm.ts";
 import { listProblems, type Observed, withWarnings } from "./problems.ts";
 

@@ -1,7 +1,7 @@
 /** Groups in files, against the real API. test/simulation/scenarios/apply-groups.test.ts has what needs a leader. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { groupKind } from "#kinds/group/group.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
 import { createApplyScene, groupTable, vmTable } from "#test/support/apply-scene.ts";
 import { aKernel } from "#test/support/image-files.ts";
 

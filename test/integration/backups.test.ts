@@ -8,7 +8,7 @@ import { inspect } from "node:util";
 import { createDirectArchive } from "#backup/direct-archive.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { BackupTargetSpec } from "#gen/api/blixard/v1/backup_target_pb.ts";
-import { accessOf, backupTargetKind } from "#kinds/backup-target.ts";
+import { accessOf, backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import type { ApiFixtureOptions } from "#test/support/api-server.ts";
 import { aDescription, call, temporaryFolder } from "#test/support/archive-scene.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
 import { inspect } from "node:util";
-import { certificateKind, certificateOf } from "#kinds/certificate.ts";
+import { certificateKind, certificateOf } from "#kinds/declared/certificate/certificate.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { createApplyScene } from "#test/support/apply-scene.ts";
 import { makeCertificate, privatePartOf, type TestCertificateOptions } from "#test/support/web-certificates.ts";

@@ -8,7 +8,7 @@ import fc from "fast-check";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import type { Field, Kind } from "#kinds/kind.ts";
-import { networkKind } from "#kinds/network.ts";
+import { networkKind } from "#kinds/declared/network/network.ts";
 import { callsOf } from "#kinds/object-calls.ts";
 import { buildSpec, type FieldValue, readField } from "#kinds/spec.ts";
 import { parseVmSpecValues, type VmSpecInput } from "#model/vm/vm-spec.ts";
@@ -18,7 +18,7 @@ import { anyCharacter } from "#test/support/any-character.ts";
 import { type ApplyScene, createApplyScene } from "#test/support/apply-scene.ts";
 import { followsFileSchema } from "#test/support/file-schema.ts";
 import { anyVmSpecInput } from "#test/support/vm-spec-arbitrary.ts";
-import { secretKind } from "#kinds/secret/secret.ts";
+import { secretKind } from "#kinds/declared/secret/secret.ts";
 import { vmOf } from "#kinds/vm-settings.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
 

@@ -10,10 +10,10 @@ import {
   ReleaseState,
 } from "#gen/api/blixard/v1/group_pb.ts";
 import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { canaryMsOf } from "#kinds/group/group-spec.ts";
-import { releaseReason, releaseStateName } from "#kinds/group/group-texts.ts";
-import { assignedOf, followSecrets, targetOf, withState } from "#kinds/group/versions.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { canaryMsOf } from "#kinds/declared/group/group-spec.ts";
+import { releaseReason, releaseStateName } from "#kinds/declared/group/group-texts.ts";
+import { assignedOf, followSecrets, targetOf, withState } from "#kinds/declared/group/versions.ts";
 import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
 import { planObjectWrite } from "#store/repositories/object-repository.ts";
 import { startProjects } from "#test/support/project-scene.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
-import { serviceKind } from "#kinds/service.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
 import { planAssignments } from "#model/vm/vm-assignments.ts";
 import { GUEST_SENT } from "#model/vm/vm-migration.ts";
 import { vmKey } from "#store/kv/keys.ts";

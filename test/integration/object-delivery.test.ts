@@ -13,7 +13,7 @@ import { createControlPlaneHandler } from "#api/handlers/control-plane-handler.t
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
 import type { DerivedKind, Kind } from "#kinds/kind.ts";
 import { noLinks, useOfProject } from "#kinds/links.ts";
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { planRecall } from "#model/vm/vm-assignments.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
 import { assignmentCodec, vmIntentCodec } from "#store/records/codecs.ts";

@@ -14,7 +14,7 @@ import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { doneReportOf, firstVolumesOf } from "#disks/rules/vm-volumes.ts";
 import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
 import { defaultQuotas } from "#model/quota.ts";
 import { traceRuleLimits } from "#model/telemetry/trace-rule.ts";

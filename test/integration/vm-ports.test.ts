@@ -1,8 +1,8 @@
 /** Who gets a published port, and what the nodes learn about it. `test/cluster/published-ports.test.ts` sends packets. */
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
-import { memberKind, peerKind } from "#kinds/network-members.ts";
-import { publicationKind, serviceOfPublication } from "#kinds/publication.ts";
+import { memberKind, peerKind } from "#kinds/declared/network/network-members.ts";
+import { publicationKind, serviceOfPublication } from "#kinds/declared/network/publication.ts";
 import { serves } from "#model/network/service-members.ts";
 import { prepare, registerNode } from "#test/support/network-api.ts";
 

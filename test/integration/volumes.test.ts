@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
 import { runCli } from "#cli/run-cli.ts";
 import { nameOf } from "#kinds/kind.ts";
-import { volumeKind, withData } from "#kinds/volume.ts";
+import { volumeKind, withData } from "#kinds/declared/volume.ts";
 import { objectKey } from "#store/kv/keys.ts";
 import { objectCodec } from "#store/records/codecs.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";

@@ -8,7 +8,7 @@ import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
 import { pause } from "#base/waiting.ts";
 import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
-import { accessOf } from "#kinds/backup-target.ts";
+import { accessOf } from "#kinds/declared/backup/backup-target.ts";
 import type { NodeBackups } from "../backups.ts";
 import { exportDisks, transferDisks, type TransferEnvironment } from "./transfer-disks.ts";
 

@@ -10,14 +10,19 @@ import type {
   Publication,
 } from "#gen/api/blixard/node/v1/network_pb.ts";
 import type { Clock } from "#base/clock.ts";
-import { certificateKind, certificateOf } from "#kinds/certificate.ts";
-import { networkKind, networkOf } from "#kinds/network.ts";
-import { clusterAddressesOf, memberKind, nodeAddressesKind, peerKind } from "#kinds/network-members.ts";
-import { redirectOf, routeKind, routeOf } from "#kinds/route.ts";
-import { asServed } from "#kinds/route-move.ts";
-import { ownNetworkOf, publicationKind, serviceOfPublication } from "#kinds/publication.ts";
-import { ruleKind, ruleOf } from "#kinds/rule.ts";
-import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { certificateKind, certificateOf } from "#kinds/declared/certificate/certificate.ts";
+import { networkKind, networkOf } from "#kinds/declared/network/network.ts";
+import {
+  clusterAddressesOf,
+  memberKind,
+  nodeAddressesKind,
+  peerKind,
+} from "#kinds/declared/network/network-members.ts";
+import { redirectOf, routeKind, routeOf } from "#kinds/declared/network/route.ts";
+import { asServed } from "#kinds/declared/network/route-move.ts";
+import { ownNetworkOf, publicationKind, serviceOfPublication } from "#kinds/declared/network/publication.ts";
+import { ruleKind, ruleOf } from "#kinds/declared/network/rule.ts";
+import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
 import type { ClusterAddresses } from "#model/network/egress.ts";
 import type { NetworkMember, NetworkPeer, NetworkRoute, NetworkService } from "#model/network/network.ts";
 import { isLastResort, serves } from "#model/network/service-members.ts";

@@ -18,7 +18,7 @@ import { exportProject } from "#control/apply/export-project.ts";
 import { findMissingCopies } from "#control/apply/missing-copies.ts";
 import { type ApplyInput, MAXIMUM_OBJECTS, type Plan } from "#control/apply/plan-apply.ts";
 import type { Kind, Verb } from "#kinds/kind.ts";
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import {
   defaultProjectOf,
   describePrincipal,
@@ -37,7 +37,7 @@ import { rulesOf } from "../call/method-rules.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { ServerPorts } from "../ports.ts";
 import { deleteImage } from "./image-handler.ts";
-import { withNewestSecrets } from "#kinds/secret/vm-secrets.ts";
+import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 
 const MAXIMUM_REQUEST_BYTES = 16 * 2 ** 20;
 const DECLARATIONS_PER_MESSAGE = 100;

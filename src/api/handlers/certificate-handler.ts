@@ -2,7 +2,7 @@
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { CertificateService } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { requestRenewal } from "#control/certificate/order-changes.ts";
-import { certificateKind } from "#kinds/certificate.ts";
+import { certificateKind } from "#kinds/declared/certificate/certificate.ts";
 import { withStatus } from "#kinds/plan-object.ts";
 import { callerOf, principalOf } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";

@@ -8,8 +8,8 @@ import {
 } from "#gen/api/blixard/v1/connection_pb.ts";
 import { explainConnection, explainRequest } from "#control/network/explain-connection.ts";
 import { inspectNetwork } from "#control/network/inspect-network.ts";
-import { parseHosts } from "#kinds/certificate.ts";
-import { networkKind } from "#kinds/network.ts";
+import { parseHosts } from "#kinds/declared/certificate/certificate.ts";
+import { networkKind } from "#kinds/declared/network/network.ts";
 import { findObject } from "#kinds/plan-object.ts";
 import { addressToNumber } from "#model/address-range.ts";
 import { describe, invalid } from "#model/names.ts";

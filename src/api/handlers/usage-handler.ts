@@ -16,7 +16,7 @@ import {
   type VmUsage as VmUsageMessage,
 } from "#gen/api/blixard/v1/usage_pb.ts";
 import { findObject } from "#kinds/plan-object.ts";
-import { serviceKind } from "#kinds/service.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
 import { selectProjects } from "#model/access/principal.ts";
 import { invalid, parseNodeId } from "#model/names.ts";
 import { nodeNotFound } from "#model/not-found.ts";

@@ -24,7 +24,7 @@ import { type Page, pageNameOf, type PageRequest, parsePageRequest, readPage, se
 import { type Candidates, searchVms, summarizeVms } from "./search-vms.ts";
 import { candidatesOf, parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
 import { watchVms } from "./watch-vms.ts";
-import { withNewestSecrets } from "#kinds/secret/vm-secrets.ts";
+import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 
 interface VmRequest {
   /** Name or ID. */

@@ -1,9 +1,9 @@
 /** The commands that begin, end, list and wait for the runs of jobs. */
 import { type Job, type JobRun, JobRunState, JobSchema, JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { jobKind } from "#kinds/job/job.ts";
-import { causeText, durationText, runSentence, runStateName } from "#kinds/job/job-texts.ts";
-import { activeRunOf, assignedOf, isActive } from "#kinds/job/runs.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
+import { causeText, durationText, runSentence, runStateName } from "#kinds/declared/job/job-texts.ts";
+import { activeRunOf, assignedOf, isActive } from "#kinds/declared/job/runs.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { timestampText } from "#view/time.ts";
 import { GetTraceResponseSchema, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";

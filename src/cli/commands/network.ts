@@ -10,7 +10,7 @@ import { type Rule, RuleSchema, RuleService, type RuleSpec } from "#gen/api/blix
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
-import { ruleKind, ruleText } from "#kinds/rule.ts";
+import { ruleKind, ruleText } from "#kinds/declared/network/rule.ts";
 import { buildSpec, type FieldValue, parseSpec } from "#kinds/spec.ts";
 import { flowPortText } from "#view/network-map.ts";
 import { networkProblemTexts } from "#view/object-texts.ts";

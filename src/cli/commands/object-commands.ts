@@ -13,7 +13,7 @@ import { describeField } from "#model/vm/vm-field-kinds.ts";
 import { labelsText } from "#view/labels-text.ts";
 import { objectProperties } from "#view/object-texts.ts";
 import { ageText } from "#view/time.ts";
-import { referenceText } from "#kinds/secret/secret-references.ts";
+import { referenceText } from "#kinds/secret-references.ts";
 import { pagesOf } from "../client/node-connection.ts";
 import {
   anyText,

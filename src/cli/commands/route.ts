@@ -3,7 +3,7 @@ import { isMessage } from "@bufbuild/protobuf";
 import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { RouteSchema } from "#gen/api/blixard/v1/route_pb.ts";
 import type { Kind } from "#kinds/kind.ts";
-import { routeKind } from "#kinds/route.ts";
+import { routeKind } from "#kinds/declared/network/route.ts";
 import { networkProblemTexts, objectProperties } from "#view/object-texts.ts";
 import { defineCommand } from "../command.ts";
 import { nodeOptions } from "../node-options.ts";

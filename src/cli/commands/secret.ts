@@ -6,14 +6,14 @@ import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { nameOf } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
-import { secretKind, type StoredSecret, usersText, versionOf } from "#kinds/secret/secret.ts";
+import { secretKind, type StoredSecret, usersText, versionOf } from "#kinds/declared/secret/secret.ts";
 import {
   bytesOf,
   MAXIMUM_SECRET_BYTES,
   secretPurposes,
   type SecretValue,
   valueOfBytes,
-} from "#kinds/secret/secret-value.ts";
+} from "#kinds/declared/secret/secret-value.ts";
 import { anyText, choiceOption, defineCommand, flag, repeated, textOption } from "../command.ts";
 import { deletionOptions } from "../confirm.ts";
 import type { CliIo } from "../io.ts";

@@ -1,7 +1,7 @@
 /** `blixard service get`, which adds the figures of the edge to what every kind shows. */
 import { type MemberTraffic, UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { Kind } from "#kinds/kind.ts";
-import { serviceKind } from "#kinds/service.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
 import { objectProperties } from "#view/object-texts.ts";
 import { memberFigures, RECENT_TEXT, trafficProperties } from "#view/service-traffic.ts";
 import { defineCommand } from "../command.ts";

@@ -7,7 +7,7 @@ import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createTurns } from "#base/turns.ts";
 import { type ObjectOf, pathOf } from "#kinds/kind.ts";
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { describePrincipal, hasRole } from "#model/access/principal.ts";
 import { callerWithFile } from "#model/applied.ts";
 import { isProjectName } from "#model/project.ts";

@@ -5,7 +5,7 @@
 import { collide, isSameClaim } from "#kinds/claims.ts";
 import type { Claim, Kind, ObjectOf } from "#kinds/kind.ts";
 import { linksOf } from "#kinds/links.ts";
-import { claimOfVolume, linksOfVm } from "#kinds/vm-links.ts";
+import { claimOfVolume, linksOfVm } from "#kinds/declared/vm-links.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { isOwn, volumesOf } from "#disks/rules/vm-volumes.ts";
 

@@ -17,7 +17,7 @@ import { decideVmSpec, parseVmSpecValues } from "#model/vm/vm-spec.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
-import { referencesIn } from "#kinds/secret/secret-references.ts";
+import { referencesIn } from "#kinds/secret-references.ts";
 import { type GivenVm, readGivenVm, templateOf, vmOf } from "#kinds/vm-settings.ts";
 import { escapeReferences, type ValueSources } from "#model/applied.ts";
 import { lookUpImage } from "#store/cache/find.ts";

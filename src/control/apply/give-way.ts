@@ -1,9 +1,9 @@
 /** Decides how a VM that stays gives up what the apply needs. Changes nothing. */
 import { BlixardError } from "#base/errors.ts";
-import { refuseBusyVolumes } from "#kinds/busy-volumes.ts";
-import { claimOfVolume } from "#kinds/vm-links.ts";
-import { mustStopForCopy } from "#kinds/volume-changes.ts";
-import { statusOfVolume, volumeKind } from "#kinds/volume.ts";
+import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
+import { claimOfVolume } from "#kinds/declared/vm-links.ts";
+import { mustStopForCopy } from "#disks/volumes/volume-changes.ts";
+import { statusOfVolume, volumeKind } from "#kinds/declared/volume.ts";
 import type { Vm, VmIntent, VmSpec } from "#model/vm/vm.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { isStopped, isSuspended, wantedSettings } from "#model/vm/vm-intent.ts";

@@ -3,11 +3,11 @@
  * So those that belong to one handover are deferred together, and written together. Pure.
  */
 import { addIn } from "#base/maps.ts";
-import { certificateKind } from "#kinds/certificate.ts";
-import { groupKind } from "#kinds/group/group.ts";
+import { certificateKind } from "#kinds/declared/certificate/certificate.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
 import { type ObjectName, pathOf } from "#kinds/kind.ts";
-import { routeKind } from "#kinds/route.ts";
-import { serviceKind } from "#kinds/service.ts";
+import { routeKind } from "#kinds/declared/network/route.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
 import type { Step, Transition } from "./steps.ts";
 
 export function servesClients({ kind }: ObjectName): boolean {

@@ -1,7 +1,7 @@
 /** Finds the declared disks and volumes that lack their second copy. Pure. */
 import type { KindView } from "#kinds/kind.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
-import { isInVm, statusOfVolume, userOf, volumeKind, whyVmHasNoCopy } from "#kinds/volume.ts";
+import { isInVm, statusOfVolume, userOf, volumeKind, whyVmHasNoCopy } from "#kinds/declared/volume.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";

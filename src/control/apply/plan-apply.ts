@@ -27,7 +27,7 @@ import { kindNamed } from "#kinds/all-kinds.ts";
 import { type ObjectName, pathOf } from "#kinds/kind.ts";
 import { type UsedObject, useOfProject } from "#kinds/links.ts";
 import { describeObject, objectNotFound, titleOfObject } from "#kinds/object-errors.ts";
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { requireRole } from "#model/access/principal.ts";
 import { parseOrigin } from "#model/applied.ts";
 import { parseProjectName } from "#model/project.ts";

@@ -1,7 +1,7 @@
 /** Plans an apply for images and templates. Neither can change, because disks and saved guests depend on them. */
 import { BlixardError } from "#base/errors.ts";
 import { pathOf } from "#kinds/kind.ts";
-import { linksOfVm } from "#kinds/vm-links.ts";
+import { linksOfVm } from "#kinds/declared/vm-links.ts";
 import { type ImageSource, parseImageSource } from "#model/image/image-source.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { templateFields } from "#model/image/template.ts";
@@ -12,7 +12,7 @@ import { differingFields } from "#model/vm/vm-update.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { noUsage, usageOfVm } from "#model/quota.ts";
 import { checkQuota } from "#store/cache/check-quota.ts";
 import { checkUserData } from "../vm/user-data.ts";

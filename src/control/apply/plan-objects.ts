@@ -15,12 +15,12 @@ import { buildSpec, changedFields, type FieldValue, parseSpec, readField } from 
 import { invalid } from "#model/names.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { checkPowers } from "../objects/object-admission.ts";
-import { networkKind, vmsIn } from "#kinds/network.ts";
-import { claimOfVolume } from "#kinds/vm-links.ts";
-import { requireRoomToGrow, userOf, volumeKind } from "#kinds/volume.ts";
+import { networkKind, vmsIn } from "#kinds/declared/network/network.ts";
+import { claimOfVolume } from "#kinds/declared/vm-links.ts";
+import { requireRoomToGrow, userOf, volumeKind } from "#kinds/declared/volume.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
-import { findReferences, hasOwnSecret, usesOfReferences, withReferences } from "#kinds/secret/secret-references.ts";
+import { findReferences, hasOwnSecret, usesOfReferences, withReferences } from "#kinds/secret-references.ts";
 import { vmOf } from "#kinds/vm-settings.ts";
 import { heldByObject, wantedByObject } from "./claims.ts";
 import { hasGuest } from "./give-way.ts";

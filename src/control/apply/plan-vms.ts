@@ -7,10 +7,10 @@ import {
   VmDeclarationSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { unlessThrown } from "#base/errors.ts";
-import { refuseBusyVolumes } from "#kinds/busy-volumes.ts";
+import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
 import { type ObjectName, pathOf } from "#kinds/kind.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
-import { linksOfVm, withAddress } from "#kinds/vm-links.ts";
+import { linksOfVm, withAddress } from "#kinds/declared/vm-links.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import type { ValueSources } from "#model/applied.ts";
 import { type ImageManifest, imageOfVm, isContainerImage, minimumMemoryBytesOf } from "#model/image/image.ts";
@@ -42,8 +42,8 @@ import { findOwnNeeds, waysOfVm } from "./give-way.ts";
 import { growthBetween } from "./pools.ts";
 import { LEAVES_SET, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
 import { changedVariables, sourcesOf } from "./variables.ts";
-import { volumeKind } from "#kinds/volume.ts";
-import { findWantedVolume, type GivesWay, withVolumes } from "#kinds/volume-changes.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
+import { findWantedVolume, type GivesWay, withVolumes } from "#disks/volumes/volume-changes.ts";
 import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
 
 interface Wanted {

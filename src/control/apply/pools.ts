@@ -11,10 +11,10 @@ import {
   noAddressLeft,
   noRoomFor,
   reservationOf,
-} from "#kinds/network.ts";
+} from "#kinds/declared/network/network.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
-import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/project.ts";
-import { linksOfVm } from "#kinds/vm-links.ts";
+import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/declared/project.ts";
+import { linksOfVm } from "#kinds/declared/vm-links.ts";
 import { addressCountOf } from "#model/network/plan-address.ts";
 import {
   holdingExceeded,

@@ -1,6 +1,6 @@
 /** An apply may create a service or a VM before a VM with a fixed address. The first one must not get that address. Pure. */
 import type { Declaration } from "#gen/api/blixard/v1/apply_pb.ts";
-import { reservationOf } from "#kinds/network.ts";
+import { reservationOf } from "#kinds/declared/network/network.ts";
 
 export function reserveAddresses(input: {
   readonly project: string | undefined;

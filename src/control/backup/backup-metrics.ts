@@ -9,8 +9,8 @@ import {
 } from "#gen/telemetry/metrics.ts";
 import type { Backup } from "#gen/api/blixard/v1/backup_pb.ts";
 import { isInFuture } from "#base/clock.ts";
-import { backupPolicyKind, selectedVms } from "#kinds/backup-policy.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
+import { backupPolicyKind, selectedVms } from "#kinds/declared/backup/backup-policy.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { countFutureBackups, kindOfJob, lastResult, msOf, newest } from "#kinds/backup-view.ts";
 import { lastRunMs, nextRunMs } from "#model/schedule.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";

@@ -13,9 +13,9 @@ import {
 import { backupAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
-import { accessOf } from "#kinds/backup-target.ts";
+import { accessOf } from "#kinds/declared/backup/backup-target.ts";
 import { type BackupJobKind, hasEnded, isOfVolume, msOf, nextSequence } from "#kinds/backup-view.ts";
-import { statusOfVolume, userOf } from "#kinds/volume.ts";
+import { statusOfVolume, userOf } from "#kinds/declared/volume.ts";
 import { allRights, hasRight, requireRight } from "#model/access/principal.ts";
 import { describe, invalid, isObjectId, parseVmName } from "#model/names.ts";
 import { projectOption } from "#model/project.ts";

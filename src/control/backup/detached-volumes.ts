@@ -1,6 +1,6 @@
 /** Finds the data of a detached volume. No other file in this folder knows how the store records its place. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { completeFilesOf, dataOf, volumeKind, type VolumeObject, withData } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, volumeKind, type VolumeObject, withData } from "#kinds/declared/volume.ts";
 import { type DiskSet, newDiskSet } from "#disks/rules/disk-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 

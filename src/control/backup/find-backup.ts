@@ -2,11 +2,11 @@
 import { create } from "@bufbuild/protobuf";
 import { type Backup, type BackupReference, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { isOfVolume, minuteText, msOf, newest, originText } from "#kinds/backup-view.ts";
 import type { KindView } from "#kinds/kind.ts";
 import { findObject } from "#kinds/plan-object.ts";
-import { userOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { userOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { BACKUP_ID } from "#model/backup/archive.ts";
 import { describe, invalid } from "#model/names.ts";
 import { projectOption } from "#model/project.ts";

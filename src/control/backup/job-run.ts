@@ -5,7 +5,7 @@ import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1
 import type { ArchiveCall } from "#backup/archive.ts";
 import { BlixardError, type ErrorCode, toBlixardError } from "#base/errors.ts";
 import { backoffMs, succeeds, withDeadline } from "#base/waiting.ts";
-import { accessOf, backupTargetKind } from "#kinds/backup-target.ts";
+import { accessOf, backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { nextSequence, timeOf } from "#kinds/backup-view.ts";
 import { objectNotFound } from "#kinds/object-errors.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";

@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { type BackupSettings, BackupSettingsSchema } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { statusOfVolume, userOf, type VolumeObject } from "#kinds/volume.ts";
+import { statusOfVolume, userOf, type VolumeObject } from "#kinds/declared/volume.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import {
   areVolumesSettled,

@@ -12,11 +12,11 @@ import {
   lastTurnMs,
   retentionOf,
   selectedVms,
-} from "#kinds/backup-policy.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
+} from "#kinds/declared/backup/backup-policy.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { type BackupJobKind, hasEnded, kindOfJob, msOf, oldestFirst } from "#kinds/backup-view.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
-import { volumeKind } from "#kinds/volume.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 import { planExpiry, type Present, type RetainedBackup } from "#model/backup/plan-retention.ts";
 import { lastRunMs } from "#model/schedule.ts";
 import type { Vm } from "#model/vm/vm.ts";

@@ -15,8 +15,8 @@ import {
   type RestoreBackupRequest,
 } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { findJobWithVolume } from "#kinds/busy-volumes.ts";
-import { userOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { findJobWithVolume } from "#disks/volumes/busy-volumes.ts";
+import { userOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { describe, invalid } from "#model/names.ts";
 import { parseDiskName } from "#model/vm/vm-disk.ts";
 import type { StoreView } from "#store/cache/store-view.ts";

@@ -12,9 +12,9 @@ import {
 import { type BackupJob, type BackupRestore, BackupRestoreSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { StoredBackup } from "#backup/archive.ts";
 import { BlixardError, unlessThrown } from "#base/errors.ts";
-import { networkKind, objectsIn } from "#kinds/network.ts";
-import { serviceKind, serviceOf } from "#kinds/service.ts";
-import { refusalOfAddress, refusalOfPorts } from "#kinds/vm-links.ts";
+import { networkKind, objectsIn } from "#kinds/declared/network/network.ts";
+import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
+import { refusalOfAddress, refusalOfPorts } from "#kinds/declared/vm-links.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { allRights, type Principal } from "#model/access/principal.ts";
 import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
@@ -32,8 +32,8 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { withoutNesting } from "#model/cluster/processor.ts";
-import { pinSecrets } from "#kinds/secret/vm-secrets.ts";
-import { MAXIMUM_SECRET_BYTES } from "#kinds/secret/secret-value.ts";
+import { pinSecrets } from "#kinds/declared/secret/vm-secrets.ts";
+import { MAXIMUM_SECRET_BYTES } from "#kinds/declared/secret/secret-value.ts";
 import { MAXIMUM_VM_SECRETS, renameSecrets } from "#model/secret/vm-secrets.ts";
 import { secretNamesOfVm } from "./plan-secrets.ts";
 

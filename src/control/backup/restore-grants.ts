@@ -3,7 +3,7 @@
  * choose them, and they then get the rights of the user who restores. So that user sees them. Pure.
  */
 import { BlixardError } from "#base/errors.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { egressRangesOf, publishedPortsOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planImage, planSpec, type RestoreJob, type Settings } from "./plan-restore.ts";

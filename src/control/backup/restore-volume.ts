@@ -1,7 +1,7 @@
 /** Restores one volume without a VM: the volume is created empty, a node writes a file, and the volume gets that file. */
 import { BlixardError } from "#base/errors.ts";
 import { msOf } from "#kinds/backup-view.ts";
-import { userOf } from "#kinds/volume.ts";
+import { userOf } from "#kinds/declared/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { newDiskSetId } from "#disks/rules/disk-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";

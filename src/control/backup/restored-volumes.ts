@@ -11,7 +11,7 @@ import { VolumeSpecSchema } from "#gen/api/blixard/v1/volume_pb.ts";
 import { toBlixardError } from "#base/errors.ts";
 import { nameOf, TRASH } from "#kinds/kind.ts";
 import { objectNameTaken } from "#kinds/object-errors.ts";
-import { dataOf, userOf, volumeInUse, volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { dataOf, userOf, volumeInUse, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { stepIdOf } from "./backup-environment.ts";
 import { findVolume } from "./detached-volumes.ts";

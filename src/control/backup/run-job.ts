@@ -20,7 +20,7 @@ import { backupJob } from "#gen/telemetry/spans.ts";
 import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { succeeds } from "#base/waiting.ts";
-import { backupPolicyKind } from "#kinds/backup-policy.ts";
+import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import { type BackupJobKind, hasEnded, listedDisks, msOf, nextSequence, timeOf } from "#kinds/backup-view.ts";
 import { isUnreadableBackup } from "#model/backup/archive.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";

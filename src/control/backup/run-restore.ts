@@ -12,7 +12,7 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { BackupCheckSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { minuteText, readyText, timeOf } from "#kinds/backup-view.ts";
-import { olderDisksWith, statusOfVolume, userOf } from "#kinds/volume.ts";
+import { olderDisksWith, statusOfVolume, userOf } from "#kinds/declared/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { restoring } from "#model/cluster/join-vm.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";

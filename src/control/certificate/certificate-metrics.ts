@@ -8,8 +8,8 @@ import {
 } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import { msOf } from "#kinds/backup-view.ts";
-import { assignedOf, certificateKind } from "#kinds/certificate.ts";
-import { lifetimeMs } from "#kinds/certificate-schedule.ts";
+import { assignedOf, certificateKind } from "#kinds/declared/certificate/certificate.ts";
+import { lifetimeMs } from "#kinds/declared/certificate/certificate-schedule.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import type { Metrics } from "#telemetry/port.ts";
 

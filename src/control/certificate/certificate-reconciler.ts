@@ -1,6 +1,6 @@
 /** Orders and renews certificates. An order takes seconds or minutes, so a pass only begins it. */
 import { BlixardError } from "#base/errors.ts";
-import { certificateKind } from "#kinds/certificate.ts";
+import { certificateKind } from "#kinds/declared/certificate/certificate.ts";
 import type { KindView } from "#kinds/kind.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import { nothingDone, outcomeOf, type Reconciler } from "../loop/reconciler.ts";

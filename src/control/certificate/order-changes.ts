@@ -9,8 +9,8 @@ import {
 import { backoffMs } from "#base/waiting.ts";
 import type { OrderFailure } from "#certificate/issuer.ts";
 import { msOf, timeOf } from "#kinds/backup-view.ts";
-import { assignedOf, serve } from "#kinds/certificate.ts";
-import { lifetimeMs } from "#kinds/certificate-schedule.ts";
+import { assignedOf, serve } from "#kinds/declared/certificate/certificate.ts";
+import { lifetimeMs } from "#kinds/declared/certificate/certificate-schedule.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import type { WebCertificate } from "#model/certificate/web-certificate.ts";
 import { invalid } from "#model/names.ts";

@@ -1,7 +1,7 @@
 /** Decides which orders begin now. All projects share the leader's workers and the limits of one account. Pure. */
 import type { Certificate } from "#gen/api/blixard/v1/certificate_pb.ts";
-import { assignedOf } from "#kinds/certificate.ts";
-import { nextOrderOf, type OrderReason } from "#kinds/certificate-schedule.ts";
+import { assignedOf } from "#kinds/declared/certificate/certificate.ts";
+import { nextOrderOf, type OrderReason } from "#kinds/declared/certificate/certificate-schedule.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 
 /** Each order is a process. A project has one at a time. */

@@ -11,7 +11,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 import { backoffMs, pause } from "#base/waiting.ts";
 import { thumbprintOf } from "#certificate/account-key.ts";
 import type { Issuer, OrderReport, OrderRequest } from "#certificate/issuer.ts";
-import { nextOrderOf } from "#kinds/certificate-schedule.ts";
+import { nextOrderOf } from "#kinds/declared/certificate/certificate-schedule.ts";
 import { requireCovered, requireValidAt } from "#model/certificate/web-certificate.ts";
 import type { Challenges } from "#network/network-plane.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";

@@ -14,7 +14,7 @@ import type { Request } from "../request.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { dataOf, remainingFilesOf, statusOfVolume, volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { dataOf, remainingFilesOf, statusOfVolume, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { qualifiedName } from "#model/project.ts";
 
 export interface ChangeNodeInput extends Request {

@@ -34,7 +34,7 @@ import { planRestartTurn } from "../liveness/plan-restart-turn.ts";
 import { planLogDestination } from "./plan-log-destination.ts";
 import type { ObjectDelivery } from "../objects/object-delivery.ts";
 import { nameOf } from "#kinds/kind.ts";
-import { userOf, volumeKind } from "#kinds/volume.ts";
+import { userOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { VolumeRepository } from "#store/repositories/volume-repository.ts";
 import { secretsForNode } from "../secret/secrets-for-node.ts";
 

@@ -2,8 +2,8 @@
 import type { Group, GroupVersion } from "#gen/api/blixard/v1/group_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { assignedOf } from "#kinds/group/versions.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { assignedOf } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { newVmOf } from "#kinds/vm-settings.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";

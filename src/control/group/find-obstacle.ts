@@ -1,13 +1,13 @@
 /** Finds out whether a version can get a member, before its job runs and before any old member stops. Pure. */
 import type { Group, GroupVersion } from "#gen/api/blixard/v1/group_pb.ts";
-import { surgeOf } from "#kinds/group/group-spec.ts";
-import { assignedOf, goodOf } from "#kinds/group/versions.ts";
+import { surgeOf } from "#kinds/declared/group/group-spec.ts";
+import { assignedOf, goodOf } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
-import { readSecretForVm } from "#kinds/secret/secret.ts";
-import { servicesOfPinned, STEADY_MS } from "#kinds/serving.ts";
+import { readSecretForVm } from "#kinds/declared/secret/secret.ts";
+import { servicesOfPinned, STEADY_MS } from "#kinds/declared/network/serving.ts";
 import { imageOfPinned, newVmOf } from "#kinds/vm-settings.ts";
-import { withVolumes } from "#kinds/volume-changes.ts";
-import { statusOfVolume, volumeKind } from "#kinds/volume.ts";
+import { withVolumes } from "#disks/volumes/volume-changes.ts";
+import { statusOfVolume, volumeKind } from "#kinds/declared/volume.ts";
 import { fitToImage, newIntent, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import { growthOfVm } from "#model/quota.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";

@@ -8,7 +8,7 @@ import { groupMemberDesired, groupMemberServing, groupReleaseFailed, groupReleas
 import { groupRelease, releaseCanary, releasePrepare, releaseRoll, releaseVerdict } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
+import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { groupAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { Metrics, Telemetry, Tracing } from "#telemetry/port.ts";

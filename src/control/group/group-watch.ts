@@ -4,9 +4,9 @@
  */
 import { type Group, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { backoffMs } from "#base/waiting.ts";
-import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
+import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
-import { membersWithServices, standingOf } from "#kinds/serving.ts";
+import { membersWithServices, standingOf } from "#kinds/declared/network/serving.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { awaitsSuccessor } from "../moves/successor.ts";
 import { findObstacle, mustMakeRoom } from "./find-obstacle.ts";

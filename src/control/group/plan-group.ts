@@ -8,8 +8,15 @@ import {
   type Release,
   ReleaseState,
 } from "#gen/api/blixard/v1/group_pb.ts";
-import { surgeOf } from "#kinds/group/group-spec.ts";
-import { assignedOf, goodOf, isInProgress, needsRelease, versionOf, withState } from "#kinds/group/versions.ts";
+import { surgeOf } from "#kinds/declared/group/group-spec.ts";
+import {
+  assignedOf,
+  goodOf,
+  isInProgress,
+  needsRelease,
+  versionOf,
+  withState,
+} from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { restartDelayMs } from "#model/vm/restart-policy.ts";
 import { differingFields } from "#model/vm/vm-update.ts";

@@ -1,6 +1,6 @@
 /** Decides when the members of a release are compared, and which ones. `judge/` has the comparison. */
 import type { Clock } from "#base/clock.ts";
-import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
+import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import type { GroupWatch } from "./group-watch.ts";
 import { type EvidencePorts, gatherEvidence, JUDGE_INTERVAL_MS } from "./judge/gather-evidence.ts";
 import { isCounted, isServing } from "./members.ts";

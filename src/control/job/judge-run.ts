@@ -1,7 +1,7 @@
 /** Decides from a run's VM whether the run has ended, and how. Pure. */
 import { constants } from "node:os";
 import { type JobRun, JobRunState } from "#gen/api/blixard/v1/job_pb.ts";
-import { mayHaveGuest } from "#kinds/job/runs.ts";
+import { mayHaveGuest } from "#kinds/declared/job/runs.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { describeExit, exitMeanings, isCleanExit, type VmExit, type VmExitCause } from "#model/vm/vm-exit.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";

@@ -3,11 +3,19 @@ import { type Job, type JobAssigned, type JobRun, JobRunState } from "#gen/api/b
 import { isInFuture } from "#base/clock.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { msOf, timeOf } from "#kinds/backup-view.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { isInProgress } from "#kinds/group/versions.ts";
-import { nextScheduledMs, timeLimitMsOf } from "#kinds/job/job.ts";
-import { progressOf } from "#kinds/job/job-texts.ts";
-import { activeRunOf, addRun, assignedOf, changeActiveRun, delayMsOf, mayHaveGuest, vmOfRun } from "#kinds/job/runs.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { isInProgress } from "#kinds/declared/group/versions.ts";
+import { nextScheduledMs, timeLimitMsOf } from "#kinds/declared/job/job.ts";
+import { progressOf } from "#kinds/declared/job/job-texts.ts";
+import {
+  activeRunOf,
+  addRun,
+  assignedOf,
+  changeActiveRun,
+  delayMsOf,
+  mayHaveGuest,
+  vmOfRun,
+} from "#kinds/declared/job/runs.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";

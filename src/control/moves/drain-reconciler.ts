@@ -1,6 +1,6 @@
 /** Moves VMs away from drained nodes, and deletes the records of removed nodes without VMs. */
 import { vmPlace } from "#gen/telemetry/spans.ts";
-import { serviceKind } from "#kinds/service.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import { beginMigration } from "#model/vm/vm-migration.ts";

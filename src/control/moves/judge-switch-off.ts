@@ -7,7 +7,7 @@
  */
 import type { Job } from "#gen/api/blixard/v1/job_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
-import { jobKind, timeLimitMsOf } from "#kinds/job/job.ts";
+import { jobKind, timeLimitMsOf } from "#kinds/declared/job/job.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { CLOCK_TOLERANCE_MS, isInFuture } from "#base/clock.ts";
 import { quorumOf } from "#model/cluster/consensus.ts";
@@ -25,7 +25,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { forecastMembers, type VoterMember } from "../cluster/plan-voters.ts";
 import { voterNodesOf } from "../cluster/voter-nodes.ts";
 import { MIGRATION_ATTEMPTS, type RemainingVm } from "./plan-drain.ts";
-import { completeFilesOf, dataOf, incomingFilesOf, volumesOn } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, incomingFilesOf, volumesOn } from "#kinds/declared/volume.ts";
 
 export interface Obstacle {
   readonly reason:

@@ -12,8 +12,8 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { backoffMs } from "#base/waiting.ts";
-import { jobKind } from "#kinds/job/job.ts";
-import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
+import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import type { VmMigration, VmPlacement } from "#model/vm/vm-placement.ts";

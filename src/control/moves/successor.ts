@@ -1,8 +1,8 @@
 /** The last member of a group that serves is not restarted for a drain. Its group starts a successor, and then deletes it. Pure. */
-import { groupKind } from "#kinds/group/group.ts";
-import { surgeOf } from "#kinds/group/group-spec.ts";
-import { assignedOf, goodOf, isInProgress } from "#kinds/group/versions.ts";
-import { membersWithServices, standingOf } from "#kinds/serving.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { surgeOf } from "#kinds/declared/group/group-spec.ts";
+import { assignedOf, goodOf, isInProgress } from "#kinds/declared/group/versions.ts";
+import { membersWithServices, standingOf } from "#kinds/declared/network/serving.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { drainTimeOf } from "./plan-migration.ts";

@@ -1,7 +1,7 @@
 /** Ends the move of a route when its new service has a VM that serves, or its old one has none. */
-import { routeKind } from "#kinds/route.ts";
-import { planFormer } from "#kinds/route-move.ts";
-import { serviceKind } from "#kinds/service.ts";
+import { routeKind } from "#kinds/declared/network/route.ts";
+import { planFormer } from "#kinds/declared/network/route-move.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { transactInTerm } from "#store/kv/leader-term.ts";
 import { planObjectWrite } from "#store/repositories/object-repository.ts";

@@ -1,6 +1,6 @@
 /** Decides whether egress lets a connection out, by the rules that the node's kernel has. Pure. */
 import type { KindView } from "#kinds/kind.ts";
-import { clusterAddressesIn } from "#kinds/network-members.ts";
+import { clusterAddressesIn } from "#kinds/declared/network/network-members.ts";
 import { addressToNumber } from "#model/address-range.ts";
 import { findEgressObstacle } from "#model/network/egress.ts";
 

@@ -6,7 +6,7 @@ import { create } from "@bufbuild/protobuf";
 import { type Project, ProjectSpecSchema } from "#gen/api/blixard/v1/project_pb.ts";
 import type { Kind } from "#kinds/kind.ts";
 import { noLinks, useOfProject } from "#kinds/links.ts";
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { restoreSnapshot, writeSnapshot } from "#store/snapshot-file.ts";

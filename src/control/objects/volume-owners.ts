@@ -3,12 +3,12 @@
  * They do not count as its users in the store, because a restore must be able to give its name to another volume.
  */
 import { BlixardError } from "#base/errors.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { goodOf, targetOf } from "#kinds/group/versions.ts";
-import { jobKind } from "#kinds/job/job.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { goodOf, targetOf } from "#kinds/declared/group/versions.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
 import { type KindView, nameOf, type ObjectName, type PinnedVm } from "#kinds/kind.ts";
 import { objectInUse } from "#kinds/object-errors.ts";
-import { statusOfVolume, volumeKind } from "#kinds/volume.ts";
+import { statusOfVolume, volumeKind } from "#kinds/declared/volume.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 
 /** The list is empty for other kinds, and for a lost volume, which has to make way for its backup. */

@@ -1,6 +1,6 @@
 /** Turns a user's last request into one for the VM's node. Pure. */
 import type { TraceContext } from "#base/trace-context.ts";
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { givesUpMemory, planRequest } from "#model/vm/vm-assignments.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmCompletion, VmIntent, VmRequest } from "#model/vm/vm.ts";

@@ -1,6 +1,6 @@
 /** Creates the scheduler's input from the store's view. Pure. */
 import { completeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
-import { networkKind } from "#kinds/network.ts";
+import { networkKind } from "#kinds/declared/network/network.ts";
 import { hasStopped } from "#model/cluster/node.ts";
 import { keepsFoundDisks } from "#disks/rules/vm-disk-sets.ts";
 import { fixedPortsOf, requiredAddressesOf } from "#model/vm/vm-network.ts";
@@ -10,7 +10,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { neighbourOf } from "#store/cache/vm-index.ts";
 import { MAXIMUM_NAMED_VMS, type PendingVm, type SchedulableNode } from "./nodes-and-vms.ts";
 import type { PlacementSnapshot } from "./plan-placements.ts";
-import { completeFilesOf, dataOf, detachedVolumeBytes, volumeKind } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, detachedVolumeBytes, volumeKind } from "#kinds/declared/volume.ts";
 import { volumesOf } from "#disks/rules/vm-volumes.ts";
 
 /** @param leaving VMs that will leave their nodes */

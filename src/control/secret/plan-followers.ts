@@ -5,7 +5,7 @@ import { BlixardError } from "#base/errors.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { type Kind, type KindView, nameOf, type ObjectOf } from "#kinds/kind.ts";
 import { planUpdate } from "#kinds/plan-object.ts";
-import { secretKind, type StoredSecret, versionOf } from "#kinds/secret/secret.ts";
+import { secretKind, type StoredSecret, versionOf } from "#kinds/declared/secret/secret.ts";
 
 export interface ObjectChange {
   readonly kind: Kind;

@@ -1,7 +1,7 @@
 /** Gives changed secrets to the objects that name them, and removes the older values that nothing pins, and what has expired. */
 import type { Clock } from "#base/clock.ts";
-import { secretKind, type StoredSecret } from "#kinds/secret/secret.ts";
-import { unpinnedVersions, withoutVersions } from "#kinds/secret/secret-pins.ts";
+import { secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts";
+import { unpinnedVersions, withoutVersions } from "./secret-pins.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { transactInTerm } from "#store/kv/leader-term.ts";

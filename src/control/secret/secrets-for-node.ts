@@ -1,6 +1,6 @@
 /** Decides which values of secrets a node gets. It reads the cache, so guests can start without a quorum. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { readSecretForVm } from "#kinds/secret/secret.ts";
+import { readSecretForVm } from "#kinds/declared/secret/secret.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";

@@ -1,6 +1,6 @@
 /** Keeps the placement and the assignments of each VM in line with requests and reports, by `plan-vm.ts`. */
 import type { TraceContext } from "#base/trace-context.ts";
-import { userOf, volumeKind } from "#kinds/volume.ts";
+import { userOf, volumeKind } from "#kinds/declared/volume.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import type { ControlWrite } from "#store/writes/control-batch.ts";
 import { type PlacementWrite, toPlacementWrite, toWithdrawal } from "#store/writes/placement-write.ts";

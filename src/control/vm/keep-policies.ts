@@ -1,5 +1,5 @@
 /** Somebody who deploys must not be able to destroy the backups, or to end them without notice. Pure. */
-import { backupPolicyKind } from "#kinds/backup-policy.ts";
+import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import type { KindView } from "#kinds/kind.ts";
 import { type Principal, requireRight } from "#model/access/principal.ts";
 import { readSelector } from "#model/network/network-texts.ts";

@@ -11,7 +11,7 @@
 import { isPassing } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { hasSameContent } from "#base/same-content.ts";
-import { failuresOf, PROVING_MS, type Standing } from "#kinds/serving.ts";
+import { failuresOf, PROVING_MS, type Standing } from "#kinds/declared/network/serving.ts";
 import { healthOf } from "#model/network/service-members.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";

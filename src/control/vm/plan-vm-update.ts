@@ -46,8 +46,8 @@ import { checkUserData } from "./user-data.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import type { SchedulableNode } from "../scheduler/nodes-and-vms.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
-import { type GivesWay, withVolumes } from "#kinds/volume-changes.ts";
-import { completeFilesOf, dataOf, userOf, volumeKind } from "#kinds/volume.ts";
+import { type GivesWay, withVolumes } from "#disks/volumes/volume-changes.ts";
+import { completeFilesOf, dataOf, userOf, volumeKind } from "#kinds/declared/volume.ts";
 
 /** The whole spec after the changes. @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT */
 export function mergeVmChanges(intent: VmIntent, changes: VmChanges, image: ImageManifest): VmSpecValues {

@@ -6,7 +6,7 @@
  */
 import { vmAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { parseImageName, parseVmName, parseVmReference } from "#model/names.ts";
 import { refuseLostSettings } from "#model/secret/lost-settings.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
@@ -39,7 +39,7 @@ import { releaseAfter, releaseBeforeWait } from "./plan-vm-release.ts";
 import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
 import type { SecretVersions } from "#model/secret/vm-secrets.ts";
-import { secretIdsOf, withNewestSecrets } from "#kinds/secret/vm-secrets.ts";
+import { secretIdsOf, withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 
 export interface CreateVmInput
   extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "valueSources" | "restoreJobId" | "owner"> {

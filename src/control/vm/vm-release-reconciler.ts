@@ -6,7 +6,7 @@ import type { Clock } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { vmReleaseFailed } from "#gen/telemetry/events.ts";
-import { hasServedOf, servicesOf, type Standing, standingOf } from "#kinds/serving.ts";
+import { hasServedOf, servicesOf, type Standing, standingOf } from "#kinds/declared/network/serving.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import { isUnproved } from "#model/vm/vm-intent.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";

@@ -13,9 +13,9 @@ import {
   projectVmUsage,
   networkServiceMemberCount,
 } from "#gen/telemetry/metrics.ts";
-import { addressScope, networkKind, networkOf, vmsIn } from "#kinds/network.ts";
-import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/project.ts";
-import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { addressScope, networkKind, networkOf, vmsIn } from "#kinds/declared/network/network.ts";
+import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/declared/project.ts";
+import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
 import { addressCountOf } from "#model/network/plan-address.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { healthOf, serves } from "#model/network/service-members.ts";

@@ -7,8 +7,8 @@ import { keyOfImage } from "#image/kept-manifests.ts";
 import type { Clock } from "#base/clock.ts";
 import { type BlixardError, withContext } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { neededVersionsOf } from "#kinds/group/versions.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { neededVersionsOf } from "#kinds/declared/group/versions.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 

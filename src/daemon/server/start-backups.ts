@@ -3,7 +3,7 @@ import type { NodeBackups } from "#agent/backups.ts";
 import type { ServerPorts } from "#api/ports.ts";
 import type { Archive } from "#backup/archive.ts";
 import { withCluster } from "#backup/with-cluster.ts";
-import { clusterAddressesIn } from "#kinds/network-members.ts";
+import { clusterAddressesIn } from "#kinds/declared/network/network-members.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createBackupCatalog } from "#control/backup/backup-catalog.ts";
 import type { BackupEnvironment, JobEnvironment } from "#control/backup/backup-environment.ts";

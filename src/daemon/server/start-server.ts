@@ -23,7 +23,7 @@ import type { Reconciler } from "#control/loop/reconciler.ts";
 import { createKeyCustody } from "#control/secret/key-custody.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { createReconcilers } from "#control/create-reconcilers.ts";
 import { createNodeGateway, type NodeGatewayOptions } from "#control/cluster/node-gateway.ts";
 import { createObjectAdmission } from "#control/objects/object-admission.ts";

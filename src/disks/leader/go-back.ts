@@ -1,7 +1,7 @@
 /** Lets a VM continue from an older disk set: on request, or because its copy is unusable. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { releaseAgain } from "#kinds/volume-changes.ts";
-import { dataOf, remainingFilesOf, volumeKind } from "#kinds/volume.ts";
+import { releaseAgain } from "../volumes/volume-changes.ts";
+import { dataOf, remainingFilesOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { DiskSet } from "../rules/disk-set.ts";
 import { mayStartElsewhere } from "../rules/disk-copy.ts";
 import { moveVm } from "#model/vm/move-vm.ts";

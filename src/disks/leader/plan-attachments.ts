@@ -1,5 +1,5 @@
 /** Takes the leader's steps by which volumes come to a VM and leave it (`disks/rules/vm-volumes.ts`). Pure. */
-import { secretIdsOf } from "#kinds/secret/vm-secrets.ts";
+import { secretIdsOf } from "#kinds/declared/secret/vm-secrets.ts";
 import {
   dataOf,
   hasNodeFinished,
@@ -10,7 +10,7 @@ import {
   type VolumeObject,
   type VolumeUser,
   withData,
-} from "#kinds/volume.ts";
+} from "#kinds/declared/volume.ts";
 import { completeDiskCopy } from "../rules/disk-copy.ts";
 import type { DiskVolume } from "#model/vm/vm-disk.ts";
 import { isStopped, isSuspended } from "#model/vm/vm-intent.ts";

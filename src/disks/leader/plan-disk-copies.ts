@@ -1,5 +1,5 @@
 /** Decides which VMs get a copy of their disks, on which node, and which copies are replaced or end. Pure. */
-import { completeFilesOf, dataOf, volumeKind } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import {
   beginDiskCopy,
   completeDiskCopy,

@@ -1,9 +1,9 @@
 /** Decides whether a user may give up an item of the trash, and lets its disk sets expire. Pure. */
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { projectKind } from "#kinds/project.ts";
-import { secretKind } from "#kinds/secret/secret.ts";
-import { dataOf, statusOfVolume, volumeKind, withData } from "#kinds/volume.ts";
+import { projectKind } from "#kinds/declared/project.ts";
+import { secretKind } from "#kinds/declared/secret/secret.ts";
+import { dataOf, statusOfVolume, volumeKind, withData } from "#kinds/declared/volume.ts";
 import { type DiskSet, isRestorable, PURGED, purgeDiskSet } from "../rules/disk-set.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
 import { newPlacement } from "#model/vm/move-vm.ts";

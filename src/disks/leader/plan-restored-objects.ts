@@ -1,12 +1,12 @@
 /** Decides which volumes and secrets a VM from the trash gets, and which of them come back with it. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { findJobWithVolume } from "#kinds/busy-volumes.ts";
+import { findJobWithVolume } from "../volumes/busy-volumes.ts";
 import { chooseName } from "#kinds/free-name.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
-import { secretKind, withoutOlderValues } from "#kinds/secret/secret.ts";
-import { isSameValue } from "#kinds/secret/secret-value.ts";
-import { continueVolumeFrom } from "#kinds/volume-changes.ts";
-import { dataOf, statusOfVolume, userOf, volumeKind, withData } from "#kinds/volume.ts";
+import { secretKind, withoutOlderValues } from "#kinds/declared/secret/secret.ts";
+import { isSameValue } from "#kinds/declared/secret/secret-value.ts";
+import { continueVolumeFrom } from "../volumes/volume-changes.ts";
+import { dataOf, statusOfVolume, userOf, volumeKind, withData } from "#kinds/declared/volume.ts";
 import { expireWithOwner } from "../rules/disk-set.ts";
 import { renameSecrets, secretNamesOf, type VmSecrets } from "#model/secret/vm-secrets.ts";
 import type { WantedVolume } from "#model/vm/vm-disk.ts";

@@ -2,12 +2,12 @@
 import { create } from "@bufbuild/protobuf";
 import { RestoredObjectSchema, type TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { groupKind } from "#kinds/group/group.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
 import type { Kind } from "#kinds/kind.ts";
 import { objectNameTaken } from "#kinds/object-errors.ts";
-import { refusalOfAddress, refusalOfPorts } from "#kinds/vm-links.ts";
-import { checkVolumeRestore, continueVolumeFrom } from "#kinds/volume-changes.ts";
-import { dataOf, volumeKind } from "#kinds/volume.ts";
+import { refusalOfAddress, refusalOfPorts } from "#kinds/declared/vm-links.ts";
+import { checkVolumeRestore, continueVolumeFrom } from "../volumes/volume-changes.ts";
+import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import type { Principal } from "#model/access/principal.ts";
 import { type DiskSet, expireWithOwner } from "../rules/disk-set.ts";
@@ -39,8 +39,8 @@ import {
   planSecretsOfVm,
   planVolumesOfVm,
 } from "./plan-restored-objects.ts";
-import { secretKind } from "#kinds/secret/secret.ts";
-import { requireRightToRestore } from "#kinds/secret/secret-rights.ts";
+import { secretKind } from "#kinds/declared/secret/secret.ts";
+import { requireRightToRestore } from "#control/secret/secret-rights.ts";
 import { secretNamesOf } from "#model/secret/vm-secrets.ts";
 
 export interface TrashRestore extends AdmittedOperation, Destination {

@@ -1,5 +1,5 @@
 /** Decides which nodes have the file of a detached volume. Pure. */
-import { releasedFileOf } from "#kinds/volume-changes.ts";
+import { releasedFileOf } from "../volumes/volume-changes.ts";
 import {
   completeFilesOf,
   dataOf,
@@ -8,7 +8,7 @@ import {
   type VolumeObject,
   type VolumeUser,
   withData,
-} from "#kinds/volume.ts";
+} from "#kinds/declared/volume.ts";
 import { isGone, type Node } from "#model/cluster/node.ts";
 import {
   changeDiskSets,

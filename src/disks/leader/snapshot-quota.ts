@@ -5,7 +5,7 @@
 import type { Clock } from "#base/clock.ts";
 import { createSlots, type Slots } from "#base/slots.ts";
 import { succeeds, withDeadline } from "#base/waiting.ts";
-import { holdingQuotasOf, projectKind } from "#kinds/project.ts";
+import { holdingQuotasOf, projectKind } from "#kinds/declared/project.ts";
 import { bytesOfSnapshot } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import type { SnapshotChange } from "../rules/vm-snapshot.ts";

@@ -2,7 +2,7 @@
 import { volumeCopyMissing, volumeSize } from "#gen/telemetry/metrics.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { TRASH } from "#kinds/kind.ts";
-import { statusOfVolume, volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { statusOfVolume, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { volumesOf } from "../rules/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { toVolumeWrite, versionedVolume } from "#store/writes/placement-write.ts";

@@ -8,7 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { pause } from "#base/waiting.ts";
-import { completeFilesOf, dataOf, incomingFilesOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, incomingFilesOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { type DiskSet, isLive } from "../rules/disk-set.ts";
 import type { VolumeFile } from "../rules/vm-volumes.ts";
 import { connectedPair } from "../protocol/copy-session.ts";

@@ -1,8 +1,8 @@
 /** Checks a request against the quotas of its project, as the cache has them. */
 import type { ProjectSpec } from "#gen/api/blixard/v1/project_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
-import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/project.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
+import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/declared/project.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import { type ProjectObject, qualifiedName } from "#model/project.ts";
 import {

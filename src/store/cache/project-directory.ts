@@ -1,6 +1,6 @@
 /** Tracks which projects exist, and to which one an object belongs. */
 import { allKinds } from "#kinds/all-kinds.ts";
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import type { Node } from "#model/cluster/node.ts";
 import type { StoreView } from "./store-view.ts";
 

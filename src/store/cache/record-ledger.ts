@@ -1,8 +1,8 @@
 /** Counts the records that the users of each project can add to the store, and their bytes. */
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { TRASH } from "#kinds/kind.ts";
-import { secretKind } from "#kinds/secret/secret.ts";
-import { volumeKind } from "#kinds/volume.ts";
+import { secretKind } from "#kinds/declared/secret/secret.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 import type { Holdings } from "#model/quota.ts";
 import { type ParsedKey, parseKey, type RecordKind } from "../kv/keys.ts";
 import type { StoreView } from "./store-view.ts";

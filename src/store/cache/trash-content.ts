@@ -2,7 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { type TrashItem, TrashItemSchema } from "#gen/api/blixard/v1/trash_pb.ts";
-import { dataOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { dataOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
 import { type Cause, type DiskSet, isRestorable, PURGED } from "#disks/rules/disk-set.ts";

@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import type { Certificate, CertificateAssigned } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { AcmeAccountRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import { Secret } from "#base/secret.ts";
-import { certificateKind } from "#kinds/certificate.ts";
+import { certificateKind } from "#kinds/declared/certificate/certificate.ts";
 import { nameOf, type ObjectOf } from "#kinds/kind.ts";
 import type { StoreView } from "../cache/store-view.ts";
 import { settle } from "../kv/compare-and-swap.ts";

@@ -1,6 +1,6 @@
 /** Changes the runs of jobs on any server. It reads the store itself, because a cache could permit a second start. */
-import { jobKind } from "#kinds/job/job.ts";
-import { distrustRuns, type GuestStart, permitStart } from "#kinds/job/runs.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
+import { distrustRuns, type GuestStart, permitStart } from "#kinds/declared/job/runs.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
 import { kindPrefix, objectKey } from "../kv/keys.ts";

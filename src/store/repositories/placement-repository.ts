@@ -1,6 +1,6 @@
 /** Writes where VMs and their disks are (`placement-write.ts`): for the leader, for users and for nodes. */
 import { TRASH } from "#kinds/kind.ts";
-import { dataOf, volumeKind, withData } from "#kinds/volume.ts";
+import { dataOf, volumeKind, withData } from "#kinds/declared/volume.ts";
 import { distrustRecovered } from "#model/cluster/recovered-placement.ts";
 import { type Cause, expireWithOwner } from "#disks/rules/disk-set.ts";
 import { noUsage } from "#model/quota.ts";

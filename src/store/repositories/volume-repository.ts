@@ -1,8 +1,8 @@
 /** Stores what nodes report about the data of volumes. */
-import { planForgottenVolume } from "#kinds/forgotten-volume.ts";
+import { planForgottenVolume } from "#disks/volumes/forgotten-volume.ts";
 import { nameOf, type ObjectName } from "#kinds/kind.ts";
-import { followFileReport, followVmReport, type Reporter } from "#kinds/volume-changes.ts";
-import { volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { followFileReport, followVmReport, type Reporter } from "#disks/volumes/volume-changes.ts";
+import { volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { type FoundFile, isAboutVm, type VolumeChange } from "#disks/rules/vm-volumes.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";

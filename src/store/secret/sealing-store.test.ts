@@ -6,7 +6,7 @@ import { BackupTargetStatusSchema } from "#gen/api/blixard/v1/backup_target_pb.t
 import { for_operators as forOperators } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { file_blixard_store_v1_records, VmAnswerRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import { secretKind, type StoredSecret } from "#kinds/secret/secret.ts";
+import { secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts";
 import { placeholders } from "#model/secret/lost-settings.ts";
 import { secretFields } from "#model/vm/vm-spec.ts";
 import { intentOf } from "#test/support/cache-scene.ts";

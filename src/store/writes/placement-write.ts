@@ -4,8 +4,8 @@
  */
 import { hasSameContent } from "#base/same-content.ts";
 import { nameOf } from "#kinds/kind.ts";
-import { linksOfVm } from "#kinds/vm-links.ts";
-import { volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { linksOfVm } from "#kinds/declared/vm-links.ts";
+import { volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { imagesOf } from "#model/image/image.ts";
 import { vmNotFound } from "#model/not-found.ts";
 import { qualifiedName } from "#model/project.ts";

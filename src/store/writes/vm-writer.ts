@@ -4,9 +4,9 @@
  * quotas.
  */
 import { isDeepStrictEqual } from "node:util";
-import { refuseBusyVolumes } from "#kinds/busy-volumes.ts";
+import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
 import { overrideView } from "#kinds/kind.ts";
-import { linksOfVm, withAddress } from "#kinds/vm-links.ts";
+import { linksOfVm, withAddress } from "#kinds/declared/vm-links.ts";
 import { addUsage, growthOfVm, noUsage, type Usage } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { type CachedStore, decideOnView, readBack } from "../cache/read-back.ts";
@@ -14,8 +14,8 @@ import type { StoreView } from "../cache/store-view.ts";
 import type { CallOptions, Transaction, TransactionResult } from "../kv/key-value-store.ts";
 import { planLinks } from "./link-writes.ts";
 import type { QuotaGate } from "./quota-gate.ts";
-import { withVolumes } from "#kinds/volume-changes.ts";
-import { withPinnedSecrets } from "#kinds/secret/vm-secrets.ts";
+import { withVolumes } from "#disks/volumes/volume-changes.ts";
+import { withPinnedSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 
 /**
  * The result fails only because of the comparisons of `transactionOf`, which must include the VM's own record.

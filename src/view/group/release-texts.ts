@@ -9,9 +9,9 @@ import {
   Verdict,
 } from "#gen/api/blixard/v1/group_pb.ts";
 import { msOf } from "#kinds/backup-view.ts";
-import { releaseReason, releaseStateName } from "#kinds/group/group-texts.ts";
-import { assignedOf, isInProgress, versionOf } from "#kinds/group/versions.ts";
-import { jobKind } from "#kinds/job/job.ts";
+import { releaseReason, releaseStateName } from "#kinds/declared/group/group-texts.ts";
+import { assignedOf, isInProgress, versionOf } from "#kinds/declared/group/versions.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
 import { durationQuantileMs } from "#model/network/traffic.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";

@@ -2,7 +2,7 @@
 import { type ComponentChildren, Fragment, type FunctionComponent } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { networkKind } from "#kinds/network.ts";
+import { networkKind } from "#kinds/declared/network/network.ts";
 import { objectPath } from "#view/paths.ts";
 import { BackupPage, BackupsPage } from "./backup/backups.tsx";
 import { type Address, useAddress } from "./data/address.ts";

@@ -5,11 +5,11 @@
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { backupPolicyKind } from "#kinds/backup-policy.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { projectKind } from "#kinds/project.ts";
+import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { hasArrived, volumesOf } from "#disks/rules/vm-volumes.ts";
-import { jobKind } from "#kinds/job/job.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { aboutVm, ask, IMAGES, PROJECTS, type Scene } from "../workload/operation.ts";
 import { deleteEverything } from "./delete-everything.ts";

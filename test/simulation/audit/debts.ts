@@ -1,12 +1,12 @@
 /** Says what the cluster still owes its users. After the faults have ended, that must become nothing. */
 import { BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { Group } from "#gen/api/blixard/v1/group_pb.ts";
-import { assignedOf, certificateKind } from "#kinds/certificate.ts";
-import { uncoveredHosts } from "#kinds/certificate-schedule.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { assignedOf as assignedOfGroup, isInProgress } from "#kinds/group/versions.ts";
+import { assignedOf, certificateKind } from "#kinds/declared/certificate/certificate.ts";
+import { uncoveredHosts } from "#kinds/declared/certificate/certificate-schedule.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { assignedOf as assignedOfGroup, isInProgress } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
-import { dataOf, statusOfVolume, volumeKind } from "#kinds/volume.ts";
+import { dataOf, statusOfVolume, volumeKind } from "#kinds/declared/volume.ts";
 import { isLive } from "#disks/rules/disk-set.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
@@ -14,8 +14,8 @@ import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
-import { jobKind } from "#kinds/job/job.ts";
-import { activeRunOf } from "#kinds/job/runs.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
+import { activeRunOf } from "#kinds/declared/job/runs.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 
 export interface Debt {

@@ -1,7 +1,7 @@
 /** Deletes whatever the API lists. Then no record and no disk may be left. */
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { volumeKind } from "#kinds/volume.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 import { aboutVm, ask, listTrash, listVolumes, type Scene } from "../workload/operation.ts";
 import { LOOK_MS } from "./settle.ts";
 

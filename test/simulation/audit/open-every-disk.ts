@@ -1,7 +1,7 @@
 /** Gives every disk to a guest, so that the checker sees its content. */
 import { type TrashItem, TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { statusOfVolume, type VolumeObject } from "#kinds/volume.ts";
+import { statusOfVolume, type VolumeObject } from "#kinds/declared/volume.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { hasArrived, isOwn, volumesOf } from "#disks/rules/vm-volumes.ts";

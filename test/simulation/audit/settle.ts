@@ -1,5 +1,5 @@
 /** Waits until the cluster owes nothing any more. */
-import { completeFilesOf, dataOf, volumeKind } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import { liveDisksOn } from "#model/vm/move-vm.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { EMPTY } from "#runtime/simulated/simulated-host.ts";

@@ -7,7 +7,7 @@
  * - If the store says that a copy is complete, it has every confirmed write.
  * - Data that was on two machines stays on two, in some version, until a fault or its user changes that.
  */
-import { dataOf, volumeKind } from "#kinds/volume.ts";
+import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { DiskSet } from "#disks/rules/disk-set.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";

@@ -1,5 +1,5 @@
 /** The leader cannot take back the order to delete a disk set. So the checker judges it by what was known at that time. */
-import { dataOf, userOf, volumeKind } from "#kinds/volume.ts";
+import { dataOf, userOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { DiskSet } from "#disks/rules/disk-set.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 

@@ -1,5 +1,5 @@
 /** Checks on the hosts that each run of a job boots at most one guest, and that the runs of a job do not overlap. */
-import { jobKind } from "#kinds/job/job.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 
 export function checkJobs(cluster: SimulatedCluster): void {

@@ -4,7 +4,7 @@
  */
 import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { kindOfJob } from "#kinds/backup-view.ts";
-import { completeFilesOf, dataOf, volumeKind } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import { EMPTY, GARBAGE, type GuestDisk } from "#runtime/simulated/simulated-host.ts";

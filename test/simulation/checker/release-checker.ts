@@ -3,9 +3,9 @@
  * group never stops a member that it needs.
  */
 import { type Group, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { canaryMsOf } from "#kinds/group/group-spec.ts";
-import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { canaryMsOf } from "#kinds/declared/group/group-spec.ts";
+import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";

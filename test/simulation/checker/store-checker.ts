@@ -2,7 +2,7 @@
  * Records how VMs change in the store. It checks that no request takes a project beyond its quota, and that neither a
  * drain nor a migration ends a complete copy without need.
  */
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { hasDifferences } from "#disks/rules/vm-disk-sets.ts";

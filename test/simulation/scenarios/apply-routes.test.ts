@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { mock, test } from "node:test";
 import fc from "fast-check";
-import { routeKind } from "#kinds/route.ts";
-import { serviceKind } from "#kinds/service.ts";
+import { routeKind } from "#kinds/declared/network/route.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
 import { filesIn, subjectsOf, table } from "./apply-steps.ts";
 import { play, type Scene, scenario } from "./scene.ts";
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { type ApplyHeader, type ApplyPlan, ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { parseFile } from "#cli/file/read-file.ts";
 import { areVolumesSettled } from "#disks/rules/vm-volumes.ts";
-import { groupKind } from "#kinds/group/group.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
 import type { Scene } from "./scene.ts";
 
 type Flags = Partial<Pick<ApplyHeader, "restart" | "deferPruning" | "replaceRootDisk">>;

@@ -7,7 +7,7 @@ import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { certificateExpirationTimestamp, certificateOrderFailing, certificateOrders } from "#gen/telemetry/metrics.ts";
 import { msOf } from "#kinds/backup-view.ts";
-import { assignedOf, certificateKind } from "#kinds/certificate.ts";
+import { assignedOf, certificateKind } from "#kinds/declared/certificate/certificate.ts";
 import { acmeAccountKey } from "#store/kv/keys.ts";
 import { acmeAccountCodec } from "#store/records/codecs.ts";
 import { readRecord } from "#store/writes/transaction-parts.ts";

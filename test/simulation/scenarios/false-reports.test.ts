@@ -8,7 +8,7 @@ import { imagesOfNode } from "#control/access/node-rights.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { nameOf } from "#kinds/kind.ts";
-import { dataOf, volumeKind } from "#kinds/volume.ts";
+import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import { liveDisksOn } from "#model/vm/move-vm.ts";
 import type { VmStatus } from "#model/vm/vm.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";

@@ -1,7 +1,7 @@
 /** Changed secrets that meet other releases of a group. */
 import assert from "node:assert/strict";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
-import { releaseStateName } from "#kinds/group/group-texts.ts";
+import { releaseStateName } from "#kinds/declared/group/group-texts.ts";
 import { startWeb } from "./release-steps.ts";
 import { type Scene, scenario } from "./scene.ts";
 

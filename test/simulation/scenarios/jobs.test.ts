@@ -5,7 +5,7 @@ import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { JobService, type JobSpecSchema } from "#gen/api/blixard/v1/job_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { jobFailed } from "#gen/telemetry/metrics.ts";
-import { runStateName } from "#kinds/job/job-texts.ts";
+import { runStateName } from "#kinds/declared/job/job-texts.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import { createTrace } from "#test/support/agent-fixtures.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { createOwnerWrites } from "#control/owner/owner-writes.ts";
-import { groupKind } from "#kinds/group/group.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
 import { Secret } from "#base/secret.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { createWatchCache } from "#store/cache/watch-cache.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { RouteService } from "#gen/api/blixard/v1/route_pb.ts";
 import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
-import { routeKind } from "#kinds/route.ts";
-import { asServedIn } from "#kinds/route-move.ts";
+import { routeKind } from "#kinds/declared/network/route.ts";
+import { asServedIn } from "#kinds/declared/network/route-move.ts";
 import { startWeb } from "./release-steps.ts";
 import { scenario } from "./scene.ts";
 

@@ -1,7 +1,7 @@
 /** A group follows its load, and neither a new leader nor a release lets it shrink too early. */
 import assert from "node:assert/strict";
 import { type Group, Verdict } from "#gen/api/blixard/v1/group_pb.ts";
-import { warningsOfGroup } from "#kinds/group/group-texts.ts";
+import { warningsOfGroup } from "#kinds/declared/group/group-texts.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { serves } from "../checker/release-checker.ts";
 import { startWeb } from "./release-steps.ts";

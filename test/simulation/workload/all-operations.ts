@@ -4,7 +4,7 @@ import { apiServices } from "#api/api-services.ts";
 import { rulesOf } from "#api/call/method-rules.ts";
 import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { networkKind } from "#kinds/network.ts";
+import { networkKind } from "#kinds/declared/network/network.ts";
 import { accessOperations } from "./access-operations.ts";
 import { backupOperations } from "./backup-operations.ts";
 import { guestOperations, nodeOperations } from "./cluster-operations.ts";

@@ -1,8 +1,8 @@
 /** Backups and restores. `checker/moment-checker.ts` follows their jobs. */
 import type { DescMethod } from "@bufbuild/protobuf";
 import { type Backup, BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
-import { volumeKind } from "#kinds/volume.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 import {
   aboutVm,
   type Operation,

@@ -7,13 +7,13 @@ import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { certificateKind } from "#kinds/certificate.ts";
-import { groupKind } from "#kinds/group/group.ts";
+import { certificateKind } from "#kinds/declared/certificate/certificate.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
 import type { Kind } from "#kinds/kind.ts";
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
 import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
-import { jobKind } from "#kinds/job/job.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
 import type { Request } from "./calls.ts";
 import {
   IMAGES,

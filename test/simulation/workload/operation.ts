@@ -2,7 +2,7 @@
 import type { DescMethod } from "@bufbuild/protobuf";
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
-import { volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { listTrash as listEntries } from "#store/cache/trash-content.ts";
 import type { SeededRandom } from "#test/support/seeded-random.ts";

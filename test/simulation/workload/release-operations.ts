@@ -2,8 +2,8 @@
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
 import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import { badPrograms } from "../world/programs.ts";
 import { type Operation, operation, type Scene } from "./operation.ts";
 

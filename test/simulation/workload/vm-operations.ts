@@ -9,9 +9,9 @@ import {
   type VmSpec,
   type VmSpecSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
-import { networkKind } from "#kinds/network.ts";
-import { secretKind } from "#kinds/secret/secret.ts";
-import { userOf, volumeKind } from "#kinds/volume.ts";
+import { networkKind } from "#kinds/declared/network/network.ts";
+import { secretKind } from "#kinds/declared/secret/secret.ts";
+import { userOf, volumeKind } from "#kinds/declared/volume.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import type { DesiredVmState, Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted, isSuspended } from "#model/vm/vm-intent.ts";

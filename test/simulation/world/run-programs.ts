@@ -1,7 +1,7 @@
 /** Lets time pass for the programs of `programs.ts`. */
 import { ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { versionOf } from "#kinds/group/versions.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { versionOf } from "#kinds/declared/group/versions.ts";
 import type { SimulatedGuest } from "#runtime/simulated/simulated-host.ts";
 import type { SimulatedCluster } from "./cluster.ts";
 import { agesMs, LIFE_MS, problemOf, programOf } from "./programs.ts";

@@ -1,7 +1,7 @@
 /** NodeBackupService: the disks of this node's VMs, for servers. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { NodeBackupService } from "#gen/api/blixard/node/v1/backup_pb.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { parseSpec } from "#kinds/spec.ts";
 import type { NodePorts } from "../../ports.ts";
 

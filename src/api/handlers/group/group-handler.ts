@@ -2,8 +2,8 @@
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { Group, GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { planPromote, planRestart, planScale, planUndo } from "#kinds/group/group-actions.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { planPromote, planRestart, planScale, planUndo } from "#control/group/group-actions.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { type ObjectTarget, withStatus } from "#kinds/plan-object.ts";
 import { callerOf, principalOf } from "../../call/call.ts";

@@ -1,8 +1,8 @@
 /** The methods that only jobs have. `object-handler.ts` has the others. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { CancelJobRequest, JobService, RunJobRequest } from "#gen/api/blixard/v1/job_pb.ts";
-import { jobKind } from "#kinds/job/job.ts";
-import { cancelRun, requestRun } from "#kinds/job/runs.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
+import { cancelRun, requestRun } from "#kinds/declared/job/runs.ts";
 import { withStatus } from "#kinds/plan-object.ts";
 import { callerOf, principalOf } from "../../call/call.ts";
 import type { ServerPorts } from "../../ports.ts";

@@ -1,8 +1,8 @@
 /** Finds the VMs that a name such as `group/web` means. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
-import { findNetwork, vmsIn } from "#kinds/network.ts";
-import { serviceKind } from "#kinds/service.ts";
+import { findNetwork, vmsIn } from "#kinds/declared/network/network.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
 import { type DeletedVmChoice, logSourceKinds } from "#model/log/log-query.ts";
 import { invalid } from "#model/names.ts";
 import { readSelector } from "#model/network/network-texts.ts";

@@ -2,7 +2,7 @@
 import type { ServiceImpl } from "@connectrpc/connect";
 import { NodeLogService } from "#gen/api/blixard/node/v1/log_pb.ts";
 import type { LogService } from "#gen/api/blixard/v1/log_pb.ts";
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { createPageBuilder, cursorAfter, cursorAtEnd, entriesOfPage } from "#model/log/log-page.ts";
 import { type LogQuery, logQueryLimits, type PresentVm } from "#model/log/log-query.ts";

@@ -1,6 +1,6 @@
 /** `blixard backup policy pause` and `resume`. The other commands of policies follow from their kind. */
 import { BackupPolicySchema, BackupPolicyService } from "#gen/api/blixard/v1/backup_policy_pb.ts";
-import { backupPolicyKind } from "#kinds/backup-policy.ts";
+import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import { type Command, defineCommand } from "../../command.ts";
 import { changeOptions } from "../../node-options.ts";
 

@@ -1,10 +1,10 @@
 /** The commands that change a group: `create`, `update`, `scale`, `undo`, `promote`, `restart` and `delete`. */
 import { type Group, GroupSchema, GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { groupFields } from "#kinds/group/group-spec.ts";
-import { servingText, verdictText } from "#kinds/group/group-texts.ts";
-import { assignedOf, isInProgress, targetOf, versionOf } from "#kinds/group/versions.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { groupFields } from "#kinds/declared/group/group-spec.ts";
+import { servingText, verdictText } from "#kinds/declared/group/group-texts.ts";
+import { assignedOf, isInProgress, targetOf, versionOf } from "#kinds/declared/group/versions.ts";
 import { nameOf, type ObjectOf } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import { countText } from "#view/counts.ts";

@@ -2,15 +2,15 @@
 import type { CallOptions } from "@connectrpc/connect";
 import { type Group, GroupService, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { surgeOf } from "#kinds/group/group-spec.ts";
+import { surgeOf } from "#kinds/declared/group/group-spec.ts";
 import {
   releaseReason,
   releaseStateName,
   releaseText,
   servingMembersOf,
   servingText,
-} from "#kinds/group/group-texts.ts";
-import { assignedOf, isInProgress, targetOf, versionOf } from "#kinds/group/versions.ts";
+} from "#kinds/declared/group/group-texts.ts";
+import { assignedOf, isInProgress, targetOf, versionOf } from "#kinds/declared/group/versions.ts";
 import { withCommandsIn } from "#model/project.ts";
 import { logOfRelease } from "#view/group/release-texts.ts";
 import type { CommandContext } from "../../context.ts";

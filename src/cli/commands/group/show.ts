@@ -11,9 +11,9 @@ import {
 } from "#gen/api/blixard/v1/group_pb.ts";
 import { GetTraceResponseSchema, type Span, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { explainGroup as explainState, releaseText } from "#kinds/group/group-texts.ts";
-import { assignedOf, MAXIMUM_VERSIONS, versionOf } from "#kinds/group/versions.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { explainGroup as explainState, releaseText } from "#kinds/declared/group/group-texts.ts";
+import { assignedOf, MAXIMUM_VERSIONS, versionOf } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import {
   changeTexts,

@@ -1,7 +1,7 @@
 /** `blixard volume delete` */
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VolumeSchema, VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
-import { dataOf } from "#kinds/volume.ts";
+import { dataOf } from "#kinds/declared/volume.ts";
 import { defineCommand } from "../../command.ts";
 import { confirmDeletion, deletionOptions } from "../../confirm.ts";
 import { changeOptions } from "../../node-options.ts";

@@ -2,7 +2,7 @@
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { qualifiedName, splitQualifiedName } from "#model/project.ts";
-import { volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { spaceText, volumeSpaceWarnings } from "#view/file-system-texts.ts";
 import { type Figure, type Figures, objectCommands } from "../object-commands.ts";
 

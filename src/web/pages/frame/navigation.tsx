@@ -1,7 +1,7 @@
 /** The links to all pages, and the search. On a narrow screen, they are behind a button. */
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { projectKind } from "#kinds/project.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { kindTitle } from "#view/object-texts.ts";
 import { objectPath, tracePath } from "#view/paths.ts";
 import { allVms, formatSelection } from "#view/vm-selection.ts";

@@ -1,7 +1,7 @@
 /** The buttons that change a group or its release. */
 import { type Group, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
-import { scalesItself } from "#kinds/group/group-spec.ts";
-import { assignedOf, isInProgress } from "#kinds/group/versions.ts";
+import { scalesItself } from "#kinds/declared/group/group-spec.ts";
+import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
 import { commandInProject } from "../data/address.ts";

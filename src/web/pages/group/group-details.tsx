@@ -7,8 +7,8 @@ import {
   ReleaseState,
   type Scaling,
 } from "#gen/api/blixard/v1/group_pb.ts";
-import { explainGroup, releaseReason, releaseStateName } from "#kinds/group/group-texts.ts";
-import { assignedOf } from "#kinds/group/versions.ts";
+import { explainGroup, releaseReason, releaseStateName } from "#kinds/declared/group/group-texts.ts";
+import { assignedOf } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { changeTexts, groupTimeline } from "#view/group/release-texts.ts";
 import { releasePath, vmPath } from "#view/paths.ts";

@@ -1,8 +1,8 @@
 /** The page of one version of a group: what changed, how its release went, and the evidence. */
 import { type Group, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
-import { groupKind } from "#kinds/group/group.ts";
-import { releaseReason } from "#kinds/group/group-texts.ts";
-import { MAXIMUM_VERSIONS, versionOf } from "#kinds/group/versions.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { releaseReason } from "#kinds/declared/group/group-texts.ts";
+import { MAXIMUM_VERSIONS, versionOf } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import {
   type EvidenceRow,

@@ -1,7 +1,7 @@
 /** Shows the runs of a job, and has the button that begins or cancels one. */
 import { type Job, type JobRun, JobRunState } from "#gen/api/blixard/v1/job_pb.ts";
-import { causeText, durationText, explainJob, runStateName } from "#kinds/job/job-texts.ts";
-import { activeRunOf, assignedOf, isActive } from "#kinds/job/runs.ts";
+import { causeText, durationText, explainJob, runStateName } from "#kinds/declared/job/job-texts.ts";
+import { activeRunOf, assignedOf, isActive } from "#kinds/declared/job/runs.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { tracePath, vmPath } from "#view/paths.ts";
 import { commandInProject } from "../data/address.ts";

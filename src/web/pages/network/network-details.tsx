@@ -4,7 +4,7 @@ import type { CallOptions } from "@connectrpc/connect";
 import type { Flow, InspectNetworkResponse } from "#gen/api/blixard/v1/connection_pb.ts";
 import { type Service, ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { serviceKind } from "#kinds/service.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import { countText } from "#view/counts.ts";
 import {

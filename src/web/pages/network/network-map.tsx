@@ -1,7 +1,7 @@
 /** Draws who talks to whom in a network. The table of flows says the same in words. */
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { serviceKind } from "#kinds/service.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
 import { BOX, leftOf, type MapLine, MARGIN, middleOf, planLines, STEP } from "#view/map-lines.ts";
 import type { EndState, MapEnd, NetworkMap } from "#view/network-map.ts";
 import { objectPath, vmPath } from "#view/paths.ts";

@@ -1,7 +1,7 @@
 /** The button that pauses or resumes a backup policy. */
 import { create } from "@bufbuild/protobuf";
 import { type BackupPolicy, BackupPolicySpecSchema } from "#gen/api/blixard/v1/backup_policy_pb.ts";
-import { backupPolicyKind } from "#kinds/backup-policy.ts";
+import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { commandInProject } from "../data/address.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";

@@ -3,7 +3,7 @@ import type { CallOptions } from "@connectrpc/connect";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { nounOf } from "#kinds/kind.ts";
-import { networkKind } from "#kinds/network.ts";
+import { networkKind } from "#kinds/declared/network/network.ts";
 import { isUp } from "#view/node-texts.ts";
 import { networkProblemTexts } from "#view/object-texts.ts";
 import { listProblems, type WarnedObject, withWarnings } from "#view/problems.ts";

@@ -3,7 +3,7 @@ import { fromJson } from "@bufbuild/protobuf";
 import { useRef, useState } from "preact/hooks";
 import { CreateVmRequestSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { networkKind } from "#kinds/network.ts";
+import { networkKind } from "#kinds/declared/network/network.ts";
 import { isTemplate } from "#view/image-texts.ts";
 import { vmPath } from "#view/paths.ts";
 import { type FormInput, type FormReading, type FormValues, VM_FORM_PATH } from "../../vm-form.ts";

@@ -3,7 +3,7 @@ import { useMemo } from "preact/hooks";
 import type { GetVmUsageResponse } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { volumeKind } from "#kinds/volume.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 import { freeBytesOf } from "#view/file-system-texts.ts";
 import { groupRefusals } from "#model/vm/refusal-groups.ts";
 import { countText } from "#view/counts.ts";

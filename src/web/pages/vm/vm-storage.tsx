@@ -3,7 +3,7 @@ import { isMessage } from "@bufbuild/protobuf";
 import type { Vm, VmVolume } from "#gen/api/blixard/v1/vm_pb.ts";
 import { VolumeSchema } from "#gen/api/blixard/v1/volume_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { volumeKind } from "#kinds/volume.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 import { protectionText } from "#view/object-texts.ts";
 import { objectPath } from "#view/paths.ts";
 import type { Property } from "#view/property.ts";

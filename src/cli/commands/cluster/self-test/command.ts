@@ -5,7 +5,7 @@ import { type Node, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { causeChain } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { MINIMUM_KEY_BYTES } from "#model/backup/archive.ts";
 import { addProjectToCommands } from "#model/project.ts";
 import { someNames } from "#view/counts.ts";

@@ -50,7 +50,7 @@ export const BackupPolicySchema: GenMessage<BackupPolicy> = /*@__PURE__*/
   messageDesc(file_blixard_v1_backup_policy, 0);
 
 /**
- * src/kinds/backup-policy.ts declares the limits of these fields.
+ * src/kinds/declared/backup/backup-policy.ts declares the limits of these fields.
  *
  * @generated from message blixard.v1.BackupPolicySpec
  */

@@ -45,7 +45,7 @@ export const BackupTargetSchema: GenMessage<BackupTarget> = /*@__PURE__*/
   messageDesc(file_blixard_v1_backup_target, 0);
 
 /**
- * src/kinds/backup-target.ts declares the limits of these fields.
+ * src/kinds/declared/backup/backup-target.ts declares the limits of these fields.
  *
  * @generated from message blixard.v1.BackupTargetSpec
  */

@@ -50,7 +50,7 @@ export const CertificateSchema: GenMessage<Certificate> = /*@__PURE__*/
   messageDesc(file_blixard_v1_certificate, 0);
 
 /**
- * src/kinds/certificate.ts declares the limits of these fields.
+ * src/kinds/declared/certificate/certificate.ts declares the limits of these fields.
  *
  * @generated from message blixard.v1.CertificateSpec
  */

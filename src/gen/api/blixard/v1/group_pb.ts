@@ -54,7 +54,7 @@ export const GroupSchema: GenMessage<Group> = /*@__PURE__*/
   messageDesc(file_blixard_v1_group, 0);
 
 /**
- * src/kinds/group/group-spec.ts declares the limits of these fields.
+ * src/kinds/declared/group/group-spec.ts declares the limits of these fields.
  *
  * @generated from message blixard.v1.GroupSpec
  */

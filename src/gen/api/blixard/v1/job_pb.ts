@@ -52,7 +52,7 @@ export const JobSchema: GenMessage<Job> = /*@__PURE__*/
   messageDesc(file_blixard_v1_job, 0);
 
 /**
- * src/kinds/job/job.ts declares the limits of these fields.
+ * src/kinds/declared/job/job.ts declares the limits of these fields.
  *
  * @generated from message blixard.v1.JobSpec
  */

@@ -48,7 +48,7 @@ export const NetworkSchema: GenMessage<Network> = /*@__PURE__*/
   messageDesc(file_blixard_v1_network, 0);
 
 /**
- * src/kinds/network.ts declares the limits of these fields.
+ * src/kinds/declared/network/network.ts declares the limits of these fields.
  *
  * @generated from message blixard.v1.NetworkSpec
  */

@@ -107,7 +107,7 @@ export const ProjectStatusSchema: GenMessage<ProjectStatus> = /*@__PURE__*/
   messageDesc(file_blixard_v1_project, 1);
 
 /**
- * src/kinds/project.ts declares the limits of these fields. An absent quota means no limit, unless its comment names one.
+ * src/kinds/declared/project.ts declares the limits of these fields. An absent quota means no limit, unless its comment names one.
  *
  * @generated from message blixard.v1.ProjectSpec
  */

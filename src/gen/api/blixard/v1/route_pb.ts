@@ -50,7 +50,7 @@ export const RouteSchema: GenMessage<Route> = /*@__PURE__*/
   messageDesc(file_blixard_v1_route, 0);
 
 /**
- * src/kinds/route.ts declares the limits of these fields.
+ * src/kinds/declared/network/route.ts declares the limits of these fields.
  *
  * @generated from message blixard.v1.RouteSpec
  */

@@ -48,7 +48,7 @@ export const RuleSchema: GenMessage<Rule> = /*@__PURE__*/
   messageDesc(file_blixard_v1_rule, 0);
 
 /**
- * src/kinds/rule.ts declares the limits of these fields.
+ * src/kinds/declared/network/rule.ts declares the limits of these fields.
  *
  * @generated from message blixard.v1.RuleSpec
  */

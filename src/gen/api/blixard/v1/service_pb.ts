@@ -52,7 +52,7 @@ export const ServiceSchema: GenMessage<Service> = /*@__PURE__*/
   messageDesc(file_blixard_v1_service, 0);
 
 /**
- * src/kinds/service.ts declares the limits of these fields.
+ * src/kinds/declared/network/service.ts declares the limits of these fields.
  *
  * @generated from message blixard.v1.ServiceSpec
  */

@@ -52,7 +52,7 @@ export const VolumeSchema: GenMessage<Volume> = /*@__PURE__*/
   messageDesc(file_blixard_v1_volume, 0);
 
 /**
- * src/kinds/volume.ts declares the limits of these fields.
+ * src/kinds/declared/volume.ts declares the limits of these fields.
  *
  * @generated from message blixard.v1.VolumeSpec
  */

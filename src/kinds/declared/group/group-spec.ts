@@ -1,0 +1,141 @@
+/** The settings that a group has besides those of its VMs, and the count that follows from them. Pure. */
+import { create } from "@bufbuild/protobuf";
+import { durationMs, type Timestamp } from "@bufbuild/protobuf/wkt";
+import { type GroupAssigned, type GroupSpec, type GroupVersion, ScalingSchema } from "#gen/api/blixard/v1/group_pb.ts";
+import { invalid } from "#model/names.ts";
+import { durationField, integerField, textField } from "#model/vm/vm-field-kinds.ts";
+import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
+import { refuseSingleValues, templateField } from "../../vm-settings.ts";
+
+const DEFAULT_CANARY_MS = 300_000;
+const DAY_MS = 86_400_000;
+const MAXIMUM_SCALINGS = 10;
+
+export const groupFields = {
+  template: templateField,
+  count: integerField({
+    title: "Count",
+    summary: "Number of members. A group that scales itself only begins with it",
+    otherwise: "1 at first, then unchanged",
+    minimum: 0,
+    maximum: MAXIMUM_COUNT,
+    default: 0,
+  }),
+  min: integerField({
+    title: "Minimum",
+    summary: "Smallest count of a group that scales itself, at least 1",
+    otherwise: "",
+    minimum: 1,
+    maximum: MAXIMUM_COUNT,
+    default: 0,
+  }),
+  max: integerField({
+    title: "Maximum",
+    summary: "Largest count. With it and a target, the group scales itself",
+    otherwise: "",
+    minimum: 1,
+    maximum: MAXIMUM_COUNT,
+    default: 0,
+  }),
+  cpuTarget: integerField({
+    title: "CPU target",
+    summary: "Share of their vCPUs that members should use on average, in per cent",
+    otherwise: "",
+    placeholder: "PERCENT",
+    minimum: 1,
+    maximum: 100,
+    default: 0,
+  }),
+  requestTarget: integerField({
+    title: "Request target",
+    summary: "Requests per second that each member should get",
+    otherwise: "",
+    minimum: 1,
+    maximum: 1_000_000,
+    default: 0,
+  }),
+  surge: integerField({
+    title: "Surge",
+    summary: "Additional members during a release. With 0, a member stops before its successor starts",
+    otherwise: "1, or 0 with a volume",
+    minimum: 0,
+    maximum: MAXIMUM_COUNT,
+    default: 0,
+  }),
+  canary: durationField({
+    title: "Canary",
+    summary: "Time for which the first new member is compared with the old ones. 0s skips the comparison",
+    otherwise: "5m",
+    minimum: 0,
+    maximum: DAY_MS,
+  }),
+  deadline: durationField({
+    title: "Deadline",
+    summary: "Maximum time until a new member serves. After it, the release fails",
+    otherwise: "10m, or a longer boot timeout",
+    minimum: 1000,
+    maximum: DAY_MS,
+  }),
+  before: textField({
+    title: "Job before",
+    summary: "Job that must succeed before a version gets its first member, such as a migration of the database",
+    placeholder: "JOB",
+    maximumLength: 63,
+    pattern: /^[a-z0-9-]+$/,
+    expectation: "the name of a job",
+  }),
+};
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function normalizeGroup(spec: GroupSpec): GroupSpec {
+  const { min, max, cpuTarget, requestTarget } = spec;
+  const hasTarget = cpuTarget > 0 || requestTarget > 0;
+  refuseSingleValues(spec.vm);
+  if (max === 0 && (hasTarget || min > 0)) {
+    const hint = "Give `max`. For a fixed count, remove `min` and the targets, too.";
+    throw invalid("spec.max", "a group that scales itself needs a largest count", hint);
+  }
+  if (max > 0 && !hasTarget)
+    throw invalid("spec.max", "the group has no target by which it could scale", "Give a target for CPU or requests.");
+  if (min > max)
+    throw invalid("spec.min", `${min} is more than the largest count, ${max}`, "Lower it, or raise `max`.");
+  if (hasVolume(spec) && (spec.surge ?? 0) > 0) {
+    const hint = "Leave it out. The member stops before its successor starts.";
+    throw invalid("spec.surge", "only one member at a time can have the volume", hint);
+  }
+  return max > 0 && min === 0 ? { ...spec, min: 1 } : spec;
+}
+
+export function hasVolume({ vm }: Pick<GroupVersion, "vm">): boolean {
+  return (vm?.volumes.length ?? 0) > 0;
+}
+
+export function scalesItself({ max }: GroupSpec): boolean {
+  return max > 0;
+}
+
+export function surgeOf({ surge = 1 }: GroupSpec, version: GroupVersion): number {
+  return hasVolume(version) ? 0 : surge;
+}
+
+export function canaryMsOf({ canary }: GroupSpec): number {
+  return canary === undefined ? DEFAULT_CANARY_MS : durationMs(canary);
+}
+
+/** @param current undefined for a new group */
+export function planCount(spec: GroupSpec, current: number | undefined): number {
+  if (!scalesItself(spec)) return spec.count ?? current ?? 1;
+  return Math.min(spec.max, Math.max(spec.min, current ?? spec.count ?? 0));
+}
+
+/** @param message says why */
+export function withCount(
+  assigned: GroupAssigned,
+  count: number,
+  time: Timestamp | undefined,
+  message: string,
+): GroupAssigned {
+  if (count === assigned.count) return assigned;
+  const scaling = create(ScalingSchema, { time, fromCount: assigned.count, toCount: count, message });
+  return { ...assigned, count, scalings: [scaling, ...assigned.scalings].slice(0, MAXIMUM_SCALINGS) };
+}

@@ -1,0 +1,108 @@
+/** Decides what a new or changed spec means for a group's versions and its count. Pure. */
+import { create } from "@bufbuild/protobuf";
+import type { Group, GroupAssigned, GroupVersion } from "#gen/api/blixard/v1/group_pb.ts";
+import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { hasSameContent } from "#base/same-content.ts";
+import { invalid } from "#model/names.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
+import { type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
+import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import type { AssignRequest, Kind, KindView, ObjectOf, PinnedVm } from "../../kind.ts";
+import { objectNotFound } from "../../object-errors.ts";
+import { servicesOfPinned } from "../network/serving.ts";
+import { changedVmFields, type GivenVm, labelsOfVms, pinVm, readGivenVm } from "../../vm-settings.ts";
+import { volumeKind } from "../volume.ts";
+import { hasVolume, planCount, scalesItself, withCount } from "./group-spec.ts";
+import {
+  addVersion,
+  assignedOf,
+  cancelRelease,
+  changesBetween,
+  goodOf,
+  neededVersionsOf,
+  needsRelease,
+  targetOf,
+} from "./versions.ts";
+
+/** @throws BlixardError to refuse the request */
+export function planAssigned(
+  kind: Kind<Group>,
+  group: ObjectOf<Group>,
+  view: KindView,
+  { before, restatesVm }: AssignRequest<Group>,
+): GroupAssigned {
+  const { spec, metadata } = group;
+  const change = metadata.updated ?? create(ChangeSchema);
+  const changed = [...changedVmFields(before?.spec, spec)];
+  if (!hasSameContent(before?.metadata.labels, metadata.labels)) changed.push("labels");
+  // After a failed release or an undo, the spec differs from what runs. A new count or label must not release it again.
+  const versioned =
+    restatesVm || changed.some(needsRelease)
+      ? release(group, view, pinVm(kind, group, view), change)
+      : amend(group, changed, { ...readGivenVm(spec.vm), labels: labelsOfVms(kind, group) });
+  const count = planCount(spec, before?.assigned?.count);
+  const why = `${change.caller} changed the ${scalesItself(spec) ? "limits" : "count"}`;
+  const assigned = before === undefined ? { ...versioned, count } : withCount(versioned, count, change.time, why);
+  requireOneWithVolume({ ...group, assigned });
+  return assigned;
+}
+
+function release(group: ObjectOf<Group>, view: KindView, settings: PinnedVm, created: Change): GroupAssigned {
+  const target = targetOf(group);
+  const same = [target, goodOf(group)].find((each) => each && !changesBetween(each, settings).some(needsRelease));
+  if (same === undefined) {
+    requireVolumes(view, group.metadata.project, settings);
+    const cause = group.assigned === undefined ? "create" : "update";
+    return addVersion(followServices(group, view, settings), view, {
+      settings,
+      created,
+      cause,
+      before: group.spec.before,
+    });
+  }
+  const message = `${created.caller} has returned to the settings of version ${same.number}`;
+  const assigned = same === target ? group.assigned : cancelRelease(group, created, "undone", message);
+  return amend({ ...group, assigned }, changesBetween(same, settings), readGivenVm(settings.vm));
+}
+
+/** New labels come with the new members. But if the services have turned to them already, the old members need them now. */
+function followServices(group: ObjectOf<Group>, view: KindView, settings: PinnedVm): ObjectOf<Group> {
+  const relabelled = { ...group, assigned: amend(group, ["labels"], readGivenVm(settings.vm)) };
+  const isSelected = (good: GroupVersion | undefined): boolean =>
+    good !== undefined && servicesOfPinned(view, group.metadata.project, good).length > 0;
+  return !isSelected(goodOf(group)) && isSelected(goodOf(relabelled)) ? relabelled : group;
+}
+
+/** The good version changes too, because its members run beside the new ones, and a service may select by a new label. */
+function amend(group: ObjectOf<Group>, fields: readonly VmFieldName[], given: GivenVm): GroupAssigned {
+  const assigned = assignedOf(group);
+  if (fields.length === 0) return assigned;
+  const needed = neededVersionsOf(group);
+  const versions = assigned.versions.map((each) => (needed.includes(each) ? withFields(each, fields, given) : each));
+  return { ...assigned, versions };
+}
+
+/** A field that is not given returns to its default. */
+export function withFields(version: GroupVersion, fields: readonly VmFieldName[], given: GivenVm): GroupVersion {
+  const values = fields.map((name) => [name, vmFields[name].parse(given[name], name)] as const);
+  return { ...version, vm: vmSpecToMessage({ ...readGivenVm(version.vm), ...Object.fromEntries(values) }) };
+}
+
+/** @throws BlixardError OBJECT_NOT_FOUND */
+export function requireVolumes(view: KindView, project: string, { vm }: PinnedVm): void {
+  for (const { name } of vm?.volumes.map(splitVolume) ?? []) {
+    if (view.object(volumeKind, project, name) === undefined)
+      throw objectNotFound({ kind: volumeKind.name, project, name }, "spec.vm.volumes");
+  }
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function requireOneWithVolume(group: ObjectOf<Group>): void {
+  const { spec } = group;
+  if (Math.max(assignedOf(group).count, spec.max) <= 1 || !hasVolume(targetOf(group) ?? spec)) return;
+  throw invalid(
+    scalesItself(spec) ? "spec.max" : "spec.count",
+    "a volume can be attached to one VM only, so this group can have only one member",
+    "Keep the data in a VM or a group of its own, and let the members reach it over the network.",
+  );
+}

@@ -1,0 +1,107 @@
+/** Decides whether a VM serves, and whose fault it is if not. Releases of groups and of single VMs use this rule. Pure. */
+import type { NetworkService } from "#model/network/network.ts";
+import { selects } from "#model/network/plan-connection.ts";
+import { healthOf, NOT_CHECKED_YET, whyNotServing } from "#model/network/service-members.ts";
+import { isFaultOfGuest, type VmExit } from "#model/vm/vm-exit.ts";
+import { exitsOf } from "#model/vm/vm-history.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { failsLiveness, hasLivenessCheck } from "#model/liveness/liveness.ts";
+import type { KindView, PinnedVm } from "../../kind.ts";
+import { objectsIn } from "./network.ts";
+import { serviceKind, serviceOf } from "./service.ts";
+
+/** A new VM has proved that it works when it has served for this long. */
+export const STEADY_MS = 10_000;
+/** The first VM of a version needs this long. A program that hangs after ten seconds fails its checks a little later. */
+export const PROVING_MS = 20_000;
+
+export type ServingPhase =
+  /** It runs, and passes its liveness check and the checks of all services that select it. */
+  | "serving"
+  /** No node is suitable. */
+  | "unplaced"
+  | "starting"
+  /** It runs, but fails a check. */
+  | "unhealthy"
+  /** Its guest has ended, or could not be started. */
+  | "down"
+  /** A user, a drain or the host has halted it. */
+  | "interrupted"
+  | "lost"
+  /** It is being deleted. */
+  | "leaving";
+
+export interface Standing {
+  readonly phase: ServingPhase;
+  /** Says why the VM does not serve. Empty: it serves. */
+  readonly problem: string;
+}
+
+/** Returns the services that select the VM. */
+export function servicesOf(view: KindView, { intent: { project, spec } }: Vm): readonly NetworkService[] {
+  return spec.network.kind === "private" ? selecting(view, project, spec.network.network, spec.labels) : [];
+}
+
+/** Returns the members of a group with their services. Most members are alike, so those are found only once. */
+export function membersWithServices(view: KindView, groupId: string) {
+  const known = new Map<string, readonly NetworkService[]>();
+  return view.vmsOwnedBy(groupId).map((vm) => {
+    const key = JSON.stringify([vm.intent.owner?.version, vm.intent.spec.labels]);
+    const services = known.get(key) ?? servicesOf(view, vm);
+    known.set(key, services);
+    return { vm, services };
+  });
+}
+
+/** Returns the services that would select a VM with these settings. */
+export function servicesOfPinned(view: KindView, project: string, { vm }: PinnedVm): readonly NetworkService[] {
+  return vm?.network?.kind.case === "private" ? selecting(view, project, vm.network.kind.value.network, vm.labels) : [];
+}
+
+function selecting(view: KindView, project: string, network: string, labels: Readonly<Record<string, string>>) {
+  return objectsIn(view, serviceKind, { project, name: network })
+    .map(serviceOf)
+    .filter(({ selector }) => selects(selector, labels));
+}
+
+export function standingOf(vm: Vm, services: readonly NetworkService[]): Standing {
+  const { state, message } = vm.status;
+  if (isBeingDeleted(vm.intent)) return { phase: "leaving", problem: "it is being deleted" };
+  if (state === "lost") return { phase: "lost", problem: message };
+  if (state === "pending" && (vm.placement?.refusals.length ?? 0) > 0)
+    return { phase: "unplaced", problem: `no node is suitable: ${message}` };
+  const { isReady, staysUp } = healthOf(vm);
+  if (!staysUp || state === "paused")
+    return { phase: "interrupted", problem: `it is ${state === "running" ? "about to stop" : state}` };
+  if (!isReady && (state === "stopped" || state === "failed")) return { phase: "down", problem: message };
+  if (!isReady) return { phase: "starting", problem: "it is starting" };
+  const problems = services.map((service) => whyNotServing(service, vm)).filter((problem) => problem !== "");
+  const failure = problems.find((problem) => problem !== NOT_CHECKED_YET);
+  if (failure !== undefined) return { phase: "unhealthy", problem: failure };
+  return problems.length > 0 ? { phase: "starting", problem: NOT_CHECKED_YET } : standingByLiveness(vm);
+}
+
+/** Failed probes hold a release up, but only a check whose time is over counts against it. */
+function standingByLiveness({ intent, status }: Vm): Standing {
+  const { liveness, state, migrationPauseMs } = status;
+  const hasBootedHere = state === "running" && migrationPauseMs === undefined;
+  if (liveness === undefined && hasBootedHere && hasLivenessCheck(intent.spec))
+    return { phase: "starting", problem: "its liveness check has not run yet" };
+  if (liveness?.state !== "starting" && !failsLiveness(status)) return { phase: "serving", problem: "" };
+  const isOver = liveness?.state === "waiting" || liveness?.state === "hung";
+  return { phase: isOver ? "unhealthy" : "starting", problem: `its liveness check fails: ${liveness?.message}` };
+}
+
+/**
+ * Says whether the VM's present guest has served, and has only failed checks since then. A failed liveness probe makes it
+ * `starting`, and may come before the failure of a service's check.
+ */
+export function hasServedOf(vm: Vm, phase: ServingPhase, hadServed: boolean): boolean {
+  return phase === "serving" || (hadServed && (phase === "unhealthy" || failsLiveness(vm.status)));
+}
+
+/** Returns the known exits that the guest itself has caused, on any node. The newest comes first. */
+export function failuresOf({ status, placement }: Vm): readonly VmExit[] {
+  return [...exitsOf(status), ...(placement?.exits ?? [])].filter(isFaultOfGuest);
+}
