@@ -2,7 +2,7 @@
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { BlixardError } from "#base/errors.ts";
-import { systemCodeOf } from "#base/system-error.ts";
+import { succeeds } from "#base/waiting.ts";
 import { NODE_FLAGS } from "#process/node-flags.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
@@ -64,28 +64,30 @@ export async function* decompress(
   });
   const { stdin, stdout } = child;
   if (stdin === undefined || stdout === undefined) throw new BlixardError("INTERNAL", "the decoder has no pipes");
-  const sent = pipeline(Readable.from(remainingOf(source)), stdin).then(
-    () => undefined,
-    (error: unknown) => error,
-  );
+  let failure: { readonly error: unknown } | undefined;
+  async function* pieces(): AsyncGenerator<Uint8Array, void> {
+    try {
+      yield* remainingOf(source);
+    } catch (error) {
+      failure = { error };
+    }
+  }
+  // An error of the pipe only means that the decoder has ended. Its code depends on whether a write was under way then.
+  const sent = succeeds(pipeline(Readable.from(pieces()), stdin));
   try {
     for await (const piece of stdout) yield piece as Buffer;
     const ended = { ...(await child.exited), stderr: child.stderrTail(), timedOut: false };
-    // If the source failed, the decoder misses the end of the file. If the pipe broke, the decoder failed.
-    const failure = await sent;
-    if (failure !== undefined && !isBrokenPipe(failure)) throw failure;
+    if (ended.code === 0) await sent;
+    // If the source failed, the decoder misses the end of the file.
+    if (failure !== undefined) throw failure.error;
     const hostFailure = hostFailureOf(compression, ended);
     if (hostFailure !== undefined) throw hostFailure;
-    if (ended.code !== 0) throw damaged(compression, messageOf(compression, ended).replace("(stdin): ", ""));
+    if (ended.code !== 0) throw damaged(compression, messageOf(compression, ended).replace(/^.*\(stdin\): /, ""));
   } finally {
     child.kill("SIGKILL");
     stdin.destroy();
     await child.exited;
   }
-}
-
-function isBrokenPipe(error: unknown): boolean {
-  return ["EPIPE", "ECONNRESET"].includes(systemCodeOf(error) ?? "");
 }
 
 function damaged(compression: Compression, why: string): BlixardError {
