@@ -42,8 +42,9 @@ const TIMEOUT_MS = 30_000;
  */
 export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> {
   const { invitation, nodeId, version, addresses, now, key } = options;
-  const { authorityFingerprint, text: token, address } = parseInvitation(invitation);
-  const cluster = await recogniseCluster(address, authorityFingerprint);
+  const parsed = parseInvitation(invitation);
+  const { text: token, address } = parsed;
+  const cluster = await recogniseCluster(parsed);
   const tls = clientTlsOptions(cluster, await expectAgentAt(address, cluster.authoritiesPem, { ...cluster, now }));
   return withTransport(address, tls, (transport) => {
     const client = createClient(MembershipService, transport);
@@ -66,11 +67,12 @@ export interface HeldMembership extends Pick<JoinOptions, "invitation" | "now"> 
  */
 export async function isRefused({ invitation, now, clusterId, material }: HeldMembership): Promise<boolean> {
   try {
-    const { authorityFingerprint, address } = parseInvitation(invitation);
-    const cluster = await recogniseCluster(address, authorityFingerprint);
+    const parsed = parseInvitation(invitation);
+    const { address } = parsed;
+    const cluster = await recogniseCluster(parsed);
     if (cluster.clusterId !== clusterId) return false;
-    const { authoritiesPem } = cluster;
-    const expected = await expectAgentAt(address, authoritiesPem, { clusterId, now });
+    const { authoritiesPem, isAuthorityMarked } = cluster;
+    const expected = await expectAgentAt(address, authoritiesPem, { clusterId, isAuthorityMarked, now });
     const tls = clientTlsOptions({ ...material, authoritiesPem }, expected);
     return await withTransport(address, tls, async (transport) => {
       // Other nodes forward this call, because only servers know which certificates are valid.

@@ -3,7 +3,8 @@
  * Each certificate is followed by its authority, by which the holder of a token recognizes the cluster.
  */
 import { isIP, isIPv6 } from "node:net";
-import type { KeyObject, X509Certificate } from "node:crypto";
+import { createPublicKey, type KeyObject, type X509Certificate } from "node:crypto";
+import type { Secret } from "#base/secret.ts";
 import type { Authority } from "#model/access/authority.ts";
 import { splitCertificates } from "./identify-peer.ts";
 import { createKeyPair } from "./key-pair.ts";
@@ -27,13 +28,25 @@ const VALID_FROM_MS = 0;
 export const COMMON_SERVER_NAME = "node.blixard.internal";
 
 /**
- * This name marks the certificate of an agent, which counts only while the cluster confirms its key. Servers need no such
- * proof, because they have the key of the authority. Release 0.1.0 marks no certificate.
+ * These names mark certificates. That of an agent counts only while the cluster confirms its key. A server needs no such
+ * proof, because it has the key of the authority.
+ *
+ * Release 0.1.0 marks nothing, so its agents look like its servers. The authority gets its mark when no such server is
+ * left. Everybody who trusts the marked authority takes a certificate without a mark for that of an agent.
  */
-const AGENT_NAME = "agent.blixard.internal";
+const marks = {
+  agent: "agent.blixard.internal",
+  server: "server.blixard.internal",
+  authority: "marked.blixard.internal",
+} as const;
 
-export function isOfAgent(certificate: X509Certificate): boolean {
-  return certificate.checkHost(AGENT_NAME, { subject: "never" }) !== undefined;
+export function hasMark(certificate: X509Certificate, mark: keyof typeof marks): boolean {
+  return certificate.checkHost(marks[mark], { subject: "never" }) !== undefined;
+}
+
+/** @param authoritiesPem one or more certificates */
+export function hasMarkedAuthority(authoritiesPem: string): boolean {
+  return splitCertificates(authoritiesPem).some((authority) => hasMark(authority, "authority"));
 }
 
 /** A request with more addresses is refused. */
@@ -49,16 +62,34 @@ export interface CreateAuthorityOptions {
 
 export async function createAuthority(options: CreateAuthorityOptions): Promise<Authority> {
   const { clusterId, signs, nowMs } = options;
-  const { publicKey, privateKeyPem } = createKeyPair();
+  const { privateKeyPem } = createKeyPair();
+  const certificatePem = await signAuthority({ clusterId, signs }, privateKeyPem, nowMs + AUTHORITY_LIFETIME_MS);
+  return { certificatePem, privateKeyPem, signFromMs: options.signFromMs ?? nowMs };
+}
+
+/** The authority for nodes keeps its name and its key, so its certificates and tokens stay valid. */
+export async function markAuthority(authority: Authority, clusterId: string): Promise<Authority> {
+  const subject = { clusterId, signs: "nodes" } as const;
+  return {
+    ...authority,
+    certificatePem: await signAuthority(subject, authority.privateKeyPem, endOfAuthority(authority)),
+  };
+}
+
+function signAuthority(
+  { clusterId, signs }: Pick<CreateAuthorityOptions, "clusterId" | "signs">,
+  privateKeyPem: Secret,
+  notAfterMs: number,
+): Promise<string> {
   const content = {
     commonName: `Blixard ${signs} ${clusterId}`,
     notBeforeMs: VALID_FROM_MS,
-    notAfterMs: nowMs + AUTHORITY_LIFETIME_MS,
-    publicKey,
+    notAfterMs,
+    publicKey: createPublicKey(privateKeyPem.reveal()),
     use: "authority",
+    names: signs === "nodes" ? [{ type: "dns", value: marks.authority } as const] : [],
   } as const;
-  const certificatePem = await signCertificate(content, "itself", privateKeyPem);
-  return { certificatePem, privateKeyPem, signFromMs: options.signFromMs ?? nowMs };
+  return signCertificate(content, "itself", privateKeyPem);
 }
 
 export interface IssueOptions {
@@ -84,7 +115,7 @@ export interface IssueForNodeOptions extends IssueOptions {
 export function issueNodeCertificate({ nodeId, addresses, isAgent, ...options }: IssueForNodeOptions): Promise<string> {
   const names: SubjectAltName[] = [
     { type: "dns", value: COMMON_SERVER_NAME },
-    ...(isAgent === true ? [{ type: "dns" as const, value: AGENT_NAME }] : []),
+    { type: "dns", value: isAgent === true ? marks.agent : marks.server },
     ...addresses.filter((address) => isIP(address) !== 0).map((one) => ({ type: "ip" as const, value: inHex(one) })),
   ];
   return issue(options, { kind: "node", nodeId }, ["server", "client"], names);
@@ -112,7 +143,8 @@ async function issue(
     notBeforeMs: VALID_FROM_MS,
     notAfterMs: Math.min(nowMs + (options.lifetimeMs ?? certificateLifetimesMs[identity.kind]), authorityEndMs),
     publicKey,
-    use: { purposes, names: [{ type: "url" as const, value: formatSpiffeId({ clusterId, identity }) }, ...names] },
+    use: purposes,
+    names: [{ type: "url" as const, value: formatSpiffeId({ clusterId, identity }) }, ...names],
   };
   return (await signCertificate(content, authority, authority.privateKeyPem)) + authority.certificatePem;
 }

@@ -86,7 +86,7 @@ describe("a certificate is refused, with the reason", () => {
 });
 
 async function sign(issuer: Authority, names: readonly SubjectAltName[]): Promise<string> {
-  const use = { purposes: ["client"], names } as const;
-  const content = { commonName: "odd", notBeforeMs: nowMs, notAfterMs: nowMs + 60_000, publicKey, use };
+  const use = ["client"] as const;
+  const content = { commonName: "odd", notBeforeMs: nowMs, notAfterMs: nowMs + 60_000, publicKey, use, names };
   return signCertificate(content, issuer, issuer.privateKeyPem);
 }

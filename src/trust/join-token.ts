@@ -6,12 +6,15 @@
  * The holder recognizes the cluster by the fingerprint before sending the secret. The cluster recognizes the holder by
  * the secret, of which it stores a hash. The secret follows from the ID and the authority's private key, so a retry of
  * the request that created the token gets the same text, although nobody has stored it.
+ *
+ * The last character of the secret says whether the authority is marked (`certificates.ts`).
  */
 import { hash, hkdfSync, randomBytes, timingSafeEqual, X509Certificate } from "node:crypto";
 import type { AccessToken, TokenHolder } from "#model/access/access.ts";
 import type { Authority, TrustedAuthority } from "#model/access/authority.ts";
 import { BlixardError } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
+import { hasMarkedAuthority } from "./certificates.ts";
 import { describeExpiry } from "./identify-peer.ts";
 import { fingerprintOf } from "./key-pair.ts";
 
@@ -24,6 +27,8 @@ export interface JoinToken {
 const TOKEN = /^blx1\.([A-Za-z0-9_-]{43})\.([0-9a-f]{12})\.([A-Za-z0-9_-]{22})$/;
 const ID_BYTES = 6;
 const SECRET_BYTES = 16;
+/** Base64 of 16 bytes never ends with it. A new part would make clients of release 0.1.0 refuse the token. */
+const MARK = "M";
 
 export function newTokenId(): string {
   return randomBytes(ID_BYTES).toString("hex");
@@ -36,11 +41,16 @@ export function fingerprintOfAuthority({ certificatePem }: Pick<TrustedAuthority
 /** The same authority and ID always give the same token. */
 export function deriveJoinToken(authority: Authority, id: string): JoinToken {
   const secret = hkdfSync("sha256", authority.privateKeyPem.reveal(), id, "blixard join token", SECRET_BYTES);
+  const text = Buffer.from(secret).toString("base64url");
   return {
     authorityFingerprint: fingerprintOfAuthority(authority),
     id,
-    secret: new Secret(Buffer.from(secret).toString("base64url")),
+    secret: new Secret(hasMarkedAuthority(authority.certificatePem) ? text.slice(0, -1) + MARK : text),
   };
+}
+
+export function isOfMarkedAuthority({ secret }: Pick<JoinToken, "secret">): boolean {
+  return secret.reveal().endsWith(MARK);
 }
 
 export function formatJoinToken({ authorityFingerprint, id, secret }: JoinToken): Secret {

@@ -12,8 +12,9 @@ import { once } from "node:events";
 import { BlixardError } from "#base/errors.ts";
 import { formatSocketAddress } from "#base/url-parts.ts";
 import { COMMON_SERVER_NAME } from "./certificates.ts";
-import type { ServerAddress } from "./invitation.ts";
+import type { Invitation, ServerAddress } from "./invitation.ts";
 import { isIssuedBy } from "./identify-peer.ts";
+import { isOfMarkedAuthority } from "./join-token.ts";
 import { fingerprintOf } from "./key-pair.ts";
 import { readSpiffeId } from "./spiffe-id.ts";
 
@@ -23,15 +24,16 @@ export interface RecognisedCluster {
   readonly authoritiesPem: string;
   /** Present if the token names the key of a server. Only that one may get the secret. */
   readonly serverKey?: string;
+  readonly isAuthorityMarked: boolean;
 }
 
 const TIMEOUT_MS = 10_000;
 
 /** @throws BlixardError NODE_UNREACHABLE; CERTIFICATE_INVALID if the node belongs to another cluster */
 export async function recogniseCluster(
-  address: ServerAddress,
-  authorityFingerprint: string,
+  invitation: Pick<Invitation, "address" | "authorityFingerprint" | "secret">,
 ): Promise<RecognisedCluster> {
+  const { address, authorityFingerprint } = invitation;
   const certificates = await readServerCertificates(address);
   const [own] = certificates;
   const isNamed = ({ publicKey }: X509Certificate): boolean => fingerprintOf(publicKey) === authorityFingerprint;
@@ -47,7 +49,11 @@ export async function recogniseCluster(
       },
     );
   }
-  const cluster = { clusterId: spiffeId.clusterId, authoritiesPem: authority.toString() };
+  const cluster = {
+    clusterId: spiffeId.clusterId,
+    authoritiesPem: authority.toString(),
+    isAuthorityMarked: isOfMarkedAuthority(invitation),
+  };
   return namesServer ? { ...cluster, serverKey: authorityFingerprint } : cluster;
 }
 

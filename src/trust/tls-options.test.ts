@@ -5,9 +5,8 @@ import { after, describe, it } from "node:test";
 import { connect, createServer, type ConnectionOptions, type TlsOptions, type TLSSocket } from "node:tls";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
 import { identifyPeer } from "./identify-peer.ts";
-import { fingerprintOf } from "./key-pair.ts";
+import { deriveJoinToken, newTokenId } from "./join-token.ts";
 import { recogniseCluster } from "./recognise-cluster.ts";
-import { splitCertificates } from "./identify-peer.ts";
 import type { TrustMaterial } from "./trust-material.ts";
 import { clientTlsOptions, identityOptions } from "./tls-options.ts";
 
@@ -99,27 +98,23 @@ describe("a connection between nodes and people", () => {
 });
 
 describe("somebody with a token", () => {
-  const fingerprintOfCluster = ({ authority }: typeof cluster): string => {
-    const [certificate] = splitCertificates(authority.certificatePem);
-    assert.ok(certificate);
-    return fingerprintOf(certificate.publicKey);
-  };
+  const invitationTo = ({ authority }: typeof cluster) => ({ ...deriveJoinToken(authority, newTokenId()), address });
 
   it("recognises the cluster by the token, and trusts its authority from then on", async () => {
-    const recognised = await recogniseCluster(address, fingerprintOfCluster(cluster));
+    const recognised = await recogniseCluster(invitationTo(cluster));
     assert.equal(recognised.clusterId, cluster.clusterId);
     assert.equal((await call(clientTlsOptions(recognised, { ...recognised, now }))).answer, "nobody");
   });
 
   it("sends nothing to another cluster", async () => {
-    await assert.rejects(recogniseCluster(address, fingerprintOfCluster(other)), {
+    await assert.rejects(recogniseCluster(invitationTo(other)), {
       code: "CERTIFICATE_INVALID",
       message: /does not belong to the cluster that the token is for/,
     });
   });
 
   it("is told when nobody answers", async () => {
-    await assert.rejects(recogniseCluster({ ...address, port: 1 }, fingerprintOfCluster(cluster)), {
+    await assert.rejects(recogniseCluster({ ...invitationTo(cluster), address: { ...address, port: 1 } }), {
       code: "NODE_UNREACHABLE",
       message: "cannot reach a node at 127.0.0.1:1",
     });

@@ -2,7 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import type { ConnectionOptions } from "node:tls";
 import { toBlixardError } from "#base/errors.ts";
-import { COMMON_SERVER_NAME, isOfAgent } from "./certificates.ts";
+import { COMMON_SERVER_NAME, hasMark, hasMarkedAuthority } from "./certificates.ts";
 import { identifyPeer } from "./identify-peer.ts";
 import { fingerprintOf } from "./key-pair.ts";
 import type { TrustMaterial } from "./trust-material.ts";
@@ -25,6 +25,8 @@ export interface ExpectedServer {
   readonly serverKey?: string | undefined;
   /** Fingerprints of the keys of removed servers. */
   readonly refusedKeys?: readonly string[] | undefined;
+  /** A token has said that the authority is marked. Until the first answer, a node could show it without the mark. */
+  readonly isAuthorityMarked?: boolean | undefined;
   /** Says whether the cluster confirms an agent, which may have been removed. Default: only servers are accepted. */
   readonly acceptsAgent?: ((agent: PresentedAgent) => boolean) | undefined;
   readonly now: () => number;
@@ -73,9 +75,14 @@ export function checkServer(
     if (nodeId !== undefined && nodeId !== identity.nodeId)
       return new Error(`the server is node ${identity.nodeId}, not ${nodeId}`);
     const agent = { nodeId: identity.nodeId, keyFingerprint: key, certificate: certificate.raw };
-    if (!isOfAgent(certificate) || acceptsAgent?.(agent) === true) return undefined;
+    if (isOfServer(certificate, authoritiesPem, expected) || acceptsAgent?.(agent) === true) return undefined;
     return new UnconfirmedAgentError(`node ${identity.nodeId} is not a server, or was removed from the cluster`);
   } catch (error) {
     return toBlixardError(error);
   }
+}
+
+function isOfServer(certificate: X509Certificate, authoritiesPem: string, expected: ExpectedServer): boolean {
+  if (hasMark(certificate, "server")) return true;
+  return !hasMark(certificate, "agent") && expected.isAuthorityMarked !== true && !hasMarkedAuthority(authoritiesPem);
 }

@@ -17,8 +17,8 @@ export interface CertificateContent {
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
   readonly publicKey: KeyObject;
-  /** An authority has neither purposes nor names. */
-  readonly use: "authority" | { readonly purposes: readonly Purpose[]; readonly names: readonly SubjectAltName[] };
+  readonly use: "authority" | readonly Purpose[];
+  readonly names: readonly SubjectAltName[];
 }
 
 export type Purpose = "server" | "client";
@@ -45,6 +45,7 @@ export async function signCertificate(
   const subject = [{ CN: [content.commonName] }];
   const issuerCertificate = issuer === "itself" ? undefined : new x509.X509Certificate(issuer.certificatePem);
   const common = [
+    ...(content.names.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension([...content.names])]),
     await x509.SubjectKeyIdentifierExtension.create(publicKey, false, webcrypto),
     await x509.AuthorityKeyIdentifierExtension.create(issuerCertificate?.publicKey ?? publicKey, false, webcrypto),
   ];
@@ -69,8 +70,7 @@ export async function signCertificate(
           : [
               new x509.BasicConstraintsExtension(false, undefined, true),
               new x509.KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
-              new x509.ExtendedKeyUsageExtension(content.use.purposes.map((each) => ExtendedKeyUsage[`${each}Auth`])),
-              new x509.SubjectAlternativeNameExtension([...content.use.names]),
+              new x509.ExtendedKeyUsageExtension(content.use.map((each) => ExtendedKeyUsage[`${each}Auth`])),
               ...common,
             ],
     },

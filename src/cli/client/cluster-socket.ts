@@ -7,20 +7,23 @@ import type { Interceptor } from "@connectrpc/connect";
 import { BlixardError, messageOf } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
 import { signCalls } from "#trust/call-proof.ts";
-import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
-import { describeExpiry } from "#trust/identify-peer.ts";
+import { COMMON_SERVER_NAME, hasMark, hasMarkedAuthority } from "#trust/certificates.ts";
+import { describeExpiry, isIssuedBy, splitCertificates } from "#trust/identify-peer.ts";
 import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
 import { readSpiffeId } from "#trust/spiffe-id.ts";
 import { clientTlsOptions, type ExpectedServer, UnconfirmedAgentError } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { isUnknownAuthority } from "#wire/rpc-error.ts";
 
-export interface ClusterServers extends Pick<ExpectedServer, "clusterId" | "serverKey" | "refusedKeys"> {
+export interface ClusterServers extends Pick<
+  ExpectedServer,
+  "clusterId" | "serverKey" | "refusedKeys" | "isAuthorityMarked"
+> {
   /** `host:port` */
   readonly servers: readonly string[];
   /** Without a certificate, only tokens can be exchanged. */
   readonly trust: TrustMaterial | Pick<TrustMaterial, "authoritiesPem">;
-  /** Stores the login after it has moved to a new authority. Never rejects. */
+  /** Stores the login after it has moved to a new authority, or its own has got the mark. Never rejects. */
   readonly saveTrust?: (trust: TrustMaterial) => Promise<void>;
 }
 
@@ -46,7 +49,11 @@ export async function connectToCluster(cluster: ClusterServers, now: () => numbe
   const trust = moved ?? cluster.trust;
   const { opened, failures, untrusted } =
     moved === undefined ? first : await tryServers({ ...cluster, trust }, now, signal);
-  if (opened !== undefined) return { ...opened, trust };
+  if (opened !== undefined) {
+    const marked = withMarkedAuthority(trust, opened.authority);
+    if (marked !== undefined) await cluster.saveTrust?.(marked);
+    return { ...opened, trust: marked ?? trust };
+  }
   signal.throwIfAborted();
   throw new BlixardError("NODE_UNREACHABLE", "no server of the cluster answers", {
     cause: new Error(failures.join("; ")),
@@ -55,6 +62,19 @@ export async function connectToCluster(cluster: ClusterServers, now: () => numbe
         ? "Check the network. To log in at another server: `blixard login TOKEN@HOST:PORT`."
         : "A server has an unknown certificate authority, and this login could not move to it. Try again. If that fails too, log in again: `blixard login TOKEN@HOST:PORT`.",
   });
+}
+
+/** Undefined unless the node has shown a trusted authority that has got its mark since the login stored it. */
+function withMarkedAuthority(
+  trust: ClusterServers["trust"],
+  shown: X509Certificate | undefined,
+): TrustMaterial | undefined {
+  if (!("privateKeyPem" in trust)) return undefined;
+  if (shown === undefined || !hasMark(shown, "authority") || hasMarkedAuthority(trust.authoritiesPem)) return undefined;
+  const trusted = splitCertificates(trust.authoritiesPem);
+  const earlier = trusted.find((each) => each.publicKey.equals(shown.publicKey) && isIssuedBy(shown, each));
+  const authoritiesPem = trusted.map((each) => (each === earlier ? shown : each).toString()).join("");
+  return earlier && { ...trust, authoritiesPem };
 }
 
 /** Undefined if none of these servers has an authority that succeeds the login's. */
@@ -97,8 +117,10 @@ async function tryServers(cluster: ClusterServers, now: () => number, signal: Ab
         await once(socket, "secureConnect", { signal: until });
       });
       connected.abort();
-      const signers = signersFor(socket, cluster, now);
-      return { baseUrl: `https://${COMMON_SERVER_NAME}`, server, address, socket, open, signers };
+      const certificate = socket.getPeerX509Certificate();
+      const signers = signersFor(certificate, cluster, now);
+      const authority = certificate?.issuerCertificate;
+      return { baseUrl: `https://${COMMON_SERVER_NAME}`, server, address, socket, open, signers, authority };
     } catch (error) {
       socket.destroy();
       if (isUnknownAuthority(error)) untrusted.push(address);
@@ -116,8 +138,11 @@ async function tryServers(cluster: ClusterServers, now: () => number, signal: Ab
 }
 
 /** The node may not be a server, or cease to be one. It then needs the user's signature to pass a call on. */
-function signersFor(socket: TLSSocket, { trust }: ClusterServers, now: () => number): readonly Interceptor[] {
-  const certificate = socket.getPeerX509Certificate();
+function signersFor(
+  certificate: X509Certificate | undefined,
+  { trust }: ClusterServers,
+  now: () => number,
+): readonly Interceptor[] {
   const node = certificate && readSpiffeId(certificate)?.identity;
   return node?.kind === "node" && "privateKeyPem" in trust ? [signCalls(trust.privateKeyPem, node.nodeId, now)] : [];
 }

@@ -104,20 +104,22 @@ async function findContext(name: string, target: NodeTarget, host: FindNodeHost,
   if (name === LOCAL_CONTEXT) return findByDataDirectory(target, host);
   const files = openContextFiles(host.environment);
   const { clusterId, servers, refusedKeys } = await files.read(name);
+  const trust = await files.readTrust(name);
   const saveServers: Login["saveServers"] = (present, keys) => files.setServers({ name, clusterId }, present, keys);
   async function saveTrust(moved: TrustMaterial): Promise<void> {
     const fingerprint = fingerprintOf(new X509Certificate(moved.authoritiesPem).publicKey);
+    // With only a mark on its authority, the login keeps its certificate, and the user has nothing to check.
+    const tell = moved.certificatePem === trust.certificatePem ? undefined : warn;
     const news = `the cluster has replaced its certificate authority by ${fingerprint}`;
     try {
       const context = await files.read(name);
       // The user may have logged in to another cluster under this name while the command ran.
       if (context.clusterId === clusterId) await files.write(context, moved);
-      await warn?.(`${news}; context ${name} now trusts only that one`);
+      await tell?.(`${news}; context ${name} now trusts only that one`);
     } catch {
-      await warn?.(`${news}, but context ${name} could not be saved, so it still trusts the old one`);
+      await tell?.(`${news}, but context ${name} could not be saved, so it still trusts the old one`);
     }
   }
-  const trust = await files.readTrust(name);
   return { kind: "cluster", context: name, saveServers, saveTrust, clusterId, servers, refusedKeys, trust };
 }
 

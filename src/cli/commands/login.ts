@@ -32,10 +32,10 @@ export const login = defineCommand({
     "Log in and name the context `staging`": "blixard login TOKEN@10.0.0.1:7001 --context staging",
   },
   run: async ({ io, printer, trace, signal }, { token: argument }, { context: wantedName }) => {
-    const invitation = await readInvitation(argument, io.workingDirectory);
-    const { text: token, address, authorityFingerprint } = parseInvitation(invitation);
+    const invitation = parseInvitation(await readInvitation(argument, io.workingDirectory));
+    const { text: token, address } = invitation;
     const server = formatSocketAddress(address);
-    const cluster = await recogniseCluster(address, authorityFingerprint);
+    const cluster = await recogniseCluster(invitation);
     const files = openContextFiles(io.environment);
     const contexts = await files.list();
     // The token can be used once, so everything that could prevent the login must be noticed before.

@@ -147,6 +147,7 @@ function registrationOf(
     processor: capabilities.processor,
     tscKhz: capabilities.tscKhz,
     server: link.server !== undefined,
+    marksCertificates: true,
     labels: config.node.labels,
     ...(networkSupport.kind === "supported"
       ? { tunnel: networkSupport.endpoint }

@@ -85,8 +85,7 @@ export async function joinAgain(config: Config, request: Required<JoinRequest>, 
 
 /** Does not use the token up. @throws BlixardError TOKEN_INVALID, CERTIFICATE_INVALID, NODE_UNREACHABLE */
 export async function requireOwnCluster({ node }: Config, invitation: string, clusterId: string): Promise<void> {
-  const { address, authorityFingerprint } = parseInvitation(invitation);
-  const cluster = await recogniseCluster(address, authorityFingerprint);
+  const cluster = await recogniseCluster(parseInvitation(invitation));
   if (cluster.clusterId !== clusterId) throw forAnotherCluster(node.dataDir);
 }
 

@@ -51,6 +51,7 @@ export function followPeerAuthorities(
     const { replacement } = authorities;
     if (authorities.peers.length === 0) return BUSY_INTERVAL_MS;
     await replacer.tendKey(authorities, { signal });
+    await options.markAuthorities(signal);
     if (reload === undefined) return replacement === undefined ? INTERVAL_MS : BUSY_INTERVAL_MS;
     if (!fulfils(heldTrust(renewer.material), wantedTrust(authorities, "peers"))) await updateFiles(signal);
     const held = heldTrust(renewer.material);

@@ -2,6 +2,7 @@
 import { type Access, createAccess } from "#control/access/access.ts";
 import { type AuthorityReplacer, createAuthorityReplacer } from "#control/access/authority-replacer.ts";
 import { type CertificateIssuer, createCertificateIssuer } from "#control/access/certificate-issuer.ts";
+import { markAuthorities } from "#control/access/mark-authorities.ts";
 import { createMembership, type Membership } from "#control/cluster/membership.ts";
 import { createAccessRepository } from "#store/repositories/access-repository.ts";
 import { createReplacementRepository } from "#store/repositories/replacement-repository.ts";
@@ -13,6 +14,7 @@ export interface ServerAccess {
   readonly membership: Membership;
   readonly issuer: CertificateIssuer;
   readonly replacer: AuthorityReplacer;
+  readonly markAuthorities: (signal: AbortSignal) => Promise<void>;
 }
 
 /** Tokens name these keys, so that their holders can recognise the cluster. */
@@ -38,6 +40,7 @@ export function createServerAccess(
   return {
     issuer,
     replacer,
+    markAuthorities: (signal) => markAuthorities(repository, cache.snapshot(), clusterId, { signal }),
     membership: createMembership({ repository, issuer, clock, view: () => cache.snapshot() }),
     access: createAccess({ repository, issuer, cache, clock, newOperationId, ...fingerprints }),
   };

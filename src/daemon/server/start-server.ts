@@ -94,7 +94,7 @@ export interface ServerStore extends Pick<
   readonly own: Pick<VotersReconcilerOptions, "consensus" | "takeLeadership"> | undefined;
 }
 
-export type ServerTrust = Omit<ServerAccess, "issuer"> &
+export type ServerTrust = Omit<ServerAccess, "issuer" | "markAuthorities"> &
   Pick<OwnServer, "renewCertificate" | "reportTrust"> &
   Pick<ServerPorts["contact"], "certificate">;
 

@@ -11,7 +11,7 @@ import { issuerFingerprintOf, type NodeSubject } from "#control/access/certifica
 import type { ClusterAuthorities } from "#model/access/authority.ts";
 import { type IssuedCertificate, requestCertificate } from "#trust/certificate-renewer.ts";
 import { bundleAuthorities } from "#trust/authority-rotation.ts";
-import { isOfAgent } from "#trust/certificates.ts";
+import { hasMark } from "#trust/certificates.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
 import { identifyPeer } from "#trust/identify-peer.ts";
 import { readIntactTrustMaterial, type TrustMaterial, writeTrustMaterial } from "#trust/trust-material.ts";
@@ -124,7 +124,8 @@ function createCertificateLoader(
     const files = ownTrustFiles(config.node.dataDir, name);
     const stored = await readIntactTrustMaterial(files);
     const own = stored !== undefined && isOwn(name, stored) ? stored : undefined;
-    if (own !== undefined && !isOfAgent(new X509Certificate(own.certificatePem))) return own;
+    if (own !== undefined && (name === "peer" || hasMark(new X509Certificate(own.certificatePem), "server")))
+      return own;
     // An agent that becomes a server keeps its key, which every node knows already.
     const material = await requestCertificate(renew, own);
     await writeTrustMaterial(files, material);
