@@ -4,7 +4,13 @@ import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1
 import type { BackupCheck, VmBackups } from "#gen/api/blixard/v1/vm_pb.ts";
 import { isInFuture } from "#base/clock.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { type BackupJobKind, isOfVolume, kindOfJob, originText, readyText } from "#kinds/backup-view.ts";
+import {
+  type BackupJobKind,
+  isOfVolume,
+  kindOfJob,
+  originText,
+  readyText,
+} from "#kinds/declared/backup/backup-records.ts";
 import { enumText } from "./enum-text.ts";
 import type { Property } from "./property.ts";
 import { secondText, timestampMs } from "./time.ts";

@@ -1,4 +1,4 @@
-/** Converts values that several records share: trace contexts and times. */
+/** Converts values that several messages share: trace contexts and times. */
 import { create } from "@bufbuild/protobuf";
 import { type Duration, DurationSchema, type Timestamp, timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { type TraceContext as TraceContextMessage, TraceContextSchema } from "#gen/api/blixard/v1/common_pb.ts";
@@ -51,4 +51,11 @@ export function durationToMessage(timeMs: number): Duration {
 
 export function optionalTimeToMessage(timeMs: number | undefined): Timestamp | undefined {
   return timeMs === undefined ? undefined : timeToMessage(timeMs);
+}
+
+/** `2026-12-26 03:00 UTC`. Empty if there is no time. */
+export function minuteText(time: Timestamp | undefined): string {
+  return time === undefined
+    ? ""
+    : `${new Date(timeFromMessage(time)).toISOString().slice(0, 16).replace("T", " ")} UTC`;
 }

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { appendFile } from "node:fs/promises";
 import { test } from "node:test";
-import { msOf } from "#kinds/backup-view.ts";
 import { hasRoot } from "#test/support/capability.ts";
 import { freePort } from "#test/support/free-port.ts";
 import {
@@ -13,6 +12,7 @@ import {
   startPebbleFront,
 } from "#test/support/pebble.ts";
 import { TestNode } from "#test/support/test-node.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 
 /** It is longer than the node's own first pause. */
 const RETRY_AFTER_SECONDS = 7;
@@ -38,7 +38,7 @@ test("a node orders when ACME is on, waits for a rate limit, and renews on reque
   await node.startDaemon();
   const first = await certificateWhen(node, "to be issued", ({ served }) => served !== undefined);
   assert.deepEqual(first.served?.names, ["shop.example.com", "www.example.com"]);
-  assert.ok(msOf(first.served.receiveTime) >= limitedAtMs + RETRY_AFTER_SECONDS * 1000);
+  assert.ok(timeFromMessage(first.served.receiveTime) >= limitedAtMs + RETRY_AFTER_SECONDS * 1000);
   assert.match(node.output, /rateLimited: too many new orders/);
 
   await node.json(["certificate", "renew", "shop"]);

@@ -19,7 +19,6 @@ import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { digestOfImage } from "#image/manifest.ts";
 import { accessOf } from "#kinds/declared/backup/backup-target.ts";
-import { backupOf } from "#kinds/backup-view.ts";
 import { dataOf, type VolumeObject } from "#kinds/declared/volume.ts";
 import type { BackupPart, PartSource, TargetAccess } from "#model/backup/archive.ts";
 import { isLive } from "#disks/rules/disk-set.ts";
@@ -45,6 +44,7 @@ import { IMAGE_PART, imageRoles } from "../backups.ts";
 import type { ControlPlane } from "../control-plane.ts";
 import type { ImageSource } from "../image-source.ts";
 import { claimForRestore, markDisksAsMade } from "#disks/node/claim-disks.ts";
+import { backupOf } from "#kinds/declared/backup/backup-records.ts";
 
 export interface TransferEnvironment {
   readonly nodeId: string;

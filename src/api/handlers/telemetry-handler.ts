@@ -8,10 +8,10 @@ import {
   TraceRuleSchema,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { newest } from "#kinds/declared/backup/backup-records.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
 import { invalid } from "#model/names.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
-import { newest } from "#kinds/backup-view.ts";
 import { findVm } from "#store/cache/find.ts";
 import { projectsToMessage, spansFromRequest, traceSummaryMapping } from "#wire/span-message.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";

@@ -1,6 +1,6 @@
 /** `blixard certificate renew`. The other commands of certificates follow from their kind. */
 import { CertificateSchema, CertificateService } from "#gen/api/blixard/v1/certificate_pb.ts";
-import { minuteText } from "#kinds/backup-view.ts";
+import { minuteText } from "#wire/common-codec.ts";
 import { defineCommand } from "../command.ts";
 import { changeOptions } from "../node-options.ts";
 

@@ -6,7 +6,6 @@ import type { VmSpec as VmSpecMessage } from "#gen/api/blixard/v1/vm_pb.ts";
 import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
-import { timeOf } from "#kinds/backup-view.ts";
 import { type Kind, type ObjectOf, pathOf, type SpecField } from "#kinds/kind.ts";
 import { type UsedObject, usesOf } from "#kinds/links.ts";
 import { describeObject, titleOfObject } from "#kinds/object-errors.ts";
@@ -22,6 +21,7 @@ import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import { findReferences, hasOwnSecret, usesOfReferences, withReferences } from "#kinds/secret-references.ts";
 import { vmOf } from "#kinds/vm-settings.ts";
+import { timeToMessage } from "#wire/common-codec.ts";
 import { heldByObject, wantedByObject } from "./claims.ts";
 import { hasGuest } from "./give-way.ts";
 import { servesClients } from "./handovers.ts";
@@ -129,7 +129,7 @@ type Input = ReturnType<typeof inputOf>["input"];
 type ObjectSteps = Pick<Transition, "step" | "borrowed" | "untilPruning" | "giveWay"> & { readonly after: ObjectOf };
 
 function changeAt({ timeMs }: Planning): Change {
-  return create(ChangeSchema, { time: timeOf(timeMs) });
+  return create(ChangeSchema, { time: timeToMessage(timeMs) });
 }
 
 function planCreation(planning: Planning, target: Target, kind: Kind, input: Input): ObjectSteps {

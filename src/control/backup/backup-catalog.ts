@@ -12,7 +12,7 @@ import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { createSlots, type Slots } from "#base/slots.ts";
 import { unlessAborted, withDeadline } from "#base/waiting.ts";
 import { accessOf } from "#kinds/declared/backup/backup-target.ts";
-import { backupOf, timeOf } from "#kinds/backup-view.ts";
+import { backupOf } from "#kinds/declared/backup/backup-records.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { hasRole } from "#model/access/principal.ts";
@@ -22,6 +22,7 @@ import { roomOf } from "#store/cache/check-quota.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Listing } from "#store/repositories/backup-repository.ts";
+import { timeToMessage } from "#wire/common-codec.ts";
 import { isServer } from "../access/node-rights.ts";
 import type { CheckedRequest, ObjectCheck } from "../objects/object-admission.ts";
 import type { BackupEnvironment } from "./backup-environment.ts";
@@ -76,7 +77,7 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
       return {
         backups: valid.map((summary) => backupOf(summary, place)),
         status: create(BackupTargetStatusSchema, {
-          readTime: timeOf(clock.now()),
+          readTime: timeToMessage(clock.now()),
           unreadable: unreadable.slice(0, MAXIMUM_UNREADABLE).map((text) => text.slice(0, MAXIMUM_TEXT_LENGTH)),
         }),
       };

@@ -5,7 +5,6 @@ import type { BackupImage } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import { type BackupJob, BackupJobSchema, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { Archive, ArchiveCall, StoredBackup } from "#backup/archive.ts";
 import type { Clock } from "#base/clock.ts";
-import { msOf } from "#kinds/backup-view.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import type { ProjectObject } from "#model/project.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
@@ -13,6 +12,7 @@ import type { BackupRepository } from "#store/repositories/backup-repository.ts"
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { Trash } from "#disks/leader/trash.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 import type { ObjectAdmission } from "../objects/object-admission.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
 
@@ -73,7 +73,7 @@ export function jobIdOfStep(operationId: string): string | undefined {
 export function newJob(fields: Exclude<MessageInitShape<typeof BackupJobSchema>, BackupJob>): BackupJob {
   const job = create(BackupJobSchema, { ...fields, state: BackupJobState.WAITING, message: "waits for its turn" });
   if (job.kind !== "backup") return job;
-  return { ...job, backupId: `${idTimeOf(msOf(job.created?.time))}-${job.id.slice(0, 8)}` };
+  return { ...job, backupId: `${idTimeOf(timeFromMessage(job.created?.time))}-${job.id.slice(0, 8)}` };
 }
 
 /** The beginning of a backup's ID, by which IDs are in the order of time. */

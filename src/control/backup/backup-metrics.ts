@@ -11,11 +11,12 @@ import type { Backup } from "#gen/api/blixard/v1/backup_pb.ts";
 import { isInFuture } from "#base/clock.ts";
 import { backupPolicyKind, selectedVms } from "#kinds/declared/backup/backup-policy.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
-import { countFutureBackups, kindOfJob, lastResult, msOf, newest } from "#kinds/backup-view.ts";
+import { countFutureBackups, kindOfJob, lastResult, newest } from "#kinds/declared/backup/backup-records.ts";
 import { lastRunMs, nextRunMs } from "#model/schedule.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Observer } from "#telemetry/port.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 import type { BackupEnvironment } from "./backup-environment.ts";
 
 export function observeBackups({ cache, clock, telemetry }: BackupEnvironment): Disposable {
@@ -53,8 +54,8 @@ function observeTargets(observer: Observer, view: StoreView, nowMs: number): voi
 
 /** Backups that are dated in the future do not count, because they may have any age. */
 function lastBackupMs(backups: readonly Backup[], nowMs: number): number | undefined {
-  const last = newest(backups.filter(({ time }) => !isInFuture(msOf(time), nowMs)));
-  return last && msOf(last.time);
+  const last = newest(backups.filter(({ time }) => !isInFuture(timeFromMessage(time), nowMs)));
+  return last && timeFromMessage(last.time);
 }
 
 /** @param ledMs this node has been the leader for so long. It counts if all stored times are in the future */
@@ -65,13 +66,15 @@ function observePolicies(observer: Observer, view: StoreView, nowMs: number, led
     const attributes = { "blixard.project.name": metadata.project, "blixard.backup.policy": metadata.name };
     observer.observe(backupPolicyPaused, spec.paused ? 1 : 0, attributes);
     const runMs = lastRunMs(spec, nowMs);
-    const resumeMs = isPast(msOf(assigned?.resumeTime)) ? msOf(assigned?.resumeTime) : 0;
+    const resumeMs = isPast(timeFromMessage(assigned?.resumeTime)) ? timeFromMessage(assigned?.resumeTime) : 0;
     for (const { intent } of selectedVms(view, policy)) {
       // A user's backup to the same target protects the VM as well.
       const made = view.backups
         .ofVm(intent)
         .filter(({ target, dataCheck }) => target === spec.target && !dataCheck?.failure);
-      const times = [msOf(metadata.created?.time), intent.createTimeMs, lastBackupMs(made, nowMs)].filter(isPast);
+      const times = [timeFromMessage(metadata.created?.time), intent.createTimeMs, lastBackupMs(made, nowMs)].filter(
+        isPast,
+      );
       const sinceMs = times.length > 0 ? Math.max(...times) : nowMs - ledMs;
       const dueMs = spec.paused || sinceMs >= runMs ? nowMs : Math.max(nextRunMs(spec, sinceMs), resumeMs);
       observer.observe(backupOverdue, Math.max(0, nowMs - dueMs) / 1000, {

@@ -8,12 +8,14 @@ import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
 import { backupJobsOf, backupPolicyKind, lastTurnMs } from "#kinds/declared/backup/backup-policy.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
-import { BACKUP_JOBS, hasEnded, kindOfJob, newest, nextSequence, timeOf } from "#kinds/backup-view.ts";
+import { BACKUP_JOBS } from "#kinds/backup-view.ts";
+import { hasEnded, kindOfJob, newest, nextSequence } from "#kinds/declared/backup/backup-records.ts";
 import { nextRunMs } from "#model/schedule.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
+import { timeToMessage } from "#wire/common-codec.ts";
 import type { Timekeeper } from "../loop/expiry.ts";
 import {
   joinOutcomes,
@@ -149,7 +151,7 @@ function dueJobs({ telemetry }: BackupEnvironment, view: StoreView, nowMs: numbe
       const span = telemetry.tracing.startSpan(backupSchedule, { attributes, parent: null });
       span.end();
       const { traceId, spanId, sampled } = span.context;
-      const created = { time: timeOf(nowMs), caller: `policy ${name}`, trace: { traceId, spanId, sampled } };
+      const created = { time: timeToMessage(nowMs), caller: `policy ${name}`, trace: { traceId, spanId, sampled } };
       // A clock that was ahead has already used the time of this run.
       const previousId = newest(backupJobsOf(view, policy, vm))?.id ?? "";
       const id = jobIdOf(project, `${policyId} ${intent.id} ${runMs} ${previousId}`);

@@ -14,7 +14,7 @@ import { backupAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
 import { accessOf } from "#kinds/declared/backup/backup-target.ts";
-import { type BackupJobKind, hasEnded, isOfVolume, msOf, nextSequence } from "#kinds/backup-view.ts";
+import { type BackupJobKind, hasEnded, isOfVolume, nextSequence } from "#kinds/declared/backup/backup-records.ts";
 import { statusOfVolume, userOf } from "#kinds/declared/volume.ts";
 import { allRights, hasRight, requireRight } from "#model/access/principal.ts";
 import { describe, invalid, isObjectId, parseVmName } from "#model/names.ts";
@@ -22,6 +22,7 @@ import { projectOption } from "#model/project.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 import { admit } from "../admission.ts";
 import { changeOf } from "../objects/object-admission.ts";
 import type { OperationSource, Request } from "../request.ts";
@@ -287,7 +288,7 @@ function planVolumeRestore(
 }
 
 function contentOf({ backup }: WithBackup): object {
-  return { backup: backup?.name, target: backup?.target, timeMs: msOf(backup?.time) };
+  return { backup: backup?.name, target: backup?.target, timeMs: timeFromMessage(backup?.time) };
 }
 
 function fieldsOf({ id, vm, vmId, target, targetId }: Backup): JobFields {

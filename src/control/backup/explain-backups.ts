@@ -2,9 +2,10 @@
 import { create } from "@bufbuild/protobuf";
 import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BackupCheckSchema, type VmBackups, VmBackupsSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { type BackupView, hasEnded, lastResult, msOf, newest, oldestFirst } from "#kinds/backup-view.ts";
+import type { BackupView } from "#kinds/backup-view.ts";
+import { hasEnded, lastResult, newest, oldestFirst } from "#kinds/declared/backup/backup-records.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
-import { traceContextFromMessage } from "#wire/common-codec.ts";
+import { timeFromMessage, traceContextFromMessage } from "#wire/common-codec.ts";
 import { actorOf, fromHistory, type TimelineEntry } from "../explain/timeline.ts";
 import { jobIdOfStep } from "./backup-environment.ts";
 
@@ -41,7 +42,7 @@ export function backupEntries(view: BackupView, intent: VmIntent): readonly Time
 
 function requestEntry(job: BackupJob): TimelineEntry {
   return {
-    timeMs: msOf(job.created?.time),
+    timeMs: timeFromMessage(job.created?.time),
     kind: job.kind === "backup" ? "backup" : `backup_${job.kind}`,
     actor: actorOf(job.created?.caller),
     message: `requested ${requestText(job)}`,
@@ -53,7 +54,14 @@ function requestEntry(job: BackupJob): TimelineEntry {
 function endEntry(job: BackupJob): TimelineEntry {
   const { kind, trace } = requestEntry(job);
   const message = `${job.failure === undefined ? "completed" : "could not complete"} ${requestText(job)}`;
-  return { timeMs: msOf(job.endTime), kind: `${kind}_ended`, actor: "leader", message, reasons: [job.message], trace };
+  return {
+    timeMs: timeFromMessage(job.endTime),
+    kind: `${kind}_ended`,
+    actor: "leader",
+    message,
+    reasons: [job.message],
+    trace,
+  };
 }
 
 function requestText({ kind, target, backupId, restore }: BackupJob): string {

@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { type Backup, type BackupReference, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
-import { isOfVolume, minuteText, msOf, newest, originText } from "#kinds/backup-view.ts";
+import { isOfVolume, newest, originText } from "#kinds/declared/backup/backup-records.ts";
 import type { KindView } from "#kinds/kind.ts";
 import { findObject } from "#kinds/plan-object.ts";
 import { userOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
@@ -13,6 +13,7 @@ import { projectOption } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { findVm } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { minuteText, timeFromMessage } from "#wire/common-codec.ts";
 import type { Target } from "./backup-catalog.ts";
 import { idTimeOf } from "./backup-environment.ts";
 import { findVolume } from "./detached-volumes.ts";
@@ -78,7 +79,7 @@ export function findUnreadableRival(view: KindView, reference: Reference, found:
     view.backups.jobs
       .values()
       .some((job) => job.project === found.project && job.backupId === id && job.vm !== found.vm);
-  const lastId = reference.time && `${idTimeOf(msOf(reference.time))}-z`;
+  const lastId = reference.time && `${idTimeOf(timeFromMessage(reference.time))}-z`;
   return listUnreadable(view, found.project, reference.target).find(
     ({ id }) => id > found.id && (lastId === undefined || id <= lastId) && !isOfAnotherVm(id),
   );
@@ -98,7 +99,9 @@ export function findBackup(view: KindView, project: string, reference: Reference
   const named = all.filter(({ vm }) => vm === name);
   // A VM comes before a volume with the same name.
   const ofVm = named.every(isOfVolume) ? named : named.filter((backup) => !isOfVolume(backup));
-  const found = byId ?? chooseNewest(ofVm.filter((backup) => time === undefined || msOf(backup.time) <= msOf(time)));
+  const found =
+    byId ??
+    chooseNewest(ofVm.filter((backup) => time === undefined || timeFromMessage(backup.time) <= timeFromMessage(time)));
   if (found !== undefined) return found;
   const before = ofVm.length > 0 ? ` from ${minuteText(time)} or earlier` : "";
   throw new BlixardError("BACKUP_NOT_FOUND", `there is no backup of ${describe(name)}${before}`, {

@@ -6,7 +6,6 @@ import type { ArchiveCall } from "#backup/archive.ts";
 import { BlixardError, type ErrorCode, toBlixardError } from "#base/errors.ts";
 import { backoffMs, succeeds, withDeadline } from "#base/waiting.ts";
 import { accessOf, backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
-import { nextSequence, timeOf } from "#kinds/backup-view.ts";
 import { objectNotFound } from "#kinds/object-errors.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import { isGone } from "#model/cluster/node.ts";
@@ -14,10 +13,11 @@ import { judgeLostVm } from "#model/cluster/node-loss.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
+import { nextSequence } from "#kinds/declared/backup/backup-records.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
-import { traceContextToMessage } from "#wire/common-codec.ts";
+import { timeToMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import type { Timekeeper } from "../loop/expiry.ts";
 import type { BackupCatalog, Target } from "./backup-catalog.ts";
 import type { JobEnvironment } from "./backup-environment.ts";
@@ -61,7 +61,7 @@ export async function report(run: JobRun, changes: Partial<BackupJob>): Promise<
 
 /** Does nothing if the job was cancelled meanwhile. @param message what it has done */
 export function succeed(run: JobRun, message: string, more: Omit<JobChange, "job"> = {}): Promise<void> {
-  const end = { state: BackupJobState.SUCCEEDED, endTime: timeOf(run.clock.now()), message };
+  const end = { state: BackupJobState.SUCCEEDED, endTime: timeToMessage(run.clock.now()), message };
   return changeJob(run, { ...more, job: (job) => (job.failure ? job : { ...job, ...end, doneBytes: job.totalBytes }) });
 }
 

@@ -1,15 +1,23 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
-import { timeOf } from "#kinds/backup-view.ts";
 import type { KindView } from "#kinds/kind.ts";
+import { timeToMessage } from "#wire/common-codec.ts";
 import { newJob } from "./backup-environment.ts";
 import { jobLimits, planRunningJobs } from "./plan-jobs.ts";
 
 const MINUTE_MS = 60_000;
 
 function aJob(id: string, kind: string, more: { policy?: string; targetId?: string } = {}) {
-  return newJob({ id, kind, vmId: id, policy: "hourly", targetId: "nas", created: { time: timeOf(0) }, ...more });
+  return newJob({
+    id,
+    kind,
+    vmId: id,
+    policy: "hourly",
+    targetId: "nas",
+    created: { time: timeToMessage(0) },
+    ...more,
+  });
 }
 
 test("a target that is never idle gets a pause for its prune, which never holds up backups for long", () => {

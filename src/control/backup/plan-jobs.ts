@@ -14,12 +14,13 @@ import {
   selectedVms,
 } from "#kinds/declared/backup/backup-policy.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
-import { type BackupJobKind, hasEnded, kindOfJob, msOf, oldestFirst } from "#kinds/backup-view.ts";
+import { type BackupJobKind, hasEnded, kindOfJob, oldestFirst } from "#kinds/declared/backup/backup-records.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { planExpiry, type Present, type RetainedBackup } from "#model/backup/plan-retention.ts";
 import { lastRunMs } from "#model/schedule.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 import { filesOf } from "./detached-volumes.ts";
 
 /** The policy's VMs that have had no turn since its last run. One that is still being backed up gets no second job. */
@@ -52,7 +53,9 @@ function planTurnsOfTargets(active: readonly BackupJob[], hasBegun: (job: Backup
   const targetsOf = (isWanted: (job: BackupJob) => boolean) =>
     new Set(active.filter(isWanted).map(({ targetId }) => targetId));
   const periodsOf = ({ created }: BackupJob): number =>
-    isInFuture(msOf(created?.time), nowMs) ? Infinity : Math.floor((nowMs - msOf(created?.time)) / PRUNE_PATIENCE_MS);
+    isInFuture(timeFromMessage(created?.time), nowMs)
+      ? Infinity
+      : Math.floor((nowMs - timeFromMessage(created?.time)) / PRUNE_PATIENCE_MS);
   const busy = targetsOf(({ kind }) => kind !== "prune");
   const written = targetsOf((job) => job.kind === "backup" && hasBegun(job));
   const drained = targetsOf((job) => job.kind === "prune" && job.policy !== "" && periodsOf(job) === 1);
@@ -120,9 +123,9 @@ export function planForgottenJobs(view: KindView, nowMs: number): readonly strin
     jobs
       .toSorted((a, b) => oldestFirst(b, a))
       .filter(({ targetId, vmId, endTime }, index) => {
-        const ageMs = nowMs - msOf(endTime);
+        const ageMs = nowMs - timeFromMessage(endTime);
         if (view.objectById(backupTargetKind, targetId) === undefined) return true;
-        if (index >= HISTORY.jobs) return !isWithinLast(HISTORY.minimumMs, msOf(endTime), nowMs);
+        if (index >= HISTORY.jobs) return !isWithinLast(HISTORY.minimumMs, timeFromMessage(endTime), nowMs);
         return ageMs > HISTORY.maximumMs && (index > 0 || view.vm(vmId) === undefined);
       })
       .map(({ id }) => id),
@@ -161,5 +164,10 @@ function existingVolumes(view: KindView, { project, disks }: Backup): readonly s
 function retained({ id, time, sequence, dataCheck, bootCheck }: Backup): RetainedBackup {
   const checks = [dataCheck, bootCheck].flatMap((check) => (check === undefined || check.advisory ? [] : [check]));
   const result = checks.some(({ failure }) => failure !== "") ? "failed" : "passed";
-  return { id, timeMs: msOf(time), sequence: Number(sequence), verified: checks.length === 0 ? undefined : result };
+  return {
+    id,
+    timeMs: timeFromMessage(time),
+    sequence: Number(sequence),
+    verified: checks.length === 0 ? undefined : result,
+  };
 }

@@ -1,10 +1,10 @@
 /** Restores one volume without a VM: the volume is created empty, a node writes a file, and the volume gets that file. */
 import { BlixardError } from "#base/errors.ts";
-import { msOf } from "#kinds/backup-view.ts";
 import { userOf } from "#kinds/declared/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { newDiskSetId } from "#disks/rules/disk-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 import { placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { hasData, requireVolume, withFile } from "./detached-volumes.ts";
 import { type JobRun, report, transfer } from "./job-run.ts";
@@ -54,7 +54,7 @@ async function recordFile(
 }
 
 function diskSetIdOf({ job }: JobRun): string {
-  return newDiskSetId(job.id, msOf(job.created?.time));
+  return newDiskSetId(job.id, timeFromMessage(job.created?.time));
 }
 
 /** @throws BlixardError RESOURCES_EXHAUSTED */

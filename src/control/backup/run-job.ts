@@ -21,10 +21,10 @@ import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/
 import { approximateSize } from "#base/quantity.ts";
 import { succeeds } from "#base/waiting.ts";
 import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
-import { type BackupJobKind, hasEnded, listedDisks, msOf, nextSequence, timeOf } from "#kinds/backup-view.ts";
+import { type BackupJobKind, hasEnded, listedDisks, nextSequence } from "#kinds/declared/backup/backup-records.ts";
 import { isUnreadableBackup } from "#model/backup/archive.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
-import { traceContextFromMessage } from "#wire/common-codec.ts";
+import { timeFromMessage, timeToMessage, traceContextFromMessage } from "#wire/common-codec.ts";
 import { jobIdOf, newJob } from "./backup-environment.ts";
 import { changeJob, type JobRun, report, succeed, targetOf, transfer, withProgress } from "./job-run.ts";
 import { planExpiredBackups } from "./plan-jobs.ts";
@@ -88,14 +88,14 @@ export async function runJob(run: JobRun, kind: BackupJobKind): Promise<void> {
   const isOwnVm = run.cache.snapshot().vm(vmId)?.intent.project === project;
   const options = { attributes: { ...attributes, "blixard.vm.id": isOwnVm ? vmId : undefined }, parent };
   await telemetry.tracing.span(backupJob, options, async (span) => {
-    await report(run, { state: BackupJobState.RUNNING, startTime: run.job.startTime ?? timeOf(clock.now()) });
+    await report(run, { state: BackupJobState.RUNNING, startTime: run.job.startTime ?? timeToMessage(clock.now()) });
     if (hasEnded(run.job)) return;
     if (run.job.failure === undefined) await steps[kind](run).catch((error: unknown) => recordFailure(run, error));
     if (!hasEnded(run.job)) await endAsFailed(run);
     const { failure, message, startTime, endTime } = run.job;
     const result = { "error.type": failure?.detail?.code };
     if (failure !== undefined) span.setError(new BlixardError(failure.detail?.code as ErrorCode, failure.message));
-    const seconds = Math.max(0, msOf(endTime) - msOf(startTime)) / 1000;
+    const seconds = Math.max(0, timeFromMessage(endTime) - timeFromMessage(startTime)) / 1000;
     telemetry.metrics.bind(backupJobDuration, { "blixard.backup.job.kind": kind, ...result }).record(seconds);
     const text = `${kind} job ${failure === undefined ? "succeeded" : "failed"}: ${message}`;
     telemetry.logger.event(backupEnded, text, { ...attributes, ...result });
@@ -115,7 +115,7 @@ async function recordFailure(run: JobRun, error: unknown): Promise<void> {
   if (run.job.restore?.isComplete === true || mayBeComplete(run)) throw error;
   // Other failures, such as a lack of room, say nothing about the backup.
   const check = create(BackupCheckSchema, {
-    time: timeOf(run.clock.now()),
+    time: timeToMessage(run.clock.now()),
     failure: message.slice(0, MAXIMUM_TEXT_LENGTH),
   });
   const judge = (listed: Backup): Backup => {
@@ -144,7 +144,7 @@ async function endAsFailed(run: JobRun): Promise<void> {
   const reason = [failure.message, ...(failure.detail?.causes ?? [])].join(": ");
   const kept = mayHaveNewData(run) ? [KEPT_IN_TRASH] : [];
   const message = [reason, ...leftovers, ...kept, ...(waitsForUser(run) ? [WAITS_FOR_USER] : [])].join("; ");
-  const end = { state: BackupJobState.FAILED, endTime: timeOf(run.clock.now()), failure, message };
+  const end = { state: BackupJobState.FAILED, endTime: timeToMessage(run.clock.now()), failure, message };
   // A full target needs pruning most.
   await changeJob(run, { job: (job) => ({ ...job, ...end }), next: planNext(run) });
 }
@@ -174,7 +174,7 @@ function planNext({ job, cache, clock }: JobRun, { hasBackup = false } = {}): re
   if (verify === undefined || job.kind === "prune") return [];
   // A recovered store may end this job again. A test with the ID of a forgotten one would get that one's VM and disks.
   const id = jobIdOf(project, `after ${job.id} ${clock.now()}`);
-  const created = job.created && { ...job.created, time: timeOf(clock.now()) };
+  const created = job.created && { ...job.created, time: timeToMessage(clock.now()) };
   const sequence = nextSequence(view.backups, project, clock.now());
   const common = { id, project, target, targetId, policy, created, sequence };
   if (hasBackup && verify === "data") return [newJob({ ...common, kind: "verify", vm, vmId, backupId })];
@@ -192,7 +192,7 @@ async function verifyData(run: JobRun): Promise<void> {
     const { id, parts } = await archive.get(access, job.backupId, call);
     await archive.restore(access, { id, parts: parts.map(({ name }) => ({ name, to: { kind: "nowhere" } })) }, call);
   });
-  const dataCheck = create(BackupCheckSchema, { time: timeOf(run.clock.now()) });
+  const dataCheck = create(BackupCheckSchema, { time: timeToMessage(run.clock.now()) });
   await succeed(run, `all data of backup ${job.backupId} is intact`, {
     backup: (listed) => listed && { ...listed, dataCheck },
     next: planNext(run),

@@ -11,16 +11,17 @@ import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { BackupCheckSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { minuteText, readyText, timeOf } from "#kinds/backup-view.ts";
 import { olderDisksWith, statusOfVolume, userOf } from "#kinds/declared/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { restoring } from "#model/cluster/join-vm.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { areVolumesSettled } from "#disks/rules/vm-volumes.ts";
+import { readyText } from "#kinds/declared/backup/backup-records.ts";
 import { planIntentChange } from "#model/vm/vm-intent.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
+import { minuteText, timeToMessage } from "#wire/common-codec.ts";
 import { stepIdOf } from "./backup-environment.ts";
 import {
   changeJob,
@@ -165,7 +166,7 @@ async function bootCopy(run: JobRun): Promise<void> {
   const { stateTimeMs, startTimeMs = stateTimeMs, readiness } = ready;
   const readyAfter = durationFromMs(Math.max(0, Math.round(stateTimeMs - startTimeMs)));
   const onlyStarted = readiness === "hypervisor";
-  const passed = create(BackupCheckSchema, { time: timeOf(run.clock.now()), readyAfter, onlyStarted });
+  const passed = create(BackupCheckSchema, { time: timeToMessage(run.clock.now()), readyAfter, onlyStarted });
   await report(run, { restore: { ...jobOf(run).restore, passed } });
 }
 

@@ -7,11 +7,11 @@ import {
   certificateOrders,
 } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
-import { msOf } from "#kinds/backup-view.ts";
 import { assignedOf, certificateKind } from "#kinds/declared/certificate/certificate.ts";
 import { lifetimeMs } from "#kinds/declared/certificate/certificate-schedule.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import type { Metrics } from "#telemetry/port.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 
 const RESULT = "blixard.certificate.order.result";
 
@@ -34,7 +34,7 @@ export function observeCertificates(view: () => KindView, clock: Clock, metrics:
         if (certificate.spec.chain === "")
           observer.observe(certificateOrderFailing, order?.problem || obstacle ? 1 : 0, attributes);
         if (served === undefined) continue;
-        observer.observe(certificateExpirationTimestamp, msOf(served.expiryTime) / 1000, attributes);
+        observer.observe(certificateExpirationTimestamp, timeFromMessage(served.expiryTime) / 1000, attributes);
         observer.observe(certificateLifetime, lifetimeMs(served, clock.now()) / 1000, attributes);
       }
     },

@@ -8,12 +8,12 @@ import {
 } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { backoffMs } from "#base/waiting.ts";
 import type { OrderFailure } from "#certificate/issuer.ts";
-import { msOf, timeOf } from "#kinds/backup-view.ts";
 import { assignedOf, serve } from "#kinds/declared/certificate/certificate.ts";
 import { lifetimeMs } from "#kinds/declared/certificate/certificate-schedule.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import type { WebCertificate } from "#model/certificate/web-certificate.ts";
 import { invalid } from "#model/names.ts";
+import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 
 export type OrderOutcome = { readonly state: "issued"; readonly certificate: WebCertificate } | OrderFailure;
 
@@ -45,7 +45,7 @@ export function beginOrder(
   nowMs: number,
 ): CertificateAssigned {
   const { attempts = 0, refusals = 0, problem = "" } = certificate.assigned?.order ?? {};
-  const times = { time: timeOf(nowMs), pause: durationFromMs(backoffMs(attempts, OUTAGE)) };
+  const times = { time: timeToMessage(nowMs), pause: durationFromMs(backoffMs(attempts, OUTAGE)) };
   const order = create(CertificateOrderSchema, {
     state: "running",
     ...times,
@@ -65,7 +65,7 @@ export function endOrder(
 ): CertificateAssigned | undefined {
   const assigned = assignedOf(certificate);
   if (assigned.order?.state !== "running") return undefined;
-  const ended = { ...assigned.order, state: outcome.state, time: timeOf(nowMs) };
+  const ended = { ...assigned.order, state: outcome.state, time: timeToMessage(nowMs) };
   if (outcome.state === "issued") {
     // The pause keeps an authority whose certificates last only a moment from getting orders without end.
     const order = { ...ended, attempts: 0, refusals: 0, problem: "", pause: durationFromMs(OUTAGE.initialMs) };
@@ -91,7 +91,7 @@ function isRefusal({ state, retryAfterMs }: OrderFailure): boolean {
 function pauseMsAfter(failure: OrderFailure, { order, served }: CertificateAssigned, nowMs: number): number {
   const { attempts = 1, refusals = 0 } = order ?? {};
   const ownMs = isRefusal(failure) ? backoffMs(refusals, REFUSAL) : backoffMs(attempts - refusals - 1, OUTAGE);
-  const isServing = served?.receiveTime !== undefined && msOf(served.expiryTime) > nowMs;
+  const isServing = served?.receiveTime !== undefined && timeFromMessage(served.expiryTime) > nowMs;
   const limitMs = isServing ? lifetimeMs(served, nowMs) * MAXIMUM_PAUSE_SHARE : Infinity;
   return Math.max(
     OUTAGE.initialMs,

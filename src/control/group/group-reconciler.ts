@@ -11,7 +11,6 @@ import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { groupAdjust } from "#gen/telemetry/spans.ts";
 import { type Clock, isWithinLast } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
-import { msOf, timeOf } from "#kinds/backup-view.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { assignedOf, followSecrets, isInProgress } from "#kinds/declared/group/versions.ts";
 import { jobKind } from "#kinds/declared/job/job.ts";
@@ -21,7 +20,7 @@ import { secretKind } from "#kinds/declared/secret/secret.ts";
 import { groupAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Telemetry, Tracing } from "#telemetry/port.ts";
-import { traceContextFromMessage } from "#wire/common-codec.ts";
+import { timeFromMessage, timeToMessage, traceContextFromMessage } from "#wire/common-codec.ts";
 import { nothingDone, outcomeOf, planEach, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
 import { type OwnerWrites, unlessOutdated, type WriterOf } from "../owner/owner-writes.ts";
 import { requestsOf, sendRequests } from "./change-members.ts";
@@ -124,7 +123,7 @@ function forEachGroup(pass: ReconcilePass, watches: readonly GroupWatch[], act: 
 
 function planWork(view: StoreView, watch: GroupWatch, round: Round | undefined, clock: Clock) {
   const { group, refusals } = watch;
-  const time = timeOf(clock.now());
+  const time = timeToMessage(clock.now());
   const run = watch.obstacle === undefined ? planRun(view, group, time) : undefined;
   const plan = planGroup({ ...watch, round, time, job: run });
   const wanted = requestsOf(group, plan);
@@ -172,7 +171,7 @@ async function work(
 
 /** The release joins the trace of the request that has changed the secret. */
 function planSecrets(view: StoreView, group: ObjectOf<Group>, clock: Clock): GroupAssigned | undefined {
-  return followSecrets(group, view, create(ChangeSchema, { time: timeOf(clock.now()) }));
+  return followSecrets(group, view, create(ChangeSchema, { time: timeToMessage(clock.now()) }));
 }
 
 /** Undefined: the newest version needs no job now. */
@@ -194,6 +193,8 @@ function inTrace<T>(tracing: Tracing, { group, stateMs }: GroupWatch, nowMs: num
   const isGoingBack = stateMs < TRACED_RETURN_MS && newest?.number !== goodVersion;
   if (isInProgress(newest) || isGoingBack) return tracing.run(traceContextFromMessage(newest?.release?.trace), send);
   const { time, trace } = group.metadata.updated ?? {};
-  const request = isWithinLast(TRACED_REQUEST_MS, msOf(time), nowMs) ? traceContextFromMessage(trace) : undefined;
+  const request = isWithinLast(TRACED_REQUEST_MS, timeFromMessage(time), nowMs)
+    ? traceContextFromMessage(trace)
+    : undefined;
   return tracing.span(groupAdjust, { parent: request ?? null, attributes: groupAttributes(group.metadata) }, send);
 }

@@ -5,13 +5,12 @@ import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { jobSchedule } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
-import { timeOf } from "#kinds/backup-view.ts";
 import { jobKind, settingsOf } from "#kinds/declared/job/job.ts";
 import { activeRunOf, addRun, assignedOf, changeActiveRun } from "#kinds/declared/job/runs.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { newVmOf } from "#kinds/vm-settings.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
+import { timeToMessage, traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import type { Expiry } from "../loop/expiry.ts";
 import { nothingDone, outcomeOf, planEach, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
 import { createSteadyClock } from "../loop/steady-clock.ts";
@@ -66,7 +65,11 @@ export function createJobReconciler({ ownerWrites, clock, expiry, telemetry }: J
     switch (step.kind) {
       case "schedule":
         return tracing.span(jobSchedule, { parent: null, attributes: attributesOf(job) }, ({ context }) => {
-          const change = { time: timeOf(steady.now()), caller: "schedule", trace: traceContextToMessage(context) };
+          const change = {
+            time: timeToMessage(steady.now()),
+            caller: "schedule",
+            trace: traceContextToMessage(context),
+          };
           return writer.assign(addRun(assignedOf(job), { requested: create(ChangeSchema, change) }));
         });
       case "create_vm":

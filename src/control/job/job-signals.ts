@@ -3,13 +3,12 @@ import { type Job, type JobRun, JobRunState } from "#gen/api/blixard/v1/job_pb.t
 import { jobFailed, jobRuns } from "#gen/telemetry/metrics.ts";
 import { jobRun } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
-import { msOf } from "#kinds/backup-view.ts";
 import { jobKind } from "#kinds/declared/job/job.ts";
 import { runSentence, runStateName } from "#kinds/declared/job/job-texts.ts";
 import { failedRunOf } from "#kinds/declared/job/runs.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import type { Metrics, Telemetry } from "#telemetry/port.ts";
-import { traceContextFromMessage } from "#wire/common-codec.ts";
+import { timeFromMessage, traceContextFromMessage } from "#wire/common-codec.ts";
 
 const RESULT = "blixard.job.result";
 const results = jobRuns.attributes[RESULT].values;
@@ -37,10 +36,10 @@ export function reportEnd({ tracing, metrics, logger }: Telemetry, job: ObjectOf
   const result = results.find((each) => each === runStateName(run).replace(" ", "_")) ?? "unknown";
   const attributes = { ...attributesOf(job), "blixard.job.run": run.number, [RESULT]: result };
   const parent = traceContextFromMessage(run.requested?.trace) ?? null;
-  const span = tracing.startSpan(jobRun, { parent, attributes, startTimeMs: msOf(run.createTime) });
+  const span = tracing.startSpan(jobRun, { parent, attributes, startTimeMs: timeFromMessage(run.createTime) });
   const isBad = run.state !== JobRunState.SUCCEEDED && run.state !== JobRunState.CANCELLED;
   if (isBad) span.setError(new BlixardError("JOB_FAILED", runSentence(job, run)));
-  span.end(Math.max(msOf(run.createTime), msOf(run.endTime)));
+  span.end(Math.max(timeFromMessage(run.createTime), timeFromMessage(run.endTime)));
   metrics.bind(jobRuns, { [RESULT]: result }).add(1, span.context);
   tracing.run(span.context, () => logger.info(runSentence(job, run), attributes));
 }

@@ -2,7 +2,6 @@
 import { type Job, type JobAssigned, type JobRun, JobRunState } from "#gen/api/blixard/v1/job_pb.ts";
 import { isInFuture } from "#base/clock.ts";
 import { formatDuration } from "#base/quantity.ts";
-import { msOf, timeOf } from "#kinds/backup-view.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { isInProgress } from "#kinds/declared/group/versions.ts";
 import { nextScheduledMs, timeLimitMsOf } from "#kinds/declared/job/job.ts";
@@ -19,6 +18,7 @@ import {
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import type { Expiry } from "../loop/expiry.ts";
 import { cancelled, judgeRun, type RunResult } from "./judge-run.ts";
 
@@ -46,8 +46,8 @@ function planSchedule(job: ObjectOf<Job>, nowMs: number): JobStep {
   const assigned = assignedOf(job);
   const forMs = nextScheduledMs(job) - nowMs;
   // A clock that was ahead must not hold the schedule up until that time.
-  if (forMs !== Infinity && isInFuture(msOf(assigned.scheduleTime), nowMs))
-    return { kind: "store", assigned: { ...assigned, scheduleTime: timeOf(nowMs) } };
+  if (forMs !== Infinity && isInFuture(timeFromMessage(assigned.scheduleTime), nowMs))
+    return { kind: "store", assigned: { ...assigned, scheduleTime: timeToMessage(nowMs) } };
   return forMs <= 0 ? { kind: "schedule" } : { kind: "wait", forMs };
 }
 
@@ -56,9 +56,13 @@ function planRun(job: ObjectOf<Job>, run: JobRun, view: KindView, { nowMs, expir
   const vm = vmOfRun(run, vms);
   const limitMs = timeLimitMsOf(job.spec);
   const subject = `the time limit of run ${run.number} of job ${job.metadata.id}`;
-  const leftMs = expiry({ subject, startTimeMs: msOf(run.createTime), durationMs: delayMsOf(run) + limitMs });
+  const leftMs = expiry({
+    subject,
+    startTimeMs: timeFromMessage(run.createTime),
+    durationMs: delayMsOf(run) + limitMs,
+  });
   const result = judgeRun(run, vm) ?? judgeRelease(run, view) ?? (leftMs > 0 ? undefined : timedOut(run, vms, limitMs));
-  if (result !== undefined) return planEnd(job, { ...run, ...result, endTime: timeOf(nowMs) });
+  if (result !== undefined) return planEnd(job, { ...run, ...result, endTime: timeToMessage(nowMs) });
   if (vm !== undefined && run.vmId === "") {
     const { id: vmId, name: vmName } = vm.intent;
     return { kind: "store", assigned: changeActiveRun(assignedOf(job), { vmId, vmName, message: "" }) };
@@ -87,7 +91,7 @@ function timedOut(run: JobRun, vms: readonly Vm[], limitMs: number): RunResult {
 function planEnd(job: ObjectOf<Job>, ended: JobRun): JobStep {
   const { state, retry, requested, release, createTime, endTime } = ended;
   // Scheduled times during a run are left out. A new leader whose clock is behind must not repeat the last one.
-  const scheduleTime = timeOf(Math.max(msOf(createTime), msOf(endTime)));
+  const scheduleTime = timeToMessage(Math.max(timeFromMessage(createTime), timeFromMessage(endTime)));
   const assigned = { ...changeActiveRun(assignedOf(job), ended), scheduleTime };
   const isRepeated = state === JobRunState.FAILED && retry < job.spec.retries && ended.cancelled === undefined;
   const next = { requested, release, retry: retry + 1, createTime: endTime };

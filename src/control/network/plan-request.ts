@@ -5,7 +5,6 @@
  */
 import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
 import type { Route } from "#gen/api/blixard/v1/route_pb.ts";
-import { minuteText, msOf } from "#kinds/backup-view.ts";
 import { certificateKind } from "#kinds/declared/certificate/certificate.ts";
 import { uncoveredHosts } from "#kinds/declared/certificate/certificate-schedule.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
@@ -20,6 +19,7 @@ import type { NetworkRoute, RouteListener, RouteRedirect } from "#model/network/
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
+import { minuteText, timeFromMessage } from "#wire/common-codec.ts";
 import {
   blocked,
   command,
@@ -234,7 +234,7 @@ function certificateSteps(
   };
   if (!served?.names.some((each) => coversHost(each, host))) return stop(`is not issued for ${host} yet`);
   const expiry = minuteText(served.expiryTime);
-  if (msOf(served.expiryTime) <= nowMs) return stop(`expired at ${expiry}`);
+  if (timeFromMessage(served.expiryTime) <= nowMs) return stop(`expired at ${expiry}`);
   return [
     ...redirect,
     passed("tls", `certificate ${name} covers ${host} until ${expiry}. Its issuer is "${served.issuer}"`),

@@ -33,7 +33,7 @@ import {
   type VolumeDisk,
   volumesOf,
 } from "#disks/rules/vm-volumes.ts";
-import { minuteText } from "../backup-view.ts";
+import { minuteText } from "#wire/common-codec.ts";
 import { defineKind, type Kind, type KindView, nameOf, type ObjectOf, TRASH } from "../kind.ts";
 import { projectKind } from "./project.ts";
 

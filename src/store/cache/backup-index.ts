@@ -2,7 +2,8 @@
 import { setIn, setOrDelete } from "#base/maps.ts";
 import type { Backup, BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupTargetStatus } from "#gen/api/blixard/v1/backup_target_pb.ts";
-import { BACKUP_JOBS, type BackupView, hasEnded } from "#kinds/backup-view.ts";
+import { BACKUP_JOBS, type BackupView } from "#kinds/backup-view.ts";
+import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
 import { backupCodec, backupJobCodec, backupListingCodec } from "../records/codecs.ts";
 import { recordsIn, type SomeTables, valueOf } from "./record-table.ts";
 

@@ -2,7 +2,7 @@
 import { equals } from "@bufbuild/protobuf";
 import { type Backup, type BackupJob, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupTargetStatus } from "#gen/api/blixard/v1/backup_target_pb.ts";
-import { hasEnded } from "#kinds/backup-view.ts";
+import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
 import { noUsage } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { settle } from "../kv/compare-and-swap.ts";

@@ -8,12 +8,12 @@ import {
   type RequestCounts,
   Verdict,
 } from "#gen/api/blixard/v1/group_pb.ts";
-import { msOf } from "#kinds/backup-view.ts";
 import { releaseReason, releaseStateName } from "#kinds/declared/group/group-texts.ts";
 import { assignedOf, isInProgress, versionOf } from "#kinds/declared/group/versions.ts";
 import { jobKind } from "#kinds/declared/job/job.ts";
 import { durationQuantileMs } from "#model/network/traffic.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import { objectPath } from "../paths.ts";
 import type { Property } from "../property.ts";
@@ -66,7 +66,10 @@ export function releaseProperties(group: Group, version: GroupVersion): readonly
     ["Job before", release?.jobRun ? `${before} (run ${release.jobRun})` : before, objectPath(jobKind, before)],
     ["Requested", changeText(created)],
     ["Promoted", changeText(release?.promoted)],
-    ["Took", isInProgress(version) ? "" : shortDuration(msOf(release?.stateTime) - msOf(created?.time))],
+    [
+      "Took",
+      isInProgress(version) ? "" : shortDuration(timeFromMessage(release?.stateTime) - timeFromMessage(created?.time)),
+    ],
     ["Release", traceId && `trace ${traceId}`],
     [verdict === Verdict.SLOWER ? "Slow request" : "Failed request", failedTraceId && `trace ${failedTraceId}`],
   ];
@@ -170,5 +173,5 @@ export function groupTimeline(group: Group): readonly TimelineEntry[] {
 }
 
 function inOrder(entries: readonly TimelineEntry[]): readonly TimelineEntry[] {
-  return entries.toSorted((left, right) => msOf(left.time) - msOf(right.time));
+  return entries.toSorted((left, right) => timeFromMessage(left.time) - timeFromMessage(right.time));
 }

@@ -3,10 +3,10 @@
  * a restore gives exactly that.
  */
 import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
-import { kindOfJob } from "#kinds/backup-view.ts";
 import { completeFilesOf, dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
+import { kindOfJob } from "#kinds/declared/backup/backup-records.ts";
 import { EMPTY, GARBAGE, type GuestDisk } from "#runtime/simulated/simulated-host.ts";
 import type { SimulatedBackup } from "../world/archive.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";

@@ -1,6 +1,6 @@
 /** Checks that no VM and no backup vanishes unasked, and that nothing stays of a VM where it no longer belongs. */
 import { type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
-import { kindOfJob } from "#kinds/backup-view.ts";
+import { kindOfJob } from "#kinds/declared/backup/backup-records.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { type BackupJob, BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BackupPolicyService } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { BackupTargetService } from "#gen/api/blixard/v1/backup_target_pb.ts";
-import { hasEnded } from "#kinds/backup-view.ts";
+import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
 import type { Scene } from "./scene.ts";
 
 export const MINUTE_MS = 60_000;

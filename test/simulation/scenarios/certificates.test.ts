@@ -6,7 +6,6 @@ import { CertificateService } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { certificateExpirationTimestamp, certificateOrderFailing, certificateOrders } from "#gen/telemetry/metrics.ts";
-import { msOf } from "#kinds/backup-view.ts";
 import { assignedOf, certificateKind } from "#kinds/declared/certificate/certificate.ts";
 import { acmeAccountKey } from "#store/kv/keys.ts";
 import { acmeAccountCodec } from "#store/records/codecs.ts";
@@ -16,6 +15,7 @@ import { makeCertificate, privatePartOf } from "#test/support/web-certificates.t
 import { Secret } from "#base/secret.ts";
 import { createSealingStore } from "#store/secret/sealing-store.ts";
 import { createMemoryKeyring } from "#test/support/memory-keyring.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 import { MINUTE_MS } from "./backup-steps.ts";
 import { type Scene, scenario, TRACED } from "./scene.ts";
 
@@ -55,7 +55,7 @@ scenario("an order is part of its request's trace, and no answer, log or span ha
       [createTrace.traceId],
     );
   await telemetry.collect();
-  assert.equal(telemetry.value(certificateExpirationTimestamp, SHOP), msOf(served?.expiryTime) / 1000);
+  assert.equal(telemetry.value(certificateExpirationTimestamp, SHOP), timeFromMessage(served?.expiryTime) / 1000);
   assert.equal(telemetry.value(certificateOrders, { "blixard.certificate.order.result": "issued" }), 1);
 
   const name = "shop";

@@ -5,7 +5,7 @@ import { type BackupJob, BackupService } from "#gen/api/blixard/v1/backup_pb.ts"
 import { BackupTargetService } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { jobIdOf } from "#control/backup/backup-environment.ts";
-import { hasEnded } from "#kinds/backup-view.ts";
+import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { backupJobKey } from "#store/kv/keys.ts";
 import { backupJobCodec } from "#store/records/codecs.ts";

@@ -6,7 +6,7 @@ import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { backupAge, backupFailed, backupOverdue, schedulerQueueAge } from "#gen/telemetry/metrics.ts";
-import { msOf } from "#kinds/backup-view.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 import { addTarget, MINUTE_MS } from "./backup-steps.ts";
 import { listTrash, restoreFromTrash } from "./recovery.ts";
 import { type Scene, scenario, WITH_DISK } from "./scene.ts";
@@ -32,7 +32,7 @@ scenario("a policy goes on, keeps the good backups, and reports those from the f
   assert.deepEqual([...stored.values().map(({ timeMs }) => timeMs > nowMs)], [true, false, false]);
   const { status } = await scene.client(BackupPolicyService).getBackupPolicy({ name: "often" });
   assert.equal(status?.futureBackupCount, 1);
-  assert.ok(msOf(status.nextRunTime) <= nowMs + MINUTE_MS);
+  assert.ok(timeFromMessage(status.nextRunTime) <= nowMs + MINUTE_MS);
 });
 
 scenario("the metrics show that backups fail, although one from the future has succeeded", ONE, async (scene) => {

@@ -5,8 +5,8 @@ import { type Backup, type BackupJob, BackupJobSchema, type BackupService } from
 import { jobNotFound } from "#control/backup/backup-requests.ts";
 import { findTargets, findVmWithDisks } from "#control/backup/find-backup.ts";
 import { refuseWhileRestored } from "#control/vm/operation-legality.ts";
+import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
-import { hasEnded } from "#kinds/backup-view.ts";
 import { selectProjects } from "#model/access/principal.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
 import { principalOf, requestOf } from "../../call/call.ts";

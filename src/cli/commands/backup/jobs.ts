@@ -7,7 +7,7 @@ import {
   ListBackupJobsResponseSchema,
 } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
-import { hasEnded } from "#kinds/backup-view.ts";
+import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
 import { activityText, jobStateText, jobText } from "#view/backup-texts.ts";
 import { ageText } from "#view/time.ts";
 import { pagesOf } from "../../client/node-connection.ts";

@@ -1,7 +1,7 @@
 /** `blixard backup list` and `get` */
 import { type Backup, BackupSchema, BackupService, ListBackupsResponseSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { originText } from "#kinds/backup-view.ts";
+import { originText } from "#kinds/declared/backup/backup-records.ts";
 import { backupProperties, checksText, subjectText } from "#view/backup-texts.ts";
 import { ageText, secondText } from "#view/time.ts";
 import { pagesOf } from "../../client/node-connection.ts";

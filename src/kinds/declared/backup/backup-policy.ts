@@ -14,9 +14,10 @@ import { selects } from "#model/network/plan-connection.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { choiceField, flagField, integerField, termsField, textField } from "#model/vm/vm-field-kinds.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import { minuteText, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { backupTargetKind } from "./backup-target.ts";
-import { countFutureBackups, futureWarnings, lastResult, minuteText, msOf, newest, timeOf } from "../../backup-view.ts";
 import { defineKind, type Kind, type KindView, type ObjectOf } from "../../kind.ts";
+import { countFutureBackups, futureWarnings, lastResult, newest } from "./backup-records.ts";
 
 const KEEP_FIELDS = ["keepLast", "keepHourly", "keepDaily", "keepWeekly", "keepMonthly"] as const;
 const CHECKS = ["none", "data", "boot"] as const;
@@ -96,7 +97,7 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
       selectedCount: vms.length,
       failedCount: jobs.filter((ofVm) => lastResult(ofVm)?.failure !== undefined).length,
       lastRunTime: newest(jobs.flat())?.created?.time,
-      nextRunTime: nextMs === Infinity ? undefined : timeOf(nextMs),
+      nextRunTime: nextMs === Infinity ? undefined : timeToMessage(nextMs),
       earlierBackupCount: earlier.length,
       futureBackupCount: countFutureBackups(own, nowMs),
     };
@@ -167,8 +168,8 @@ export function backupJobsOf(view: KindView, { metadata }: ObjectOf<BackupPolicy
  */
 export function lastTurnMs(view: KindView, policy: ObjectOf<BackupPolicy>, vm: Vm, nowMs: number): number {
   const job = newest(backupJobsOf(view, policy, vm));
-  const jobMs = Math.max(msOf(job?.created?.time), msOf(job?.endTime));
+  const jobMs = Math.max(timeFromMessage(job?.created?.time), timeFromMessage(job?.endTime));
   const { id, created } = policy.metadata;
-  const turnMs = job?.policyId === id ? jobMs : Math.max(jobMs, msOf(created?.time), vm.intent.createTimeMs);
+  const turnMs = job?.policyId === id ? jobMs : Math.max(jobMs, timeFromMessage(created?.time), vm.intent.createTimeMs);
   return isInFuture(turnMs, nowMs) ? -Infinity : turnMs;
 }

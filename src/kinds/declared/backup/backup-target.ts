@@ -12,9 +12,10 @@ import { MINIMUM_KEY_BYTES, s3Addressings, sseAlgorithms, type TargetAccess } fr
 import { reaches } from "#model/backup/endpoint-reach.ts";
 import { invalid } from "#model/names.ts";
 import { choiceField, flagField, textField } from "#model/vm/vm-field-kinds.ts";
-import { countFutureBackups, futureWarnings, minuteText, newest } from "../../backup-view.ts";
+import { minuteText } from "#wire/common-codec.ts";
 import { defineKind, type Kind, type ObjectOf } from "../../kind.ts";
 import { referenceText } from "../../secret-references.ts";
+import { countFutureBackups, futureWarnings, newest } from "./backup-records.ts";
 
 const S3_URL = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/([\w./-]*))?$/;
 const CONNECTION = [

@@ -3,7 +3,7 @@ import { durationMs } from "@bufbuild/protobuf/wkt";
 import type { Certificate, ServedCertificate } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { isInFuture } from "#base/clock.ts";
 import { covers } from "#model/certificate/web-certificate.ts";
-import { msOf } from "../../backup-view.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 import type { ObjectOf } from "../../kind.ts";
 
 /** `hosts`: no certificate was issued for the present names yet. */
@@ -22,9 +22,9 @@ export function nextOrderOf(
   const { metadata, spec, assigned } = certificate;
   if (spec.chain !== "") return undefined;
   const { served, order, isRenewalRequested } = assigned ?? {};
-  const pause = isInFuture(msOf(order?.time), nowMs) ? undefined : order?.pause;
-  const earliestMs = pause === undefined ? 0 : msOf(order?.time) + durationMs(pause);
-  const soonMs = Math.max(earliestMs, Math.min(msOf(metadata.updated?.time), nowMs));
+  const pause = isInFuture(timeFromMessage(order?.time), nowMs) ? undefined : order?.pause;
+  const earliestMs = pause === undefined ? 0 : timeFromMessage(order?.time) + durationMs(pause);
+  const soonMs = Math.max(earliestMs, Math.min(timeFromMessage(metadata.updated?.time), nowMs));
   if (served?.receiveTime === undefined || uncoveredHosts(certificate).length > 0)
     return { reason: "hosts", timeMs: soonMs };
   const renewalMs = renewalTimeMs(served, nowMs);
@@ -38,12 +38,12 @@ export function uncoveredHosts({ spec, assigned }: ObjectOf<Certificate>): reado
 
 /** Authorities date certificates back, so a short one would be due at once if the time before its arrival counted. */
 export function lifetimeMs({ startTime, receiveTime, expiryTime }: ServedCertificate, nowMs: number): number {
-  const isArrivalKnown = receiveTime !== undefined && !isInFuture(msOf(receiveTime), nowMs);
-  return msOf(expiryTime) - msOf(isArrivalKnown ? receiveTime : startTime);
+  const isArrivalKnown = receiveTime !== undefined && !isInFuture(timeFromMessage(receiveTime), nowMs);
+  return timeFromMessage(expiryTime) - timeFromMessage(isArrivalKnown ? receiveTime : startTime);
 }
 
 function renewalTimeMs(served: ServedCertificate, nowMs: number): number {
-  return Math.round(msOf(served.expiryTime) - lifetimeMs(served, nowMs) * (1 - RENEWAL_SHARE));
+  return Math.round(timeFromMessage(served.expiryTime) - lifetimeMs(served, nowMs) * (1 - RENEWAL_SHARE));
 }
 
 /** A certificate that only stands in for the ordered one does not make it valid. */
@@ -60,7 +60,7 @@ export function stateForHost(certificate: ObjectOf<Certificate>, host: string, n
 
 function stateOfServed({ assigned }: ObjectOf<Certificate>, nowMs: number) {
   if (assigned?.served === undefined) return "pending";
-  const leftMs = msOf(assigned.served.expiryTime) - nowMs;
+  const leftMs = timeFromMessage(assigned.served.expiryTime) - nowMs;
   if (leftMs <= 0) return "expired";
   return leftMs < Math.min(lifetimeMs(assigned.served, nowMs) * EXPIRING.share, EXPIRING.maximumMs)
     ? "expiring"

@@ -1,5 +1,6 @@
 /** A certificate lets routes answer HTTPS. A user gives it, or the leader orders it (`src/control/certificate/`). */
 import { create } from "@bufbuild/protobuf";
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import {
   type Certificate,
   type CertificateAssigned,
@@ -16,7 +17,7 @@ import { invalid } from "#model/names.ts";
 import { parseHostName } from "#model/network/host-name.ts";
 import type { EdgeCertificate } from "#model/network/network.ts";
 import { type TextField, wordsField } from "#model/vm/vm-field-kinds.ts";
-import { minuteText, msOf, timeOf } from "../../backup-view.ts";
+import { minuteText, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { nextOrderOf, stateOfCertificate, uncoveredHosts } from "./certificate-schedule.ts";
 import { claimOfHost, claimOfListener, heldParts, WHOLE } from "../../claims.ts";
 import { type Claim, defineKind, type Kind, type KindView, nameOf, type ObjectOf } from "../../kind.ts";
@@ -65,7 +66,7 @@ export const certificateKind: Kind<Certificate> = defineKind({
     const routes = Array.from(view.usersOf(nameOf(certificateKind, certificate)).values(), ({ name }) => name);
     return {
       state: stateOfCertificate(certificate, nowMs),
-      nextOrderTime: next && timeOf(next.timeMs),
+      nextOrderTime: next && timeToMessage(next.timeMs),
       routes: routes.toSorted(),
     };
   },
@@ -123,7 +124,7 @@ export function certificateOf(certificate: ObjectOf<Certificate>): EdgeCertifica
     name,
     hosts: namesOf(certificate),
     pendingHosts: uncoveredHosts(certificate),
-    issued: served && { chainPem: served.chain, keyPem: servedKey, expiryTimeMs: msOf(served.expiryTime) },
+    issued: served && { chainPem: served.chain, keyPem: servedKey, expiryTimeMs: timeFromMessage(served.expiryTime) },
     challengeThumbprint: challengeThumbprint || undefined,
   };
 }
@@ -136,9 +137,9 @@ export function assignedOf({ assigned }: Certificate): CertificateAssigned {
 export function serve(certificate: WebCertificate, receiveTimeMs?: number) {
   const { chainPem: chain, keyPem, names, issuer, fingerprint, startTimeMs, expiryTimeMs } = certificate;
   const times = {
-    startTime: timeOf(startTimeMs),
-    expiryTime: timeOf(expiryTimeMs),
-    receiveTime: receiveTimeMs === undefined ? undefined : timeOf(receiveTimeMs),
+    startTime: timestampFromMs(startTimeMs),
+    expiryTime: timestampFromMs(expiryTimeMs),
+    receiveTime: receiveTimeMs === undefined ? undefined : timeToMessage(receiveTimeMs),
   };
   const served = create(ServedCertificateSchema, { chain, names: [...names], issuer, fingerprint, ...times });
   return { served, servedKey: keyPem.reveal() };
@@ -188,7 +189,7 @@ function normalize(spec: CertificateSpec): CertificateSpec {
 function assignGiven({ metadata, spec, assigned }: ObjectOf<Certificate>, view: KindView): CertificateAssigned {
   const given = view.readCertificate(spec.chain, spec.key);
   // The labels of a certificate can still change after it has expired.
-  if (given.chainPem !== assigned?.served?.chain) requireValidAt(given, msOf(metadata.updated?.time));
+  if (given.chainPem !== assigned?.served?.chain) requireValidAt(given, timeFromMessage(metadata.updated?.time));
   requireCovered(given, spec.hosts);
   return create(CertificateAssignedSchema, serve(given));
 }
@@ -206,7 +207,7 @@ function borrowServed({ metadata, spec }: ObjectOf<Certificate>, view: KindView)
   const { project, updated } = metadata;
   const lenders = view.objects(certificateKind, { project }).flatMap((other) => {
     const { served, servedKey } = assignedOf(other);
-    if (served === undefined || msOf(served.expiryTime) <= msOf(updated?.time)) return [];
+    if (served === undefined || timeFromMessage(served.expiryTime) <= timeFromMessage(updated?.time)) return [];
     const routed = heldParts(view, claimOfCoverage(project, other.metadata.name, WHOLE));
     const count = spec.hosts.filter((host) => routed.has(host) && covers(served.names, host)).length;
     return count === 0 ? [] : [{ count, part: { served: { ...served, receiveTime: undefined }, servedKey } }];

@@ -2,7 +2,7 @@
 import type { Group } from "#gen/api/blixard/v1/group_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isWithinLast } from "#base/clock.ts";
-import { msOf } from "../../backup-view.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
 import type { Kind, KindView, ObjectOf } from "../../kind.ts";
 import { membersWithServices, standingOf } from "../network/serving.ts";
 import { pinVm } from "../../vm-settings.ts";
@@ -32,7 +32,7 @@ export function statusOfGroup(kind: Kind<Group>, group: ObjectOf<Group>, view: K
   });
   const { count, scalings, versions } = assignedOf(group);
   const requests = [scalings[0], ...versions.filter(isInProgress).map(({ created }) => created)];
-  const isStarting = requests.some((request) => isWithinLast(STARTING_MS, msOf(request?.time), nowMs));
+  const isStarting = requests.some((request) => isWithinLast(STARTING_MS, timeFromMessage(request?.time), nowMs));
   return {
     isShort: !isStarting && members.filter(({ problem }) => problem === "").length < count,
     members: members.toSorted((left, right) => right.version - left.version || (left.name < right.name ? -1 : 1)),

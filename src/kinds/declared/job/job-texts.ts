@@ -2,7 +2,7 @@
 import { type Job, type JobRun, JobRunState, type JobSpec } from "#gen/api/blixard/v1/job_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { minuteText, msOf } from "../../backup-view.ts";
+import { minuteText, timeFromMessage } from "#wire/common-codec.ts";
 import type { ObjectOf } from "../../kind.ts";
 import { activeRunOf, assignedOf, delayMsOf, failedRunOf, isActive, mayHaveGuest, vmOfRun } from "./runs.ts";
 
@@ -41,7 +41,7 @@ export function causeText({ release, requested, retry }: JobRun): string {
 
 export function durationText({ startTime, endTime }: JobRun): string {
   if (startTime === undefined || endTime === undefined) return "";
-  return formatDuration(Math.max(1, Math.round((msOf(endTime) - msOf(startTime)) / 1000)) * 1000);
+  return formatDuration(Math.max(1, Math.round((timeFromMessage(endTime) - timeFromMessage(startTime)) / 1000)) * 1000);
 }
 
 /** @param vms all VMs of the job */

@@ -12,7 +12,7 @@ import {
 import { invalid } from "#model/names.ts";
 import { nextRunMs, parseSchedule, scheduleField, timeZoneField } from "#model/schedule.ts";
 import { durationField, flagField, integerField } from "#model/vm/vm-field-kinds.ts";
-import { minuteText, msOf, timeOf } from "../../backup-view.ts";
+import { minuteText, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { type AssignRequest, defineKind, type Kind, type KindView, type ObjectOf, type PinnedVm } from "../../kind.ts";
 import { pinVm, sharedFixed, templateField } from "../../vm-settings.ts";
 import { detailsOfJob, explainJob, progressOf, runsAtCreation, runStateName, warningsOfJob } from "./job-texts.ts";
@@ -66,7 +66,7 @@ export const jobKind: Kind<Job> = defineKind({
     const run = activeRunOf(job);
     const nextMs = nextScheduledMs(job, run === undefined ? undefined : nowMs);
     return {
-      nextRunTime: nextMs === Infinity ? undefined : timeOf(nextMs),
+      nextRunTime: nextMs === Infinity ? undefined : timeToMessage(nextMs),
       progress: run === undefined ? "" : progressOf(run, view.vmsOwnedBy(job.metadata.id)),
     };
   },
@@ -92,7 +92,7 @@ export function timeLimitMsOf({ timeLimit }: JobSpec): number {
 }
 
 /** Any number of missed runs become one. Infinity: none is scheduled. */
-export function nextScheduledMs(job: ObjectOf<Job>, afterMs = msOf(assignedOf(job).scheduleTime)): number {
+export function nextScheduledMs(job: ObjectOf<Job>, afterMs = timeFromMessage(assignedOf(job).scheduleTime)): number {
   return job.spec.schedule === "" || job.spec.paused ? Infinity : nextRunMs(job.spec, afterMs);
 }
 

@@ -18,7 +18,7 @@ import {
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
-import { timeOf } from "../../backup-view.ts";
+import { timeToMessage } from "#wire/common-codec.ts";
 import type { ObjectOf } from "../../kind.ts";
 
 const MAXIMUM_RUNS = 10;
@@ -100,14 +100,14 @@ export function permitStart(job: ObjectOf<Job>, { vm, instanceId, timeMs }: Gues
   if (run === undefined || vm.owner?.id !== job.metadata.id || vm.owner.version !== run.number) return undefined;
   if (run.state === JobRunState.RUNNING) return run.instanceId === instanceId ? job.assigned : undefined;
   if (run.cancelled !== undefined) return undefined;
-  const start = { instanceId, startTime: timeOf(timeMs), vmId: vm.id, vmName: vm.name, message: "" };
+  const start = { instanceId, startTime: timeToMessage(timeMs), vmId: vm.id, vmName: vm.name, message: "" };
   return changeActiveRun(assignedOf(job), { ...start, state: JobRunState.RUNNING });
 }
 
 /** The store has gone back to a snapshot. What was due then, or has become due since, may have run. */
 export function distrustRuns(job: Job, timeMs: number): JobAssigned {
-  const assigned = { ...assignedOf(job), scheduleTime: timeOf(timeMs) };
+  const assigned = { ...assignedOf(job), scheduleTime: timeToMessage(timeMs) };
   if (activeRunOf(job)?.state !== JobRunState.PENDING) return assigned;
   const message = "the store was recovered from a snapshot, and it may have run since";
-  return changeActiveRun(assigned, { state: JobRunState.UNKNOWN, message, endTime: timeOf(timeMs) });
+  return changeActiveRun(assigned, { state: JobRunState.UNKNOWN, message, endTime: timeToMessage(timeMs) });
 }

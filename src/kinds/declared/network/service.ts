@@ -30,7 +30,7 @@ import {
   wordsField,
 } from "#model/vm/vm-field-kinds.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { msOf, timeOf } from "../../backup-view.ts";
+import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { claimOfFloatingAddress, claimOfPort, WHOLE } from "../../claims.ts";
 import { type Claim, defineKind, type Kind, type ObjectOf } from "../../kind.ts";
 import {
@@ -195,7 +195,7 @@ export const serviceKind: Kind<Service> = defineKind({
     const problemOf = (vm: Vm): string => {
       const problem = whyNotServing(service, vm);
       if (problem !== NOT_CHECKED_YET) return problem;
-      const changesMs = [msOf(object.metadata.updated?.time), vm.status.stateTimeMs];
+      const changesMs = [timeFromMessage(object.metadata.updated?.time), vm.status.stateTimeMs];
       const isNew = changesMs.some((timeMs) => isWithinLast(FIRST_CHECK_MS, timeMs, nowMs));
       return isNew ? problem : "its node reports no result of its check";
     };
@@ -299,7 +299,7 @@ function checkPortOf({ checkPort }: ServiceSpec, ports: readonly ServicePort[]):
 
 function lastCheckOf({ status }: Vm, serviceId: string) {
   const check = status.checks?.find((each) => each.serviceId === serviceId);
-  return check && { ...check, passing: check.isPassing, time: timeOf(check.timeMs) };
+  return check && { ...check, passing: check.isPassing, time: timeToMessage(check.timeMs) };
 }
 
 function connectionsText({ problem, lastResort }: Pick<ServiceMember, "problem" | "lastResort">): string {

@@ -16,7 +16,7 @@ import { BlixardError } from "#base/errors.ts";
 import { formatSize } from "#base/quantity.ts";
 import { invalid, listFirst } from "#model/names.ts";
 import { choiceField, flagField, type TextField } from "#model/vm/vm-field-kinds.ts";
-import { minuteText } from "../../backup-view.ts";
+import { minuteText } from "#wire/common-codec.ts";
 import {
   defineKind,
   type Kind,

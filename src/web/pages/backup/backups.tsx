@@ -2,8 +2,8 @@
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { isOfVolume } from "#kinds/declared/backup/backup-records.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
-import { isOfVolume } from "#kinds/backup-view.ts";
 import { backupProperties, backupsText, checksText, jobStateText, jobText, subjectText } from "#view/backup-texts.ts";
 import { backupPath, objectPath, tracePath, vmPath } from "#view/paths.ts";
 import { secondText, timestampMs } from "#view/time.ts";

@@ -13,7 +13,7 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { errorCodes, isPassing } from "#base/errors.ts";
 import { retryWhile, succeeds } from "#base/waiting.ts";
-import { hasEnded } from "#kinds/backup-view.ts";
+import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
