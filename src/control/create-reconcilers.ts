@@ -20,7 +20,7 @@ export function createReconcilers(
   timekeeper: Timekeeper,
 ) {
   const { store, clock, telemetry } = options;
-  const { expiry, leadMs } = timekeeper;
+  const { expiry, present } = timekeeper;
   const shared = { ...options, placements: createPlacementRepository(store) };
   const nodes = createNodeRepository(store);
   return [
@@ -35,7 +35,7 @@ export function createReconcilers(
     createNodeHistoryReconciler(nodes, clock),
     createOperationReconciler({
       clock,
-      leadMs,
+      present,
       logger: telemetry.logger,
       operations: createOperationRepository(store),
     }),

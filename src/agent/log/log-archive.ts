@@ -1,12 +1,13 @@
 /**
- * Keeps the logs of deleted VMs within limits (`model/log/kept-logs.ts`). They stay where they are. One more file says
- * whose log it is, because the store forgets that:
+ * Keeps the logs of deleted VMs within limits (`model/log/kept-logs.ts`). They stay where they are. Further files say
+ * whose log it is, because the store forgets that, and how old it is:
  *
  *   left.json      the VM has left this node, and may turn out to be deleted
  *   deleted.json   the same file, once that is certain
+ *   age            one byte for each hour for which a daemon has kept the log
  */
 import { nodeVmLogDropped } from "#gen/telemetry/metrics.ts";
-import { type Clock, momentOf } from "#base/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import { matchJson } from "#base/json.ts";
 import { createQueue } from "#base/slots.ts";
 import {
@@ -51,10 +52,13 @@ export interface LogArchive {
 interface ArchivedLog extends KeptLog {
   /** Followers ask every second, and these files no longer change. */
   readonly files: readonly LogFile[];
+  savedHours: number;
 }
 
 const LEFT = "left.json";
 const DELETED = "deleted.json";
+const AGE = "age";
+const HOUR_MS = 3_600_000;
 
 export function createLogArchive(options: LogArchiveOptions, inTurn: VmQueues): LogArchive {
   const { logFiles, findVm, clock, keptLimits = keptLogLimits } = options;
@@ -74,7 +78,9 @@ export function createLogArchive(options: LogArchiveOptions, inTurn: VmQueues): 
     const vm = matchJson(formerVmSchema, Buffer.from(content).toString());
     if (vm?.id !== vmId) return false;
     if (description.name === LEFT) await logFiles.rename(vmId, LEFT, DELETED);
-    logs.set(vmId, { vm, bytes, files, known: logs.get(vmId)?.known ?? momentOf(clock) });
+    const savedHours = stored.find(({ name }) => name === AGE)?.sizeBytes ?? 0;
+    const sinceMs = logs.get(vmId)?.sinceMs ?? clock.monotonicMs() - savedHours * HOUR_MS;
+    logs.set(vmId, { vm, bytes, files, sinceMs, savedHours });
     return true;
   }
 
@@ -86,7 +92,7 @@ export function createLogArchive(options: LogArchiveOptions, inTurn: VmQueues): 
 
   async function forget(vmId: string): Promise<void> {
     logs.delete(vmId);
-    for (const name of [LEFT, DELETED]) await logFiles.remove(vmId, name);
+    for (const name of [AGE, LEFT, DELETED]) await logFiles.remove(vmId, name);
   }
 
   async function evict({ log, reason, keptBytes }: Eviction<ArchivedLog>): Promise<void> {
@@ -109,13 +115,21 @@ export function createLogArchive(options: LogArchiveOptions, inTurn: VmQueues): 
     if (!(await admit(vmId, [DELETED]))) await forget(vmId);
   }
 
+  async function saveAge(log: ArchivedLog): Promise<void> {
+    const hours = Math.floor((clock.monotonicMs() - log.sinceMs) / HOUR_MS);
+    if (hours <= log.savedHours || logs.get(log.vm.id) !== log) return;
+    await logFiles.append(log.vm.id, AGE, new Uint8Array(hours - log.savedHours));
+    log.savedHours = hours;
+  }
+
   async function sweep(): Promise<void> {
     await load();
     for (;;) {
-      const eviction = planEviction([...logs.values()], keptLimits, momentOf(clock));
-      if (eviction === undefined) return;
+      const eviction = planEviction([...logs.values()], keptLimits, clock.monotonicMs());
+      if (eviction === undefined) break;
       await inTurn(eviction.log.vm.id, () => evict(eviction));
     }
+    for (const log of logs.values()) await inTurn(log.vm.id, () => saveAge(log));
   }
 
   return {

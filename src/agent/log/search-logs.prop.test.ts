@@ -5,7 +5,7 @@ import { nodeVmLogDropped } from "#gen/telemetry/metrics.ts";
 import { type KeptLogLimits, keptLogLimits } from "#model/log/kept-logs.ts";
 import { cursorAfter, entriesOfPage } from "#model/log/log-page.ts";
 import type { LogCursor, LogFilter } from "#model/log/log-query.ts";
-import { createMemoryLogFiles } from "#runtime/log-files.ts";
+import { createMemoryLogFiles, type MemoryLogFiles } from "#runtime/log-files.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { anAssignment, noPeerNodes } from "#test/support/agent-fixtures.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
@@ -20,11 +20,12 @@ interface Wanted extends Partial<LogFilter> {
   readonly pageSize?: number;
 }
 
-function aNode(t: TestContext, limits: Partial<KeptLogLimits> = {}) {
+/** @param kept the files of an earlier daemon */
+function aNode(t: TestContext, limits: Partial<KeptLogLimits> = {}, kept?: MemoryLogFiles) {
   const clock = createManualClock();
   const telemetry = createMemoryTelemetry();
   let writeTimeMs = 1;
-  const logFiles = createMemoryLogFiles({ now: () => writeTimeMs });
+  const logFiles = kept ?? createMemoryLogFiles({ now: () => writeTimeMs });
   const logs = createLogCourier({
     ...{ logFiles, clock, telemetry, peerNodes: noPeerNodes, stopped: t.signal },
     keptLimits: { ...keptLogLimits, ...limits },
@@ -133,6 +134,20 @@ describe("the logs of deleted VMs", () => {
       await clock.advance(1.1 * dayMs);
       assert.deepEqual(await read(), ["last"]);
     }
+  });
+
+  test("keep their age when the daemon starts again, also with a clock that is a month ahead", async (t) => {
+    const dayMs = 24 * 3_600_000;
+    const first = aNode(t, { ageMs: 4 * dayMs });
+    first.write("a", "last");
+    await first.remove("a");
+    await first.clock.advance(1.1 * dayMs);
+    const { read, clock, logFiles } = aNode(t, { ageMs: 4 * dayMs }, first.logFiles);
+    clock.setTime(clock.now() + 30 * dayMs);
+    await clock.advance(2.8 * dayMs);
+    assert.deepEqual(await read(), ["last"]);
+    await clock.advance(0.2 * dayMs);
+    assert.deepEqual([await read(), await logFiles.vmIds()], [[], []]);
   });
 
   test("of a job expire later", async (t) => {

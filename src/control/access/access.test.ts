@@ -20,6 +20,7 @@ import { createKeyPair } from "#trust/key-pair.ts";
 import { createCertificateRequest } from "#trust/x509.ts";
 import { type Access, createAccess } from "./access.ts";
 import { createCertificateIssuer, issuerFingerprintOf } from "./certificate-issuer.ts";
+import { roleOfKey } from "./role-of-key.ts";
 import { planVoters } from "../cluster/plan-voters.ts";
 import { voterNodesOf } from "../cluster/voter-nodes.ts";
 import { assignNodes } from "#store/cache/node-members.ts";
@@ -101,6 +102,17 @@ describe("a person with a token", () => {
     assert.equal((await logIn(await create("viewer"))).user.name, "ada");
     const { user } = await logIn(await create("admin"));
     assert.deepEqual([user.name, user.role, user.keys.length], ["ada", "admin", 2]);
+  });
+
+  it("keeps the login of one device when another logs in while the clock is a year ahead", async () => {
+    const create = async () => (await access.createUser({ name: "ada", role: "viewer" })).text.reveal();
+    const fingerprint = (await logIn(await create())).user.keys[0]?.fingerprint ?? "";
+    const key = { identity: { kind: "user", name: "ada" }, fingerprint } as const;
+    const rightMs = clock.now();
+    clock.setTime(rightMs + 365 * 24 * 3_600_000);
+    await cache.waitForRevision((await logIn(await create())).revision);
+    assert.equal(roleOfKey(cache.snapshot(), key, clock.now()), undefined);
+    assert.notEqual(roleOfKey(cache.snapshot(), key, rightMs), undefined);
   });
 
   it("has the only copy of the secret; a retry gets it again, although the cluster does not store it", async () => {

@@ -87,7 +87,7 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
           createTimeMs: nowMs,
           ...(previous?.value ?? grantRole(undefined, role, token)),
           name,
-          keys: addKey(previous?.value.keys ?? [], key, nowMs),
+          keys: addKey(previous?.value.keys ?? [], key),
         };
         const use = token.use ?? { timeMs: nowMs, name, keyFingerprint: key.fingerprint };
         const change = { token: { previous: stored, next: { ...token, use } }, user: { previous, next: user } };
@@ -101,7 +101,7 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
       const renewed = await settle("renew a login", async () => {
         const previous = await repository.user(userName, options);
         if (previous === undefined || !hasKey(previous.value, heldKey)) throw wasRevoked(userName);
-        const user = { ...previous.value, keys: addKey(previous.value.keys, request.key, clock.now()) };
+        const user = { ...previous.value, keys: addKey(previous.value.keys, request.key) };
         const revision = await repository.apply({ user: { previous, next: user } }, options);
         return revision === undefined ? undefined : { value: { user, revision } };
       });
@@ -118,7 +118,7 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
       const moved = await settle("move a login", async () => {
         const previous = await repository.user(name, options);
         if (previous?.value.keys.some(isOnRecord) !== true) throw cannotMove();
-        const user = { ...previous.value, keys: addKey(previous.value.keys, request.key, clock.now()) };
+        const user = { ...previous.value, keys: addKey(previous.value.keys, request.key) };
         const revision = await repository.apply({ user: { previous, next: user } }, options);
         return revision === undefined ? undefined : { value: { user, revision } };
       });

@@ -1,5 +1,5 @@
 /** Permissions come from the store, so changed roles and revoked users apply at the next call. */
-import { grantsOf, hasKey, type KeyAccess } from "#model/access/access.ts";
+import { grantsOf, hasKey, type KeyAccess, validKeys } from "#model/access/access.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { PresentedKey } from "#trust/certificate-holder.ts";
 import { isServer } from "./node-rights.ts";
@@ -15,5 +15,5 @@ export function roleOfKey(view: AccessView, key: PresentedKey, nowMs: number): K
     return isServer(view, identity.nodeId, nowMs) ? "server" : "node";
   }
   const user = view.users.get(identity.name);
-  return user !== undefined && hasKey(user, fingerprint) ? grantsOf(user) : undefined;
+  return user !== undefined && hasKey({ keys: validKeys(user, nowMs) }, fingerprint) ? grantsOf(user) : undefined;
 }

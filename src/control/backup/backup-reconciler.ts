@@ -10,6 +10,7 @@ import { backupJobsOf, backupPolicyKind, lastTurnMs } from "#kinds/declared/back
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { BACKUP_JOBS } from "#kinds/backup-view.ts";
 import { hasEnded, kindOfJob, newest, nextSequence } from "#kinds/declared/backup/backup-records.ts";
+import type { Present } from "#model/cluster/measured-time.ts";
 import { nextRunMs } from "#model/schedule.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
@@ -33,7 +34,7 @@ import { planDueVms, planForgottenJobs, planRunningJobs } from "./plan-jobs.ts";
 import { runJob } from "./run-job.ts";
 import { deleteRestoredVm } from "./run-restore.ts";
 
-export interface BackupReconcilerOptions extends BackupEnvironment, Pick<Timekeeper, "leadMs"> {
+export interface BackupReconcilerOptions extends BackupEnvironment, Pick<Timekeeper, "present"> {
   readonly catalog: BackupCatalog;
   /** Returns undefined until the node's API has started. */
   readonly jobs: () => JobEnvironment | undefined;
@@ -47,7 +48,7 @@ const START_MS = 200;
 const PERIOD_MS = 15_000;
 
 export function createBackupReconciler(options: BackupReconcilerOptions): Reconciler {
-  const { cache, catalog, clock, leadMs, repository, telemetry } = options;
+  const { cache, catalog, clock, present, repository, telemetry } = options;
   /** Cancels the job's steps. */
   const running = new Map<string, AbortController>();
   /** The key is the ID and the generation of a target. */
@@ -59,7 +60,7 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
     const cancelled = new AbortController();
     running.set(first.id, cancelled);
     const signal = AbortSignal.any([term.signal, cancelled.signal]);
-    const run = { ...environment, catalog, leadMs, term, signal, job: first };
+    const run = { ...environment, catalog, present, term, signal, job: first };
     const kind = kindOfJob(first);
     const isActive = (): boolean => !hasEnded(run.job) && cache.snapshot().backups.activeJobs.has(first.id);
     const warning = "a backup job was interrupted; retrying";
@@ -111,7 +112,8 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
     async reconcile(pass) {
       const { term, view, objectIds } = pass;
       const environment = options.jobs();
-      if (environment === undefined || objectIds?.size === 0) return nothingDone;
+      const now = present();
+      if (environment === undefined || now === undefined || objectIds?.size === 0) return nothingDone;
       metrics ??= telemetry.tracing.run(undefined, () => observeBackups(options));
       runJobs(environment, term, view());
       // Jobs change all the time, and the rest looks at all VMs.
@@ -121,7 +123,7 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
       const policies = view().objects(backupPolicyKind);
       nextRunAtMs = policies.reduce((least, { spec }) => Math.min(least, nextRunMs(spec, nowMs)), Infinity);
       const scheduled = outcomeOfBatch("scheduled", await repository.add(term, dueJobs(options, view(), nowMs)));
-      return joinOutcomes([scheduled, await tidyUp(environment, pass)]);
+      return joinOutcomes([scheduled, await tidyUp(environment, pass, now)]);
     },
     lookAgainAfterMs: () => (metrics === undefined ? START_MS : Math.min(nextRunAtMs - clock.now(), PERIOD_MS)),
     termEnded() {
@@ -162,8 +164,8 @@ function dueJobs({ telemetry }: BackupEnvironment, view: StoreView, nowMs: numbe
 }
 
 /** An earlier leader's request may have created a VM after its job has ended. */
-async function tidyUp(environment: JobEnvironment, { term, view }: ReconcilePass): Promise<PassOutcome> {
-  const { clock, repository } = environment;
+async function tidyUp(environment: JobEnvironment, { term, view }: ReconcilePass, now: Present): Promise<PassOutcome> {
+  const { repository } = environment;
   const leftovers = view()
     .intents.values()
     .map(({ value }) => value)
@@ -175,6 +177,6 @@ async function tidyUp(environment: JobEnvironment, { term, view }: ReconcilePass
   const gone = [...known].filter((id) => view().objectById(backupTargetKind, id) === undefined);
   return joinOutcomes([
     outcomeOfBatch("forgotten targets", await repository.forgetTargets(term, gone)),
-    outcomeOfBatch("forgotten jobs", await repository.forgetJobs(term, planForgottenJobs(view(), clock.now()))),
+    outcomeOfBatch("forgotten jobs", await repository.forgetJobs(term, planForgottenJobs(view(), now))),
   ]);
 }

@@ -22,7 +22,7 @@ import type { Timekeeper } from "../loop/expiry.ts";
 import type { BackupCatalog, Target } from "./backup-catalog.ts";
 import type { JobEnvironment } from "./backup-environment.ts";
 
-export interface JobRun extends JobEnvironment, Pick<Timekeeper, "leadMs"> {
+export interface JobRun extends JobEnvironment, Pick<Timekeeper, "present"> {
   readonly catalog: BackupCatalog;
   readonly term: LeaderTerm;
   /** It is aborted with the term, and when a user cancels the job. */

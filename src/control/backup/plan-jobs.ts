@@ -17,7 +17,8 @@ import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { type BackupJobKind, hasEnded, kindOfJob, oldestFirst } from "#kinds/declared/backup/backup-records.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
-import { planExpiry, type Present, type RetainedBackup } from "#model/backup/plan-retention.ts";
+import { planExpiry, type RetainedBackup } from "#model/backup/plan-retention.ts";
+import { leastAgeMs, type Present } from "#model/cluster/measured-time.ts";
 import { lastRunMs } from "#model/schedule.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
@@ -116,17 +117,19 @@ function needsOf(view: KindView, kind: BackupJobKind, job: BackupJob): Readonly<
 const HISTORY = { jobs: 3, minimumMs: 600_000, maximumMs: 30 * 24 * 3_600_000 };
 
 /** IDs of jobs that nobody needs. The last one of each sort stays with its VM: it has the result, and a policy's turn. */
-export function planForgottenJobs(view: KindView, nowMs: number): readonly string[] {
+export function planForgottenJobs(view: KindView, present: Present): readonly string[] {
   const ended = view.backups.jobs.values().filter(hasEnded);
   const sorts = Map.groupBy(ended, ({ targetId, vmId, kind, policy }) => [targetId, vmId, kind, policy].join());
   return [...sorts.values()].flatMap((jobs) =>
     jobs
       .toSorted((a, b) => oldestFirst(b, a))
       .filter(({ targetId, vmId, endTime }, index) => {
-        const ageMs = nowMs - timeFromMessage(endTime);
         if (view.objectById(backupTargetKind, targetId) === undefined) return true;
-        if (index >= HISTORY.jobs) return !isWithinLast(HISTORY.minimumMs, timeFromMessage(endTime), nowMs);
-        return ageMs > HISTORY.maximumMs && (index > 0 || view.vm(vmId) === undefined);
+        if (index >= HISTORY.jobs) return !isWithinLast(HISTORY.minimumMs, timeFromMessage(endTime), present.nowMs);
+        return (
+          leastAgeMs(timeFromMessage(endTime), present) > HISTORY.maximumMs &&
+          (index > 0 || view.vm(vmId) === undefined)
+        );
       })
       .map(({ id }) => id),
   );

@@ -208,7 +208,8 @@ async function prune(run: JobRun): Promise<void> {
     const hint = `\`blixard backup target get ${run.job.target}\` shows its settings.`;
     throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", `the target cannot be read: ${problem}`, { hint });
   }
-  const present = { nowMs: run.clock.now(), isClockSettled: run.leadMs() === 0 };
+  const present = run.present();
+  if (present === undefined) throw new BlixardError("NOT_LEADER", "this node has stopped leading");
   const expired = planExpiredBackups(run.cache.snapshot(), target, present);
   if (expired.length > 0) {
     await withProgress(run, "deletes expired backups", (access, call) => run.archive.delete(access, expired, call));

@@ -1,5 +1,5 @@
 /** Lets nodes join with a token and renew their certificates. */
-import { addKey, hasKey, type NodeKeys } from "#model/access/access.ts";
+import { addKey, hasKey, type NodeKeys, validKeys } from "#model/access/access.ts";
 import type { HeldTrust } from "#model/cluster/held-trust.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -70,7 +70,7 @@ export function createMembership({ repository, issuer, clock, view }: Membership
       const others = await permit(previous?.value);
       // A new token replaces the machine. Otherwise, the earlier one would keep its access, and no list would show it.
       const isReplaced = others.token !== undefined && others.token.previous.value.use === undefined;
-      const keys = addKey(isReplaced ? [] : (previous?.value.keys ?? []), key, clock.now());
+      const keys = addKey(isReplaced ? [] : validKeys(previous?.value, clock.now()), key);
       const next: NodeKeys = {
         joinTimeMs: clock.now(),
         ...previous?.value,

@@ -21,7 +21,7 @@ async function createBench() {
     clock,
     step: (byMs: number) => clock.setTime(clock.now() + byMs),
     changeLeader: () => void (keeper = createTimekeeper(store, clock)),
-    leadInHours: () => Math.round(keeper.leadMs() / HOUR_MS),
+    jumpsInHours: () => keeper.present()?.jumps.map(({ leadMs }) => Math.round(leadMs / HOUR_MS)),
     /** Resolves with the minutes that are left of a period of three hours, for which it asks all the time. */
     async live(minutes: number, { startTimeMs = 0, stepMinutes = 1 } = {}): Promise<number> {
       const leftMs = (): number => keeper.expiry({ subject: "a lifetime", startTimeMs, durationMs: 3 * HOUR_MS });
@@ -62,25 +62,22 @@ test("a period that nobody asks for is forgotten", async () => {
   assert.equal(await live(0), 180);
 });
 
-test("a clock that has jumped ahead is doubted by every leader, until it is corrected or a week is over", async () => {
-  const { step, changeLeader, leadInHours, live } = await createBench();
-  assert.equal(leadInHours(), Infinity);
+test("every leader knows the jumps of the clock, until it is set back", async () => {
+  const { step, changeLeader, jumpsInHours, live } = await createBench();
+  assert.equal(jumpsInHours(), undefined);
   await live(1);
-  assert.equal(leadInHours(), 0);
+  assert.deepEqual(jumpsInHours(), []);
   step(5 * HOUR_MS);
-  assert.equal(leadInHours(), 5);
+  assert.deepEqual(jumpsInHours(), [5]);
   await live(120);
   changeLeader();
-  await live(120);
-  assert.equal(leadInHours(), 5);
-  step(-5 * HOUR_MS);
+  step(2 * HOUR_MS);
+  await live(10 * 24 * 60, { stepMinutes: 8 });
+  assert.deepEqual(jumpsInHours(), [5, 2]);
+  step(-3 * HOUR_MS);
   await live(1);
-  assert.equal(leadInHours(), 0);
-
-  changeLeader();
-  step(5 * HOUR_MS);
-  await live(6 * 24 * 60, { stepMinutes: 8 });
-  assert.equal(leadInHours(), 5);
-  await live(25 * 60, { stepMinutes: 8 });
-  assert.equal(leadInHours(), 0);
+  assert.deepEqual(jumpsInHours(), [4]);
+  step(-MONTH_MS);
+  await live(1);
+  assert.deepEqual(jumpsInHours(), []);
 });

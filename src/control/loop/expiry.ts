@@ -3,10 +3,12 @@
  * has dated the beginning may have been behind, and a server that starts cannot tell one that is ahead from an outage.
  * So the leader measures each period on its monotonic clock, and saves the progress for its successor. Time without a
  * leader does not count, so a period can only end late.
+ *
+ * What has only a date, such as a backup, is judged by the wall clock together with all its jumps, which are saved too.
  */
 import { hash } from "node:crypto";
 import type { Clock } from "#base/clock.ts";
-import type { MeasuredTime } from "#model/cluster/measured-time.ts";
+import { followClock, JUMP_MS, type MeasuredTime, type Present } from "#model/cluster/measured-time.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { measuredTimeKey } from "#store/kv/keys.ts";
 import { transactInTerm } from "#store/kv/leader-term.ts";
@@ -27,8 +29,8 @@ export type Expiry = (period: Period) => number;
 
 export interface Timekeeper {
   readonly expiry: Expiry;
-  /** The wall clock may be this far ahead, because it has jumped, or the cluster was down. It is infinite if that is unknown. */
-  readonly leadMs: () => number;
+  /** Returns undefined until the leader has read what earlier leaders have saved. */
+  readonly present: () => Present | undefined;
   /** Saves the progress. */
   readonly reconciler: Reconciler;
 }
@@ -36,11 +38,7 @@ export interface Timekeeper {
 /** A change of the leader loses at most this much progress. */
 const SAVE_INTERVAL_MS = 60_000;
 /** Without periods, the record only has the time of day. */
-const IDLE_INTERVAL_MS = 300_000;
-/** The clock has jumped if it is this far from its last saved time. */
-const JUMP_MS = 2 * IDLE_INTERVAL_MS;
-/** A clock is believed when it has kept its lead for this long. */
-const DOUBT_MS = 7 * 24 * 3_600_000;
+const IDLE_INTERVAL_MS = JUMP_MS / 2;
 /** A period is forgotten if nobody has asked for it during this many saves. */
 const MAXIMUM_IDLE_SAVES = 15;
 /** They take 700 KiB. Younger ones are saved when there is room. */
@@ -77,13 +75,9 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
     return Object.fromEntries(all.toSorted((left, right) => right[1] - left[1]).slice(0, MAXIMUM_SAVED_PERIODS));
   }
 
-  function judgeClock({ timeMs, leadMs, jumpTimeMs }: SavedClock): SavedClock {
-    const nowMs = Math.round(clock.now());
-    const stepMs = nowMs - timeMs;
-    if (stepMs > JUMP_MS) return { timeMs: nowMs, leadMs: stepMs, jumpTimeMs: nowMs };
-    const restMs = leadMs + (stepMs < -JUMP_MS ? stepMs : 0);
-    const doubt = { subject: "the doubt about the clock", startTimeMs: jumpTimeMs, durationMs: DOUBT_MS };
-    return { timeMs: nowMs, leadMs: restMs > JUMP_MS && expiry(doubt) > 0 ? restMs : 0, jumpTimeMs };
+  function judgeClock(last: SavedClock): SavedClock {
+    const timeMs = Math.round(clock.now());
+    return { timeMs, jumps: followClock(last, timeMs) };
   }
 
   const reconciler: Reconciler = {
@@ -93,7 +87,7 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
       const isIdle = saved?.isEmpty === true && measuredPeriods.size === 0;
       if (isIdle && clock.monotonicMs() < (saved?.monotonicMs ?? 0) + IDLE_INTERVAL_MS) return nothingDone;
       const previous = await readRecord(store, measuredTimeKey, measuredTimeCodec, { signal: term.signal });
-      const stored = previous?.value ?? { seconds: {}, timeMs: Math.round(clock.now()), leadMs: 0, jumpTimeMs: 0 };
+      const stored = previous?.value ?? { seconds: {}, timeMs: Math.round(clock.now()), jumps: [] };
       const [seconds, judged] = [merge(stored.seconds), judgeClock(stored)];
       const put = putRecord(measuredTimeKey, measuredTimeCodec, { ...stored, ...judged, seconds });
       if ((await transactInTerm(store, term, [put], [unchanged(measuredTimeKey, previous)])) === undefined)
@@ -108,5 +102,5 @@ export function createTimekeeper(store: KeyValueStore, clock: Clock): Timekeeper
     },
   };
 
-  return { expiry, reconciler, leadMs: () => (saved ? judgeClock(saved.clock).leadMs : Infinity) };
+  return { expiry, reconciler, present: () => saved && { nowMs: clock.now(), jumps: judgeClock(saved.clock).jumps } };
 }

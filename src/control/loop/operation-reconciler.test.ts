@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createTurns } from "#base/turns.ts";
+import type { ClockJump } from "#model/cluster/measured-time.ts";
+import { kindPrefix } from "#store/kv/keys.ts";
 import { emptyAnswerCodec } from "#store/records/codecs.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
@@ -21,14 +23,14 @@ import { createOperationReconciler } from "./operation-reconciler.ts";
 const HOUR_MS = 3_600_000;
 const PERIOD_MS = 600_000;
 /** @param operations default: those in the store */
-async function createBench(operations?: OperationRepository, leadMs = () => 0) {
+async function createBench(operations?: OperationRepository, jumps: readonly ClockJump[] = []) {
   const clock = createManualClock();
   const store = createMemoryKeyValueStore({ clock });
   const term = await takeOffice(store);
   const telemetry = createMemoryTelemetry();
   const reconciler = createOperationReconciler({
     clock,
-    leadMs,
+    present: () => ({ nowMs: clock.now(), jumps }),
     logger: telemetry.logger,
     maximumBytes: 1_000_000,
     operations: operations ?? createOperationRepository(store),
@@ -68,26 +70,26 @@ test("an operation is kept for a week, and then deleted", async () => {
   assert.equal((await vms.create(request)).changed, true);
 });
 
-test("operations are kept while the clock may be a month ahead", async () => {
-  const limits: number[] = [];
-  const removeBefore: OperationRepository["removeBefore"] = async (_term, timeMsOf) => {
-    limits.push(timeMsOf("shop"));
-    return { removed: 0, remainingBytes: new Map() };
-  };
+test("an operation is kept for a week although the clock has jumped a month ahead", async () => {
+  const jumps: ClockJump[] = [];
+  const { store, clock, live } = await createBench(undefined, jumps);
+  await createImageRepository(store).create(anImage({ createTimeMs: clock.now() }));
   const leadMs = 30 * 24 * HOUR_MS;
-  const { clock, live } = await createBench({ removeBefore }, () => leadMs);
-  const startMs = clock.now();
-  clock.setTime(startMs + leadMs);
-  await live(HOUR_MS, PERIOD_MS);
-  assert.equal(limits.at(-1), startMs + HOUR_MS - PERIOD_MS - OPERATION_RETENTION_MS);
+  jumps.push({ timeMs: clock.now(), leadMs });
+  clock.setTime(clock.now() + leadMs);
+  const count = async () => (await store.range(kindPrefix("operations"))).entries.length;
+  await live(OPERATION_RETENTION_MS - HOUR_MS, HOUR_MS);
+  assert.equal(await count(), 1);
+  await live(3 * HOUR_MS, HOUR_MS);
+  assert.equal(await count(), 0);
 });
 
 test("a client with endless operations cannot fill the store; after it stops, all operations are kept again", async () => {
   let times: number[] = [];
   const { clock, telemetry, live } = await createBench({
-    async removeBefore(_term, timeMsOf) {
+    async removeOld(_term, isOld) {
       const before = times.length;
-      times = times.filter((time) => time >= timeMsOf("shop"));
+      times = times.filter((time) => !isOld("shop", time));
       return { removed: before - times.length, remainingBytes: new Map([["shop", times.length * 1000]]) };
     },
   });

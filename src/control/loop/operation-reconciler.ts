@@ -4,12 +4,13 @@
  */
 import type { Clock } from "#base/clock.ts";
 import { largestOf } from "#base/shares.ts";
+import { leastAgeMs } from "#model/cluster/measured-time.ts";
 import { OPERATION_RETENTION_MS, type OperationRepository } from "#store/writes/operations.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { Timekeeper } from "./expiry.ts";
 import { nothingDone, outcomeOf, type Reconciler } from "./reconciler.ts";
 
-export interface OperationReconcilerOptions extends Pick<Timekeeper, "leadMs"> {
+export interface OperationReconcilerOptions extends Pick<Timekeeper, "present"> {
   readonly operations: OperationRepository;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -21,7 +22,7 @@ const PERIOD_MS = 600_000;
 export const MAXIMUM_OPERATION_BYTES = 2 ** 30;
 
 export function createOperationReconciler(options: OperationReconcilerOptions): Reconciler {
-  const { operations, clock, leadMs, logger, maximumBytes = MAXIMUM_OPERATION_BYTES } = options;
+  const { operations, clock, present, logger, maximumBytes = MAXIMUM_OPERATION_BYTES } = options;
   /** Only projects whose retention is shorter than usual have an entry. */
   const retentions = new Map<string, number>();
   const retentionOf = (project: string): number => retentions.get(project) ?? OPERATION_RETENTION_MS;
@@ -30,13 +31,12 @@ export function createOperationReconciler(options: OperationReconcilerOptions): 
   return {
     name: "operations",
     async reconcile({ term }) {
-      // While the clock is ahead, new records look old.
-      const nowMs = clock.now() - leadMs();
-      if (nowMs === -Infinity || clock.monotonicMs() < nextSweepMs) return nothingDone;
-      // A full store is worse than a retry that is not recognized.
-      const limitOf = (project: string): number =>
-        (retentions.has(project) ? clock.now() : nowMs) - retentionOf(project);
-      const { removed, remainingBytes } = await operations.removeBefore(term, limitOf);
+      const now = present();
+      if (now === undefined || clock.monotonicMs() < nextSweepMs) return nothingDone;
+      // A full store is worse than a retry that is not recognized, so the clock is believed for a project with too many.
+      const isOld = (project: string, timeMs: number): boolean =>
+        (retentions.has(project) ? now.nowMs - timeMs : leastAgeMs(timeMs, now)) > retentionOf(project);
+      const { removed, remainingBytes } = await operations.removeOld(term, isOld);
       const fill = remainingBytes.values().reduce((sum, bytes) => sum + bytes, 0) / maximumBytes;
       const [largest = ""] = largestOf(remainingBytes, ([, bytes]) => bytes) ?? [];
       for (const project of fill > 1 ? [largest] : [...retentions.keys()]) {

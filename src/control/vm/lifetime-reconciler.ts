@@ -8,18 +8,20 @@ import { BlixardError } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { flatMapInTurns } from "#base/turns.ts";
 import { vmExpired } from "#gen/telemetry/events.ts";
+import { leastAgeMs } from "#model/cluster/measured-time.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
-import { expireTimeOf, LIFETIME_CALLER } from "#model/vm/vm-lifetime.ts";
+import { expireTimeOf, latestCreateTimeMs, LIFETIME_CALLER } from "#model/vm/vm-lifetime.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import type { Logger } from "#telemetry/port.ts";
-import type { Expiry } from "../loop/expiry.ts";
-import { outcomeOf, type Reconciler } from "../loop/reconciler.ts";
+import type { Timekeeper } from "../loop/expiry.ts";
+import { outcomeOf, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
 import type { VmAdmission } from "./vm-admission.ts";
 
 export interface LifetimeReconcilerOptions {
   readonly admission: Pick<VmAdmission, "changeVm">;
   readonly clock: Clock;
-  readonly expiry: Expiry;
+  readonly timekeeper: Pick<Timekeeper, "expiry" | "present">;
   readonly logger: Logger;
 }
 
@@ -27,23 +29,27 @@ const CONCURRENT_DELETIONS = 16;
 /** Each look reads all VMs with a lifetime. The longest pause also limits how late a new leader learns their ages. */
 const PAUSE = { minimumMs: 1000, maximumMs: 15_000 };
 
-export function createLifetimeReconciler({ admission, clock, expiry, logger }: LifetimeReconcilerOptions): Reconciler {
+export function createLifetimeReconciler(options: LifetimeReconcilerOptions): Reconciler {
+  const { admission, clock, timekeeper, logger } = options;
   /** The next lifetime ends at this monotonic time. */
   let nextEndMs = Infinity;
-  const isOver = (intent: VmIntent): boolean => leftMsOf(intent) <= 0;
 
-  function leftMsOf(intent: VmIntent): number {
+  function leftMsOf(intent: VmIntent, view: StoreView): number {
     if (expireTimeOf(intent) === undefined) return Infinity;
     const { id, createTimeMs, lifetimeSetTimeMs: startTimeMs = createTimeMs, spec } = intent;
-    // Nobody has measured the age that it had before, so the rest counts that its user was shown then.
-    const durationMs = spec.lifetimeMs - Math.max(0, startTimeMs - createTimeMs);
-    return expiry({ subject: `the lifetime of VM ${id}`, startTimeMs, durationMs });
+    const leftMs = timekeeper.expiry({ subject: `the lifetime of VM ${id}`, startTimeMs, durationMs: spec.lifetimeMs });
+    const present = timekeeper.present();
+    if (startTimeMs <= createTimeMs || present === undefined) return leftMs;
+    // Nobody has measured the age that it had before, so that counts only as far as the leaders' clocks confirm it.
+    const ageMs = leastAgeMs(latestCreateTimeMs(intent, view.placements.get(id)?.value), present);
+    return Math.max(leftMs - (startTimeMs - createTimeMs), Math.min(leftMs, spec.lifetimeMs - ageMs));
   }
 
   /** False if the VM has changed meanwhile. */
-  async function expire({ id, name, project, spec }: VmIntent, signal: AbortSignal): Promise<boolean> {
+  async function expire({ id, name, project, spec }: VmIntent, { term, view }: ReconcilePass): Promise<boolean> {
+    const onlyIf = (intent: VmIntent): boolean => leftMsOf(intent, view()) <= 0;
     try {
-      await admission.changeVm("delete", { vm: id, project, caller: LIFETIME_CALLER, onlyIf: isOver }, signal);
+      await admission.changeVm("delete", { vm: id, project, caller: LIFETIME_CALLER, onlyIf }, term.signal);
     } catch (error) {
       if (error instanceof BlixardError && error.fault === "user") return false;
       throw error;
@@ -55,19 +61,20 @@ export function createLifetimeReconciler({ admission, clock, expiry, logger }: L
 
   return {
     name: "lifetime",
-    async reconcile({ term, view, vmIds, turns }) {
+    async reconcile(pass) {
+      const { view, vmIds, turns } = pass;
       if (vmIds === undefined) nextEndMs = Infinity;
       const due = await flatMapInTurns([...(vmIds ?? view().expiringVmIds)], turns, (vmId) => {
         const intent = view().intents.get(vmId)?.value;
         if (intent === undefined) return [];
-        const leftMs = leftMsOf(intent);
+        const leftMs = leftMsOf(intent, view());
         if (leftMs <= 0) return intent;
         nextEndMs = Math.min(nextEndMs, clock.monotonicMs() + leftMs);
         return [];
       });
       let expired = 0;
       await forEachConcurrently(due, CONCURRENT_DELETIONS, async (intent) => {
-        if (await expire(intent, term.signal)) expired++;
+        if (await expire(intent, pass)) expired++;
       });
       // Admission has waited for the cache.
       return outcomeOf(undefined, { expired });

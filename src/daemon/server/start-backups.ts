@@ -31,7 +31,7 @@ export interface ServerBackups {
   connect(ports: ServerPorts): void;
 }
 
-export interface BackupParts extends Pick<Timekeeper, "leadMs"> {
+export interface BackupParts extends Pick<Timekeeper, "present"> {
   readonly store: KeyValueStore;
   readonly cache: WatchCache;
   readonly withinQuota: QuotaGate;
@@ -42,7 +42,7 @@ export interface BackupParts extends Pick<Timekeeper, "leadMs"> {
 
 export function startBackups(
   { clusterId, nodeId, clock, telemetry, newId: newOperationId }: StartEnvironment,
-  { store, cache, withinQuota, peers, downloadParts, leadMs, ...parts }: BackupParts,
+  { store, cache, withinQuota, peers, downloadParts, present, ...parts }: BackupParts,
   lifecycle: Lifecycle,
 ): ServerBackups {
   let later: { readonly local: NodeBackups; readonly jobs: JobEnvironment } | undefined;
@@ -65,7 +65,7 @@ export function startBackups(
     requests: createBackupRequests({ ...environment, catalog, newOperationId }),
     nodes,
     checkTarget: catalog.checkTarget,
-    reconciler: createBackupReconciler({ ...environment, catalog, leadMs, jobs: () => later?.jobs }),
+    reconciler: createBackupReconciler({ ...environment, catalog, present, jobs: () => later?.jobs }),
     connect(ports) {
       const { localBackups: local, admission: vms, objects, trash } = ports;
       const images = createRestoredImages(ports, archive, downloadParts);

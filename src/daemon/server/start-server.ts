@@ -120,10 +120,10 @@ export async function startServer(
   const controlPlaneFor = createControlPlanes(nodeStore, requestStore, objects, clock);
   const withinQuota = createQuotaGate({ store: requestStore, cache, clock, tracing: telemetry.tracing });
   const timekeeper = createTimekeeper(store, clock);
-  const { expiry, leadMs } = timekeeper;
+  const { expiry, present } = timekeeper;
   const backups = startBackups(
     environment,
-    { ...options, store, cache, withinQuota, leadMs, peers: link.peers },
+    { ...options, store, cache, withinQuota, present, peers: link.peers },
     duties,
   );
   const certificates = createServerCertificates(environment, {
@@ -340,7 +340,7 @@ function startControl(
       ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms }, timekeeper),
       ...others,
       createVmReleaseReconciler({ vms, clock, logger: telemetry.logger }),
-      createLifetimeReconciler({ admission, clock, expiry: timekeeper.expiry, logger: telemetry.logger }),
+      createLifetimeReconciler({ admission, clock, timekeeper, logger: telemetry.logger }),
       createOwnerReconciler(admission),
       ...(own === undefined
         ? []

@@ -70,9 +70,8 @@ export const noSnapshots: SnapshotRecord = {
 };
 
 export const MAXIMUM_SNAPSHOTS = 32;
+/** Only their number limits the changes that are remembered, because a wrong clock must not let a restore happen twice. */
 const MAXIMUM_CHANGES = 1000;
-/** All other operation IDs are kept just as long. */
-const CHANGE_RETENTION_MS = 7 * 24 * 3_600_000;
 
 /** The first answer to a repeated request. @throws BlixardError OPERATION_ID_REUSED */
 export function findDoneChange(record: SnapshotRecord, change: SnapshotChange): VmSnapshot | undefined {
@@ -195,10 +194,9 @@ function withDoneChange(
   { tag: _tag, ...answer }: KeptSnapshot,
   timeMs: number,
 ): SnapshotRecord {
-  const recent = record.changes.filter((done) => timeMs - done.timeMs < CHANGE_RETENTION_MS);
   const { kind, operationId } = change;
   const done = { kind, name: answer.name, operationId, timeMs, answer };
-  return { ...record, changes: [...recent, done].slice(-MAXIMUM_CHANGES) };
+  return { ...record, changes: [...record.changes, done].slice(-MAXIMUM_CHANGES) };
 }
 
 /**

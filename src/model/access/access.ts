@@ -104,10 +104,11 @@ export function hasKey(holder: Pick<User | NodeKeys, "keys"> | undefined, finger
   return holder?.keys.some((key) => key.fingerprint === fingerprint) === true;
 }
 
-/** Adds a key and removes those whose certificate has expired. */
-export function addKey(keys: readonly CertifiedKey[], key: CertifiedKey, nowMs: number): readonly CertifiedKey[] {
-  const others = keys.filter(
-    ({ fingerprint, expireTimeMs }) => fingerprint !== key.fingerprint && expireTimeMs > nowMs,
-  );
-  return [...others, key].slice(-accessLimits.keys);
+export function validKeys(holder: Pick<User | NodeKeys, "keys"> | undefined, nowMs: number): readonly CertifiedKey[] {
+  return holder?.keys.filter(({ expireTimeMs }) => expireTimeMs > nowMs) ?? [];
+}
+
+/** Keys that seem to have expired stay until their room is needed, so a wrong clock ends no login of another device. */
+export function addKey(keys: readonly CertifiedKey[], key: CertifiedKey): readonly CertifiedKey[] {
+  return [...keys.filter(({ fingerprint }) => fingerprint !== key.fingerprint), key].slice(-accessLimits.keys);
 }

@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import fc from "fast-check";
+import { type ClockJump, followClock } from "../cluster/measured-time.ts";
 import { planExpiry, type RetainedBackup, type Retention } from "./plan-retention.ts";
 
+const DAY_MS = 24 * 3_600_000;
 const NONE: Retention = { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 };
 const at = (id: string, verified?: RetainedBackup["verified"]): RetainedBackup => ({
   id,
@@ -11,13 +14,25 @@ const at = (id: string, verified?: RetainedBackup["verified"]): RetainedBackup =
 });
 
 function kept(backups: readonly RetainedBackup[], rules: Partial<Retention>, timeZone?: string): readonly string[] {
-  const expired = planExpiry(
-    backups,
-    { ...NONE, ...rules },
-    { nowMs: Date.parse("2026-03-10"), isClockSettled: true },
-    timeZone,
-  );
+  const expired = planExpiry(backups, { ...NONE, ...rules }, { nowMs: Date.parse("2026-03-10"), jumps: [] }, timeZone);
   return backups.flatMap(({ id }) => (expired.includes(id) ? [] : [id])).toReversed();
+}
+
+/** Makes a backup each day. Returns the days on which they expire, by their own days. */
+function daysOfExpiry(retention: Retention, errorInDays: (day: number) => number): ReadonlyMap<number, number> {
+  const ends = new Map<number, number>();
+  const backups: RetainedBackup[] = [];
+  let jumps: readonly ClockJump[] = [];
+  const timeOf = (day: number, errorDays: number): number =>
+    Date.parse("2026-01-01T03:00Z") + (day + errorDays) * DAY_MS;
+  for (let day = 0; day < 130; day++) {
+    const nowMs = timeOf(day, errorInDays(day));
+    jumps = followClock({ timeMs: timeOf(day, errorInDays(day - 1)), jumps }, nowMs);
+    backups.push({ id: String(day), timeMs: nowMs, sequence: day });
+    const left = backups.filter(({ sequence }) => !ends.has(sequence));
+    for (const id of planExpiry(left, retention, { nowMs, jumps })) ends.set(Number(id), day);
+  }
+  return ends;
 }
 
 describe("retention", () => {
@@ -73,12 +88,34 @@ describe("retention", () => {
     assert.deepEqual(kept([...backups, { ...at("03-09T03:00"), sequence: 1 }], { last: 1 }), ["03-03T03:00"]);
   });
 
-  it("gives up no month for one that a clock may only have jumped to", () => {
-    const ahead = at("04-09T03:00");
-    const monthly = [at("02-27T03:00"), at("03-03T03:00"), ahead];
-    const expired = (isClockSettled: boolean) =>
-      planExpiry(monthly, { ...NONE, monthly: 2 }, { nowMs: ahead.timeMs, isClockSettled });
-    assert.deepEqual([expired(false), expired(true)], [[], ["02-27T03:00"]]);
+  it("removes no backup earlier because of a clock that becomes wrong after it, however far and for how long", () => {
+    const anError = fc.record({
+      fromDay: fc.nat(80),
+      forDays: fc.nat(80),
+      byDays: fc.integer({ min: -400, max: 400 }),
+    });
+    const aRule = fc.tuple(fc.constantFrom("daily", "weekly", "monthly"), fc.integer({ min: 1, max: 3 }));
+    const property = fc.property(anError, aRule, ({ fromDay, forDays, byDays }, [rule, count]) => {
+      const retention = { ...NONE, [rule]: count };
+      const right = daysOfExpiry(retention, () => 0);
+      const wrong = daysOfExpiry(retention, (day) => (day > fromDay && day <= fromDay + forDays ? byDays : 0));
+      // The others are replaced within their period, for which any backup may stand.
+      const lastOfPeriods = [...right].filter(([day, endDay]) => day < fromDay && endDay > day + 1);
+      for (const [day, endDay] of lastOfPeriods) assert.ok((wrong.get(day) ?? Infinity) >= endDay, `day ${day}`);
+    });
+    fc.assert(property, { numRuns: 30 });
+  });
+
+  it("keeps two months more after a long jump, and only for the backups from before it", () => {
+    const jumps = [{ timeMs: Date.parse("2026-03-04"), leadMs: 52 * DAY_MS }];
+    const dates = ["02-27T03:00", "03-03T03:00", "04-25T03:00", "05-01T03:00", "06-01T03:00", "07-01T03:00"];
+    const expired = (count: number) =>
+      planExpiry(
+        dates.slice(0, count).map((date) => at(date)),
+        { ...NONE, monthly: 2 },
+        { nowMs: Infinity, jumps },
+      );
+    assert.deepEqual([expired(4), expired(5)], [[], ["04-25T03:00", "02-27T03:00"]]);
   });
 
   it("gives up no month for one to which a clock had fallen back", () => {
@@ -90,7 +127,7 @@ describe("retention", () => {
   it("keeps one more period for each turn of a leader whose clock is ahead", () => {
     const dates = ["03-01T03:00", "03-02T03:00", "04-01T23:00", "03-02T23:30", "04-02T00:30"];
     const turns = dates.map((date, sequence) => ({ ...at(date), sequence }));
-    const present = { nowMs: Date.parse("2026-04-03"), isClockSettled: false };
+    const present = { nowMs: Date.parse("2026-04-03"), jumps: [{ timeMs: Date.parse("2026-03-03"), leadMs: DAY_MS }] };
     assert.deepEqual(planExpiry(turns, { ...NONE, daily: 2 }, present), ["03-02T03:00"]);
   });
 

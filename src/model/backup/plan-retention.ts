@@ -1,5 +1,6 @@
 /** Decides which backups of one VM stay. Pure. */
 import { isInFuture } from "#base/clock.ts";
+import { jumpsSince, type Present } from "../cluster/measured-time.ts";
 
 /** Each number counts periods that have a backup, so nothing expires while no backups are made. 0: none. */
 export interface Retention {
@@ -21,15 +22,13 @@ export interface RetainedBackup {
   readonly volumes?: readonly string[];
 }
 
-export interface Present {
-  readonly nowMs: number;
-  /** If false, the clock may be ahead. Each jump may then have added a period, so the rules keep as many more. */
-  readonly isClockSettled: boolean;
-}
-
-const RULES = ["last", "hourly", "daily", "weekly", "monthly"] as const;
+const PERIOD_RULES = ["hourly", "daily", "weekly", "monthly"] as const;
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
+/** A month has at least this length. */
+const PERIODS_MS = { hourly: HOUR_MS, daily: DAY_MS, weekly: 7 * DAY_MS, monthly: 28 * DAY_MS } as const;
+
+type PeriodRule = (typeof PERIOD_RULES)[number];
 
 /**
  * Returns the IDs of the backups that have expired.
@@ -37,6 +36,7 @@ const DAY_MS = 24 * HOUR_MS;
  * Each rule keeps the newest backup of each of its periods; a backup stays if any rule keeps it. Without rules, all stay.
  * A backup that failed its test never takes the place of a good one. It stays only while it is the newest.
  * Backups that are dated in the future count apart from the others, because either group may have the wrong times.
+ * The periods that a wrong clock may have added are kept in addition.
  * @param backups complete ones, in any order
  * @param timeZone of the periods, such as `Europe/Berlin`. Weeks begin on Monday
  */
@@ -56,27 +56,33 @@ function planGroup(backups: readonly RetainedBackup[], retention: Retention, pre
   );
   const good = sorted.filter(({ verified }) => verified !== "failed");
   // The test may be at fault. Without any good backup, each one may be the only one that works.
-  if (good.length === 0 || RULES.every((rule) => retention[rule] === 0)) return [];
+  if (good.length === 0 || Object.values(retention).every((count) => count === 0)) return [];
   const lastTested = good.find(({ verified }) => verified === "passed");
   const kept = new Set([sorted[0], good[0], lastTested]);
   for (const name of new Set(good.flatMap(({ volumes = [] }) => volumes)))
     kept.add(good.find(({ volumes }) => volumes?.includes(name)));
   const localTimeMs = localTimeIn(timeZone);
-  // Leaders may take turns with a right and a wrong clock. Each turn then leaves a backup that is dated after the next.
-  const jumps = 1 + good.filter(({ timeMs }, index) => isInFuture(timeMs, good[index - 1]?.timeMs ?? Infinity)).length;
-  for (const rule of RULES) {
-    const periods = Map.groupBy(good, ({ id, timeMs }) => (rule === "last" ? id : periodOf(rule, localTimeMs(timeMs))));
-    const spare = present.isClockSettled || rule === "last" || retention[rule] === 0 ? 0 : jumps;
+  // A clock that goes back adds a period too. It leaves a backup that is dated after the next one.
+  const stepsBack = good.filter(({ timeMs }, index) => isInFuture(timeMs, good[index - 1]?.timeMs ?? Infinity)).length;
+  for (const backup of good.slice(0, retention.last)) kept.add(backup);
+  for (const rule of PERIOD_RULES.filter((each) => retention[each] > 0)) {
+    const periods = Map.groupBy(good, ({ timeMs }) => periodOf(rule, localTimeMs(timeMs)));
     const newest = [...periods.values()].flatMap((period) => period.slice(0, 1));
     // A backup from a clock that was behind must not displace a period that has its right date.
-    const byTime = rule === "last" ? [] : newest.toSorted((left, right) => right.timeMs - left.timeMs);
-    for (const order of [newest, byTime])
-      for (const backup of order.slice(0, retention[rule] + spare)) kept.add(backup);
+    const byTime = newest.toSorted((left, right) => right.timeMs - left.timeMs);
+    for (const [index, backup] of [...newest.entries(), ...byTime.entries()])
+      if (index < retention[rule] + stepsBack + addedPeriods(rule, backup, present)) kept.add(backup);
   }
   return sorted.filter((backup) => !kept.has(backup)).map(({ id }) => id);
 }
 
-function periodOf(rule: Exclude<keyof Retention, "last">, localMs: number): number {
+/** However far a clock jumps, it adds at most two periods: the one in which it lands, and the next, which begins early. */
+function addedPeriods(rule: PeriodRule, { timeMs }: RetainedBackup, present: Present): number {
+  const shares = jumpsSince(timeMs, present).map(({ leadMs }) => Math.min(leadMs / PERIODS_MS[rule], 2));
+  return Math.ceil(shares.reduce((sum, share) => sum + share, 0));
+}
+
+function periodOf(rule: PeriodRule, localMs: number): number {
   const day = Math.floor(localMs / DAY_MS);
   switch (rule) {
     case "hourly":

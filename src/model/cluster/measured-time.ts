@@ -1,10 +1,51 @@
-/** Leaders have measured this on their monotonic clocks (`control/loop/expiry.ts`). */
+/** Declares what leaders have measured on their monotonic clocks (`control/loop/expiry.ts`), and what follows from it. Pure. */
+
 export interface MeasuredTime {
   /** Each period has lasted at least this long. The keys are hashes. */
   readonly seconds: Readonly<Record<string, number>>;
   /** The leader's wall clock showed this when it wrote the record. */
   readonly timeMs: number;
-  /** That clock may be this far ahead, because it has jumped at `jumpTimeMs`. */
+  /** The oldest comes first. */
+  readonly jumps: readonly ClockJump[];
+}
+
+/** The wall clock has moved ahead while no leader measured that time. It is wrong since then, or the cluster was down. */
+export interface ClockJump {
+  /** Everything that was dated before the jump has at most this time. */
+  readonly timeMs: number;
   readonly leadMs: number;
-  readonly jumpTimeMs: number;
+}
+
+export interface Present {
+  readonly nowMs: number;
+  readonly jumps: readonly ClockJump[];
+}
+
+/** The clock has jumped if it is this far from its last saved time. */
+export const JUMP_MS = 600_000;
+const MAXIMUM_JUMPS = 100;
+
+/** A step back takes back the latest jumps. If too many remain, the smallest is forgotten. */
+export function followClock({ timeMs, jumps }: Omit<MeasuredTime, "seconds">, nowMs: number): readonly ClockJump[] {
+  const stepMs = nowMs - timeMs;
+  if (stepMs > JUMP_MS) {
+    const leastMs = jumps.length < MAXIMUM_JUMPS ? undefined : Math.min(...jumps.map(({ leadMs }) => leadMs));
+    const forgotten = jumps.find(({ leadMs }) => leadMs === leastMs);
+    return [...jumps.filter((jump) => jump !== forgotten), { timeMs: timeMs + JUMP_MS, leadMs: stepMs }];
+  }
+  const latest = jumps.at(-1);
+  if (stepMs >= -JUMP_MS || latest === undefined) return jumps;
+  const earlier = jumps.slice(0, -1);
+  const leadMs = latest.leadMs + stepMs;
+  if (leadMs > JUMP_MS) return [...earlier, { ...latest, leadMs }];
+  return followClock({ timeMs: timeMs - latest.leadMs, jumps: earlier }, nowMs);
+}
+
+export function jumpsSince(timeMs: number, { jumps }: Present): readonly ClockJump[] {
+  return jumps.filter((jump) => timeMs <= jump.timeMs);
+}
+
+/** Returns the age of something without the jumps since its time. It is negative for a time in the future. */
+export function leastAgeMs(timeMs: number, present: Present): number {
+  return jumpsSince(timeMs, present).reduce((ageMs, { leadMs }) => ageMs - leadMs, present.nowMs - timeMs);
 }

@@ -1,6 +1,5 @@
 /** Decides which logs of deleted VMs a node keeps, and which of them a query means. Pure. */
 import * as z from "zod/mini";
-import type { Moment } from "#base/clock.ts";
 import { itemsOfLargestHolder, largestOf } from "#base/shares.ts";
 import { readSelector } from "../network/network-texts.ts";
 import { selects } from "../network/plan-connection.ts";
@@ -26,8 +25,6 @@ export const keptLogLimits: KeptLogLimits = {
   tailBytes: 256 * 1024,
 };
 
-const CLOCK_DOUBT_MS = 24 * 3_600_000;
-
 /** A node stores this beside the log of a VM that leaves it. */
 export const formerVmSchema = z.object({
   id: z.string(),
@@ -43,8 +40,8 @@ export type FormerVm = z.output<typeof formerVmSchema>;
 export interface KeptLog {
   readonly vm: FormerVm;
   readonly bytes: number;
-  /** The daemon has known the log since then. */
-  readonly known: Moment;
+  /** The log was kept since this monotonic time, at least. The time of day may be wrong, so it decides no age. */
+  readonly sinceMs: number;
 }
 
 export interface Eviction<Log extends KeptLog> {
@@ -69,9 +66,11 @@ export function formerVmOf(request: VmRequest, leaveTimeMs: number): FormerVm | 
 export function planEviction<Log extends KeptLog>(
   logs: readonly Log[],
   limits: KeptLogLimits,
-  now: Moment,
+  monotonicMs: number,
 ): Eviction<Log> | undefined {
-  const expired = logs.find((log) => hasExpired(log, limits, now));
+  const expired = logs.find(
+    ({ vm, sinceMs }) => monotonicMs - sinceMs > (vm.owner?.kind === "job" ? limits.jobAgeMs : limits.ageMs),
+  );
   if (expired !== undefined) return { log: expired, reason: "expired", keptBytes: 0 };
   const isTooLarge = logs.reduce((sum, { bytes }) => sum + bytes, 0) > limits.bytes;
   if (!isTooLarge && logs.length <= limits.count) return undefined;
@@ -81,14 +80,6 @@ export function planEviction<Log extends KeptLog>(
   const ofOwner = itemsOfLargestHolder(long.length > 0 ? long : ofProject, ({ vm }) => vm.owner?.id ?? "", sizeOf);
   const oldest = largestOf(ofOwner, ({ vm }) => -vm.leaveTimeMs);
   return oldest && { log: oldest, reason: "no_room", keptBytes: long.length > 0 ? limits.tailBytes : 0 };
-}
-
-/** A daemon may have started with a wrong clock, so it believes the age that a log had then only after a day. */
-function hasExpired({ vm, known }: KeptLog, limits: KeptLogLimits, now: Moment): boolean {
-  const limitMs = vm.owner?.kind === "job" ? limits.jobAgeMs : limits.ageMs;
-  const knownForMs = now.monotonicMs - known.monotonicMs;
-  const ageMs = Math.min(now.timeMs, known.timeMs + knownForMs) - vm.leaveTimeMs;
-  return knownForMs > limitMs || (knownForMs > CLOCK_DOUBT_MS && ageMs > limitMs);
 }
 
 export function chooserOf({ kind, name, ownerId, select }: DeletedVmChoice): (vm: FormerVm) => boolean {

@@ -146,10 +146,10 @@ const PAGE_SIZE = 500;
 export function createOperationRepository(store: KeyValueStore) {
   return {
     /**
-     * Deletes the records of each project's operations before its time. Returns the size of the others, by project.
+     * Deletes the records of old operations. Returns the size of the others, by project.
      * @throws BlixardError NOT_LEADER, STORE_*
      */
-    async removeBefore(term: LeaderTerm, timeMsOf: (project: string) => number) {
+    async removeOld(term: LeaderTerm, isOld: (project: string, timeMs: number) => boolean) {
       const { signal } = term;
       const remainingBytes = new Map<string, number>();
       let removed = 0;
@@ -162,7 +162,7 @@ export function createOperationRepository(store: KeyValueStore) {
           const { project } = splitQualifiedName(parseKey(entry.key)?.parts[0]?.replace("~", "/") ?? "");
           // The key of an unreadable record still proves that the operation has happened.
           const timeMs = unlessThrown(() => operationCodec.decode(entry).value.timeMs) ?? Infinity;
-          if (timeMs < timeMsOf(project)) old.push(entry);
+          if (isOld(project, timeMs)) old.push(entry);
           else addCount(remainingBytes, project, entry.key.length + entry.value.length);
         }
         const deletions = old.map((entry) => ({

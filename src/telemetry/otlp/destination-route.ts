@@ -86,7 +86,7 @@ export function createDestinationRoute(
     let reported: SpoolUsage = { bytes: 0, limitBytes: 0, items: 0 };
     return createSpoolFolder({
       ...own,
-      now,
+      clock,
       onLost(items, reason) {
         countDropped(items, reason);
         sender.abandon(items, reason);

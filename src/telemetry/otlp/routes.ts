@@ -9,6 +9,7 @@ import {
 } from "./destination-route.ts";
 import { type OtlpSignal, otlpSignals, resolveDestination } from "./destination.ts";
 import { createSignalSpool, type SignalSpool } from "./spool/signal-spool.ts";
+import { MAXIMUM_AGE_MS } from "./spool/spool-folder.ts";
 import { systemDisk } from "./spool/spool-disk.ts";
 
 export type Destinations = Readonly<Record<OtlpSignal, readonly OtlpOptions[]>>;
@@ -46,10 +47,14 @@ export function createRoutes(destinations: Destinations, options: RoutesOptions)
     if (spool !== undefined) spools.push(spool);
     return targets.map((target) => createDestinationRoute(target, options, spool?.placeOf(target.destination)));
   });
+  const tidying = options.tasks.repeat({ name: "telemetry_export", clock: options.clock }, async () => {
+    for (const spool of spools) await spool.tidy();
+    return spools.length === 0 ? "done" : MAXIMUM_AGE_MS;
+  });
   return {
     all,
     start() {
-      for (const spool of spools) options.tasks.run({ name: "telemetry_export" }, () => spool.tidy());
+      tidying.start();
       for (const route of all) route.start();
     },
     async flush() {
@@ -61,6 +66,7 @@ export function createRoutes(destinations: Destinations, options: RoutesOptions)
     },
     async close() {
       for (const { sender } of all) sender.close();
+      await tidying.stop();
       await Promise.all(all.map(async ({ folder }) => folder?.close()));
     },
   };
@@ -89,6 +95,5 @@ function createSpool(signal: OtlpSignal, targets: readonly RouteTarget[], { spoo
     destinations: targets.map(({ destination }) => destination),
     maximumBytes: spool.maximumBytes,
     disk: systemDisk,
-    now: () => options.clock.now(),
   });
 }

@@ -1,18 +1,23 @@
 /** All clocks are a month ahead for a while. Afterwards, nothing is lost and nothing waits for that month. */
 import assert from "node:assert/strict";
+import { createClient } from "@connectrpc/connect";
 import { BackupPolicyService } from "#gen/api/blixard/v1/backup_policy_pb.ts";
+import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { backupAge, backupFailed, backupOverdue, schedulerQueueAge } from "#gen/telemetry/metrics.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
+import { ADMIN } from "../world/cluster.ts";
 import { addTarget, MINUTE_MS } from "./backup-steps.ts";
 import { listTrash, restoreFromTrash } from "./recovery.ts";
 import { type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1, servers: 1 };
-const MONTH_MS = 30 * 24 * 60 * MINUTE_MS;
+const HOUR_MS = 60 * MINUTE_MS;
+const MONTH_MS = 30 * 24 * HOUR_MS;
 
 async function whileAhead<T>(scene: Scene, work: () => Promise<T>): Promise<T> {
   for (const machine of scene.machines) machine.stepClock(MONTH_MS);
@@ -108,6 +113,45 @@ scenario("a lifetime that a VM gets later counts from its creation", ONE, async 
   assert.deepEqual(await scene.vmNames(), ["brief"]);
   await scene.pass(20_000);
   assert.deepEqual(await scene.vmNames(), []);
+});
+
+for (const [when, errorsMs] of Object.entries({ "its creation": [-HOUR_MS, 0], "that update": [0, HOUR_MS] })) {
+  for (const nodes of [1, 3]) {
+    scenario(
+      `a later lifetime is not shortened by a wrong clock at ${when}, on ${nodes === 1 ? "the leader" : "another server"}`,
+      { nodes, servers: nodes },
+      async (scene) => {
+        const [atCreationMs = 0, atUpdateMs = 0] = errorsMs;
+        // With three servers, the leader's clock stays right.
+        const { leaderNodeId: leader } = await scene.client(ClusterService).getClusterStatus({});
+        const machine = scene.machines.find(({ id }) => id !== leader) ?? scene.machine("node-1");
+        const vms = createClient(VmService, scene.cluster.transportTo(machine.id, ADMIN));
+        machine.stepClock(atCreationMs);
+        await scene.pass(6 * MINUTE_MS);
+        await scene.settle(vms.createVm({ name: "brief", spec: { image: "small" } }));
+        machine.stepClock(atUpdateMs - atCreationMs);
+        await vms.updateVm({ vm: "brief", spec: { lifetime: { seconds: 3720n } } });
+        await scene.pass(4 * MINUTE_MS);
+        assert.deepEqual(await scene.vmNames(), ["brief"]);
+      },
+    );
+  }
+}
+
+scenario("a protected VM whose lifetime seems to be over stays when its protection is removed", ONE, async (scene) => {
+  await scene.createVm("brief", { lifetime: { seconds: 3600n }, protect: true });
+  await whileAhead(scene, () => scene.settle(scene.vms.updateVm({ vm: "brief", spec: { protect: false } })));
+  await scene.pass();
+  assert.deepEqual(await scene.vmNames(), ["brief"]);
+});
+
+scenario("the last job of a deleted VM is not forgotten because the clock is ahead", ONE, async (scene) => {
+  const backups = await addTarget(scene);
+  await scene.createVm("db", WITH_DISK);
+  await backups.make("db");
+  await scene.purge("db");
+  await whileAhead(scene, () => scene.pass(MINUTE_MS));
+  assert.equal((await backups.listJobs()).length, 1);
 });
 
 scenario("a VM that was created in the future lives as long as it should", ONE, async (scene) => {

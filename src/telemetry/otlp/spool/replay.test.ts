@@ -35,7 +35,7 @@ async function start(t: TestContext, maximumBytesPerSecond?: number): Promise<Sc
     directory,
     limitBytes: () => 1 << 20,
     disk: systemDisk,
-    now: () => clock.now(),
+    clock,
     onLost: () => assert.fail("nothing is lost on disk here"),
     onProblem: (error) => assert.fail(String(error)),
   });

@@ -10,16 +10,16 @@ import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memor
 import { resolveDestination, type Destination } from "../destination.ts";
 import type { OtlpOptions } from "../../telemetry-options.ts";
 import { createSignalSpool, spoolKeyOf, type SignalSpool } from "./signal-spool.ts";
+import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import { systemDisk } from "./spool-disk.ts";
 import { createSpoolFolder } from "./spool-folder.ts";
 
 const DAY_MS = 24 * 60 * 60_000;
-const START_MS = 1_700_000_000_000;
 
 interface Scene {
   readonly directory: string;
   readonly telemetry: MemoryTelemetry;
-  nowMs: number;
+  readonly clock: ManualClock;
   spool(destinations: readonly Destination[]): SignalSpool;
   /** Leaves requests of so many bytes in a destination's folder. */
   leave(destination: Destination, requests: number, bytes: number): Promise<void>;
@@ -32,7 +32,7 @@ async function prepare(t: TestContext): Promise<Scene> {
   const scene: Scene = {
     directory,
     telemetry,
-    nowMs: START_MS,
+    clock: createManualClock(),
     spool: (destinations) =>
       createSignalSpool({
         directory,
@@ -40,14 +40,14 @@ async function prepare(t: TestContext): Promise<Scene> {
         destinations,
         maximumBytes: 100_000,
         disk: systemDisk,
-        now: () => scene.nowMs,
+        clock: scene.clock,
         metrics: telemetry.metrics,
         stderrLogger: telemetry.logger,
       }),
     async leave(destination, requests, bytes) {
       const folder = createSpoolFolder({
         ...scene.spool([destination]).placeOf(destination),
-        now: () => scene.nowMs,
+        clock: scene.clock,
         onLost: () => assert.fail("there is room"),
         onProblem: (error) => assert.fail(String(error)),
       });
@@ -97,16 +97,18 @@ test("the destinations of a signal share its limit equally, minus what former on
 
 test("requests for former destinations are deleted after a week or when space is needed, and counted", async (t) => {
   const scene = await prepare(t);
-  const old = destination("http://old:1");
   const large = destination("http://large:1");
   const small = destination("http://small:1");
-  await scene.leave(old, 2, 100);
-  scene.nowMs += 6 * DAY_MS;
   await scene.leave(large, 15, 2_000);
-  scene.nowMs += 2 * DAY_MS;
+  await scene.clock.advance(2 * DAY_MS);
   await scene.leave(small, 1, 100);
-  await scene.spool([destination("http://now:1")]).tidy();
+  scene.clock.setTime(scene.clock.now() + 30 * DAY_MS);
+  const spool = scene.spool([destination("http://now:1")]);
+  await spool.tidy();
   assert.deepEqual(await readdir(scene.directory), [spoolKeyOf(small)]);
+  await scene.clock.advance(7 * DAY_MS);
+  await spool.tidy();
+  assert.deepEqual(await readdir(scene.directory), []);
   const dropped = scene.telemetry
     .series(telemetrySpoolDropped)
     .map(({ attributes, value }) => [attributes["blixard.telemetry.destination"], attributes["error.type"], value]);
@@ -114,7 +116,7 @@ test("requests for former destinations are deleted after a week or when space is
     dropped.toSorted((left, right) => (String(left) < String(right) ? -1 : 1)),
     [
       [spoolKeyOf(large), "spool_full", 45],
-      [spoolKeyOf(old), "expired", 6],
+      [spoolKeyOf(small), "expired", 3],
     ],
   );
 });
@@ -126,8 +128,9 @@ test("unknown files are kept", async (t) => {
   const folder = join(scene.directory, spoolKeyOf(former));
   await writeFile(join(folder, "notes.txt"), "mine");
   await writeFile(join(scene.directory, "readme"), "mine");
-  scene.nowMs += 30 * DAY_MS;
-  await scene.spool([destination("http://now:1")]).tidy();
+  const spool = scene.spool([destination("http://now:1")]);
+  await scene.clock.advance(30 * DAY_MS);
+  await spool.tidy();
   assert.deepEqual((await readdir(scene.directory)).toSorted(), [basename(folder), "readme"].toSorted());
   assert.deepEqual(await readdir(folder), ["notes.txt"]);
 });

@@ -7,6 +7,7 @@
 import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { telemetrySpoolDropped } from "#gen/telemetry/metrics.ts";
+import type { Clock } from "#base/clock.ts";
 import { Secret } from "#base/secret.ts";
 import type { Destination, OtlpSignal } from "../destination.ts";
 import type { SpoolUsage } from "../destination-status.ts";
@@ -16,7 +17,7 @@ import type { SpoolDisk } from "./spool-disk.ts";
 
 export interface SignalSpool {
   placeOf(destination: Destination): SpoolPlace;
-  /** Removes folders of former destinations that are too old, empty, or together too large. */
+  /** Removes folders of former destinations that are too old, empty, or together too large. Call it again after `MAXIMUM_AGE_MS`. */
   tidy(): Promise<void>;
 }
 
@@ -34,8 +35,7 @@ export interface SignalSpoolOptions {
   /** Limit for all folders together. */
   readonly maximumBytes: number;
   readonly disk: SpoolDisk;
-  /** Unix time in ms. */
-  readonly now: () => number;
+  readonly clock: Pick<Clock, "now" | "monotonicMs">;
   readonly metrics: Metrics;
   /** Writes to stderr only. */
   readonly stderrLogger: Logger;
@@ -45,14 +45,16 @@ const MAXIMUM_SLUG_LENGTH = 60;
 const KEY = /^[a-z0-9.-]{1,80}-[0-9a-f]{12}$/;
 
 export function createSignalSpool(options: SignalSpoolOptions): SignalSpool {
-  const { directory, destinations, maximumBytes, disk } = options;
+  const { directory, destinations, maximumBytes, disk, clock } = options;
+  const startMs = clock.monotonicMs();
   let strayBytes = 0;
   const limitBytes = (): number => Math.floor((maximumBytes - strayBytes) / destinations.length);
   return {
     placeOf: (destination) => ({ directory: join(directory, spoolKeyOf(destination)), limitBytes, disk }),
     async tidy() {
       try {
-        strayBytes = await tidyStrays(options, new Set(destinations.map(spoolKeyOf)));
+        const areOld = clock.monotonicMs() - startMs >= MAXIMUM_AGE_MS;
+        strayBytes = await tidyStrays(options, new Set(destinations.map(spoolKeyOf)), areOld);
       } catch (error) {
         options.stderrLogger.warn(
           `cannot look for what waits for former destinations of ${options.signal}`,
@@ -90,7 +92,11 @@ interface Stray {
 }
 
 /** Returns the size of the remaining folders. */
-async function tidyStrays(options: SignalSpoolOptions, configured: ReadonlySet<string>): Promise<number> {
+async function tidyStrays(
+  options: SignalSpoolOptions,
+  configured: ReadonlySet<string>,
+  areOld: boolean,
+): Promise<number> {
   const { directory, disk, maximumBytes } = options;
   const keys = (await disk.list(directory)).filter((name) => KEY.test(name) && !configured.has(name));
   const strays: Stray[] = [];
@@ -99,7 +105,7 @@ async function tidyStrays(options: SignalSpoolOptions, configured: ReadonlySet<s
   strays.sort((left, right) => (right.usage.oldestMs ?? 0) - (left.usage.oldestMs ?? 0));
   let keptBytes = 0;
   for (const { path, folder, usage } of strays) {
-    const isOld = (usage.oldestMs ?? 0) < options.now() - MAXIMUM_AGE_MS;
+    const isOld = areOld || usage.items === 0;
     if (!isOld && keptBytes + usage.bytes <= maximumBytes / 2) keptBytes += usage.bytes;
     else {
       await folder.discard(isOld ? "expired" : "spool_full");
@@ -110,14 +116,14 @@ async function tidyStrays(options: SignalSpoolOptions, configured: ReadonlySet<s
 }
 
 async function openStray(options: SignalSpoolOptions, key: string): Promise<Stray> {
-  const { signal, disk, now, metrics } = options;
+  const { signal, disk, clock, metrics } = options;
   const path = join(options.directory, key);
   const where = { "blixard.telemetry.destination": key, "blixard.telemetry.signal": signal } as const;
   const folder = createSpoolFolder({
     directory: path,
     limitBytes: () => options.maximumBytes,
     disk,
-    now,
+    clock,
     onLost: (items, reason) => metrics.bind(telemetrySpoolDropped, { ...where, "error.type": reason }).add(items),
     onProblem: (error) => options.stderrLogger.warn(`cannot look at what waits in ${path}`, where, error),
   });

@@ -155,7 +155,7 @@ function openFolder(directory: string, limitBytes: number, ledger: Ledger, disk:
     directory,
     limitBytes: () => limitBytes,
     disk,
-    now: () => 1_700_000_000_000,
+    clock: { now: () => 1_700_000_000_000, monotonicMs: () => 0 },
     onLost: (items) => void (ledger.lost += items),
     onProblem: (error) => assert.fail(String(error)),
   });

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { createBreakingDisk } from "#test/support/breaking-disk.ts";
+import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import { systemDisk, type SpoolDisk } from "./spool-disk.ts";
 import { createSpoolFolder, type SpoolFolder, type SpoolFolderOptions } from "./spool-folder.ts";
 
@@ -15,7 +16,7 @@ interface Scene {
   readonly directory: string;
   readonly lost: [items: number, reason: string][];
   readonly problems: unknown[];
-  nowMs: number;
+  readonly clock: ManualClock;
   folder(overrides?: Partial<SpoolFolderOptions>): SpoolFolder;
 }
 
@@ -30,13 +31,13 @@ async function prepare(t: TestContext, disk: SpoolDisk = systemDisk): Promise<Sc
     directory: join(parent, "telemetry-spool", "traces", "somewhere"),
     lost: [],
     problems: [],
-    nowMs: 1_700_000_000_000,
+    clock: createManualClock(),
     folder(overrides = {}) {
       const folder = createSpoolFolder({
         directory: scene.directory,
         limitBytes: () => 1 << 20,
         disk,
-        now: () => scene.nowMs,
+        clock: scene.clock,
         onLost: (items, reason) => scene.lost.push([items, reason]),
         onProblem: (error) => scene.problems.push(error),
         ...overrides,
@@ -68,7 +69,7 @@ test("stored requests are returned in order, in the same process or the next one
   assert.equal(Buffer.from((await first.next())?.bytes ?? []).toString(), "a");
   await first.settle();
   assert.equal(first.usage().items, 4);
-  assert.equal(first.usage().oldestMs, scene.nowMs);
+  assert.equal(first.usage().oldestMs, scene.clock.now());
   await first.close();
   const second = scene.folder();
   await second.append(request("d"));
@@ -131,11 +132,18 @@ test("requests are deleted after a week", async (t) => {
   const scene = await prepare(t);
   const folder = scene.folder();
   await folder.append(request("old", 5));
-  scene.nowMs += 6 * DAY_MS;
+  await scene.clock.advance(6 * DAY_MS);
   await folder.append(request("younger"));
-  scene.nowMs += 2 * DAY_MS;
+  await scene.clock.advance(2 * DAY_MS);
   assert.deepEqual(await drain(folder), ["younger"]);
   assert.deepEqual(scene.lost, [[5, "expired"]]);
+});
+
+test("requests outlast a clock that is a month ahead, also in the next process", async (t) => {
+  const scene = await prepare(t);
+  await scene.folder().append(request("kept"));
+  scene.clock.setTime(scene.clock.now() + 30 * DAY_MS);
+  assert.deepEqual([await drain(scene.folder()), scene.lost], [["kept"], []]);
 });
 
 test("unknown files and invalid ones with our names are ignored", async (t) => {

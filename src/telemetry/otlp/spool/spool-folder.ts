@@ -11,6 +11,7 @@
  *   expired          older than the age limit
  */
 import { join } from "node:path";
+import type { Clock } from "#base/clock.ts";
 import { isDiskFull, systemCodeOf } from "#base/system-error.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { EncodedRequest } from "../encode/encoded-request.ts";
@@ -49,23 +50,22 @@ export interface SpoolFolderOptions {
   /** May change, because folders share a limit. */
   readonly limitBytes: () => number;
   readonly disk: SpoolDisk;
-  /** Unix time in ms. */
-  readonly now: () => number;
+  readonly clock: Pick<Clock, "now" | "monotonicMs">;
   readonly onLost: (items: number, reason: SpoolLossReason) => void;
   /** Called when the disk fails, once until it works again. */
   readonly onProblem: (error: unknown) => void;
   readonly onUsage?: (usage: SpoolUsage) => void;
 }
 
-/** Maximum age of a request. */
+/** One process keeps a request for this long. Its date decides nothing, because either clock may have been wrong. */
 export const MAXIMUM_AGE_MS = 7 * 24 * 60 * 60_000;
 const MAXIMUM_READ_FAILURES = 3;
 
 /** Reads and writes the files of a folder, and keeps their index. Call its functions within `serially`. */
 function createSpooledFiles(options: SpoolFolderOptions) {
-  const { directory, limitBytes, disk, now } = options;
-  /** Oldest first. */
-  const files = new Set<SpooledFile>();
+  const { directory, limitBytes, disk, clock } = options;
+  /** Oldest first. Each has the monotonic time at which it was written or found. */
+  const files = new Map<SpooledFile, number>();
   const owned = new OwnedQueue<SpooledFile>((file) => spaceOf(file.bytes));
   let items = 0;
   let nextItem = 0;
@@ -73,7 +73,7 @@ function createSpooledFiles(options: SpoolFolderOptions) {
   let isLoaded = false;
   let isFailing = false;
   let last: Promise<unknown> = Promise.resolve();
-  const oldest = (): SpooledFile | undefined => files.values().next().value;
+  const oldest = (): SpooledFile | undefined => files.keys().next().value;
 
   function usage(): SpoolUsage {
     const first = oldest();
@@ -118,7 +118,7 @@ function createSpooledFiles(options: SpoolFolderOptions) {
   }
 
   function add(file: SpooledFile): void {
-    files.add(file);
+    files.set(file, clock.monotonicMs());
     items += file.items;
     owned.add(file);
     nextItem = Math.max(nextItem, file.first + file.items);
@@ -132,7 +132,7 @@ function createSpooledFiles(options: SpoolFolderOptions) {
   }
 
   async function write(request: EncodedRequest): Promise<void> {
-    const file = spooledFileOf(request.bytes, nextItem, request.items, now(), request.owner);
+    const file = spooledFileOf(request.bytes, nextItem, request.items, clock.now(), request.owner);
     const path = join(directory, file.name);
     await disk.makeDirectory(directory);
     try {
@@ -162,7 +162,7 @@ function createSpooledFiles(options: SpoolFolderOptions) {
 }
 
 export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
-  const { limitBytes, now } = options;
+  const { limitBytes, clock } = options;
   const { files, owned, oldest, usage, serially, remove, write, read } = createSpooledFiles(options);
   /** The file whose request `next` returned. It may have been dropped since. */
   let out: SpooledFile | undefined;
@@ -188,7 +188,7 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
     if (out !== undefined && !files.has(out)) options.onLost(out.items, "spool_full");
     out = undefined;
     for (let file = oldest(); file !== undefined; file = oldest()) {
-      if (file.timeMs < now() - MAXIMUM_AGE_MS) {
+      if (clock.monotonicMs() - (files.get(file) ?? 0) > MAXIMUM_AGE_MS) {
         await drop(file, "expired");
         continue;
       }
@@ -238,7 +238,7 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
     },
     discard: (reason) =>
       serially(async () => {
-        for (const file of files) await drop(file, reason);
+        for (const file of files.keys()) await drop(file, reason);
       }, undefined),
     close: () => serially(async () => {}, undefined),
   };
