@@ -21,7 +21,7 @@ import type { Change, Metadata, ObjectReference } from "#gen/api/blixard/v1/obje
 import type { VmSpec } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Power } from "#model/access/host-access.ts";
 import type { WebCertificate } from "#model/certificate/web-certificate.ts";
-import { withCommandsIn } from "#model/project.ts";
+import { DEFAULT_PROJECT, withCommandsIn } from "#model/project.ts";
 import type { Holdings, Usage } from "#model/quota.ts";
 import type { Node } from "#model/cluster/node.ts";
 import type { SecretVersions } from "#model/secret/vm-secrets.ts";
@@ -70,6 +70,9 @@ export type Field =
 
 /** This replaces the project of a deleted object that can still be restored. No request can name it. */
 export const TRASH = ".trash";
+
+/** The name of the kind whose objects contain all others. */
+export const PROJECT_KIND = "project";
 
 export interface ObjectName {
   readonly kind: string;
@@ -196,10 +199,6 @@ interface KindRules<T extends KindMessage> {
   fromEnvironment?(spec: SpecOf<T>, environment: Readonly<Record<string, string | undefined>>): SpecOf<T>;
   readonly schema: GenMessage<T>;
   readonly service: DescService;
-  /** Each object is a project, so it belongs to itself. */
-  readonly isProject?: true;
-  /** Name of an object that always exists, in the project of the same name. */
-  readonly builtIn?: string;
   /**
    * Rules about several fields, after each field has been parsed. Returns the spec in its canonical form.
    * @throws BlixardError INVALID_ARGUMENT
@@ -373,6 +372,16 @@ export interface DerivedKind<T extends Message = Message> {
   deriveFromObject?(object: ObjectOf): T | undefined;
   /** Every node gets the results of `deriveFromNode`, even if it needs no group. */
   readonly isEverywhere?: true;
+}
+
+/** A project is not in another project, but belongs to itself. */
+export function isProjectKind({ name }: Pick<Kind, "name">): boolean {
+  return name === PROJECT_KIND;
+}
+
+/** The default project always exists. */
+export function isDefaultProject({ kind, name }: Pick<ObjectName, "kind" | "name">): boolean {
+  return kind === PROJECT_KIND && name === DEFAULT_PROJECT;
 }
 
 /** Returns the name or the plural of a kind as texts and commands write it: `backup target`. */

@@ -1,6 +1,5 @@
 /** Finds the links of an object or a VM: the objects that it uses, and the unique values that it holds. Pure. */
-import { type Claim, type Kind, type ObjectName, type ObjectOf, TRASH } from "./kind.ts";
-import { projectKind } from "./declared/project.ts";
+import { type Claim, isProjectKind, type Kind, type ObjectName, type ObjectOf, PROJECT_KIND, TRASH } from "./kind.ts";
 import { usesOfReferences } from "./secret-references.ts";
 import { imageOfPinned, usesOfVm, vmOf } from "./vm-settings.ts";
 
@@ -18,12 +17,12 @@ export const noLinks: Links = { uses: [], claims: [] };
 
 /** Everything in a project uses it. */
 export function useOfProject(project: string): UsedObject {
-  return { kind: projectKind.name, project, name: project, field: "project" };
+  return { kind: PROJECT_KIND, project, name: project, field: "project" };
 }
 
 export function usesOf(kind: Kind, project: string, spec: ObjectOf["spec"]): readonly UsedObject[] {
   const named = [...(kind.uses?.(spec) ?? []), ...usesOfVm(vmOf(spec))].map((use) => ({ ...use, project }));
-  return kind.isProject ? named : [useOfProject(project), ...named];
+  return isProjectKind(kind) ? named : [useOfProject(project), ...named];
 }
 
 export function linksOf(kind: Kind, object: ObjectOf | undefined): Links {

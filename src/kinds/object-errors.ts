@@ -2,8 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { listFirst } from "#model/names.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import { type Claim, nounOf, type ObjectName } from "./kind.ts";
-import { projectKind } from "./declared/project.ts";
+import { type Claim, nounOf, type ObjectName, PROJECT_KIND } from "./kind.ts";
 
 const MAXIMUM_USERS_NAMED = 5;
 
@@ -18,7 +17,7 @@ function commandFor(object: ObjectName, words: string): string {
 }
 
 function isPlain({ kind, project }: ObjectName): boolean {
-  return kind === projectKind.name || project === DEFAULT_PROJECT;
+  return kind === PROJECT_KIND || project === DEFAULT_PROJECT;
 }
 
 /** `VM web` */
@@ -57,7 +56,7 @@ export function objectChanged(object: ObjectName, generation: number, expected: 
 
 export function objectInUse(object: ObjectName, users: readonly ObjectName[]): BlixardError {
   const names = users.map(titleOfObject);
-  const relation = object.kind === projectKind.name ? "still has" : "is used by";
+  const relation = object.kind === PROJECT_KIND ? "still has" : "is used by";
   const message = `${describeObject(object)} ${relation} ${listFirst(names, MAXIMUM_USERS_NAMED)}`;
   return new BlixardError("OBJECT_IN_USE", message, { hint: hintForUsers(object, users) });
 }
@@ -65,7 +64,7 @@ export function objectInUse(object: ObjectName, users: readonly ObjectName[]): B
 function hintForUsers(object: ObjectName, users: readonly ObjectName[]): string {
   if (object.kind === "volume") return `Detach it first: ${commandFor(object, `detach ${object.name} --wait`)}.`;
   const which = users.length === 1 ? users.map(titleOfObject).join("") : "them";
-  if (object.kind !== projectKind.name) return `Change or delete ${which} first.`;
+  if (object.kind !== PROJECT_KIND) return `Change or delete ${which} first.`;
   const all = `\`blixard export --project ${object.name}\` shows its objects`;
   return `Delete ${which} first. ${all}. To delete all that a file has created, leave only its [[project]] in that file, and apply it with --prune.`;
 }

@@ -7,6 +7,8 @@ import { kindNamed } from "./all-kinds.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import {
   type AssignRequest,
+  isDefaultProject,
+  isProjectKind,
   type Kind,
   type KindMessage,
   type KindView,
@@ -54,7 +56,7 @@ export type ObjectPlan<T extends KindMessage> =
 
 /** @throws BlixardError INVALID_ARGUMENT */
 export function projectOf(kind: Kind, { name, project = "" }: ObjectTarget): string {
-  if (kind.isProject) return name;
+  if (isProjectKind(kind)) return name;
   return project === "" ? DEFAULT_PROJECT : parseObjectName("project", project, "project");
 }
 
@@ -65,7 +67,7 @@ export function findObject<T extends KindMessage>(view: KindView, kind: Kind<T>,
   const found = isObjectId(name)
     ? view.objectById(kind, name)
     : view.object(kind, project, parseObjectName(nounOf(kind.name), name));
-  if (found !== undefined && (kind.isProject || found.metadata.project === project)) return found;
+  if (found !== undefined && (isProjectKind(kind) || found.metadata.project === project)) return found;
   throw objectNotFound({ kind: kind.name, project, name });
 }
 
@@ -147,7 +149,7 @@ export function planDelete<T extends KindMessage>(
 ): ObjectPlan<T> {
   const before = findGeneration(view, kind, target);
   const name = nameOf(kind, before);
-  if (name.name === kind.builtIn) {
+  if (isDefaultProject(name)) {
     throw invalid("name", `the ${nounOf(kind.name)} ${name.name} always exists`, "Delete the objects in it instead.");
   }
   const after = kind.remains?.(before, change, view);

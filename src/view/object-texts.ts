@@ -6,7 +6,7 @@ import { formatDuration, formatSize } from "#base/quantity.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { redundancyText } from "#kinds/declared/volume.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import { type Kind, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
+import { isProjectKind, type Kind, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
 import { isSet, readField } from "#kinds/spec.ts";
 import { readGivenVm, vmOf } from "#kinds/vm-settings.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
@@ -35,7 +35,7 @@ export function objectProperties(
   return [
     ["Name", name],
     ["ID", id],
-    ["Project", kind.isProject || project === DEFAULT_PROJECT ? "" : project],
+    ["Project", isProjectKind(kind) || project === DEFAULT_PROJECT ? "" : project],
     ...vmSettingsProperties(vmOf(object.spec)),
     ...[...values].map(([title, text]): Property => [title, text, paths.get(title)]),
     ...(kind.details?.(object) ?? []).map(([title, text, vm]): Property => [title, text, vm && vmPath(vm)]),

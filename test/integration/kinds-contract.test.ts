@@ -11,7 +11,7 @@ import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-no
 import { CallerRole, rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { GetVmResponseSchema, ListVmsResponseSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { type Kind, nameOf, nounOf, pathOf } from "#kinds/kind.ts";
+import { isProjectKind, type Kind, nameOf, nounOf, pathOf } from "#kinds/kind.ts";
 import { usesOf } from "#kinds/links.ts";
 import { callsOf, type ObjectCalls } from "#kinds/object-calls.ts";
 import { changedFields, parseSpec } from "#kinds/spec.ts";
@@ -74,7 +74,7 @@ for (const kind of allKinds) {
       for (const method of [kind.methods.create, kind.methods.update, kind.methods.delete]) {
         const { role, audited } = getOption(method, rules);
         assert.ok(audited && (role === CallerRole.OPERATOR || role === CallerRole.ADMIN), method.name);
-        assert.equal("project" in method.input.field, kind.isProject !== true, `${method.name} and the field project`);
+        assert.equal("project" in method.input.field, !isProjectKind(kind), `${method.name} and the field project`);
       }
     });
 

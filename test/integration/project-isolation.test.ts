@@ -16,7 +16,7 @@ import { ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { nounOf, type ObjectOf } from "#kinds/kind.ts";
+import { isProjectKind, nounOf, type ObjectOf, PROJECT_KIND } from "#kinds/kind.ts";
 import { placementKey, STORE_PREFIX } from "#store/kv/keys.ts";
 import { placementCodec } from "#store/records/codecs.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
@@ -171,7 +171,8 @@ const table = new Map<string, Requests | typeof DENIED>([
     { name: objects.get("group") },
   ]),
   ["CertificateService/RenewCertificate", ({ objects }) => [{ name: objects.get("certificate") }]],
-  ...allKinds.flatMap(({ name: kind, methods, isProject, example }) => {
+  ...allKinds.flatMap(({ name: kind, methods, example }) => {
+    const isProject = kind === PROJECT_KIND;
     const named: Requests = ({ objects }) => [{ name: objects.get(kind) }];
     const change = isProject ? DENIED : named;
     const ways = { list: nothing, watch: nothing, get: named, update: change, delete: change } as const;
@@ -258,8 +259,9 @@ async function fillProject(scene: ProjectScene, project: string): Promise<readon
   });
   const objects = new Map<string, ObjectOf>();
   for (const kind of allKinds) {
-    const name = kind.isProject ? project : kind.example[0];
-    if (!kind.isProject) await owner.run(`${nounOf(kind.name)} create ${kind.example.join(" ")} --project ${project}`);
+    const name = isProjectKind(kind) ? project : kind.example[0];
+    if (!isProjectKind(kind))
+      await owner.run(`${nounOf(kind.name)} create ${kind.example.join(" ")} --project ${project}`);
     const object = view().object(kind, project, name) ?? assert.fail(`there is no ${kind.name}`);
     objects.set(kind.name, object);
     exampleSpecs.set(kind.name, object.spec);

@@ -6,7 +6,7 @@ import type { ObjectVerb } from "#control/objects/object-admission.ts";
 import { pause } from "#base/waiting.ts";
 import { maySee } from "#model/access/principal.ts";
 import { parseLabels } from "#model/names.ts";
-import { type Kind, nameOf, type ObjectOf, pathOf, TRASH, type Verb } from "#kinds/kind.ts";
+import { isProjectKind, type Kind, nameOf, type ObjectOf, pathOf, TRASH, type Verb } from "#kinds/kind.ts";
 import type { ObjectCalls, ObjectEvent, ObjectFilter } from "#kinds/object-calls.ts";
 import { objectNotFound } from "#kinds/object-errors.ts";
 import { findObject, projectOf, withStatus } from "#kinds/plan-object.ts";
@@ -46,7 +46,7 @@ export function createObjectHandler(kind: Kind, { objects, cache, clock }: Serve
   /** `project`: undefined for all projects. */
   function select(filter: ObjectFilter, { values }: HandlerContext) {
     const labels = Object.entries(parseLabels(filter.labels));
-    const project = kind.isProject || filter.allProjects ? undefined : projectOf(kind, { ...filter, name: "" });
+    const project = isProjectKind(kind) || filter.allProjects ? undefined : projectOf(kind, { ...filter, name: "" });
     return {
       project,
       matches: ({ metadata }: ObjectOf) =>

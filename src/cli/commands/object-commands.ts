@@ -4,7 +4,7 @@ import { ExplainVmResponseSchema } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import { type VmSpec, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { type Kind, nameOf, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
+import { isProjectKind, type Kind, nameOf, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
 import { callsOf, type ObjectCalls } from "#kinds/object-calls.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import { buildSpec, type FieldValue } from "#kinds/spec.ts";
@@ -204,7 +204,7 @@ function listCommand(kind: Kind, figures?: Figures): Command {
       label: labelOption(
         `Show only ${nounOf(kind.plural)} with this label. With several labels, a ${noun} must have all.`,
       ),
-      ...(!kind.isProject && { allProjects: allProjectsOption }),
+      ...(!isProjectKind(kind) && { allProjects: allProjectsOption }),
       quiet: flag("Print only the names, one per line.", { short: "q" }),
       ...nodeOptions,
     },

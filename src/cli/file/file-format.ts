@@ -6,7 +6,7 @@ import { create, fromJson, type JsonObject, type MessageInitShape, toJson } from
 import { type Declaration, DeclarationSchema, type VmDeclaration } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import type { Kind } from "#kinds/kind.ts";
+import { isProjectKind, type Kind } from "#kinds/kind.ts";
 import { buildSpec, type FieldValue, isSet, readField } from "#kinds/spec.ts";
 import { templateFields } from "#model/image/template.ts";
 import { requestFieldName, vmFieldEntries } from "#model/vm/vm-fields.ts";
@@ -249,7 +249,7 @@ function formatOfKind(kind: Kind): TableFormat {
     kind: kind.name,
     description: kind.summary,
     keys: [
-      ...(kind.isProject ? [nameKey] : commonKeys),
+      ...(isProjectKind(kind) ? [nameKey] : commonKeys),
       fileKey("labels", keys.labelsValue, `Labels of the ${kind.name}${vm ? " and of its VMs" : ""}.`),
       ...own.values(),
       ...vmKeys,

@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { type Kind, nameOf, type ObjectName, type ObjectOf, type SpecField } from "#kinds/kind.ts";
+import { isDefaultProject, type Kind, nameOf, type ObjectName, type ObjectOf, type SpecField } from "#kinds/kind.ts";
 import { type FieldValue, isSet, readField } from "#kinds/spec.ts";
 import { describePrincipal, type Principal } from "#model/access/principal.ts";
 import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
@@ -64,7 +64,7 @@ function variableFor({ project, kind, name }: ObjectName, field: string): string
 function exportObject(kind: Kind, object: ObjectOf, reader: Principal): readonly Declaration[] {
   const { spec, metadata } = object;
   const isDefault = kind.fields.every((field) => !isSet(spec, field)) && Object.keys(metadata.labels).length === 0;
-  if (metadata.name === kind.builtIn && isDefault) return [];
+  if (isDefaultProject(nameOf(kind, object)) && isDefault) return [];
   const owner = nameOf(kind, object);
   const vm = kind.vm && specWith(owner, readGivenVm(vmOf(spec)), sourcesFor(reader, metadata.valueSources));
   const valueOf = (each: SpecField): FieldValue => {

@@ -6,7 +6,7 @@ import type { VmSpec as VmSpecMessage } from "#gen/api/blixard/v1/vm_pb.ts";
 import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
-import { type Kind, type ObjectOf, pathOf, type SpecField } from "#kinds/kind.ts";
+import { isProjectKind, type Kind, type ObjectOf, pathOf, type SpecField } from "#kinds/kind.ts";
 import { type UsedObject, usesOf } from "#kinds/links.ts";
 import { describeObject, titleOfObject } from "#kinds/object-errors.ts";
 import { planCreate, planUpdate } from "#kinds/plan-object.ts";
@@ -80,7 +80,7 @@ function usesOfInput(kind: Kind, { project, spec }: Input): readonly UsedObject[
   // A spec that names secrets is parsed later, with their values. A project cannot wait for the secrets that are in it.
   return [
     ...usesOf(kind, project, secrets.length > 0 ? spec : parseSpec(kind, spec)),
-    ...(kind.isProject ? [] : secrets),
+    ...(isProjectKind(kind) ? [] : secrets),
   ];
 }
 
@@ -147,7 +147,7 @@ function planCreation(planning: Planning, target: Target, kind: Kind, input: Inp
 
 function planChange(planning: Planning, target: Target, kind: Kind, input: Input, before: ObjectOf): ObjectSteps {
   // Files often share their project, which is never pruned while it has objects.
-  const leavesSet = !kind.isProject && planning.isOfOtherSet(before.metadata.appliedFrom);
+  const leavesSet = !isProjectKind(kind) && planning.isOfOtherSet(before.metadata.appliedFrom);
   const changes = { ...input, replace: true, ...(leavesSet && { appliedFrom: "" }) };
   const volume =
     kind.name === volumeKind.name ? planning.view.object(volumeKind, target.project, target.name) : undefined;

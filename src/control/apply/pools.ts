@@ -2,7 +2,7 @@
 import { isMessage } from "@bufbuild/protobuf";
 import { ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
-import { type Kind, type KindView, type ObjectName, type ObjectOf } from "#kinds/kind.ts";
+import { isProjectKind, type Kind, type KindView, type ObjectName, type ObjectOf } from "#kinds/kind.ts";
 import {
   addressScope,
   MAXIMUM_PER_NETWORK,
@@ -127,7 +127,7 @@ export function createPools(view: StoreView, planned: KindView) {
   return {
     ofRecord,
     ofObject(kind: Kind, object: ObjectOf | undefined): Amounts {
-      if (object === undefined || kind.isProject) return [];
+      if (object === undefined || isProjectKind(kind)) return [];
       const { spec, metadata } = object;
       const networks = (kind.uses?.(spec) ?? []).filter((used) => used.kind === networkKind.name);
       return [

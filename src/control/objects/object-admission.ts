@@ -6,7 +6,15 @@ import { objectAdmit } from "#gen/telemetry/spans.ts";
 import { requirePowers } from "#model/access/host-access.ts";
 import { type Principal, requireRight } from "#model/access/principal.ts";
 import { isObjectId, parseObjectName } from "#model/names.ts";
-import { type Kind, type KindMessage, nameOf, nounOf, type ObjectOf, overrideView } from "#kinds/kind.ts";
+import {
+  isProjectKind,
+  type Kind,
+  type KindMessage,
+  nameOf,
+  nounOf,
+  type ObjectOf,
+  overrideView,
+} from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import {
   findGeneration,
@@ -119,7 +127,7 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
         const write: ObjectWrite<T> = {
           what: `${verb} ${describeObject({ kind: kind.name, project, name })}`,
           // Changes of projects have the operation IDs of the cluster, which no user of a project can ask about.
-          operation: { ...operation, hasSecret, ...(kind.isProject && { project: undefined }) },
+          operation: { ...operation, hasSecret, ...(isProjectKind(kind) && { project: undefined }) },
           plan: (view) => checkPowers(kind, { principal: input.principal, view }, plan(view, changeOf(operation))),
           async check({ before, after }) {
             if (after === undefined || (before && changedFields(kind, before.spec, after.spec).length === 0)) return;

@@ -3,7 +3,7 @@ import { isMessage } from "@bufbuild/protobuf";
 import { BlixardError } from "#base/errors.ts";
 import { hasRole, type Principal, requireRight } from "#model/access/principal.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
-import { type Kind, type KindView, nameOf, type ObjectOf } from "#kinds/kind.ts";
+import { type Kind, type KindView, nameOf, type ObjectOf, PROJECT_KIND } from "#kinds/kind.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
 import { secretKind, type StoredSecret, versionOf } from "#kinds/declared/secret/secret.ts";
 
@@ -26,9 +26,9 @@ export function requireSecretRights(
   if (after.spec.purpose === "vms" || versionOf(before) === versionOf(after)) return;
   for (const user of view.usersOf(nameOf(secretKind, after)).values()) {
     const what = `change secret ${name}, which ${titleOfObject(user)} uses`;
-    const { weakensBackups, isProject } = kindNamed(user.kind) ?? {};
-    if (weakensBackups !== undefined) requireRight(principal, "delete-backups", "spec.value", what);
-    if (isProject && !hasRole(principal, "admin")) {
+    if (kindNamed(user.kind)?.weakensBackups !== undefined)
+      requireRight(principal, "delete-backups", "spec.value", what);
+    if (user.kind === PROJECT_KIND && !hasRole(principal, "admin")) {
       const hint = "Ask an admin of the cluster, because only they may change a project.";
       throw new BlixardError("PERMISSION_DENIED", `you may not ${what}`, { field: "spec.value", hint });
     }

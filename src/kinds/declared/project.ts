@@ -4,10 +4,9 @@ import { type Metadata, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts"
 import { ProjectSchema, ProjectService, type ProjectSpec } from "#gen/api/blixard/v1/project_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { invalid } from "#model/names.ts";
-import { DEFAULT_PROJECT } from "#model/project.ts";
 import { choiceField, integerField, sizeField, textField, wordsField } from "#model/vm/vm-field-kinds.ts";
 import { defaultQuotas, type HoldingQuotas, type Quotas, quotaWarnings } from "#model/quota.ts";
-import { defineKind, type DerivedKind } from "../kind.ts";
+import { defineKind, type DerivedKind, PROJECT_KIND } from "../kind.ts";
 
 const MEBIBYTE = 1024 ** 2;
 const PEBIBYTE = 1024 ** 5;
@@ -15,14 +14,12 @@ const quota = { otherwise: "no limit", minimum: 0, default: 0 };
 const sizeQuota = { ...quota, maximum: PEBIBYTE, multipleOf: MEBIBYTE };
 
 export const projectKind = defineKind({
-  name: "project",
+  name: PROJECT_KIND,
   plural: "projects",
   summary: "groups of VMs and other objects, with quotas",
   example: ["shop", "--max-vms", "20", "--max-memory", "64GiB", "--max-disk", "1TiB"],
   schema: ProjectSchema,
   service: ProjectService,
-  isProject: true,
-  builtIn: DEFAULT_PROJECT,
   fields: {
     maxVms: integerField({ ...quota, title: "Max VMs", summary: "Maximum number of VMs", maximum: 1_000_000 }),
     maxVcpus: integerField({
@@ -114,7 +111,7 @@ export const projectKind = defineKind({
   },
   // The headers are secret, so only the nodes that export the project's telemetry get them.
   delivery: {
-    group: ({ metadata, spec }) => (spec.otlpEndpoint === "" ? undefined : { kind: "project", name: metadata.name }),
+    group: ({ metadata, spec }) => (spec.otlpEndpoint === "" ? undefined : { kind: PROJECT_KIND, name: metadata.name }),
     isSetting: true,
   },
   status({ metadata }, view) {

@@ -2,9 +2,12 @@
 import { create } from "@bufbuild/protobuf";
 import { addIn, deleteIn, setIn } from "#base/maps.ts";
 import { MetadataSchema, type ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
-import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
+import { kindNamed } from "#kinds/all-kinds.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { type Kind, type KindMessage, type ObjectOf, pathOf } from "#kinds/kind.ts";
+import { useOfProject } from "#kinds/links.ts";
 import { parseSpec } from "#kinds/spec.ts";
+import { DEFAULT_PROJECT } from "#model/project.ts";
 import { holderCodec, objectCodec } from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { type SomeTables, valueOf } from "./record-table.ts";
@@ -42,14 +45,8 @@ export function createObjectIndex() {
     return [before, next?.value.metadata.id].filter((id) => id !== undefined);
   }
 
-  // A built-in object is stored only when someone changes it, so no start of a cluster has to create it.
-  for (const kind of allKinds) {
-    const { builtIn: name } = kind;
-    if (name === undefined) continue;
-    const metadata = create(MetadataSchema, { id: BUILT_IN_ID, name, project: name, generation: 1 });
-    const value = { ...create(kind.schema), metadata, spec: parseSpec(kind, undefined) };
-    replace(kind, pathOf({ kind: kind.name, project: name, name }), { value, modRevision: 0n });
-  }
+  // The default project is stored only when someone changes it, so no start of a cluster has to create it.
+  replace(projectKind, pathOf(useOfProject(DEFAULT_PROJECT)), { value: unchangedDefaultProject(), modRevision: 0n });
 
   return {
     view: {
@@ -99,4 +96,10 @@ export function createObjectIndex() {
       },
     } satisfies SomeTables,
   };
+}
+
+function unchangedDefaultProject(): ObjectOf {
+  const name = DEFAULT_PROJECT;
+  const metadata = create(MetadataSchema, { id: BUILT_IN_ID, name, project: name, generation: 1 });
+  return { ...create(projectKind.schema), metadata, spec: parseSpec(projectKind, undefined) };
 }

@@ -1,6 +1,6 @@
 /** Counts the records that the users of each project can add to the store, and their bytes. */
 import { kindNamed } from "#kinds/all-kinds.ts";
-import { TRASH } from "#kinds/kind.ts";
+import { PROJECT_KIND, TRASH } from "#kinds/kind.ts";
 import { secretKind } from "#kinds/declared/secret/secret.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import type { Holdings } from "#model/quota.ts";
@@ -39,7 +39,7 @@ function ownedBy(record: { readonly project: string } | undefined): Found {
 
 /** The record of a project does not count, so an administrator can always raise its quotas. */
 function isCounted({ kind, parts: [kindName = ""] }: ParsedKey): boolean {
-  return kind === "objects" ? kindNamed(kindName)?.isProject !== true : kind in finders;
+  return kind === "objects" ? kindName !== PROJECT_KIND : kind in finders;
 }
 
 function isObject({ kind, parts: [, project] }: ParsedKey): boolean {

@@ -8,9 +8,8 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
-import { kindNamed } from "#kinds/all-kinds.ts";
 import { entryOf, findHolders, rivalsOf } from "#kinds/claims.ts";
-import type { Claim, KindView, ObjectName } from "#kinds/kind.ts";
+import { type Claim, isDefaultProject, type KindView, type ObjectName } from "#kinds/kind.ts";
 import type { Links, UsedObject } from "#kinds/links.ts";
 import { objectNotFound, valueTaken } from "#kinds/object-errors.ts";
 import { claimKey, objectKey, useKey } from "../kv/keys.ts";
@@ -78,8 +77,8 @@ export function linkKeys(holderId: string, links: Links): readonly string[] {
 }
 
 function byKey(holderId: string, { uses, claims }: Links): ReadonlyMap<string, UsedObject | Claim> {
-  // A built-in object is never deleted, so its users need no keys.
-  const deletable = uses.filter(({ kind, name }) => kindNamed(kind)?.builtIn !== name);
+  // The default project is never deleted, so its users need no keys.
+  const deletable = uses.filter((used) => !isDefaultProject(used));
   return new Map<string, UsedObject | Claim>([
     ...deletable.map((used) => [useKey(used, holderId), used] as const),
     ...claims.map((claim) => [claimKey(entryOf(claim, holderId)), claim] as const),

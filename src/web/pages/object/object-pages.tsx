@@ -5,7 +5,7 @@ import { BackupPolicySchema } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { GroupSchema } from "#gen/api/blixard/v1/group_pb.ts";
 import { JobSchema } from "#gen/api/blixard/v1/job_pb.ts";
 import { ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
-import { type Kind, nounOf, type ObjectOf } from "#kinds/kind.ts";
+import { isDefaultProject, isProjectKind, type Kind, nameOf, nounOf, type ObjectOf } from "#kinds/kind.ts";
 import { logSourceKinds } from "#model/log/log-query.ts";
 import { countText } from "#view/counts.ts";
 import { labelsText } from "#view/labels-text.ts";
@@ -38,8 +38,11 @@ import { PausePolicy } from "./pause-policy.tsx";
 const INTERVAL_MS = 2_000;
 
 /** `blixard backup target list` */
-function commandOf({ name, isProject }: Kind, ...words: readonly string[]): string {
-  return isProject ? ["blixard", name, ...words].join(" ") : commandInProject(...nounOf(name).split(" "), ...words);
+function commandOf(kind: Kind, ...words: readonly string[]): string {
+  const { name } = kind;
+  return isProjectKind(kind)
+    ? ["blixard", name, ...words].join(" ")
+    : commandInProject(...nounOf(name).split(" "), ...words);
 }
 
 export function ObjectsPage({ kind }: { readonly kind: Kind }) {
@@ -127,7 +130,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
     run: ({ objects }, { operationId }) => objects(kind).delete({ name: metadata.id, operationId }, {}),
   });
   const hasLogs = logSourceKinds.some((each) => each === kind.name);
-  const isDeletable = object !== undefined && object.metadata.name !== kind.builtIn;
+  const isDeletable = object !== undefined && !isDefaultProject(nameOf(kind, object));
   return (
     <>
       <PageHeader
