@@ -29,7 +29,10 @@ export const nouns: Readonly<Record<string, string>> = {
 export const allCommands: CommandTable = Object.fromEntries([
   ...kindsWithNoun.flatMap(commandsOf),
   ...Object.entries(commandTable),
-  ...allKinds.filter((kind) => !kindsWithNoun.includes(kind)).flatMap(commandsOf),
+  ...allKinds
+    .filter((kind) => !kindsWithNoun.includes(kind))
+    .flatMap(commandsOf)
+    .filter(([name]) => !(name in commandTable)),
   ...allKinds
     .filter(({ name }) => !(`explain ${name}` in commandTable))
     .map((kind) => [`explain ${kind.name}`, async () => explainCommand(kind)] as const),

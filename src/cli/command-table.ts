@@ -48,6 +48,7 @@ export const commandTable: CommandTable = {
   "backup policy pause": async () => (await import("./commands/backup/policy.ts")).backupPolicyPause,
   "backup policy resume": async () => (await import("./commands/backup/policy.ts")).backupPolicyResume,
   "backup key create": async () => (await import("./commands/backup/change.ts")).backupKeyCreate,
+  "backup target create": async () => (await import("./commands/backup/target.ts")).backupTargetCreate,
 
   "secret create": async () => (await import("./commands/secret.ts")).secretCreate,
   "secret delete": async () => (await import("./commands/secret.ts")).secretDelete,

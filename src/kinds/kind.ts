@@ -193,10 +193,6 @@ interface KindRules<T extends KindMessage> {
   readonly example: readonly [name: string, ...options: string[]];
   /** The help of `create` shows these instead of `example`. */
   readonly examples?: Readonly<Record<string, string>>;
-  /** A required text field that `create` takes after the name, instead of an option. */
-  readonly argument?: string;
-  /** Adds what `create` takes from its caller's environment variables. */
-  fromEnvironment?(spec: SpecOf<T>, environment: Readonly<Record<string, string | undefined>>): SpecOf<T>;
   readonly schema: GenMessage<T>;
   readonly service: DescService;
   /**
@@ -261,8 +257,6 @@ interface KindRules<T extends KindMessage> {
     text(object: ObjectOf<T>): string;
     vm?(object: ObjectOf<T>): string | undefined;
   }[];
-  /** Names the fields that mean nothing for this object, so that `get` and the console leave out their defaults. */
-  unusedFields?(object: ObjectOf<T>): readonly string[];
   /** More lines for `get` and the console, each with its title. Only the first line of a list needs one. */
   details?(object: ObjectOf<T>): readonly (readonly [title: string, text: string, vm?: string])[];
   /** Describes the object's state in sentences, for `blixard explain`. */

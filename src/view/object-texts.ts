@@ -1,9 +1,12 @@
 /** Formats the texts about an object of any kind for the terminal and the browser. Pure. */
+import { isMessage } from "@bufbuild/protobuf";
+import { BackupTargetSpecSchema } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import type { InspectNetworkResponse } from "#gen/api/blixard/v1/connection_pb.ts";
 import type { VmSpec } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Volume } from "#gen/api/blixard/v1/volume_pb.ts";
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
+import { unusedFieldsOfTarget } from "#kinds/declared/backup/backup-target.ts";
 import { redundancyText } from "#kinds/declared/volume.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { isProjectKind, type Kind, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
@@ -26,7 +29,7 @@ export function objectProperties(
   figures: readonly Property[] = [],
 ): readonly Property[] {
   const { id, name, project, labels, generation, created, updated, appliedFrom } = object.metadata;
-  const unused = kind.unusedFields?.(object) ?? [];
+  const unused = isMessage(object.spec, BackupTargetSpecSchema) ? unusedFieldsOfTarget(object.spec) : [];
   const fields = kind.fields.filter((field) => !unused.includes(field.name));
   // A column replaces the field with the same title, because it may add what the server chose.
   const values = new Map(fields.map((field) => [field.field.title, fieldText(object, field)]));

@@ -1,10 +1,19 @@
 /** `blixard KIND create`, `list`, `get`, `update` and `delete`, and `blixard explain KIND`, for every kind. */
-import { create, equals, type Message } from "@bufbuild/protobuf";
+import { create, equals } from "@bufbuild/protobuf";
 import { ExplainVmResponseSchema } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import { type VmSpec, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { isProjectKind, type Kind, nameOf, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
+import {
+  isProjectKind,
+  type Kind,
+  type KindMessage,
+  nameOf,
+  nounOf,
+  type ObjectOf,
+  type SpecField,
+  type SpecOf,
+} from "#kinds/kind.ts";
 import { callsOf, type ObjectCalls } from "#kinds/object-calls.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import { buildSpec, type FieldValue } from "#kinds/spec.ts";
@@ -71,9 +80,16 @@ export interface Figure {
   readonly warnings: readonly string[];
 }
 
-function createCommand(kind: Kind, sequel?: Sequel): Command {
+/** Says where `create` finds settings besides its options. */
+interface Sources<T extends KindMessage> {
+  /** A required text field that follows the name, instead of being an option. */
+  readonly argument: string;
+  complete(spec: SpecOf<T>, environment: CommandContext["io"]["environment"]): SpecOf<T>;
+}
+
+function createCommand<T extends KindMessage>(kind: Kind<T>, sequel?: Sequel, sources?: Sources<T>): Command {
   const noun = nounOf(kind.name);
-  const argument = kind.fields.find(({ name }) => name === kind.argument);
+  const argument = kind.fields.find(({ name }) => name === sources?.argument);
   const longest = kind.vm === undefined ? 63 : MAXIMUM_OWNER_NAME_LENGTH;
   return defineCommand({
     summary: `Creates a ${noun}.`,
@@ -100,7 +116,7 @@ function createCommand(kind: Kind, sequel?: Sequel): Command {
       const { label, operationId = "" } = options;
       const vm = kind.vm && (await vmFromOptions(given, context.io.environment));
       const typed = await specOf(context, kind, given, vm);
-      const spec = kind.fromEnvironment?.(typed, context.io.environment) ?? typed;
+      const spec = sources?.complete(typed, context.io.environment) ?? typed;
       const request = { name: words.name, labels: label, spec, operationId };
       const object = await withKnownImage(context, vm?.image ?? "", () => connect(context, kind).create(request, {}));
       await (sequel?.finish(context, object, given) ?? report(context, kind, object, "is created"));
@@ -317,12 +333,12 @@ function secretOptions({ fields, secretPurposes }: Kind): Options {
   return Object.fromEntries(entries);
 }
 
-async function specOf(
+async function specOf<T extends KindMessage>(
   { io }: CommandContext,
-  kind: Kind,
+  kind: Kind<T>,
   given: Readonly<Record<string, unknown>>,
   vm: VmSpec | undefined,
-): Promise<Message> {
+): Promise<SpecOf<T>> {
   const values = new Map<SpecField, FieldValue>();
   for (const each of kind.fields) {
     const value = given[propertyOf(each)] as FieldValue;

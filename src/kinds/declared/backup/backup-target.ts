@@ -47,7 +47,6 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
       "blixard backup target create offsite s3://bucket/prefix --key-file backup.key",
     "Use a folder that is mounted on every node": "blixard backup target create nas /mnt/backups --no-encryption",
   },
-  argument: "url",
   schema: BackupTargetSchema,
   service: BackupTargetService,
   fields: {
@@ -143,17 +142,6 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     secretAccessKey: "s3-secret-key",
     sessionToken: "s3-session-token",
   },
-  fromEnvironment: (spec, environment) =>
-    spec.url.startsWith("s3:")
-      ? {
-          ...spec,
-          s3Endpoint: spec.s3Endpoint || environment["AWS_ENDPOINT_URL_S3"] || environment["AWS_ENDPOINT_URL"] || "",
-          region: spec.region || environment["AWS_REGION"] || environment["AWS_DEFAULT_REGION"] || "",
-          accessKeyId: spec.accessKeyId || environment["AWS_ACCESS_KEY_ID"] || "",
-          secretAccessKey: spec.secretAccessKey || environment["AWS_SECRET_ACCESS_KEY"] || "",
-          sessionToken: spec.sessionToken || sessionTokenIn(environment, spec.accessKeyId),
-        }
-      : spec,
   normalize(spec) {
     const url = spec.url.replace(/(?<=[^/])\/+$/, "");
     if (url.startsWith("/")) checkFolder({ ...spec, url });
@@ -187,7 +175,6 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     { title: "Last backup", text: ({ status }) => minuteText(status?.lastBackupTime) },
     { title: "Problem", text: ({ status }) => status?.problem ?? "" },
   ],
-  unusedFields: ({ spec }) => (spec.url.startsWith("/") ? CONNECTION : []),
   details: ({ status }) => [["Last read", minuteText(status?.readTime)]],
   warnings: ({ status }) => [
     ...(status?.problem ? [`It cannot be read: ${status.problem}.`] : []),
@@ -196,6 +183,11 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
   ],
   isFailing: ({ status }) => Boolean(status?.problem),
 });
+
+/** These fields mean nothing for a folder, so `get` and the console leave out their defaults. */
+export function unusedFieldsOfTarget({ url }: BackupTargetSpec): readonly string[] {
+  return url.startsWith("/") ? CONNECTION : [];
+}
 
 /** @param spec with its secrets */
 export function accessOf(spec: BackupTargetSpec, project: string): TargetAccess {
@@ -227,12 +219,6 @@ function keyText({ metadata, spec }: ObjectOf<BackupTarget>): string {
   const named = metadata.secretReferences.find(({ field }) => field === "key");
   if (named !== undefined) return referenceText(named);
   return spec.noEncryption ? "none" : "set";
-}
-
-/** A token belongs to one access key, so the shell's token is not added to another key. */
-function sessionTokenIn(environment: Readonly<Record<string, string | undefined>>, accessKeyId: string): string {
-  const { AWS_ACCESS_KEY_ID = accessKeyId, AWS_SESSION_TOKEN = "" } = environment;
-  return accessKeyId === "" || accessKeyId === AWS_ACCESS_KEY_ID ? AWS_SESSION_TOKEN : "";
 }
 
 /** Returns the key in base64. */

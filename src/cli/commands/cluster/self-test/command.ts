@@ -26,6 +26,7 @@ import { CommandTrace } from "../../../trace/command-trace.ts";
 import { usageError } from "../../../usage-error.ts";
 import { durationMs, wholeNumber } from "../../../values.ts";
 import { startLimit } from "../../../wait.ts";
+import { withAwsVariables } from "../../backup/target.ts";
 import type { StepContext } from "./guests.ts";
 import { type Finding, planSteps, type Scene } from "./steps.ts";
 import { createProject, removeProject, requireTestProject } from "./test-project.ts";
@@ -133,7 +134,7 @@ function targetIn(place: string, project: string, io: CliIo): BackupTargetSpec {
   // An admin has named the endpoint, so it may be at any address.
   const reach = url.startsWith("s3:") ? "nodes" : "";
   const typed = create(BackupTargetSpecSchema, { url, reach, key: io.randomHex(MINIMUM_KEY_BYTES) });
-  const spec = backupTargetKind.fromEnvironment?.(typed, io.environment) ?? typed;
+  const spec = withAwsVariables(typed, io.environment);
   // A wrong option ends the command now, not in its last step.
   return backupTargetKind.normalize?.(spec) ?? spec;
 }
