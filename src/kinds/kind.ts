@@ -173,16 +173,6 @@ export function overrideView<View extends KindView>(view: View, own: Partial<NoI
   return Object.create(view, Object.getOwnPropertyDescriptors(own)) as View;
 }
 
-export interface SpecRequest<T extends KindMessage> {
-  readonly name: string;
-  /** The spec as the request has it. */
-  readonly given: SpecOf<T> | undefined;
-  readonly before: ObjectOf<T> | undefined;
-  /** The request describes the whole object, as a creation and a file do. */
-  readonly isComplete: boolean;
-  readonly view: KindView;
-}
-
 interface KindRules<T extends KindMessage> {
   /** A part of its keys, and the noun of its commands: one lower-case word, or two with a hyphen (`nounOf`). */
   readonly name: string;
@@ -200,20 +190,15 @@ interface KindRules<T extends KindMessage> {
    * @throws BlixardError INVALID_ARGUMENT
    */
   normalize?(spec: SpecOf<T>): SpecOf<T>;
-  /**
-   * Completes a parsed spec with what a request may leave out because nobody can read it. An export leaves out the
-   * secret fields of such a kind.
-   * @throws BlixardError INVALID_ARGUMENT
-   */
-  settle?(spec: SpecOf<T>, request: SpecRequest<T>): SpecOf<T>;
   /** A recovery without the cluster's key has emptied the secret fields. This removes what is useless without them. */
   afterKeyLoss?(object: ObjectOf<T>): ObjectOf<T>;
   /** These secret fields can name a secret of this purpose instead of a value: see `secret-references.ts`. */
   readonly secretPurposes?: Readonly<Record<string, SecretPurpose>>;
-  /** The object's project is used without being named here. */
-  uses?(spec: SpecOf<T>): readonly Use[];
-  /** Returns what the part `assigned` still uses, although the spec may no longer name it. */
-  keeps?(object: ObjectOf<T>): readonly Use[];
+  /**
+   * The object's project is used without being named here.
+   * @param assigned may still use what the spec no longer names. Absent: only the uses of the spec are wanted
+   */
+  uses?(spec: SpecOf<T>, assigned?: T["assigned"]): readonly Use[];
   /** The spec has `VmSpec vm` and the field `template`. `vm-settings.ts` has what follows from that. */
   readonly vm?: {
     readonly fixed: FixedVmFields;
@@ -242,8 +227,6 @@ interface KindRules<T extends KindMessage> {
   withdraws?(before: ObjectOf<T>, after: ObjectOf<T>, view: KindView): readonly Claim[];
   /** Returns the spec without the unique values that users choose. An apply needs it to swap them between objects. */
   withoutClaims?(spec: SpecOf<T>): SpecOf<T>;
-  /** Returns the usage that the object counts towards the quotas of its project. */
-  usage?(spec: SpecOf<T>): Usage;
   /**
    * Returns what remains of an object that a user deletes: nothing, or an object in the project `TRASH`.
    * @throws BlixardError to refuse the request

@@ -20,8 +20,13 @@ export function useOfProject(project: string): UsedObject {
   return { kind: PROJECT_KIND, project, name: project, field: "project" };
 }
 
-export function usesOf(kind: Kind, project: string, spec: ObjectOf["spec"]): readonly UsedObject[] {
-  const named = [...(kind.uses?.(spec) ?? []), ...usesOfVm(vmOf(spec))].map((use) => ({ ...use, project }));
+export function usesOf(
+  kind: Kind,
+  project: string,
+  spec: ObjectOf["spec"],
+  assigned?: ObjectOf["assigned"],
+): readonly UsedObject[] {
+  const named = [...(kind.uses?.(spec, assigned) ?? []), ...usesOfVm(vmOf(spec))].map((use) => ({ ...use, project }));
   return isProjectKind(kind) ? named : [useOfProject(project), ...named];
 }
 
@@ -29,11 +34,11 @@ export function linksOf(kind: Kind, object: ObjectOf | undefined): Links {
   if (object === undefined || object.metadata.project === TRASH) return noLinks;
   const { project, secretReferences } = object.metadata;
   const pinned = kind.vm?.pinned(object).flatMap(({ vm }) => usesOfVm(vm)) ?? [];
-  const kept = [...pinned, ...usesOfReferences(secretReferences), ...(kind.keeps?.(object) ?? [])].map((use) => ({
-    ...use,
-    project,
-  }));
-  return { uses: [...usesOf(kind, project, object.spec), ...kept], claims: kind.claims?.(object) ?? [] };
+  const kept = [...pinned, ...usesOfReferences(secretReferences)].map((use) => ({ ...use, project }));
+  return {
+    uses: [...usesOf(kind, project, object.spec, object.assigned), ...kept],
+    claims: kind.claims?.(object) ?? [],
+  };
 }
 
 /** Returns the qualified names of the images and templates from which the object creates VMs. */

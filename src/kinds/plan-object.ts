@@ -1,10 +1,12 @@
 /** Applies a request to an object of any kind. Pure. */
-import { create, type Message } from "@bufbuild/protobuf";
+import { create, isMessage, type Message } from "@bufbuild/protobuf";
 import { hasSameContent } from "#base/same-content.ts";
 import { type Change, MetadataSchema, type ValueSources } from "#gen/api/blixard/v1/object_pb.ts";
+import { type SecretSpec, SecretSpecSchema } from "#gen/api/blixard/v1/secret_pb.ts";
 import { describe, invalid, isObjectId, parseLabels, parseObjectName } from "#model/names.ts";
 import { kindNamed } from "./all-kinds.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
+import { type StoredSecret, withValue } from "./declared/secret/secret.ts";
 import {
   type AssignRequest,
   isDefaultProject,
@@ -168,7 +170,14 @@ function planSpec<T extends KindMessage>(
   const written = isComplete || before === undefined ? given : mergeSpec(kind, withReferences(kind, before), changes);
   const resolved = resolveReferences(view, kind, before?.metadata.project ?? projectOf(kind, changes), written);
   const spec = parseSpec(kind, resolved.spec);
-  return { ...resolved, spec: kind.settle?.(spec, { name, given, before, isComplete, view }) ?? spec };
+  if (!isMessage(spec, SecretSpecSchema)) return { ...resolved, spec };
+  const request = {
+    name,
+    given: given as SecretSpec | undefined,
+    before: before as StoredSecret | undefined,
+    isComplete,
+  };
+  return { ...resolved, spec: { ...spec, ...withValue(view, spec, request) } };
 }
 
 /** @throws BlixardError OBJECT_CHANGED; as `findObject` */

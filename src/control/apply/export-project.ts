@@ -3,6 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
+import { secretKind } from "#kinds/declared/secret/secret.ts";
 import { isDefaultProject, type Kind, nameOf, type ObjectName, type ObjectOf, type SpecField } from "#kinds/kind.ts";
 import { type FieldValue, isSet, readField } from "#kinds/spec.ts";
 import { describePrincipal, type Principal } from "#model/access/principal.ts";
@@ -69,7 +70,8 @@ function exportObject(kind: Kind, object: ObjectOf, reader: Principal): readonly
   const vm = kind.vm && specWith(owner, readGivenVm(vmOf(spec)), sourcesFor(reader, metadata.valueSources));
   const valueOf = (each: SpecField): FieldValue => {
     const value = readField(spec, each);
-    if (!isSet(spec, each) || (each.isSecret && kind.settle !== undefined)) return undefined;
+    // A secret keeps its value if a file has none.
+    if (!isSet(spec, each) || (each.isSecret && kind === secretKind)) return undefined;
     const field = each.descriptor.name;
     const named = referencesIn(object, each);
     if (each.isSecret)

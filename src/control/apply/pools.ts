@@ -15,6 +15,7 @@ import {
 import { titleOfObject } from "#kinds/object-errors.ts";
 import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/declared/project.ts";
 import { linksOfVm } from "#kinds/declared/vm-links.ts";
+import { usageOfObject } from "#kinds/declared/volume.ts";
 import { addressCountOf } from "#model/network/plan-address.ts";
 import {
   holdingExceeded,
@@ -131,7 +132,7 @@ export function createPools(view: StoreView, planned: KindView) {
       const { spec, metadata } = object;
       const networks = (kind.uses?.(spec) ?? []).filter((used) => used.kind === networkKind.name);
       return [
-        ...ofRecord(metadata.project, kind.usage?.(spec) ?? noUsage),
+        ...ofRecord(metadata.project, usageOfObject(object)),
         ...networks.flatMap(({ name }) => ofMember(kind, metadata.project, name)),
         ...(isMessage(object, ServiceSchema)
           ? ofAddress(metadata.project, object.spec.network, object.assigned?.address)

@@ -1,5 +1,5 @@
 /** A volume is a disk that outlives its VM. `disks/rules/vm-volumes.ts` has the rules for its data. */
-import { create } from "@bufbuild/protobuf";
+import { create, isMessage } from "@bufbuild/protobuf";
 import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { type DiskSet as DiskSetMessage, DiskSetSchema } from "#gen/api/blixard/v1/disk_set_pb.ts";
 import {
@@ -9,12 +9,13 @@ import {
   VolumeDeletionSchema,
   VolumeSchema,
   VolumeService,
+  VolumeSpecSchema,
 } from "#gen/api/blixard/v1/volume_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { type DiskSet, type DiskSetState, expireWithOwner, isRestorable, TRASH_MS } from "#disks/rules/disk-set.ts";
 import { invalid } from "#model/names.ts";
-import { noUsage } from "#model/quota.ts";
+import { noUsage, type Usage } from "#model/quota.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
@@ -76,7 +77,6 @@ export const volumeKind: Kind<Volume> = defineKind({
     if (before !== undefined) checkUpdate(view, before, volume);
     return volume.assigned ?? create(VolumeAssignedSchema);
   },
-  usage: ({ sizeBytes, copies }) => ({ ...noUsage, diskBytes: Number(sizeBytes) * copies }),
   remains(volume, { time }, view) {
     const { name, project, id } = volume.metadata;
     if (volume.spec.protect) {
@@ -120,6 +120,12 @@ export const volumeKind: Kind<Volume> = defineKind({
   isFailing: ({ status }) => status?.hasFailed === true || status?.state === "lost" || status?.state === "unavailable",
   deliverTo: (volume) => dataOf(volume).diskSets.map(({ nodeId }) => nodeId),
 });
+
+/** Among objects, only volumes count towards the quotas for VMs and disks, and not while they are in the trash. */
+export function usageOfObject(object: ObjectOf | undefined): Usage {
+  if (!isMessage(object?.spec, VolumeSpecSchema) || object.metadata.project === TRASH) return noUsage;
+  return { ...noUsage, diskBytes: Number(object.spec.sizeBytes) * object.spec.copies };
+}
 
 function checkUpdate(view: KindView, before: VolumeObject, { spec, metadata }: VolumeObject): void {
   if (spec.sizeBytes < before.spec.sizeBytes) {

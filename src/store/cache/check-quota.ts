@@ -1,8 +1,8 @@
 /** Checks a request against the quotas of its project, as the cache has them. */
 import type { ProjectSpec } from "#gen/api/blixard/v1/project_pb.ts";
-import { allKinds } from "#kinds/all-kinds.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/declared/project.ts";
+import { usageOfObject, volumeKind } from "#kinds/declared/volume.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import { type ProjectObject, qualifiedName } from "#model/project.ts";
 import {
@@ -119,11 +119,8 @@ export function* holdersOf(view: StoreView, project: string): Generator<Holder> 
 
 /** Everything but VMs that counts towards the quotas. */
 export function* otherHoldersOf(view: StoreView, project: string): Generator<Holder> {
-  for (const kind of allKinds) {
-    if (kind.usage === undefined) continue;
-    for (const { metadata, spec } of view.objects(kind, { project })) {
-      yield { title: `${kind.name} ${metadata.name}`, usage: kind.usage(spec) };
-    }
+  for (const volume of view.objects(volumeKind, { project })) {
+    yield { title: `volume ${volume.metadata.name}`, usage: usageOfObject(volume) };
   }
   for (const { value } of view.images.values()) {
     if (value.project !== project) continue;

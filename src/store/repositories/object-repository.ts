@@ -8,6 +8,7 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
+import { usageOfObject } from "#kinds/declared/volume.ts";
 import { type Kind, type KindMessage, nameOf, type ObjectName, type ObjectOf, pathOf, TRASH } from "#kinds/kind.ts";
 import { imagesOfObject, linksOf } from "#kinds/links.ts";
 import { describeObject } from "#kinds/object-errors.ts";
@@ -23,7 +24,7 @@ import { joinInSequence, viewAfter } from "../writes/joined-objects.ts";
 import { planLinks, requireUnclaimed } from "../writes/link-writes.ts";
 import { type Answered, type Once, type Operation, settleOnce } from "../writes/operations.ts";
 import { deleteKey, putRecord, unchanged } from "../writes/transaction-parts.ts";
-import { type Growth, growthOf, noUsage, type Usage } from "#model/quota.ts";
+import { type Growth, growthOf, noUsage } from "#model/quota.ts";
 import { type QuotaGate, withoutQuotas } from "../writes/quota-gate.ts";
 
 export interface ObjectWrite<T extends KindMessage> {
@@ -156,10 +157,8 @@ export function planObjectWrite<T extends KindMessage>(
     compare.push({ kind: "prefixEmpty", prefix: usePrefix(left) });
   }
   if (after !== undefined && after !== before) success.push(putRecord(objectKey(name), objectCodec(kind), after));
-  const usageOf = (each: ObjectOf<T> | undefined): Usage =>
-    (each && each.metadata.project !== TRASH && kind.usage?.(each.spec)) || noUsage;
   const addsRecords = after !== undefined && after.metadata.project !== TRASH;
-  const usage = growthOf(usageOf(before), usageOf(after));
+  const usage = growthOf(usageOfObject(before), usageOfObject(after));
   // A large deletion counts towards the rate of writes of its own project.
   const project = name.project === TRASH ? (left ?? name).project : name.project;
   return {

@@ -17,16 +17,7 @@ import { formatSize } from "#base/quantity.ts";
 import { invalid, listFirst } from "#model/names.ts";
 import { choiceField, flagField, type TextField } from "#model/vm/vm-field-kinds.ts";
 import { minuteText } from "#wire/common-codec.ts";
-import {
-  defineKind,
-  type Kind,
-  type KindView,
-  nameOf,
-  type ObjectOf,
-  type SpecRequest,
-  TRASH,
-  type Use,
-} from "../../kind.ts";
+import { defineKind, type Kind, type KindView, nameOf, type ObjectOf, TRASH, type Use } from "../../kind.ts";
 import { objectNotFound, titleOfObject } from "../../object-errors.ts";
 import { projectKind } from "../project.ts";
 import {
@@ -74,7 +65,6 @@ export const secretKind: Kind<Secret> = defineKind({
     }),
   },
   changeable: ["value", "valueBase64", "generate"],
-  settle,
   assign,
   afterKeyLoss: (secret) => withoutOlderValues(secret, secret.assigned?.deletion),
   remains(secret, { time }, view) {
@@ -166,7 +156,24 @@ function valueField(summary: string): TextField {
   return { title: "Value", summary, kind: "text", default: "", maximumLength: 2 * MAXIMUM_SECRET_BYTES, parse };
 }
 
-function settle(spec: SecretSpec, { name, given, before, isComplete, view }: SpecRequest<Secret>): SecretSpec {
+interface SecretRequest {
+  readonly name: string;
+  /** The spec as the request has it. */
+  readonly given: SecretSpec | undefined;
+  readonly before: StoredSecret | undefined;
+  /** The request describes the whole object, as a creation and a file do. */
+  readonly isComplete: boolean;
+}
+
+/**
+ * Completes a parsed spec with its value. Nobody can read that, so even a complete request may leave it out.
+ * @throws BlixardError INVALID_ARGUMENT
+ */
+export function withValue(
+  view: KindView,
+  spec: SecretSpec,
+  { name, given, before, isComplete }: SecretRequest,
+): SecretSpec {
   const { value = "", valueBase64 = "", generate = false } = given ?? {};
   if ([value, valueBase64, generate].filter(Boolean).length > 1)
     throw invalid("spec.value", "the value is given in several ways", "Give one of value, value_base64 and generate.");
