@@ -173,6 +173,12 @@ export function overrideView<View extends KindView>(view: View, own: Partial<NoI
   return Object.create(view, Object.getOwnPropertyDescriptors(own)) as View;
 }
 
+/**
+ * A group is named after an object of a delivered kind in the same project, or after a node. A node needs the groups that
+ * its VMs use, and its own.
+ */
+export type DeliveryGroup = Pick<ObjectName, "kind" | "name"> | { readonly nodeId: string };
+
 interface KindRules<T extends KindMessage> {
   /** A part of its keys, and the noun of its commands: one lower-case word, or two with a hyphen (`nounOf`). */
   readonly name: string;
@@ -251,22 +257,16 @@ interface KindRules<T extends KindMessage> {
   warnings?(object: ObjectOf<T>): readonly string[];
   /** Says whether an object with warnings does not do its work at all. Such problems come first. */
   isFailing?(object: ObjectOf<T>): boolean;
-  /** Nodes get the object, without its status, if they need its group. */
+  /** Nodes get the object, without its status, if they need one of its groups. */
   readonly delivery?: {
-    /**
-     * An object in the same project, which may be this one, and whose kind is delivered, too. A node needs the groups
-     * that its VMs use. Undefined: no node needs the object.
-     */
-    group(object: ObjectOf<T>, view: KindView): Pick<ObjectName, "kind" | "name"> | undefined;
-    /** If true, every node needs the whole group. */
+    groups(object: ObjectOf<T>, view: KindView): readonly DeliveryGroup[];
+    /** If true, every node needs these groups. */
     isEverywhere?(object: ObjectOf<T>): boolean;
-    /** VMs do not need the object by using it, and it brings no facts about other nodes with it. */
-    readonly isSetting?: true;
+    /** A node does not need the object just because a VM uses it, and gets no facts about other nodes with it. */
+    readonly ignoresUsers?: true;
     /** Where the object is needed everywhere, every node also exports telemetry of its project. */
     readonly makesTelemetry?: true;
   };
-  /** Replaces `delivery`: only the returned nodes get the object. */
-  deliverTo?(object: ObjectOf<T>): readonly string[];
 }
 
 export interface KindDeclaration<T extends KindMessage> extends KindRules<T> {

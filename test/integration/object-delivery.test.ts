@@ -33,7 +33,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 const group: Kind<Project> = {
   ...projectKind,
   delivery: {
-    group: ({ metadata }) => ({ kind: "project", name: metadata.name }),
+    groups: ({ metadata }) => [{ kind: "project", name: metadata.name }],
     isEverywhere: ({ metadata }) => "published" in metadata.labels,
   },
 };

@@ -1,6 +1,6 @@
 /**
  * Gives each node the objects that it needs. Delivered objects belong to groups, such as a network with its rules. A node
- * needs the groups that its VMs use, the projects of its guests, and the groups that are needed everywhere.
+ * needs the groups that its VMs use, the projects of its guests, its own group, and those that are needed everywhere.
  *
  *   cache ─► one loop for all nodes: encodes what changed ─► its group ─► the nodes that need the group
  *
@@ -48,31 +48,28 @@ const EVERYWHERE = "everywhere";
 
 export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDelivery {
   const { cache, clock, kinds = { stored: allKinds, derived: derivedKinds } } = options;
-  const stored = kinds.stored.filter((kind) => kind.delivery !== undefined || kind.deliverTo !== undefined);
+  const stored = kinds.stored.filter((kind) => kind.delivery !== undefined);
   const queues = createDeliveryQueues(clock);
   const needs = createNodeNeeds(cache, stored, queues);
   const filled = Promise.withResolvers<void>();
 
   function refreshObject(kind: Kind, id: string): void {
     const object = cache.snapshot().objectById(kind, id);
-    if (kind.deliverTo !== undefined) {
-      const value = object && toBinary(kind.schema, object);
-      const nodeIds = object === undefined ? [] : kind.deliverTo(object);
-      return queues.setAddressed({ kind: kind.name, id, value, nodeIds });
-    }
     for (const { name, schema, deriveFromObject } of kinds.derived) {
       if (deriveFromObject === undefined) continue;
       const message = object && deriveFromObject(object);
-      queues.setItem(name, id, message && { group: EVERYWHERE, everywhere: [], value: toBinary(schema, message) });
+      queues.setItem(name, id, message && { groups: [EVERYWHERE], everywhere: [], value: toBinary(schema, message) });
     }
     const { delivery } = kind;
-    const owner = object && delivery?.group(object, cache.snapshot());
-    if (object === undefined || owner === undefined) return queues.setItem(kind.name, id, undefined);
+    const owners = (object && delivery?.groups(object, cache.snapshot())) ?? [];
+    if (object === undefined || owners.length === 0) return queues.setItem(kind.name, id, undefined);
     const { project } = object.metadata;
-    const group = pathOf({ ...owner, project });
-    const groups = delivery?.makesTelemetry === true ? [group, pathOf(useOfProject(project))] : [group];
-    const everywhere = delivery?.isEverywhere?.(object) === true ? groups : [];
-    queues.setItem(kind.name, id, { group, everywhere, value: toBinary(kind.schema, object) });
+    const groups = owners.map((owner) =>
+      "nodeId" in owner ? groupOfNode(owner.nodeId) : pathOf({ ...owner, project }),
+    );
+    const destination = delivery?.makesTelemetry === true ? [pathOf(useOfProject(project))] : [];
+    const everywhere = delivery?.isEverywhere?.(object) === true ? [...groups, ...destination] : [];
+    queues.setItem(kind.name, id, { groups, everywhere, value: toBinary(kind.schema, object) });
   }
 
   function refreshNode(nodeId: string): void {
@@ -81,7 +78,7 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
       if (deriveFromNode === undefined) continue;
       const message = node && deriveFromNode(node);
       const group = isEverywhere === true ? EVERYWHERE : NODES;
-      queues.setItem(name, nodeId, message && { group, everywhere: [], value: toBinary(schema, message) });
+      queues.setItem(name, nodeId, message && { groups: [group], everywhere: [], value: toBinary(schema, message) });
     }
   }
 
@@ -92,7 +89,7 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
       if (derive === undefined) continue;
       const fact = vm && derive(vm, view);
       const everywhere = fact?.isEverywhere === true ? [pathOf(fact.group)] : [];
-      const item = fact && { group: pathOf(fact.group), everywhere, value: toBinary(schema, fact.message) };
+      const item = fact && { groups: [pathOf(fact.group)], everywhere, value: toBinary(schema, fact.message) };
       queues.setItem(name, vmId, item);
     }
   }
@@ -141,10 +138,14 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
   return { watch, follow };
 }
 
+function groupOfNode(nodeId: string): string {
+  return `node ${nodeId}`;
+}
+
 function scopeOf({ objectIds, vmIds, nodeIds }: StoreChange, view: StoreView, kinds: readonly Kind[]): Scope {
   const objects = kinds.flatMap((kind) => [...(objectIds.get(kind.name) ?? [])].map((id) => ({ kind, id })));
   const users = objects.flatMap(({ kind, id }) => {
-    const object = kind.delivery?.isSetting === true ? undefined : view.objectById(kind, id);
+    const object = kind.delivery?.ignoresUsers === true ? undefined : view.objectById(kind, id);
     return object === undefined ? [] : [...view.usersOf(nameOf(kind, object)).values()];
   });
   // A route is in the group of its service, and moves with it.
@@ -166,7 +167,7 @@ function scopeOf({ objectIds, vmIds, nodeIds }: StoreChange, view: StoreView, ki
 
 /** Tracks which groups each node needs. */
 function createNodeNeeds(cache: Pick<WatchCache, "snapshot">, stored: readonly Kind[], queues: DeliveryQueues) {
-  const grouped = stored.filter(({ delivery }) => delivery !== undefined && delivery.isSetting !== true);
+  const grouped = stored.filter(({ delivery }) => delivery !== undefined && delivery.ignoresUsers !== true);
   const isUsable = (path: string): boolean => grouped.some(({ name }) => path.startsWith(`${name}/`));
   /** Each VM that uses a group has an entry with its nodes, and a text that changes when their needs may change. */
   const needs = new Map<string, { readonly nodeIds: readonly string[]; readonly text: string }>();
@@ -194,7 +195,7 @@ function createNodeNeeds(cache: Pick<WatchCache, "snapshot">, stored: readonly K
       ...vmIds.filter((id) => hasGuest(assignments.get(id))).flatMap(destinationOfVm),
     ]);
     if (groups.values().some(isUsable)) groups.add(NODES);
-    return groups.add(EVERYWHERE);
+    return groups.add(EVERYWHERE).add(groupOfNode(nodeId));
   }
 
   /** Returns the nodes whose needs may have changed. */

@@ -111,8 +111,8 @@ export const projectKind = defineKind({
   },
   // The headers are secret, so only the nodes that export the project's telemetry get them.
   delivery: {
-    group: ({ metadata, spec }) => (spec.otlpEndpoint === "" ? undefined : { kind: PROJECT_KIND, name: metadata.name }),
-    isSetting: true,
+    groups: ({ metadata, spec }) => (spec.otlpEndpoint === "" ? [] : [{ kind: PROJECT_KIND, name: metadata.name }]),
+    ignoresUsers: true,
   },
   status({ metadata }, view) {
     const { vmCount, vcpus, memoryBytes, diskBytes } = view.usageOf(metadata.name);

@@ -118,7 +118,7 @@ export const volumeKind: Kind<Volume> = defineKind({
     return [`It is ${state}${state === "attached" || state === "detached" ? ", but" : ":"} ${message}.`];
   },
   isFailing: ({ status }) => status?.hasFailed === true || status?.state === "lost" || status?.state === "unavailable",
-  deliverTo: (volume) => dataOf(volume).diskSets.map(({ nodeId }) => nodeId),
+  delivery: { groups: (volume) => dataOf(volume).diskSets.map(({ nodeId }) => ({ nodeId })), ignoresUsers: true },
 });
 
 /** Among objects, only volumes count towards the quotas for VMs and disks, and not while they are in the trash. */

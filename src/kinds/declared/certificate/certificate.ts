@@ -91,9 +91,9 @@ export const certificateKind: Kind<Certificate> = defineKind({
   warnings,
   isFailing: ({ assigned, status }) => assigned?.served === undefined || status?.state === "expired",
   delivery: {
-    group: ({ metadata }) => ({ kind: "certificate", name: metadata.name }),
+    groups: ({ metadata }) => [{ kind: "certificate", name: metadata.name }],
     isEverywhere: () => true,
-    isSetting: true,
+    ignoresUsers: true,
   },
 });
 

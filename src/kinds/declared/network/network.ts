@@ -105,7 +105,7 @@ export const networkKind: Kind<Network> = defineKind({
       ? ["Its egress ranges have no effect without egress."]
       : []),
   ],
-  delivery: { group: ({ metadata }) => ({ kind: "network", name: metadata.name }) },
+  delivery: { groups: ({ metadata }) => [{ kind: "network", name: metadata.name }] },
 });
 
 export function networkOf({ metadata, spec, assigned }: ObjectOf<Network>): PrivateNetwork {

@@ -177,10 +177,10 @@ export const routeKind: Kind<Route> = defineKind({
   isFailing: ({ assigned, status }) =>
     assigned?.former === undefined && status?.servingCount === 0 && status.selectedCount > 0,
   delivery: {
-    group(route, view) {
+    groups(route, view) {
       const { metadata, spec } = asServedIn(view, route);
-      if (spec.redirect !== "") return { kind: routeKind.name, name: metadata.name };
-      return useOfNetwork(view.object(serviceKind, metadata.project, spec.service)?.spec.network ?? "");
+      if (spec.redirect !== "") return [{ kind: routeKind.name, name: metadata.name }];
+      return [useOfNetwork(view.object(serviceKind, metadata.project, spec.service)?.spec.network ?? "")];
     },
     isEverywhere: ({ spec }) => !spec.disabled,
     makesTelemetry: true,

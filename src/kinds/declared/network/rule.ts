@@ -83,7 +83,7 @@ export const ruleKind: Kind<Rule> = defineKind({
     ...(status?.sourceCount === 0 && from.length > 0 && !from.includes(OUTSIDE) ? [noMatchText(network, from)] : []),
     ...(status?.targetCount === 0 && to.length > 0 ? [noMatchText(network, to)] : []),
   ],
-  delivery: { group: ({ spec }) => useOfNetwork(spec.network) },
+  delivery: { groups: ({ spec }) => [useOfNetwork(spec.network)] },
 });
 
 export function ruleOf({ metadata, spec, assigned }: ObjectOf<Rule>): NetworkRule {

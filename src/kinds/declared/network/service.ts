@@ -240,7 +240,7 @@ export const serviceKind: Kind<Service> = defineKind({
   warnings,
   isFailing: ({ status }) => status?.servingCount === 0 && status.selectedCount > 0,
   delivery: {
-    group: ({ spec }) => useOfNetwork(spec.network),
+    groups: ({ spec }) => [useOfNetwork(spec.network)],
     isEverywhere: ({ spec }) => spec.publish.length > 0 || spec.address !== "",
   },
 });
