@@ -7,9 +7,10 @@ import { once as onceEvent } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
 import { addressFromNumber, readRange } from "#model/address-range.ts";
 import { createEdge } from "#network/edge/edge.ts";
-import { testHost } from "#network/host/test-host.ts";
+import { wireGuardDirOf } from "#network/host/wireguard-go.ts";
 import { findTool } from "#process/find-tool.ts";
 import { readProcessStat } from "#process/identity.ts";
+import { findServing } from "#process/keeper/program-directory.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { LAB_PROXY } from "#test/support/lab-edge.ts";
@@ -23,6 +24,8 @@ import { bootstrap, median } from "./statistics.ts";
 
 const BLOCKS = 5;
 const GIB = 2 ** 30;
+/** wireguard-go can need a minute for one GiB. */
+const ENCRYPTED_GIBS = 1 / 8;
 const PORT = 9000;
 /** The regular checks of a network are not part of a transfer or a change. */
 const WITHOUT_CHECKS = { checkIntervalMs: 3_600_000 };
@@ -54,39 +57,42 @@ interface Way {
   readonly server: LabNamespace;
   readonly address: string;
   readonly port: number;
+  /** The size of one transfer. Default 1. */
+  readonly gibs?: number;
 }
 
 async function benchTransfers(): Promise<BenchmarkRow[]> {
   await using scene = await createNetworkScene(2, WITHOUT_CHECKS);
   const [client, server] = [await scene.lab.addMachine(11), await scene.lab.addMachine(12)];
   await server.call("pour", { address: server.address, port: PORT });
-  const host = await testHost(labTools, true);
-  const hasWireGuard = "hasWireGuard" in host && host.hasWireGuard;
   const ways = [
     { client, server, address: server.address, port: PORT },
     await throughNetwork(scene, false),
-    ...(hasWireGuard ? [await throughNetwork(scene, true)] : []),
+    await throughNetwork(scene, true),
   ];
-  const [bridge = [], plain = [], encrypted] = await alternate(ways.map((way) => () => transfer(way)));
+  // Without the kernel's WireGuard, each node runs wireguard-go.
+  const programs = scene.nodes.flatMap(({ runDir }) => findServing(wireGuardDirOf(runDir))?.identity.pid ?? []);
+  const [bridge = [], plain = [], encrypted = []] = await alternate(ways.map((way) => () => transfer(way, programs)));
+  const wireGuard = programs.length > 0 ? "wireguard-go" : "the kernel's WireGuard";
   return [
     rowOf("CPU per GiB: plain bridge", "s", bridge),
     rowOf("CPU per GiB: private network on two nodes, with a rule", "s", plain),
     rowOf("  over a plain bridge", "×", ratios(plain, bridge), speedBudget({ atMost: 1.6 })),
-    ...(encrypted === undefined ? [] : [rowOf("CPU per GiB: the same with WireGuard", "s", encrypted)]),
+    rowOf(`CPU per GiB: the same with ${wireGuard}`, "s", encrypted),
+    rowOf("  over the network without encryption", "×", ratios(encrypted, plain)),
   ];
 }
 
-async function transfer({ client, server, address, port }: Way): Promise<number> {
-  const pids = [
-    process.pid,
-    client.pid,
-    server.pid,
-    ...allPids().filter((pid) => readProcessStat(pid)?.parentPid === 2),
-  ];
+async function transfer(
+  { client, server, address, port, gibs = 1 }: Way,
+  programs: readonly number[],
+): Promise<number> {
+  const kernelThreads = allPids().filter((pid) => readProcessStat(pid)?.parentPid === 2);
+  const pids = [process.pid, client.pid, server.pid, ...programs, ...kernelThreads];
   const before = pids.map(cpuSecondsOf);
-  await client.call("drain", { address, port, bytes: GIB });
+  await client.call("drain", { address, port, bytes: gibs * GIB });
   const used = pids.map((pid, index) => Math.max(0, cpuSecondsOf(pid) - (before[index] ?? 0)));
-  return used.reduce((sum, seconds) => sum + seconds);
+  return used.reduce((sum, seconds) => sum + seconds) / gibs;
 }
 
 async function throughNetwork(scene: NetworkScene, isEncrypted: boolean): Promise<Way> {
@@ -101,7 +107,7 @@ async function throughNetwork(scene: NetworkScene, isEncrypted: boolean): Promis
   );
   if (client === undefined || server === undefined) throw new Error("the scene needs two nodes");
   await server.call("pour", { address: server.address, port: PORT });
-  return { client, server, address: server.address, port: PORT };
+  return { client, server, address: server.address, port: PORT, ...(isEncrypted && { gibs: ENCRYPTED_GIBS }) };
 }
 
 // --- One new VM

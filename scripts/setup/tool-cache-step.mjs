@@ -25,6 +25,7 @@ const ROOTS = [
   "python3-prometheus-client",
   "slirp4netns",
   "umoci",
+  "wireguard-go",
   "wireguard-tools",
 ];
 

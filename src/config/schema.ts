@@ -5,6 +5,7 @@
  * docs/reference/configuration.md and the type `Config` follow. Rules between keys belong in `rules.ts`, `OTEL_*`
  * variables in `otel-variables.ts`.
  */
+import { PATH_MTU } from "#model/network/mtu.ts";
 import { DEFAULT_SCRUB_INTERVAL_MS } from "#disks/rules/disk-copy.ts";
 import type { Destinations } from "./destinations.ts";
 import { acmeKeys } from "./acme-keys.ts";
@@ -176,6 +177,10 @@ export const configSchema = {
     tunnel_port: optional(
       integer({ minimum: 1, maximum: 65_534 }),
       "UDP port of VXLAN. WireGuard uses the next port (default: the port of `node.bind`).",
+    ),
+    tunnel_mtu: optional(
+      integer({ minimum: PATH_MTU.minimum, maximum: PATH_MTU.maximum }),
+      "MTU of the paths to other nodes, in bytes. Set it if they carry less than the interface does (default: the MTU that the interface with the tunnel's address has when the node starts).",
     ),
     http_listen: withDefault(
       fixedAddress,

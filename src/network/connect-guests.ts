@@ -74,7 +74,7 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
         // The update that has brought the member may have failed since.
         if (networkOf(vmId)?.problem !== undefined) throw unavailable(vmId);
         await prepareTap(router, vmId);
-        const { name, range, egress } = router.view().network;
+        const { name, range, egress, mtuBytes } = router.view().network;
         const { address } = require(vmId).member;
         const searchDomains = [domainOf(name), ...(egress ? readHostResolver().searchDomains : [])];
         const lease = {
@@ -84,7 +84,7 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
           domain: domainOf(name),
           searchDomains,
         };
-        return { namespacePath: router.namespace.path, lease };
+        return { namespacePath: router.namespace.path, lease, mtuBytes };
       });
     },
     async connect(vmId, connections) {

@@ -19,8 +19,9 @@ import { connectGuests } from "./connect-guests.ts";
 import { tapNameOf } from "./guest-interface.ts";
 import { createGuestPorts } from "./guest-ports.ts";
 import { createNetworkTools, type NetworkHost } from "./host/network-tools.ts";
-import { ensureWireGuardKeys, testHost } from "./host/test-host.ts";
-import { createTunnels, type TunnelsOptions } from "./host/tunnels.ts";
+import { ensureWireGuardKeys, readPathMtu, testHost, type WireGuardKind } from "./host/test-host.ts";
+import type { TunnelsOptions } from "./host/tunnel-options.ts";
+import { createTunnels } from "./host/tunnels.ts";
 import { KeptNetwork } from "./keep-network.ts";
 import type { Edge } from "./edge/edge.ts";
 import { type NetworkMetrics, observeNetworks } from "./network-metrics.ts";
@@ -37,6 +38,8 @@ export interface NetworkPlaneOptions {
   readonly nodeId: string;
   /** An IPv4 address of this machine, and its UDP ports. Undefined: it has no such address. */
   readonly tunnel: { readonly address: string | undefined; readonly vxlan: number; readonly wireGuard: number };
+  /** The MTU of the paths to other nodes. Default: that of the interface with the tunnel's address. */
+  readonly pathMtuBytes?: number | undefined;
   readonly limits: ConnectionLimits;
   /** The proxy answers challenges here. */
   readonly httpAddress: HttpAddress;
@@ -56,6 +59,8 @@ export interface NetworkPlaneOptions {
   readonly hostNamespacePath?: string;
   /** The node looks for damage at this interval, unless it has many networks. Default 10 s. */
   readonly checkIntervalMs?: number;
+  /** Tests set this. Default: the best that the host has. */
+  readonly wireGuardKind?: WireGuardKind | "none";
 }
 
 const DEFAULT_CHECK_INTERVAL_MS = 10_000;
@@ -66,7 +71,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   const { nodeId, edge, tools, clock, telemetry, checkIntervalMs = DEFAULT_CHECK_INTERVAL_MS } = options;
   const { logger, tasks } = telemetry;
   const directory = join(options.runDir, "networks");
-  const host = { ...options, directory, toolsIn: createNetworkTools(tools, directory), logger, tasks };
+  const host = { ...options, directory, toolsIn: createNetworkTools(tools), logger, tasks, metrics: telemetry.metrics };
   const state = createNetworkState(nodeId);
   const networks = new Map<string, KeptNetwork>();
   /** Networks that are being removed. They still need their tunnels. */
@@ -74,7 +79,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   let isStopping = false;
   let updated = Promise.withResolvers<void>();
   let support: NetworkSupport | undefined;
-  let privateKey: string | undefined;
+  let wireGuard: TunnelsOptions["wireGuard"];
   let hasHeardFromCluster = false;
   /** These two are created with the first network. */
   let carrier: ReturnType<typeof keepTunnels> | undefined;
@@ -82,7 +87,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   const networkOf = (vmId: string) => networks.get(state.member(vmId)?.networkId ?? "");
 
   function add(view: NetworkView): KeptNetwork {
-    carrier ??= keepTunnels({ ...host, privateKey }, state, () => [...networks.values(), ...leaving.keys()]);
+    carrier ??= keepTunnels({ ...host, wireGuard }, state, () => [...networks.values(), ...leaving.keys()]);
     metrics ??= observeNetworks(networks, telemetry, checkIntervalMs);
     const { id, tunnelId } = view.network;
     const inTheWay = [...leaving].filter(
@@ -138,7 +143,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   });
   return {
     async start() {
-      ({ support, privateKey } = await findSupport(options));
+      ({ support, wireGuard } = await findSupport(host));
       if (support.kind === "unsupported") return support;
       await mkdir(directory, { recursive: true, mode: 0o700 });
       const left = [...state.apply(await readRecords(directory)).keys()].flatMap((id) => state.view(id) ?? []);
@@ -204,7 +209,7 @@ function planCheckDelayMs(intervalMs: number, networkCount: number, random: numb
 
 /** Keeps the tunnels that the networks need, and records the nodes for the next daemon. */
 function keepTunnels(
-  options: NetworkPlaneOptions & NetworkHost & Pick<TunnelsOptions, "privateKey">,
+  options: NetworkPlaneOptions & NetworkHost & Pick<TunnelsOptions, "wireGuard" | "metrics">,
   state: NetworkState,
   networks: () => readonly KeptNetwork[],
 ) {
@@ -232,23 +237,27 @@ function keepTunnels(
   return { tunnels, loop, wake: changed.wake };
 }
 
-async function findSupport({ tunnel, tools, isRoot, dataDir, telemetry }: NetworkPlaneOptions) {
-  const unsupported = (reason: string) => ({
-    support: { kind: "unsupported", reason } as const,
-    privateKey: undefined,
-  });
+async function findSupport(options: NetworkPlaneOptions & NetworkHost) {
+  const { tunnel, tools, isRoot, dataDir, logger } = options;
+  const unsupported = (reason: string) => ({ support: { kind: "unsupported", reason } as const, wireGuard: undefined });
   const host = await testHost(tools, isRoot);
   if ("reason" in host) return unsupported(host.reason);
   const { address } = tunnel;
   if (address === undefined) return unsupported("its API has no IPv4 address. Set network.tunnel_address.");
   // A node with a full disk must start.
   const warn = (error: unknown): undefined => {
-    telemetry.logger.warn("cannot store a key for WireGuard", {}, error);
+    logger.warn("cannot store a key for WireGuard", {}, error);
   };
-  const keys = host.hasWireGuard ? await ensureWireGuardKeys(join(dataDir, "wireguard.json")).catch(warn) : undefined;
+  const kind = options.wireGuardKind === "none" ? undefined : (options.wireGuardKind ?? host.wireGuard);
+  const [keys, mtuBytes] = await Promise.all([
+    kind && ensureWireGuardKeys(join(dataDir, "wireguard.json")).catch(warn),
+    options.pathMtuBytes ?? readPathMtu(options.toolsIn(options.hostNamespacePath), address),
+  ]);
   const wireGuard = keys && { publicKey: keys.publicKey, port: tunnel.wireGuard };
-  const endpoint = { address, port: tunnel.vxlan, wireGuard };
-  return { support: { kind: "supported", endpoint } as const, privateKey: keys?.privateKey };
+  return {
+    support: { kind: "supported", endpoint: { address, port: tunnel.vxlan, wireGuard, mtuBytes } } as const,
+    wireGuard: kind && keys && { kind, privateKey: keys.privateKey },
+  };
 }
 
 /** Nothing in it would go on without the daemon, which may never come back. */

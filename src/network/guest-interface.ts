@@ -46,6 +46,7 @@ export interface PreparedInterface {
   /** The path of the network's namespace, in which the interface must be created. Valid while the daemon runs. */
   readonly namespacePath: string;
   readonly lease: GuestLease;
+  readonly mtuBytes: number;
 }
 
 /** The guest gets these values by DHCP. The gateway is also its name server. */

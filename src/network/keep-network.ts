@@ -51,8 +51,6 @@ export class KeptNetwork {
   view: NetworkView;
   /** Undefined until it has a namespace. */
   open: OpenNetwork | undefined;
-  /** Explains why the last change failed, and suggests a fix. */
-  problem: string | undefined;
   /** The result of the last regular check. */
   reading: RouterReading | undefined;
   readonly #options: KeptNetworkOptions & KeptNamespaceOptions;
@@ -62,6 +60,8 @@ export class KeptNetwork {
   /** These are the callers of `settled`. */
   readonly #waiting: (() => void)[] = [];
   #pending = { isAll: true, hasNewPaths: false, vmIds: new Set<string>() };
+  /** Explains why the last change failed, and suggests a fix. */
+  #failure: string | undefined;
   #loop: Repetition | undefined;
   #nextCheckMs: number | undefined;
   #checkCount = 0;
@@ -70,6 +70,11 @@ export class KeptNetwork {
     this.view = view;
     this.#options = { ...options, recordPath: pathOfNetwork(options.directory, view.network.id, ".namespace") };
     this.#wake = createWakeSignal(options.clock);
+  }
+
+  /** Explains why the network does not work on this node, and suggests a fix. */
+  get problem(): string | undefined {
+    return this.#failure ?? this.#options.tunnels.problem(this.view.network.isEncrypted);
   }
 
   /** Takes over what an earlier daemon has left. Call it before `want`. */
@@ -104,7 +109,7 @@ export class KeptNetwork {
 
   /** Resolves when what was wanted so far has been applied, or has failed. */
   async settled(): Promise<void> {
-    if (this.#loop === undefined || this.problem !== undefined || this.#stopping.signal.aborted) return;
+    if (this.#loop === undefined || this.#failure !== undefined || this.#stopping.signal.aborted) return;
     this.#wake.wake();
     await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
@@ -159,7 +164,7 @@ export class KeptNetwork {
   readonly #warn = (message: string, error?: unknown): void => this.#options.logger.warn(this.#say(message), {}, error);
 
   async #countConnectionsTo(member: NetworkMember, withinMs: number): Promise<number> {
-    const { open, problem } = this;
+    const [open, problem] = [this.open, this.#failure];
     if (open === undefined || open.router.taps.size === 0) return 0;
     if (problem !== undefined) throw new BlixardError("NETWORK_UNAVAILABLE", this.#say(problem));
     return countServiceConnections(open.router.namespace, member.address, withinMs);
@@ -190,7 +195,7 @@ export class KeptNetwork {
       await this.#inOrder(() => this.#checkIfDue().then(() => this.#applyPending()), signal);
     } catch (error) {
       if (error === signal.reason) throw error;
-      this.problem = messageWithHint(error);
+      this.#failure = messageWithHint(error);
       this.#pending.isAll = true;
       this.#options.onFailure();
       for (const resolve of this.#waiting.splice(0)) resolve();
@@ -235,7 +240,7 @@ export class KeptNetwork {
       const changes = await updateRouter(router, vmIds, hasNewPaths ? this.view.services.keys() : []);
       if (changes.some(({ before, after }) => before?.isLocal === true || after?.isLocal === true)) await record();
     }
-    this.problem = undefined;
+    this.#failure = undefined;
     this.#options.onApplied();
   }
 

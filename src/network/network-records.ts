@@ -6,6 +6,7 @@ import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
+import { NETWORK_MTU } from "#model/network/mtu.ts";
 import type { NetworkMember, PrivateNetwork } from "#model/network/network.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import { readOrEmpty } from "#process/read-file.ts";
@@ -24,12 +25,15 @@ const networkSchema = z.object({
     egress: z.boolean(),
     egressRanges: z.array(text),
     isEncrypted: z.boolean(),
+    mtuBytes: z._default(z.int(), NETWORK_MTU.default),
     isUserNetwork: z.optional(z.boolean()),
   }),
   members: z.array(z.object({ id: text, name: text, address: text, nodeId: optionalText, nextNodeId: optionalText })),
 });
 const wireGuardSchema = z.optional(z.object({ publicKey: text, port: z.int() }));
-const peersSchema = z.array(z.object({ id: text, address: text, port: z.int(), wireGuard: wireGuardSchema }));
+const peersSchema = z.array(
+  z.object({ id: text, address: text, port: z.int(), wireGuard: wireGuardSchema, mtuBytes: z.optional(z.int()) }),
+);
 
 const PEERS = "peers.json";
 const NETWORK = ".network.json";

@@ -10,6 +10,9 @@ import { planMemberDrain } from "./plan/plan-member-drain.ts";
 
 const SIMULATED = "The node's guests are simulated, and so is the network. It carries no packets.";
 
+/** A node that sends no packet sends none in plain, so it can have encrypted networks. This is its public key. */
+export const SIMULATED_KEY = Buffer.alloc(32, "simulated").toString("base64");
+
 export interface SimulatedPlane extends NetworkPlane {
   /** Checks run by themselves only when the network changes. */
   repeatChecks(): void;

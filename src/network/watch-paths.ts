@@ -29,13 +29,13 @@ const QUICK_ROUND_MS = 300;
 const RETRY_MS = 30_000;
 
 export function watchPaths({ namespacePath, view, tools, clock, tasks, onChange }: PathWatchOptions): PathWatch {
-  const probes = createPathProbes(namespacePath, tools, clock);
+  const probes = createPathProbes(namespacePath, view, tools, clock);
   const stopped = new AbortController();
   let reports = new Map<string, PathReport>();
   let history = new Map<string, readonly PathReport["state"][]>();
 
   async function pass(signal: AbortSignal): Promise<void> {
-    const { members, neighbors, nodeId, network } = view();
+    const { members, neighbors, nodeId } = view();
     const nodeIds = new Set(members.values().map((member) => member.nodeId));
     const targets = [...neighbors.values()].filter(({ id }) => id !== nodeId && nodeIds.has(id));
     const answers = await probes.round(targets, ROUND_MS, signal);
@@ -47,7 +47,7 @@ export function watchPaths({ namespacePath, view, tools, clock, tasks, onChange 
       const states = [...(earlier.get(target.id) ?? []), latest].slice(-ROUNDS_FOR_VERDICT);
       history.set(target.id, states);
       const state = judgePath(states);
-      if (state !== undefined) reports.set(target.id, describePath({ target, state }, network.isEncrypted));
+      if (state !== undefined) reports.set(target.id, describePath({ target, state }, view()));
     }
     for (const [id, report] of reports) if (report.state !== (before.get(id)?.state ?? "good")) onChange(report);
   }
@@ -65,8 +65,7 @@ export function watchPaths({ namespacePath, view, tools, clock, tasks, onChange 
     blockedNodeIds: () =>
       new Set(reports.values().flatMap(({ nodeId, state }) => (state === "blocked" ? [nodeId] : []))),
     async probe(nodeId, signal) {
-      const { neighbors, network } = view();
-      const target = neighbors.get(nodeId);
+      const target = view().neighbors.get(nodeId);
       if (target === undefined) throw new BlixardError("NETWORK_UNAVAILABLE", `${nodeId} has no tunnel`);
       const states: PathReport["state"][] = [];
       for (;;) {
@@ -74,7 +73,7 @@ export function watchPaths({ namespacePath, view, tools, clock, tasks, onChange 
         const answers = await probes.round([target], waitMs, AbortSignal.any([signal, stopped.signal]));
         states.push(...answers.map(({ state }) => state));
         const state = judgePath(states);
-        if (state !== undefined) return describePath({ target, state }, network.isEncrypted);
+        if (state !== undefined) return describePath({ target, state }, view());
       }
     },
     async stop() {

@@ -6,12 +6,15 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { appendFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
+import { isDeepStrictEqual } from "node:util";
+import { testHost } from "#network/host/test-host.ts";
 import { readProcessStat } from "#process/identity.ts";
 import { newTargetFolder } from "#test/support/backup-root.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { aRawDisk } from "#test/support/image-files.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { labTools } from "#test/support/network-lab.ts";
 import { findExcess, findRows, readProcess, readRows } from "./support/jail-table.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
 
@@ -19,6 +22,8 @@ const LOOK_MS = 25;
 /** The other looks check only new programs. */
 const LOOKS_PER_FULL_CHECK = 40;
 const ACME_SERVER_DOWN = '[acme]\nagree_to_terms = true\ndirectory_url = "https://127.0.0.1:1/directory"\n';
+
+const lacksKernelWireGuard = isDeepStrictEqual(await testHost(labTools, true), { wireGuard: "program" });
 
 /** These run long enough to be seen on any machine. Shorter programs are checked when they are seen. */
 const MUST_BE_SEEN = [
@@ -34,6 +39,7 @@ const MUST_BE_SEEN = [
   "backup-worker.js fixed",
   "acme-worker.js fixed",
   "etcd fixed",
+  ...(lacksKernelWireGuard ? ["wireguard-go fixed"] : []),
   "umoci import",
   "xz import",
 ];

@@ -7,7 +7,7 @@ import { networkAddressUtilization, networkServiceMemberCount } from "#gen/telem
 import { addressScope, networkKind } from "#kinds/declared/network/network.ts";
 import { serviceKind } from "#kinds/declared/network/service.ts";
 import { startApi } from "#test/support/api-server.ts";
-import { commandsAt, prepare, prepareShop, quietNode, registerNode } from "#test/support/network-api.ts";
+import { aTunnel, commandsAt, prepare, prepareShop, quietNode, registerNode } from "#test/support/network-api.ts";
 import { outcomesOf } from "#test/support/outcomes.ts";
 
 describe("addresses", () => {
@@ -133,13 +133,33 @@ describe("a new network", () => {
     );
   });
 
-  test("is encrypted if all nodes have WireGuard, and says plainly if it is not", async (context) => {
-    const tunnel = { address: "192.0.2.1", port: 7002, wireGuard: { publicKey: "key", port: 7003 } };
-    const { api, succeed } = await prepare(context, {}, { tunnel });
-    assert.doesNotMatch(await succeed("network create shop"), /warning/);
+  test("is encrypted unless the user says otherwise, whatever the nodes have", async (context) => {
+    const withoutWireGuard = { tunnel: aTunnel({ wireGuard: undefined }) };
+    const { api, succeed, fail } = await prepare(context, {}, withoutWireGuard);
+    assert.match(await fail("network create shop"), /no node has WireGuard[^]*wireguard-go/);
+    assert.match(await succeed("network create blog --encryption off"), /not encrypted: it was created with encr/);
     await registerNode(api, { id: "node-3" });
-    assert.match(await succeed("network create blog"), /not encrypted: node-3 had no WireGuard/);
+    assert.doesNotMatch(await succeed("network create shop"), /warning/);
     assert.match(await succeed("network list"), /^blog +\S+ +no +no .*\nshop +\S+ +no +yes /m);
+  });
+
+  test("is encrypted on a single node too, which needs no WireGuard for that", async (context) => {
+    const { api, succeed } = await prepare(context, {}, { tunnel: undefined });
+    await registerNode(api, { id: "node-3", tunnel: aTunnel({ wireGuard: undefined }) });
+    assert.doesNotMatch(await succeed("network create shop"), /warning/);
+    assert.match(await succeed("network list"), /^shop +\S+ +no +yes /m);
+  });
+
+  test("gets an MTU that suits the smallest node, unless it names one", async (context) => {
+    const { api, succeed, fail } = await prepare(context, {}, { tunnel: aTunnel({ mtuBytes: 9_000 }) });
+    async function mtuOf(name: string, ...options: string[]) {
+      await succeed(["network create", name, ...options].join(" "));
+      return /MTU of guests:? +(\d+)/.exec(await succeed(`network get ${name}`))?.[1];
+    }
+    assert.deepEqual([await mtuOf("usual"), await mtuOf("jumbo", "--mtu 8890")], ["1390", "8890"]);
+    await registerNode(api, { id: "node-3", tunnel: aTunnel({ mtuBytes: 1_400 }) });
+    assert.deepEqual([await mtuOf("shop"), await mtuOf("blog", "--encryption off")], ["1290", "1350"]);
+    assert.match(await fail("network create tiny --mtu 100"), /576 to 8950/);
   });
 });
 

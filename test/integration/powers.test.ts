@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
+import { aTunnel } from "#test/support/network-api.ts";
 import { startProjects } from "#test/support/project-scene.ts";
 import { anImage, aRegistration, aReportOrder, aSavedMachine, aSpec, aStatus } from "#test/support/store-fixtures.ts";
 
@@ -14,7 +15,7 @@ const SERVICE = "--network shop --select app=web --port 80";
 async function startShop(context: TestContext) {
   const scene = await startProjects(context);
   async function register(node: Partial<NodeRegistration>): Promise<void> {
-    const registration = aRegistration({ tunnel: { address: "10.0.0.1", port: 7001, wireGuard: undefined }, ...node });
+    const registration = aRegistration({ tunnel: aTunnel({ address: "10.0.0.1", port: 7001 }), ...node });
     const { revision } = await scene.api.nodes.register({ registration, instanceId: "first", leaseTtlMs: 600_000 });
     await scene.api.cache.waitForRevision(revision);
   }

@@ -21,6 +21,7 @@ import { placementKey, STORE_PREFIX } from "#store/kv/keys.ts";
 import { placementCodec } from "#store/records/codecs.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
+import { aTunnel } from "#test/support/network-api.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { theBackup } from "#test/support/no-backups.ts";
 import { aDiskSet, aPlacement, diskSetId } from "#test/support/placement-fixtures.ts";
@@ -235,7 +236,7 @@ test("this test knows every call of the API", () => {
 /** Both clusters have a node, the user's own project, and a shared image. */
 async function startCluster(context: TestContext, throughAgent: boolean) {
   const scene = await startProjects(context);
-  const registration = aRegistration({ tunnel: { address: "192.0.2.1", port: 7002, wireGuard: undefined } });
+  const registration = aRegistration({ tunnel: aTunnel() });
   await scene.api.nodes.register({ registration, instanceId: "first", leaseTtlMs: 600_000 });
   await scene.owner.run(`project create ${OWN}`);
   await scene.addImage(OWN, "common");

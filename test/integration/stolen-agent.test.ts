@@ -213,6 +213,7 @@ test("it cannot put text into the firewall rules and tunnels of other nodes", as
   };
   for (const values of [
     ...["10.0.0.9\n# text", "example.com", "", "0.0.0.0", "224.0.0.1"].map((address) => ({ address })),
+    ...[0, 65_536].map((mtuBytes) => ({ mtuBytes })),
     ...[0, 65_536].flatMap((port) => [{ port }, { wireGuard: { ...wireGuard, port } }]),
     ...[`${wireGuard.publicKey}\n# text`, "short"].map((publicKey) => ({ wireGuard: { ...wireGuard, publicKey } })),
   ])

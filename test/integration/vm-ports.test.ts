@@ -3,8 +3,10 @@ import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
 import { memberKind, peerKind } from "#kinds/declared/network/network-members.ts";
 import { publicationKind, serviceOfPublication } from "#kinds/declared/network/publication.ts";
+import { pendingOf } from "#control/scheduler/placement-snapshot.ts";
+import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";
 import { serves } from "#model/network/service-members.ts";
-import { prepare, registerNode } from "#test/support/network-api.ts";
+import { aTunnel, prepare, registerNode } from "#test/support/network-api.ts";
 
 const WEB = { hostAddress: "127.0.0.1", hostPort: 8080, guestPort: 80, protocol: "tcp" } as const;
 
@@ -94,7 +96,7 @@ test("a VM with the user network gets a network of its own where other machines 
   }
   const [web, dns] = [await networkOn("web", "encrypting"), await networkOn("dns", "node-1")];
   assert.partialDeepStrictEqual(web, { isEncrypted: true, egress: true, egressRanges: ["10.1.0.0/16"] });
-  assert.partialDeepStrictEqual(dns, { isEncrypted: false, egress: false });
+  assert.partialDeepStrictEqual(dns, { isEncrypted: true, egress: false });
   assert.notEqual(web?.tunnelId, dns?.tunnelId);
   assert.equal(memberOf("web").labels["team"], undefined);
   assert.doesNotMatch(await succeed("network list"), /web/);
@@ -104,6 +106,21 @@ test("a VM with the user network gets a network of its own where other machines 
   assert.equal(await networkOn("any", "node-1"), undefined);
   for (const nodeId of ["loopback", "without-root"]) assert.equal(await networkOn("web", nodeId), undefined);
   assert.equal(await networkOn("web", "node-1", { publishedPorts: [WEB] }), undefined, "QEMU has the port already");
+});
+
+test("published ports are plain between nodes only while their VM stays on 0.1.0 without WireGuard", async (context) => {
+  const { api, succeed, run, publicationOf, vmOf } = await prepareNodes(context);
+  await registerNode(api, { id: "earlier", tunnel: aTunnel({ wireGuard: undefined, mtuBytes: undefined }) });
+  await registerNode(api, { id: "unable", tunnel: aTunnel({ wireGuard: undefined }) });
+  await succeed("vm create web --image demo --publish 8080:80");
+  const view = api.cache.snapshot();
+  const needs = pendingOf(view, vmOf("web").intent).network ?? assert.fail();
+  const refusing = view.nodes().filter((node) => whyNodeCannotJoin(node, needs)?.includes("install wireguard-go"));
+  assert.deepEqual(refusing.map(({ id }) => id).toSorted(), ["earlier", "unable"]);
+  for (const nodeId of ["earlier", "unable", "node-1"]) {
+    await run("web", nodeId);
+    assert.equal(publicationOf("web")?.message.ownNetwork?.isEncrypted, nodeId !== "earlier", nodeId);
+  }
 });
 
 test("explain connection names the rule that keeps clients from a published port", async (context) => {

@@ -373,6 +373,7 @@ async function install(machine: SystemdMachine): Promise<void> {
     "sbin/haproxy",
     "sbin/dnsmasq",
     "bin/slirp4netns",
+    "bin/wireguard-go",
   ])
     await copyFile(join(debian, tool), machine.path(`/usr/local/${tool}`));
   for (const libraries of globSync("lib/*-linux-gnu", { cwd: debian }))

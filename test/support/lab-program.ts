@@ -242,10 +242,11 @@ const actions = {
     return nextOf(stream.socket, "data", timeoutMs);
   },
 
-  async udp({ address, port, from, timeoutMs, ownPort = 0 }: Target & { readonly ownPort?: number }): Answer {
+  async udp(request: Target & { readonly ownPort?: number; readonly text?: string }): Answer {
+    const { address, port, from, timeoutMs, ownPort = 0, text = "hello" } = request;
     await using socket = createSocket("udp4");
     await once(socket.bind(ownPort, from), "listening");
-    socket.connect(port, address, () => socket.send("hello"));
+    socket.connect(port, address, () => socket.send(text));
     return await nextOf(socket, "message", timeoutMs);
   },
 

@@ -4,6 +4,9 @@ import { randomBytes } from "node:crypto";
 import type { TestContext } from "node:test";
 import { runCli } from "#cli/run-cli.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
+import { PATH_MTU } from "#model/network/mtu.ts";
+import type { TunnelEndpoint } from "#model/network/network.ts";
+import { SIMULATED_KEY } from "#network/simulated-plane.ts";
 import type { Vm, VmStatus } from "#model/vm/vm.ts";
 import type { NetworkReport, NodePlanes } from "#network/network-plane.ts";
 import { placementKey, statusKey } from "#store/kv/keys.ts";
@@ -43,8 +46,13 @@ export function commandsAt({ addresses }: ApiFixture) {
   return { succeed: expecting(true), fail: expecting(false) };
 }
 
+export function aTunnel(values: Partial<TunnelEndpoint> = {}): TunnelEndpoint {
+  const wireGuard = { publicKey: SIMULATED_KEY, port: 7003 };
+  return { address: "192.0.2.1", port: 7002, wireGuard, mtuBytes: PATH_MTU.default, ...values };
+}
+
 export async function registerNode({ nodes, cache }: ApiFixture, node: Partial<NodeRegistration>): Promise<void> {
-  const registration = aRegistration({ tunnel: { address: "192.0.2.1", port: 7002, wireGuard: undefined }, ...node });
+  const registration = aRegistration({ tunnel: aTunnel(), ...node });
   const { revision } = await nodes.register({ registration, instanceId: "first", leaseTtlMs: 600_000 });
   await cache.waitForRevision(revision, new AbortController().signal);
 }

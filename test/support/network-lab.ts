@@ -9,7 +9,7 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { findCacheDir } from "#config/paths.ts";
-import { GUEST_MTU_BYTES } from "#model/network/network.ts";
+import { NETWORK_MTU } from "#model/network/mtu.ts";
 import { gatewayOf } from "#model/address-range.ts";
 import { guestMacAddress, tapNameOf } from "#network/guest-interface.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
@@ -81,11 +81,13 @@ export interface LabVm {
   readonly id: string;
   readonly address: string;
   readonly range: string;
+  readonly mtuBytes?: number;
 }
 
 /** Gives the guest the interface `eth0`, whose other end takes the place of its tap interface. That end is down. */
-export async function plugGuest(guest: LabNamespace, { id, address, range }: LabVm, routerPath: string): Promise<void> {
-  const settings = `address ${guestMacAddress(id)} mtu ${GUEST_MTU_BYTES}`;
+export async function plugGuest(guest: LabNamespace, vm: LabVm, routerPath: string): Promise<void> {
+  const { id, address, range, mtuBytes = NETWORK_MTU.default } = vm;
+  const settings = `address ${guestMacAddress(id)} mtu ${mtuBytes}`;
   await ipIn(
     guest.path,
     `link add eth0 ${settings} up type veth peer name ${tapNameOf(id)} netns ${routerPath}`,

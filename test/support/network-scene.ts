@@ -16,6 +16,7 @@ import type {
   PrivateNetwork,
   ServicePort,
 } from "#model/network/network.ts";
+import { NETWORK_MTU } from "#model/network/mtu.ts";
 import { createNetworkPlane, type NetworkPlaneOptions } from "#network/create-network-plane.ts";
 import { tapNameOf } from "#network/guest-interface.ts";
 import type { NetworkChange, NetworkPlane } from "#network/network-plane.ts";
@@ -37,6 +38,8 @@ export interface SceneNode {
   plane: NetworkPlane;
   /** It hears nothing from the cluster until `reconnect`. */
   isCutOff: boolean;
+  /** The next plane gets these options. */
+  overrides: Partial<NetworkPlaneOptions>;
   /** Starts another plane, as a new daemon does. @param meanwhile runs while there is none */
   restart(meanwhile?: () => Promise<void>): Promise<void>;
   /** Gets everything. */
@@ -64,6 +67,8 @@ type SceneChange = { readonly [Table in keyof Tables]?: Readonly<Record<string, 
 export interface NetworkScene extends AsyncDisposable {
   readonly lab: NetworkLab;
   readonly nodes: readonly SceneNode[];
+  /** What the nodes have registered. */
+  endpoints(): Iterable<NetworkPeer>;
   /** Resolves when every node that is not cut off has applied it. */
   change(change: SceneChange): Promise<void>;
   /** For what needs working networks. @throws with the problems that nodes report, if these last */
@@ -91,6 +96,7 @@ export function aNetwork(values: Partial<PrivateNetwork> = {}): PrivateNetwork {
     egress: false,
     egressRanges: [],
     isEncrypted: false,
+    mtuBytes: NETWORK_MTU.default,
     ...values,
   };
 }
@@ -170,7 +176,7 @@ export async function createNetworkScene(
     const runDir = join(directory, id);
     await mkdir(runDir);
     const telemetry = createMemoryTelemetry();
-    async function startPlane(): Promise<NetworkPlane> {
+    async function startPlane(overrides: SceneNode["overrides"] = {}): Promise<NetworkPlane> {
       const edge = startEdge?.(machine.path, { nodeId: id, runDir });
       const plane = createNetworkPlane({
         httpAddress: { host: "0.0.0.0", port: 80 },
@@ -181,6 +187,7 @@ export async function createNetworkScene(
         clock: createSystemClock(),
         random: Math.random,
         ...options,
+        ...overrides,
       });
       const support = await plane.start();
       assert.ok(support.kind === "supported", JSON.stringify(support));
@@ -188,11 +195,11 @@ export async function createNetworkScene(
       return plane;
     }
     const node: SceneNode = {
-      ...{ id, machine, runDir, telemetry, plane: await startPlane(), isCutOff: false },
+      ...{ id, machine, runDir, telemetry, plane: await startPlane(), isCutOff: false, overrides: {} },
       async restart(meanwhile) {
         await node.plane.stop();
         await meanwhile?.();
-        node.plane = await startPlane();
+        node.plane = await startPlane(node.overrides);
         if (!node.isCutOff) await node.reconnect();
       },
       async reconnect() {
@@ -228,8 +235,9 @@ export async function createNetworkScene(
   async function plug(guest: SceneGuest): Promise<void> {
     const { guests } = guest.node.plane;
     const { range = "" } = state.networks.get(state.members.get(guest.id)?.networkId ?? "") ?? {};
-    guest.routerPath = (await guests.prepare(guest.id, signal)).namespacePath;
-    await plugGuest(guest, { ...guest, range }, guest.routerPath);
+    const { namespacePath, mtuBytes } = await guests.prepare(guest.id, signal);
+    guest.routerPath = namespacePath;
+    await plugGuest(guest, { ...guest, range, mtuBytes }, guest.routerPath);
     await guests.connect(guest.id);
   }
 
@@ -257,6 +265,7 @@ export async function createNetworkScene(
   const kept = all.move();
   return {
     ...{ lab, nodes, change, changeMember, plug, move },
+    endpoints: () => state.peers.values(),
     waitFor: (what, condition) => waitUnlessBroken(what, condition, () => readProblems(nodes, state.networks)),
     async setHealthy({ id }, isHealthy) {
       state.peers.set(id, { ...(state.peers.get(id) ?? assert.fail()), isHealthy });

@@ -213,6 +213,7 @@ function toPeer(message: PeerMessage): NetworkPeer {
     port,
     isHealthy,
     hostAddresses,
+    mtuBytes: message.mtuBytes,
     wireGuard: publicKey === "" ? undefined : { publicKey, port: wireGuardPort },
   };
 }

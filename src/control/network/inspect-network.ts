@@ -11,7 +11,7 @@ import { serviceKind } from "#kinds/declared/network/service.ts";
 import { gatewayOf } from "#model/address-range.ts";
 import { GATEWAY, OUTSIDE } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
-import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";
+import { needsOf, whyNodeCannotJoin } from "#model/cluster/network-support.ts";
 import type { NetworkFlow, NetworkReport, NodePlanes } from "#network/network-plane.ts";
 
 export interface NetworkOnNode {
@@ -55,11 +55,12 @@ export async function inspectNetwork(
   const asked = view()
     .nodes()
     .filter(({ id, removed }) => vmsByNode.has(id) || (isEverywhere && !removed));
+  const needs = needsOf(networkOf(network).isEncrypted, view().nodes());
   const nodes: NetworkOnNode[] = [];
   const reports: NetworkReport[] = [];
   await forEachConcurrently(asked, CONCURRENT_CALLS, async (node) => {
     const base = { nodeId: node.id, vmCount: vmsByNode.get(node.id)?.length ?? 0, floatingAddresses: [] };
-    const obstacle = node.alive ? whyNodeCannotJoin(node, networkOf(network)) : "the node is lost";
+    const obstacle = node.alive ? whyNodeCannotJoin(node, needs) : "the node is lost";
     const answer =
       obstacle ??
       (await planes

@@ -1,4 +1,5 @@
 /** Declares the scheduler's view of nodes, and of the VMs that wait for one. */
+import type { NetworkNeeds } from "#model/cluster/network-support.ts";
 import type { Node, NodeResources } from "#model/cluster/node.ts";
 import type { Processor } from "#model/cluster/processor.ts";
 import type { VmOwner, VmSpec } from "#model/vm/vm.ts";
@@ -48,7 +49,7 @@ export interface PendingVm {
   /** The processor that its user has named. */
   readonly cpu?: string;
   /** Its private network. */
-  readonly network?: { readonly isEncrypted: boolean } | undefined;
+  readonly network?: NetworkNeeds | undefined;
   /** Nodes that still have to delete their earlier copy of this VM. */
   readonly leavingNodeIds: readonly string[];
   /** Those of them that wait for a user, because its guest has run on found disks there. */

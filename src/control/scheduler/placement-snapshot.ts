@@ -1,6 +1,8 @@
 /** Creates the scheduler's input from the store's view. Pure. */
 import { completeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { networkKind } from "#kinds/declared/network/network.ts";
+import { needsOf } from "#model/cluster/network-support.ts";
+import { findPortForOwnNetwork } from "#model/network/publication.ts";
 import { hasStopped } from "#model/cluster/node.ts";
 import { keepsFoundDisks } from "#disks/rules/vm-disk-sets.ts";
 import { fixedPortsOf, requiredAddressesOf } from "#model/vm/vm-network.ts";
@@ -103,6 +105,7 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
 }
 
 function privateNetworkOf(view: StoreView, { project, spec: { network } }: VmIntent): PendingVm["network"] {
+  if (findPortForOwnNetwork(network) !== undefined) return { ...needsOf(true, view.nodes()), isOwnNetwork: true };
   if (network.kind !== "private") return undefined;
-  return { isEncrypted: view.object(networkKind, project, network.network)?.assigned?.encrypted === true };
+  return needsOf(view.object(networkKind, project, network.network)?.assigned?.encrypted === true, view.nodes());
 }

@@ -133,6 +133,12 @@ const cases: readonly (readonly [what: string, facts: Partial<HostFacts>, result
     /modprobe wireguard/,
   ],
 ];
+test("a kernel without WireGuard is no problem if wireguard-go is there", () => {
+  const kernelFeatures = [{ name: "wireguard", result: { message: "Unknown device type." } }] as const;
+  const tools = [{ name: "wireguard-go", neededFor: "encryption", found: { path: "/usr/bin/wireguard-go" } }];
+  assert.deepEqual(problemsOf({ kernelFeatures, tools }), []);
+});
+
 for (const [what, facts, result, fix] of cases) {
   test(`a host with ${what} gets one finding with its fix`, () => {
     const problems = problemsOf(facts);

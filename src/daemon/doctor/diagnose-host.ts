@@ -51,7 +51,7 @@ export function diagnoseHost(facts: HostFacts): readonly Check[] {
     "private networks": [
       ["root", judgeRoot(facts)],
       ["tunnel_ports", judgeTunnelPorts(facts)],
-      ...facts.kernelFeatures.map((feature) => [feature.name, judgeKernelFeature(feature)] as const),
+      ...facts.kernelFeatures.map((feature) => [feature.name, judgeKernelFeature(feature, facts)] as const),
     ],
   };
   return Object.entries(targets).flatMap(([target, verdicts]) =>
@@ -311,9 +311,11 @@ function judgeTunnelPorts({ tunnelPorts, runningNode }: HostFacts): Verdict {
 
 const modules = { vxlan: "vxlan", wireguard: "wireguard", nftables: "nf_tables", conntrack: "nft_ct" } as const;
 
-function judgeKernelFeature({ name, result }: KernelFeatureFact): Verdict {
+function judgeKernelFeature({ name, result }: KernelFeatureFact, { tools }: HostFacts): Verdict {
   if (result === "works") return ok("the kernel has it");
   if (result === "untested") return skipped("a program is missing");
+  if (name === "wireguard" && tools.some((tool) => tool.name === "wireguard-go" && "path" in tool.found))
+    return ok("wireguard-go encrypts in place of the kernel, and needs much more CPU time; try `modprobe wireguard`");
   const effect = name === "wireguard" ? "encrypted networks do not work" : "private networks do not work";
   const fix = /not permitted/.test(result.message)
     ? "Give the node's container the capabilities NET_ADMIN and SYS_ADMIN."

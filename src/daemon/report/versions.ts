@@ -50,6 +50,7 @@ export async function* readVersions(
     "nft",
     "slirp4netns",
     "wg",
+    "wireguard-go",
     "bwrap",
   ];
   const programs = [

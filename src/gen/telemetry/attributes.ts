@@ -41,7 +41,7 @@ export const attributes = {
   "blixard.network.path.state": { type: "string", brief: "What passes through the tunnel to another node and back.", values: ["good","small_mtu","blocked"] },
   "blixard.network.name": { type: "string", brief: "Name of the private network." },
   "blixard.service.name": { type: "string", brief: "Name of the service." },
-  "blixard.network.program": { type: "string", brief: "What the program does.", values: ["names","egress","forwarder","proxy","floating","udp","checker"] },
+  "blixard.network.program": { type: "string", brief: "What the program does.", values: ["names","egress","forwarder","proxy","floating","udp","checker","wireguard"] },
   "blixard.network.dns.result": { type: "string", brief: "What the answer to a DNS query says.", values: ["found","unknown","failed"] },
   "blixard.network.check.result": { type: "string", brief: "The verdict of a health check.", values: ["passed","failed"] },
   "blixard.network.floating.address": { type: "string", brief: "The floating address." },

@@ -23,6 +23,8 @@ export interface PrivateNetwork {
   readonly egressRanges: readonly string[];
   /** Traffic between nodes goes through WireGuard. */
   readonly isEncrypted: boolean;
+  /** Its guests have this MTU. It never changes. */
+  readonly mtuBytes: number;
   /** It belongs to one VM, and also answers at the addresses of the user network: see `publication.ts`. */
   readonly isUserNetwork?: boolean | undefined;
 }
@@ -189,6 +191,8 @@ export interface TunnelEndpoint {
   readonly port: number;
   /** Undefined: the node has no WireGuard. The private key never leaves the node. */
   readonly wireGuard: { readonly publicKey: string; readonly port: number } | undefined;
+  /** The largest packet that reaches the address in one piece. Absent: the node has release 0.1.0. */
+  readonly mtuBytes?: number | undefined;
 }
 
 /** A node that can take part in private networks. */
@@ -200,9 +204,6 @@ export interface NetworkPeer extends TunnelEndpoint {
   /** It publishes services at these addresses. Absent: they are not known. */
   readonly hostAddresses?: readonly string[];
 }
-
-/** All guests have this MTU. It leaves room for VXLAN inside WireGuard on a path of 1500 bytes. */
-export const GUEST_MTU_BYTES = 1390;
 
 /** The full names of a network's VMs and services end with this. */
 export function domainOf(networkName: string): string {

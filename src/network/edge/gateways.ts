@@ -42,7 +42,7 @@ const NO_NAMES =
 
 export function createGateways(options: GatewaysOptions): Gateways {
   const gateways = new Map<string, Gateway>();
-  const toolsIn = createNetworkTools(options.tools, options.runDir);
+  const toolsIn = createNetworkTools(options.tools);
   const dirOf = (networkId: string): string => join(options.runDir, "gateways", hash("sha256", networkId).slice(0, 12));
   /** All networks share one test. */
   let test: Promise<boolean> | undefined;

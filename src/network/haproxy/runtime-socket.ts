@@ -1,14 +1,10 @@
 /** Commands to a running HAProxy. Its management guide describes them, in the chapter on the Unix socket. */
-import { closeSync, openSync } from "node:fs";
-import { connect } from "node:net";
-import { BlixardError } from "#base/errors.ts";
-import { O_PATH } from "#process/foreign-folder.ts";
+import { askSocket } from "#process/ask-socket.ts";
 
 /** One frontend, backend or server. The keys are HAProxy's names of the columns, such as `pxname` and `scur`. */
 export type StatisticsRow = Readonly<Record<string, string>>;
 
 const ANSWER_TIMEOUT_MS = 10_000;
-/** HAProxy reads what strangers send, so its answers have a limit too. */
 const MAXIMUM_ANSWER_BYTES = 64 * 2 ** 20;
 
 /**
@@ -21,23 +17,7 @@ export async function askHaproxy(
   command: string,
   signal = AbortSignal.timeout(ANSWER_TIMEOUT_MS),
 ): Promise<string> {
-  try {
-    using opened = new DisposableStack();
-    // A slow disk can hold all threads of the pool. A proxy that works would then seem to hang, and be ended.
-    const found = opened.adopt(openSync(socketPath, O_PATH), closeSync);
-    // A short path: that of a socket may have at most 107 bytes.
-    const socket = connect({ path: `/proc/self/fd/${found}`, signal }).setEncoding("latin1");
-    socket.write(`${command}\n`);
-    let answer = "";
-    for await (const chunk of socket) {
-      answer += String(chunk);
-      if (answer.length > MAXIMUM_ANSWER_BYTES) throw new BlixardError("TOOL_FAILED", "the answer is too long");
-    }
-    if (!answer.endsWith("\n")) throw new BlixardError("TOOL_FAILED", "the answer is not complete");
-    return answer.trim();
-  } catch (cause) {
-    throw new BlixardError("TOOL_FAILED", "HAProxy does not answer", { cause });
-  }
+  return askSocket("HAProxy", socketPath, { text: `${command}\n`, maximumAnswerBytes: MAXIMUM_ANSWER_BYTES }, signal);
 }
 
 /** Returns the rows of `show stat`, without their empty columns. @param filter the arguments of that command */

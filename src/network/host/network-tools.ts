@@ -1,7 +1,4 @@
 /** Runs the programs that configure the kernel's networking. */
-import { randomUUID } from "node:crypto";
-import { rm, writeFile } from "node:fs/promises";
-import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
@@ -18,7 +15,10 @@ export interface NetworkTools {
   bridge(lines: readonly string[]): Promise<void>;
   /** One transaction. */
   nft(lines: readonly string[]): Promise<void>;
-  /** Runs a program that cannot read our stdin, which is a socket. The path of a file is their last argument. */
+  /**
+   * Runs a program whose last argument is the file with these lines. It cannot open our stdin, which is a socket, so it
+   * gets a pipe. A real file would put keys on a disk, and AppArmor lets `wg` open none outside /etc/wireguard.
+   */
   load(tool: string, args: readonly string[], lines: readonly string[]): Promise<void>;
 }
 
@@ -45,20 +45,23 @@ const MAXIMUM_OUTPUT_BYTES = 128 * 2 ** 20;
 /** After a start, all networks have work at once. */
 const MAXIMUM_PROCESSES = 8;
 
-/** @param directory for temporary files */
-export function createNetworkTools(search: FindToolOptions, directory: string): ToolsIn {
+export function createNetworkTools(search: FindToolOptions): ToolsIn {
   const slots = createSlots(MAXIMUM_PROCESSES);
   const never = new AbortController().signal;
   return (namespacePath, whileValid = (work) => work()) => {
-    async function run(tool: string, toolArgs: readonly string[], input?: string): Promise<string> {
-      const program = findTool(tool, search);
+    /** @param words the command line that starts `program` */
+    function start(program: string, words: readonly string[], input?: string): Promise<string> {
       const enter = namespacePath === undefined ? [] : [findTool("nsenter", search), `--net=${namespacePath}`, "--"];
-      const [command = program, ...args] = [...enter, program, ...toolArgs];
+      const [command = program, ...args] = [...enter, ...words];
       const limits = { timeoutMs: TIMEOUT_MS, maximumOutputBytes: MAXIMUM_OUTPUT_BYTES };
       const environment = toolEnvironment(program, search);
       return whileValid(() =>
         slots.run(never, () => runCommandOrThrow({ command, args, environment, input, ...limits })),
       );
+    }
+    async function run(tool: string, args: readonly string[], input?: string): Promise<string> {
+      const program = findTool(tool, search);
+      return start(program, [program, ...args], input);
     }
     const batch = (tool: string, option: string) => async (lines: readonly string[]) => {
       if (lines.length > 0) await run(tool, [option, "-"], `${lines.join("\n")}\n`);
@@ -70,13 +73,12 @@ export function createNetworkTools(search: FindToolOptions, directory: string): 
       nft: batch("nft", "-f"),
       async load(tool, args, lines) {
         if (lines.length === 0) return;
-        const path = join(directory, `${randomUUID()}.input`);
-        try {
-          await writeFile(path, `${lines.join("\n")}\n`, { mode: 0o600 });
-          await run(tool, [...args, path]);
-        } finally {
-          await rm(path, { force: true });
-        }
+        const [cat, program] = [findTool("cat", search), findTool(tool, search)];
+        await start(
+          program,
+          ["/bin/sh", "-c", '"$0" | "$@"', cat, program, ...args, "/dev/stdin"],
+          `${lines.join("\n")}\n`,
+        );
       },
     };
   };
@@ -90,6 +92,13 @@ export async function applySettings(
   const lines = Object.entries(settings).map(([name, value]) => `echo ${value} > ${name}`);
   const withoutIpv6 = "if [ -d ipv6 ]; then echo 1 > ipv6/conf/all/disable_ipv6; fi";
   await tools.run("sh", ["-ec", ["cd /proc/sys/net", withoutIpv6, ...lines].join("\n")]);
+}
+
+/** @param type the kind of device, such as "wireguard" */
+export async function hasLink(tools: NetworkTools, name: string, type?: string): Promise<boolean> {
+  return (await tools.run("ip", ["-brief", "link", "show", ...(type === undefined ? [] : ["type", type])])).includes(
+    name,
+  );
 }
 
 export const refuseOutputOf = (tool: string) => (problem: string) =>

@@ -3,15 +3,20 @@ import { generateKeyPairSync } from "node:crypto";
 import * as z from "zod/mini";
 import { toBlixardError, unlessThrown } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
+import { PATH_MTU } from "#model/network/mtu.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { readDeviceState } from "#process/jail/own-devices.ts";
 import { readOrEmpty } from "#process/read-file.ts";
 import { runCommand } from "#process/run.ts";
+import type { NetworkTools } from "./network-tools.ts";
 
-export type HostSupport = { readonly hasWireGuard: boolean } | { readonly reason: string };
+/** The kernel's WireGuard, or wireguard-go. */
+export type WireGuardKind = "kernel" | "program";
 
-const TOOLS = ["ip", "bridge", "nft", "conntrack", "nsenter", "setpriv", "bwrap", "sh", "dnsmasq"];
+export type HostSupport = { readonly wireGuard: WireGuardKind | undefined } | { readonly reason: string };
+
+const TOOLS = ["ip", "bridge", "nft", "conntrack", "nsenter", "setpriv", "bwrap", "sh", "cat", "dnsmasq"];
 const TIMEOUT_MS = 30_000;
 const NO_USER_NAMESPACES =
   "it cannot create the user namespace in which a name server runs. Set the sysctl user.max_user_namespaces above 0, and restart the node.";
@@ -31,7 +36,8 @@ export async function testHost(search: FindToolOptions, isRoot: boolean): Promis
     });
     if (stdout.includes("test-vxlan")) {
       if (!(await hasUserNamespaces(search))) return { reason: NO_USER_NAMESPACES };
-      return { hasWireGuard: stdout.includes("test-wireguard") && hasWg(search) };
+      if (stdout.includes("test-wireguard") && hasTool("wg", search)) return { wireGuard: "kernel" };
+      return { wireGuard: hasTool("wireguard-go", search) ? "program" : undefined };
     }
     if (stdout !== "")
       return { reason: "its kernel has no VXLAN. Load it with `modprobe vxlan`, and restart the node." };
@@ -48,8 +54,17 @@ async function hasUserNamespaces(search: FindToolOptions): Promise<boolean> {
   return (await runCommand({ command: findTool("unshare", search), args, timeoutMs: TIMEOUT_MS })).code === 0;
 }
 
-function hasWg(search: FindToolOptions): boolean {
-  return unlessThrown(() => findTool("wg", search)) !== undefined;
+function hasTool(name: string, search: FindToolOptions): boolean {
+  return unlessThrown(() => findTool(name, search)) !== undefined;
+}
+
+const interfacesSchema = z.array(z.object({ mtu: z.optional(z.int()) }));
+
+/** Returns the MTU of the interface that has the address. Behind NAT, none has it. */
+export async function readPathMtu(host: NetworkTools, address: string): Promise<number> {
+  const json = await host.run("ip", ["-json", "-4", "address", "show", "to", address]).catch(() => "");
+  const mtu = matchJson(interfacesSchema, json)?.find((each) => each.mtu !== undefined)?.mtu ?? PATH_MTU.default;
+  return Math.max(PATH_MTU.minimum, Math.min(mtu, PATH_MTU.maximum));
 }
 
 const keysSchema = z.object({ privateKey: z.base64(), publicKey: z.base64() });

@@ -83,7 +83,7 @@ export class KeptLinks implements EdgeLinks {
   constructor(options: EdgeLinksOptions) {
     const { tools, tasks, clock, checkIntervalMs = DEFAULT_CHECK_INTERVAL_MS } = options;
     const directory = join(options.runDir, "links");
-    const toolsIn = createNetworkTools(tools, directory);
+    const toolsIn = createNetworkTools(tools);
     this.#options = { ...options, directory, toolsIn, recordPath: join(directory, "edge.namespace") };
     this.#linksPath = join(directory, "links.json");
     this.#recorded = readOrEmptySync(this.#linksPath);

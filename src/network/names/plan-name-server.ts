@@ -1,12 +1,6 @@
 /** The configuration of the dnsmasq that gives the guests of one network their names and addresses. Pure. */
 import { gatewayOf, netmaskOf } from "#model/address-range.ts";
-import {
-  domainOf,
-  GUEST_MTU_BYTES,
-  type NetworkMember,
-  type NetworkService,
-  type PrivateNetwork,
-} from "#model/network/network.ts";
+import { domainOf, type NetworkMember, type NetworkService, type PrivateNetwork } from "#model/network/network.ts";
 import { userNetworkAddresses } from "#model/vm/vm-network.ts";
 import { guestMacAddress, TAP_PREFIX } from "../guest-interface.ts";
 import { dnsLimits, egressLink } from "../plan/plan-gateway.ts";
@@ -32,7 +26,10 @@ const USER_NETWORK_OPTIONS = [
 ];
 
 /** They never change for a network, so no change needs a new process. */
-export function planArguments({ name, range, isUserNetwork }: PrivateNetwork, dir: string): readonly string[] {
+export function planArguments(
+  { name, range, mtuBytes, isUserNetwork }: PrivateNetwork,
+  dir: string,
+): readonly string[] {
   const gateway = gatewayOf(range);
   return [
     ...planCommonArguments(dir),
@@ -56,7 +53,7 @@ export function planArguments({ name, range, isUserNetwork }: PrivateNetwork, di
     // Guests choose their client IDs and host names. With `--domain`, a lease would keep the name of a deleted VM.
     ...["--dhcp-ignore-clid", "--dhcp-ignore-names", "--dhcp-ignore=tag:!known"],
     `--dhcp-option-force=option:domain-name,${domainOf(name)}`,
-    `--dhcp-option-force=option:mtu,${GUEST_MTU_BYTES}`,
+    `--dhcp-option-force=option:mtu,${mtuBytes}`,
     ...(isUserNetwork === true ? USER_NETWORK_OPTIONS : []),
     fileOption(dir, "dhcp-hostsfile"),
     fileOption(dir, "dhcp-optsfile"),

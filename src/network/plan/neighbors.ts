@@ -25,14 +25,14 @@ export function planNeighbors(peers: Iterable<NetworkPeer>): Neighbors {
   const taken = new Set<number>();
   const sorted = [...peers].toSorted((one, other) => (one.id < other.id ? -1 : 1));
   return new Map(
-    sorted.map(({ id, address, port, wireGuard, hostAddresses = [] }) => {
+    sorted.map(({ id, address, port, wireGuard, mtuBytes, hostAddresses = [] }) => {
       const digest = createHash("sha256").update(`blixard node ${id}`).digest();
       let index = digest.readUInt32BE(0) % ADDRESS_COUNT;
       while (taken.has(index)) index = (index + 1) % ADDRESS_COUNT;
       taken.add(index);
       const innerAddress = `169.254.${FIRST_BLOCK + Math.floor(index / BLOCK_SIZE)}.${1 + (index % BLOCK_SIZE)}`;
       const macAddress = `02${digest.toString("hex", 4, 9).replaceAll(/../g, ":$&")}`;
-      return [id, { id, address, port, wireGuard, innerAddress, macAddress, hostAddresses }];
+      return [id, { id, address, port, wireGuard, mtuBytes, innerAddress, macAddress, hostAddresses }];
     }),
   );
 }

@@ -7,7 +7,7 @@
  * The router replaces the source (plan-filter.ts), so guests and other nodes never see it.
  */
 import { addressFromNumber, readRange } from "#model/address-range.ts";
-import { GUEST_MTU_BYTES } from "#model/network/network.ts";
+import { NETWORK_MTU } from "#model/network/mtu.ts";
 
 export interface LinkSources {
   /** It reaches the ports of published and routed services, on any node. Rules call it `outside`. */
@@ -28,7 +28,7 @@ const LINK_COUNT = 2 ** 24 - 2;
 /** The kernel's own tables have lower numbers. */
 const FIRST_TABLE = 1_000;
 /** Without ARP, an interface sends to its own MAC address, so both ends have the same one. */
-const END = `address 02:00:00:00:00:01 arp off mtu ${GUEST_MTU_BYTES}`;
+const END = `address 02:00:00:00:00:01 arp off mtu ${NETWORK_MTU.default}`;
 
 /** Holds what the kernel has in the edge namespace. */
 export interface EdgeReading {

@@ -1,5 +1,5 @@
 /** Plans the kernel's entries for each VM of a network, and the commands that lead from one state to the next. Pure. */
-import { GUEST_MTU_BYTES, type NetworkMember, type Selector } from "#model/network/network.ts";
+import type { NetworkMember, PrivateNetwork, Selector } from "#model/network/network.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { guestMacAddress, TAP_ADDRESS, tapNameOf } from "../guest-interface.ts";
 import type { Neighbor } from "./neighbors.ts";
@@ -113,12 +113,12 @@ export function planFixedRoutes(view: NetworkView): readonly [string, string][] 
 }
 
 /** Input for `ip -batch`. The interface loses its route when it is down. */
-export function planTap({ id, networkId, address }: NetworkMember): readonly string[] {
+export function planTap({ id, networkId, address }: NetworkMember, { mtuBytes }: PrivateNetwork): readonly string[] {
   // A network that belongs to one VM has its ID.
   const macAddress = networkId === id ? USER_GATEWAY_MAC_ADDRESS : TAP_ADDRESS;
   const name = tapNameOf(id);
   return [
-    `link set dev ${name} address ${macAddress} mtu ${GUEST_MTU_BYTES} group ${GUEST_GROUP}`,
+    `link set dev ${name} address ${macAddress} mtu ${mtuBytes} group ${GUEST_GROUP}`,
     `ntable change name arp_cache dev ${name} proxy_delay 0`,
     `link set dev ${name} up`,
     `neighbor replace ${address} lladdr ${guestMacAddress(id)} dev ${name} nud permanent`,

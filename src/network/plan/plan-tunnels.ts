@@ -1,14 +1,11 @@
 /** The tunnels between nodes: VXLAN, alone or inside WireGuard. Pure. */
 import { gatewayOf } from "#model/address-range.ts";
-import { GUEST_MTU_BYTES, type PrivateNetwork } from "#model/network/network.ts";
+import { fitMtu } from "#model/network/mtu.ts";
+import type { PrivateNetwork } from "#model/network/network.ts";
 import type { Neighbor, Neighbors } from "./neighbors.ts";
 import type { NetworkView } from "./network-state.ts";
 import { TUNNEL } from "./plan-filter.ts";
 
-/** The name is not "wg0": the kernel refuses a name that the host has, even for a device in another namespace. */
-export const WIREGUARD = "blixard-wg";
-/** VXLAN adds 50 bytes. */
-export const WIREGUARD_MTU_BYTES = GUEST_MTU_BYTES + 50;
 /** Inside WireGuard, no other program can have it. */
 const INNER_VXLAN_PORT = 4789;
 /** Enough to spread flows over paths and CPUs. With all ports, a guest could fill the host's table of connections. */
@@ -21,9 +18,10 @@ function endOf(neighbor: Neighbor, { isEncrypted }: Carrier): { address: string;
 }
 
 /** Arguments of `ip link add`. The socket stays in the namespace in which the command runs. */
-export function planVxlan(network: PrivateNetwork, self: Neighbor): string {
+export function planVxlan({ network, neighbors }: NetworkView, self: Neighbor): string {
   const { address, port } = endOf(self, network);
-  const link = `address ${self.macAddress} mtu ${GUEST_MTU_BYTES}`;
+  // A node with a smaller MTU may have joined. The router then tells senders the size that fits, or splits their packets.
+  const link = `address ${self.macAddress} mtu ${fitMtu(network, neighbors.values())}`;
   return `${link} type vxlan id ${network.tunnelId} local ${address} dstport ${port} srcport ${SOURCE_PORTS} nolearning`;
 }
 
@@ -115,19 +113,5 @@ export function planTunnelGuard(neighbors: Neighbors, self: Neighbor, carrier: C
     `chain forward { type filter hook forward priority filter; ${toTunnel} ip saddr != @nodes counter drop; }`,
     `chain output { type filter hook output priority filter; meta skuid != 0 ${toTunnel} counter drop; }`,
     "}",
-  ];
-}
-
-/** Input for `wg syncconf`. A node can only send from its own inner address. */
-export function planWireGuard(neighbors: Neighbors, self: Neighbor, privateKey: string): readonly string[] {
-  return [
-    "[Interface]",
-    `PrivateKey = ${privateKey}`,
-    `ListenPort = ${self.wireGuard?.port ?? 0}`,
-    ...neighbors.values().flatMap(({ id, address, innerAddress, wireGuard }) => {
-      if (id === self.id || wireGuard === undefined) return [];
-      const { publicKey, port } = wireGuard;
-      return ["[Peer]", `PublicKey = ${publicKey}`, `Endpoint = ${address}:${port}`, `AllowedIPs = ${innerAddress}/32`];
-    }),
   ];
 }

@@ -5,11 +5,12 @@
 import { Socket } from "node:dgram";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { GUEST_MTU_BYTES } from "#model/network/network.ts";
+import { fitMtu, overheadOf } from "#model/network/mtu.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import type { PathReport } from "../network-plane.ts";
 import type { Neighbor } from "../plan/neighbors.ts";
+import type { NetworkView } from "../plan/network-state.ts";
 import { PROBE_PORT } from "../plan/plan-filter.ts";
 
 export interface PathProbes {
@@ -28,12 +29,17 @@ export interface PathAnswer {
 export const ROUNDS_FOR_VERDICT = 3;
 
 const SMALL = Buffer.alloc(8);
-/** Less the headers of IP and UDP. */
-const FULL = Buffer.alloc(GUEST_MTU_BYTES - 28);
+/** Those of IP and UDP. */
+const HEADER_BYTES = 28;
 /** More answers at once would not fit into the socket's buffer. */
 const BATCH = { size: 16, pauseMs: 20 };
 
-export function createPathProbes(namespacePath: string, search: FindToolOptions, clock: Clock): PathProbes {
+export function createPathProbes(
+  namespacePath: string,
+  view: () => NetworkView,
+  search: FindToolOptions,
+  clock: Clock,
+): PathProbes {
   let opening: Promise<Socket> | undefined;
   /** Each round in progress has a map with the largest answer by address. */
   const rounds = new Set<Map<string, number>>();
@@ -55,12 +61,13 @@ export function createPathProbes(namespacePath: string, search: FindToolOptions,
   return {
     async round(targets, waitMs, signal) {
       const socket = targets.length === 0 ? undefined : await (opening ??= open());
+      const full = Buffer.alloc(fitMtu(view().network, view().neighbors.values()) - HEADER_BYTES);
       const sizes = new Map<string, number>();
       rounds.add(sizes);
       try {
         for (const [index, { innerAddress }] of targets.entries()) {
           signal.throwIfAborted();
-          for (const packet of [SMALL, FULL]) socket?.send(packet, PROBE_PORT, innerAddress, () => undefined);
+          for (const packet of [SMALL, full]) socket?.send(packet, PROBE_PORT, innerAddress, () => undefined);
           if ((index + 1) % BATCH.size === 0) await clock.delay(BATCH.pauseMs, signal);
         }
         await clock.delay(waitMs, signal);
@@ -70,7 +77,7 @@ export function createPathProbes(namespacePath: string, search: FindToolOptions,
       }
       return targets.map((target) => {
         const size = sizes.get(target.innerAddress);
-        return { target, state: size === undefined ? "blocked" : size < FULL.length ? "small_mtu" : "good" };
+        return { target, state: size === undefined ? "blocked" : size < full.length ? "small_mtu" : "good" };
       });
     },
     async close() {
@@ -86,16 +93,16 @@ export function judgePath(states: readonly PathReport["state"][]): PathReport["s
   return states.includes("small_mtu") ? "small_mtu" : "blocked";
 }
 
-export function describePath({ target, state }: PathAnswer, isEncrypted: boolean): PathReport {
+export function describePath({ target, state }: PathAnswer, { network, neighbors }: NetworkView): PathReport {
   const { id, address, wireGuard } = target;
-  const port = isEncrypted ? wireGuard?.port : target.port;
-  const neededBytes = GUEST_MTU_BYTES + (isEncrypted ? 110 : 50);
+  const port = network.isEncrypted ? wireGuard?.port : target.port;
+  const neededBytes = fitMtu(network, neighbors.values()) + overheadOf(network.isEncrypted);
   const messages = {
     good: `Small and full packets reach ${id} and come back.`,
-    small_mtu: `Small packets reach ${id}, but full ones are lost. The path to ${address} needs an MTU of ${neededBytes} bytes.`,
+    small_mtu: `Small packets reach ${id}, but full ones are lost. The path to ${address} needs an MTU of ${neededBytes} bytes. If it has less, set network.tunnel_mtu on that node.`,
     blocked:
       port === undefined
-        ? `${id} has no WireGuard, which this network needs.`
+        ? `${id} has no WireGuard, which this network needs. Install the Debian package wireguard-go there, and restart that node.`
         : `No packet comes back from ${id}. Check that it runs, and that firewalls let UDP pass to ${address}:${port} and to this node's tunnel.`,
   };
   return { nodeId: id, state, message: messages[state] };

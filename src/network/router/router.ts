@@ -11,7 +11,8 @@ import type { NetworkMember } from "#model/network/network.ts";
 import { TAP_PREFIX, tapNameOf } from "../guest-interface.ts";
 import type { KeptNamespace } from "../host/kept-namespace.ts";
 import { applySettings } from "../host/network-tools.ts";
-import { requireSelf, type Tunnels } from "../host/tunnels.ts";
+import { requireSelf } from "../host/tunnel-options.ts";
+import type { Tunnels } from "../host/tunnels.ts";
 import type { NetworkView } from "../plan/network-state.ts";
 import { type HandOver, planArrival, planDeparture } from "../plan/plan-connections.ts";
 import {
@@ -126,7 +127,7 @@ export async function syncRouter(router: Router): Promise<void> {
   }
   router.filter = filter;
 
-  const vxlan = planVxlan(view.network, self);
+  const vxlan = planVxlan(view, self);
   const alias = createHash("sha256").update(`${carrier.id} ${self.innerAddress} ${vxlan}`).digest("hex");
   const tunnel = reading.links.get(TUNNEL);
   if (tunnel?.alias !== alias) {
@@ -141,7 +142,7 @@ export async function syncRouter(router: Router): Promise<void> {
   const down = router.locals.values().filter(({ id }) => hasTapThatIsDown(router, reading, id));
   await namespace.ip([
     ...links.ip,
-    ...down.flatMap(planTap),
+    ...down.flatMap((member) => planTap(member, view.network)),
     ...stale.flatMap(([, route]) =>
       tunnel?.alias === alias || !route.includes(TUNNEL) ? [`route delete ${route}`] : [],
     ),
@@ -213,7 +214,7 @@ export async function connectTap(router: Router, member: NetworkMember, handOver
     });
   }
   taps.set(name, member.nodeId === router.view().nodeId ? "connected" : "arrived");
-  await namespace.ip([...planTap(member), ...reroute(router, member.id)]);
+  await namespace.ip([...planTap(member, router.view().network), ...reroute(router, member.id)]);
 }
 
 export async function removeTap(router: Router, vmId: string): Promise<void> {

@@ -35,7 +35,7 @@ const RETRY_MS = 2_000;
 export function keepUdpRelay(options: UdpRelayOptions): UdpRelay {
   const { runDir, links, clock } = options;
   const program = openOwnProgram<readonly RelayedPort[]>("udp", "the relay of UDP", options);
-  const hostTools = createNetworkTools(options.tools, runDir)(undefined);
+  const hostTools = createNetworkTools(options.tools)(undefined);
   const wake = createWakeSignal(clock);
   let plan = (): readonly UdpPort[] => program.readSettings() ?? [];
   let wanted: readonly UdpPort[] = [];

@@ -35,6 +35,8 @@ export interface JailRules {
    * this number. bubblewrap checks that it has mounted that folder, and closes the descriptor before the program starts.
    */
   readonly openFolder?: { readonly descriptor: number; readonly path: string } | undefined;
+  /** Symbolic links in its root, each with its target. */
+  readonly links?: Readonly<Record<string, string>>;
   /** Programs that it starts. */
   readonly starts?: readonly string[];
   /** Default `none`. Another network is given by its namespace, or by a command of ip(8) that prepares an empty one. */
@@ -59,6 +61,8 @@ export interface JailRules {
   readonly ignoresAddressReuse?: boolean;
   /** It may talk to nftables, which also needs `net_admin`. */
   readonly usesNftables?: boolean;
+  /** Setting the MTU of an interface succeeds without any effect. A program would need `net_admin` for it. */
+  readonly ignoresMtuChanges?: boolean;
   /**
    * A program in another network that opens its own ports on the host, as HAProxy does. Pass a descriptor of the host's
    * network in `extra`, where it gets this number. The program finds it as the namespace `host` of ip-netns(8). It starts
@@ -134,6 +138,7 @@ function planRoot(programs: readonly string[], rules: JailRules, tools: FindTool
     ...planReadableFiles(programs, [...reads, ...names], tools),
     ...(resolverDir === undefined ? [] : [["--symlink", `${resolverDir}/resolv.conf`, "/etc/resolv.conf"] as const]),
     ...[...(folder === undefined ? [] : [folder]), ...writes].map((path) => ["--bind", path, path] as const),
+    ...Object.entries(rules.links ?? {}).map(([path, target]) => ["--symlink", target, path] as const),
     ...(openFolder === undefined ? [] : [["--bind-fd", `${openFolder.descriptor}`, openFolder.path] as const]),
     ...(opensHostPorts === undefined
       ? []

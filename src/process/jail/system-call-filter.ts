@@ -27,7 +27,9 @@ const REFUSED_CALLS = {
   userfaultfd: 323,
   pidfd_getfd: 438,
 };
-const CALLS = { socket: 41, socketpair: 53, setsockopt: 54, clone: 56, io_uring_setup: 425, clone3: 435 };
+const CALLS = { ioctl: 16, socket: 41, socketpair: 53, setsockopt: 54, clone: 56, io_uring_setup: 425, clone3: 435 };
+/** SIOCSIFMTU, a request of ioctl(2). */
+const SET_MTU = 0x8922;
 const FIRST_X32_CALL = 0x40000000;
 const AUDIT_ARCH_X86_64 = 0xc000003e;
 const NAMESPACE_FLAGS = 0x7e020000;
@@ -70,6 +72,7 @@ interface FilterRules {
   readonly ignoresSetns?: boolean;
   readonly ignoresAddressReuse?: boolean;
   readonly usesNftables?: boolean;
+  readonly ignoresMtuChanges?: boolean;
   readonly opensHostPorts?: object;
   readonly nominalCapabilities?: readonly string[];
 }
@@ -95,6 +98,7 @@ export function planSystemCallFilter(rules: FilterRules): Buffer | undefined {
   );
   const namespaces = when("hasBitOf", NAMESPACE_FLAGS, refuse("EPERM"));
   const onlyUsers = [load("firstArgument"), ...when("equals", USER_NAMESPACE_FLAG, allow), refuse("EPERM")];
+  const withoutMtu = [load("secondArgument"), ...when("equals", SET_MTU, ignore), allow];
   const calls = [
     load("call"),
     ...when("isAtLeast", FIRST_X32_CALL, refuse("ENOSYS")),
@@ -103,6 +107,7 @@ export function planSystemCallFilter(rules: FilterRules): Buffer | undefined {
     ...(rules.ignoresAddressReuse
       ? when("equals", CALLS.setsockopt, load("secondArgument"), ...socketOptions, allow)
       : []),
+    ...(rules.ignoresMtuChanges === true ? when("equals", CALLS.ioctl, ...withoutMtu) : []),
     ...(nominalCapabilities === undefined ? [] : when("equals", REFUSED_CALLS.unshare, ...onlyUsers)),
     ...Object.values(REFUSED_CALLS).flatMap((call) => when("equals", call, refuse("EPERM"))),
     ...(usesIoUring ? [] : when("equals", CALLS.io_uring_setup, refuse("ENOSYS"))),

@@ -26,7 +26,7 @@ export const idRanges = {
 export type IdRange = keyof typeof idRanges;
 
 /** Their files outlive the node's records, or other nodes share them. So these IDs never change. */
-const FIXED_USERS = { etcd: 1, backups: 2, probes: 3, acme: 4 } as const;
+const FIXED_USERS = { etcd: 1, backups: 2, probes: 3, acme: 4, wireGuard: 5 } as const;
 
 /**
  * These IDs are for a user namespace with only 65,536 IDs, as in many containers. 65534 is `nobody`, and the others are

@@ -16,7 +16,7 @@ import { type ServerOptions, startServer } from "#daemon/server/start-server.ts"
 import type { Principal } from "#model/access/principal.ts";
 import type { NodeResources } from "#model/cluster/node.ts";
 import type { ImageManifest } from "#model/image/image.ts";
-import { createSimulatedPlane } from "#network/simulated-plane.ts";
+import { createSimulatedPlane, SIMULATED_KEY } from "#network/simulated-plane.ts";
 import { createGuestTarget } from "#peer/guest-tunnel.ts";
 import type { Runtime } from "#runtime/runtime.ts";
 import type { SimulatedHost } from "#runtime/simulated/simulated-host.ts";
@@ -119,7 +119,7 @@ export async function startDaemon(
     const options = await connectServer(environment, store, machine.keyFile, { ...parts, acmeIssuer });
     await link.setServer(await startServer(environment, options, lifecycle));
   }
-  const endpoint = { address: machine.ipAddress, port: 4789, wireGuard: undefined };
+  const endpoint = { address: machine.ipAddress, port: 4789, wireGuard: { publicKey: SIMULATED_KEY, port: 4790 } };
   const networks = createSimulatedPlane(machine.id, endpoint, {
     clock,
     problemOf: (vmId) => problemOf(machine.host.guests.get(vmId)),

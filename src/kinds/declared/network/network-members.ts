@@ -60,13 +60,14 @@ export const peerKind: DerivedKind<NetworkPeer> = {
   schema: NetworkPeerSchema,
   deriveFromNode({ id: nodeId, addresses, apiAddress, tunnel, alive, draining, removed }) {
     if (tunnel === undefined || removed) return undefined;
-    const { address, port, wireGuard } = tunnel;
+    const { address, port, wireGuard, mtuBytes } = tunnel;
     return create(NetworkPeerSchema, {
       nodeId,
       address,
       port,
       wireGuardPublicKey: wireGuard?.publicKey ?? "",
       wireGuardPort: wireGuard?.port ?? 0,
+      ...(mtuBytes !== undefined && { mtuBytes }),
       apiAddress: alive ? (apiAddress ?? "") : "",
       isHealthy: alive && !draining,
       hostAddresses: hostAddressesOf(addresses),

@@ -5,11 +5,12 @@ import { powersOfRanges } from "#model/access/host-access.ts";
 import { parseEgressRanges } from "#model/vm/egress-ranges.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { invalid, parseNetworkName } from "#model/names.ts";
+import { fitMtu, NETWORK_MTU } from "#model/network/mtu.ts";
 import type { PrivateNetwork } from "#model/network/network.ts";
-import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";
+import { needsOf, whyNodeCannotJoin } from "#model/cluster/network-support.ts";
 import { addressCountOf, chooseAddress, chooseRange, isInRange, parseRange } from "#model/network/plan-address.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { choiceField, flagField, textField, wordsField } from "#model/vm/vm-field-kinds.ts";
+import { choiceField, flagField, integerField, textField, wordsField } from "#model/vm/vm-field-kinds.ts";
 import { FIRST_OWN_TUNNEL_ID } from "#model/network/publication.ts";
 import {
   type Claim,
@@ -57,9 +58,16 @@ export const networkKind: Kind<Network> = defineKind({
     },
     encryption: choiceField({
       title: "Encryption",
-      summary: "Whether WireGuard encrypts traffic between nodes. With auto, it does if all nodes have it now",
+      summary: "Whether WireGuard encrypts traffic between nodes. It does with auto and with on",
       choices: ["auto", "on", "off"],
       default: "auto",
+    }),
+    mtu: integerField({
+      ...NETWORK_MTU,
+      title: "MTU",
+      summary: "MTU of its guests, in bytes",
+      otherwise: `${NETWORK_MTU.default}, or less if a node's interface needs that`,
+      default: 0,
     }),
   },
   changeable: ["egress", "egressRanges"],
@@ -72,7 +80,7 @@ export const networkKind: Kind<Network> = defineKind({
     return {
       range: planRange(spec, metadata.project, nodes, view),
       tunnelId: chooseTunnelId(view, metadata.id),
-      ...planEncryption(spec, nodes),
+      ...planTunnel(spec, nodes),
     };
   },
   claims: ({ assigned }) => [{ scope: TUNNEL_SCOPE, value: String(assigned?.tunnelId), description: "its tunnel" }],
@@ -94,9 +102,10 @@ export const networkKind: Kind<Network> = defineKind({
     { title: "Rules", text: ({ status }) => String(status?.ruleCount ?? 0) },
     { title: "Services", text: ({ status }) => String(status?.serviceCount ?? 0) },
   ],
-  details: ({ assigned, status }) => [
-    ["Free addresses", String(status?.freeAddressCount ?? "")],
-    ["Tunnel ID", String(assigned?.tunnelId)],
+  details: (network) => [
+    ["Free addresses", String(network.status?.freeAddressCount ?? "")],
+    ["Tunnel ID", String(networkOf(network).tunnelId)],
+    ["MTU of guests", String(networkOf(network).mtuBytes)],
   ],
   warnings: ({ spec, assigned, status }) => [
     ...(status?.freeAddressCount === 0 ? ["It has no free address for another VM or service."] : []),
@@ -112,7 +121,8 @@ export function networkOf({ metadata, spec, assigned }: ObjectOf<Network>): Priv
   const { id, name, project } = metadata;
   const { range = "", tunnelId = 0, encrypted = false } = assigned ?? {};
   const { egress = false, egressRanges } = spec;
-  return { id, name, project, range, tunnelId, egress, egressRanges, isEncrypted: encrypted };
+  const mtuBytes = assigned?.mtu || NETWORK_MTU.default;
+  return { id, name, project, range, tunnelId, egress, egressRanges, isEncrypted: encrypted, mtuBytes };
 }
 
 function planRange({ range }: NetworkSpec, project: string, nodes: readonly Node[], view: KindView): string {
@@ -137,28 +147,28 @@ function chooseTunnelId(view: KindView, id: string): number {
   }
 }
 
-function planEncryption({ encryption }: NetworkSpec, nodes: readonly Node[]) {
-  const able = nodes.filter(({ tunnel }) => tunnel !== undefined);
-  if (able.length === 0 && nodes[0] !== undefined) {
-    const reason = `${nodes[0].id}: ${whyNodeCannotJoin(nodes[0], { isEncrypted: false })}`;
+/** Only the user's own word makes a network plain. @throws BlixardError NETWORK_UNSUPPORTED */
+function planTunnel({ encryption, mtu }: NetworkSpec, nodes: readonly Node[]) {
+  const ends = nodes.flatMap(({ tunnel }) => tunnel ?? []);
+  const isEncrypted = encryption !== "off";
+  const needs = needsOf(isEncrypted, nodes);
+  if (ends.length === 0 && nodes[0] !== undefined) {
+    const reason = `${nodes[0].id}: ${whyNodeCannotJoin(nodes[0], needs)}`;
     throw new BlixardError("NETWORK_UNSUPPORTED", `no node can have private networks (${reason})`, {
       hint: "Run `blixard node doctor` on a node.",
     });
   }
-  if (encryption === "off") return { encrypted: false, encryptionReason: "it was created with encryption off" };
-  const without = able.filter(({ tunnel }) => tunnel?.wireGuard === undefined).map(({ id }) => id);
-  if (encryption === "on" && without.length < able.length) return { encrypted: true };
-  if (encryption === "on") {
-    throw new BlixardError("NETWORK_UNSUPPORTED", "no node has WireGuard", {
+  if (needs.needsWireGuard && ends.every(({ wireGuard }) => wireGuard === undefined)) {
+    throw new BlixardError("NETWORK_UNSUPPORTED", "no node has WireGuard, which encrypts the traffic between nodes", {
       field: "spec.encryption",
-      hint: "Run `blixard node doctor` on a node, or create the network without encryption.",
+      hint: "Install the Debian package wireguard-go on the nodes, and restart them. To send the traffic in plain, set the network's encryption to off.",
     });
   }
-  if (able.length > 0 && without.length === 0) return { encrypted: true };
-  const others = without.length > 1 ? ` and ${without.length - 1} more` : "";
   return {
-    encrypted: false,
-    encryptionReason: `${without[0] ?? "the nodes"}${others} had no WireGuard at its creation`,
+    encrypted: isEncrypted,
+    encryptionReason: isEncrypted ? "" : "it was created with encryption off",
+    // A larger default would not suit a node that joins later over Ethernet.
+    mtu: mtu || fitMtu({ mtuBytes: NETWORK_MTU.default, isEncrypted }, ends),
   };
 }
 

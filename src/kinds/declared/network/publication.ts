@@ -1,7 +1,8 @@
 /** Derives the service of a VM's published ports, and the network that it may need: see `model/network/publication.ts`. */
 import { create } from "@bufbuild/protobuf";
 import { type NetworkPeer, type Publication, PublicationSchema } from "#gen/api/blixard/node/v1/network_pb.ts";
-import type { NetworkService, PrivateNetwork } from "#model/network/network.ts";
+import { NETWORK_MTU } from "#model/network/mtu.ts";
+import type { NetworkService, PrivateNetwork, TunnelEndpoint } from "#model/network/network.ts";
 import {
   findPortForOwnNetwork,
   offersOwnNetworks,
@@ -96,9 +97,16 @@ function planOwnNetwork(vm: Vm, view: KindView) {
     tunnelId: ownTunnelIdOf(port),
     egress: network.egress,
     egressRanges: [...egressRangesOf(network)],
-    // Only the VM's own nodes decide, so that no other one can switch it off.
-    isEncrypted: [present, next].every((tunnel) => tunnel === undefined || tunnel.wireGuard !== undefined),
+    isEncrypted: !isLeftPlain(present),
   };
+}
+
+/**
+ * The ports of a VM must go on while its node waits for the upgrade from 0.1.0 that brings wireguard-go. The scheduler
+ * gives such a node no further VM with such ports.
+ */
+function isLeftPlain(tunnel: TunnelEndpoint | undefined): boolean {
+  return tunnel !== undefined && tunnel.wireGuard === undefined && tunnel.mtuBytes === undefined;
 }
 
 // --- On a node
@@ -106,9 +114,9 @@ function planOwnNetwork(vm: Vm, view: KindView) {
 export function ownNetworkOf({ vmId: id, vmName, project, ownNetwork }: Publication): PrivateNetwork | undefined {
   if (ownNetwork === undefined) return undefined;
   const { tunnelId, egress, egressRanges, isEncrypted } = ownNetwork;
-  const { range } = userNetworkAddresses;
+  const fixed = { range: userNetworkAddresses.range, mtuBytes: NETWORK_MTU.default, isUserNetwork: true };
   // No other network has a dot in its name.
-  return { id, name: `${vmName}.vm`, project, range, tunnelId, egress, egressRanges, isEncrypted, isUserNetwork: true };
+  return { id, name: `${vmName}.vm`, project, tunnelId, egress, egressRanges, isEncrypted, ...fixed };
 }
 
 /** Returns the service with the ports that this node opens, or undefined if it opens none. */

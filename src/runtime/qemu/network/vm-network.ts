@@ -6,7 +6,6 @@ import { type AddressInfo, createServer } from "node:net";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { type OwnPorts, requireNotReserved } from "#model/cluster/own-ports.ts";
-import { GUEST_MTU_BYTES } from "#model/network/network.ts";
 import { findPortForOwnNetwork } from "#model/network/publication.ts";
 import { type PublishedPort, publishedPortsOf, suitsEveryNode, type VmNetwork } from "#model/vm/vm-network.ts";
 import { type GuestInterfaces, guestMacAddress, TAP_ADDRESS, tapNameOf } from "#network/guest-interface.ts";
@@ -73,8 +72,8 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
       return { ...none, network, publishedPorts, needsHostNetwork: spec.egress || publishedPorts.length > 0 };
     }
     case "private": {
-      const { plan, lease } = await joinPrivateNetwork(tap.interfaceName, options);
-      return { ...plan, network: { ...tap, mtuBytes: GUEST_MTU_BYTES, lease } };
+      const { plan, lease, mtuBytes } = await joinPrivateNetwork(tap.interfaceName, options);
+      return { ...plan, network: { ...tap, mtuBytes, lease } };
     }
     case "bridge": {
       await ensureTap(tap.interfaceName, spec.bridge, options);
@@ -181,7 +180,7 @@ async function joinPrivateNetwork(name: string, options: EnsureNetworkOptions) {
   const { vmId, privateNetworks, tools, signal = new AbortController().signal } = options;
   if (privateNetworks === undefined) throw new BlixardError("NETWORK_UNAVAILABLE", "this node has no private networks");
   requireTunDevice();
-  const { namespacePath, lease } = await privateNetworks.prepare(vmId, signal);
+  const { namespacePath, lease, mtuBytes } = await privateNetworks.prepare(vmId, signal);
   try {
     await runCommandOrThrow({
       command: findTool("nsenter", tools),
@@ -198,7 +197,11 @@ async function joinPrivateNetwork(name: string, options: EnsureNetworkOptions) {
       await privateNetworks.connect(vmId);
       await privateNetworks.publish(vmId, publishedPorts, signal);
     }
-    return { lease, plan: { ...none, publishedPorts, networkNamespace: namespacePath, needsHostNetwork: false } };
+    return {
+      lease,
+      mtuBytes,
+      plan: { ...none, publishedPorts, networkNamespace: namespacePath, needsHostNetwork: false },
+    };
   } catch (error) {
     await succeeds(privateNetworks.remove(vmId));
     throw error;
