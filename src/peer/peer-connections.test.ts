@@ -16,7 +16,7 @@ import { identityOptions } from "#trust/tls-options.ts";
 import { createTrustedConnections } from "#trust/trusted-connections.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { createPeerNodes } from "./guest-tunnel.ts";
-import { createPeerConnections, type PeerConnections } from "./peer-connections.ts";
+import { createPeerConnections, type PeerConnections, peerTiming } from "./peer-connections.ts";
 import { createRemoteBackups } from "./remote-backups.ts";
 import { createRemoteMachines } from "./remote-machines.ts";
 
@@ -153,6 +153,12 @@ async function connectToPeer(context: TestContext) {
   });
   return { server, peers, address: `127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
+
+test("a pause of this process during a handshake is not blamed on the peer", async (context) => {
+  const { server, peers, address } = await connectToPeer(context);
+  server.once("connection", () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, peerTiming.silenceMs));
+  await assert.rejects(peers.client(NodeService, address).listNodes({}), { code: "UNIMPLEMENTED" });
+});
 
 test("an export has no deadline, because a disk can have any size", async (context) => {
   const { server, peers, address } = await connectToPeer(context);

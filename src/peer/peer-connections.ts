@@ -14,6 +14,7 @@ import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { rpcClient } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
+import { afterSilence } from "#base/silence.ts";
 import { expireTimeOf } from "#trust/certificate-renewer.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
@@ -174,8 +175,8 @@ function admitTunnel(tunnel: TLSSocket, agent: AgentVerdict): boolean {
 
 /** Without this timeout, a connection attempt can take minutes after a network failure, and every call waits for it. */
 function limitHandshake(socket: TLSSocket, timeoutMs: number): void {
-  const timer = setTimeout(() => socket.destroy(noAnswer("the connection took too long")), timeoutMs);
-  socket.once("secureConnect", () => clearTimeout(timer)).once("close", () => clearTimeout(timer));
+  const cancel = afterSilence(timeoutMs, () => socket.destroy(noAnswer("the connection took too long")));
+  socket.once("secureConnect", cancel).once("close", cancel);
 }
 
 /** Callers get `NODE_UNREACHABLE`. */
@@ -265,17 +266,14 @@ class PeerSession extends Http2SessionManager {
 
 /** Closes a session whose peer does not respond, and aborts its calls. */
 function watchOver(session: Http2Session, silenceMs: number): void {
-  let answered = true;
+  let isWaiting = false;
   const timer = setInterval(() => {
-    // After a pause of this process, the answer may have arrived, but is only read after the timers.
-    setImmediate(() => {
-      if (session.destroyed) return;
-      if (!answered) {
-        session.destroy(noAnswer("the peer does not answer"));
-        return;
-      }
-      answered = false;
-      session.ping(() => void (answered = true));
+    if (isWaiting || session.destroyed) return;
+    isWaiting = true;
+    const cancel = afterSilence(silenceMs, () => session.destroy(noAnswer("the peer does not answer")));
+    session.ping(() => {
+      isWaiting = false;
+      cancel();
     });
   }, silenceMs);
   timer.unref();

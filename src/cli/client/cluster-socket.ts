@@ -6,6 +6,7 @@ import { connect, type TLSSocket } from "node:tls";
 import type { Interceptor } from "@connectrpc/connect";
 import { BlixardError, messageOf } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
+import { afterSilence } from "#base/silence.ts";
 import { signCalls } from "#trust/call-proof.ts";
 import { COMMON_SERVER_NAME, hasMark, hasMarkedAuthority } from "#trust/certificates.ts";
 import { describeExpiry, isIssuedBy, splitCertificates } from "#trust/identify-peer.ts";
@@ -159,8 +160,7 @@ function limited(socket: TLSSocket): TLSSocket {
   // The error looks like the kernel's own timeout, so that the caller tries another server.
   const systemError = { code: "ETIMEDOUT", syscall: "connect" };
   const timeout = Object.assign(new Error(`no answer within ${CONNECT_TIMEOUT_MS / 1000} s`), systemError);
-  const timer = setTimeout(() => socket.destroy(timeout), CONNECT_TIMEOUT_MS);
-  const settle = (): void => clearTimeout(timer);
+  const settle = afterSilence(CONNECT_TIMEOUT_MS, () => socket.destroy(timeout));
   return socket.setKeepAlive(KEEP_ALIVE).once("secureConnect", settle).once("close", settle);
 }
 
