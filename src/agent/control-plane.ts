@@ -47,8 +47,12 @@ export interface ControlPlane {
    * @param absenceMs the daemon stops and will be back within this time
    */
   register(registration: AgentRegistration, fenced: boolean, absenceMs?: number): Promise<LeaseGrant>;
-  /** Renews the lease. @throws BlixardError LEASE_LOST: register again. */
-  heartbeat(leaseId: string): Promise<LeaseGrant>;
+  /**
+   * Renews the lease.
+   * @param onLate gets a confirmation that arrives after the call has given up waiting for it
+   * @throws BlixardError LEASE_LOST: register again
+   */
+  heartbeat(leaseId: string, onLate?: (grant: LeaseGrant) => void): Promise<LeaseGrant>;
   /** The first snapshot includes all earlier decisions. */
   watchAssignments(signal: AbortSignal): AsyncIterable<AssignmentEvent>;
   /** Resolves when this report or a newer one is stored. */

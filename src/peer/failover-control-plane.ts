@@ -19,6 +19,8 @@ export interface FailoverControlPlaneOptions {
   readonly askForServers?: (formerServer: string) => Promise<void>;
 }
 
+type OnLate = Parameters<ControlPlane["heartbeat"]>[1];
+
 /** An embedded store has no more. With an external one, every node can be a server, and all would call all. */
 const MAXIMUM_OTHER_SERVERS = 5;
 
@@ -58,12 +60,14 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     }
   }
 
-  function heartbeatAt(server: string, leaseId: string): Promise<LeaseGrant> {
+  function heartbeatAt(server: string, leaseId: string, onLate: OnLate): Promise<LeaseGrant> {
     const { timeoutMs } = heartbeatTiming;
     return call(async (controlPlane) => {
       // A server's own agent calls it in process. Its store may lose a write during an election and wait for it.
-      const grant = await atMost(clock, timeoutMs, controlPlane.heartbeat(leaseId));
+      const answer = controlPlane.heartbeat(leaseId);
+      const grant = await atMost(clock, timeoutMs, answer);
       if (grant !== undefined) return grant;
+      answer.then(onLate, () => undefined);
       throw new BlixardError("DEADLINE_EXCEEDED", `no heartbeat was confirmed within ${timeoutMs} ms`);
     }, server);
   }
@@ -72,13 +76,13 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
    * If the server is slow or fails, all others are asked too, and the first confirmation counts. One server after the
    * other would take too long after an election: see `lease-timing.ts`.
    */
-  async function heartbeat(leaseId: string): Promise<LeaseGrant> {
+  async function heartbeat(leaseId: string, onLate: OnLate): Promise<LeaseGrant> {
     const { current, all } = servers;
-    const first = heartbeatAt(current, leaseId);
+    const first = heartbeatAt(current, leaseId, onLate);
     const early = await atMost(clock, heartbeatTiming.askOthersAfterMs, first).catch(rethrowLostLease);
     if (early !== undefined) return early;
     const asked = all.filter((server) => server !== current).slice(0, MAXIMUM_OTHER_SERVERS);
-    const others = asked.map((server) => heartbeatAt(server, leaseId));
+    const others = asked.map((server) => heartbeatAt(server, leaseId, onLate));
     try {
       return await Promise.any([first, ...others]);
     } catch {
@@ -93,7 +97,7 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
         servers.current,
         call((controlPlane) => controlPlane.register(registration, fenced, absenceMs)),
       ),
-    heartbeat: (leaseId) => findingServers(servers.current, heartbeat(leaseId)),
+    heartbeat: (leaseId, onLate) => findingServers(servers.current, heartbeat(leaseId, onLate)),
     async *watchAssignments(signal) {
       const server = servers.current;
       const until = AbortSignal.any([signal, servers.whileCurrent]);

@@ -8,7 +8,7 @@ import type {
   WatchObjectsResponse,
 } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import type { Clock } from "#base/clock.ts";
-import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
+import { heartbeatTiming, LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Tracing } from "#telemetry/port.ts";
@@ -36,8 +36,11 @@ const REPORT_TIMEOUT_MS = 10_000;
 
 export function createRemoteControlPlane(options: RemoteControlPlaneOptions): ControlPlane {
   const { client, instanceId, clock, tracing } = options;
-  const renewLease = streamRequests(client.renewLease, clock, heartbeatTiming.timeoutMs);
-  const reportStatus = streamRequests(client.reportStatus, clock, REPORT_TIMEOUT_MS);
+  const renewLease = streamRequests(client.renewLease, clock, {
+    nextCallAfterMs: heartbeatTiming.timeoutMs,
+    timeoutMs: LEASE_TTL_MS,
+  });
+  const reportStatus = streamRequests(client.reportStatus, clock, { timeoutMs: REPORT_TIMEOUT_MS });
 
   return {
     async register(node, fenced, absenceMs = 0) {

@@ -5,7 +5,7 @@ import type { ControlPlane } from "#agent/control-plane.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
-import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
+import { heartbeatTiming, LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import { createRemoteControlPlane } from "./remote-control-plane.ts";
 
 interface TestServer {
@@ -59,7 +59,7 @@ test("after a heartbeat has failed, the next one uses another call", async () =>
   assert.equal(server.calls, 2);
 });
 
-test("an answer that comes too late does not confirm the next heartbeat", async () => {
+test("the next heartbeat neither waits for a late answer nor gets it", async () => {
   const late = Promise.withResolvers<bigint>();
   const arrived = Promise.withResolvers<void>();
   const answers = [late.promise, Promise.resolve(20_000n)];
@@ -67,10 +67,17 @@ test("an answer that comes too late does not confirm the next heartbeat", async 
     arrived.resolve();
     return answers.shift();
   });
-  const first = assert.rejects(server.controlPlane.heartbeat("a"), { code: "DEADLINE_EXCEEDED" });
+  const first = server.controlPlane.heartbeat("a");
   await arrived.promise;
   await server.clock.advance(heartbeatTiming.timeoutMs);
-  await first;
-  late.resolve(10_000n);
   assert.equal((await server.controlPlane.heartbeat("a")).ttlMs, 20_000);
+  late.resolve(10_000n);
+  assert.equal((await first).ttlMs, 10_000);
+});
+
+test("a heartbeat without an answer fails when it could no longer help", async () => {
+  const server = startServer(() => new Promise(() => undefined));
+  const failed = assert.rejects(server.controlPlane.heartbeat("a"), { code: "DEADLINE_EXCEEDED" });
+  await server.clock.advance(LEASE_TTL_MS);
+  await failed;
 });

@@ -9,8 +9,14 @@ import { atMost } from "#base/waiting.ts";
 /** Begins a call. The server answers its requests in order. */
 type BeginCall<I, O> = (requests: AsyncIterable<I>, options: CallOptions) => AsyncIterable<O>;
 
+interface Patience {
+  /** Later requests do not queue behind one that has waited this long. Default: `timeoutMs`. */
+  readonly nextCallAfterMs?: number;
+  readonly timeoutMs: number;
+}
+
 interface OpenCall<I, O> {
-  readonly ended: AbortSignal;
+  takesRequests(): boolean;
   send(request: I): Promise<O>;
 }
 
@@ -21,16 +27,18 @@ interface OpenCall<I, O> {
 export function streamRequests<I, O extends object>(
   begin: BeginCall<I, O>,
   clock: Clock,
-  timeoutMs: number,
+  patience: Patience,
 ): (request: I) => Promise<O> {
   let call: OpenCall<I, O> | undefined;
   return (request) => {
-    if (call === undefined || call.ended.aborted) call = openCall(begin, clock, timeoutMs);
+    if (call?.takesRequests() !== true) call = openCall(begin, clock, patience);
     return call.send(request);
   };
 }
 
-function openCall<I, O extends object>(begin: BeginCall<I, O>, clock: Clock, timeoutMs: number): OpenCall<I, O> {
+function openCall<I, O extends object>(begin: BeginCall<I, O>, clock: Clock, patience: Patience): OpenCall<I, O> {
+  const { timeoutMs, nextCallAfterMs = timeoutMs } = patience;
+  let isSlow = false;
   const ended = new AbortController();
   const unsent: I[] = [];
   const unanswered: PromiseWithResolvers<O>[] = [];
@@ -56,14 +64,16 @@ function openCall<I, O extends object>(begin: BeginCall<I, O>, clock: Clock, tim
     for (const { reject } of unanswered) reject(error);
   });
   return {
-    ended: ended.signal,
+    takesRequests: () => !isSlow && !ended.signal.aborted,
     async send(request) {
       const answer = Promise.withResolvers<O>();
       unanswered.push(answer);
       unsent.push(request);
       added.resolve();
-      if ((await atMost(clock, timeoutMs, answer.promise)) === undefined)
-        ended.abort(new ConnectError("the server has not answered in time", Code.DeadlineExceeded));
+      if ((await atMost(clock, nextCallAfterMs, answer.promise)) !== undefined) return answer.promise;
+      isSlow = true;
+      await atMost(clock, timeoutMs - nextCallAfterMs, answer.promise);
+      ended.abort(new ConnectError("the server has not answered in time", Code.DeadlineExceeded));
       return answer.promise;
     },
   };

@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
+import { createFailoverControlPlane } from "#peer/failover-control-plane.ts";
+import { ServerList } from "#peer/server-list.ts";
+import type { ControlPlane } from "../control-plane.ts";
 import { createAgentBench } from "#test/support/agent-bench.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
 
@@ -27,6 +30,28 @@ describe("an agent of a cluster with other nodes", () => {
     await bench.clock.advance(15_000);
     const web = bench.agent.vms.find(({ vmName }) => vmName === "web");
     assert.deepEqual([web?.status.state, web?.status.restarts], ["running", 1], "nobody else had taken it");
+  });
+
+  test("keeps its guests while a slow store confirms heartbeats late, but counts from their sending", async (t) => {
+    const { agent, clock, controlPlane, start } = createAgentBench(t);
+    controlPlane.growCluster();
+    await start(anAssignment());
+    await clock.advance(4_000);
+    const punctual = { ...controlPlane };
+    let answerMs = 5_000;
+    const slow: ControlPlane = {
+      ...punctual,
+      heartbeat: (leaseId) => clock.delay(answerMs).then(() => punctual.heartbeat(leaseId)),
+    };
+    const servers = new ServerList(["a:1"]);
+    const failover = createFailoverControlPlane({ clock, servers, controlPlaneOf: () => slow });
+    controlPlane.heartbeat = (leaseId, onLate) => failover.heartbeat(leaseId, onLate);
+    await clock.advance(120_000);
+    assert.deepEqual([agent.vms[0]?.status.state, agent.vms[0]?.status.restarts], ["running", 0]);
+    answerMs = 13_000;
+    await clock.advance(30_000);
+    assert.equal(agent.vms[0]?.machine, undefined);
+    controlPlane.heartbeat = punctual.heartbeat;
   });
 
   test("keeps its guests for longer with a longer lease, and ends them in time if the answer to a shorter one is lost", async (t) => {

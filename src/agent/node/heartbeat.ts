@@ -49,6 +49,8 @@ export interface Heartbeats {
   stop(): Promise<void>;
 }
 
+type Sending = Omit<Heartbeat, "ttlMs">;
+
 /** This only matters for leases that are shorter than usual. */
 const BEATS_PER_TTL = 5;
 const START_RETRY = { initialMs: 1_000, maximumMs: 1_000 };
@@ -73,9 +75,9 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   let startMs = 0;
   let misses = 0;
 
-  async function confirm(call: () => Promise<LeaseGrant>): Promise<LeaseGrant> {
-    const sent = { sentUptimeMs: readUptimeMs(), sentTimeMs: clock.now() };
-    const grant = await call();
+  const sendingNow = (): Sending => ({ sentUptimeMs: readUptimeMs(), sentTimeMs: clock.now() });
+
+  async function confirm(sent: Sending, grant: LeaseGrant): Promise<LeaseGrant> {
     leaseId = grant.leaseId;
     last = { ...sent, ttlMs: grant.ttlMs };
     options.onGrant(grant);
@@ -89,7 +91,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   async function register(fenced: boolean, absenceMs?: number): Promise<LeaseGrant> {
     // After a planned stop, the machine may reboot or get another data directory.
     const sent = absenceMs === undefined ? registration() : { ...registration(), location: undefined };
-    const grant = await confirm(() => controlPlane.register(sent, fenced, absenceMs));
+    const grant = await confirm(sendingNow(), await controlPlane.register(sent, fenced, absenceMs));
     knownAs = changingPartOf(sent);
     isKnownAsFenced = fenced;
     return grant;
@@ -101,11 +103,19 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
       await register(mustFence);
   }
 
-  async function beat(): Promise<void> {
-    const held = leaseId;
-    await agree(
-      held === undefined ? await register(isKnownAsFenced) : await confirm(() => controlPlane.heartbeat(held)),
-    );
+  /** If only punctual answers counted, a store that is slow for 12 s would end guests whose lease it keeps renewing. */
+  async function renew(held: string, stopped: AbortSignal): Promise<LeaseGrant> {
+    const sent = sendingNow();
+    function onLate(grant: LeaseGrant): void {
+      const isNews = leaseId === held && sent.sentUptimeMs > (last?.sentUptimeMs ?? 0);
+      // The next heartbeat reports a guardian that does not answer.
+      if (isNews && !stopped.aborted) confirm(sent, grant).catch(() => undefined);
+    }
+    return confirm(sent, await controlPlane.heartbeat(held, onLate));
+  }
+
+  async function beat(stopped: AbortSignal): Promise<void> {
+    await agree(await (leaseId === undefined ? register(isKnownAsFenced) : renew(leaseId, stopped)));
     if (!isAway) return;
     isAway = false;
     options.onReturned();
@@ -116,7 +126,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
 
   async function pass(stopped: AbortSignal): Promise<number> {
     try {
-      await beat();
+      await beat(stopped);
     } catch (error) {
       stopped.throwIfAborted();
       const failure = toBlixardError(error);

@@ -14,7 +14,7 @@ export const heartbeatTiming = {
   intervalMs: LEASE_TTL_MS / 5,
   /** If the node's server has not answered after this time, the other servers are asked too. */
   askOthersAfterMs: 750,
-  /** A server that has not answered after this time is given up. */
+  /** After this time, the next heartbeat is sent. A later answer still counts, because a slow store renews leases too. */
   timeoutMs: 2_500,
   /** Delay after a heartbeat that no server has confirmed. */
   retryMs: 500,
