@@ -260,3 +260,28 @@ describe("the time that a guest has to boot", () => {
     assert.notEqual(bench.agent.vms[0]?.machine, undefined);
   });
 });
+
+test("says why a VM stays at `preparing`", async (t) => {
+  const firstLaunches = Promise.withResolvers<void>();
+  const { agent, assign, clock, controlPlane, start } = createAgentBench(t, {
+    materialize: (signal) => unlessAborted(firstLaunches.promise, signal),
+  });
+  const statusOf = (id: string) => agent.vms.find(({ vmId }) => vmId === id)?.status ?? assert.fail(id);
+  controlPlane.growCluster();
+  await start(...Array.from({ length: 5 }, (_, index) => anAssignment({ vmId: `vm-${index}` })));
+  await clock.advance(4_000);
+  assert.match(statusOf("vm-3").message, /^preparing the image/);
+  assert.match(statusOf("vm-4").message, /^it waits for its turn/);
+  firstLaunches.resolve();
+  await clock.advance(1_000);
+  assert.equal(statusOf("vm-4").state, "running");
+
+  controlPlane.fail("heartbeat", new BlixardError("STORE_UNAVAILABLE", "no store"));
+  await clock.advance(15_000);
+  await assign(anAssignment({ vmId: "late" }));
+  await clock.advance(4_000);
+  assert.match(statusOf("late").message, /^it waits until a server confirms the heartbeats/);
+  controlPlane.fail("heartbeat", undefined);
+  await clock.advance(4_000);
+  assert.equal(statusOf("late").state, "running");
+});

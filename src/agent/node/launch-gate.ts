@@ -13,12 +13,20 @@ import type { VmAssignment } from "#model/vm/vm.ts";
 
 type Launched = Pick<VmAssignment, "project" | "owner">;
 
+/** `turn`: it has asked for a slot. Undefined: it has begun. */
+export type LaunchWait = "turn" | "lease" | undefined;
+
 export interface LaunchGate {
   /**
    * @param launch must leave nothing behind when its signal is aborted
    * @throws the reason of `signal`, else what `launch` throws
    */
-  run<T>(signal: AbortSignal, launch: (signal: AbortSignal) => Promise<T>, vm?: Launched): Promise<T>;
+  run<T>(
+    signal: AbortSignal,
+    launch: (signal: AbortSignal) => Promise<T>,
+    vm?: Launched,
+    onWait?: (wait: LaunchWait) => void,
+  ): Promise<T>;
   /** Resolves when no launch is in progress. */
   close(): Promise<void>;
   open(): void;
@@ -41,18 +49,30 @@ export function createLaunchGate(vmSlots: Slots, jobSlots: Slots): LaunchGate {
   }
 
   return {
-    async run(signal, launch, vm) {
+    async run<T>(
+      signal: AbortSignal,
+      launch: (signal: AbortSignal) => Promise<T>,
+      vm?: Launched,
+      onWait = (_wait: LaunchWait): void => undefined,
+    ) {
       const slots = vm?.owner?.kind === "job" ? jobSlots : vmSlots;
       for (;;) {
+        if (closing.signal.aborted) onWait("lease");
         await unlessAborted(opened.promise, signal);
         const closed = closing.signal;
         const either = AbortSignal.any([signal, closed]);
+        const begin = (): Promise<T> => {
+          onWait(undefined);
+          return attempt(either, launch);
+        };
+        onWait("turn");
         try {
-          return await slots.run(either, () => attempt(either, launch), vm?.project);
+          return await slots.run(either, begin, vm?.project);
         } catch (error) {
           if (signal.aborted) throw error;
           if (closed.aborted) continue;
           if (!(error instanceof BlixardError) || error.code !== "LEASE_LOST") throw error;
+          onWait("lease");
           await unlessAborted(readmitted.promise, signal);
         }
       }

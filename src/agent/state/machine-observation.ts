@@ -4,6 +4,7 @@ import { exitMeanings, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
 import { limitsOf, type VmLimits } from "#model/vm/vm-limits.ts";
 import { PAUSED, type ReadinessSource, type VmAssignment } from "#model/vm/vm.ts";
 import type { DiskFault, MachineEvent } from "#runtime/runtime.ts";
+import type { LaunchWait } from "../node/launch-gate.ts";
 import { acknowledge, enterState, type NewMachine, type VmObservation } from "./vm-observation.ts";
 
 export function launchBegan(
@@ -29,6 +30,17 @@ export function launchBegan(
     failedSteps: 0,
     copyCheckAtMs: undefined,
   };
+}
+
+const launchWaitMessages = {
+  turn: "it waits for its turn, because the node is still launching other VMs",
+  lease: "it waits until a server confirms the heartbeats of its node again",
+} as const;
+
+/** Only the message changes, because the reason says why the VM starts. @param began the result of `launchBegan` */
+export function launchWaits(observed: VmObservation, wait: LaunchWait, began: VmObservation): VmObservation {
+  const message = wait === undefined ? began.message : launchWaitMessages[wait];
+  return observed.state !== "preparing" || observed.message === message ? observed : { ...observed, message };
 }
 
 function whyLaunched(byItself: boolean, lastExit: VmExit | undefined): readonly [reason: string, message: string] {

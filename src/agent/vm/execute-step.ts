@@ -1,7 +1,7 @@
 /** Executes one step of a VM's plan and applies its result to the state of the VM. */
 import { momentOf } from "#base/clock.ts";
 import { causeChain, toBlixardError } from "#base/errors.ts";
-import { succeeds, unlessAborted } from "#base/waiting.ts";
+import { NOT_NEEDED, succeeds, unlessAborted } from "#base/waiting.ts";
 import { givesUpMemory } from "#model/vm/vm-assignments.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
@@ -10,6 +10,7 @@ import { completedEarlier, endBeforeLaunch, guestEnded } from "../state/guest-en
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import {
   launchBegan,
+  launchWaits,
   machineLaunched,
   machineLimited,
   machinePaused,
@@ -18,9 +19,10 @@ import {
   stopBegan,
 } from "../state/machine-observation.ts";
 import { continueGuest, dropArrival, migrate, receive } from "./move-steps.ts";
+import type { LaunchWait } from "../node/launch-gate.ts";
 import type { VmAction } from "../state/plan-vm-step.ts";
 import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
-import { acknowledge, awaitsSecrets, restStopped, settle } from "../state/vm-observation.ts";
+import { acknowledge, awaitsSecrets, restStopped, settle, type VmObservation } from "../state/vm-observation.ts";
 import {
   launchMachine,
   pauseMachine,
@@ -125,7 +127,9 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   try {
     await markDisksAsRun(runtime.diskSets, assignment);
     const parts = { image, secrets, hasDisks, copy };
-    const launched = await launchMachine(environment, order, parts, { boot: boot.context }, signal);
+    using waits = showLongWaits(context, began);
+    const { onWait } = waits;
+    const launched = await launchMachine(environment, order, parts, { boot: boot.context, onWait }, signal);
     boot.launched(launched);
     const bootTimeoutMs = bootTimeoutOf(assignment, environment.capabilities.accelerator);
     const { observed } = vm.life;
@@ -140,6 +144,28 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
     if (signal.aborted) return;
     vmTelemetry.telemetry.tracing.run(boot.context, () => launchFailed(context, assignment, error));
   }
+}
+
+/** Most waits are too short to be worth a write to the store. */
+const LONG_WAIT_MS = 2_000;
+
+/** Puts the reason into the status of a VM whose launch cannot begin. @param began the result of `launchBegan` */
+function showLongWaits({ vm, environment: { clock } }: StepContext, began: VmObservation) {
+  let waiting = new AbortController();
+  const show = (wait: LaunchWait): void => vm.observe(launchWaits(vm.life.observed, wait, began));
+  return {
+    onWait: (wait: LaunchWait): void => {
+      waiting.abort(NOT_NEEDED);
+      waiting = new AbortController();
+      if (wait === undefined) show(wait);
+      else
+        clock.delay(LONG_WAIT_MS, waiting.signal).then(
+          () => show(wait),
+          () => undefined,
+        );
+    },
+    [Symbol.dispose]: () => waiting.abort(NOT_NEEDED),
+  };
 }
 
 /** A failure is not an exit of the guest, so the step is repeated under every restart policy. */

@@ -24,6 +24,7 @@ import { givesUpMemory } from "#model/vm/vm-assignments.ts";
 import type { VmAssignment, VmState } from "#model/vm/vm.ts";
 import type { GuestState, LaunchRequest, Machine } from "#runtime/runtime.ts";
 import { stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
+import type { LaunchWait } from "../node/launch-gate.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { VmImage } from "./vm-image.ts";
 import type { StopPurpose } from "../state/machine-observation.ts";
@@ -48,7 +49,11 @@ export async function launchMachine(
     hasDisks,
     copy,
   }: { readonly image: VmImage } & Pick<LaunchRequest, "secrets" | "hasDisks" | "copy">,
-  { boot, arriving }: { readonly boot: TraceContext; readonly arriving?: GuestState },
+  {
+    boot,
+    arriving,
+    onWait,
+  }: { readonly boot: TraceContext; readonly arriving?: GuestState; readonly onWait?: (wait: LaunchWait) => void },
   signal: AbortSignal,
 ): Promise<Machine> {
   const { clock, launches, newInstanceId, runtime, vmTelemetry } = environment;
@@ -70,7 +75,7 @@ export async function launchMachine(
     const startsFresh = assignment.owner !== undefined;
     return runtime.launch({ ...request, ...ofCluster, project, startsFresh, secrets, rootResetTimeMs, copy }, both);
   };
-  return tracing.run(boot, () => launches.run(signal, launch, assignment));
+  return tracing.run(boot, () => launches.run(signal, launch, assignment, onWait));
 }
 
 /** It comes as late as possible, because a run whose start is interrupted afterwards has an unknown result. */
