@@ -8,7 +8,7 @@ import type { Field } from "#kinds/kind.ts";
 import type { FieldValue } from "#kinds/spec.ts";
 import { MAXIMUM_PEM_LENGTH } from "#model/certificate/pem.ts";
 import { describeField } from "#model/vm/vm-field-kinds.ts";
-import { textForField } from "#kinds/declared/secret/secret-value.ts";
+import { textForField } from "#model/secret/secret-value.ts";
 import {
   anyText,
   choiceOption,

@@ -39,7 +39,7 @@ import type {
 import type { VmFieldName, VmSpecValues } from "#model/vm/vm-fields.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import type { BackupView } from "./backup-view.ts";
-import type { SecretPurpose } from "./declared/secret/secret-value.ts";
+import type { SecretPurpose } from "#model/secret/secret-value.ts";
 
 export interface KindMessage extends Message {
   metadata?: Metadata | undefined;

@@ -8,7 +8,7 @@ import { invalid } from "#model/names.ts";
 import type { Kind, KindView, ObjectOf, SpecField, Use } from "./kind.ts";
 import { readField } from "./spec.ts";
 import { findSecret, useOfSecret, versionOf } from "./declared/secret/secret.ts";
-import { bytesOf, hasValue, textForField } from "./declared/secret/secret-value.ts";
+import { bytesOf, hasValue, textForField } from "#model/secret/secret-value.ts";
 
 const MARK = "${secret:";
 /** Everybody sees the text before the name. So it can only be the name of a header, and a word such as `Bearer`. */

@@ -10,7 +10,7 @@ import { runCli } from "#cli/run-cli.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { pinSecret, readSecretForVm, secretLimits } from "#kinds/declared/secret/secret.ts";
-import { MAXIMUM_SECRET_BYTES } from "#kinds/declared/secret/secret-value.ts";
+import { MAXIMUM_SECRET_BYTES } from "#model/secret/secret-value.ts";
 import { kindPrefix, STORE_PREFIX } from "#store/kv/keys.ts";
 import { operationCodec } from "#store/records/codecs.ts";
 import { acceptLoss } from "#store/secret/change-key.ts";

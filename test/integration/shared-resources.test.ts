@@ -23,7 +23,7 @@ import { httpServerRequestDuration } from "#gen/telemetry/metrics.ts";
 import { serialLogLimits } from "#guardian/serial-log.ts";
 import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
 import { secretLimits } from "#kinds/declared/secret/secret.ts";
-import { MAXIMUM_SECRET_BYTES } from "#kinds/declared/secret/secret-value.ts";
+import { MAXIMUM_SECRET_BYTES } from "#model/secret/secret-value.ts";
 import { keptLogLimits } from "#model/log/kept-logs.ts";
 import { defaultQuotas } from "#model/quota.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";

@@ -13,7 +13,7 @@ import {
   secretPurposes,
   type SecretValue,
   valueOfBytes,
-} from "#kinds/declared/secret/secret-value.ts";
+} from "#model/secret/secret-value.ts";
 import { anyText, choiceOption, defineCommand, flag, repeated, textOption } from "../command.ts";
 import { deletionOptions } from "../confirm.ts";
 import type { CliIo } from "../io.ts";

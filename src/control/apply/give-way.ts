@@ -1,8 +1,8 @@
 /** Decides how a VM that stays gives up what the apply needs. Changes nothing. */
 import { BlixardError } from "#base/errors.ts";
+import { mustStopForCopy } from "#disks/rules/check-volume-change.ts";
 import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
 import { claimOfVolume } from "#kinds/declared/vm-links.ts";
-import { mustStopForCopy } from "#disks/volumes/volume-changes.ts";
 import { statusOfVolume, volumeKind } from "#kinds/declared/volume.ts";
 import type { Vm, VmIntent, VmSpec } from "#model/vm/vm.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";

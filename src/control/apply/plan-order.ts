@@ -8,7 +8,8 @@
  * waiting, and a later plan finds it free.
  */
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
-import { collide, findHolders, isSameClaim, rivalsOf } from "#kinds/claims.ts";
+import { collide, findHolders, isSameClaim } from "#kinds/claims.ts";
+import { rivalsOf } from "#kinds/declared/ingress-claims.ts";
 import { type Claim, type ObjectName, pathOf } from "#kinds/kind.ts";
 import { titleOfObject, valueTaken } from "#kinds/object-errors.ts";
 import { createClaimIndex } from "./claims.ts";

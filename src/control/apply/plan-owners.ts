@@ -7,7 +7,7 @@ import { groupKind } from "#kinds/declared/group/group.ts";
 import { assignedOf, goodOf, needsRelease, targetOf } from "#kinds/declared/group/versions.ts";
 import { type KindView, nameOf, type ObjectName, type ObjectOf } from "#kinds/kind.ts";
 import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
-import { servicesOfPinned } from "#kinds/declared/network/serving.ts";
+import { servicesOfPinned } from "#kinds/declared/network/vm-services.ts";
 import { claimOfVolume } from "#kinds/declared/vm-links.ts";
 import { changedVmFields, imageOfPinned, readGivenVm, templateOf, vmOf } from "#kinds/vm-settings.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";

@@ -33,7 +33,7 @@ import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { withoutNesting } from "#model/cluster/processor.ts";
 import { pinSecrets } from "#kinds/declared/secret/vm-secrets.ts";
-import { MAXIMUM_SECRET_BYTES } from "#kinds/declared/secret/secret-value.ts";
+import { MAXIMUM_SECRET_BYTES } from "#model/secret/secret-value.ts";
 import { MAXIMUM_VM_SECRETS, renameSecrets } from "#model/secret/vm-secrets.ts";
 import { secretNamesOfVm } from "./plan-secrets.ts";
 

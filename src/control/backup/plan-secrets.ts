@@ -12,7 +12,7 @@ import type { BackupJob, BackupRestore } from "#gen/api/blixard/v1/backup_pb.ts"
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { chooseName } from "#kinds/free-name.ts";
 import { readSecretForVm, secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts";
-import { bytesOf, hasValue, isSameValue, valueOfBytes } from "#kinds/declared/secret/secret-value.ts";
+import { bytesOf, hasValue, isSameValue, valueOfBytes } from "#model/secret/secret-value.ts";
 import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import { secretNamesOf } from "#model/secret/vm-secrets.ts";
 import type { StoreView } from "#store/cache/store-view.ts";

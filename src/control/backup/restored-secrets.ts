@@ -8,7 +8,7 @@ import { SecretSpecSchema } from "#gen/api/blixard/v1/secret_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { TRASH } from "#kinds/kind.ts";
 import { secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts";
-import { hasValue, type SecretValue, valueOfBytes } from "#kinds/declared/secret/secret-value.ts";
+import { hasValue, type SecretValue, valueOfBytes } from "#model/secret/secret-value.ts";
 import { stepIdOf } from "./backup-environment.ts";
 import { type JobRun, unless } from "./job-run.ts";
 import type { RestoreJob } from "./plan-restore.ts";

@@ -2,8 +2,8 @@
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type GroupSpec, type GroupVersion, Verdict } from "#gen/api/blixard/v1/group_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
+import { failuresOf, STEADY_MS } from "#model/vm/serving.ts";
 import type { ReleaseRun } from "../job/release-run.ts";
-import { failuresOf, STEADY_MS } from "#kinds/declared/network/serving.ts";
 import { exitMeanings, type VmExit } from "#model/vm/vm-exit.ts";
 import { isWorse } from "./judge/gather-evidence.ts";
 import { isServing, isSteady, type Member, nameOfMember } from "./members.ts";

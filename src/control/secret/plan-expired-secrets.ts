@@ -1,7 +1,7 @@
 /** Decides which secrets leave the trash. Pure. */
 import { TRASH } from "#kinds/kind.ts";
 import { secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts";
-import { hasValue } from "#kinds/declared/secret/secret-value.ts";
+import { hasValue } from "#model/secret/secret-value.ts";
 import { TRASH_MS } from "#disks/rules/disk-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { listTrash } from "#store/cache/trash-content.ts";

@@ -4,7 +4,7 @@ import { findJobWithVolume } from "../volumes/busy-volumes.ts";
 import { chooseName } from "#kinds/free-name.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { secretKind, withoutOlderValues } from "#kinds/declared/secret/secret.ts";
-import { isSameValue } from "#kinds/declared/secret/secret-value.ts";
+import { isSameValue } from "#model/secret/secret-value.ts";
 import { continueVolumeFrom } from "../volumes/volume-changes.ts";
 import { dataOf, statusOfVolume, userOf, volumeKind, withData } from "#kinds/declared/volume.ts";
 import { expireWithOwner } from "../rules/disk-set.ts";

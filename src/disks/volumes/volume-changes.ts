@@ -1,6 +1,5 @@
 /** Applies users' requests and nodes' reports to volumes and their VMs, by the rules in `vm-volumes.ts`. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { hasSameContent } from "#base/same-content.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import {
   assumeComplete,
@@ -15,14 +14,13 @@ import {
   newDiskSet,
   retireDiskSet,
 } from "../rules/disk-set.ts";
-import { currentDiskCopy, mayStartElsewhere, nextDiskCopyOf } from "../rules/disk-copy.ts";
+import { currentDiskCopy, nextDiskCopyOf } from "../rules/disk-copy.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
-import type { Vm, VmIntent } from "#model/vm/vm.ts";
-import { MAXIMUM_DISKS, requireMountableSize, splitVolume, type WantedVolume } from "#model/vm/vm-disk.ts";
-import { isBeingDeleted, isStopped, isSuspended, wantedSettings } from "#model/vm/vm-intent.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import { requireMountableSize, splitVolume, type WantedVolume } from "#model/vm/vm-disk.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import {
   beginVolumeState,
-  effectiveSpecOf,
   hasArrived,
   isOwn,
   type VmVolumeChange,
@@ -45,8 +43,7 @@ import {
   type VolumeUser,
   withData,
 } from "#kinds/declared/volume.ts";
-
-const FIELD = "spec.volumes";
+import { checkVolumeChange, volumeConflict, VOLUMES_FIELD } from "../rules/check-volume-change.ts";
 
 export type GivesWay = (vm: VmIntent) => boolean;
 
@@ -77,7 +74,7 @@ export function withVolumes(
     return wanted;
   });
   const next = { ...asked, volumes };
-  if (vm !== undefined) checkChange(vm, next, givesWay?.(vm.intent) === true);
+  if (vm !== undefined) checkVolumeChange(vm, next, givesWay?.(vm.intent) === true);
   return next;
 }
 
@@ -89,7 +86,7 @@ export function findWantedVolume(
   givesWay: GivesWay | undefined,
 ): WantedVolume {
   const volume = view.object(volumeKind, project, name);
-  if (volume === undefined) throw objectNotFound({ kind: volumeKind.name, project, name }, FIELD);
+  if (volume === undefined) throw objectNotFound({ kind: volumeKind.name, project, name }, VOLUMES_FIELD);
   if (userOf(view, volume)?.vm.intent.id !== id) requireFreeVolume(view, volume, givesWay);
   return { id: volume.metadata.id, name, sizeBytes: Number(volume.spec.sizeBytes), copies: volume.spec.copies };
 }
@@ -97,57 +94,12 @@ export function findWantedVolume(
 /** @throws BlixardError OBJECT_IN_USE, VM_STATE_CONFLICT */
 function requireFreeVolume(view: KindView, volume: VolumeObject, givesWay: GivesWay | undefined): void {
   const user = userOf(view, volume);
-  if (user !== undefined && givesWay?.(user.vm.intent) !== true) throw volumeInUse(user, FIELD);
+  if (user !== undefined && givesWay?.(user.vm.intent) !== true) throw volumeInUse(user, VOLUMES_FIELD);
   const { state, message } = statusOfVolume(view, volume);
   if (state !== "lost") return;
-  throw new BlixardError("VM_STATE_CONFLICT", `volume ${volume.metadata.name} is lost: ${message}`, { field: FIELD });
-}
-
-/** Call this if the VM's volumes are about to change. @throws BlixardError VM_STATE_CONFLICT */
-function refuseVolumesOfSuspended(vm: Vm): void {
-  if (!isSuspended(vm) && !vm.status.hasSavedMemory) return;
-  const { name } = vm.intent;
-  const hint = `Its saved memory expects the disks that it has. Continue it first: \`blixard vm resume ${name} --wait\`.`;
-  throw conflict(`VM ${name} is suspended, so its volumes cannot change`, hint);
-}
-
-function checkChange(vm: Vm, next: VmIntent, givesWay: boolean): void {
-  const { intent, placement } = vm;
-  const { name } = intent;
-  const spec = effectiveSpecOf({ intent: next, placement });
-  for (const disk of volumesOf(vm).filter(hasArrived)) if (!isOwn(disk)) checkArrivedVolume(disk, next, givesWay);
-  if (spec.disks.length > MAXIMUM_DISKS) {
-    throw conflict(`VM ${name} would have more than ${MAXIMUM_DISKS} disks`, "Wait until its volumes are detached.");
-  }
-  if (hasSameContent(intent.spec.volumes, next.spec.volumes)) return;
-  refuseVolumesOfSuspended(vm);
-  if (givesWay || !mustStopForCopy(vm, next)) return;
-  throw conflict(
-    `VM ${name} has one copy of its disks, and must be stopped to get a volume with two`,
-    `Run \`blixard vm stop ${name} --wait\`, attach the volume, and start the VM again.`,
-  );
-}
-
-/** A guest that started with one copy is not fenced, so it could go on running after a failover. */
-export function mustStopForCopy(vm: Vm, next: VmIntent): boolean {
-  const { placement } = vm;
-  const mayRunUnfenced = placement?.nodeId !== undefined && !isStopped(vm) && !mayStartElsewhere(effectiveSpecOf(vm));
-  return mayRunUnfenced && effectiveSpecOf({ intent: next, placement }).diskCopies > 1;
-}
-
-function checkArrivedVolume({ name, path, volume }: VolumeDisk, vm: VmIntent, givesWay: boolean): void {
-  const wanted = vm.volumes?.find(({ id }) => id === volume.id);
-  const wait = `Wait until \`blixard volume get ${name}\` shows that it is detached.`;
-  if (wantedSettings(vm).spec.disks.some((own) => own.name === name)) {
-    throw conflict(`VM ${vm.name} still has volume ${name}, so no disk can have this name`, wait);
-  }
-  if (wanted === undefined || givesWay) return;
-  if (volume.state === "released") throw conflict(`volume ${name} is being detached from VM ${vm.name}`, wait);
-  if (wanted.path === path) return;
-  throw conflict(
-    `VM ${vm.name} has volume ${name} ${path === undefined ? "without a path" : `at ${path}`}`,
-    `To change the path, detach it first: \`blixard volume detach ${name} --wait\`.`,
-  );
+  throw new BlixardError("VM_STATE_CONFLICT", `volume ${volume.metadata.name} is lost: ${message}`, {
+    field: VOLUMES_FIELD,
+  });
 }
 
 /** The deletion would wait for the same, because older disks end with their VM. */
@@ -156,7 +108,7 @@ function checkDeletion(view: KindView, user: VolumeUser): void {
   const volume = view.objectById(volumeKind, disk.volume.id);
   const older = olderDisksWith(view, user).at(-1);
   if (volume === undefined || older === undefined || statusOfVolume(view, volume).state !== "lost") return;
-  throw conflict(
+  throw volumeConflict(
     `VM ${vm.intent.name} cannot be deleted: the last data of volume ${disk.name} is in its older disks on ${older.nodeId}`,
     `Go back to them first: \`blixard trash restore ${older.id}\`. To give that data up, delete the VM with --force, and then purge them.`,
   );
@@ -188,10 +140,6 @@ export function continueVolumeFrom(volume: VolumeObject, chosen: DiskSet, timeMs
     return isRestorable(set) ? enterDiskState(set, "current", cause) : set;
   });
   return withData(volume, { diskSets, vmId: "", hasData: true });
-}
-
-function conflict(message: string, hint: string): BlixardError {
-  return new BlixardError("VM_STATE_CONFLICT", message, { field: FIELD, hint });
 }
 
 /** Says which node has sent a report, and when. */

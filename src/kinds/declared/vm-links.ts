@@ -5,7 +5,7 @@ import { invalid } from "#model/names.ts";
 import { whyNotUsable } from "#model/network/plan-address.ts";
 import { fixedAddressOf, fixedPortsOf, portsFieldOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
-import { claimOfPort, findHolders, rivalsOf } from "../claims.ts";
+import { findHolders } from "../claims.ts";
 import type { Claim, KindView, ObjectOf } from "../kind.ts";
 import { type Links, noLinks, useOfProject } from "../links.ts";
 import { claimOfAddress, findNetwork, networkOf, planAddress, reservationOf, useOfNetwork } from "./network/network.ts";
@@ -14,6 +14,7 @@ import { splitVolume } from "#model/vm/vm-disk.ts";
 import { heldSettings } from "#model/vm/vm-intent.ts";
 import { volumeKind } from "./volume.ts";
 import { secretNamesOf } from "#model/secret/vm-secrets.ts";
+import { claimOfPort, rivalsOf } from "./ingress-claims.ts";
 import { useOfSecret } from "./secret/secret.ts";
 
 type Address = VmIntent["networkAddress"];

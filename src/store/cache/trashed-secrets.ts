@@ -5,7 +5,7 @@ import { type TrashItem, TrashItemSchema } from "#gen/api/blixard/v1/trash_pb.ts
 import { TRASH } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts";
-import { hasValue } from "#kinds/declared/secret/secret-value.ts";
+import { hasValue } from "#model/secret/secret-value.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { TRASH_MS } from "#disks/rules/disk-set.ts";
 import { listFirst } from "#model/names.ts";

@@ -8,7 +8,8 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
-import { entryOf, findHolders, rivalsOf } from "#kinds/claims.ts";
+import { entryOf, findHolders } from "#kinds/claims.ts";
+import { rivalsOf } from "#kinds/declared/ingress-claims.ts";
 import { type Claim, isDefaultProject, type KindView, type ObjectName } from "#kinds/kind.ts";
 import type { Links, UsedObject } from "#kinds/links.ts";
 import { objectNotFound, valueTaken } from "#kinds/object-errors.ts";

@@ -19,8 +19,9 @@ import type { EdgeCertificate } from "#model/network/network.ts";
 import { type TextField, wordsField } from "#model/vm/vm-field-kinds.ts";
 import { minuteText, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { nextOrderOf, stateOfCertificate, uncoveredHosts } from "./certificate-schedule.ts";
-import { claimOfHost, claimOfListener, heldParts, WHOLE } from "../../claims.ts";
+import { heldParts, WHOLE } from "../../claims.ts";
 import { type Claim, defineKind, type Kind, type KindView, nameOf, type ObjectOf } from "../../kind.ts";
+import { claimOfHost, claimOfListener } from "../ingress-claims.ts";
 
 /** Each name is a claim, and one transaction must be able to replace all of them. */
 const MAXIMUM_HOSTS = 25;

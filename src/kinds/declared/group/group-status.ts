@@ -2,9 +2,10 @@
 import type { Group } from "#gen/api/blixard/v1/group_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isWithinLast } from "#base/clock.ts";
+import { standingOf } from "#model/vm/serving.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import type { Kind, KindView, ObjectOf } from "../../kind.ts";
-import { membersWithServices, standingOf } from "../network/serving.ts";
+import { membersWithServices } from "../network/vm-services.ts";
 import { pinVm } from "../../vm-settings.ts";
 import { assignedOf, changesBetween, isInProgress, targetOf } from "./versions.ts";
 

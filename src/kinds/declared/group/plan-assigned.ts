@@ -9,7 +9,7 @@ import { type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import type { AssignRequest, Kind, KindView, ObjectOf, PinnedVm } from "../../kind.ts";
 import { objectNotFound } from "../../object-errors.ts";
-import { servicesOfPinned } from "../network/serving.ts";
+import { servicesOfPinned } from "../network/vm-services.ts";
 import { changedVmFields, type GivenVm, labelsOfVms, pinVm, readGivenVm } from "../../vm-settings.ts";
 import { volumeKind } from "../volume.ts";
 import { hasVolume, planCount, scalesItself, withCount } from "./group-spec.ts";

@@ -31,8 +31,9 @@ import {
 } from "#model/vm/vm-field-kinds.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
-import { claimOfFloatingAddress, claimOfPort, WHOLE } from "../../claims.ts";
+import { WHOLE } from "../../claims.ts";
 import { type Claim, defineKind, type Kind, type ObjectOf } from "../../kind.ts";
+import { claimOfFloatingAddress, claimOfPort } from "../ingress-claims.ts";
 import {
   claimOfAddress,
   findNetwork,

@@ -29,7 +29,7 @@ import {
   type SecretPurpose,
   secretPurposes,
   valueOfBytes,
-} from "./secret-value.ts";
+} from "#model/secret/secret-value.ts";
 
 export type StoredSecret = ObjectOf<Secret>;
 

@@ -1,15 +1,11 @@
 /** Decides whether a VM serves, and whose fault it is if not. Releases of groups and of single VMs use this rule. Pure. */
-import type { NetworkService } from "#model/network/network.ts";
-import { selects } from "#model/network/plan-connection.ts";
-import { healthOf, NOT_CHECKED_YET, whyNotServing } from "#model/network/service-members.ts";
-import { isFaultOfGuest, type VmExit } from "#model/vm/vm-exit.ts";
-import { exitsOf } from "#model/vm/vm-history.ts";
-import { isBeingDeleted } from "#model/vm/vm-intent.ts";
-import type { Vm } from "#model/vm/vm.ts";
-import { failsLiveness, hasLivenessCheck } from "#model/liveness/liveness.ts";
-import type { KindView, PinnedVm } from "../../kind.ts";
-import { objectsIn } from "./network.ts";
-import { serviceKind, serviceOf } from "./service.ts";
+import type { NetworkService } from "../network/network.ts";
+import { healthOf, NOT_CHECKED_YET, whyNotServing } from "../network/service-members.ts";
+import { isFaultOfGuest, type VmExit } from "./vm-exit.ts";
+import { exitsOf } from "./vm-history.ts";
+import { isBeingDeleted } from "./vm-intent.ts";
+import type { Vm } from "./vm.ts";
+import { failsLiveness, hasLivenessCheck } from "../liveness/liveness.ts";
 
 /** A new VM has proved that it works when it has served for this long. */
 export const STEADY_MS = 10_000;
@@ -36,33 +32,6 @@ export interface Standing {
   readonly phase: ServingPhase;
   /** Says why the VM does not serve. Empty: it serves. */
   readonly problem: string;
-}
-
-/** Returns the services that select the VM. */
-export function servicesOf(view: KindView, { intent: { project, spec } }: Vm): readonly NetworkService[] {
-  return spec.network.kind === "private" ? selecting(view, project, spec.network.network, spec.labels) : [];
-}
-
-/** Returns the members of a group with their services. Most members are alike, so those are found only once. */
-export function membersWithServices(view: KindView, groupId: string) {
-  const known = new Map<string, readonly NetworkService[]>();
-  return view.vmsOwnedBy(groupId).map((vm) => {
-    const key = JSON.stringify([vm.intent.owner?.version, vm.intent.spec.labels]);
-    const services = known.get(key) ?? servicesOf(view, vm);
-    known.set(key, services);
-    return { vm, services };
-  });
-}
-
-/** Returns the services that would select a VM with these settings. */
-export function servicesOfPinned(view: KindView, project: string, { vm }: PinnedVm): readonly NetworkService[] {
-  return vm?.network?.kind.case === "private" ? selecting(view, project, vm.network.kind.value.network, vm.labels) : [];
-}
-
-function selecting(view: KindView, project: string, network: string, labels: Readonly<Record<string, string>>) {
-  return objectsIn(view, serviceKind, { project, name: network })
-    .map(serviceOf)
-    .filter(({ selector }) => selects(selector, labels));
 }
 
 export function standingOf(vm: Vm, services: readonly NetworkService[]): Standing {

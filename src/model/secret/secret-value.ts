@@ -1,8 +1,7 @@
 /** The value of a secret in its two forms, and what a secret can be for. Pure. */
-import type { SecretSpec } from "#gen/api/blixard/v1/secret_pb.ts";
 import { unlessThrown } from "#base/errors.ts";
 import { formatSize } from "#base/quantity.ts";
-import { invalid } from "#model/names.ts";
+import { invalid } from "../names.ts";
 
 export const MAXIMUM_SECRET_BYTES = 64 * 1024;
 
@@ -30,7 +29,10 @@ const PURPOSES_IN_HEADERS: ReadonlySet<string> = new Set<SecretPurpose>([
 const BYTE_ORDER_MARK = /^\u00EF\u00BB\u00BF/;
 const ONE_LINE = /^([ -~]+)(?:\r?\n)?$/;
 
-export type SecretValue = Pick<SecretSpec, "value" | "valueBase64">;
+export interface SecretValue {
+  readonly value: string;
+  readonly valueBase64: string;
+}
 
 export function hasValue({ value, valueBase64 }: SecretValue): boolean {
   return value !== "" || valueBase64 !== "";
