@@ -248,6 +248,13 @@ describe("folders", () => {
     assertNoCircle(imports.keys(), (folder) => imports.get(folder) ?? []);
   });
 
+  test("the mechanism of kinds imports no declaration but that of secrets", () => {
+    const isMechanism = (file: string): boolean => dirname(file) === "src/kinds" && file !== "src/kinds/all-kinds.ts";
+    assertNone(programSources.filter(isMechanism), (file) =>
+      importsOf(file).filter((target) => /^src\/kinds\/declared\/(?!secret\/)/.test(target)),
+    );
+  });
+
   test("base, model, kinds and control take clock, timers and randomness as parameters", () => {
     const ambient =
       /\bDate\.now\b|\bnew Date\(\)|\bset(?:Timeout|Interval|Immediate)\(|\bperformance\.now\b|\bMath\.random\b|\brandom(?:UUID|Bytes|Int)\b|["']node:timers/g;
