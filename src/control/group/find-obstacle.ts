@@ -13,7 +13,7 @@ import { growthOfVm } from "#model/quota.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { volumesOf } from "#disks/rules/vm-volumes.ts";
-import { STEADY_MS } from "#model/vm/serving.ts";
+import { STEADY_MS } from "#model/network/serving.ts";
 import { checkQuota } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { isRefusal } from "../owner/owner-writes.ts";

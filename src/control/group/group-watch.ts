@@ -7,7 +7,7 @@ import { backoffMs } from "#base/waiting.ts";
 import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { membersWithServices } from "#kinds/declared/network/vm-services.ts";
-import { standingOf } from "#model/vm/serving.ts";
+import { standingOf } from "#model/network/serving.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { awaitsSuccessor } from "../moves/successor.ts";
 import { findObstacle, mustMakeRoom } from "./find-obstacle.ts";

@@ -4,7 +4,7 @@
  * The leader measures these times itself, because stored ones come from other clocks, which can jump. A new leader
  * begins at zero. That delays a release a little, and never fails one.
  */
-import { hasServedOf, PROVING_MS, type Standing, STEADY_MS } from "#model/vm/serving.ts";
+import { hasServedOf, PROVING_MS, type Standing, STEADY_MS } from "#model/network/serving.ts";
 import type { Vm } from "#model/vm/vm.ts";
 
 /** When a whole cluster starts, its nodes are lost for a moment, and their guests may still run. */

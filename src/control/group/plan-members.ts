@@ -4,7 +4,7 @@
  * that was rejected goes as soon as one good member serves, because it may fail its requests.
  */
 import { addCount } from "#base/maps.ts";
-import type { ServingPhase } from "#model/vm/serving.ts";
+import type { ServingPhase } from "#model/network/serving.ts";
 import { isCounted, isServing, isStaying, isSteady, isStopping, isWrittenOff, type Member, nodeOf } from "./members.ts";
 
 export interface MemberGoal {

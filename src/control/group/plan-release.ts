@@ -10,7 +10,7 @@ import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type GroupSpec, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { canaryMsOf } from "#kinds/declared/group/group-spec.ts";
-import { PROVING_MS, STEADY_MS } from "#model/vm/serving.ts";
+import { PROVING_MS, STEADY_MS } from "#model/network/serving.ts";
 import { isInDoubt } from "./judge/gather-evidence.ts";
 import { isServing, isStaying, isSteady, isStopping, type Member, nameOfMember } from "./members.ts";
 import { deadlineMsOf, findFailure, type Reason, type ReleaseFacts, whyNotServing } from "./release-failure.ts";

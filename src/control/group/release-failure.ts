@@ -2,7 +2,7 @@
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type GroupSpec, type GroupVersion, Verdict } from "#gen/api/blixard/v1/group_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
-import { failuresOf, STEADY_MS } from "#model/vm/serving.ts";
+import { failuresOf, STEADY_MS } from "#model/network/serving.ts";
 import type { ReleaseRun } from "../job/release-run.ts";
 import { exitMeanings, type VmExit } from "#model/vm/vm-exit.ts";
 import { isWorse } from "./judge/gather-evidence.ts";

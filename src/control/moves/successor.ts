@@ -3,7 +3,7 @@ import { groupKind } from "#kinds/declared/group/group.ts";
 import { surgeOf } from "#kinds/declared/group/group-spec.ts";
 import { assignedOf, goodOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import { membersWithServices } from "#kinds/declared/network/vm-services.ts";
-import { standingOf } from "#model/vm/serving.ts";
+import { standingOf } from "#model/network/serving.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { drainTimeOf } from "./plan-migration.ts";

@@ -13,7 +13,7 @@ import { formatDuration } from "#base/quantity.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { healthOf } from "#model/network/service-members.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
-import { failuresOf, PROVING_MS, type Standing } from "#model/vm/serving.ts";
+import { failuresOf, PROVING_MS, type Standing } from "#model/network/serving.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { describeExit, isCleanExit, type VmExit } from "#model/vm/vm-exit.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";

@@ -8,7 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import { vmReleaseFailed } from "#gen/telemetry/events.ts";
 import { servicesOf } from "#kinds/declared/network/vm-services.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
-import { hasServedOf, type Standing, standingOf } from "#model/vm/serving.ts";
+import { hasServedOf, type Standing, standingOf } from "#model/network/serving.ts";
 import { isUnproved } from "#model/vm/vm-intent.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";

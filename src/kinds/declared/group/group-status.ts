@@ -2,7 +2,7 @@
 import type { Group } from "#gen/api/blixard/v1/group_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isWithinLast } from "#base/clock.ts";
-import { standingOf } from "#model/vm/serving.ts";
+import { standingOf } from "#model/network/serving.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import type { Kind, KindView, ObjectOf } from "../../kind.ts";
 import { membersWithServices } from "../network/vm-services.ts";

@@ -1,4 +1,4 @@
-/** Finds the services that select a VM. `model/vm/serving.ts` decides with them whether it serves. Pure. */
+/** Finds the services that select a VM. `model/network/serving.ts` decides with them whether it serves. Pure. */
 import type { NetworkService } from "#model/network/network.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import type { Vm } from "#model/vm/vm.ts";

@@ -1,10 +1,10 @@
 /** Decides whether a VM serves, and whose fault it is if not. Releases of groups and of single VMs use this rule. Pure. */
-import type { NetworkService } from "../network/network.ts";
-import { healthOf, NOT_CHECKED_YET, whyNotServing } from "../network/service-members.ts";
-import { isFaultOfGuest, type VmExit } from "./vm-exit.ts";
-import { exitsOf } from "./vm-history.ts";
-import { isBeingDeleted } from "./vm-intent.ts";
-import type { Vm } from "./vm.ts";
+import type { NetworkService } from "./network.ts";
+import { healthOf, NOT_CHECKED_YET, whyNotServing } from "./service-members.ts";
+import { isFaultOfGuest, type VmExit } from "../vm/vm-exit.ts";
+import { exitsOf } from "../vm/vm-history.ts";
+import { isBeingDeleted } from "../vm/vm-intent.ts";
+import type { Vm } from "../vm/vm.ts";
 import { failsLiveness, hasLivenessCheck } from "../liveness/liveness.ts";
 
 /** A new VM has proved that it works when it has served for this long. */
