@@ -52,7 +52,10 @@ export interface DrainLimits {
 }
 
 export function planDrain(view: StoreView, limits: DrainLimits): readonly Departure[] {
-  return drainedNodeIds(view).flatMap((nodeId) => planNode(view, nodeId, limits));
+  const nodeIds = drainedNodeIds(view);
+  // All drains share this set, because each may have some members of one service.
+  const busyServiceIds = new Set(nodeIds.flatMap((id) => onTheirWay(view, id)).flatMap((id) => serviceIdsOf(view, id)));
+  return nodeIds.flatMap((nodeId) => planNode(view, nodeId, busyServiceIds, limits));
 }
 
 /** Returns whether a VM waits for its next attempt or for a successor, so that time alone may change the plan. */
@@ -75,15 +78,23 @@ function awaitingSuccessors(view: StoreView, nodeId: string): readonly Vm[] {
   return [...view.vmIdsOnNode(nodeId)].flatMap((vmId) => view.vm(vmId) ?? []).filter((vm) => awaitsSuccessor(view, vm));
 }
 
-function planNode(view: StoreView, nodeId: string, limits: DrainLimits): readonly Departure[] {
+function onTheirWay(view: StoreView, nodeId: string): readonly string[] {
+  return [...leavingVmIds(view, nodeId), ...awaitingSuccessors(view, nodeId).map(({ intent }) => intent.id)];
+}
+
+/** @param busyServiceIds the services of which a member is leaving. It gets those of the new departures */
+function planNode(
+  view: StoreView,
+  nodeId: string,
+  busyServiceIds: Set<string>,
+  limits: DrainLimits,
+): readonly Departure[] {
   const awaiting = awaitingSuccessors(view, nodeId);
   // Its successor may have taken the last room, so this does not look for any. The group keeps the better of the two.
   const { placement } = awaiting.find((vm) => hasWaitedTooLong(vm, limits.timeMs)) ?? {};
   if (placement !== undefined) return [{ kind: "eviction", placement }];
-  const leaving = [...leavingVmIds(view, nodeId), ...awaiting.map(({ intent }) => intent.id)];
-  const free = MAXIMUM_LEAVING_VMS - leaving.length;
+  const free = MAXIMUM_LEAVING_VMS - onTheirWay(view, nodeId).length;
   if (free <= 0) return [];
-  const busyServiceIds = new Set(leaving.flatMap((vmId) => serviceIdsOf(view, vmId)));
   const departures: Departure[] = [];
   for (const decision of placeElsewhere(view, nodeId, limits.maximumVmsPerNode)) {
     if (decision.nodeId === undefined) continue;

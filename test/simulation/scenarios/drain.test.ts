@@ -102,6 +102,31 @@ scenario(
   },
 );
 
+scenario(
+  "the members of a service also leave one by one if two nodes are drained at once",
+  { nodes: 4 },
+  async (scene) => {
+    await scene.client(NetworkService).createNetwork({ name: "shop" });
+    await scene
+      .client(ServiceService)
+      .createService({ name: "web", spec: { network: "shop", select: ["app=web"], ports: ["80"] } });
+    const network = { kind: { case: "private", value: { network: "shop" } } } as const;
+    for (const name of ["web-1", "web-2"])
+      await scene.createVm(name, { ...WITH_DISK, network, labels: { app: "web" } });
+    const readStatuses = async () => (await scene.vms.listVms({})).vms.flatMap(({ status }) => status ?? []);
+    const homes = new Set((await readStatuses()).map(({ nodeId }) => nodeId));
+    assert.equal(homes.size, 2);
+    await Promise.all(homes.values().map((node) => scene.nodes.drainNode({ node })));
+    let mostAtOnce = 0;
+    await scene.until("two empty nodes", async () => {
+      const statuses = await readStatuses();
+      mostAtOnce = Math.max(mostAtOnce, statuses.filter(({ state }) => state === VmState.MIGRATING).length);
+      return statuses.every(({ nodeId }) => !homes.has(nodeId));
+    });
+    assert.equal(mostAtOnce, 1);
+  },
+);
+
 scenario("a drain tries again after a failed migration, on another node, and says so", { nodes: 4 }, async (scene) => {
   const home = await createDb(scene, WITH_DISK);
   (await beginDrain(scene, home)).powerOff();
