@@ -51,7 +51,7 @@ export interface NodePorts extends MachinePorts {
   readonly memberCounts: Pick<MemberCounts, "read">;
   readonly localPlane: Pick<
     NetworkPlane,
-    "inspect" | "probePath" | "probePort" | "probeChallenges" | "readTraffic" | "usesOf"
+    "inspect" | "probePath" | "probePort" | "probeChallenges" | "readTraffic" | "usesOf" | "readAddressDrains"
   >;
   readonly localBackups: NodeBackups;
   readonly isDiskFull: () => boolean;

@@ -177,6 +177,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       networkOf(vmId)?.probePort(vmId, { port, keepsTrying: false }, signal) ?? "silent",
     probeChallenges: (challenges, signal) => probeChallenges(options.httpAddress, challenges, signal),
     readTraffic: (serviceId, historyMs) => edge?.readTraffic(serviceId, historyMs),
+    readAddressDrains: async () => (await edge?.readAddressDrains()) ?? [],
     planDrain: (vmId) => planMemberDrain(state, vmId),
     async usesOf(vmId, homeId) {
       // The kernel and the proxy go on with what an earlier daemon has told them.

@@ -3,6 +3,7 @@
  * published services then go on without the daemon.
  */
 import type {
+  AddressDrain,
   CheckResult,
   EdgeCertificate,
   NetworkMember,
@@ -46,6 +47,8 @@ export interface NetworkPlane {
    * @throws BlixardError NETWORK_UNAVAILABLE or TOOL_FAILED if this node cannot tell
    */
   usesOf(vmId: string, homeId: string): Promise<MemberUses>;
+  /** Returns the floating addresses at which this node still serves clients. */
+  readAddressDrains(): Promise<readonly AddressDrain[]>;
   /** The runtime connects its guests through this. */
   readonly guests: GuestInterfaces;
   /** Stops following. Traffic goes on. */

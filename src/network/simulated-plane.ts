@@ -93,6 +93,7 @@ export function createSimulatedPlane(
     },
     readTraffic: () => undefined,
     planDrain: (vmId) => planMemberDrain(state, vmId),
+    readAddressDrains: async () => [],
     async usesOf(vmId, homeId) {
       const member = state.member(vmId);
       return { isMember: member?.nodeId === homeId && member.serviceIds.length > 0, inProgress: 0 };

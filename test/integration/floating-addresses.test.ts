@@ -1,6 +1,7 @@
 /** Floating addresses, with the real holder, proxy and relay. Namespaces stand in for machines and guests. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import { isDeepStrictEqual } from "node:util";
 import { isAlive } from "#process/identity.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
@@ -14,6 +15,8 @@ const published = { hostAddress: "0.0.0.0", hostPort: 8080 };
 const web = aService("web", { address: "10.9.255.1", published, floatingAddress: FLOATING });
 const echo = aService("echo", { address: "10.9.255.2", published, protocol: "udp", floatingAddress: FLOATING });
 const empty = aService("empty", { address: "10.9.255.3", port: 81, floatingAddress: FLOATING });
+const SITE_PORT = 3000;
+const site = aService("site", { address: "10.9.255.4", port: 82, targetPort: SITE_PORT, floatingAddress: FLOATING });
 const COUNT_NOTICES =
   "table ip notices { chain seen { type filter hook prerouting priority 0; udp dport 1021 counter; }; }";
 
@@ -46,7 +49,10 @@ describe("a floating address", { skip: skipWithoutRoot() }, () => {
     await scene.change({ networks: { shop: aNetwork() } });
     for (const number of [1, 2]) {
       const values = { address: `10.9.0.1${number}`, serviceIds: ["web", "echo"] };
-      await scene.addGuest(`web-${number}`, scene.node(number), values);
+      const guest = await scene.addGuest(`web-${number}`, scene.node(number), values);
+      if (number > 1) continue;
+      await guest.call("serveWeb", { port: SITE_PORT });
+      await scene.changeMember(guest.id, { serviceIds: [...values.serviceIds, "site"] });
     }
   });
   after(() => scene[Symbol.asyncDispose]());
@@ -96,13 +102,51 @@ describe("a floating address", { skip: skipWithoutRoot() }, () => {
     });
   }
 
-  test("leaves a node that is drained", async () => {
-    await scene.setHealthy(holder, false);
-    await settlesOn(otherThan(holder));
-    await answers();
-    await scene.setHealthy(holder, true);
-    holder = otherThan(holder);
+  test("refuses no client while its proxy and its holder are both dead", async () => {
+    const old = holder;
+    holder = otherThan(old);
+    await old.restart(async () => {
+      for (const program of [ownProgramOf(old, "floating"), proxyOf(old)]) {
+        signalProcess(program ?? assert.fail(), "SIGKILL");
+        await scene.waitFor("its end", () => program !== undefined && !isAlive(program));
+      }
+      assert.match(await client.call("tcp", { address: FLOATING, port: 8080, timeoutMs: 120_000 }), /^web-/);
+    });
+    await settlesOn(holder);
+    await scene.waitFor("new programs", () => proxyOf(old) && ownProgramOf(old, "floating"));
   });
+
+  for (const hasNotices of [true, false]) {
+    test(`leaves a drained node ${hasNotices ? "with" : "without"} notices, and no request fails`, async (context) => {
+      const [old, target] = [holder, { address: FLOATING, host: "site.test", tcpPort: 82 }];
+      holder = otherThan(old);
+      const route = aRoute("site", { ...target, serviceId: "site", targetPort: SITE_PORT, floatingAddress: FLOATING });
+      await scene.change({ services: { site }, routes: { site: route } });
+      const firewall = (rules: string) =>
+        Promise.all(scene.nodes.map(({ machine }) => runIn(machine.path, ["nft", rules])));
+      await firewall(COUNT_NOTICES.replace("counter", hasNotices ? "accept" : "drop"));
+      await client.call("startLoad", target);
+      const leaves = (connectionCount: number) =>
+        scene.waitFor(`only ${connectionCount} connections on the old node`, async () =>
+          isDeepStrictEqual(await old.plane.readAddressDrains(), [
+            { address: FLOATING, hasMoved: true, connectionCount },
+          ]),
+        );
+      await scene.setHealthy(old, false);
+      // Each download has a connection. The other clients have gone to the successor.
+      await leaves(3);
+      // A client that asks for the address again must not return to the old node.
+      await ipIn(client.path, "neighbour flush dev lan");
+      assert.deepEqual(await client.call("finishDownloads", undefined), ["whole", "whole", "whole"]);
+      await settlesOn(holder);
+      assert.deepEqual(await old.plane.readAddressDrains(), []);
+      const { count, failures } = (await client.call("stopLoad", undefined)) ?? assert.fail();
+      assert.deepEqual(failures, []);
+      context.diagnostic(`${count} requests`);
+      await firewall("delete table ip notices");
+      await scene.setHealthy(old, true);
+    });
+  }
 
   test("leaves a node that is frozen, and does not return to it", async () => {
     const frozen = ownProgramOf(holder, "floating") ?? assert.fail();
@@ -120,7 +164,10 @@ describe("a floating address", { skip: skipWithoutRoot() }, () => {
     await settlesOn(holder);
     await answers();
     const program = ownProgramOf(holder, "floating") ?? assert.fail();
-    await scene.change({ services: { web: undefined, echo: undefined, empty: undefined } });
+    await scene.change({
+      services: { web: undefined, echo: undefined, empty: undefined, site: undefined },
+      routes: { site: undefined },
+    });
     await scene.waitFor("its end", () => !isAlive(program));
     assert.equal(await has(holder), false);
   });

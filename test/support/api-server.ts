@@ -153,6 +153,7 @@ export const noPlane = {
   readTraffic: () => undefined,
   inspect: () => Promise.resolve(undefined),
   probePath: () => Promise.reject(new BlixardError("OBJECT_NOT_FOUND", "the network is not on this node")),
+  readAddressDrains: () => Promise.resolve([]),
   usesOf: () => Promise.resolve({ isMember: false, inProgress: 0 }),
   probePort: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   probeChallenges: () => Promise.resolve("it has no proxy"),

@@ -59,6 +59,7 @@ export function startLabEdge(machinePath: string, settings: Settings): LabEdge {
     detach: (networkId) => call("detach", networkId),
     listenerState: (port) => call("listenerState", port),
     report: (networkId) => call("report", networkId),
+    readAddressDrains: () => call("readAddressDrains"),
     usesOf: (networkId, vmAddress) => call("usesOf", networkId, vmAddress),
     series: (metric) => call("series", metric),
     onChecks(listener) {

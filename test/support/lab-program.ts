@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
 import { connect, createServer, isIPv4, type Socket } from "node:net";
 import { createInterface } from "node:readline";
+import type { LoadTarget, startLoad } from "./lab-load.ts";
 
 export interface Target {
   readonly address: string;
@@ -51,6 +52,9 @@ async function nextOf(socket: NodeJS.EventEmitter, event: string, timeoutMs = DE
 }
 
 let httpStatus: number | undefined;
+let load: ReturnType<typeof startLoad> | undefined;
+/** Few tests need it, and every namespace would wait for its packages. */
+const importLoad = () => import("./lab-load.ts");
 
 interface DnsBehavior {
   /** The addresses of each name. */
@@ -136,6 +140,14 @@ const actions = {
     });
     await Promise.all([once(udp.bind(53, address), "listening"), once(tcp.listen(53, address), "listening")]);
   },
+
+  serveWeb: async ({ port }: { readonly port: number }) => (await importLoad()).serveWeb(port),
+  async startLoad(target: LoadTarget): Promise<void> {
+    load = (await importLoad()).startLoad(target);
+    await load.whenBegun();
+  },
+  finishDownloads: async () => load?.finishDownloads(),
+  stopLoad: async () => load?.stop(),
 
   /** Later sockets belong to this group. */
   async setGroup({ groupId }: { readonly groupId: number }): Promise<void> {
@@ -256,6 +268,18 @@ const actions = {
       udp.send(`${data.toString()} ${name}:${from.port}`, from.port, from.address),
     );
     await once(udp.bind(port), "listening");
+  },
+
+  /** Tries to share a UDP port as this user, with each option that allows that. Returns the results. */
+  async shareUdpPort({ address, port, userId }: Target & { readonly userId: number }): Promise<readonly string[]> {
+    const results: string[] = [];
+    process.seteuid?.(userId);
+    for (const options of [{ reuseAddr: true }, { reusePort: true }]) {
+      await using socket = createSocket({ type: "udp4", ...options });
+      results.push(await nextOf(socket.bind(port, address), "listening"));
+    }
+    process.seteuid?.(0);
+    return results;
   },
 
   /** Sends one datagram, if the firewall lets it. Default user: root. */

@@ -83,9 +83,9 @@ const HTTP2_ATTEMPTS = 3;
  * A client with HTTP/2. As browsers and gRPC do, it opens a new connection when the server asks for that, and sends there
  * what the old one has not begun.
  */
-export function openHttp2(origin: string) {
+export function openHttp2(origin: string, proxy?: string) {
   const { protocol, hostname } = new URL(origin);
-  const address = `${protocol}//127.0.0.1:${protocol === "https:" ? HTTPS_PORT : HTTP_PORT}`;
+  const address = `${protocol}//${proxy ?? `127.0.0.1:${protocol === "https:" ? HTTPS_PORT : HTTP_PORT}`}`;
   const open = () => http2.connect(address, { servername: hostname, rejectUnauthorized: false }).on("error", () => {});
   let session = open();
   async function ask(path: string, attemptsLeft: number): Promise<string> {

@@ -93,6 +93,7 @@ export function createNodeNetworkHandler({ localPlane }: NodePorts): ServiceImpl
     probeChallenges: async ({ hosts, thumbprint }, { signal }) => ({
       problem: await localPlane.probeChallenges({ hosts: parseHosts(hosts, "hosts"), thumbprint }, signal),
     }),
+    listAddressDrains: async () => ({ drains: [...(await localPlane.readAddressDrains())] }),
     readMemberUses: ({ vmId }, { values }) => localPlane.usesOf(vmId, callingNode(values)),
     probePort: async ({ vmId, port }, { signal }) => ({
       state: await localPlane.probePort(vmId, parsePort(port), signal),

@@ -1,9 +1,12 @@
 /** Collects what `judgeSwitchOff` needs to know about a node, for NodeService and ExplainService. */
 import { create } from "@bufbuild/protobuf";
+import { Code, ConnectError } from "@connectrpc/connect";
+import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { type SwitchOff, SwitchOffSchema } from "#gen/api/blixard/v1/node_pb.ts";
 import { judgeSwitchOff, stayingServers } from "#control/moves/judge-switch-off.ts";
 import { explainDrain, type RemainingVm } from "#control/moves/plan-drain.ts";
 import type { Node } from "#model/cluster/node.ts";
+import type { AddressDrain } from "#model/network/network.ts";
 import { hasRole, maySee, type Principal } from "#model/access/principal.ts";
 import { findNode } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -25,8 +28,9 @@ export async function readDrain(ports: ServerPorts, reference: string, signal: A
   const drained = findNode(cache.snapshot(), reference);
   const { id } = drained;
   const servers = stayingServers(cache.snapshot(), id).slice(0, MAXIMUM_ASKED_SERVERS);
-  const [listed, own, ...others] = await Promise.all([
+  const [listed, addresses, own, ...others] = await Promise.all([
     consensus.kind === "external" ? [] : consensus.members(signal).catch(() => undefined),
+    readAddresses(ports, drained, signal),
     ...[drained, ...servers].map((asked) => readImages(ports, asked, signal)),
   ]);
   const images = { here: own?.digests, onServers: others.map(({ digests }) => digests) };
@@ -34,8 +38,8 @@ export async function readDrain(ports: ServerPorts, reference: string, signal: A
   const node = findNode(view, id);
   const remaining = explainDrain(view, id, ports.maximumVmsPerNode);
   const members = cache.outdatedSinceMs() === undefined ? listed : undefined;
-  const answers = own?.answers === true;
-  const facts = { remaining, answers, members, images, nowMs: ports.clock.now() };
+  const answers = own?.answers === true && addresses !== undefined;
+  const facts = { remaining, answers, members, images, addresses: addresses ?? [], nowMs: ports.clock.now() };
   const { safe, obstacles, warnings } = judgeSwitchOff(view, node, facts);
   const switchOff = create(SwitchOffSchema, { safe, obstacles: [...obstacles], warnings: [...warnings] });
   return { node, remaining, switchOff };
@@ -56,6 +60,23 @@ export function hideOtherProjects(drain: Drain, principal: Principal, view: Stor
     remaining: drain.remaining.filter(({ id }) => maySee(principal, view.vm(id)?.intent.project ?? "")),
     switchOff: create(SwitchOffSchema, { safe, obstacles: shown.toArray() }),
   };
+}
+
+/** Undefined: the node does not answer. */
+async function readAddresses(
+  ports: ServerPorts,
+  node: Node,
+  signal: AbortSignal,
+): Promise<readonly AddressDrain[] | undefined> {
+  if (node.id === ports.nodeId) return ports.localPlane.readAddressDrains();
+  if (!node.alive || node.apiAddress === undefined || node.tunnel === undefined) return [];
+  try {
+    const client = ports.nodeClient(NodeNetworkService, node.id);
+    return (await client.listAddressDrains({}, { signal, timeoutMs: NODE_TIMEOUT_MS })).drains;
+  } catch (error) {
+    // A node of the previous release is drained before its upgrade.
+    return ConnectError.from(error).code === Code.Unimplemented ? [] : undefined;
+  }
 }
 
 async function readImages(ports: ServerPorts, { id, alive, apiAddress }: Node, signal: AbortSignal) {

@@ -34,6 +34,7 @@ async function judge(cluster: string, answers = true): Promise<string> {
     answers,
     members,
     images: { here: [], onServers: [] },
+    addresses: [],
   });
   const [obstacle] = obstacles;
   if (obstacle === undefined) return ["yes", ...warnings].join(": ");

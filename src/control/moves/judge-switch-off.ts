@@ -1,8 +1,8 @@
 /**
  * Decides whether the machine of a drained node can be switched off, and says what is in the way. Pure.
  *
- * It can if no guest runs there, no guest elsewhere writes to a disk copy there, another server has its images, and the
- * other servers have a majority.
+ * It can if no guest runs there, no guest elsewhere writes to a disk copy there, another server has its images, the
+ * clients of its floating addresses have left, and the other servers have a majority.
  * Servers that are drained too count as switched off, because somebody may have been told that they can be.
  */
 import type { Job } from "#gen/api/blixard/v1/job_pb.ts";
@@ -13,6 +13,7 @@ import { CLOCK_TOLERANCE_MS, isInFuture } from "#base/clock.ts";
 import { quorumOf } from "#model/cluster/consensus.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
 import { listFirst } from "#model/names.ts";
+import type { AddressDrain } from "#model/network/network.ts";
 import { currentDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
@@ -24,8 +25,10 @@ import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { forecastMembers, type VoterMember } from "../cluster/plan-voters.ts";
 import { voterNodesOf } from "../cluster/voter-nodes.ts";
+import { judgeFloatingAddress } from "./judge-floating-addresses.ts";
 import { MIGRATION_ATTEMPTS, type RemainingVm } from "./plan-drain.ts";
 import { completeFilesOf, dataOf, incomingFilesOf, volumesOn } from "#kinds/declared/volume.ts";
+import { drainTimeOf } from "./plan-migration.ts";
 
 export interface Obstacle {
   readonly reason:
@@ -40,6 +43,7 @@ export interface Obstacle {
     | "saved_memory"
     | "disk_copy"
     | "image_copy"
+    | "floating_address"
     | "store_unavailable"
     | "server_replacement"
     | "quorum";
@@ -76,6 +80,7 @@ export interface SwitchOffFacts {
   readonly members: readonly SwitchOffMember[] | undefined;
   /** Digests of the images on the node, and on each of `stayingServers`. Undefined: it has no address for its API. */
   readonly images: { readonly here: Digests; readonly onServers: readonly Digests[] };
+  readonly addresses: readonly AddressDrain[];
 }
 
 type Digests = readonly string[] | undefined;
@@ -123,6 +128,9 @@ function findAll(view: StoreView, node: Node, facts: SwitchOffFacts): readonly F
     return [lasting("node_lost", message, hint)];
   }
   if (!answers || hasStopped(node)) return [temporary("node_silent", `${id} does not answer`)];
+  // Another server may have noted the time, and its clock may be far ahead.
+  const ageMs = Math.abs(facts.nowMs - drainTimeOf(view, id));
+  const hasOtherNode = view.nodes().some(({ alive, draining }) => alive && !draining);
   return [
     ...findInVms(view, node, remaining),
     ...findOtherGuests(view, id),
@@ -130,6 +138,7 @@ function findAll(view: StoreView, node: Node, facts: SwitchOffFacts): readonly F
     ...findInOlderDisks(view, id),
     ...findInVolumes(view, id),
     ...findInImages(view, id, facts.images),
+    ...facts.addresses.flatMap((drain) => judgeFloatingAddress(drain, ageMs, hasOtherNode) ?? []),
     ...(members.length === 0 ? findAgentsWithoutServer(view, node) : findInConsensus(view, id, members)),
   ];
 }

@@ -209,3 +209,12 @@ export interface NetworkPeer extends TunnelEndpoint {
 export function domainOf(networkName: string): string {
   return `${networkName}.internal`;
 }
+
+/** A floating address at which a node still serves clients. */
+export interface AddressDrain {
+  readonly address: string;
+  /** Another node gets the new clients. */
+  readonly hasMoved: boolean;
+  /** The connections that have stayed here after the move. */
+  readonly connectionCount: number;
+}

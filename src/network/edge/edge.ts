@@ -35,7 +35,7 @@ import { keepUdpRelay } from "../udp/keep-relay.ts";
 import { planUdpPorts } from "../udp/plan-udp-ports.ts";
 import { createGateways, type GatewayRouter } from "./gateways.ts";
 
-export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "readTraffic" | "stop"> {
+export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "readTraffic" | "readAddressDrains" | "stop"> {
   /** The network's namespace is ready. Takes over the programs of an earlier daemon. Idempotent. */
   attach(router: GatewayRouter): void;
   /** Ends the programs, which would keep the namespace alive. Idempotent. @throws errors of the file system */
@@ -116,6 +116,7 @@ export function createEdge(options: EdgeOptions): Edge {
     ...host,
     listenerState: (port, protocol) =>
       protocol === "udp" ? relay.listenerState(port) : proxy.listenerState(port, protocol),
+    onLeft: () => proxy.renew(),
   });
   const listNetworks = () =>
     Array.from(networks, ([id, network]) => ({
@@ -193,6 +194,7 @@ export function createEdge(options: EdgeOptions): Edge {
     usesOf: (networkId, vmAddress) => proxy.usesOf(networkId, vmAddress),
     onChecks: (listener) => void listeners.add(listener),
     readTraffic: traffic.readTraffic,
+    readAddressDrains: () => holder.readDrains(),
     async stop() {
       await gateways.release();
       await holder.stop();

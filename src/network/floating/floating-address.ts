@@ -1,20 +1,17 @@
 /** Holds one floating address while `planFloatingAddress` says so, and hands it over when it cannot be served. */
-import type { Clock } from "#base/clock.ts";
 import { messageWithHint } from "#base/errors.ts";
 import type { Repetition, Tasks } from "#base/tasks.ts";
 import { pause, succeeds } from "#base/waiting.ts";
-import type { Carrier, HolderSettings, WantedAddress } from "./holder-protocol.ts";
+import type { Carrier, FloatingPeer, HolderSettings, HolderStatus, WantedAddress } from "./holder-protocol.ts";
 import { announce, findOwner, type Lan } from "./lan.ts";
-import type { Leases } from "./leases.ts";
 import { type Notice, sendNotice } from "./notices.ts";
-import { planFloatingAddress, rankOf } from "./plan-floating-address.ts";
+import { isHealthyNode, planFloatingAddress, rankOf } from "./plan-floating-address.ts";
+import { type Kernel, Presence } from "./presence.ts";
 
 export type CarrierState = "serving" | "unreachable" | "dead";
 
-export interface Holder {
-  readonly clock: Clock;
+export interface Holder extends Kernel {
   readonly tasks: Tasks;
-  readonly leases: Leases;
   settings: HolderSettings;
   /** @throws BlixardError if this node cannot have the address */
   findLan(address: string): Promise<Lan>;
@@ -34,18 +31,20 @@ const MAXIMUM_FAILURES = 2;
 const MAXIMUM_UNHEALTHY_PEERS = 16;
 
 export class FloatingAddress {
-  /** Explains why this node does not take it. */
-  problem: string | undefined;
   readonly #holder: Holder;
   readonly #address: string;
+  readonly #presence: Presence;
   readonly #removed = new AbortController();
   readonly #rounds: Repetition;
   #wanted: WantedAddress;
+  /** Explains why this node does not take it. */
+  #problem: string | undefined;
   /** The carriers that have answered since the address needs them. One that is still starting must not move it. */
   #proven = new Set<Carrier>();
   /** Counts the hand-overs, each of which outdates what was observed before it. */
   #handOvers = 0;
   #isAwaitingTurn = false;
+  #isRelieving = false;
   #lastOwner: string | undefined;
   #conflicts = 0;
   #failures = 0;
@@ -55,6 +54,7 @@ export class FloatingAddress {
     this.#wanted = wanted;
     this.#address = wanted.address;
     this.#holder = holder;
+    this.#presence = new Presence(wanted.address, holder);
     const task = { name: "floating_address", clock: holder.clock, signal: this.#removed.signal } as const;
     this.#rounds = holder.tasks.repeat(task, async () => {
       await this.#runRound().catch((error: unknown) => this.#giveUp(messageWithHint(error)));
@@ -63,7 +63,12 @@ export class FloatingAddress {
   }
 
   get isHeld(): boolean {
-    return this.#holder.leases.has(this.#address);
+    return this.#presence.isHeld;
+  }
+
+  get status(): HolderStatus[string] {
+    const { isHeld, isFinishing, connectionsLeft } = this.#presence;
+    return { isHeld, isFinishing, connectionsLeft, problem: this.#problem };
   }
 
   /** Takes the address over from the process that this one replaces. */
@@ -71,7 +76,7 @@ export class FloatingAddress {
     const lan = await this.#holder.findLan(this.#address);
     if (!lan.hasAddress) return;
     this.#proven = new Set(this.#wanted.carriers);
-    await this.#holder.leases.take(this.#address, lan.interfaceName);
+    await this.#presence.take(lan);
   }
 
   start(): void {
@@ -79,15 +84,19 @@ export class FloatingAddress {
     this.#rounds.start(this.#intervalMs());
   }
 
-  update(wanted: WantedAddress): void {
+  update(wanted: WantedAddress): Promise<void> {
     this.#wanted = wanted;
     this.#proven = this.#proven.intersection(new Set(wanted.carriers));
+    return this.#presence.update({
+      tcpPorts: wanted.tcpPorts ?? [],
+      expectsSuccessor: !isHealthyNode(this.#holder.settings),
+    });
   }
 
   remove(): Promise<void> {
     this.#removed.abort();
     this.#handOvers += 1;
-    return this.#holder.leases.drop(this.#address);
+    return this.#presence.drop();
   }
 
   dependsOn(carrier: Carrier): boolean {
@@ -101,23 +110,51 @@ export class FloatingAddress {
   async onNotice({ kind, nodeId: senderId }: Notice, senderAddress: string): Promise<void> {
     const lan = await this.#holder.findLan(this.#address);
     if (!lan.contains(senderAddress)) return;
+    if (kind === "taking") await this.#giveWay(senderId, lan);
+    if (this.#presence.predecessor?.id === senderId) await this.#presence.follow(undefined);
+    if (kind === "taking" || kind === "finished") return;
     if (this.isHeld) return kind === "free" ? this.#notify("taken") : this.#settleTie(senderId, lan);
     if (kind === "taken") this.#handOvers += 1;
     else if (!this.#isAwaitingTurn) await this.#succeed(senderId, lan);
   }
 
+  async #giveWay(successorId: string, lan: Lan): Promise<void> {
+    if (this.#isRelieving && this.#comesBefore(successorId)) return;
+    this.#handOvers += 1;
+    if (this.isHeld) await this.#presence.leave(lan);
+  }
+
+  /**
+   * Prepares to take the address from a node that still serves it. If both answered ARP, a client could return to that node
+   * with a connection to this one. Resolves with whether no other node has come first.
+   */
+  async #relieve(predecessor: FloatingPeer): Promise<boolean> {
+    const handOvers = this.#handOvers;
+    this.#isRelieving = true;
+    await this.#notify("taking");
+    await Promise.all([this.#presence.follow(predecessor), pause(this.#holder.clock, TURN_MS)]);
+    this.#isRelieving = false;
+    if (handOvers === this.#handOvers) return true;
+    await this.#presence.follow(undefined);
+    return false;
+  }
+
+  #comesBefore(rivalId: string): boolean {
+    const { nodeId, peers } = this.#holder.settings;
+    return rankOf(this.#address, nodeId, peers) < rankOf(this.#address, rivalId, peers);
+  }
+
   /** A busy node can miss its turn, so that two take the address. The one that comes later in the line gives way. */
   async #settleTie(rivalId: string, lan: Lan): Promise<void> {
-    const { nodeId, peers, tools } = this.#holder.settings;
+    const { tools } = this.#holder.settings;
     const isNewHere = this.#announcementsLeft > 0;
     if (!isNewHere) return;
-    const comesFirst = rankOf(this.#address, nodeId, peers) < rankOf(this.#address, rivalId, peers);
     this.#handOvers += 1;
-    await (comesFirst ? announce(this.#address, lan, tools) : this.#holder.leases.drop(this.#address));
+    await (this.#comesBefore(rivalId) ? announce(this.#address, lan, tools) : this.#presence.drop());
   }
 
   async #succeed(predecessorId: string, lan: Lan): Promise<void> {
-    const { clock, leases, settings } = this.#holder;
+    const { clock, settings } = this.#holder;
     const handOvers = ++this.#handOvers;
     const candidates = settings.peers.filter(({ id }) => id !== predecessorId);
     this.#isAwaitingTurn = true;
@@ -128,24 +165,26 @@ export class FloatingAddress {
     if (obstacle !== undefined || handOvers !== this.#handOvers || this.#removed.signal.aborted) return;
     this.#handOvers += 1;
     this.#announcementsLeft = ANNOUNCEMENTS;
-    this.problem = undefined;
-    await Promise.all([this.#notify("taken"), leases.take(this.#address, lan.interfaceName)]);
+    this.#problem = undefined;
+    await Promise.all([this.#notify("taken"), this.#presence.take(lan)]);
     if (this.isHeld) await announce(this.#address, lan, settings.tools);
   }
 
   async #runRound(): Promise<void> {
-    const { leases, settings } = this.#holder;
+    const { settings } = this.#holder;
     const [address, isHolding, handOvers] = [this.#address, this.isHeld, this.#handOvers];
     const lan = await this.#holder.findLan(address);
     const owner = await findOwner(address, lan, isHolding ? 1 : 2, settings.tools);
+    await this.#watchPredecessor(owner, lan);
+    const unhealthyOwner = owner === undefined ? undefined : await this.#findUnhealthyNode(owner, lan);
     const rival =
       owner === undefined
         ? undefined
-        : { isUnhealthyNode: await this.#isUnhealthyNode(owner, lan), hasLowerMacAddress: owner < lan.macAddress };
+        : { isUnhealthyNode: unhealthyOwner !== undefined, hasLowerMacAddress: owner < lan.macAddress };
     const earlierConflicts = owner === this.#lastOwner ? this.#conflicts : 0;
     this.#lastOwner = owner;
     this.#conflicts = isHolding && rival !== undefined ? earlierConflicts + 1 : 0;
-    const isHealthy = settings.peers.some((peer) => peer.id === settings.nodeId && peer.isHealthy);
+    const isHealthy = isHealthyNode(settings);
     const observation = { isHolding, isHealthy, rival, earlierConflicts };
     // Only a node that would have the address asks its programs.
     const isWanted = planFloatingAddress({ ...observation, canServe: true }) !== "release";
@@ -155,12 +194,29 @@ export class FloatingAddress {
     this.#failures = obstacle === undefined ? 0 : this.#failures + 1;
     const canServe = this.#failures < (isHolding ? MAXIMUM_FAILURES : 1);
     const step = planFloatingAddress({ ...observation, canServe });
-    this.problem = undefined;
-    if (step === "release") return canServe ? leases.drop(address) : this.#giveUp(obstacle);
-    await leases.take(address, lan.interfaceName);
+    this.#problem = undefined;
+    if (step === "release") return canServe ? this.#release(lan, isHealthy) : this.#giveUp(obstacle);
+    const isRelief = unhealthyOwner !== undefined && unhealthyOwner.id !== this.#presence.predecessor?.id;
+    if (isRelief && !(await this.#relieve(unhealthyOwner))) return;
+    await this.#presence.take(lan);
     if (step === "claim") this.#announcementsLeft = ANNOUNCEMENTS;
     if (!isHolding) await this.#notify("taken");
     if (this.#announcementsLeft-- > 0 && this.isHeld) await announce(address, lan, settings.tools);
+  }
+
+  /** Another machine has the address. Only a node that takes it from an unhealthy one passes connections on. */
+  async #release(lan: Lan, isHealthy: boolean): Promise<void> {
+    if (this.isHeld) return isHealthy ? this.#presence.drop() : this.#presence.leave(lan);
+    if (await this.#presence.dropIfFinished()) await this.#notify("finished");
+  }
+
+  /** Once it is switched off, its clients must get a reset, so that they connect again. */
+  async #watchPredecessor(owner: string | undefined, lan: Lan): Promise<void> {
+    const { predecessor } = this.#presence;
+    if (predecessor === undefined) return;
+    const macAddress = await findOwner(predecessor.address, lan, 2, this.#holder.settings.tools);
+    const hasReturned = this.#presence.isFinishing && macAddress === owner;
+    if (macAddress === undefined || hasReturned) await this.#presence.follow(undefined);
   }
 
   async #findObstacle(): Promise<string | undefined> {
@@ -177,18 +233,18 @@ export class FloatingAddress {
     return undefined;
   }
 
-  async #isUnhealthyNode(macAddress: string, lan: Lan): Promise<boolean> {
+  async #findUnhealthyNode(macAddress: string, lan: Lan): Promise<FloatingPeer | undefined> {
     const { peers, nodeId, tools } = this.#holder.settings;
     const unhealthy = peers.filter(({ id, isHealthy }) => !isHealthy && id !== nodeId);
     const owners = unhealthy.slice(0, MAXIMUM_UNHEALTHY_PEERS).map(({ address }) => findOwner(address, lan, 1, tools));
-    return (await Promise.all(owners)).includes(macAddress);
+    return unhealthy[(await Promise.all(owners)).indexOf(macAddress)];
   }
 
   async #giveUp(problem: string | undefined): Promise<void> {
-    this.problem = problem;
-    if (!this.isHeld || this.#removed.signal.aborted) return;
+    this.#problem = problem;
+    if (!(this.isHeld || this.#presence.isFinishing) || this.#removed.signal.aborted) return;
     this.#handOvers += 1;
-    await this.#holder.leases.drop(this.#address);
+    await this.#presence.drop();
     await this.#notify("free");
   }
 

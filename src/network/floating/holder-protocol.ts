@@ -13,6 +13,8 @@ export interface WantedAddress {
   readonly address: string;
   /** The programs that listen at it. It has none if this node can open none of its ports. */
   readonly carriers: readonly Carrier[];
+  /** The ports at which the proxy listens. The settings of an earlier release lack them. */
+  readonly tcpPorts?: readonly number[];
   /** The node gives way if these services have members, and its proxy reaches none of them. */
   readonly serviceIds: readonly string[];
 }
@@ -29,6 +31,13 @@ export interface HolderSettings {
 /** The keys are the addresses. */
 export const holderStatusSchema = z.record(
   z.string(),
-  z.object({ isHeld: z.boolean(), problem: z.optional(z.string().check(z.maxLength(10_000))) }),
+  z.object({
+    isHeld: z.boolean(),
+    /** Another node has it, and this one still serves its own connections. */
+    isFinishing: z.optional(z.boolean()),
+    /** It is set once the successor has announced the address. */
+    connectionsLeft: z.optional(z.int()),
+    problem: z.optional(z.string().check(z.maxLength(10_000))),
+  }),
 );
 export type HolderStatus = z.output<typeof holderStatusSchema>;

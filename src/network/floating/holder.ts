@@ -10,6 +10,7 @@ import type { Carrier, HolderSettings, HolderStatus } from "./holder-protocol.ts
 import { findLan, type Interfaces, readInterfaces } from "./lan.ts";
 import { createLeases, RENEWAL_MS } from "./leases.ts";
 import { listenForNotices, type Notice } from "./notices.ts";
+import { createPacketRules } from "./packet-rules.ts";
 
 const WATCH_INTERVAL_MS = 100;
 /** A question can meet a process that is just being replaced, so a second one follows after this time. */
@@ -29,7 +30,7 @@ export async function startHolder(first: HolderSettings, host: RoleHost): Promis
     const unwanted = new Map(addresses);
     for (const wanted of settings.addresses) {
       const floating = addresses.getOrInsertComputed(wanted.address, () => new FloatingAddress(wanted, holder));
-      floating.update(wanted);
+      tasks.run(task, () => floating.update(wanted));
       floating.start();
       unwanted.delete(wanted.address);
     }
@@ -62,7 +63,7 @@ export async function startHolder(first: HolderSettings, host: RoleHost): Promis
   for (const carrier of ["proxy", "relay"] as const) tasks.repeat(task, () => watch(carrier)).start();
 
   const readStatus = (): HolderStatus =>
-    Object.fromEntries(addresses.entries().map(([address, { isHeld, problem }]) => [address, { isHeld, problem }]));
+    Object.fromEntries(addresses.entries().map(([address, { status }]) => [address, status]));
   return {
     apply,
     answer: (question) => (question === "status" ? readStatus() : undefined),
@@ -87,6 +88,7 @@ function createHolder(settings: HolderSettings, { clock, tasks }: RoleHost): Hol
     tasks,
     settings,
     leases: createLeases(clock, tools),
+    setRules: createPacketRules(settings),
     async findLan(address) {
       const readMs = clock.monotonicMs();
       if (last === undefined || readMs - last.readMs > INTERFACES_AGE_MS)

@@ -2,7 +2,7 @@
 import { dirname } from "node:path";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import { networkFloatingAddressHeld, networkProgramUp } from "#gen/telemetry/metrics.ts";
-import type { NetworkPeer, PrivateNetwork } from "#model/network/network.ts";
+import type { AddressDrain, NetworkPeer, PrivateNetwork } from "#model/network/network.ts";
 import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { Observer } from "#telemetry/port.ts";
@@ -11,12 +11,14 @@ import { openOwnProgram, ownProgramDirOf, type OwnProgramHost } from "../program
 import type { Listener } from "../proxy/proxy-names.ts";
 import { makeProxyStatusDir, proxyStatusDirOf } from "../proxy/proxy-status.ts";
 import { type HolderSettings, type HolderStatus, holderStatusSchema } from "./holder-protocol.ts";
+import { isHealthyNode } from "./plan-floating-address.ts";
 import { type AddressUse, planWantedAddresses } from "./plan-wanted-addresses.ts";
 
 export interface KeptHolder {
   /** Until the first call, the holder keeps what an earlier daemon has told it. */
   update(read: () => { readonly uses: readonly AddressUse[]; readonly peers: ReadonlyMap<string, NetworkPeer> }): void;
   report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingAddresses">>;
+  readDrains(): Promise<readonly AddressDrain[]>;
   /** The holder goes on. */
   stop(): Promise<void>;
 }
@@ -24,6 +26,8 @@ export interface KeptHolder {
 export interface KeepHolderOptions extends OwnProgramHost {
   readonly nodeId: string;
   listenerState(listener: Listener, protocol: AddressUse["protocol"]): "open" | { problem: string } | undefined;
+  /** An address has moved to another node, and this one still has connections at it. */
+  onLeft(): void;
 }
 
 const CAPABILITIES = ["net_admin", "net_raw", "net_bind_service"];
@@ -36,6 +40,7 @@ export function keepHolder(options: KeepHolderOptions): KeptHolder {
   const [proxyStatusDir, relayDir] = [proxyStatusDirOf(runDir), ownProgramDirOf(runDir, "udp")];
   const wake = createWakeSignal(clock);
   let uses: readonly AddressUse[] = [];
+  let leftAddresses = new Set<string>();
   let readWanted: Parameters<KeptHolder["update"]>[0] | undefined;
   const readStatus = async (): Promise<HolderStatus> => (await program.readStatus(holderStatusSchema)) ?? {};
 
@@ -61,11 +66,24 @@ export function keepHolder(options: KeepHolderOptions): KeptHolder {
     program.writeSettings(settings);
     program.run("", (start) => {
       makeProxyStatusDir(runDir);
-      const starts = ["ip", "arping"].map((name) => findTool(name, tools));
+      const starts = ["ip", "arping", "nft"].map((name) => findTool(name, tools));
       // The relay's own directory comes and goes.
-      return start({ network: "host", capabilities: CAPABILITIES, starts, reads: [proxyStatusDir, dirname(relayDir)] });
+      return start({
+        network: "host",
+        capabilities: CAPABILITIES,
+        usesNftables: true,
+        starts,
+        reads: [proxyStatusDir, dirname(relayDir)],
+      });
     });
+    if (!isHealthyNode(settings) || leftAddresses.size > 0) await noticeMoves();
     return CHECK_INTERVAL_MS;
+  }
+
+  async function noticeMoves(): Promise<void> {
+    const left = Object.entries(await readStatus()).filter(([, { connectionsLeft = 0 }]) => connectionsLeft > 0);
+    if (left.some(([address]) => !leftAddresses.has(address))) options.onLeft();
+    leftAddresses = new Set(left.map(([address]) => address));
   }
 
   async function collect(observer: Observer): Promise<void> {
@@ -107,6 +125,15 @@ export function keepHolder(options: KeepHolderOptions): KeptHolder {
       const problems = own.flatMap(({ address }) => program.problem() ?? status[address]?.problem ?? []);
       const held = own.map(({ address }) => address).filter((address) => status[address]?.isHeld === true);
       return { problems: [...new Set(problems)], floatingAddresses: [...new Set(held)] };
+    },
+    async readDrains() {
+      const status = await readStatus();
+      // A holder that does not answer, or a new daemon that has not asked it yet, may still have its addresses.
+      return (program.readSettings()?.addresses ?? []).flatMap(({ address }) => {
+        const { isHeld, isFinishing, connectionsLeft } = status[address] ?? { isHeld: true };
+        const hasMoved = !isHeld && connectionsLeft !== undefined;
+        return isHeld || isFinishing ? { address, hasMoved, connectionCount: connectionsLeft ?? 0 } : [];
+      });
     },
     async stop() {
       signals[Symbol.dispose]();

@@ -11,7 +11,12 @@ import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
 import { NOTICE_PORT } from "./holder-protocol.ts";
 
-const noticeSchema = z.object({ kind: z.enum(["free", "taken"]), address: z.string(), nodeId: z.string() });
+/** `taking`: the sender is about to take the address from an unhealthy node. `finished`: that node's connections have ended. */
+const noticeSchema = z.object({
+  kind: z.enum(["free", "taken", "taking", "finished"]),
+  address: z.string(),
+  nodeId: z.string(),
+});
 export type Notice = z.output<typeof noticeSchema>;
 
 const BROADCAST_ADDRESS = "255.255.255.255";

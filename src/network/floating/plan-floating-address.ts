@@ -3,7 +3,7 @@
  * ARP who has it. So the decision needs no quorum, no daemon and no open port. Pure.
  */
 import { hash } from "node:crypto";
-import type { FloatingPeer } from "./holder-protocol.ts";
+import type { FloatingPeer, HolderSettings } from "./holder-protocol.ts";
 
 export interface FloatingObservation {
   readonly isHolding: boolean;
@@ -43,6 +43,10 @@ export function planFloatingAddress({
   if (!isHolding || !isHealthy) return "release";
   // One answer proves no conflict: a node has the address for a moment while it opens a UDP port at it.
   return earlierConflicts >= (rival.hasLowerMacAddress ? 1 : MAXIMUM_CONFLICTS) ? "release" : "claim";
+}
+
+export function isHealthyNode({ nodeId, peers }: Pick<HolderSettings, "nodeId" | "peers">): boolean {
+  return peers.some(({ id, isHealthy }) => id === nodeId && isHealthy);
 }
 
 /** The place of a node in the line for an address, from 0. Healthy nodes come first, in another order for each address. */

@@ -15,17 +15,17 @@ const uses = (["tcp", "https", "udp"] as const).map((protocol): AddressUse => ({
 test("silent VMs behind the proxy do not take an address away from a UDP service", () => {
   assert.deepEqual(
     planWantedAddresses(uses, () => false),
-    [{ address, carriers: ["proxy", "relay"], serviceIds: [] }],
+    [{ address, carriers: ["proxy", "relay"], tcpPorts: [443], serviceIds: [] }],
   );
 });
 
 test("a port that cannot be opened does not take an address away from the others", () => {
   assert.deepEqual(
     planWantedAddresses(uses, ({ protocol }) => protocol === "udp"),
-    [{ address, carriers: ["proxy"], serviceIds: ["tcp", "https"] }],
+    [{ address, carriers: ["proxy"], tcpPorts: [443], serviceIds: ["tcp", "https"] }],
   );
   assert.deepEqual(
     planWantedAddresses(uses, () => true),
-    [{ address, carriers: [], serviceIds: [] }],
+    [{ address, carriers: [], tcpPorts: [], serviceIds: [] }],
   );
 });

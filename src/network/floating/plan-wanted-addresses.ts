@@ -48,7 +48,8 @@ export function planWantedAddresses(
       const usable = all.filter((use) => !isRefused(use));
       const carriers = [...new Set(usable.map(({ protocol }) => (protocol === "udp" ? "relay" : "proxy")))];
       const serviceIds = carriers.includes("relay") ? [] : [...new Set(usable.map(({ service }) => service.id))];
-      return { address, carriers, serviceIds };
+      const tcpPorts = [...new Set(usable.flatMap(({ protocol, port }) => (protocol === "udp" ? [] : port)))];
+      return { address, carriers, tcpPorts, serviceIds };
     },
   );
 }

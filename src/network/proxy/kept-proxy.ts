@@ -118,6 +118,12 @@ export class KeptProxy {
     this.#wake.wake();
   }
 
+  /** Asks the clients of HTTP to connect again after their next answer. HAProxy does that only in a replaced process. */
+  renew(): void {
+    this.#program.serving()?.retire();
+    this.#applySoon();
+  }
+
   /** Resolves when the last update was applied, or has failed. */
   settled(): Promise<void> {
     return this.#settled;

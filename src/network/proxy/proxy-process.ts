@@ -79,6 +79,7 @@ export class ProxyProcess {
   readonly #record: z.output<typeof recordSchema>;
   #followed: ({ readonly plan: ProxyPlan; readonly isReplaced: boolean } & Pick<ProcessState, "backends">) | undefined;
   #isWornOut = false;
+  #isRetired = false;
 
   constructor({ dir, identity }: ProgramProcess) {
     this.id = `${identity.pid}-${identity.startTicks}`;
@@ -119,7 +120,7 @@ export class ProxyProcess {
       networkIds: backends.flatMap(({ networkIds }) => networkIds),
     };
     return [
-      ...(this.#isWornOut || record.head !== digestOf(head) ? [whole] : []),
+      ...(this.#isWornOut || this.#isRetired || record.head !== digestOf(head) ? [whole] : []),
       ...frontends.filter(({ name, text }) => !open.has(name) || record.frontends[name]?.digest !== digestOf(text)),
       ...backends.filter(({ name, text }) => record.backends[name]?.digest !== digestOf(text)),
     ];
@@ -162,6 +163,11 @@ export class ProxyProcess {
     );
     this.#isWornOut = planCommands(state, plan, isReplaced).length > 0 || left.length > MAXIMUM_LEFT_SERVERS;
     this.#followed = { plan, isReplaced, backends: state.backends };
+  }
+
+  /** From now on, `findMissing` asks for a new process. */
+  retire(): void {
+    this.#isRetired = true;
   }
 
   chargeTo(payer: string | undefined): void {

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/network.proto.
  */
 export const file_blixard_node_v1_network: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIqEDCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgSEAoIc3RheXNfdXAYDSABKAgSIgoFb3duZXIYDiABKAsyEy5ibGl4YXJkLnYxLlZtT3duZXISGAoQYnVzeV9zZXJ2aWNlX2lkcxgPIAMoCRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBItUBCgtQdWJsaWNhdGlvbhINCgV2bV9pZBgBIAEoCRIPCgd2bV9uYW1lGAIgASgJEg8KB3Byb2plY3QYAyABKAkSEgoKbmV0d29ya19pZBgEIAEoCRIPCgdub2RlX2lkGAUgASgJEhQKDG5vZGVfYWRkcmVzcxgGIAEoCRIoCgVwb3J0cxgHIAMoCzIZLmJsaXhhcmQudjEuUHVibGlzaGVkUG9ydBIwCgtvd25fbmV0d29yaxgIIAEoCzIbLmJsaXhhcmQubm9kZS52MS5Pd25OZXR3b3JrIlwKCk93bk5ldHdvcmsSEQoJdHVubmVsX2lkGAEgASgNEg4KBmVncmVzcxgCIAEoCBIVCg1lZ3Jlc3NfcmFuZ2VzGAMgAygJEhQKDGlzX2VuY3J5cHRlZBgEIAEoCCLcAQoLTmV0d29ya1BlZXISDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0SHQoVd2lyZV9ndWFyZF9wdWJsaWNfa2V5GAQgASgJEhcKD3dpcmVfZ3VhcmRfcG9ydBgFIAEoDRISCgppc19oZWFsdGh5GAYgASgIEhYKDmhvc3RfYWRkcmVzc2VzGAcgAygJEhMKC2FwaV9hZGRyZXNzGAggASgJEhYKCW10dV9ieXRlcxgJIAEoDUgAiAEBQgwKCl9tdHVfYnl0ZXMicQoNTm9kZUFkZHJlc3NlcxIRCglhZGRyZXNzZXMYASADKAkSFAoMdHVubmVsX3BvcnRzGAIgAygNEjcKD3JvdXRlX2xpc3RlbmVycxgDIAMoCzIeLmJsaXhhcmQubm9kZS52MS5Sb3V0ZUxpc3RlbmVyIj4KDVJvdXRlTGlzdGVuZXISDgoGc2NoZW1lGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDAoEcG9ydBgDIAEoDSIoChJSZWFkTmV0d29ya1JlcXVlc3QSEgoKbmV0d29ya19pZBgBIAEoCSLHAQoTUmVhZE5ldHdvcmtSZXNwb25zZRIPCgdwcmVzZW50GAEgASgIEhAKCHByb2JsZW1zGAIgAygJEigKBWZsb3dzGAMgAygLMhkuYmxpeGFyZC5ub2RlLnYxLlNlZW5GbG93EhQKDGlzX3RydW5jYXRlZBgEIAEoCBIxCgVwYXRocxgFIAMoCzIiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZRIaChJmbG9hdGluZ19hZGRyZXNzZXMYBiADKAkiiwEKCFNlZW5GbG93EhYKDnNvdXJjZV9hZGRyZXNzGAEgASgJEhYKDnRhcmdldF9hZGRyZXNzGAIgASgJEhAKCHByb3RvY29sGAMgASgJEgwKBHBvcnQYBCABKA0SDwoHdmVyZGljdBgFIAEoCRIPCgdwYWNrZXRzGAYgASgBEg0KBWJ5dGVzGAcgASgBIjcKEFByb2JlUGF0aFJlcXVlc3QSEgoKbmV0d29ya19pZBgBIAEoCRIPCgdub2RlX2lkGAIgASgJIkQKEVByb2JlUGF0aFJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSDQoFc3RhdGUYAiABKAkSDwoHbWVzc2FnZRgDIAEoCSI7ChZQcm9iZUNoYWxsZW5nZXNSZXF1ZXN0Eg0KBWhvc3RzGAEgAygJEhIKCnRodW1icHJpbnQYAiABKAkiOwoXUHJvYmVDaGFsbGVuZ2VzUmVzcG9uc2USFAoHcHJvYmxlbRgBIAEoCUgAiAEBQgoKCF9wcm9ibGVtIiYKFVJlYWRNZW1iZXJVc2VzUmVxdWVzdBINCgV2bV9pZBgBIAEoCSJAChZSZWFkTWVtYmVyVXNlc1Jlc3BvbnNlEhEKCWlzX21lbWJlchgBIAEoCBITCgtpbl9wcm9ncmVzcxgCIAEoDSIvChBQcm9iZVBvcnRSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEgwKBHBvcnQYAiABKA0iIgoRUHJvYmVQb3J0UmVzcG9uc2USDQoFc3RhdGUYASABKAkyiQQKEk5vZGVOZXR3b3JrU2VydmljZRJgCgtSZWFkTmV0d29yaxIjLmJsaXhhcmQubm9kZS52MS5SZWFkTmV0d29ya1JlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuUmVhZE5ldHdvcmtSZXNwb25zZSIG+soYAggGEloKCVByb2JlUGF0aBIhLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlc3BvbnNlIgb6yhgCCAYSbAoPUHJvYmVDaGFsbGVuZ2VzEicuYmxpeGFyZC5ub2RlLnYxLlByb2JlQ2hhbGxlbmdlc1JlcXVlc3QaKC5ibGl4YXJkLm5vZGUudjEuUHJvYmVDaGFsbGVuZ2VzUmVzcG9uc2UiBvrKGAIIBhJaCglQcm9iZVBvcnQSIS5ibGl4YXJkLm5vZGUudjEuUHJvYmVQb3J0UmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBvcnRSZXNwb25zZSIG+soYAggGEmsKDlJlYWRNZW1iZXJVc2VzEiYuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJVc2VzUmVxdWVzdBonLmJsaXhhcmQubm9kZS52MS5SZWFkTWVtYmVyVXNlc1Jlc3BvbnNlIgj6yhgECAUYAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIqEDCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgSEAoIc3RheXNfdXAYDSABKAgSIgoFb3duZXIYDiABKAsyEy5ibGl4YXJkLnYxLlZtT3duZXISGAoQYnVzeV9zZXJ2aWNlX2lkcxgPIAMoCRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBItUBCgtQdWJsaWNhdGlvbhINCgV2bV9pZBgBIAEoCRIPCgd2bV9uYW1lGAIgASgJEg8KB3Byb2plY3QYAyABKAkSEgoKbmV0d29ya19pZBgEIAEoCRIPCgdub2RlX2lkGAUgASgJEhQKDG5vZGVfYWRkcmVzcxgGIAEoCRIoCgVwb3J0cxgHIAMoCzIZLmJsaXhhcmQudjEuUHVibGlzaGVkUG9ydBIwCgtvd25fbmV0d29yaxgIIAEoCzIbLmJsaXhhcmQubm9kZS52MS5Pd25OZXR3b3JrIlwKCk93bk5ldHdvcmsSEQoJdHVubmVsX2lkGAEgASgNEg4KBmVncmVzcxgCIAEoCBIVCg1lZ3Jlc3NfcmFuZ2VzGAMgAygJEhQKDGlzX2VuY3J5cHRlZBgEIAEoCCLcAQoLTmV0d29ya1BlZXISDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0SHQoVd2lyZV9ndWFyZF9wdWJsaWNfa2V5GAQgASgJEhcKD3dpcmVfZ3VhcmRfcG9ydBgFIAEoDRISCgppc19oZWFsdGh5GAYgASgIEhYKDmhvc3RfYWRkcmVzc2VzGAcgAygJEhMKC2FwaV9hZGRyZXNzGAggASgJEhYKCW10dV9ieXRlcxgJIAEoDUgAiAEBQgwKCl9tdHVfYnl0ZXMicQoNTm9kZUFkZHJlc3NlcxIRCglhZGRyZXNzZXMYASADKAkSFAoMdHVubmVsX3BvcnRzGAIgAygNEjcKD3JvdXRlX2xpc3RlbmVycxgDIAMoCzIeLmJsaXhhcmQubm9kZS52MS5Sb3V0ZUxpc3RlbmVyIj4KDVJvdXRlTGlzdGVuZXISDgoGc2NoZW1lGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDAoEcG9ydBgDIAEoDSIoChJSZWFkTmV0d29ya1JlcXVlc3QSEgoKbmV0d29ya19pZBgBIAEoCSLHAQoTUmVhZE5ldHdvcmtSZXNwb25zZRIPCgdwcmVzZW50GAEgASgIEhAKCHByb2JsZW1zGAIgAygJEigKBWZsb3dzGAMgAygLMhkuYmxpeGFyZC5ub2RlLnYxLlNlZW5GbG93EhQKDGlzX3RydW5jYXRlZBgEIAEoCBIxCgVwYXRocxgFIAMoCzIiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZRIaChJmbG9hdGluZ19hZGRyZXNzZXMYBiADKAkiiwEKCFNlZW5GbG93EhYKDnNvdXJjZV9hZGRyZXNzGAEgASgJEhYKDnRhcmdldF9hZGRyZXNzGAIgASgJEhAKCHByb3RvY29sGAMgASgJEgwKBHBvcnQYBCABKA0SDwoHdmVyZGljdBgFIAEoCRIPCgdwYWNrZXRzGAYgASgBEg0KBWJ5dGVzGAcgASgBIjcKEFByb2JlUGF0aFJlcXVlc3QSEgoKbmV0d29ya19pZBgBIAEoCRIPCgdub2RlX2lkGAIgASgJIkQKEVByb2JlUGF0aFJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSDQoFc3RhdGUYAiABKAkSDwoHbWVzc2FnZRgDIAEoCSI7ChZQcm9iZUNoYWxsZW5nZXNSZXF1ZXN0Eg0KBWhvc3RzGAEgAygJEhIKCnRodW1icHJpbnQYAiABKAkiOwoXUHJvYmVDaGFsbGVuZ2VzUmVzcG9uc2USFAoHcHJvYmxlbRgBIAEoCUgAiAEBQgoKCF9wcm9ibGVtIhoKGExpc3RBZGRyZXNzRHJhaW5zUmVxdWVzdCJKChlMaXN0QWRkcmVzc0RyYWluc1Jlc3BvbnNlEi0KBmRyYWlucxgBIAMoCzIdLmJsaXhhcmQubm9kZS52MS5BZGRyZXNzRHJhaW4iTAoMQWRkcmVzc0RyYWluEg8KB2FkZHJlc3MYASABKAkSEQoJaGFzX21vdmVkGAIgASgIEhgKEGNvbm5lY3Rpb25fY291bnQYAyABKA0iJgoVUmVhZE1lbWJlclVzZXNSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJIkAKFlJlYWRNZW1iZXJVc2VzUmVzcG9uc2USEQoJaXNfbWVtYmVyGAEgASgIEhMKC2luX3Byb2dyZXNzGAIgASgNIi8KEFByb2JlUG9ydFJlcXVlc3QSDQoFdm1faWQYASABKAkSDAoEcG9ydBgCIAEoDSIiChFQcm9iZVBvcnRSZXNwb25zZRINCgVzdGF0ZRgBIAEoCTL/BAoSTm9kZU5ldHdvcmtTZXJ2aWNlEmAKC1JlYWROZXR3b3JrEiMuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5SZWFkTmV0d29ya1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQYXRoEiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVzcG9uc2UiBvrKGAIIBhJsCg9Qcm9iZUNoYWxsZW5nZXMSJy5ibGl4YXJkLm5vZGUudjEuUHJvYmVDaGFsbGVuZ2VzUmVxdWVzdBooLmJsaXhhcmQubm9kZS52MS5Qcm9iZUNoYWxsZW5nZXNSZXNwb25zZSIG+soYAggGEloKCVByb2JlUG9ydBIhLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBvcnRSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlc3BvbnNlIgb6yhgCCAYSdAoRTGlzdEFkZHJlc3NEcmFpbnMSKS5ibGl4YXJkLm5vZGUudjEuTGlzdEFkZHJlc3NEcmFpbnNSZXF1ZXN0GiouYmxpeGFyZC5ub2RlLnYxLkxpc3RBZGRyZXNzRHJhaW5zUmVzcG9uc2UiCPrKGAQIBhgBEmsKDlJlYWRNZW1iZXJVc2VzEiYuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJVc2VzUmVxdWVzdBonLmJsaXhhcmQubm9kZS52MS5SZWFkTWVtYmVyVXNlc1Jlc3BvbnNlIgj6yhgECAUYAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
 
 /**
  * A VM in a network. Nodes get it with the network.
@@ -536,6 +536,67 @@ export const ProbeChallengesResponseSchema: GenMessage<ProbeChallengesResponse> 
   messageDesc(file_blixard_node_v1_network, 12);
 
 /**
+ * @generated from message blixard.node.v1.ListAddressDrainsRequest
+ */
+export type ListAddressDrainsRequest = Message<"blixard.node.v1.ListAddressDrainsRequest"> & {
+};
+
+/**
+ * Describes the message blixard.node.v1.ListAddressDrainsRequest.
+ * Use `create(ListAddressDrainsRequestSchema)` to create a new message.
+ */
+export const ListAddressDrainsRequestSchema: GenMessage<ListAddressDrainsRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 13);
+
+/**
+ * @generated from message blixard.node.v1.ListAddressDrainsResponse
+ */
+export type ListAddressDrainsResponse = Message<"blixard.node.v1.ListAddressDrainsResponse"> & {
+  /**
+   * @generated from field: repeated blixard.node.v1.AddressDrain drains = 1;
+   */
+  drains: AddressDrain[];
+};
+
+/**
+ * Describes the message blixard.node.v1.ListAddressDrainsResponse.
+ * Use `create(ListAddressDrainsResponseSchema)` to create a new message.
+ */
+export const ListAddressDrainsResponseSchema: GenMessage<ListAddressDrainsResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 14);
+
+/**
+ * @generated from message blixard.node.v1.AddressDrain
+ */
+export type AddressDrain = Message<"blixard.node.v1.AddressDrain"> & {
+  /**
+   * @generated from field: string address = 1;
+   */
+  address: string;
+
+  /**
+   * Another node gets the new clients.
+   *
+   * @generated from field: bool has_moved = 2;
+   */
+  hasMoved: boolean;
+
+  /**
+   * The connections that have stayed on this node after the move.
+   *
+   * @generated from field: uint32 connection_count = 3;
+   */
+  connectionCount: number;
+};
+
+/**
+ * Describes the message blixard.node.v1.AddressDrain.
+ * Use `create(AddressDrainSchema)` to create a new message.
+ */
+export const AddressDrainSchema: GenMessage<AddressDrain> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 15);
+
+/**
  * @generated from message blixard.node.v1.ReadMemberUsesRequest
  */
 export type ReadMemberUsesRequest = Message<"blixard.node.v1.ReadMemberUsesRequest"> & {
@@ -550,7 +611,7 @@ export type ReadMemberUsesRequest = Message<"blixard.node.v1.ReadMemberUsesReque
  * Use `create(ReadMemberUsesRequestSchema)` to create a new message.
  */
 export const ReadMemberUsesRequestSchema: GenMessage<ReadMemberUsesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 13);
+  messageDesc(file_blixard_node_v1_network, 16);
 
 /**
  * @generated from message blixard.node.v1.ReadMemberUsesResponse
@@ -572,7 +633,7 @@ export type ReadMemberUsesResponse = Message<"blixard.node.v1.ReadMemberUsesResp
  * Use `create(ReadMemberUsesResponseSchema)` to create a new message.
  */
 export const ReadMemberUsesResponseSchema: GenMessage<ReadMemberUsesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 14);
+  messageDesc(file_blixard_node_v1_network, 17);
 
 /**
  * @generated from message blixard.node.v1.ProbePortRequest
@@ -594,7 +655,7 @@ export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
  * Use `create(ProbePortRequestSchema)` to create a new message.
  */
 export const ProbePortRequestSchema: GenMessage<ProbePortRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 15);
+  messageDesc(file_blixard_node_v1_network, 18);
 
 /**
  * @generated from message blixard.node.v1.ProbePortResponse
@@ -611,7 +672,7 @@ export type ProbePortResponse = Message<"blixard.node.v1.ProbePortResponse"> & {
  * Use `create(ProbePortResponseSchema)` to create a new message.
  */
 export const ProbePortResponseSchema: GenMessage<ProbePortResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 16);
+  messageDesc(file_blixard_node_v1_network, 19);
 
 /**
  * The private networks of the node that is called. src/network/network-plane.ts describes the values.
@@ -650,6 +711,16 @@ export const NodeNetworkService: GenService<{
     methodKind: "unary";
     input: typeof ProbePortRequestSchema;
     output: typeof ProbePortResponseSchema;
+  },
+  /**
+   * Lists the floating addresses at which the node still serves clients. Servers repeat this during a drain.
+   *
+   * @generated from rpc blixard.node.v1.NodeNetworkService.ListAddressDrains
+   */
+  listAddressDrains: {
+    methodKind: "unary";
+    input: typeof ListAddressDrainsRequestSchema;
+    output: typeof ListAddressDrainsResponseSchema;
   },
   /**
    * Tells what the node still sends to a VM of the caller, which repeats this until the VM can stop.
