@@ -79,6 +79,13 @@ describe("a published UDP port", { skip: skipWithoutRoot() }, () => {
     );
   });
 
+  test("cannot be taken over by a user of the host", async () => {
+    for (const address of ["0.0.0.0", node.machine.address]) {
+      const results = await node.machine.call("shareUdpPort", { address, port: 5001, userId: 65_534 });
+      assert.deepEqual(results, ["EADDRINUSE", "EADDRINUSE"], address);
+    }
+  });
+
   test("moves a client whose VM leaves, in the same process", async () => {
     const before = relay();
     const [leaving, staying] = (await ask(5001, 4001)).includes("echo-1") ? ["echo-1", "echo-2"] : ["echo-2", "echo-1"];

@@ -27,7 +27,7 @@ async function run<Settings>(start: (settings: Settings, host: RoleHost) => Prom
   const role = await start(parse(), { clock, tasks });
 
   async function stop(): Promise<void> {
-    if (!existsSync(SETTINGS_NAME)) await role.remove?.();
+    await (existsSync(SETTINGS_NAME) ? role.finish?.() : role.remove?.());
     process.exit(0);
   }
 

@@ -8,6 +8,8 @@ export interface Role<Settings> {
   answer(question: string): unknown;
   /** The program is no longer wanted, and no other process takes over. */
   remove?(): Promise<void>;
+  /** Another process has taken over. */
+  finish?(): Promise<void>;
 }
 
 export interface RoleHost {

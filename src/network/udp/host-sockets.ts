@@ -23,8 +23,8 @@ export async function findObstacle(wanted: UdpPort, ownKeys: ReadonlySet<string>
     address === ANY_ADDRESS
       ? ownKeys.values().some((key) => key.endsWith(`:${port}`))
       : ownKeys.has(keyOf({ address: ANY_ADDRESS, port }));
-  // With SO_REUSEADDR, the relay would take the port away from another program that has set it too.
-  const socket = createSocket({ type: "udp4", reuseAddr: overlapsOwn && !isOpen });
+  // With SO_REUSEPORT, the relay would share the port with another program of root that has set it too.
+  const socket = createSocket({ type: "udp4", reusePort: overlapsOwn && !isOpen });
   try {
     // The host may have lost the address of an open port. Then no new relay could start, for any project.
     await once(socket.bind(isOpen ? 0 : port, address), "listening");
@@ -40,7 +40,7 @@ export async function findObstacle(wanted: UdpPort, ownKeys: ReadonlySet<string>
 }
 
 /**
- * Starts a relay, and gives it a socket each time that it asks. Each socket takes the datagrams away from the old relay,
+ * Starts a relay, and gives it a socket each time that it asks. Each socket takes datagrams away from the old relay,
  * so it is opened only when the new one runs.
  * @throws BlixardError TOOL_FAILED; errors of sockets and of `start`
  */
@@ -69,7 +69,7 @@ export async function listenOnHost(
 }
 
 async function passSocket(port: UdpPort, channel: ChildChannel): Promise<void> {
-  const socket = createSocket({ type: "udp4", reuseAddr: true, recvBufferSize: RECEIVE_BUFFER_BYTES });
+  const socket = createSocket({ type: "udp4", reusePort: true, recvBufferSize: RECEIVE_BUFFER_BYTES });
   try {
     await once(socket.bind(port.port, port.address), "listening");
     await new Promise((sent) => channel.send(keyOf(port), socket, sent));

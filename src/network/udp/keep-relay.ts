@@ -31,6 +31,8 @@ export interface UdpRelayOptions extends OwnProgramHost {
 
 /** A port that was taken may be free by then. */
 const RETRY_MS = 2_000;
+/** The version of a relay has this word if its sockets can be shared with a new one. */
+const SHARES_PORTS = "reuseport";
 
 export function keepUdpRelay(options: UdpRelayOptions): UdpRelay {
   const { runDir, links, clock } = options;
@@ -79,14 +81,18 @@ export function keepUdpRelay(options: UdpRelayOptions): UdpRelay {
     );
     program.writeSettings(ports.map((port) => ({ ...port, source: sources.get(port.networkId)?.client ?? "" })));
     const keys = ports.map(keyOf);
-    const kept = program.run([namespaceId, ...keys.toSorted()].join(" "), (start) =>
-      listenOnHost(ports, hostTools, (onChannel) => start({ network: { namespacePath } }, { onChannel })),
+    // Node.js sets SO_REUSEADDR on each socket that it is given.
+    const rules = { network: { namespacePath }, ignoresAddressReuse: true };
+    const kept = program.run([SHARES_PORTS, namespaceId, ...keys.toSorted()].join(" "), (start) =>
+      listenOnHost(ports, hostTools, (onChannel) => start(rules, { onChannel })),
     );
     return kept.settled();
   }
 
   async function pass(): Promise<number> {
     const ports = plan();
+    const running = readOwnKeys();
+    if (running.size > 0 && !running.has(SHARES_PORTS)) await program.remove();
     obstacles = await findObstacles(ports);
     wanted = ports;
     const usable = ports.filter((port) => !obstacles.has(port));

@@ -3,8 +3,8 @@
  * Each client has a flow: a socket towards one VM, which it keeps until it is idle or the VM leaves the service.
  *
  * Node.js can pass a socket only to its own child, so a new port needs a new process. That one continues the flows of the
- * old one from the same source ports. Of two sockets with SO_REUSEADDR, Linux gives all datagrams to the newer one. So
- * the old process begins no more flows when the new one asks for them.
+ * old one from the same source ports. Both share their ports through SO_REUSEPORT, which Linux allows only among the
+ * sockets of one user. When the new process asks for the flows, the old one diverts the clients to it.
  */
 import { randomInt } from "node:crypto";
 import { createSocket, type RemoteInfo, Socket } from "node:dgram";
@@ -13,6 +13,7 @@ import type { Clock } from "#base/clock.ts";
 import { withDeadline } from "#base/waiting.ts";
 import { askProgram, SERVING_NAME } from "../programs/questions.ts";
 import type { Role, RoleHost } from "../programs/role.ts";
+import { Diversion } from "./diversion.ts";
 import { FlowTable } from "./flow-table.ts";
 import { keyOf } from "./plan-udp-ports.ts";
 import {
@@ -72,6 +73,7 @@ export async function startRelay(
   relay.begin();
   const sweeps = tasks.repeat({ name: "udp_relay", clock }, async () => {
     relay.endIdleFlows(SWEEP_INTERVAL_MS);
+    relay.resumeIfNotReplaced();
     return SWEEP_INTERVAL_MS;
   });
   sweeps.start(SWEEP_INTERVAL_MS);
@@ -98,6 +100,8 @@ class Relay implements Role<readonly RelayedPort[]> {
   readonly #flows = new FlowTable<Flow>(MAXIMUM_FLOWS);
   readonly #sourcePorts = new Set<number>();
   #entrances = new Map<string, Entrance>();
+  readonly #diversion = new Diversion();
+  #divertedMs: number | undefined;
   readonly #beginnings: (() => void)[] = [];
 
   constructor(clock: Clock) {
@@ -147,11 +151,26 @@ class Relay implements Role<readonly RelayedPort[]> {
     if (question === "ping") return undefined;
     const status = Object.fromEntries(this.#entrances.entries().map(([key, entrance]) => [key, entrance.status]));
     if (question === "status") return status;
+    this.#divertedMs = this.#clock.monotonicMs();
+    for (const listener of this.#listeners.values()) this.#diversion.add(listener);
     const describe = ({ entrance, client, sourcePort, member, idleMs }: Flow): [string, FlowState] => [
       keyOf(entrance.settings),
       { client, sourcePort, member, idleMs },
     ];
     return { status, flows: this.#flows.list().map(describe) };
+  }
+
+  async finish(): Promise<void> {
+    for (const socket of [...this.#listeners.values(), ...this.#flows.list().map((flow) => flow.socket)])
+      this.#diversion.add(socket);
+    await this.#diversion.whenQuiet();
+  }
+
+  /** The process that has asked for the flows may have failed. */
+  resumeIfNotReplaced(): void {
+    if (this.#clock.monotonicMs() - (this.#divertedMs ?? Infinity) < HAND_OVER_TIMEOUT_MS) return;
+    this.#divertedMs = undefined;
+    for (const listener of this.#listeners.values()) this.#diversion.delete(listener);
   }
 
   takeOver({ status, flows }: HandOver): void {
@@ -187,10 +206,10 @@ class Relay implements Role<readonly RelayedPort[]> {
       flow.formerMember = flow.member;
       flow.member = member;
     }
-    send(flow, flow.socket, message, targetPort, flow.member);
+    this.#send(flow, flow.socket, message, targetPort, flow.member);
   }
 
-  /** With SO_REUSEADDR, the kernel would give two flows the same port. */
+  /** With SO_REUSEPORT, the kernel would give two flows the same port. */
   #chooseSourcePort(): number {
     for (;;) {
       const port = randomInt(1_024, 65_536);
@@ -200,10 +219,10 @@ class Relay implements Role<readonly RelayedPort[]> {
 
   #open(entrance: Entrance, state: FlowState): Flow {
     const { client, sourcePort } = state;
-    const socket = createSocket({ type: "udp4", reuseAddr: true }, (message, { address }) => {
+    const socket = createSocket({ type: "udp4", reusePort: true }, (message, { address }) => {
       if (address !== flow.member && address !== flow.formerMember) return;
       this.#flows.use(flow);
-      send(flow, entrance.listener, message, client.port, client.address);
+      this.#send(flow, entrance.listener, message, client.port, client.address);
     });
     const flow: Flow = { ...state, ...identify(entrance, client), entrance, socket };
     socket.on("error", () => this.#end(flow, "unreachable")).bind(sourcePort, entrance.settings.source);
@@ -217,18 +236,19 @@ class Relay implements Role<readonly RelayedPort[]> {
     if (!this.#flows.delete(flow)) return;
     if (result !== undefined) count(flow.entrance, result);
     this.#sourcePorts.delete(flow.sourcePort);
+    this.#diversion.delete(flow.socket);
     flow.socket.close();
+  }
+
+  #send(flow: Flow, socket: Socket, message: Buffer, port: number, address: string): void {
+    flow.idleMs = 0;
+    if (socket.getSendQueueCount() >= MAXIMUM_QUEUED_DATAGRAMS) count(flow.entrance, "limited");
+    else this.#diversion.send(socket, message, port, address, () => count(flow.entrance, "unreachable"));
   }
 }
 
 function identify({ settings }: Entrance, client: Flow["client"]): Pick<Flow, "project" | "key"> {
   return { project: settings.project, key: `${keyOf(settings)} ${keyOf(client)}` };
-}
-
-function send(flow: Flow, socket: Socket, message: Buffer, port: number, address: string): void {
-  flow.idleMs = 0;
-  if (socket.getSendQueueCount() >= MAXIMUM_QUEUED_DATAGRAMS) count(flow.entrance, "limited");
-  else socket.send(message, port, address, (error) => error && count(flow.entrance, "unreachable"));
 }
 
 function count({ status: { counts } }: Entrance, result: UdpResult, times = 1): void {
