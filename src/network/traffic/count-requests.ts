@@ -43,7 +43,20 @@ export function createRequestCounter({ metrics, tallies, members, onDropped }: R
       return () => cell.add(1);
     }
     const counted = tallies.services.get(backend.serviceId);
-    return counted === undefined ? () => onDropped("unknown_service", 1) : prepareRouted(kind, counted);
+    if (counted === undefined) return () => onDropped("unknown_service", 1);
+    return prepareRouted(backend.protocol === "http2" ? judgeHttp2(kind, counted) : kind, counted);
+  }
+
+  /** Any client can send gRPC to any route. That is no failure of an application that has never claimed to speak HTTP/2. */
+  function judgeHttp2(kind: RequestKind, { service, http2Backends }: CountedService): RequestKind {
+    if (http2Backends.has(kind.backend) || kind.server === undefined) return kind;
+    if (kind.result === "answered" || kind.result === "failed") {
+      http2Backends.add(kind.backend);
+      known.clear();
+      return kind;
+    }
+    const isClaimed = service.routes.some(({ name, protocol }) => name === kind.routeName && protocol === "http2");
+    return isClaimed ? kind : { ...kind, result: "refused" };
   }
 
   function prepareRouted(kind: RequestKind, counted: CountedService): Count {

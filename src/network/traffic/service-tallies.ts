@@ -23,13 +23,15 @@ export interface TrafficService {
   readonly members: readonly { readonly id: string }[];
   /** Its published TCP ports. */
   readonly listeners: readonly Listener[];
-  readonly routes: readonly Pick<NetworkRoute, "name" | "host" | "path">[];
+  readonly routes: readonly Pick<NetworkRoute, "name" | "host" | "path" | "protocol">[];
 }
 
 export interface CountedService {
   service: TrafficService;
   /** Its history includes the VMs. Its series have only what belongs to none of them. */
   readonly tally: Tally;
+  /** Its backends for HTTP/2 from which an answer has come. */
+  readonly http2Backends: Set<string>;
   /** A VM stays until it is deleted: the counts of one that has dropped out matter most. */
   readonly members: Map<string, Tally>;
 }
@@ -62,7 +64,12 @@ export function createServiceTallies({ metrics, findVm }: TalliesOptions) {
 
   function add(service: TrafficService, saved: SavedTally | undefined): CountedService {
     const subject = { "blixard.project.name": service.project, "blixard.service.name": service.name };
-    return { service, tally: new Tally(subject, { ...shared, resolutions, saved }), members: new Map() };
+    return {
+      service,
+      tally: new Tally(subject, { ...shared, resolutions, saved }),
+      members: new Map(),
+      http2Backends: new Set(),
+    };
   }
 
   function removeOthers(ids: ReadonlySet<string>): void {
