@@ -131,7 +131,7 @@ describe("the signals of the edge", { skip }, () => {
       await Promise.race([held, waitFor("both requests", () => good.held.length + bad.held.length === 2)]);
     }
     bad.dropsRequests = true;
-    for (let sent = 0; sent < 10; sent++) await get("http://panic.test/", { method: "POST", agent });
+    for (let sent = 0; sent < 10; sent++) await get("http://panic.test/", { agent });
     const others = { "abandoned panic-1": 1, "abandoned panic-2": 1, "answered panic-1": 5 };
     await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-2": 5 });
     good.dropsRequests = true;
@@ -140,6 +140,9 @@ describe("the signals of the edge", { skip }, () => {
     for (let sent = 0; sent < 10; sent++) await assert.rejects(buffer(session.request({ ":authority": "panic.test" })));
     await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-1": 5, "broken panic-2": 10 });
     assert.partialDeepStrictEqual(scene.traffic.readTraffic("panic", 0)?.recent, { broken: 15, retries: 0 });
+    for (let sent = 0; sent < 2; sent++)
+      await buffer(session.request({ ":authority": "panic.test", ":method": "POST" }).end());
+    await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-1": 6, "broken panic-2": 11 });
   });
 
   test("count a cancelled stream of HTTP/2 as abandoned", async (context) => {

@@ -19,7 +19,7 @@ const SHORT_TIMEOUT_MS = 500;
 /** It is more than all buffers on the way hold. */
 const LARGE = Buffer.alloc(32 * 2 ** 20, "x");
 const LARGE_HEADERS = { maxHeaderSize: 2 ** 20, maxHeaderListPairs: 2_000, maxSendHeaderBlockLength: 2 ** 20 };
-const resources = new AsyncDisposableStack();
+let resources = new AsyncDisposableStack();
 let scene: ProxyScene;
 
 /** Adds a service with the routes NAME.test and, with TLS, NAME-tls.test. The server is its only VM. */
@@ -35,6 +35,7 @@ async function serve(name: string, server: http.Server | http2.Http2Server, time
   const { address } = await scene.addVm(name, name);
   server.on("connection", (socket) => resources.defer(() => void socket.destroy()));
   await once(server.listen(VM_PORT, address).unref(), "listening");
+  resources.defer(() => void server.close());
   await scene.apply();
   assert.equal(await scene.problems(), "");
 }
@@ -52,6 +53,14 @@ async function download(stream: http2.ClientHttp2Stream): Promise<number | "rese
   let length = 0;
   await new Promise((resolve) => stream.on("data", (data) => (length += data.length)).on("close", resolve));
   return stream.rstCode === http2.constants.NGHTTP2_NO_ERROR ? length : "reset";
+}
+
+const upload = (host: string, headers: http.OutgoingHttpHeaders = {}) =>
+  http.request({ port: HTTP_PORT, host: "127.0.0.1", method: "PUT", agent: false, headers: { host, ...headers } });
+async function answerOf(request: http.ClientRequest): Promise<string> {
+  const [response] = (await once(request, "response")) as [http.IncomingMessage];
+  request.on("error", () => {});
+  return `${response.statusCode} ${await text(response)}`;
 }
 
 /** Waits for so many requests, and returns how they are counted. */
@@ -156,37 +165,68 @@ describe("an answer", { skip }, () => {
 });
 
 describe("an upload", { skip }, () => {
-  const upload = (host: string, headers: http.OutgoingHttpHeaders = {}) =>
-    http.request({ port: HTTP_PORT, host: "127.0.0.1", method: "PUT", agent: false, headers: { host, ...headers } });
-  async function answerOf(request: http.ClientRequest): Promise<string> {
-    const [response] = (await once(request, "response")) as [http.IncomingMessage];
-    request.on("error", () => {});
-    return `${response.statusCode} ${await text(response)}`;
-  }
-
-  test("whose client pauses for longer than the route's timeout is no failure of the VM", async () => {
+  test("succeeds if its client pauses for longer than the route's timeout", async () => {
     const server = http.createServer((request, response) => request.resume().on("end", () => response.end("stored")));
     await serve("pause", server, SHORT_TIMEOUT_MS);
     await serve("clock", http.createServer(), 2 * SHORT_TIMEOUT_MS);
-    for (const headers of [{}, { "content-length": 2 }]) {
+    for (const headers of [{}, { "content-length": 2 }, { expect: "100-continue" }]) {
       const request = upload("pause.test", headers);
       const answer = answerOf(request);
       request.write("a");
       assert.equal(await get("http://clock.test"), "504");
       request.end("b");
-      // Only HAProxy 2.6 gives up.
-      assert.match(await answer, /^200 stored|^408 The rest of the request did not arrive/);
+      assert.equal(await answer, "200 stored");
     }
-    assert.match((await resultsOf("pause", 2)).join(), /^(answered|abandoned)$/);
+    const stream = requestHttp2("https://pause-tls.test", { ":method": "PUT" });
+    stream.write("a");
+    assert.equal(await get("http://clock.test"), "504");
+    assert.equal(await text(stream.end("b")), "stored");
+    assert.deepEqual(await resultsOf("pause", 4), ["answered"]);
   });
 
   test("that the VM does not answer, or does not read, is its failure", async () => {
     await serve("deaf", http.createServer(), SHORT_TIMEOUT_MS);
-    const request = upload("deaf.test");
-    request.write("a", () => request.end("b"));
-    assert.match(await answerOf(request), /^504 The application did not answer/);
+    for (const headers of [{}, { expect: "100-continue" }]) {
+      const request = upload("deaf.test", headers);
+      request.write("a", () => request.end("b"));
+      assert.match(await answerOf(request), /^504 The application did not answer/);
+    }
+    assert.match(await answerOf(upload("deaf.test").end("whole")), /^504 The application did not answer/);
     assert.match(await answerOf(upload("deaf.test").end(LARGE)).catch(String), /^50[24]|ECONNRESET|EPIPE|hang up/);
-    assert.match((await resultsOf("deaf", 2)).join(), /^(broken,)?timeout$/);
+    assert.match((await resultsOf("deaf", 4)).join(), /^(broken,)?timeout$/);
+  });
+});
+
+describe("a request whose VM closes the connection", { skip }, () => {
+  test("gets the status 502 also on a connection that was used before, so that no client repeats it", async (context) => {
+    const crashes: (string | undefined)[] = [];
+    const server = http.createServer(({ url, method, socket }, response) => {
+      if (url !== "/crash") return void response.end("ok");
+      crashes.push(method);
+      socket.destroy();
+    });
+    await serve("crash", server);
+    const agent = new http.Agent({ keepAlive: true });
+    context.after(() => agent.destroy());
+    for (const method of ["POST", "DELETE"]) {
+      assert.equal(await get("http://crash.test", { agent }), "ok");
+      const { status, body } = await send("http://crash.test/crash", { agent, method });
+      assert.deepEqual([status, body.startsWith("The application closed")], [502, true]);
+      assert.equal(await get("http://crash.test"), "ok");
+      const stream = requestHttp2("https://crash-tls.test/crash", { ":method": method }).end().resume();
+      assert.equal((await once(stream, "response"))[0][":status"], 502);
+    }
+    assert.deepEqual(crashes, ["POST", "POST", "DELETE", "DELETE"]);
+    assert.deepEqual(await resultsOf("crash", 8), ["answered", "broken"]);
+  });
+
+  test("is no failure of an application without HTTP/2 if a client has sent gRPC", async () => {
+    await serve("plain", http.createServer());
+    for (let sent = 0; sent < 2; sent++)
+      await download(
+        requestHttp2("http://plain.test", { ":method": "POST", "content-type": "application/grpc" }).end(),
+      );
+    assert.deepEqual(await resultsOf("plain", 2), ["refused"]);
   });
 });
 
@@ -228,5 +268,51 @@ describe("headers", { skip }, () => {
       // HAProxy lets nobody change this text.
       assert.match(String(refusal.status), /400|431/);
     }
+  });
+});
+
+describe("a client that stays silent", { skip }, () => {
+  const CLIENT_TIMEOUT_MS = 1_500;
+
+  before(async () => {
+    await resources.disposeAsync();
+    resources = new AsyncDisposableStack();
+    scene = resources.use(await createProxyScene({ threadCount: 1, clientTimeoutMs: CLIENT_TIMEOUT_MS }));
+    await scene.setCertificate("shop");
+    await serve("clock", http.createServer(), 2 * CLIENT_TIMEOUT_MS);
+  });
+
+  test("in its upload is refused, and that is no failure of the VM", async () => {
+    await serve("stuck", http.createServer(), SHORT_TIMEOUT_MS);
+    const request = upload("stuck.test");
+    request.write("a");
+    // HAProxy 3.0 answers 400.
+    assert.match(await answerOf(request), /^40[08]/);
+    assert.deepEqual(await resultsOf("stuck", 1), ["abandoned"]);
+  });
+
+  test("in a download never takes a part for the whole", async () => {
+    await serve(
+      "unread",
+      http.createServer((_, response) => response.write(LARGE, () => response.end())),
+    );
+    const stream = requestHttp2("http://unread.test");
+    const downloaded = download(stream.pause());
+    assert.equal(await get("http://clock.test"), "504");
+    stream.resume();
+    // Newer versions of HAProxy reset the stream, and older ones go on waiting.
+    const result = await downloaded;
+    assert.ok(result === "reset" || result === LARGE.length, String(result));
+  });
+
+  test("and reads nothing from its connection loses it", async () => {
+    await serve(
+      "frozen",
+      http.createServer((_, response) => response.end(LARGE)),
+    );
+    const request = upload("frozen.test").on("error", () => {});
+    await once(request.end(), "response");
+    assert.deepEqual(await resultsOf("frozen", 1), ["abandoned"]);
+    request.destroy();
   });
 });

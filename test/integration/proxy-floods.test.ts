@@ -43,6 +43,26 @@ function countUnrouted({ telemetry }: ProxyScene): Record<string, number> {
 }
 
 describe("a flood from many addresses leaves room for other projects", { skip: skipWithoutRoot() }, () => {
+  test("if it holds requests at many services", async () => {
+    await using scene = await startProjects();
+    const names = Array.from({ length: CAPACITY + 10 }, (_, index) => `many-${index}`);
+    for (const name of names) {
+      scene.setService(name);
+      scene.setRoute(name, name);
+    }
+    const vm = await scene.addVm("many", "shop", ...names);
+    await scene.apply();
+    const answers: string[] = [];
+    const requests = names.map(async (name, index) =>
+      answers.push(await get(`http://${name}.test/hold`, { localAddress: addresses[index] })),
+    );
+    await waitFor("all of them", () => answers.length + vm.held.length === names.length);
+    assert.deepEqual([vm.held.length, new Set(answers)], [CAPACITY / 4, new Set(["429"])]);
+    assert.equal(await get("http://blog.test"), "blog");
+    vm.finish();
+    await Promise.all(requests);
+  });
+
   test("if it keeps its connections with TLS", async (context) => {
     await using scene = await startProjects();
     const agent = new TlsAgent({ keepAlive: true });

@@ -221,6 +221,25 @@ describe("the proxy", { skip: skipWithoutRoot() }, () => {
   });
 });
 
+test(
+  "the proxy offers the certificate of a host's route with the shortest path",
+  { skip: skipWithoutRoot() },
+  async () => {
+    await using own = await createProxyScene();
+    own.setService("web");
+    await own.addVm("web", "web");
+    for (const [id, path] of Object.entries({ deep: "/a/b", root: "/", api: "/a" })) {
+      await own.setCertificate(id);
+      own.setRoute(`mixed-${id}`, "web", { host: "mixed.test", path, certificateId: id });
+      await own.apply();
+    }
+    assert.equal((await send("https://mixed.test/a/b")).subject, "root");
+    own.routes.delete("mixed-root");
+    await own.apply();
+    assert.equal((await send("https://mixed.test/a/b")).subject, "api");
+  },
+);
+
 describe("the proxy, when VMs fail,", { skip: skipWithoutRoot() }, () => {
   before(async () => void (scene = await createProxyScene()));
   after(() => scene[Symbol.asyncDispose]());
@@ -254,6 +273,31 @@ describe("the proxy, when VMs fail,", { skip: skipWithoutRoot() }, () => {
       status: 503,
       body: "No VM of this service is ready and accepts connections.\n",
     });
+  });
+
+  test("waits for the only VM of a service while it moves, and keeps its floating address", async () => {
+    scene.setService("lone", { hostPort: 9002, floatingAddress: "192.0.2.51" });
+    scene.setService("halted");
+    for (const id of ["lone", "halted"]) scene.setRoute(id, id);
+    const vms = [await scene.addVm("lone", "lone"), await scene.addVm("halted", "halted")];
+    const member = scene.members.get("lone") ?? assert.fail();
+    await scene.apply();
+    const process = scene.newest();
+    scene.members.set("lone", { ...member, nextNodeId: "node-2" });
+    await scene.apply();
+    await silence(...vms.map(({ address }) => address));
+    const answers = Promise.all([get("http://lone.test", { method: "POST" }), get("http://any:9002")]);
+    // The proxy gives up on a VM that is silent without a move.
+    assert.deepEqual(await times(2, () => get("http://halted.test")), ["503", "503"]);
+    assert.equal(
+      await askProxyStatus(proxyStatusDirOf(scene.runDir), ["lone"], AbortSignal.timeout(DEADLINE_MS)),
+      "serving",
+    );
+    scene.members.set("lone", member);
+    await scene.apply();
+    await runIn(OWN_NETWORK, ["nft", "delete table silence"]);
+    assert.deepEqual(await answers, ["lone", "lone"]);
+    assert.equal(scene.newest(), process);
   });
 
   test("tells the holder of a floating address whether it reaches a VM, and still tries those that look dead", async () => {

@@ -27,7 +27,7 @@ import type { EdgeLinks } from "../links/edge-links.ts";
 import type { MemberUses } from "../network-plane.ts";
 import { createCertificateCheck } from "./check-certificates.ts";
 import { checkPorts } from "./check-ports.ts";
-import type { ProcessSettings, ProxySettings } from "./plan-configuration.ts";
+import { CLIENT_TIMEOUT_MS, type ProcessSettings, type ProxySettings } from "./plan-configuration.ts";
 import { planProxy, type ProxyPlan } from "./plan-proxy.ts";
 import { goalSchema, planGoal, type ProxyGoal, type ProxyObjects, type ProxyProblem } from "./proxy-goal.ts";
 import { frontendNameOf, type Listener } from "./proxy-names.ts";
@@ -315,6 +315,7 @@ function fitToHost(settings: ProxySettings, user: JailUser): ProcessSettings {
     /^Max open files +\S+ +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1] ?? Infinity,
   );
   return {
+    clientTimeoutMs: CLIENT_TIMEOUT_MS,
     ...settings,
     user,
     maxConnections: Math.min(settings.maxConnections, Math.floor((descriptorCount - SPARE_DESCRIPTORS) / 2)),

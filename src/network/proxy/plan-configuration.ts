@@ -10,12 +10,19 @@ import type { JailUser } from "#process/jail/user-ids.ts";
 import { RUNTIME_SOCKET_LINE } from "../haproxy/haproxy-program.ts";
 import { HEADER_LIMIT_LINES, MAXIMUM_HEADER_BYTES, MAXIMUM_HEADER_LINES } from "../haproxy/header-limits.ts";
 import { quote, section } from "../haproxy/quote.ts";
-import { BODY_FILTER, BODY_FILTER_LOADING, planBodyFilter } from "./body-filter.ts";
+import {
+  planBodyFilter,
+  BODY_FILTER_LOADING,
+  planBodyFilterScript,
+  planListening,
+  planUploadTimeout,
+} from "./body-filter.ts";
 import { planForwarding, planForwardingWithTrust } from "./plan-forwarding.ts";
 import { GRPC_STATUS_LINE, planRecording, planTracing, SAMPLE_RATE } from "./plan-telemetry.ts";
 import type { ProxyService } from "./proxy-goal.ts";
 import {
   type BackendName,
+  backendNameOf,
   CERTIFICATE_LIST,
   formatListener,
   type Listener,
@@ -23,7 +30,6 @@ import {
   ROUTES_MAP,
   SUCCESSOR_BACKEND,
 } from "./proxy-names.ts";
-import { UPLOADING } from "./request-record.ts";
 import { routeField, toOwnAnswer } from "./route-value.ts";
 
 export interface ProxySettings {
@@ -35,15 +41,24 @@ export interface ProxySettings {
   readonly maxRequestRate: number;
   /** Tests set this. By default, it depends on the number of cores. */
   readonly threadCount?: number;
+  /** Tests set this. It is how long a client may send or read nothing in a request. */
+  readonly clientTimeoutMs?: number;
 }
 
 export interface ProcessSettings extends ProxySettings {
   readonly user: JailUser;
   readonly threadCount: number;
+  readonly clientTimeoutMs: number;
+}
+
+export interface BackendOptions {
+  readonly hasStickyRoute: boolean;
+  readonly uncountedRequests: number;
 }
 
 /** The descriptors that a process gets, after that of its runtime socket. */
 export const DESCRIPTORS = { statusSocket: 4, hostNetwork: 5, records: 6 };
+export const CLIENT_TIMEOUT_MS = 600_000;
 export const CHALLENGE_PATH = "/.well-known/acme-challenge/";
 /** They also decide which certificates HAProxy refuses. */
 export const TLS_LINES = [
@@ -62,7 +77,7 @@ const STRIPS_PREFIX = `{ ${routeField("strippedPrefix")} -m beg / }`;
 /** No converter cuts off a variable length. So `PREFIX|PATH` is put together, and this matches all but the rest of the path. */
 const PREFIX_TWICE = String.raw`^(.*?)\|\1`;
 const USE_ROUTE = [
-  `use_backend %[${routeField("grpcBackend")}] if ${IS_GRPC}`,
+  `use_backend %[${routeField("grpcBackend")}] if METH_POST ${IS_GRPC}`,
   `use_backend %[${routeField("backend")}]`,
 ];
 /** On the way to HTTP/2, HAProxy takes `Connection: upgrade` alone for a tunnel, and the request fails. */
@@ -74,25 +89,34 @@ const POOL_OPTIONS = [
   // a request. Gunicorn does that after 2 s.
   "pool-purge-delay 100ms",
 ];
+/** Without KVM, a guest can be halted for its whole move. An attempt goes on when the move ends and its server is disabled. */
+const PATIENCE = ["timeout connect 30s", "retries 1"];
 const BY_PROJECT = "stick-table type string len 101 size 100k expire 1m store conn_cur";
 /** A browser opens six. */
 const FEW_CONNECTIONS = 8;
+const MINIMUM_UNCOUNTED_PARTS = 16;
 const TOO_LARGE = `has more than ${MAXIMUM_HEADER_BYTES / 1024} KiB or ${MAXIMUM_HEADER_LINES} lines of headers`;
-const CLIENT_PAUSED = "The rest of the request did not arrive within the route's timeout.";
-const VM_SILENT = "The application did not answer within the route's timeout.";
-const TIMEOUT_TEXT = `%[var(${UPLOADING},0),iif("${CLIENT_PAUSED}","${VM_SILENT}")]`;
+const TEXTS = {
+  408: "The request did not arrive in time.",
+  502: `The application closed the connection, or its answer is not valid HTTP, or ${TOO_LARGE}.`,
+  504: "The application did not answer within the route's timeout.",
+};
 
 /** What one project, and one client's address, may have open. */
 export const shareOf = ({ maxConnections }: Pick<ProxySettings, "maxConnections">): number =>
   Math.floor(maxConnections / 4);
 
-function answer(status: number, text: string, kind: "string" | "lf-string" = "string"): string {
-  return `status ${status} content-type text/plain ${kind} ${quote(text)}\\n hdr cache-control no-store`;
+function answer(status: number, text: string): string {
+  return `status ${status} content-type text/plain string ${quote(text)}\\n hdr cache-control no-store`;
+}
+
+export function planScript({ clientTimeoutMs }: ProcessSettings): string {
+  return planBodyFilterScript({ clientTimeoutMs, texts: TEXTS });
 }
 
 /** Returns the sections that do not depend on the cluster's objects. */
 export function planHead(settings: ProcessSettings): string {
-  const { user, threadCount, maxConnections } = settings;
+  const { user, threadCount, maxConnections, clientTimeoutMs } = settings;
   return [
     section("global", [
       RUNTIME_SOCKET_LINE,
@@ -107,8 +131,8 @@ export function planHead(settings: ProcessSettings): string {
       ...TLS_LINES,
       ...HEADER_LIMIT_LINES,
       // Another script needs a new process, so the section must differ.
-      `# ${hash("sha256", BODY_FILTER)}`,
-      ...BODY_FILTER_LOADING,
+      `# ${hash("sha256", planScript(settings))}`,
+      BODY_FILTER_LOADING,
       // With it, HAProxy 3.0 does not notice that a slow client has left, and keeps its request for ten minutes.
       ".if version_atleast(2.9)",
       "tune.h2.zero-copy-fwd-send off",
@@ -137,13 +161,13 @@ export function planHead(settings: ProcessSettings): string {
       "mode http",
       "timeout http-request 10s",
       "timeout http-keep-alive 65s",
-      "timeout client 10m",
+      `timeout client ${clientTimeoutMs}`,
       // A replaced process answers one more request on an idle connection. Closing it could cross that request.
       "option idle-close-on-response",
       "option abortonclose",
-      `http-error ${answer(502, `The application closed the connection, or its answer is not valid HTTP, or ${TOO_LARGE}.`)}`,
+      `http-error ${answer(502, TEXTS[502])}`,
       `http-error ${answer(503, "No VM of this service is ready and accepts connections.")}`,
-      `http-error ${answer(504, TIMEOUT_TEXT, "lf-string")}`,
+      `http-error ${answer(504, TEXTS[504])}`,
       `http-error ${answer(429, "This project has too many requests. Try again later.")} hdr retry-after 1 hdr connection close`,
     ]),
     section("backend projects from tcp", [`${BY_PROJECT},${SAMPLE_RATE}`]),
@@ -158,12 +182,12 @@ export function planHead(settings: ProcessSettings): string {
       `server serving ${SUCCESSOR_ADDRESS} proto h2 ws h1 send-proxy-v2`,
     ]),
     section("frontend predecessors from http", [
-      `bind ${SUCCESSOR_ADDRESS} accept-proxy`,
+      ...planListening(`bind ${SUCCESSOR_ADDRESS} accept-proxy`, clientTimeoutMs),
       "http-request set-var(txn.route) req.fhdr(blixard-route)",
       "http-request del-header blixard-route",
       "http-request set-var(txn.scheme) req.fhdr(x-forwarded-proto)",
       ...planRecording(DESCRIPTORS.records, "%[var(txn.scheme,http)]", routeField("name")),
-      ...planBodyFilter(IS_GRPC, CLIENT_PAUSED),
+      ...planBodyFilter(),
       ...USE_ROUTE,
     ]),
   ].join("");
@@ -207,21 +231,24 @@ export function planHttpFrontend(
   name: string,
   scheme: "http" | "https",
   listener: Listener,
-  settings: ProxySettings,
+  settings: ProcessSettings,
   trustsBalancers: boolean,
 ): string {
   const share = shareOf(settings);
   const owner = scheme === "https" ? "concat(:,sess.project)," : "";
   const key = `${owner}concat(,txn.path,/)`;
   const tls = [
-    `${bind(listener)} ssl crt-list ${CERTIFICATE_LIST} strict-sni alpn h2,http/1.1`,
+    ...planListening(
+      `${bind(listener)} ssl crt-list ${CERTIFICATE_LIST} strict-sni alpn h2,http/1.1`,
+      settings.clientTimeoutMs,
+    ),
     `tcp-request session set-var(sess.project) "ssl_fc_sni,lower,${AS_WILDCARD},map(${OWNERS_MAP})"`,
     `tcp-request session set-var(sess.project) ssl_fc_sni,lower,map(${OWNERS_MAP})`,
     "tcp-request session track-sc2 var(sess.project) table tls_projects",
     `tcp-request session reject if { sc_conn_cur(2) gt ${2 * share} }`,
   ];
   const plain = [
-    bind(listener),
+    ...planListening(bind(listener), settings.clientTimeoutMs),
     // Without TLS, an idle connection belongs to no project, so all of them together get one share.
     `http-after-response set-header connection close if { fe_conn gt ${share} } { status ge 200 }`,
   ];
@@ -242,7 +269,7 @@ export function planHttpFrontend(
     `http-request set-path ${quote(`%[${routeField("strippedPrefix")},concat(|,txn.path),regsub('${PREFIX_TWICE}/?',/)]`)} if ${STRIPS_PREFIX}`,
     // After this upgrade, the proxy would not see the connection's further requests.
     "http-request del-header upgrade if { req.hdr(upgrade) -i -m sub h2 }",
-    ...planBodyFilter(IS_GRPC, CLIENT_PAUSED),
+    ...planBodyFilter(),
     ...USE_ROUTE,
     `default_backend ${SUCCESSOR_BACKEND}`,
   ]);
@@ -251,41 +278,56 @@ export function planHttpFrontend(
 export function planTcpFrontend(
   name: string,
   listener: Listener,
-  backendName: string,
+  backend: BackendName,
   settings: ProxySettings,
 ): string {
+  const patient = backendNameOf({ ...backend, isPatient: true });
   return section(`frontend ${name} from tcp`, [
     // Otherwise, one address could fill the whole proxy through the ports of four projects.
     "tcp-request connection track-sc1 src table clients",
     `tcp-request connection reject if { sc_conn_cur(1) gt ${shareOf(settings)} }`,
     bind(listener),
-    `default_backend ${backendName}`,
+    `use_backend ${patient} if { nbsrv(${patient}) gt 0 }`,
+    `default_backend ${backendNameOf(backend)}`,
   ]);
+}
+
+/**
+ * Counting a request for its project costs a tenth of it, so the first few of each backend are left out. That also keeps a
+ * project's quiet services working. Together, they are at most half of its share.
+ */
+export function planUncountedRequests(backendCount: number, settings: ProxySettings): number {
+  // Another number needs a new process, so it changes only at each power of two.
+  const parts = Math.max(MINIMUM_UNCOUNTED_PARTS, 2 ** Math.ceil(Math.log2(backendCount)));
+  return Math.floor(shareOf(settings) / 2 / parts);
 }
 
 /** Its servers follow it. */
 export function planBackend(
-  name: string,
-  protocol: BackendName["protocol"],
+  backend: BackendName,
   { id, project }: ProxyService,
-  settings: ProxySettings,
-  hasStickyRoute: boolean,
+  settings: ProcessSettings,
+  { hasStickyRoute, uncountedRequests }: BackendOptions,
 ): string {
   const share = shareOf(settings);
+  const [name, { protocol, isPatient }] = [backendNameOf(backend), backend];
+  const patience = isPatient ? PATIENCE : [];
   const count = `track-sc0 str(${project}) table projects`;
   const isOverLimit = `{ sc_conn_cur(0) gt ${share} } || { be_sess_rate gt ${settings.maxRequestRate} }`;
   if (protocol === "tcp") {
     return section(`backend ${name} from tcp`, [
+      ...patience,
       `tcp-request content ${count}`,
       `tcp-request content reject if ${isOverLimit}`,
     ]);
   }
   return section(`backend ${name} from http`, [
-    // Counting costs a tenth of a request. Leaving out the first few also keeps a project's quiet services working.
-    `http-request ${count} if { be_conn gt ${share >> 5} }`,
+    ...patience,
+    `http-request ${count}${isPatient ? "" : ` if { be_conn gt ${uncountedRequests} }`}`,
     `http-request deny deny_status 429 if ${isOverLimit}`,
     // A stream of gRPC may be silent for long, and its client has a deadline.
     `http-request set-timeout server ${routeField("timeout")}${protocol === "http2" ? ` unless ${IS_GRPC}` : ""}`,
+    ...planUploadTimeout(IS_GRPC, settings.clientTimeoutMs),
     ...(protocol === "http2" ? [NO_LONE_UPGRADE] : []),
     ...(hasStickyRoute ? planStickiness(id) : []),
     ...planTracing(project, routeField("sampling")),
@@ -321,5 +363,6 @@ export function planServerOptions({ protocol, targetPort }: BackendName, service
   return {
     checked: `${common} ${check} observe layer4 error-limit 1 on-error mark-down`,
     lastResort: `${common} backup`,
+    patient: common,
   };
 }

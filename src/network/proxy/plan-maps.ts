@@ -34,15 +34,17 @@ const HOSTS_PER_LINE = 50;
 export function planMaps(goal: ProxyGoal): ProxyMaps {
   const [routes, owners] = [new Map<string, string>(), new Map<string, string>()];
   const certificates = new Map(goal.certificates.map((certificate) => [certificate.id, certificate]));
+  const movingIds = new Set(goal.services.flatMap(({ id, isMoving }) => (isMoving ? id : [])));
   const hostsByPem = new Map<string, Set<string>>();
   const certificateOf = ({ certificateId = "", project }: ProxyEntrance) =>
     certificates.get(certificateId)?.project === project ? certificates.get(certificateId) : undefined;
   const isPending = (route: ProxyEntrance): boolean =>
     certificateOf(route)?.pendingHosts?.includes(route.host) === true;
   const entrances = [...goal.routes, ...goal.redirects].flatMap(perHost);
-  for (const route of entrances) {
+  // The handshake comes before the path. So a host has one certificate: that of its route with the shortest path.
+  for (const route of entrances.toSorted(byPath)) {
     const pem = certificateOf(route)?.pem;
-    if (pem === undefined || isPending(route)) continue;
+    if (pem === undefined || isPending(route) || owners.has(route.host)) continue;
     owners.set(route.host, route.project);
     hostsByPem.getOrInsert(pem, new Set()).add(route.host);
   }
@@ -50,7 +52,7 @@ export function planMaps(goal: ProxyGoal): ProxyMaps {
     const { id, host, project, certificateId } = route;
     const isPlain = certificateId === undefined || (isPending(route) && !owners.has(host));
     for (const path of spellingsOfPath(route.path)) {
-      const value = "url" in route ? toUrl(route, path) : toService(route, path);
+      const value = "url" in route ? toUrl(route, path) : toService(route, path, movingIds.has(route.serviceId));
       const withoutTls = owners.has(host) ? toHttps(value) : toOwnAnswer("no_certificate", id);
       const prefix = path === "/" ? "/" : `${path}/`;
       routes.set(`${host}${prefix}`, isPlain ? value : withoutTls);
@@ -75,6 +77,10 @@ export function planMaps(goal: ProxyGoal): ProxyMaps {
       })),
     ),
   };
+}
+
+function byPath(one: ProxyEntrance, other: ProxyEntrance): number {
+  return one.path.length - other.path.length || Number(one.path > other.path) - Number(one.path < other.path);
 }
 
 export function listLineOf({ fileName, hosts }: ServedCertificate): string {

@@ -1,16 +1,19 @@
 /** Turns the goal into all that a process of the proxy should have. Pure. */
-import { BODY_FILTER, BODY_FILTER_NAME } from "./body-filter.ts";
+import { BODY_FILTER_NAME } from "./body-filter.ts";
 import {
+  type BackendOptions,
   planBackend,
   planHead,
   planHttpFrontend,
+  planScript,
   planServerOptions,
   planTcpFrontend,
+  planUncountedRequests,
   type ProcessSettings,
 } from "./plan-configuration.ts";
 import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
 import { listLineOf, planMaps, type ProxyMaps } from "./plan-maps.ts";
-import type { ProxyGoal, ProxyService } from "./proxy-goal.ts";
+import type { ProxyGoal, ProxyRoute, ProxyService } from "./proxy-goal.ts";
 import {
   type BackendName,
   backendNameOf,
@@ -50,6 +53,7 @@ export interface Server {
 
 export interface ProxyPlan extends ProxyMaps {
   readonly head: string;
+  readonly script: string;
   readonly frontends: readonly Frontend[];
   readonly backends: readonly Backend[];
 }
@@ -62,12 +66,18 @@ export function planProxy(
 ): ProxyPlan {
   const maps = planMaps(goal);
   const routes = Map.groupBy(goal.routes, ({ serviceId }) => serviceId);
+  const backendCounts = new Map(
+    Map.groupBy(goal.routes, ({ project }) => project)
+      .entries()
+      .map(([project, own]) => [project, countHttpBackends(own)]),
+  );
   const needsHttp =
     goal.routes.length + goal.redirects.length > 0 ||
     goal.certificates.some(({ challenge }) => challenge !== undefined);
   return {
     ...maps,
     head: planHead(settings),
+    script: planScript(settings),
     frontends: [
       ...(needsHttp ? planRouteFrontends("http", goal, settings) : []),
       ...(maps.certificates.length > 0 ? planRouteFrontends("https", goal, settings) : []),
@@ -75,24 +85,33 @@ export function planProxy(
     ],
     backends: goal.services.flatMap((service) => {
       const routed = routes.get(service.id) ?? [];
+      const uncountedRequests = planUncountedRequests(backendCounts.get(service.project) ?? 0, settings);
       const users = [
         ["tcp", service.listeners],
         ["http1", routed],
         ["http2", routed],
       ] as const;
       return users.flatMap(([protocol, list]) =>
-        [...new Set(list.map(({ targetPort }) => targetPort))].map((targetPort) =>
-          planServiceBackend(
+        [...new Set(list.map(({ targetPort }) => targetPort))].flatMap((targetPort) =>
+          planServiceBackends(
             { protocol, serviceId: service.id, targetPort },
             service,
             sourceOf(service.networkId),
             settings,
-            protocol !== "tcp" && routed.some((route) => route.isSticky && route.targetPort === targetPort),
+            {
+              hasStickyRoute: routed.some((route) => route.isSticky && route.targetPort === targetPort),
+              uncountedRequests,
+            },
           ),
         ),
       );
     }),
   };
+}
+
+/** Each routed port has one for HTTP/1.1, and one for HTTP/2. */
+function countHttpBackends(routes: readonly ProxyRoute[]): number {
+  return 2 * new Set(routes.map(({ serviceId, targetPort }) => `${serviceId} ${targetPort}`)).size;
 }
 
 function planRouteFrontends(
@@ -126,7 +145,7 @@ function planServiceFrontends(
 ): Frontend[] {
   return service.listeners.map(({ targetPort, ...listener }) => {
     const name = frontendNameOf("tcp", listener);
-    const text = planTcpFrontend(name, listener, backendNameOf({ protocol: "tcp", serviceId, targetPort }), settings);
+    const text = planTcpFrontend(name, listener, { protocol: "tcp", serviceId, targetPort }, settings);
     return {
       ...listener,
       name,
@@ -139,36 +158,40 @@ function planServiceFrontends(
   });
 }
 
-function planServiceBackend(
+/** HAProxy has one timeout for all connections of a backend, so patience needs a second one. */
+function planServiceBackends(
   of: BackendName,
   service: ProxyService,
   source: string,
   settings: ProcessSettings,
-  hasStickyRoute: boolean,
-): Backend {
-  const name = backendNameOf(of);
-  const { checked, lastResort } = planServerOptions(of, service, source);
-  return {
+  options: BackendOptions,
+): readonly Backend[] {
+  const { checked, lastResort, patient } = planServerOptions(of, service, source);
+  const serverOf = (name: string, address: string, words: string): Server => ({
     name,
+    address,
+    definition: `${address}:${of.targetPort} ${words}`,
+    isChecked: words === checked,
+  });
+  const backendOf = (backend: BackendName, servers: readonly Server[]): Backend => ({
+    name: backendNameOf(backend),
     // The options of a server cannot change either. As a comment, they make the section differ when they do.
-    text: `${planBackend(name, of.protocol, service, settings, hasStickyRoute)}  # ${checked}\n`,
+    text: `${planBackend(backend, service, settings, options)}  # ${checked}\n`,
     project: service.project,
     networkIds: [service.networkId],
-    servers: service.members.flatMap(({ id, address }) => [
-      { name: id, address, definition: `${address}:${of.targetPort} ${checked}`, isChecked: true },
-      // Without it, a service's only VM would get no connection for a second after each one that failed.
-      {
-        name: lastResortNameOf(id),
-        address,
-        definition: `${address}:${of.targetPort} ${lastResort}`,
-        isChecked: false,
-      },
-    ]),
-  };
+    servers,
+  });
+  const usual = service.members.flatMap(({ id, address }) => [
+    serverOf(id, address, checked),
+    // Without it, a service's only VM would get no connection for a second after each one that failed.
+    serverOf(lastResortNameOf(id), address, lastResort),
+  ]);
+  const moving = service.isMoving ? service.members.map(({ id, address }) => serverOf(id, address, patient)) : [];
+  return [backendOf(of, usual), backendOf({ ...of, isPatient: true }, moving)];
 }
 
 /** Returns what a new process reads. */
-export function planFiles({ head, frontends, backends, maps, certificates }: ProxyPlan) {
+export function planFiles({ head, script, frontends, backends, maps, certificates }: ProxyPlan) {
   const withServers = ({ text, servers }: Backend): string =>
     `${text}${servers.map(({ name, definition }) => `  server ${name} ${definition}\n`).join("")}`;
   return {
@@ -177,7 +200,7 @@ export function planFiles({ head, frontends, backends, maps, certificates }: Pro
       ...[...maps].map(
         ([name, entries]) => [name, [...entries].map(([key, value]) => `${key} ${value}\n`).join("")] as const,
       ),
-      [BODY_FILTER_NAME, BODY_FILTER],
+      [BODY_FILTER_NAME, script],
       [CERTIFICATE_LIST, certificates.map(listLineOf).join("")],
       ...certificates.map(({ fileName, pem }) => [fileName, pem] as const),
     ]),

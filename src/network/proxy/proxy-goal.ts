@@ -29,6 +29,8 @@ const serviceSchema = z.object({
   sendsProxyHeader: z.boolean(),
   /** It, or one of its routes, has a floating address. */
   isFloating: z.boolean(),
+  /** All its VMs are moving to other nodes, so none may answer for a while. */
+  isMoving: z.optional(z.boolean()),
   listeners: z.array(z.object({ hostAddress: z.ipv4(), hostPort: port, targetPort: port, isFloating: z.boolean() })),
   members: z.array(z.object({ id: word, address: z.ipv4() })),
 });
@@ -123,14 +125,16 @@ export function planGoal(objects: ProxyObjects): { goal: ProxyGoal; problems: re
       const [listeners, itsRoutes = []] = [listenersOf(service), routesByService.get(service.id)];
       if (listeners.length + itsRoutes.length === 0) continue;
       const ready = members.values().filter(({ serviceIds }) => serviceIds.includes(service.id));
+      // HAProxy notices a dead node only when it connects, and would go on using the connections that it has.
+      const reachable = [...preferReachable(ready, blockedNodeIds)];
       const used = {
         ...service,
         project: network.project,
         networkName: network.name,
         isFloating: [service, ...itsRoutes].some(({ floatingAddress }) => floatingAddress !== undefined),
         listeners,
-        // HAProxy notices a dead node only when it connects, and would go on using the connections that it has.
-        members: [...preferReachable(ready, blockedNodeIds)],
+        isMoving: reachable.length > 0 && reachable.every(({ nextNodeId }) => nextNodeId !== undefined),
+        members: reachable,
       };
       goal.services.push(...accept(serviceSchema, used, `service ${service.name}`, network.id));
     }

@@ -9,6 +9,8 @@ export interface BackendName {
   readonly protocol: "http1" | "http2" | "tcp";
   readonly serviceId: string;
   readonly targetPort: number;
+  /** It is used while all VMs of the service move, and waits for a guest that is halted. */
+  readonly isPatient?: boolean;
 }
 
 export const ROUTES_MAP = "routes.map";
@@ -20,6 +22,7 @@ export const CERTIFICATE_LIST = "certificates.list";
 export const SUCCESSOR_BACKEND = "successor";
 
 const LAST_RESORT = ":last";
+const PATIENT = "patient";
 
 export function formatListener({ hostAddress, hostPort }: Listener): string {
   return `${hostAddress}:${hostPort}`;
@@ -35,15 +38,15 @@ export function parseFrontendName(name: string): Listener | undefined {
   return hostAddress === undefined ? undefined : { hostAddress, hostPort: Number(port) };
 }
 
-export function backendNameOf({ protocol, serviceId, targetPort }: BackendName): string {
-  return `${protocol}:${serviceId}:${targetPort}`;
+export function backendNameOf({ protocol, serviceId, targetPort, isPatient }: BackendName): string {
+  return `${protocol}:${serviceId}:${targetPort}${isPatient ? `:${PATIENT}` : ""}`;
 }
 
 /** Undefined: the backend is one of the proxy's own, such as `no_route`. */
 export function parseBackendName(name: string): BackendName | undefined {
-  const [protocol, serviceId = "", port] = name.split(":");
+  const [protocol, serviceId = "", port, variant] = name.split(":");
   const isOfService = protocol === "http1" || protocol === "http2" || protocol === "tcp";
-  return isOfService ? { protocol, serviceId, targetPort: Number(port) } : undefined;
+  return isOfService ? { protocol, serviceId, targetPort: Number(port), isPatient: variant === PATIENT } : undefined;
 }
 
 /** Each VM is two servers. The first has the VM's ID as its name, and this one is used while all VMs look dead. */

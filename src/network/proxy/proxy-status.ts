@@ -28,7 +28,7 @@ export function makeProxyStatusDir(runDir: string): void {
 
 /**
  * `dead`: no process answers before the signal is aborted. `unreachable`: the services have VMs, but none of them answers.
- * A VM that refuses connections does answer, and another node would do no better.
+ * A VM that refuses connections does answer, and another node would do no better. That also holds for one that moves.
  */
 export function askProxyStatus(
   statusDir: string,
@@ -46,8 +46,10 @@ async function askProcess(socketPath: string, serviceIds: readonly string[], sig
   let isUnreachable = false;
   const answer = await askHaproxy(socketPath, serviceIds.length === 0 ? "show version" : "show backend", signal);
   for (const backend of answer.split("\n")) {
-    if (!serviceIds.includes(parseBackendName(backend)?.serviceId ?? "")) continue;
+    const { serviceId = "", isPatient } = parseBackendName(backend) ?? {};
+    if (!serviceIds.includes(serviceId)) continue;
     for (const { status = "", last_chk: reason = "" } of await readStatistics(socketPath, `${backend} 4 -1`, signal)) {
+      if (isPatient && status !== "MAINT") return "serving";
       if (status.startsWith("UP") || (status.startsWith("DOWN") && /refused|consecutive/.test(reason)))
         return "serving";
       isUnreachable ||= status.startsWith("DOWN");

@@ -1,8 +1,8 @@
 /**
  * The line that the proxy writes when a request has ended: its format, and its meaning. Pure.
  *
- *   END_TIME DURATION SAMPLE BACKEND SERVER ROUTE SCHEME METHOD STATUS GRPC_STATUS TERMINATION UPLOADING
- *                            └────────────────────────────── its kind ─────────────────────────────────┘
+ *   END_TIME DURATION SAMPLE BACKEND SERVER ROUTE SCHEME METHOD STATUS GRPC_STATUS TERMINATION
+ *                            └───────────────────────── its kind ────────────────────────────┘
  *
  * Most requests are of a few kinds, so the reader parses each kind only once. A value that is missing is `-`.
  */
@@ -43,15 +43,17 @@ export interface RequestSample {
 export const SWITCHING_PROTOCOLS = 101;
 /** `body-filter.ts` adds this to the status of an answer that was cut off. No valid status is so high. */
 export const CUT_OFF_STATUS_OFFSET = 1000;
-/** `body-filter.ts` sets this variable while the client has not sent its whole request. */
-export const UPLOADING = "txn.uploading";
-const REQUEST_TIMEOUT = 408;
+/** `body-filter.ts` answers with these when the client or the VM was silent for too long. */
+const SILENT_SIDES = new Map([
+  [408, "c"],
+  [504, "s"],
+]);
 
 /** @param route an expression for the name of the route */
 export function planRecordFormat(scheme: string, route: string): string {
   // When a request has ended, `method` no longer knows PATCH. With `%HM`, a client could make the line long.
   const method = "capture.req.method,bytes(0,8)";
-  return `%[date(0,us)] %Ta %[var(txn.sample)] %b %s %[${route}] ${scheme} %[${method}] %ST %[var(txn.grpc_status)] %ts %[var(${UPLOADING})]`;
+  return `%[date(0,us)] %Ta %[var(txn.sample)] %b %s %[${route}] ${scheme} %[${method}] %ST %[var(txn.grpc_status)] %ts`;
 }
 
 /** A connection that fails without a request has the reason in place of a backend. */
@@ -73,7 +75,7 @@ export const SAMPLE_FORMAT = [
   ofStranger("path", 256),
 ].join("|");
 
-const KIND = /^(\S+) (\S+) (\S+) (https?) (\S+) (-?\d+) (\S+) (\S)(\S)(?: (\S))?$/;
+const KIND = /^(\S+) (\S+) (\S+) (https?) (\S+) (-?\d+) (\S+) (\S)(\S)$/;
 
 /** Undefined: the text is not a kind. */
 export function parseKind(text: string): RequestKind | undefined {
@@ -90,12 +92,11 @@ export function parseKind(text: string): RequestKind | undefined {
 }
 
 /** Returns what a version of HAProxy that needs no `body-filter.ts` would have recorded. */
-function readEnding(code: number, [cause = "", phase = "", uploading]: readonly (string | undefined)[]) {
+function readEnding(code: number, [cause = "", phase = ""]: readonly string[]) {
   // The filter appears as the cause if HAProxy had not found one yet.
   const isCutOff = code >= CUT_OFF_STATUS_OFFSET && cause === "L";
   const sent = code % CUT_OFF_STATUS_OFFSET;
-  if (uploading === "1" && cause === "s" && phase !== "C")
-    return { sent: phase === "H" ? REQUEST_TIMEOUT : sent, cause: "c", phase };
+  if (cause === "L" && phase === "H" && !isCutOff) return { sent, cause: SILENT_SIDES.get(code) ?? cause, phase };
   return isCutOff ? { sent, cause: "S", phase: "D" } : { sent, cause, phase };
 }
 

@@ -24,6 +24,10 @@ export const BALANCERS_KEY = "BALANCERS:";
 
 export const routeField = (name: keyof typeof FIELDS): string => `var(txn.route),field(${FIELDS[name]},|)`;
 
+/** The same as an expression of Lua. */
+export const luaRouteField = (name: keyof typeof FIELDS): string =>
+  `txn.c:field(txn:get_var("txn.route"), ${FIELDS[name]}, "|")`;
+
 /** A rule, for a request that has come over TLS as far as a load balancer. */
 export function planSkippingHttps(condition: string): string {
   return `http-request set-var(txn.route) var(txn.route),bytes(${TO_HTTPS.length}) if ${condition} { var(txn.route) -m beg ${TO_HTTPS} }`;
@@ -41,8 +45,10 @@ export function toOwnAnswer(backend: string, id: string): string {
 export const toHttps = (valueWithTls: string): string => `${TO_HTTPS}${valueWithTls}`;
 
 /** @param path the route's, as the request spells it */
-export function toService(route: ProxyRoute, path: string): string {
-  const backends = [backendNameOf(route), backendNameOf({ ...route, protocol: "http2" })];
+export function toService(route: ProxyRoute, path: string, isPatient: boolean): string {
+  const backends = [route.protocol, "http2" as const].map((protocol) =>
+    backendNameOf({ ...route, protocol, isPatient }),
+  );
   const options = [route.stripsPrefix && path !== "/" ? path : NONE, balancersOf(route), route.isSticky ? 1 : 0];
   const sampling = Math.round(route.samplingRatio * SAMPLING_SCALE);
   return [...backends, ...options, route.timeoutMs, route.name, sampling].join("|");

@@ -2,7 +2,8 @@
  * Finds the requests for which HAProxy writes no record. Pure.
  *
  * If a VM closes the connection without an answer, as after a panic, HAProxy 2.6.12 does the same to a client that uses
- * HTTP/2 or has used its connection before. It neither logs that nor counts an error. No setting changes that.
+ * HTTP/2 or has used its connection before. It neither logs that nor counts an error. `body-filter.ts` corrects that for all
+ * methods but GET and HEAD.
  */
 import type { StatisticsRow } from "../haproxy/runtime-socket.ts";
 
