@@ -49,6 +49,7 @@ const COPIED: Readonly<Record<string, string>> = {
   "DEBIAN/postinst": "deploy/debian/postinst",
   "DEBIAN/postrm": "deploy/debian/postrm",
   "DEBIAN/prerm": "deploy/debian/prerm",
+  "etc/apparmor.d": "deploy/apparmor",
   "etc/blixard/blixard.toml": "deploy/debian/blixard.toml",
   "etc/needrestart/conf.d/blixard.conf": "deploy/debian/needrestart.conf",
   "usr/lib/systemd/system": "deploy/systemd",
@@ -56,7 +57,7 @@ const COPIED: Readonly<Record<string, string>> = {
   "usr/share/lintian/overrides/blixard": "deploy/debian/lintian-overrides",
   [DOCUMENTS]: "docs",
   ...Object.fromEntries([
-    ...["bin", "package.json", "images/catalog.toml", "images/demo/built", NODE].map(
+    ...["bin", "package.json", "deploy/apparmor", "images/catalog.toml", "images/demo/built", NODE].map(
       (path) => [`${HOME}/${path}`, path] as const,
     ),
     ...["grafana", "otel-collector", "prometheus/rules"].map(

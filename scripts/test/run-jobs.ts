@@ -1,5 +1,6 @@
 /** Runs jobs side by side, as many as the machine has slots for, and prints their results. */
 import { availableParallelism } from "node:os";
+import { ensureAppArmorProfile } from "#daemon/apparmor-profile.ts";
 import { isWaived, WAIVED } from "#test/support/capability.ts";
 import { type Job, NO_TESTS, type Outcome } from "./job.ts";
 import { judge } from "./judge.ts";
@@ -15,6 +16,8 @@ type Batch = readonly [Job, ...Job[]];
 
 /** Starts the jobs in their order. After an abort of `signal`, jobs that have not ended have no outcome. */
 export async function runJobs(jobs: readonly Job[], signal: AbortSignal): Promise<Outcome[]> {
+  // Jobs inherit it. Their nodes could not load it, because `isolate` hides the kernel's interface for that.
+  await ensureAppArmorProfile();
   await using provided = new AsyncDisposableStack();
   const provisions = new Map<Need, Promise<Provision>>();
   const outcomes: Outcome[] = [];

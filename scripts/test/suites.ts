@@ -141,6 +141,7 @@ export const SUITES: readonly Suite[] = [
 
   { ...PACKAGE, files: filesIn("test/package", "release"), needs: ["compiler"] },
   { ...PACKAGE, files: ["test/package/**"], needs: ["mmdebstrap", "lintian", "compiler"] },
+  { ...KVM, files: ["test/kvm/hardened/*"], level: "package", needs: ["mmdebstrap", "compiler", "hardened-host"] },
   { ...PACKAGE, files: ["test/fresh/**"], slots: Infinity, needs: ["mmdebstrap"] },
 
   {

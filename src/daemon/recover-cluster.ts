@@ -3,7 +3,7 @@ import { createReadStream } from "node:fs";
 import { join } from "node:path";
 import type { Config } from "#config/config.ts";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, messageWithHint } from "#base/errors.ts";
 import { findCacheDir } from "#config/paths.ts";
 import { findTool } from "#process/find-tool.ts";
 import { recoverMember } from "#store/etcd/member/recover-member.ts";
@@ -17,6 +17,7 @@ import { createSystemClock } from "#telemetry/system-clock.ts";
 import { parseServerAddress } from "#trust/invitation.ts";
 import { readIntactTrustMaterial } from "#trust/trust-material.ts";
 import { type Loss, noLoss } from "#store/secret/change-key.ts";
+import { ensureAppArmorProfile } from "./apparmor-profile.ts";
 import { readServers } from "./files/cluster-place.ts";
 import { ensureDataDirectory, ensureNodeIdentity, lockDataDirectory } from "./files/data-directory.ts";
 import { ownTrustFiles } from "./files/tls-files.ts";
@@ -85,6 +86,8 @@ export async function recoverCluster(options: RecoverClusterOptions): Promise<Re
     await using _closing = { [Symbol.asyncDispose]: () => store.close() };
     return { ...(await describeStore(store)), loss: await keys.complete(store), oldDataPath: undefined };
   }
+  const profileProblem = await ensureAppArmorProfile();
+  if (profileProblem !== undefined) options.onMessage(messageWithHint(profileProblem));
   const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
   const oldDataPath = await recoverMember({
     etcdPath: findTool(config.store.etcdBinary, tools),

@@ -18,6 +18,7 @@ import { text } from "node:stream/consumers";
 import { finished } from "node:stream/promises";
 import { setImmediate as nextTurn, setTimeout as delay } from "node:timers/promises";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
+import { chooseProfileOfChildren } from "./apparmor.ts";
 import { isAlive, type ProcessIdentity, readFirstChild, readIdentity } from "./identity.ts";
 import { listInheritedDescriptors } from "./inherited-descriptors.ts";
 import { markOfJails } from "./jail-leftovers.ts";
@@ -124,6 +125,7 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
   const inherited = options.jail?.sandbox === undefined ? [] : listInheritedDescriptors();
   const covered = inherited.filter((descriptor) => descriptor >= stdio.length);
   while (stdio.length <= Math.max(...covered)) stdio.push(covered.includes(stdio.length) ? "pipe" : "ignore");
+  chooseProfileOfChildren();
   const child = withUmask(options.umask, () =>
     spawn(command, args, {
       stdio,

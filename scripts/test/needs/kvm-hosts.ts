@@ -12,9 +12,14 @@ import { resolveRunDirectory } from "#config/paths.ts";
 import { findTool } from "#process/find-tool.ts";
 import { judgeProbe, runProbeGuest } from "#runtime/qemu/host/accelerator-probe.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { buildHostImage } from "#test/kvm/support/host-image.ts";
+import { buildHostImage, HARDENED, type HostSystem } from "#test/kvm/support/host-image.ts";
 import { discardHosts } from "#test/kvm/support/host-machine.ts";
-import { hostsDirectory as directory, type RunSettings, SETTINGS_VARIABLE } from "#test/kvm/support/run-settings.ts";
+import {
+  hardenedHostDirectory,
+  hostsDirectory,
+  type RunSettings,
+  SETTINGS_VARIABLE,
+} from "#test/kvm/support/run-settings.ts";
 import { buildPackage } from "../../package/build-package.ts";
 import { runCommand } from "../../setup/run-command.mjs";
 import type { Provision } from "./need.ts";
@@ -22,22 +27,29 @@ import type { Provision } from "./need.ts";
 /** With less, an emulated node misses its own time limits. With much more, the host's processor seems too fast. */
 const CLOCK_FACTOR = 5;
 
-export async function provideKvmHosts(cleanup: AsyncDisposableStack): Promise<Provision> {
+export function provideKvmHosts(cleanup: AsyncDisposableStack): Promise<Provision> {
+  return provideHosts({ release: process.env["BLIXARD_TEST_HOST_RELEASE"] ?? "bookworm" }, hostsDirectory, cleanup);
+}
+
+export function provideHardenedHost(cleanup: AsyncDisposableStack): Promise<Provision> {
+  return provideHosts(HARDENED, hardenedHostDirectory, cleanup);
+}
+
+async function provideHosts(system: HostSystem, directory: string, cleanup: AsyncDisposableStack): Promise<Provision> {
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   for (const log of globSync(join(directory, "*.log"))) truncateSync(log);
-  const release = process.env["BLIXARD_TEST_HOST_RELEASE"] ?? "bookworm";
-  const accelerator = (await canNestKvm()) ? "kvm" : "tcg";
+  const accelerator = (await canNestKvm(directory)) ? "kvm" : "tcg";
   const how = accelerator === "kvm" ? "with nested KVM" : "in an emulator";
-  console.log(`The hosts run Debian ${release} ${how}. Their journals are in ${directory}.`);
+  console.log(`The hosts run Debian ${system.release} ${how}. Their journals are in ${directory}.`);
   const apiSocket = join(resolveRunDirectory("/var/lib/blixard", {}, 0), "api.sock");
   const settings: RunSettings = {
     directory,
-    image: await buildHostImage(release, apiSocket),
+    image: await buildHostImage(system, apiSocket),
     // With this revision, it is an upgrade also of a release with the same version.
     packagePath: await buildPackage({ outDir: directory, revision: 2, compression: "zstd" }),
     runId: randomUUID(),
     accelerator,
-    clockEnvironment: accelerator === "kvm" ? {} : { LD_PRELOAD: await buildSlowClock() },
+    clockEnvironment: accelerator === "kvm" ? {} : { LD_PRELOAD: await buildSlowClock(directory) },
   };
   cleanup.defer(async () => {
     rmSync(settings.packagePath);
@@ -47,7 +59,7 @@ export async function provideKvmHosts(cleanup: AsyncDisposableStack): Promise<Pr
 }
 
 /** A /dev/kvm does not mean that guests run, so this asks the probe that nodes use. */
-async function canNestKvm(): Promise<boolean> {
+async function canNestKvm(directory: string): Promise<boolean> {
   const isNested = ["kvm_intel", "kvm_amd"]
     .map((module) => `/sys/module/${module}/parameters/nested`)
     .some((path) => existsSync(path) && /^[Y1]/.test(readFileSync(path, "utf8")));
@@ -56,7 +68,7 @@ async function canNestKvm(): Promise<boolean> {
   return judgeProbe(await runProbeGuest("kvm", { qemuPath, directory, clock: createSystemClock() })).usable;
 }
 
-async function buildSlowClock(): Promise<string> {
+async function buildSlowClock(directory: string): Promise<string> {
   const library = join(directory, "slow-clock.so");
   const source = "test/kvm/support/slow-clock.c";
   await runCommand([

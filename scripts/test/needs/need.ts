@@ -8,6 +8,7 @@ export type Need =
   | "disk-tools"
   | "etcd-versions"
   | "go"
+  | "hardened-host"
   | "kvm-hosts"
   | "libvirt"
   | "lintian"

@@ -44,6 +44,7 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
   promtool: fromGo("promtool"),
   victorialogs: fromGo("victorialogs"),
   // These load much code, which other runs do not need.
+  "hardened-host": async (cleanup) => (await import("./kvm-hosts.ts")).provideHardenedHost(cleanup),
   "kvm-hosts": async (cleanup) => (await import("./kvm-hosts.ts")).provideKvmHosts(cleanup),
   "newer-qemu": async () => (await import("./newer-qemu.ts")).provideNewerQemu(),
   "postgres-image": async () => (await import("#test/support/example-images.ts")).buildPostgresImage().then(() => ({})),

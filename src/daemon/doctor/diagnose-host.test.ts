@@ -43,6 +43,11 @@ const filteredBy = (firewall: string, names = ["br0", "docker0", "br-0123456789a
 });
 const nftTable = (family: string, rule = ""): string =>
   `table ${family} filter {\n\tchain forward {\n\t\ttype filter hook forward priority filter; policy drop;\n${rule}\n\t}\n}`;
+const confining = (program: string): HostFacts["appArmor"] => ({
+  isEnabled: true,
+  ownProfileProblem: { message: "it is not loaded", hint: "Load it." },
+  profiles: [{ program, file: "/etc/apparmor.d/some" }],
+});
 const problemsOf = (facts: Partial<HostFacts>) => diagnoseHost({ ...good, ...facts }).filter(({ finding }) => finding);
 
 test("a good host has no findings, also beside a node that runs", () => {
@@ -91,10 +96,10 @@ const cases: readonly (readonly [what: string, facts: Partial<HostFacts>, result
     /Delegate=/,
   ],
   [
-    "a profile for QEMU",
-    { appArmor: { isEnabled: true, profiles: [{ program: "/usr/bin/qemu", file: "/etc/q" }] } },
+    "a profile for wg, and without Blixard's",
+    { appArmor: confining("/usr/bin/wg") },
     "warning apparmor_profile",
-    /aa-complain \/etc\/q/,
+    /^Load it\.$/,
   ],
   [
     "a free-running clock",
@@ -158,6 +163,22 @@ test("a user who is not root learns what such a node lacks, and nothing fails", 
     ["warning no_jail", "warning kvm_refused", "warning cgroup_not_writable", "warning not_root"],
   );
   assert.match(problems[1]?.fix ?? "", /usermod/);
+});
+
+test("what AppArmor denies is not blamed on a container", () => {
+  const problems = problemsOf({
+    ...withoutKvm("refused"),
+    jail: { message: "setpriv: setresuid failed" },
+    kernelFeatures: [{ name: "vxlan", result: { message: "Operation not permitted" } }],
+    appArmor: confining("/usr/bin/bwrap"),
+  });
+  assert.deepEqual(
+    problems.map(({ outcome, finding, fix }) => `${outcome} ${finding}: ${fix}`),
+    ["failed jail_denied_by_apparmor", "warning apparmor_profile", "warning vxlan_missing"].map(
+      (it) => `${it}: Load it.`,
+    ),
+  );
+  assert.match(problems[0]?.message ?? "", /setresuid failed; .* confine \/usr\/bin\/bwrap, and it is not loaded$/);
 });
 
 test("a bridge is not reported if the firewall lets its traffic pass", () => {

@@ -10,7 +10,7 @@ import { describeMissingLimits } from "#runtime/qemu/plan/group-limits.ts";
 import { isSlowDisk, percentile90 } from "#store/etcd/member/disk-probe.ts";
 import { type Check, ok, skipped } from "#telemetry/doctor/check.ts";
 import { findBlockedBridges } from "./filtered-bridges.ts";
-import type { DeviceState, HostFacts, KernelFeatureFact, PortFact, ToolFact } from "./host-facts.ts";
+import type { AppArmorFacts, DeviceState, HostFacts, KernelFeatureFact, PortFact, ToolFact } from "./host-facts.ts";
 
 type Verdict = Omit<Check, "target" | "step" | "durationMs">;
 type Verdicts = readonly (readonly [step: string, verdict: Verdict])[];
@@ -72,7 +72,7 @@ function judgeEtcdVersion({ etcdProblem }: HostFacts): Verdict {
   return warning("etcd_unsuitable", `this node cannot become a server: ${etcdProblem}`, ETCD_FIX);
 }
 
-function judgeJail({ jail, isRoot }: HostFacts): Verdict {
+function judgeJail({ jail, isRoot, appArmor }: HostFacts): Verdict {
   if (!isRoot) {
     return warning(
       "no_jail",
@@ -89,17 +89,22 @@ function judgeJail({ jail, isRoot }: HostFacts): Verdict {
       "Run the node on the host, or in a container that has all user IDs.",
     );
   }
+  const message = `a program cannot start in the jail: ${jail.message}`;
+  const profileFix = appArmor.ownProfileProblem?.hint;
+  if (profileFix !== undefined)
+    return failed("jail_denied_by_apparmor", `${message}; ${describeConfinement(appArmor)}`, profileFix);
   return failed(
     "jail_unusable",
-    `a program cannot start in the jail: ${jail.message}`,
+    message,
     "Give the node's container the capability SYS_ADMIN, and do not mask parts of its /proc.",
   );
 }
 
-function judgeKvm({ kvm: { configured, module, verdict }, isRoot }: HostFacts): Verdict {
+function judgeKvm({ kvm: { configured, module, verdict }, isRoot, jail }: HostFacts): Verdict {
   if (configured === "tcg") return skipped('runtime.accelerator is "tcg"');
   if (verdict === undefined) return skipped("a program is missing");
   if (verdict.usable) return ok(verdict.reason);
+  if (typeof jail === "object") return skipped("its test guest needs the jail");
   const [judge, effect] =
     configured === "kvm"
       ? [failed, 'runtime.accelerator is "kvm"']
@@ -192,16 +197,20 @@ function judgeGroups({ groups, isRoot }: HostFacts): Verdict {
   return warning("cgroup_not_writable", missing, isRoot ? fix : AS_ROOT);
 }
 
-function judgeAppArmor({ appArmor: { isEnabled, profiles } }: HostFacts): Verdict {
+function judgeAppArmor({ appArmor, isRoot }: HostFacts): Verdict {
+  const { isEnabled, ownProfileProblem, profiles } = appArmor;
   if (!isEnabled) return ok("it is off");
+  if (isRoot && ownProfileProblem === undefined) return ok("the node's programs get the profile blixard");
   if (profiles.length === 0) return ok("it is on, and has no profile for the node's programs");
+  const files = [...new Set(profiles.map(({ file }) => file))].join(", ");
+  const fix = ownProfileProblem?.hint ?? `Allow the data directory and the run directory in ${files}. ${AS_ROOT}`;
+  return warning("apparmor_profile", describeConfinement(appArmor), fix);
+}
+
+function describeConfinement({ ownProfileProblem, profiles }: AppArmorFacts): string {
   const programs = profiles.map(({ program }) => program).join(", ");
-  const files = [...new Set(profiles.map(({ file }) => file))].join(" ");
-  return warning(
-    "apparmor_profile",
-    `it confines ${programs}, which may then be unable to open the node's files`,
-    `Allow the data directory and /run/blixard in the profile, or run \`aa-complain ${files}\`.`,
-  );
+  const effect = profiles.length === 0 ? [] : [`the host's AppArmor profiles confine ${programs}`];
+  return [...effect, ...(ownProfileProblem === undefined ? [] : [ownProfileProblem.message])].join(", and ");
 }
 
 function judgeClock({ clock: { isSynchronized, source } }: HostFacts): Verdicts {
@@ -311,14 +320,14 @@ function judgeTunnelPorts({ tunnelPorts, runningNode }: HostFacts): Verdict {
 
 const modules = { vxlan: "vxlan", wireguard: "wireguard", nftables: "nf_tables", conntrack: "nft_ct" } as const;
 
-function judgeKernelFeature({ name, result }: KernelFeatureFact, { tools }: HostFacts): Verdict {
+function judgeKernelFeature({ name, result }: KernelFeatureFact, { tools, appArmor }: HostFacts): Verdict {
   if (result === "works") return ok("the kernel has it");
   if (result === "untested") return skipped("a program is missing");
   if (name === "wireguard" && tools.some((tool) => tool.name === "wireguard-go" && "path" in tool.found))
     return ok("wireguard-go encrypts in place of the kernel, and needs much more CPU time; try `modprobe wireguard`");
   const effect = name === "wireguard" ? "encrypted networks do not work" : "private networks do not work";
   const fix = /not permitted/.test(result.message)
-    ? "Give the node's container the capabilities NET_ADMIN and SYS_ADMIN."
+    ? (appArmor.ownProfileProblem?.hint ?? "Give the node's container the capabilities NET_ADMIN and SYS_ADMIN.")
     : `Load the module with \`modprobe ${modules[name]}\`, or install a kernel that has it.`;
   return warning(`${name}_missing`, `${effect}: ${result.message}`, fix);
 }

@@ -102,7 +102,9 @@ export interface DiskFacts {
 
 export interface AppArmorFacts {
   readonly isEnabled: boolean;
-  /** Profiles that are attached to programs of the node. */
+  /** Why the programs of a node of root do not get Blixard's profile. */
+  readonly ownProfileProblem?: Problem | undefined;
+  /** The host's profiles that confine programs of the node. Blixard's profile takes their place. */
   readonly profiles: readonly { readonly program: string; readonly file: string }[];
 }
 

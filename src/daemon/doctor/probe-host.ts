@@ -1,6 +1,7 @@
 /**
  * Collects the facts for `node doctor`, with the node's own probes where it has them. It needs no node, and disturbs
- * none: it only writes to temporary directories, and makes interfaces and rules in a namespace of its own.
+ * none: it only writes to temporary directories, and makes interfaces and rules in a namespace of its own. Like a node,
+ * it loads Blixard's AppArmor profile.
  */
 import { createSocket } from "node:dgram";
 import { accessSync, constants, existsSync } from "node:fs";
@@ -9,7 +10,7 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join, matchesGlob, resolve } from "node:path";
 import type { Clock } from "#base/clock.ts";
-import { toBlixardError } from "#base/errors.ts";
+import { type BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import type { Config } from "#config/config.ts";
 import { copyPortsOf, tunnelPortsOf } from "#config/schema.ts";
@@ -33,6 +34,7 @@ import { measureFdatasync } from "#store/etcd/member/disk-probe.ts";
 import { readEtcdVersion } from "#store/etcd/member/etcd-version.ts";
 import { checkVersionFits, memberPathsIn, readMemberFile } from "#store/etcd/member/member-files.ts";
 import { peerBindOf } from "../addresses/peer-listener.ts";
+import { ensureAppArmorProfile } from "../apparmor-profile.ts";
 import { guardianEntry } from "../guardian-program.ts";
 import type { DeviceState, HostFacts, KernelFeatureFact, Problem, ToolFact } from "./host-facts.ts";
 import { findOwnNode, hasNodeOfRoot, type OwnNode } from "./running-node.ts";
@@ -53,6 +55,7 @@ const KVM_TIMEOUT_MS = 20_000;
 /** @throws the signal's reason */
 export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
   const { isRoot, signal } = options;
+  const ownProfileProblem = await ensureAppArmorProfile();
   const own = await findOwnNode(options.config, signal);
   const { node } = options.config;
   // Most other ports follow from this address.
@@ -82,7 +85,7 @@ export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
     bridges: await probeBridges(options),
     copyPorts: copyPortsOf(config),
     tunnelPorts: await Promise.all(Object.values(tunnelPortsOf(config)).map(probeTunnelPort)),
-    appArmor: await probeAppArmor(tools),
+    appArmor: await probeAppArmor(tools, isRoot, ownProfileProblem),
     kernelFeatures: isRoot ? await probeKernelFeatures(options) : [],
   };
   signal.throwIfAborted();
@@ -217,16 +220,24 @@ async function probeClock(options: ProbeHostOptions): Promise<HostFacts["clock"]
 const APPARMOR_PROFILES = "/etc/apparmor.d";
 
 /** Reads the files, because only root may ask the kernel for its profiles. */
-async function probeAppArmor(tools: readonly ToolFact[]): Promise<HostFacts["appArmor"]> {
+async function probeAppArmor(
+  tools: readonly ToolFact[],
+  isRoot: boolean,
+  problem: BlixardError | undefined,
+): Promise<HostFacts["appArmor"]> {
   if ((await readText("/sys/module/apparmor/parameters/enabled")) !== "Y") return { isEnabled: false, profiles: [] };
-  const programs = await Promise.all(tools.flatMap(({ found }) => ("path" in found ? realpath(found.path) : [])));
+  if (isRoot && problem === undefined) return { isEnabled: true, profiles: [] };
+  // Nearly all optional programs need root.
+  const used = tools.filter(({ neededFor }) => isRoot || neededFor === undefined);
+  const programs = await Promise.all(used.flatMap(({ found }) => ("path" in found ? realpath(found.path) : [])));
   const profiles = [];
   for (const name of await readdir(APPARMOR_PROFILES).catch(() => [])) {
     if (existsSync(join(APPARMOR_PROFILES, "disable", name))) continue;
     const file = join(APPARMOR_PROFILES, name);
     profiles.push(...findConfined(await readText(file), programs).map((program) => ({ program, file })));
   }
-  return { isEnabled: true, profiles };
+  const ownProfileProblem = problem && { message: causeChain(problem).join(": "), hint: problem.hint };
+  return { isEnabled: true, ownProfileProblem, profiles };
 }
 
 /** The programs to which this text attaches a profile that is enforced. Source: apparmor.d(5). */

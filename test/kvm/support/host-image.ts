@@ -75,6 +75,7 @@ chroot . systemctl --quiet enable systemd-networkd test-api test-journal
 chroot . systemctl --quiet disable etcd.service
 chroot . systemctl --quiet mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer \
 	e2scrub_reap.service fstrim.timer getty.target
+sh -euc "$4"
 cd ..
 
 truncate -s 16G root.raw
@@ -89,13 +90,42 @@ export interface HostImage {
   readonly diskPath: string;
 }
 
+export interface HostSystem {
+  /** A release of Debian. */
+  readonly release: string;
+  /** Further packages. */
+  readonly packages?: readonly string[];
+  /** A shell script that runs in the root folder of the finished system. */
+  readonly script?: string;
+}
+
+/**
+ * Ubuntu's profiles come from AppArmor's own sources, and Debian 13 has them too, but enforces fewer. This host enforces
+ * every one for a program of the node, also those that Ubuntu leaves to the host's owner. The other profiles are
+ * deleted, because an emulated host would compile them for minutes.
+ */
+export const HARDENED: HostSystem = {
+  release: "trixie",
+  packages: ["apparmor-profiles", "iptables"],
+  script: String.raw`
+cd etc/apparmor.d
+find . -maxdepth 1 -type f ! -name slirp4netns ! -name unprivileged_userns ! -name usr.sbin.dnsmasq -delete
+for name in bwrap-userns-restrict unshare-userns-restrict usr.sbin.haproxy; do
+	cp ../../usr/share/apparmor/extra-profiles/$name .
+done
+sed -i -E 's/ flags=\(complain\)//; s/complain, *|, *complain//' usr.sbin.dnsmasq usr.sbin.haproxy
+# Debian 13 lacks the profile for wg, which allows no file of a node. This one does not even let the program start.
+echo 'profile wg /usr/bin/wg {}' >wg`,
+};
+
 /**
  * Takes two minutes the first time.
  * @param apiSocket path of the node's Unix socket in the host
  */
-export async function buildHostImage(release: string, apiSocket: string): Promise<HostImage> {
-  const packages = [...SYSTEM, ...FOR_TESTS, ...listDependencies()].join();
-  const folder = await buildInCache(`host-${release}`, BUILD, [release, packages, apiSocket]);
+export async function buildHostImage(system: HostSystem, apiSocket: string): Promise<HostImage> {
+  const { release, packages = [], script = "" } = system;
+  const included = [...SYSTEM, ...FOR_TESTS, ...packages, ...listDependencies()].join();
+  const folder = await buildInCache(`host-${release}`, BUILD, [release, included, apiSocket, script]);
   return {
     kernelPath: join(folder, "vmlinuz"),
     initrdPath: join(folder, "initrd"),

@@ -22,6 +22,7 @@ const checkoutDigest = createHash("sha256")
   .digest("hex");
 /** It is short, because it has sockets. Each checkout has its own. */
 export const hostsDirectory = join(tmpdir(), `blixard-kvm-${checkoutDigest.slice(0, 8)}`);
+export const hardenedHostDirectory = `${hostsDirectory}-hardened`;
 
 export const SETTINGS_VARIABLE = "BLIXARD_TEST_KVM";
 

@@ -37,7 +37,7 @@ const symptoms: readonly Symptom[] = [
     text: /^(?:bwrap|setpriv|unshare): /m,
     code: "TOOL_FAILED",
     message: "the jail for the store cannot be made",
-    hint: "Run `blixard node doctor`. A node that runs as root must be allowed to make namespaces and mounts.",
+    hint: "Run `blixard node doctor`. A node that runs as root must be allowed to make namespaces and mounts, also by AppArmor.",
   },
   {
     text: /file descriptor limit|too many open files|failed to create new OS thread|pthread_create failed|cannot allocate memory|out of memory/i,
