@@ -15,7 +15,7 @@ import { runCommandOrThrow } from "../tool-failure.ts";
 import { jailProgram, type JailRules } from "./jail.ts";
 import { filesOfEntry } from "./program-files.ts";
 import { copyResolver } from "./resolver-copy.ts";
-import { fixedUser } from "./user-ids.ts";
+import { borrowUser, fixedUser } from "./user-ids.ts";
 
 const tools = { path: process.env["PATH"] ?? "" };
 const user = fixedUser("probes");
@@ -239,6 +239,24 @@ describe("a program in the jail", () => {
     });
     assert.deepEqual([result.code, result.stdout], [1, ""]);
     assert.match(result.stderr, /\/no\/such\/folder/);
+  });
+});
+
+describe("a user of the jail", () => {
+  it("can start only a bounded number of processes, and cannot raise that limit", async (context) => {
+    if (!hasRoot(context)) return;
+    using own = borrowUser("converters");
+    const script = `ulimit -p 3000 2>/dev/null || true
+      for _ in $(seq 2000); do sleep 600 & echo; done`;
+    const starts = ["seq", "sleep"].map((name) => findTool(name, tools));
+    const { stdout, stderr } = await runCommand({
+      ...jailed("sh", { user: own, starts }),
+      args: ["-ec", script],
+      timeoutMs,
+    });
+    assert.match(stderr, /Cannot fork/);
+    // The shell itself is one of them.
+    assert.equal(stdout.length, 1_023);
   });
 });
 

@@ -15,6 +15,7 @@ import { dirname } from "node:path";
 import { findTool, type FindToolOptions, toolEnvironment } from "../find-tool.ts";
 import type { Jail, SpawnOptions } from "../spawn.ts";
 import { type Device, grantDevices } from "./own-devices.ts";
+import { planProcessLimit } from "./process-limit.ts";
 import { type Mount, planReadableFiles } from "./program-files.ts";
 import { planSystemCallFilter } from "./system-call-filter.ts";
 import type { JailUser } from "./user-ids.ts";
@@ -82,7 +83,7 @@ export interface JailedProgram extends Required<Pick<SpawnOptions, "command" | "
 }
 
 /** A node that runs as root needs these programs. */
-export const JAIL_TOOLS = ["bwrap", "setpriv", "unshare", "mount"] as const;
+export const JAIL_TOOLS = ["bwrap", "setpriv", "prlimit", "unshare", "mount"] as const;
 
 /** bubblewrap needs the first one to enter the folder, and setpriv needs the others. The program keeps none. */
 const ENTRY_CAPABILITIES = ["dac_override", "setuid", "setgid", "setpcap"];
@@ -92,7 +93,8 @@ const NAME_FILES = ["/etc/hosts", "/etc/nsswitch.conf"];
 
 /** @param command an absolute path. @throws BlixardError TOOL_MISSING */
 export function jailProgram(command: string, rules: JailRules, tools: FindToolOptions): JailedProgram {
-  const { user, limits = [], niceness, folder: cwd = "/" } = rules;
+  const { user, niceness, folder: cwd = "/" } = rules;
+  const limits = [...planProcessLimit(user), ...(rules.limits ?? [])];
   const setpriv = findTool("setpriv", tools);
   const limited = [
     ...(limits.length === 0 ? [] : [findTool("prlimit", tools), ...limits, "--"]),
