@@ -75,6 +75,8 @@ export interface Agent extends Machines, Guests {
    * @throws BlixardError when the runtime or the control plane cannot be used; the reason of `signal`
    */
   start(signal?: AbortSignal): Promise<void>;
+  /** Lets members of services finish their requests, and lets paused guests run. Only `stop` may follow. */
+  prepareForHostShutdown(options: { readonly timeoutMs: number }): Promise<void>;
   /** Waits up to `timeoutMs` until pending statuses are stored. Guests keep running. */
   stop(options: { readonly timeoutMs: number }): Promise<void>;
   /** VMs of this node and their allocated resources. */
@@ -177,6 +179,10 @@ export function createAgent(options: AgentOptions): Agent {
       signal?.throwIfAborted();
       await link.start(runningGuests, signal);
     },
+    prepareForHostShutdown: ({ timeoutMs }) =>
+      withDeadline(clock, timeoutMs, undefined, async (late) => {
+        await succeeds(unlessAborted(Promise.all(vms.list().map((vm) => vm.prepareForHostShutdown(late))), late));
+      }),
     async stop({ timeoutMs }) {
       stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
       await Promise.all([link.stop(), vms.stop()]);

@@ -26,6 +26,7 @@ import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { readIdentity } from "#process/identity.ts";
 import { takeOverJails } from "#process/jail-leftovers.ts";
+import { isHostShuttingDown } from "#process/service-manager.ts";
 import { type ReadinessCheck, readinessOf } from "#telemetry/http/readiness.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { readMachineAddresses } from "./addresses/advertised-address.ts";
@@ -75,6 +76,9 @@ export interface RunningNode {
   readonly readyLine: string;
   stop(): Promise<readonly StopFailure[]>;
 }
+
+/** When the host shuts down, members of services get at most this long for their requests. */
+const LAST_DRAIN_MS = 30_000;
 
 /** Undefined if the start was cancelled. @throws BlixardError if it failed; then only guests are left running */
 export async function startNode(options: StartNodeOptions): Promise<RunningNode | undefined> {
@@ -215,6 +219,11 @@ async function startParts(
   const addresses = await tracing.span(nodeStartListen, { attributes }, () =>
     startApi(environment, { ...started, link, images, doctor: observability.doctor }, lifecycle),
   );
+  // It stops first, because the drain needs all other parts.
+  const prepareGuests = async (): Promise<void> => {
+    if (await isHostShuttingDown(process.env)) await started.agent.prepareForHostShutdown({ timeoutMs: LAST_DRAIN_MS });
+  };
+  lifecycle.started("guests", prepareGuests, LAST_DRAIN_MS + 10_000);
   signal.throwIfAborted();
   const endpointsFile = await writeEndpointsFile(runDirectory, {
     nodeId,

@@ -5,7 +5,7 @@
  * `systemd-notify` sends it. With sufficient privileges (root's CAP_SYS_ADMIN), it sends on behalf of this process. The
  * unit can then use `NotifyAccess=main`, which ignores messages from guests; otherwise it needs `NotifyAccess=all`.
  */
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { findTool } from "./find-tool.ts";
 import { runCommand } from "./run.ts";
 
@@ -20,6 +20,17 @@ export interface NotifyOptions {
 
 const TIMEOUT_MS = 10_000;
 const assignments: Readonly<Record<ServiceState, string>> = { ready: "READY=1", stopping: "STOPPING=1" };
+
+/** False without a service manager, and if it does not answer. It stops a service in the same way for any reason. */
+export async function isHostShuttingDown({
+  NOTIFY_SOCKET = "",
+  PATH = "",
+}: NotifyOptions["environment"]): Promise<boolean> {
+  const command = NOTIFY_SOCKET === "" ? undefined : unlessThrown(() => findTool("systemctl", { path: PATH }));
+  if (command === undefined) return false;
+  const { stdout } = await runCommand({ command, args: ["is-system-running"], timeoutMs: TIMEOUT_MS });
+  return stdout.trim() === "stopping";
+}
 
 /**
  * Does nothing without a service manager.

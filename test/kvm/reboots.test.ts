@@ -15,14 +15,17 @@ function waitForNextRun(before: VmStatusJson): Promise<VmStatusJson> {
   });
 }
 
-test("a clean shutdown of the host shuts its guests down, and does not count as their failure", async () => {
+test("a clean shutdown of the host shuts its guests down, also paused ones, and does not count as their failure", async () => {
   await host.createVm("db", "--disk", "name=data,size=16MiB,persistent");
+  await host.createVm("idle");
+  await host.blixard("vm", "pause", "idle", "--wait");
   const before = await host.statusOf("db");
   await host.shutDown();
   await host.boot();
   const { accelerator, restarts, lastExit } = await waitForNextRun(before);
   assert.deepEqual([accelerator, restarts, lastExit?.cause], ["kvm", 0, "host_shutdown"]);
-  assert.match(await host.blixard("vm", "logs", "db"), /reboot: Power down/);
+  for (const name of ["db", "idle"]) assert.match(await host.blixard("vm", "logs", name), /reboot: Power down/, name);
+  await host.blixard("vm", "delete", "idle", "--force", "--wait");
   const journal = await host.run("journalctl --boot=-1 --unit=blixard --unit=blixard-guardian");
   assert.doesNotMatch(journal, /Killing process|Failed with result/);
 });

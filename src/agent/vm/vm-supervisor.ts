@@ -22,6 +22,7 @@ import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { Machine, MachineEvent, RecoveredMachine } from "#runtime/runtime.ts";
 import { createDiskCopier, type DiskCopier } from "#disks/node/disk-copier.ts";
+import { prepareForHostShutdown } from "./drain-step.ts";
 import { executeStep } from "./execute-step.ts";
 import { createGuestOffers, type GuestOffers } from "./guest-offer.ts";
 import type { GuestSignals } from "../guest/guest-signals.ts";
@@ -81,6 +82,8 @@ export interface VmSupervisor {
   readonly copier: Pick<DiskCopier, "change" | "without">;
   readonly guestSignals: GuestSignals;
   setChecks(checks: readonly VmCheck[]): void;
+  /** Completes the steps that are due, prepares the guest, and takes no further step. @param late ends its drain */
+  prepareForHostShutdown(late: AbortSignal): Promise<void>;
   /** Cancels a launch. A running guest keeps running. */
   stop(): Promise<void>;
 }
@@ -160,6 +163,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
       if (assignment?.role === "former") loop.removeAndEnd();
       else loop.changeGoal({ kind: "orphaned", assignment });
     },
+    prepareForHostShutdown: loop.prepareForHostShutdown,
     async stop() {
       stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
       await loop.stop();
@@ -270,6 +274,9 @@ function startStepLoop(context: ReturnType<typeof createVmState>, options: VmSup
   /** The supervisor ends as soon as nothing is left of the VM, without waiting for that report. */
   let isRemoving = false;
   let phase: "new" | "begun" | "gone" = "new";
+  /** It is set when the host shuts down. */
+  let shutdownIsLate: AbortSignal | undefined;
+  const lastStepTaken = Promise.withResolvers<void>();
   const loop = tasks.repeat({ name: "vm_supervisor", vmId, clock, backoff: STEP_RETRY, signal: vm.stopped }, run);
   loop.start();
 
@@ -287,6 +294,8 @@ function startStepLoop(context: ReturnType<typeof createVmState>, options: VmSup
       if (observed.removed && (isRemoving || goal.kind === "orphaned")) break;
       const step = planVmStep(goal, observed, clock.monotonicMs());
       if (step.kind === "none" || (step.kind === "wait" && observed.failedSteps === 0)) onProgress();
+      if (shutdownIsLate !== undefined && (step.kind === "none" || step.kind === "wait"))
+        return takeLastStep(shutdownIsLate);
       if (step.kind === "none") await wake.wait(signal);
       else if (step.kind === "wait") await wake.wait(signal, step.untilMs);
       else await take(step, onProgress);
@@ -296,7 +305,17 @@ function startStepLoop(context: ReturnType<typeof createVmState>, options: VmSup
     // The last report of an orphan, which says that it is gone, must still be stored.
     if (vm.life.goal.kind === "assigned") reporter.forget(vmId);
     phase = "gone";
+    lastStepTaken.resolve();
     options.onGone();
+    return "done";
+  }
+
+  async function takeLastStep(late: AbortSignal): Promise<"done"> {
+    const { goal } = vm.life;
+    // If it fails, the guardian still asks the guest to shut down.
+    if (goal.kind === "assigned")
+      await succeeds(prepareForHostShutdown(context, signals.orderOf(goal.assignment), late));
+    lastStepTaken.resolve();
     return "done";
   }
 
@@ -344,7 +363,18 @@ function startStepLoop(context: ReturnType<typeof createVmState>, options: VmSup
     if (phase !== "gone") signals.end(vm.life);
   }
 
-  return { changeGoal, removeAndEnd, isRemoving: () => isRemoving, goalOfStep: () => current?.goal, stop };
+  return {
+    changeGoal,
+    removeAndEnd,
+    isRemoving: () => isRemoving,
+    goalOfStep: () => current?.goal,
+    prepareForHostShutdown(late: AbortSignal): Promise<void> {
+      shutdownIsLate = late;
+      wake.wake();
+      return lastStepTaken.promise;
+    },
+    stop,
+  };
 }
 
 function retryLater({ vm, environment, signals }: StepContext, step: VmAction, failure: BlixardError): void {

@@ -1,6 +1,6 @@
 /** Decides which VMs get the new connections of a service. Servers and nodes use the same rule. Pure. */
 import { hasSameContent } from "#base/same-content.ts";
-import type { Vm } from "../vm/vm.ts";
+import { DRAINING, type Vm } from "../vm/vm.ts";
 import { GUEST_ARRIVED, GUEST_SENT } from "../vm/vm-migration.ts";
 import type { NetworkMember, NetworkService } from "./network.ts";
 import { selects } from "./plan-connection.ts";
@@ -21,10 +21,10 @@ export interface MemberHealth {
   readonly hasMoved: boolean;
 }
 
-/** A VM is not ready from the moment at which someone asks it to stop. So it leaves its services before it stops. */
+/** A VM is not ready from the moment at which someone asks it to stop, or its host shuts down. So it leaves its services before it stops. */
 export function healthOf({ intent, placement, status }: Vm): MemberHealth {
   const { checks = [] } = status;
-  const isEnding = placement?.isLeaving === true || status.state === "stopping";
+  const isEnding = placement?.isLeaving === true || status.state === "stopping" || status.reason === DRAINING;
   const staysUp =
     !isEnding && intent.desiredState === "running" && status.observedRestartGeneration >= intent.restartGeneration;
   // Between two nodes, the guest is halted for a moment. Connections wait for it, and need not be refused.

@@ -254,7 +254,7 @@ export type ReadinessSource = (typeof readinessSources)[number];
 export const SUSPENDED = "suspended";
 /** A VM has this reason if a user has paused it. */
 export const PAUSED = "pause_requested";
-/** The reason of a VM that finishes its requests before it is stopped, suspended or paused. */
+/** The reason of a VM that finishes its requests before it is stopped, suspended or paused, or its host shuts down. */
 export const DRAINING = "draining";
 
 /** status/<node>/<vm>. For VMs without a node, readers create it. */

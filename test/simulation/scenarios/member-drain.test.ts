@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
 import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { SimulatedMachine } from "../world/machine.ts";
 import { busyProxies } from "../world/programs.ts";
 import { type Scene, scenario } from "./scene.ts";
 
@@ -95,4 +96,45 @@ scenario("a deletion waits for its request, but not for a lost node", async (sce
   await expectWait();
   await endRequest();
   assert.deepEqual(await scene.vmNames(), []);
+});
+
+/** @returns whether the node is done with it */
+function beginHostShutdown({ daemon }: SimulatedMachine, timeoutMs = 3_600_000): () => boolean {
+  let isPrepared = false;
+  void daemon?.agent.prepareForHostShutdown({ timeoutMs }).then(() => (isPrepared = true));
+  return () => isPrepared;
+}
+
+scenario("a host that shuts down waits for the requests of its member, which then stays out", async (scene) => {
+  const { home, entrance, expectWait, endRequest, isUntouched } = await beginRequest(scene);
+  const { id } = await scene.vm("web");
+  const isPrepared = beginHostShutdown(home);
+  await scene.pass(2000);
+  await expectWait();
+  assert.equal(isPrepared(), false);
+  await endRequest();
+  const uses = await entrance.daemon?.networks.usesOf(id, home.id);
+  assert.deepEqual([isPrepared(), isUntouched(), uses?.isMember], [true, true, false]);
+
+  await home.stopDaemon();
+  home.powerOff();
+  home.start();
+  await scene.pass();
+  assert.equal((await entrance.daemon?.networks.usesOf(id, home.id))?.isMember, true);
+});
+
+scenario("a request that does not end delays the shutdown of a host only until its limit", async (scene) => {
+  const isPrepared = beginHostShutdown((await beginRequest(scene)).home, 30_000);
+  await scene.pass(31_000);
+  assert.equal(isPrepared(), true);
+});
+
+scenario("a host that shuts down lets its paused guest run, so that it can shut down too", async (scene) => {
+  const { home, endRequest, isUntouched } = await beginRequest(scene);
+  await endRequest();
+  await scene.change("pause", "web");
+  assert.equal(isUntouched(), false);
+  const isPrepared = beginHostShutdown(home);
+  await scene.pass();
+  assert.deepEqual([isPrepared(), isUntouched()], [true, true]);
 });
