@@ -7,6 +7,10 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { unlessMissing } from "#base/system-error.ts";
 import { keyFileIn } from "#daemon/secret/server-keyring.ts";
+import { kindPrefix } from "#store/kv/keys.ts";
+import { parseKeys } from "#store/secret/keyring.ts";
+import { openRecord, parseSealed } from "#store/secret/sealed-record.ts";
+import { withRawStore } from "#test/cluster/support/read-records.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { startExternalEtcd } from "#test/support/external-etcd.ts";
 import { freePort } from "#test/support/free-port.ts";
@@ -111,6 +115,36 @@ test("etcd's files and a snapshot have no secret, and a recovery takes the key o
   const token = await node.json<{ secret: string }>("cluster token create --role node --name node-2".split(" "));
   await agent.startDaemon(["--join", token.secret]);
   await agent.json(["node", "list"]);
+});
+
+test("after an upgrade, no member keeps a plain copy of the settings that release 0.1.0 has stored", async () => {
+  const port = await freePort();
+  await using first = await prepare(1, port);
+  await using second = await prepare(2, port);
+  await using third = await prepare(3, port);
+  const nodes = [first, second, third];
+  await first.startDaemon();
+  for (const node of [second, third]) await node.startDaemon(["--join", await first.invite()]);
+  for (const node of [second, third])
+    await waitFor("a new server", () => node.output.includes("this node is now a server"));
+  await first.importDisk("demo");
+  await first.json(["vm", "create", "web", "--image", "demo", "--stopped", "--cmdline", `password=${PASSWORD}`]);
+  const keys = parseKeys(await keyFileIn(first.dataDirectory).read());
+  await withRawStore(first, async (store) => {
+    const [entry = assert.fail()] = (await store.range(kindPrefix("vms"))).entries;
+    const sealed = parseSealed(entry) ?? assert.fail();
+    const value = openRecord(sealed, keys.get(sealed.seal.keyId) ?? assert.fail()) ?? assert.fail();
+    await store.transact({ compare: [], success: [{ kind: "put", key: entry.key, value }] });
+  });
+  const findPassword = (node: TestNode) => search(join(node.dataDirectory, "etcd"), [PASSWORD]);
+  for (const node of nodes) await waitFor("the plain copy", async () => (await findPassword(node)).length > 0);
+  for (const node of nodes) await node.endDaemon().then(() => node.startDaemon());
+  for (const node of nodes) await waitFor("the erasure", () => node.output.includes("erased the plain copies"));
+  for (const node of nodes) await node.endDaemon();
+  for (const node of nodes) assert.deepEqual(await findPassword(node), []);
+
+  await Promise.all(nodes.map((node) => node.startDaemon()));
+  assert.ok((await third.cli(["vm", "get", "web"])).stdout.includes(PASSWORD));
 });
 
 test("new servers get the key, all get its successor, and a former server forgets it", async () => {

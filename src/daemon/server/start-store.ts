@@ -9,6 +9,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Consensus } from "#store/kv/consensus.ts";
 import { createAuthorityReloader, type ReloadAuthorities } from "#store/etcd/member/authority-reloader.ts";
+import { createMemberHistory, type MemberHistory } from "#store/etcd/member/erase-history.ts";
 import { createMemberTurns, RESTART_ROLE } from "#store/etcd/member/member-turn.ts";
 import { createEtcdConnection, type EtcdConnection } from "#store/etcd/client/connection.ts";
 import { endpointAddress, type EtcdEndpoint, parseEtcdEndpoint, unixEndpoint } from "#store/etcd/client/endpoint.ts";
@@ -63,6 +64,8 @@ export interface NodeStore {
   readonly choice: MemberEndpoints | undefined;
   /** Undefined for an external store. */
   readonly reloadAuthorities?: ReloadAuthorities;
+  /** Undefined for an external store. */
+  readonly history?: MemberHistory;
   /** Returns the error that keeps this node's own member from running, for example a full disk. */
   readonly memberFailure: () => BlixardError | undefined;
 }
@@ -154,6 +157,12 @@ export async function startStore(
   const handOverLeadership = (until: AbortSignal) => consensus.handOverLeadership(until);
   const keeper = createSpaceKeeper({ ...member, handOverLeadership, limitBytes: DEFAULT_QUOTA_BYTES });
   duties.start("space of the member", keeper);
+  const history = createMemberHistory({
+    ...member,
+    dataDir: config.node.dataDir,
+    store: electionStore,
+    handOverLeadership,
+  });
   duties.start("reports of the member", createMemberReporter(member));
   const metrics = telemetry.tracing.run(undefined, () => registerRaftMetrics(telemetry, member));
   duties.started("member metrics", () => metrics[Symbol.dispose]());
@@ -165,7 +174,7 @@ export async function startStore(
     return "error" in state ? state.error : undefined;
   };
   const stores = { store, raw, keyring, electionStore, heartbeatStore };
-  return { ...stores, cache, maintenance, members, consensus, choice, memberFailure, reloadAuthorities };
+  return { ...stores, cache, maintenance, members, consensus, choice, memberFailure, reloadAuthorities, history };
 }
 
 /** ID of the cluster behind `[store] endpoints`. Read before telemetry starts, because every signal contains it. */

@@ -91,6 +91,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     "acme-account": ignored,
     "key-id": ignored,
     "measured-time": ignored,
+    "plain-records": ignored,
   };
 
   const view: StoreView = {

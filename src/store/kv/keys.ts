@@ -29,6 +29,7 @@ const partCounts = {
   "acme-account": 0,
   "key-id": 0,
   "measured-time": 0,
+  "plain-records": 0,
   tokens: 1,
   users: 1,
   "node-keys": 1,
@@ -52,6 +53,8 @@ const toPart = (qualified: string): string => qualified.replace("/", "~");
 export const clusterKey = `${STORE_PREFIX}cluster`;
 export const clusterKeyIdKey = `${STORE_PREFIX}key-id`;
 export const acmeAccountKey = `${STORE_PREFIX}acme-account`;
+/** It has no content. Up to its revision, the store has had records that should have been encrypted. */
+export const plainRecordsKey = `${STORE_PREFIX}plain-records`;
 export const measuredTimeKey = `${STORE_PREFIX}measured-time`;
 export const vmKey = (vmId: string): string => `${STORE_PREFIX}vms/${vmId}`;
 /** Names of VMs and images, and operation IDs, are qualified: see `qualifiedName`. */

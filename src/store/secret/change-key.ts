@@ -8,7 +8,7 @@ import { describeObject } from "#kinds/object-errors.ts";
 import { splitQualifiedName } from "#model/project.ts";
 import { inBatches, SEALED_GROWTH, transactionBytes } from "../kv/key-value-limits.ts";
 import type { CallOptions, KeyValue, KeyValueStore, RangeResult, StoreOperation } from "../kv/key-value-store.ts";
-import { authoritiesKey, clusterKeyIdKey, kindPrefix, parseKey, type RecordKind } from "../kv/keys.ts";
+import { authoritiesKey, clusterKeyIdKey, kindPrefix, parseKey, plainRecordsKey, type RecordKind } from "../kv/keys.ts";
 import { authoritiesCodec, clusterKeyCodec, objectCodec, vmIntentCodec } from "../records/codecs.ts";
 import { findAnswer, type Once, type Operation, settleOnce } from "../writes/operations.ts";
 import { deleteKey, putRecord, unchanged } from "../writes/transaction-parts.ts";
@@ -20,6 +20,10 @@ import { createSealingStore, ensureClusterKey } from "./sealing-store.ts";
 export interface KeyedStore {
   readonly raw: KeyValueStore;
   readonly keyring: Keyring;
+}
+
+interface DueRecord extends KeyValue {
+  readonly isPlain: boolean;
 }
 
 const PAGE_SIZE = 500;
@@ -65,11 +69,13 @@ export async function sealWithPresentKey({ raw, keyring }: KeyedStore, options: 
     return openRecord(sealed, await keyring.find(sealed.seal.keyId));
   }
 
-  async function write(entries: readonly KeyValue[]): Promise<void> {
+  async function write(entries: readonly DueRecord[]): Promise<void> {
     const compare = entries.map((entry) => unchanged(entry.key, entry));
-    const success = entries.map(
+    const success: StoreOperation[] = entries.map(
       ({ key, value, leaseId }) => ({ kind: "put", key, value, ...(leaseId && { leaseId }) }) as const,
     );
+    if (entries.some(({ isPlain }) => isPlain))
+      success.push({ kind: "put", key: plainRecordsKey, value: new Uint8Array() });
     // The writer of a record that has changed meanwhile has encrypted it.
     if ((await store.transact({ compare, success }, options)).succeeded || entries.length === 1) return;
     for (const entry of entries) await write([entry]);
@@ -79,10 +85,10 @@ export async function sealWithPresentKey({ raw, keyring }: KeyedStore, options: 
     // Each page is read at its own revision, because a large store may be compacted before the last one.
     for (let startAfter: string | undefined = ""; startAfter !== undefined;) {
       const { entries }: RangeResult = await raw.range(prefix, { ...options, limit: PAGE_SIZE, startAfter });
-      const due: KeyValue[] = [];
+      const due: DueRecord[] = [];
       for (const entry of entries) {
         const value = await contentIfDue(entry);
-        if (value !== undefined) due.push({ ...entry, value });
+        if (value !== undefined) due.push({ ...entry, value, isPlain: !isSealed(entry) });
       }
       for (const batch of inBatches(due, ({ value }) => ({ operations: 1, bytes: SEALED_GROWTH * value.length })))
         await write(batch);

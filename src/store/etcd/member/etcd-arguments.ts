@@ -14,6 +14,8 @@ import { type PeerListener, peerUrlOf } from "./peer-listener.ts";
 
 export const CLIENT_SOCKET_NAME = "localhost:2379";
 const PEER_SOCKET_NAME = "localhost:2380";
+/** So many log entries stay in memory. Older versions keep 100,000. */
+export const ENTRIES_PER_SNAPSHOT = 10_000;
 
 export interface EtcdArgumentsOptions {
   readonly version: EtcdVersion;
@@ -57,8 +59,9 @@ export function planEtcdArguments(options: EtcdArgumentsOptions): string[] {
     "--auto-compaction-mode=periodic",
     // Watchers that fall behind can catch up for this long.
     "--auto-compaction-retention=600s",
-    // Number of log entries in memory. Older versions keep 100,000.
-    "--snapshot-count=10000",
+    `--snapshot-count=${ENTRIES_PER_SNAPSHOT}`,
+    // etcd still keeps all files that it needs. Others would only preserve what was deleted.
+    "--max-wals=1",
     // Above the client's own limit of 1.5 MiB, so that users see the client's error.
     "--max-request-bytes=2097152",
     `--max-txn-ops=${MAXIMUM_OPERATIONS}`,

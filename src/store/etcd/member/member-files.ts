@@ -6,6 +6,7 @@
  *     member.json             its name, its cluster, and the last etcd that has served the data
  *     process.json            who ran last, to end what a crashed daemon left behind
  *     etcd.log, etcd.log.1    its log, capped
+ *     erased-revision         its files have no history up to this revision (`erase-history.ts`)
  *     removed                 it was removed from its cluster: never start it again
  */
 import { lstat, mkdir, readdir, readFile, rename } from "node:fs/promises";
@@ -47,6 +48,8 @@ export function memberPathsIn(dataDir: string) {
   return {
     root,
     data: join(root, "data"),
+    writeAheadLog: join(root, "data", "member", "wal"),
+    erased: join(root, "erased-revision"),
     log: join(root, "etcd.log"),
     member: join(root, "member.json"),
     process: join(root, "process.json"),
@@ -98,7 +101,7 @@ export async function readMemberFile(paths: Pick<MemberPaths, "member">): Promis
  */
 export async function checkLogPresent(paths: MemberPaths, member: MemberFile): Promise<void> {
   if (!member.bootstrapped) return;
-  const folder = join(paths.data, "member", "wal");
+  const folder = paths.writeAheadLog;
   const names = await readdir(folder).catch(() => []);
   if (names.some((name) => name.endsWith(".wal"))) return;
   throw new BlixardError("DATA_DIRECTORY_CORRUPT", `the store's write-ahead log is missing (${folder})`, {
