@@ -90,8 +90,8 @@ export interface PruneResult {
   readonly freedBytes: number;
   /** False: it gave way. A later call removes the rest. */
   readonly isComplete: boolean;
-  /** The bucket keeps deleted objects as old versions, so only a rule of its own frees their space. */
-  readonly keepsVersions?: boolean | undefined;
+  /** The size of deleted chunks that stay as old versions in a bucket. It may be more if the bucket does not list them. */
+  readonly keptBytes?: number | undefined;
 }
 
 /** Lets `adapt` change or refuse the target of each call. */

@@ -5,7 +5,7 @@ import type { TargetAccess, TargetLocation } from "#model/backup/archive.ts";
 import type { Archive, ArchiveCall } from "./archive.ts";
 import { createCodec } from "./format/codec.ts";
 import { summaryOf } from "./format/manifest.ts";
-import { manifestKey, Repository } from "./format/repository.ts";
+import { Repository } from "./format/repository.ts";
 import { type JobHost, ownHost } from "./jobs/job-host.ts";
 import type { Job } from "./jobs/job.ts";
 import { pruneChunks } from "./jobs/prune-chunks.ts";
@@ -75,9 +75,9 @@ export function createDirectArchive(options: DirectArchiveOptions): Archive {
     write: (target, request, call) => runChecked(target, call, (job) => writeBackup(job, request)),
     restore: (target, request, call) => runChecked(target, call, (job) => restoreBackup(job, request)),
     delete: (target, ids, call) =>
-      runChecked(target, call, async ({ repository: { objects } }) => {
-        for (const key of ids.map(manifestKey)) await objects.delete(key);
-        await objects.flush();
+      runChecked(target, call, async ({ repository }) => {
+        for (const id of ids) await repository.deleteManifest(id);
+        await repository.objects.flush();
       }),
     prune: (target, call) => runChecked(target, call, (job) => pruneChunks(job, chunksInRound)),
   };

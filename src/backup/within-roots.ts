@@ -2,10 +2,10 @@
 import { lstat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { BlixardError } from "#base/errors.ts";
-import { createQueue } from "#base/slots.ts";
-import { succeeds, unlessAborted } from "#base/waiting.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import { adaptTargets, type Archive, type ArchiveCall } from "./archive.ts";
+import type { FolderAccess } from "./folder-access.ts";
 import { openTargetFolder } from "./stores/folder-store.ts";
 import { nestedTarget, TARGET_FILE } from "./stores/object-store.ts";
 
@@ -17,15 +17,11 @@ export interface FolderRoots {
 }
 
 /** Methods also throw BlixardError BACKUP_TARGET_REFUSED, and `prepare` throws BACKUP_TARGET_TAKEN. */
-export function withinRoots(archive: Archive, roots: FolderRoots): Archive {
-  /** A file system that hangs then keeps only one thread of the daemon. */
-  const inOrder = createQueue();
-
+export function withinRoots(archive: Archive, roots: FolderRoots, inFolder: FolderAccess): Archive {
   /** The worker sees only the target's own folder. */
-  async function lookAbove({ location }: TargetAccess, { signal }: ArchiveCall): Promise<void> {
+  async function lookAbove({ location, project }: TargetAccess, { signal }: ArchiveCall): Promise<void> {
     if (location.kind !== "folder") return;
-    const search = inOrder(() => refuseTargetAbove(location.path), signal);
-    await unlessAborted(search, signal);
+    await inFolder({ path: location.path, project, signal }, () => refuseTargetAbove(location.path));
   }
 
   const prepare: Archive["prepare"] = async (target, call) => {

@@ -8,14 +8,23 @@ import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import { matchJson, parseValue } from "#base/json.ts";
 import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
-import { atMost, unlessAborted, withDeadline } from "#base/waiting.ts";
+import { atMost, unlessAborted } from "#base/waiting.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import type { ForeignFolder } from "#process/foreign-folder.ts";
 import { readLines } from "#process/line-splitter.ts";
 import type { ChildHandle } from "#process/spawn.ts";
 import type { Archive, ArchiveCall } from "./archive.ts";
+import type { FolderAccess } from "./folder-access.ts";
 import { holderOf, ownHost } from "./jobs/job-host.ts";
-import { FIRST_DESCRIPTOR, openParts, openPlace, startWorker, type WorkerPlace, workerUser } from "./worker-jail.ts";
+import {
+  FIRST_DESCRIPTOR,
+  openParts,
+  openPlace,
+  startWorker,
+  takeOverCopy,
+  type WorkerPlace,
+  workerUser,
+} from "./worker-jail.ts";
 import {
   formatRequest,
   HEARTBEAT_MS,
@@ -29,6 +38,7 @@ import {
 export interface ArchiveOptions extends WorkerPlace {
   readonly clock: Clock;
   readonly tasks: Tasks;
+  readonly inFolder: FolderAccess;
   /** Path of the worker's program. Default: that of this installation. */
   readonly entry?: string;
 }
@@ -37,37 +47,37 @@ const SILENT_HEARTBEATS = 24;
 /** A cancelled worker gets this long to remove its lock. */
 const CANCEL_GRACE_MS = 5_000;
 const MAXIMUM_LINE_BYTES = 128 * 2 ** 20;
-/** Their callers limit the long calls: write, restore and prune. One project gets half of the short ones. */
+/** Their callers limit the calls with bulk data. One project gets half of the short ones. */
 export const MAXIMUM_SHORT_CALLS = 8;
-const OPEN_TIMEOUT_MS = 10_000;
-/** File systems that hang then keep only two threads of the daemon, and those of one project only one. */
-const openings = createSlots(2);
 
-export function createArchive({ clock, tasks, entry = workerEntry(), ...place }: ArchiveOptions): Archive {
+export function createArchive({ clock, tasks, inFolder, entry = workerEntry(), ...place }: ArchiveOptions): Archive {
   const shortCalls = createSlots(MAXIMUM_SHORT_CALLS);
 
   /** Undefined: there is nothing to mount. */
   async function openFolder({ location, project }: TargetAccess, task: WorkerTask, { signal }: ArchiveCall) {
     const user = workerUser();
     if (location.kind !== "folder" || user === undefined) return undefined;
-    const open = (): Promise<ForeignFolder> => openPlace(location.path, user, task.method === "prepare");
-    return withDeadline(clock, OPEN_TIMEOUT_MS, signal, (limited) => {
-      const opening = openings.run(limited, open, project);
-      return unlessAborted(opening, limited).catch((error: unknown) => {
-        opening.then((late) => late[Symbol.asyncDispose]()).catch(() => undefined);
-        if (signal.aborted || !limited.aborted) throw error;
-        throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", `${location.path} did not answer in time`, {
-          hint: "Check its file system, and those of the other folder targets.",
-        });
-      });
+    let opening: Promise<ForeignFolder> | undefined;
+    const open = () => (opening = openPlace(location.path, user, task.method === "prepare"));
+    return inFolder({ path: location.path, project, signal }, open).catch((error: unknown) => {
+      opening?.then((late) => late[Symbol.asyncDispose]()).catch(() => undefined);
+      throw error;
     });
   }
 
-  async function long<T>(target: TargetAccess, task: WorkerTask, call: ArchiveCall): Promise<T> {
+  async function run<T>(target: TargetAccess, task: WorkerTask, call: ArchiveCall): Promise<T> {
     call.signal.throwIfAborted();
     await using folder = await openFolder(target, task, call);
+    if (folder !== undefined && task.method === "prepare" && target.claimant?.mayTakeOver === true)
+      await takeOverCopy(folder, place.tools, call.signal);
+    const work = () => runWorker<T>(target, task, call, folder);
+    // A file system that hangs has failed the call by now, so it takes no slot from the other targets.
+    return await (isBulk(task) ? work() : shortCalls.run(call.signal, work, target.project));
+  }
+
+  async function runWorker<T>(target: TargetAccess, task: WorkerTask, call: ArchiveCall, folder?: ForeignFolder) {
     await using parts = await openParts(task);
-    const worker = await startWorker({ ...place, entry }, target.location, parts, folder);
+    const worker = await startWorker({ ...place, entry, isBulk: isBulk(task) }, target.location, parts, folder);
     try {
       const descriptors = Object.fromEntries(
         parts.descriptors.keys().map((path, index) => [path, FIRST_DESCRIPTOR + index]),
@@ -88,19 +98,20 @@ export function createArchive({ clock, tasks, entry = workerEntry(), ...place }:
     }
   }
 
-  const short: typeof long = (target, task, call) =>
-    shortCalls.run(call.signal, () => long(target, task, call), target.project);
-
   return {
-    prepare: (target, call) => short(target, { method: "prepare" }, call),
-    tryWriting: (target, call) => short(target, { method: "tryWriting" }, call),
-    list: (target, call) => short(target, { method: "list" }, call),
-    get: (target, id, call) => short(target, { method: "get", id }, call),
-    delete: (target, ids, call) => short(target, { method: "delete", ids }, call),
-    write: (target, request, call) => long(target, { method: "write", request }, call),
-    restore: (target, request, call) => long(target, { method: "restore", request }, call),
-    prune: (target, call) => long(target, { method: "prune" }, call),
+    prepare: (target, call) => run(target, { method: "prepare" }, call),
+    tryWriting: (target, call) => run(target, { method: "tryWriting" }, call),
+    list: (target, call) => run(target, { method: "list" }, call),
+    get: (target, id, call) => run(target, { method: "get", id }, call),
+    delete: (target, ids, call) => run(target, { method: "delete", ids }, call),
+    write: (target, request, call) => run(target, { method: "write", request }, call),
+    restore: (target, request, call) => run(target, { method: "restore", request }, call),
+    prune: (target, call) => run(target, { method: "prune" }, call),
   };
+}
+
+function isBulk({ method }: WorkerTask): boolean {
+  return method === "write" || method === "restore" || method === "prune";
 }
 
 /** When run from source, it is in this folder; in a bundle, it is beside the entry point. */

@@ -6,20 +6,21 @@ import { chmod, chown, open, stat } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { TargetLocation } from "#model/backup/archive.ts";
-import type { FindToolOptions } from "#process/find-tool.ts";
-import { type ForeignFolder, O_PATH } from "#process/foreign-folder.ts";
+import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import { type ForeignFolder, O_PATH, WRITABLE_BY_OTHERS } from "#process/foreign-folder.ts";
 import { jailProgram, type JailRules } from "#process/jail/jail.ts";
 import { filesOfEntry } from "#process/jail/program-files.ts";
 import { asHttpsClient, httpsClientEnvironment } from "#process/jail/https-client.ts";
 import { fixedUser, type JailUser } from "#process/jail/user-ids.ts";
 import { NODE_FLAGS } from "#process/node-flags.ts";
+import { runCommand } from "#process/run.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { systemCodeOf } from "#base/system-error.ts";
-import { SYSTEM_FOLDER } from "./format/repository.ts";
+import { OWN_NAMES, SYSTEM_FOLDER } from "./format/repository.ts";
 import { type NewPartFile, ownHost } from "./jobs/job-host.ts";
 import { FOLDER_MODE, openTargetFolder, toTargetError } from "./stores/folder-store.ts";
-import { targetGone } from "./stores/object-store.ts";
+import { TARGET_FILE, targetGone } from "./stores/object-store.ts";
 import type { WorkerTask } from "./worker-protocol.ts";
 
 export interface WorkerPlace {
@@ -37,8 +38,9 @@ export interface WorkerParts extends AsyncDisposable {
 
 /** The worker has the descriptors of its parts from here on. */
 export const FIRST_DESCRIPTOR = 3;
-/** Guests and the daemon have priority. */
+/** Guests and the daemon have priority over bulk data. Other calls keep it too, because a user waits for them. */
 const NICENESS = 10;
+const TAKE_OVER_TIMEOUT_MS = 3_600_000;
 
 /** Undefined: the node is not root. */
 export function workerUser(): JailUser | undefined {
@@ -115,16 +117,34 @@ async function handOver(folder: ForeignFolder, { uid, gid }: JailUser): Promise<
     await folder.at(".", (path) => chown(path, uid, gid));
 }
 
+/**
+ * Gives the worker's user a target that root has copied. It changes only what the format names, and the folder itself
+ * last, so a repetition continues. A folder in which others can make links is left alone.
+ */
+export async function takeOverCopy(folder: ForeignFolder, tools: FindToolOptions, signal: AbortSignal): Promise<void> {
+  const user = workerUser();
+  // The worker says what to do if a file server refuses any of this.
+  const facts = await folder.at(".", (path) => stat(path)).catch(() => undefined);
+  if (user === undefined || facts?.uid !== 0 || (facts.mode & WRITABLE_BY_OTHERS) !== 0) return;
+  const names = await folder.list().catch((): string[] => []);
+  if (!names.includes(TARGET_FILE)) return;
+  const paths = names.filter((name) => OWN_NAMES.has(name)).map((name) => `/proc/self/fd/${FIRST_DESCRIPTOR}/${name}`);
+  const args = ["-R", "-P", "--from=0", `${user.uid}:${user.gid}`, "--", ...paths];
+  const command = { command: findTool("chown", tools), args, extra: [folder.descriptor] };
+  const { code } = await runCommand({ ...command, timeoutMs: TAKE_OVER_TIMEOUT_MS, signal });
+  if (code === 0) await succeeds(folder.at(".", (path) => chown(path, user.uid, user.gid)));
+}
+
 /** @param folder from `openPlace`, for a folder target of a node that is root. @throws BlixardError TOOL_MISSING, … */
 export function startWorker(
-  { entry, tools, runDir }: WorkerPlace & { readonly entry: string },
+  { entry, tools, runDir, isBulk }: WorkerPlace & { readonly entry: string; readonly isBulk: boolean },
   location: TargetLocation,
   parts: WorkerParts,
   folder: ForeignFolder | undefined,
 ): Promise<ChildHandle> {
   const user = workerUser();
   const extra = [...parts.descriptors.values()];
-  const rules: JailRules = { user, niceness: NICENESS, reads: filesOfEntry(entry) };
+  const rules: JailRules = { user, niceness: isBulk ? NICENESS : undefined, reads: filesOfEntry(entry) };
   const openFolder = folder && { descriptor: FIRST_DESCRIPTOR + extra.length, path: folder.name };
   const program = jailProgram(
     process.execPath,

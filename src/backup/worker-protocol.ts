@@ -66,7 +66,7 @@ export const resultSchemas = {
     removedChunks: count,
     freedBytes: count,
     isComplete: z.boolean(),
-    keepsVersions: z.optional(z.boolean()),
+    keptBytes: z.optional(count),
   }),
 } as const satisfies Record<WorkerTask["method"], z.ZodMiniType>;
 

@@ -13,7 +13,7 @@ import { systemCodeOf } from "#base/system-error.ts";
 /** Refers to a file without opening it, so a pipe does not block and a device does nothing. Node.js has no name for it. */
 export const O_PATH = 0o10000000;
 
-const WRITABLE_BY_OTHERS = 0o022;
+export const WRITABLE_BY_OTHERS = 0o022;
 const MAXIMUM_DEPTH = 2048;
 
 /**

@@ -1,12 +1,16 @@
 /** The worker of backups, with kills and a target that goes away. */
 import assert from "node:assert/strict";
-import { mkdir, readdir, readFile, readlink, stat, symlink, writeFile } from "node:fs/promises";
+import { cp, mkdir, open, readdir, readFile, readlink, rm, stat, symlink, writeFile } from "node:fs/promises";
+import { getPriority } from "node:os";
 import { join } from "node:path";
 import { it, type TestContext } from "node:test";
 import type { ArchiveProgress } from "#backup/archive.ts";
+import { withinRoots } from "#backup/within-roots.ts";
 import { MAXIMUM_SHORT_CALLS } from "#backup/worker-archive.ts";
 import { succeeds } from "#base/waiting.ts";
 import { fixedUser } from "#process/jail/user-ids.ts";
+import { runCommand } from "#process/run.ts";
+import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { runFaults } from "#test/support/archive-faults.ts";
 import {
   aRequest,
@@ -14,11 +18,12 @@ import {
   chunksOf,
   filesIn,
   folderTarget,
+  inFolder,
   readPart,
   temporaryFolder,
   workerArchive,
 } from "#test/support/archive-scene.ts";
-import { waitFor } from "#test/support/wait-for.ts";
+import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
 import { hasRoot } from "#test/support/capability.ts";
 
 const newTarget = async (context: TestContext) => folderTarget(await temporaryFolder(context));
@@ -111,6 +116,62 @@ it("gives the worker no folder behind a link, and none that has the files of oth
   const hint = new RegExp(`chown -R ${fixedUser("backups").uid} `);
   await assert.rejects(archive.prepare(folderTarget(base), call), { code: "BACKUP_TARGET_REFUSED", hint });
   for (const path of [base, join(base, "empty")]) assert.equal((await stat(path)).uid, 0);
+});
+
+it("takes over a target that root has copied, but only for an admin, and nothing behind a link", async (context) => {
+  if (!hasRoot(context)) return;
+  const [base, archive] = [await temporaryFolder(context), workerArchive()];
+  const [original, copy, other] = [join(base, "original"), join(base, "copy"), join(base, "other")];
+  await archive.prepare(folderTarget(original), call);
+  await archive.write(folderTarget(original), await aRequest(base, "one", chunksOf("a")), call);
+  await cp(original, copy, { recursive: true });
+  for (const path of [other, join(copy, "notes")]) await writeFile(path, "");
+  for (const link of ["damaged", "chunks/link"]) await symlink(other, join(copy, link));
+  const claimant = { clusterId: "new", projectId: "id", mayAdopt: true };
+  await assert.rejects(archive.prepare({ ...folderTarget(copy), claimant }, call), { hint: /chown -R/ });
+  await archive.prepare({ ...folderTarget(copy), claimant: { ...claimant, mayTakeOver: true } }, call);
+  for (const path of [other, join(copy, "notes")]) assert.equal((await stat(path)).uid, 0);
+  await rm(join(copy, "damaged"));
+  assert.equal(
+    (await archive.write(folderTarget(copy), await aRequest(base, "two", chunksOf("a")), call)).addedBytes,
+    0,
+  );
+  assert.ok((await readPart(archive, folderTarget(copy), base, "one")).equals(chunksOf("a")));
+});
+
+it("uses a folder while the mounts of other targets hang", async (context) => {
+  if (!hasRoot(context)) return;
+  const [base, end] = [await temporaryFolder(context), new AbortController()];
+  const archive = withinRoots(workerArchive(), { roots: [base], dataDirectory: "/var/lib/blixard" }, inFolder);
+  await using mounts = new AsyncDisposableStack();
+  const hanging: Promise<boolean>[] = [];
+  let endedCount = 0;
+  for (const [index, project] of ["default", "shop", "blog", "wiki", "default"].entries()) {
+    const path = join(base, `mount-${index}`);
+    await mkdir(path);
+    // No server reads this descriptor, so every request waits until it is closed.
+    mounts.defer(
+      async () => void (await runCommand({ command: "/bin/umount", args: ["--lazy", path], timeoutMs: DEADLINE_MS })),
+    );
+    const device = mounts.use(await open("/dev/fuse", "r+"));
+    const args = ["-i", "-t", "fuse", "-o", "fd=3,rootmode=40000,user_id=0,group_id=0", "silent", path];
+    await runCommandOrThrow({ command: "/bin/mount", args, extra: [device.fd], timeoutMs: DEADLINE_MS });
+    const target = { ...folderTarget(join(path, "target")), project };
+    for (const method of ["prepare", "list"] as const)
+      hanging.push(succeeds(archive[method](target, end)).finally(() => endedCount++));
+  }
+  assert.deepEqual(await archive.prepare(folderTarget(join(base, "good")), call), { isNew: true });
+  assert.equal(endedCount, 0);
+  end.abort();
+  assert.ok(!(await Promise.all(hanging)).includes(true));
+});
+
+it("gives way to guests only with bulk data, and not while a user waits for a check", async (context) => {
+  const entry = join(await temporaryFolder(context), "worker.js");
+  await writeFile(entry, `process.exit(100 + require("node:os").getPriority());`, { mode: 0o644 });
+  const [archive, target] = [workerArchive({ entry }), await newTarget(context)];
+  await assert.rejects(archive.prepare(target, call), new RegExp(`exit code ${100 + getPriority()}$`));
+  await assert.rejects(archive.prune(target, call), new RegExp(`exit code ${100 + Math.min(19, getPriority() + 10)}$`));
 });
 
 it("refuses an answer of a worker that has the wrong form", async (context) => {

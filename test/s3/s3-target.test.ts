@@ -11,7 +11,14 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
+import {
+  CreateBucketCommand,
+  DeleteObjectCommand,
+  ListObjectVersionsCommand,
+  PutBucketVersioningCommand,
+  PutObjectLockConfigurationCommand,
+  S3Client,
+} from "@aws-sdk/client-s3";
 import { openTargetStore } from "#backup/direct-archive.ts";
 import { useObjects } from "#backup/stores/target-objects.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
@@ -78,6 +85,7 @@ for (const [name, commandOf] of Object.entries(servers)) {
     let directory: string;
     let endpoint: string;
     let server: ChildHandle;
+    let client: S3Client;
 
     function targetWith(more: Partial<S3Location> = {}): TargetAccess {
       const access = {
@@ -106,7 +114,7 @@ for (const [name, commandOf] of Object.entries(servers)) {
         environment,
         parentDeathSignal: "KILL",
       });
-      const client = new S3Client({
+      client = new S3Client({
         endpoint,
         region: "us-east-1",
         forcePathStyle: true,
@@ -119,9 +127,9 @@ for (const [name, commandOf] of Object.entries(servers)) {
         waitFor(name, () => succeeds(client.send(new CreateBucketCommand({ Bucket: BUCKET })))),
       ]);
       await client.send(new CreateBucketCommand({ Bucket: "whole" }));
-      client.destroy();
     });
     after(async () => {
+      client.destroy();
       server.kill("SIGKILL");
       await server.exited;
       await rm(directory, { recursive: true });
@@ -178,6 +186,31 @@ for (const [name, commandOf] of Object.entries(servers)) {
       assert.equal((await write("two", "a b")).addedBytes, 0);
       await assertContent("two", "a b");
     });
+
+    // rclone has no versions.
+    for (const isLocked of name === "SeaweedFS" ? [false, true] : []) {
+      it(`${isLocked ? "keeps" : "frees"} deleted versions ${isLocked ? "with" : "without"} Object Lock`, async (context) => {
+        const Bucket = isLocked ? "locked" : "versions";
+        await client.send(new CreateBucketCommand({ Bucket, ObjectLockEnabledForBucket: isLocked }));
+        const Rule = { DefaultRetention: { Mode: "GOVERNANCE", Days: 1 } } as const;
+        const ObjectLockConfiguration = { ObjectLockEnabled: "Enabled", Rule } as const;
+        if (isLocked) await client.send(new PutObjectLockConfigurationCommand({ Bucket, ObjectLockConfiguration }));
+        else
+          await client.send(new PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: "Enabled" } }));
+        const scene = await prepareScene(context, async () => targetWith({ bucket: Bucket, prefix: "own" }));
+        await scene.write("one", "a b");
+        await scene.write("two", "b c");
+        await archive.delete(scene.target, ["one"], call);
+        const { freedBytes, keptBytes = 0 } = await archive.prune(scene.target, call);
+        assert.deepEqual([freedBytes > 0, keptBytes > 0, await scene.listed()], [!isLocked, isLocked, ["two"]]);
+        await scene.assertContent("two", "b c");
+        const { Versions = [], DeleteMarkers = [] } = await client.send(new ListObjectVersionsCommand({ Bucket }));
+        if (!isLocked) return assert.deepEqual([DeleteMarkers, Versions.filter(({ IsLatest }) => !IsLatest)], [[], []]);
+        for (const { Key, VersionId } of DeleteMarkers)
+          await client.send(new DeleteObjectCommand({ Bucket, Key, VersionId }));
+        await scene.assertContent("one", "a b");
+      });
+    }
 
     it("lists more objects than one reply has", async () => {
       using store = await openTargetStore(targetWith().location);

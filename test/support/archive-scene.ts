@@ -9,6 +9,7 @@ import { createDirectArchive, openTargetStore } from "#backup/direct-archive.ts"
 import { CHUNK_BYTES } from "#backup/format/manifest.ts";
 import type { ObjectStore } from "#backup/stores/object-store.ts";
 import { useObjects } from "#backup/stores/target-objects.ts";
+import { createFolderAccess } from "#backup/folder-access.ts";
 import { type ArchiveOptions, createArchive } from "#backup/worker-archive.ts";
 import type { Clock } from "#base/clock.ts";
 import { Secret } from "#base/secret.ts";
@@ -19,9 +20,12 @@ import { strictTasks } from "./strict-tasks.ts";
 
 export const call: ArchiveCall = { signal: new AbortController().signal };
 
+const tools = { path: process.env["PATH"] ?? "" };
+export const inFolder = createFolderAccess(createSystemClock(), tools);
+
 /** As a node has it. */
 export function workerArchive(options: Partial<ArchiveOptions> = {}): Archive {
-  const place = { tools: { path: process.env["PATH"] ?? "" }, runDir: tmpdir() };
+  const place = { tools, runDir: tmpdir(), inFolder };
   return createArchive({ clock: createSystemClock(), tasks: strictTasks(), ...place, ...options });
 }
 

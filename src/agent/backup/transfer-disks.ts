@@ -142,8 +142,8 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
   return backupOf(summary, { ...job, clusterId });
 }
 
-function identify({ backupId, policy, policyId }: BackupJob, { sequence }: Transfer) {
-  return { id: backupId, policy, policyId, sequence: Number(sequence) };
+function identify({ backupId, policy, policyId, series }: BackupJob, { sequence }: Transfer) {
+  return { id: backupId, policy, policyId, ...(series !== "" && { series }), sequence: Number(sequence) };
 }
 
 /** Another volume may have taken the name of one, so only the IDs count. */

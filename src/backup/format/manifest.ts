@@ -37,6 +37,7 @@ const manifestSchema = z.object({
   vmName: z.string(),
   policy: z.string(),
   policyId: z.string(),
+  series: z.optional(z.string()),
   sequence: z.int().check(z.gte(0)),
   timeMs: z.number(),
   guest: z.enum(["frozen", "running", "stopped", "none"]),

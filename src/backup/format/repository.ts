@@ -14,6 +14,7 @@ import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { succeeds } from "#base/waiting.ts";
 import { BACKUP_ID, type Claimant, isUnreadableBackup } from "#model/backup/archive.ts";
+import { removeVersionsOf } from "../stores/hidden-objects.ts";
 import {
   MAXIMUM_OBJECT_BYTES,
   nestedTarget,
@@ -39,7 +40,9 @@ import {
 
 export const BACKUPS = "backups";
 export const CHUNKS = "chunks";
-const DAMAGED = "damaged";
+export const DAMAGED = "damaged";
+export const LOCKS = "locks";
+export const OWN_NAMES: ReadonlySet<string> = new Set([TARGET_FILE, BACKUPS, CHUNKS, DAMAGED, LOCKS, TEMPORARY_FOLDER]);
 const FORMAT = "blixard-backup";
 /** File systems and file servers make these. Snapshots may have copies of the target itself. */
 export const SYSTEM_FOLDER = /^(?:lost\+found|\.snapshots?|\.zfs|[#@].*)$/;
@@ -222,6 +225,11 @@ export class Repository {
     } finally {
       await this.objects.discard(key);
     }
+  }
+
+  async deleteManifest(id: string): Promise<void> {
+    await this.objects.delete(manifestKey(id));
+    await removeVersionsOf(this.objects, manifestKey(id));
   }
 
   /** Lists the backup, after all that it needs is durable. */

@@ -9,7 +9,9 @@
 import { randomBytes } from "node:crypto";
 import { momentOf } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { BACKUPS, CHUNKS } from "../format/repository.ts";
+import { succeeds } from "#base/waiting.ts";
+import { BACKUPS, CHUNKS, LOCKS } from "../format/repository.ts";
+import { removeVersionsOf } from "../stores/hidden-objects.ts";
 import type { TargetObjects } from "../stores/target-objects.ts";
 import type { Job } from "./job.ts";
 
@@ -22,13 +24,12 @@ export interface TargetLock extends AsyncDisposable {
   confirm(): Promise<void>;
 }
 
-const LOCKS = "locks";
 const RENEWAL_MS = 30_000;
 const VALID_MS = 5 * 60_000;
 export const ABANDONED_MS = 15 * 60_000;
 /** The lock of an ended process is abandoned at this age: by then, its last requests have arrived or are lost. */
 const SETTLED_MS = RENEWAL_MS + 90_000;
-const LOCK_NAME = /^(backup|prune)-([0-9a-f]{16})-(\d+)-(\d+)-[0-9a-f]{16}$/;
+export const LOCK_NAME = /^(backup|prune)-([0-9a-f]{16})-(\d+)-(\d+)-[0-9a-f]{16}$/;
 
 export async function takeLock(
   objects: TargetObjects,
@@ -109,7 +110,8 @@ export async function takeLock(
       const isUnsettled = objects.isUnsettled((method, changed) =>
         changed.startsWith(method === "put" ? BACKUPS : CHUNKS),
       );
-      if (!isUnsettled) await objects.discard(key);
+      // A prune removes the versions that are left.
+      if (!isUnsettled && (await objects.discard(key))) await succeeds(removeVersionsOf(objects, key));
     },
   };
 }

@@ -22,7 +22,6 @@ import {
   summaryOf,
   ZEROS,
 } from "../format/manifest.ts";
-import { manifestKey } from "../format/repository.ts";
 import { CONCURRENT_CHUNKS, CONCURRENT_REQUESTS, type Job } from "./job.ts";
 import { openDisk } from "./open-disk.ts";
 import { ABANDONED_MS, takeLock, type TargetLock } from "./target-lock.ts";
@@ -71,7 +70,7 @@ export async function writeBackup(job: Job, request: WriteRequest): Promise<Back
   await repository.writeManifest(manifest);
   await lock.confirm().catch(async (error: unknown) => {
     // This process stood still, and a prune may have missed the manifest.
-    if (toBlixardError(error).code === "BACKUP_INTERRUPTED") await repository.objects.delete(manifestKey(manifest.id));
+    if (toBlixardError(error).code === "BACKUP_INTERRUPTED") await repository.deleteManifest(manifest.id);
     throw error;
   });
   return summaryOf(manifest);

@@ -100,7 +100,6 @@ export function createFolderStore(root: string): ObjectStore {
       await inFolder(dirname(key), (folder) => folder.at(basename(key), unlink));
       noteFolder(dirname(key));
     },
-    keepsVersions: () => false,
     async list(path) {
       const objects: StoredObject[] = [];
       const folders: string[] = [];

@@ -20,14 +20,43 @@ export interface ObjectStore extends Disposable {
   put(key: string, data: Buffer, signal: AbortSignal): Promise<void>;
   /** Idempotent. */
   delete(key: string, signal: AbortSignal): Promise<void>;
-  /** Returns whether a deletion has shown that the target keeps what is deleted, so that it frees no space. */
-  keepsVersions(): boolean;
+  /** Folders lack it. */
+  readonly versions?: ObjectVersions;
+  /** Asks the target to bring an object back from its archive for a while, which takes hours. Idempotent. */
+  unarchive?(key: string, signal: AbortSignal): Promise<void>;
   /** The objects directly in a folder, which is "" for the target itself. @param cursor `next` of the previous page */
   list(folder: string, cursor: string | undefined, signal: AbortSignal): Promise<ObjectPage>;
   /** Returns whether a target lies above this one. Folders lack it, because their workers see nothing above them. */
   isInOtherTarget?(signal: AbortSignal): Promise<boolean>;
   /** All that this store has changed or seen will be the same after a power failure. */
   flush(signal: AbortSignal): Promise<void>;
+}
+
+/** A bucket with versions only hides a deleted object behind a marker, and keeps its data. */
+export interface ObjectVersions {
+  /** Returns what its answers have shown so far. A server may also name versions without keeping any. */
+  evidence(): "none" | "versions" | "markers";
+  /** Lists the versions of all keys that begin with `prefix`. @param cursor `next` of the previous page */
+  list(prefix: string, cursor: VersionCursor | undefined, signal: AbortSignal): Promise<VersionPage>;
+  /** Removes a version for good. It never overrides a lock. Idempotent. */
+  remove(key: string, id: string, signal: AbortSignal): Promise<void>;
+}
+
+export interface VersionCursor {
+  readonly key: string;
+  readonly id: string | undefined;
+}
+
+export interface VersionPage {
+  readonly versions: readonly ObjectVersion[];
+  readonly next: VersionCursor | undefined;
+}
+
+export interface ObjectVersion extends Omit<StoredObject, "name"> {
+  readonly key: string;
+  readonly id: string;
+  readonly isMarker: boolean;
+  readonly isLatest: boolean;
 }
 
 export interface ObjectState {

@@ -2,25 +2,14 @@ import assert from "node:assert/strict";
 import dns from "node:dns";
 import { syncBuiltinESMExports } from "node:module";
 import { test, type TestContext } from "node:test";
-import { Secret } from "#base/secret.ts";
-import type { S3Location, TargetAccess } from "#model/backup/archive.ts";
 import { archive, prepareScene } from "#test/support/archive-contract.ts";
-import { aRequest, call, chunksOf, KEY_TEXT, keyOf } from "#test/support/archive-scene.ts";
-import { type ObjectFate, type S3Double, startS3Double } from "#test/support/s3-double.ts";
+import { aRequest, call, chunksOf } from "#test/support/archive-scene.ts";
+import { type ObjectFate, startS3Double, targetIn } from "#test/support/s3-double.ts";
 
 const CLASS = "x-amz-storage-class";
 const refusal = [403, "InvalidObjectState"] as const;
 const DEEP_ARCHIVE = { headers: { [CLASS]: "DEEP_ARCHIVE" }, refusal };
 const ARCHIVED = { code: "BACKUP_ARCHIVED", hint: /restore-object/ };
-
-function targetIn({ endpoint }: S3Double, more: Partial<S3Location> = {}): TargetAccess {
-  const access = { endpoint, reach: "nodes", accessKeyId: "id", secretAccessKey: new Secret("secret") } as const;
-  return {
-    location: { kind: "s3", bucket: "bucket", prefix: "", ...access, ...more },
-    project: "default",
-    key: keyOf(KEY_TEXT),
-  };
-}
 
 /** The bucket has the backup `one`. */
 async function aScene(context: TestContext) {
@@ -76,15 +65,36 @@ test("chunks in classes that can be read at once are neither read from the disk 
 
 for (const prefix of ["chunks/", "backups/"]) {
   test(`archived ${prefix} stop a restore and a prune with the reason, but not the next backup`, async (context) => {
-    const { target, change, writeUnchanged, assertContent, listed } = await aScene(context);
+    const { bucket, target, change, writeUnchanged, assertContent, listed } = await aScene(context);
     change(prefix, DEEP_ARCHIVE);
     await assert.rejects(assertContent("one", "a b"), ARCHIVED);
+    bucket.refuse = ({ url }) => (url?.includes("?restore") ? [403, "AccessDenied"] : undefined);
     await assert.rejects(archive.prune(target, call), ARCHIVED);
     await writeUnchanged("two");
     await assertContent("two", "a b");
     assert.ok((await listed()).includes("two"));
   });
 }
+
+test("a prune has the manifests and the lists of chunks restored from the archive, and then continues", async (context) => {
+  const { bucket, target, change, write, leaveChunks, assertContent } = await aScene(context);
+  await write("two", "c");
+  await leaveChunks("d");
+  change("chunks/", DEEP_ARCHIVE);
+  change("backups/one", DEEP_ARCHIVE);
+  change("backups/two", unusable["in an archive tier"] ?? {});
+  for (const count of [2, 4]) {
+    for (const _ of ["requested", "in progress"])
+      await assert.rejects(archive.prune(target, call), { code: "BACKUP_ARCHIVED", hint: /a later prune continues/ });
+    assert.equal(bucket.restores.size, count);
+    for (const key of bucket.restores.keys()) change(key, {});
+  }
+  const hasPeriod = ["one", "two"].map((id) => bucket.restores.get(`backups/${id}`)?.includes("<Days>"));
+  assert.deepEqual(hasPeriod, [true, false]);
+  assert.equal((await archive.prune(target, call)).removedChunks, 2);
+  change("", {});
+  await assertContent("one", "a b");
+});
 
 for (const answer of [refusal, [404, "NoSuchKey"], [403, "AccessDenied"]] as const) {
   test(`chunks that look fine are written again after a reader got ${answer[1]}`, async (context) => {
@@ -209,16 +219,6 @@ test("a job asks the wrong region only once, and without a body", async (context
   await write("two", "c d");
   assert.deepEqual(misdirected, ["GET"]);
   await assertContent("two", "c d");
-});
-
-test("a prune says if the bucket keeps what it deletes", async (context) => {
-  const { bucket, target, leaveChunks } = await aScene(context);
-  for (const keepsVersions of [false, true]) {
-    bucket.keepsVersions = keepsVersions;
-    await leaveChunks("c");
-    const pruned = await archive.prune(target, call);
-    assert.deepEqual([pruned.removedChunks, pruned.keepsVersions === true], [2, keepsVersions]);
-  }
 });
 
 test("a manifest whose content the server has lost is reported, and its chunks stay", async (context) => {

@@ -10,6 +10,7 @@ import {
   HeadObjectCommand,
   type HeadObjectOutput,
   ListObjectsV2Command,
+  RestoreObjectCommand,
   S3Client,
 } from "@aws-sdk/client-s3";
 import { BlixardError } from "#base/errors.ts";
@@ -18,9 +19,11 @@ import { guardEndpoint } from "./endpoint-guard.ts";
 import { MAXIMUM_OBJECT_BYTES, type ObjectStore, TARGET_FILE, tooLarge } from "./object-store.ts";
 import { regionNamedBy, replyOf, toTargetError } from "./s3-errors.ts";
 import { createUpload } from "./s3-upload.ts";
+import { createVersions } from "./s3-versions.ts";
 
 /** GLACIER_IR is not one of them: it can be read at once. */
 const ARCHIVE_CLASSES: ReadonlySet<string> = new Set(["GLACIER", "DEEP_ARCHIVE"]);
+const UNARCHIVED_DAYS = 30;
 const MAXIMUM_READABLE_GROUPS = 100;
 
 export function createS3Store(location: S3Location): ObjectStore {
@@ -77,7 +80,6 @@ export function createS3Store(location: S3Location): ObjectStore {
   const upload = createUpload(client, location, pathOf);
   /** Pairs of a storage class and a KMS key, of which an object could be read. */
   const readableGroups = new Set<string>();
-  let keepsVersions = false;
 
   /** Ceph and Amazon answer 403 for a missing object if the key may list only a prefix. Such a list tells them apart. */
   async function isHiddenAsDenied(key: string, refusal: unknown, abortSignal: AbortSignal): Promise<boolean> {
@@ -128,10 +130,18 @@ export function createS3Store(location: S3Location): ObjectStore {
     },
     put: (key, data, signal) => upload(key, data, signal).catch(fail),
     async delete(key, abortSignal) {
-      const reply = await client.send(new DeleteObjectCommand(objectAt(key)), { abortSignal }).catch(unlessMissing);
-      keepsVersions ||= reply?.DeleteMarker === true;
+      await client.send(new DeleteObjectCommand(objectAt(key)), { abortSignal }).catch(unlessMissing);
     },
-    keepsVersions: () => keepsVersions,
+    versions: createVersions(client, { name, bucket: Bucket, pathOf }),
+    async unarchive(key, abortSignal) {
+      const { ArchiveStatus } = await client.send(new HeadObjectCommand(objectAt(key)), { abortSignal }).catch(fail);
+      // Intelligent-Tiering moves the object back, and refuses a period.
+      const RestoreRequest = ArchiveStatus === undefined ? { Days: UNARCHIVED_DAYS } : {};
+      const command = new RestoreObjectCommand({ ...objectAt(key), RestoreRequest });
+      await client.send(command, { abortSignal }).catch((error: unknown) => {
+        if (replyOf(error).code !== "RestoreAlreadyInProgress") fail(error, key);
+      });
+    },
     async list(folder, ContinuationToken, abortSignal) {
       const Prefix = pathOf(folder === "" ? "" : `${folder}/`);
       const command = new ListObjectsV2Command({ Bucket, Prefix, Delimiter: "/", ContinuationToken });

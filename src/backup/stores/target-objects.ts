@@ -7,12 +7,15 @@ import {
   NAME_INTERVAL_MS,
   type ObjectState,
   type ObjectStore,
+  type ObjectVersion,
+  type ObjectVersions,
   type StoredObject,
   TARGET_FILE,
+  type VersionCursor,
 } from "./object-store.ts";
 
 /** The methods work like those of `ObjectStore`. Methods also throw the reason of the job's signal. */
-export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote" | "keepsVersions"> {
+export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote"> {
   get(key: string): Promise<Buffer | undefined>;
   stat(key: string): Promise<ObjectState | undefined>;
   put(key: string, data: Buffer): Promise<void>;
@@ -21,6 +24,11 @@ export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote" | "
   putChunk(key: string, data: Buffer): Promise<void>;
   delete(key: string): Promise<void>;
   list(folder: string): Promise<readonly StoredObject[]>;
+  readonly evidenceOfVersions: ObjectVersions["evidence"];
+  listVersions(prefix: string): Promise<readonly ObjectVersion[]>;
+  removeVersion(version: ObjectVersion): Promise<void>;
+  /** Returns false if the target cannot do it, or refuses. */
+  unarchive(key: string): Promise<boolean>;
   /** Undefined: it has more than one page of entries. */
   listFolders(folder: string): Promise<readonly string[] | undefined>;
   isInOtherTarget(): Promise<boolean>;
@@ -29,11 +37,11 @@ export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote" | "
   isUnsettled(isRelevant: (method: "put" | "delete", key: string) => boolean): boolean;
   /** Writes an empty object. It tries once, and briefly, because the target may be down. */
   tryMark(key: string): Promise<void>;
-  /** Tries briefly, even if the job was cancelled. */
-  discard(key: string): Promise<void>;
+  /** Tries briefly, even if the job was cancelled. Returns whether the object is gone. */
+  discard(key: string): Promise<boolean>;
 }
 
-/** A wrong address should show soon. Once a target has answered, it gets more time. */
+/** A wrong address should show soon. A server that has answered gets more time, and so does a folder on a busy disk. */
 const FIRST_CONTACT = { timeoutMs: 10_000, attempts: 2 };
 const AT_WORK = { timeoutMs: 60_000, attempts: 7 };
 /** No attempt begins later. So a request ends within 2.5 minutes, which the locks rely on. */
@@ -49,13 +57,17 @@ const FAST_CHUNK_MS = 4_000;
 
 type Change = readonly ["put" | "delete", string];
 type Work<T> = (signal: AbortSignal) => Promise<T>;
+type PageReader<Item, Cursor> = (
+  cursor: Cursor | undefined,
+  signal: AbortSignal,
+) => Promise<readonly [items: readonly Item[], next: Cursor | undefined]>;
 
 class Timeout extends BlixardError {}
 
 export function useObjects(store: ObjectStore, clock: Clock, signal: AbortSignal): TargetObjects {
-  const { name, isRemote } = store;
+  const { name, isRemote, versions } = store;
   const unsettled: Change[] = [];
-  let limits = FIRST_CONTACT;
+  let limits = isRemote ? FIRST_CONTACT : AT_WORK;
   /** After a timeout, chunks go one at a time, and each gets this long. Undefined: the link is fast enough. */
   let slowTimeoutMs: number | undefined;
   /** The chunks that wait for their turn fail with it too. */
@@ -138,32 +150,42 @@ export function useObjects(store: ObjectStore, clock: Clock, signal: AbortSignal
     );
   }
 
+  async function listAll<Item, Cursor>(what: string, readPage: PageReader<Item, Cursor>): Promise<readonly Item[]> {
+    const all: Item[] = [];
+    let cursor: Cursor | undefined;
+    do {
+      const [items, next] = await request((limited) => readPage(cursor, limited));
+      for (const item of items) all.push(item);
+      if (all.length > MAXIMUM_LISTED)
+        throw new BlixardError("BACKUP_TARGET_REFUSED", `${name} has more than ${MAXIMUM_LISTED} ${what}`);
+      cursor = next;
+    } while (cursor !== undefined);
+    return all;
+  }
+
   return {
     name,
     isRemote,
-    keepsVersions: () => store.keepsVersions(),
     getChunk: (key) => transfer((limited) => store.get(key, limited)),
     putChunk: (key, data) => transfer((limited) => store.put(key, data, limited), ["put", key]),
     get: (key) => request((limited) => store.get(key, limited)),
     stat: (key) => request((limited) => store.stat(key, limited)),
     put: (key, data) => request((limited) => store.put(key, data, limited), ["put", key]),
     delete: (key) => request((limited) => store.delete(key, limited), ["delete", key]),
-    async list(folder) {
-      const objects: StoredObject[] = [];
-      let cursor: string | undefined;
-      do {
-        const page = await request((limited) => store.list(folder, cursor, limited));
-        for (const object of page.objects) objects.push(object);
-        if (objects.length > MAXIMUM_LISTED) {
-          throw new BlixardError(
-            "BACKUP_TARGET_REFUSED",
-            `${name} has more than ${MAXIMUM_LISTED} objects in ${folder}`,
-          );
-        }
-        cursor = page.next;
-      } while (cursor !== undefined);
-      return objects;
-    },
+    list: (folder) =>
+      listAll<StoredObject, string>(`objects in ${folder}`, async (cursor, limited) => {
+        const { objects, next } = await store.list(folder, cursor, limited);
+        return [objects, next];
+      }),
+    evidenceOfVersions: () => versions?.evidence() ?? "none",
+    listVersions: (prefix) =>
+      listAll<ObjectVersion, VersionCursor>(`versions in ${prefix}`, async (cursor, limited) => {
+        const page = await versions?.list(prefix, cursor, limited);
+        return [page?.versions ?? [], page?.next];
+      }),
+    removeVersion: ({ key, id }) => request(async (limited) => versions?.remove(key, id, limited), ["delete", key]),
+    unarchive: async (key) =>
+      store.unarchive !== undefined && (await succeeds(request(async (limited) => store.unarchive?.(key, limited)))),
     async listFolders(folder) {
       const { folders, next } = await request((limited) => store.list(folder, undefined, limited));
       return next === undefined ? folders : undefined;
@@ -176,7 +198,6 @@ export function useObjects(store: ObjectStore, clock: Clock, signal: AbortSignal
       signal.throwIfAborted();
       await succeeds(attempt((limited) => store.put(key, Buffer.alloc(0), limited), FIRST_CONTACT.timeoutMs));
     },
-    discard: (key) =>
-      withDeadline(clock, DISCARD_TIMEOUT_MS, undefined, (limited) => discard(key, limited)).catch(() => undefined),
+    discard: (key) => succeeds(withDeadline(clock, DISCARD_TIMEOUT_MS, undefined, (limited) => discard(key, limited))),
   };
 }

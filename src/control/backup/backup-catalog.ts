@@ -16,7 +16,7 @@ import { backupOf } from "#kinds/declared/backup/backup-records.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { hasRole } from "#model/access/principal.ts";
-import { BACKUP_ID, type BackupSummary, type TargetAccess } from "#model/backup/archive.ts";
+import { BACKUP_ID, type BackupSummary, type Claimant, type TargetAccess } from "#model/backup/archive.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import { roomOf } from "#store/cache/check-quota.ts";
 import { readBack } from "#store/cache/read-back.ts";
@@ -43,7 +43,7 @@ const LISTING_TIMEOUT_MS = 1_800_000;
 /** The store lists at most this many backups of each target. */
 const MAXIMUM_BACKUPS = 50_000;
 /** The record of a backup with its key, if every name is as long as it can be. */
-const MAXIMUM_RECORD_BYTES = 1010;
+const MAXIMUM_RECORD_BYTES = 1030;
 const MAXIMUM_UNREADABLE = 10;
 const MAXIMUM_TEXT_LENGTH = 512;
 
@@ -54,17 +54,21 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
   /** The lists of a project are stored one at a time, because each may take the room that its quota leaves. */
   const writers = new Map<string, Slots>();
 
-  function claimOf(spec: BackupTargetSpec, project: string, mayAdopt: boolean): TargetAccess {
+  function claimOf(
+    spec: BackupTargetSpec,
+    project: string,
+    rights: Pick<Claimant, "mayAdopt" | "mayTakeOver">,
+  ): TargetAccess {
     const projectId = cache.snapshot().object(projectKind, project, project)?.metadata.id;
     if (projectId === undefined) throw projectNotFound(project);
-    return { ...accessOf(spec, project), claimant: { clusterId, projectId, mayAdopt } };
+    return { ...accessOf(spec, project), claimant: { clusterId, projectId, ...rights } };
   }
 
   async function read({ metadata, spec }: Target): Promise<Listing> {
     const place = { project: metadata.project, target: metadata.name, targetId: metadata.id, clusterId };
     try {
       const list = await withDeadline(clock, LISTING_TIMEOUT_MS, stopped, (signal) =>
-        archive.list(claimOf(spec, metadata.project, true), { signal }),
+        archive.list(claimOf(spec, metadata.project, { mayAdopt: true }), { signal }),
       );
       const { valid = [], invalid: strange = [] } = Object.groupBy(list.backups, (each) =>
         isPlausible(each) ? "valid" : "invalid",
@@ -93,8 +97,9 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
     const { project, isNew, principal } = request;
     // A key and the credentials of a bucket prove a right to the backups. The name of a folder proves nothing.
     const hasProof = !spec.noEncryption || !spec.url.startsWith("/");
-    const mayAdopt = hasProof || principal === undefined || hasRole(principal, "admin");
-    if (isNew) await archive.prepare(claimOf(spec, project, mayAdopt), { signal });
+    const isAdmin = principal === undefined || hasRole(principal, "admin");
+    const rights = { mayAdopt: hasProof || isAdmin, mayTakeOver: isAdmin };
+    if (isNew) await archive.prepare(claimOf(spec, project, rights), { signal });
     const nodes = cache.snapshot().nodes();
     const unchecked = nodes.filter(({ id, alive }) => alive && !(isNew && id === environment.nodeId));
     // More nodes would not be done in time. The others report a problem with their first backup.
@@ -191,12 +196,13 @@ function planListing(view: StoreView, target: Target, listing: Listing): Listing
 
 /** Everyone who can write to the target chooses these values. */
 function isPlausible(summary: BackupSummary): boolean {
-  const { id, clusterId, project, vmId, vmName, policy, policyId, timeMs, addedBytes, parts } = summary;
+  const { id, clusterId, project, vmId, vmName, policy, policyId, series = "", timeMs, addedBytes, parts } = summary;
   const sizes = parts.map(({ sizeBytes }) => sizeBytes);
   const numbers = [Math.round(timeMs), addedBytes, ...sizes, sizes.reduce((sum, size) => sum + size, 0)];
   return (
     BACKUP_ID.test(id) &&
     /^[a-z0-9-]{0,36}$/.test(policyId) &&
+    /^[0-9a-f]{0,16}$/.test(series) &&
     [clusterId, project, vmId, vmName, policy].every((text) => /^[a-z0-9-]{0,63}$/.test(text)) &&
     numbers.every((number) => Number.isSafeInteger(number) && number >= 0) &&
     timeMs < Date.UTC(9999, 0)

@@ -1,4 +1,5 @@
 /** Decides what a backup must contain, and which node can read that. Pure. */
+import { hash } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { type BackupSettings, BackupSettingsSchema } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
@@ -18,12 +19,16 @@ import { filesOf, requireVolume } from "./detached-volumes.ts";
 import { planVmTransfer, type TransferPlan } from "./job-run.ts";
 import { secretsForBackup } from "./plan-secrets.ts";
 
+const SERIES_LENGTH = 16;
+
 /** Returns the fields of a job that backs up this VM. A volume that is being detached no longer counts. */
 export function subjectOfVm(intent: VmIntent) {
-  const { id, name } = intent;
+  const { id, name, owner } = intent;
   const persistent = effectiveSpecOf({ intent }).disks.filter(({ kind }) => kind === "persistent");
   const disks = persistent.map((disk) => ({ name: disk.name, volumeId: disk.volume?.id ?? "" }));
-  return { vm: name, vmId: id, disks };
+  const volumeIds = disks.map(({ volumeId }) => volumeId).toSorted();
+  const series = owner?.kind === "group" ? hash("sha256", [owner.id, ...volumeIds].join()).slice(0, SERIES_LENGTH) : "";
+  return { vm: name, vmId: id, disks, series };
 }
 
 /** A detached volume takes the place of the VM, and is its only disk. */

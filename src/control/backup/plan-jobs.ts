@@ -137,7 +137,8 @@ export function planForgottenJobs(view: KindView, present: Present): readonly st
 
 /**
  * The backups in a target that their policy no longer keeps. Those of users, of deleted policies and of other clusters
- * stay. Each VM counts by itself, so a new VM with an old name never displaces the backups of the old one.
+ * stay. Each VM counts by itself, so a new VM with an old name never displaces the backups of the old one. Only the
+ * members of a group that had the same volumes count together.
  */
 export function planExpiredBackups(
   view: KindView,
@@ -149,7 +150,11 @@ export function planExpiredBackups(
   return [...policies.filter(({ spec }) => spec.target === metadata.name && !spec.paused)].flatMap((policy) => {
     // A backup that waits for its test must not displace one that is known to be good.
     const settled = backupsOfPolicy(view, policy).own.filter(({ id }) => !inUse.has(id));
-    return [...Map.groupBy(settled, ({ vmId }) => vmId).values()].flatMap((backups) =>
+    // Release 0.1.0 has recorded no series.
+    const seriesOfVms = new Map(
+      settled.filter(({ series }) => series !== "").map(({ vmId, series }) => [vmId, series]),
+    );
+    return [...Map.groupBy(settled, ({ vmId }) => seriesOfVms.get(vmId) ?? vmId).values()].flatMap((backups) =>
       planExpiry(
         backups.map((backup) => ({ ...retained(backup), volumes: existingVolumes(view, backup) })),
         retentionOf(policy.spec),

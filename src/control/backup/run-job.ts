@@ -47,6 +47,8 @@ const KEPT_IN_TRASH =
   "the store was recovered, so nothing is purged. Its disks in the trash may have new data, or none";
 const WAITS_FOR_USER =
   "the VM stays until you restore or purge its disks in `blixard trash list`, because they have the data of its volumes";
+const WHY_KEPT =
+  "because of Object Lock, credentials that may not list and delete versions, or a backup that another program has deleted";
 
 const steps: Readonly<Record<BackupJobKind, (run: JobRun) => Promise<void>>> = {
   backup: backUp,
@@ -154,8 +156,8 @@ async function backUp(run: JobRun): Promise<void> {
   if (described === undefined) throw new BlixardError("INTERNAL", "the node has not described the backup");
   // The node knows only the content. It must not name another VM or project, or say that the backup was tested.
   const { time, sequence, sizeBytes, storedBytes, guest } = described;
-  const { backupId: id, project, target, targetId, vm, vmId, policy, policyId } = run.job;
-  const ofJob = { id, project, target, targetId, vm, vmId, policy, policyId };
+  const { backupId: id, project, target, targetId, vm, vmId, policy, policyId, series } = run.job;
+  const ofJob = { id, project, target, targetId, vm, vmId, policy, policyId, series };
   const disks = listedDisks(described.disks);
   const backup = create(BackupSchema, { ...ofJob, time, sequence, sizeBytes, storedBytes, guest, disks });
   const added = `${approximateSize(Number(backup.storedBytes))} added to ${backup.target}`;
@@ -222,12 +224,11 @@ async function prune(run: JobRun): Promise<void> {
 }
 
 async function freeSpace(run: JobRun): Promise<string> {
-  const { freedBytes, isComplete, keepsVersions } = await withProgress(run, "frees space", (access, call) =>
+  const { freedBytes, isComplete, keptBytes } = await withProgress(run, "frees space", (access, call) =>
     run.archive.prune(access, call),
   );
   const rest = isComplete ? "" : ". The target is in use, so the next prune frees the rest";
-  const outcome = keepsVersions
-    ? "deleted, but the bucket keeps them as old versions until a lifecycle rule of its own removes them"
-    : "freed";
-  return `${approximateSize(freedBytes)} ${outcome}${rest}`;
+  const kept =
+    keptBytes === undefined ? "" : `. The bucket keeps ${approximateSize(keptBytes)} as old versions, ${WHY_KEPT}`;
+  return `${approximateSize(freedBytes)} freed${kept}${rest}`;
 }

@@ -1,5 +1,6 @@
 import { resolve } from "node:path";
 import type { Archive } from "#backup/archive.ts";
+import { createFolderAccess } from "#backup/folder-access.ts";
 import { withinRoots } from "#backup/within-roots.ts";
 import { createArchive } from "#backup/worker-archive.ts";
 import { resolveThroughLinks } from "#config/paths.ts";
@@ -7,7 +8,8 @@ import type { StartEnvironment } from "../node-environment.ts";
 
 /** Reads and writes targets in a worker process, and folders only where this node may keep backups. */
 export function createNodeArchive({ config, clock, telemetry, tools, runDirectory }: StartEnvironment): Archive {
-  const archive = createArchive({ clock, tasks: telemetry.tasks, tools, runDir: resolve(runDirectory) });
+  const inFolder = createFolderAccess(clock, tools);
+  const archive = createArchive({ clock, inFolder, tasks: telemetry.tasks, tools, runDir: resolve(runDirectory) });
   const dataDirectory = resolveThroughLinks(config.node.dataDir);
-  return withinRoots(archive, { roots: config.backup.folderRoots, dataDirectory });
+  return withinRoots(archive, { roots: config.backup.folderRoots, dataDirectory }, inFolder);
 }

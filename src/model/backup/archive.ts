@@ -44,6 +44,8 @@ export interface Claimant {
   readonly projectId: string;
   /** It may have a place that records no project of this cluster, as in a restore on a new one. */
   readonly mayAdopt: boolean;
+  /** It may have a folder with a target that belongs to root, because root has copied it. Default false. */
+  readonly mayTakeOver?: boolean;
 }
 
 /** Keys are not stretched, so they must be random and at least this long. */
@@ -66,6 +68,8 @@ export interface BackupDescription {
   /** Name of the policy. Empty: a user asked for it. */
   readonly policy: string;
   readonly policyId: string;
+  /** The members of a group that had the same volumes share it. */
+  readonly series?: string | undefined;
   /** A later backup has a higher number, whatever its time says. */
   readonly sequence: number;
   /** The moment that it shows. Unix time in ms. */

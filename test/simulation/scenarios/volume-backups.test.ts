@@ -14,6 +14,7 @@ import type { Request } from "../workload/calls.ts";
 import { targetSpecOf } from "../workload/object-operations.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { addTarget, MINUTE_MS } from "./backup-steps.ts";
+import { startWeb } from "./release-steps.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
 /** A file declares the VM `db` with the volume `pgdata`. The guest has written more since their backup. */
@@ -96,6 +97,36 @@ scenario("a policy keeps the last backup of a detached volume until the volume i
   await scene.volumes.deleteVolume({ name: "pgdata" });
   await scene.until("its expiry", () => countWithVolume() === 0);
 });
+
+scenario(
+  "a policy counts the members that had a volume together, but not those of a later volume with its name",
+  { nodes: 1, servers: 1 },
+  async (scene) => {
+    const { stored, addPolicy, untilQuiet } = await addTarget(scene);
+    const createVolume = () => scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+    /** Resolves with the ID of the present member when that has a backup. */
+    async function backUpMember(): Promise<string> {
+      const { id } = web.members()[0]?.intent ?? assert.fail("the group has no member");
+      await scene.until("its backup", () => stored.values().some(({ vmId }) => vmId === id)).then(untilQuiet);
+      return id;
+    }
+    const backedUp = () => [...stored.values()].map(({ vmId }) => vmId);
+    await createVolume();
+    const web = await startWeb(scene, { count: 1, canary: { seconds: 0n } }, { volumes: ["data"] });
+    await addPolicy({ keepLast: 1 });
+    await backUpMember();
+    await web.release("good").then(() => web.expectSuccess());
+    const second = await backUpMember();
+    assert.deepEqual(backedUp(), [second]);
+
+    await scene.settle(web.groups.deleteGroup({ name: "web" }));
+    await scene.volumes.deleteVolume({ name: "data" }).then(createVolume);
+    await web.groups.createGroup({ name: "web", spec: { count: 1, vm: { image: "small", volumes: ["data"] } } });
+    await scene.pass();
+    const third = await backUpMember();
+    assert.deepEqual(backedUp(), [second, third]);
+  },
+);
 
 scenario("a restore replaces neither an attached volume nor a protected one", async (scene) => {
   const { restore, detach } = await withDatabase(scene);

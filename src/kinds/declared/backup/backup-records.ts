@@ -85,6 +85,7 @@ export function backupOf(
     time: timestampFromMs(Math.round(summary.timeMs)),
     policy: summary.policy,
     policyId: summary.policyId,
+    series: summary.series ?? "",
     sequence: BigInt(summary.sequence),
     sizeBytes: BigInt(sizeBytes),
     storedBytes: BigInt(summary.addedBytes),
