@@ -337,20 +337,20 @@ function createVmAccess(
     },
     listSnapshots: async (vmId) => requireVm(vmId).readSnapshots(),
     async changeSnapshots(vmId, change) {
-      const { assignment, readSnapshots, copier } = requireVm(vmId);
+      const { assignment, readSnapshots, copies } = requireVm(vmId);
       if (assignment === undefined || assignment.role === "copy" || assignment.role === "former") throw notHere(vmId);
       try {
-        return await changeVmSnapshots(environment, copier, assignment, change);
+        return await changeVmSnapshots(environment, copies, assignment, change);
       } finally {
         await succeeds(readSnapshots());
       }
     },
     async saveGuest(vmId, signal) {
       const { hasSentTelemetry } = requireMachine(vmId).guest;
-      const { copier, guestSignals } = requireVm(vmId);
+      const { copies, guestSignals } = requireVm(vmId);
       const reason = "a template was made from the VM";
       const save = () => guestSignals.whileHalted(reason, telemetry.tracing.active(), () => runtime.save(vmId, signal));
-      return Object.assign(await copier.without(reason, save), { hasSentTelemetry });
+      return Object.assign(await copies.without(reason, save), { hasSentTelemetry });
     },
   };
 }

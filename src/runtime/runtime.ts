@@ -75,7 +75,7 @@ export interface LaunchRequest extends ClusterAddressBits {
   readonly copy?: CopyAtRest | undefined;
 }
 
-/** A guest has ended, and left its disks equal to their copy. */
+/** A guest has ended or was suspended, and has left its disks equal to their copy. */
 export interface CopyAtRest {
   readonly epoch: number;
   /** Shows the runtime whether a disk has changed since. The keys are the names of the disks. */
@@ -126,6 +126,8 @@ export interface Runtime {
    * @param when `start`: a guest is about to start from it, so the check may take longer, and ends all writes
    */
   checkCopy(vmId: string, when: "idle" | "start", onlyDisks?: readonly string[]): Promise<string | undefined>;
+  /** Works like `MachineDiskCopy.atRest`, also for a guest that an earlier daemon has seen end. */
+  readCopyAtRest(vmId: string): Promise<CopyAtRest | undefined>;
   readonly diskSets: DiskSets;
   readonly backups: DiskBackups;
   readonly volumes: Volumes;

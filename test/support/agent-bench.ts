@@ -11,6 +11,7 @@ import { createTimedHost } from "#test/support/simulated-hosts.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { type Agent, type AgentOptions, createAgent } from "#agent/agent.ts";
 import { readHostTotals } from "#agent/usage/host-totals.ts";
+import { strictTasks } from "./strict-tasks.ts";
 
 export interface AgentBench {
   readonly clock: ManualClock;
@@ -49,7 +50,7 @@ export function createAgentBench(
   const telemetry = createMemoryTelemetry({ now: () => clock.now() });
   const controlPlane = createFakeControlPlane();
   const host = createTimedHost(clock, { launch: 20, boot: bootDelayMs, shutdown: stopDelayMs });
-  const simulated = host.createRuntime(clock);
+  const simulated = host.createRuntime(clock, strictTasks());
   const launches: LaunchRequest[] = [];
   const removed: string[] = [];
   const runtime: Runtime = {

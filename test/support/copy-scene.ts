@@ -13,11 +13,10 @@ import { connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
-import { type CopyServer, createCopyServer } from "#disks/protocol/copy-server.ts";
-import { createCopyFiles } from "#disks/qemu/copy-files.ts";
-import { createDiskMirror, type DiskMirror } from "#disks/qemu/mirror-disks.ts";
-import { startWithCopy } from "#disks/qemu/mirror-state.ts";
-import { endRelay } from "#disks/qemu/relay-link.ts";
+import { type CopyReceiver, createCopyReceiver } from "#disks/protocol/copy-receiver.ts";
+import { createCopyFiles } from "#disks/protocol/copy-files.ts";
+import { startWithCopy } from "#disks/protocol/sender-state.ts";
+import { createRelayProcess, endRelay } from "#disks/qemu/relay-link.ts";
 import type { VmFiles } from "#disks/qemu/confined-qemu-img.ts";
 import { createDiskSets } from "#disks/qemu/disk-sets.ts";
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";
@@ -30,6 +29,10 @@ import { createSystemClock } from "#telemetry/system-clock.ts";
 import { launchRequest, never, testCopyPorts, testTools } from "./qemu-scene.ts";
 import { strictTasks } from "./strict-tasks.ts";
 import { diskSetId } from "./placement-fixtures.ts";
+import { type CopySender, createCopySender } from "#disks/protocol/copy-sender.ts";
+import { createBlockJobs } from "#disks/qemu/block-jobs.ts";
+import { createReceiverPorts } from "#disks/qemu/receiver-files.ts";
+import { createSenderFiles } from "#disks/qemu/sender-files.ts";
 
 interface CopyScene extends AsyncDisposable {
   readonly hosts: readonly [CopyHost, CopyHost, CopyHost];
@@ -75,12 +78,12 @@ export class CopyHost {
   whileHalted = (work: () => Promise<void>): Promise<void> => work();
   readonly #vmsDir: string;
   readonly #request: Omit<CopyRequest, "epoch">;
-  #server: CopyServer;
+  #server: CopyReceiver;
   #lastAnswer: Promise<unknown> = Promise.resolve();
   #epoch = 0;
   #lifetime = new AbortController();
   #qemu: { readonly process: ChildHandle; readonly execute: Execute; readonly guest: NbdClient } | undefined;
-  #mirror: DiskMirror | undefined;
+  #mirror: CopySender | undefined;
 
   constructor(vmsDir: string, request: Omit<CopyRequest, "epoch">) {
     this.#vmsDir = vmsDir;
@@ -89,9 +92,9 @@ export class CopyHost {
     this.#server = this.#createServer();
   }
 
-  #createServer(): CopyServer {
-    const files = createCopyFiles(this.#vmsDir, tools, testCopyPorts);
-    return createCopyServer({
+  #createServer(): CopyReceiver {
+    const files = createCopyFiles(() => createReceiverPorts(this.files, testCopyPorts));
+    return createCopyReceiver({
       ...files,
       prepare: async (request, signal) => {
         const answer = await files.prepare(request, signal);
@@ -104,7 +107,7 @@ export class CopyHost {
     return this.#qemu ?? assert.fail("no guest runs on this host");
   }
 
-  get mirror(): DiskMirror {
+  get mirror(): CopySender {
     return this.#mirror ?? assert.fail("no guest runs on this host");
   }
 
@@ -160,7 +163,7 @@ export class CopyHost {
       writable: true,
     });
     this.#qemu = { process, execute, guest: await connectNbd(connect(server.socketPath), "guest") };
-    if (copy !== undefined) await startWithCopy(directory, String(process.pid), copy, [DISK]);
+    if (copy !== undefined) await startWithCopy(createSenderFiles(directory), String(process.pid), copy, [DISK]);
     await this.startDaemon();
     await this.mirror.beforeRunning();
     return this.#qemu.guest;
@@ -170,7 +173,7 @@ export class CopyHost {
     const { qemu, mirror } = this;
     qemu.process.kill("SIGTERM");
     await qemu.process.ended;
-    mirror.onCleanExit();
+    mirror.onAtRest();
     await this.killGuest();
     return mirror.atRest();
   }
@@ -197,17 +200,23 @@ export class CopyHost {
     const { process, execute } = this.#qemu;
     this.#lifetime = new AbortController();
     const { lifetime } = this;
-    this.#mirror = createDiskMirror({
+    const jobs = createBlockJobs({
       files: this.files,
       place: { directory: this.files.directory.guest, user: undefined },
-      instanceId: String(process.pid),
-      hypervisor: process.identity,
       execute: async (command, args) => {
         if (!lifetime.aborted) this.onCommand(command, args);
         if (lifetime.aborted) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the daemon has ended");
         return execute(command, args);
       },
       disks: () => [DISK],
+      clock,
+      lifetime,
+    });
+    const relay = createRelayProcess(this.files, process.identity, clock);
+    this.#mirror = createCopySender({
+      ports: { jobs, relay, files: createSenderFiles(this.files.directory) },
+      vmId: this.files.vmId,
+      instanceId: String(process.pid),
       whileHalted: (work) => this.whileHalted(work),
       exclusively: (work) => work(),
       report: (event) => this.events.push(event),

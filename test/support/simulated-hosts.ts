@@ -4,6 +4,7 @@ import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import type { LaunchRequest, Runtime } from "#runtime/runtime.ts";
 import { createSimulatedHost } from "#runtime/simulated/create-simulated-host.ts";
 import type { SimulatedHost, SimulatedWork } from "#runtime/simulated/simulated-host.ts";
+import { strictTasks } from "./strict-tasks.ts";
 
 /** Work without a duration takes no time. */
 export function createTimedHost(clock: Clock, durationsMs: Partial<Record<SimulatedWork, number>>): SimulatedHost {
@@ -35,7 +36,7 @@ export function aLaunchRequest(vmId: string, settings: Partial<VmSpecInput> = {}
 
 /** The VM has run on this host, and is stopped. */
 export async function createRuntimeWithDisks(clock: Clock, vmId: string): Promise<Runtime> {
-  const runtime = createTimedHost(clock, {}).createRuntime(clock);
+  const runtime = createTimedHost(clock, {}).createRuntime(clock, strictTasks());
   const machine = await runtime.launch(aLaunchRequest(vmId), new AbortController().signal);
   await machine.shutdown({ timeoutMs: 0, force: true });
   return runtime;

@@ -106,7 +106,7 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   let secrets: SecretValues | undefined;
   try {
     secrets = await readSecrets(context, assignment, signal);
-    copy = await vm.copier.prepareLaunch(assignment, signal);
+    copy = await vm.copies.prepareLaunch(assignment, signal);
   } catch (error) {
     if (signal.aborted) return;
     throw error;
@@ -227,7 +227,7 @@ async function suspend(context: StepContext, order: StepOrder, superseded: Abort
   // A guest whose memory is saved already is halted, and its step only has to be completed.
   if (vm.life.observed.state !== "stopping" && !(await drainGuest(context, order, superseded))) return;
   const reason = "the VM was suspended";
-  const saving = vm.copier.without(reason, () => {
+  const saving = vm.copies.change("a suspension", () => {
     signals.guest.halted(reason, assignment.cause, clock.now());
     return suspendMachine(environment, order, target);
   });

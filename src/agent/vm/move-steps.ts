@@ -23,7 +23,7 @@ import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
 import { continueMachine, publishPorts, receiveMachine, type StepOrder } from "./step-effects.ts";
 import { claimForTransfer, markDisksAsRun } from "#disks/node/claim-disks.ts";
 import { readDiskSets, readSnapshots } from "#disks/node/disk-steps.ts";
-import { requireReachable, routeTo, whileReachable } from "#disks/node/copy-keeper.ts";
+import { requireReachable, routeTo, whileReachable } from "#disks/node/send-copy.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { errorType } from "./vm-telemetry.ts";
 import { doneReportOf, volumeDisksOf } from "#disks/rules/vm-volumes.ts";
@@ -50,7 +50,7 @@ export async function migrate(context: StepContext, order: StepOrder, signal: Ab
       // The cluster may have begun another copy already.
       await unlessStopped(
         vm,
-        vm.copier.without("a move was called off", () => target.diskCopy.end()),
+        vm.copies.without("a move was called off", () => target.diskCopy.end()),
       );
     }
     await unlessStopped(vm, target.resume());
@@ -72,7 +72,7 @@ async function transferGuest(
   const mayMove = vm.life.observed.machine?.phase === "ready";
   vm.observe(mayMove ? migrationBegan(vm.life.observed, assignment, environment.clock.now()) : vm.life.observed);
   const send = (): Promise<MigrationEnd> => sendGuest({ vm, environment }, order, target, mayMove, signal);
-  const sent = await (assignment.migration?.swap ? send() : vm.copier.without("a migration began", send));
+  const sent = await (assignment.migration?.swap ? send() : vm.copies.without("a migration began", send));
   const exit = vm.machine === target ? undefined : vm.life.observed.lastExit;
   // Whatever failed first was only a consequence.
   return sent.kind === "called_off" && exit !== undefined
@@ -169,7 +169,7 @@ async function sendGuest(
       if (!mayMove) throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
       await requireReachable(environment, migration, signal);
       // A change would miss the move's own copy, or let a guest run again that has been sent. Later changes are refused.
-      await unlessAborted(vm.copier.awaitChanges(), signal);
+      await unlessAborted(vm.copies.awaitChanges(), signal);
       // This waits for the rest of a change that an earlier daemon began.
       await environment.runtime.listSnapshots(vmId);
       const send = async (until: AbortSignal): Promise<number> => {
@@ -181,7 +181,7 @@ async function sendGuest(
           inPhase("disks", () => machine.diskCopy.begin(routeTo(environment, vmId, migration), {}, over)),
         );
       if (needsOwnCopy(migration, machine)) return whileCopied(machine, signal, fill, send);
-      if (nextDiskCopy !== undefined) await inPhase("disks", () => vm.copier.awaitReplacement(nextDiskCopy, signal));
+      if (nextDiskCopy !== undefined) await inPhase("disks", () => vm.copies.awaitReplacement(nextDiskCopy, signal));
       return send(signal);
     });
     return { kind: "arrived", haltTimeMs };

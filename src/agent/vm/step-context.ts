@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Machine, MachineEvent } from "#runtime/runtime.ts";
-import type { DiskCopier } from "#disks/node/disk-copier.ts";
+import type { VmCopies } from "#disks/node/vm-copies.ts";
 import type { GuestOffer } from "./guest-offer.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { VmImage } from "./vm-image.ts";
@@ -20,7 +20,7 @@ export interface SupervisedVm {
   readonly offer: GuestOffer | undefined;
   /** Aborted when the supervisor stops. It then no longer waits for the step. */
   readonly stopped: AbortSignal;
-  readonly copier: DiskCopier;
+  readonly copies: VmCopies;
   observe(observed: VmObservation): void;
   attach(machine: Machine): void;
   onMachineEvent(from: Machine, event: MachineEvent): void;

@@ -21,8 +21,8 @@ import type { VolumeFile } from "#disks/rules/vm-volumes.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { Machine, MachineEvent, RecoveredMachine } from "#runtime/runtime.ts";
-import { createDiskCopier, type DiskCopier } from "#disks/node/disk-copier.ts";
 import { prepareForHostShutdown } from "./drain-step.ts";
+import { createVmCopies, type VmCopies } from "#disks/node/vm-copies.ts";
 import { executeStep } from "./execute-step.ts";
 import { createGuestOffers, type GuestOffers } from "./guest-offer.ts";
 import type { GuestSignals } from "../guest/guest-signals.ts";
@@ -79,7 +79,7 @@ export interface VmSupervisor {
   mayMakeFile(file: VolumeFile): boolean;
   /** The snapshots of its disks, oldest first. From then on, the status contains their names. */
   readonly readSnapshots: () => Promise<readonly VmSnapshot[]>;
-  readonly copier: Pick<DiskCopier, "change" | "without">;
+  readonly copies: Pick<VmCopies, "change" | "without">;
   readonly guestSignals: GuestSignals;
   setChecks(checks: readonly VmCheck[]): void;
   /** Completes the steps that are due, prepares the guest, and takes no further step. @param late ends its drain */
@@ -147,7 +147,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
         (goal) => goal?.kind === "assigned" && mayRelease(goal.assignment, vm.life.observed, file),
       ),
     readSnapshots: () => readSnapshots(state),
-    copier: vm.copier,
+    copies: vm.copies,
     guestSignals: signals.guest,
     setChecks: (results) => state.update({ checks: results }),
     compare({ assignment, status }) {
@@ -182,10 +182,10 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
   let machine: Machine | undefined;
   const offers = createGuestOffers(() => life, observe, stopped);
   const signals = createVmSignals(environment, life, reported);
-  const copier = createDiskCopier(environment, stopped);
+  const copies = createVmCopies(environment, stopped);
   const vm: SupervisedVm = {
     stopped,
-    copier,
+    copies,
     get life() {
       return life;
     },
@@ -215,7 +215,7 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
   }
 
   function followCopy(): void {
-    copier.follow(life.goal.kind === "assigned" ? life.goal.assignment : undefined, unlessArriving(life, machine));
+    copies.follow(life.goal.kind === "assigned" ? life.goal.assignment : undefined, unlessArriving(life, machine));
   }
 
   function observe(observed: VmObservation): void {

@@ -67,7 +67,8 @@ function createRuntime(
   const { driver, qemuBinary, accelerator, machine, guardian, warmStart } = config.runtime;
   if (driver === "simulated") {
     const readUptimeMs = (): number => readUptimeSeconds() * 1000;
-    return createSimulatedHost({ clock, readUptimeMs, endsWithDaemon: true }).createRuntime(clock);
+    const host = createSimulatedHost({ clock, readUptimeMs, endsWithDaemon: true });
+    return host.createRuntime(clock, environment.telemetry.tasks);
   }
   const runtime = createQemuRuntime({
     ...environment,

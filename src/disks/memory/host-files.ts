@@ -3,17 +3,19 @@ import type { Clock } from "#base/clock.ts";
 import type { VmDescription } from "#model/vm/vm.ts";
 import { noSnapshots, type SnapshotRecord } from "../rules/vm-snapshot.ts";
 import type { DiskLabel } from "#runtime/runtime.ts";
-import { type DiskWrite, EMPTY, GARBAGE, type StoredDisk } from "#runtime/simulated/simulated-host.ts";
+import type { StoredDisk } from "#runtime/simulated/simulated-host.ts";
+import type { Rest, SenderFiles } from "../ports.ts";
+import { type BlockWrite, type DiskData, EMPTY_DATA, rotted, withWrite } from "./disk-data.ts";
 
 export interface DiskState {
-  content: number;
+  data: DiskData;
   sizeBytes: number;
 }
 
 /** Hard links share this object. */
 export interface DiskFile extends DiskState {
   readonly id: number;
-  syncedContent: number;
+  syncedData: DiskData;
   /** This count stands for the time of the last change. */
   changes: number;
   isCorrupt?: boolean;
@@ -30,6 +32,8 @@ export interface VmDirectory {
   copyDescription?: VmDescription | undefined;
   /** A copy consists of these files. */
   copyFiles?: ReadonlyMap<string, DiskFile> | undefined;
+  senderState?: Awaited<ReturnType<SenderFiles["readState"]>>;
+  rest?: Rest | undefined;
   isSuspended?: boolean;
   isRestoring?: boolean;
 }
@@ -67,9 +71,9 @@ export class HostFiles {
     return [...new Set([...this.vms.keys(), ...this.older.keys().map((path) => path.replace(/\.older\/\w+$/, ""))])];
   }
 
-  createFile(sizeBytes: number, content = EMPTY, snapshots: Iterable<[string, DiskState]> = []): DiskFile {
+  createFile(sizeBytes: number, data = EMPTY_DATA, snapshots: Iterable<[string, DiskState]> = []): DiskFile {
     const id = ++this.#fileCount;
-    return { id, sizeBytes, content, syncedContent: content, changes: 0, snapshots: new Map(snapshots) };
+    return { id, sizeBytes, data, syncedData: data, changes: 0, snapshots: new Map(snapshots) };
   }
 
   /** The real runtime does not sync most removals, so a power loss can undo them. */
@@ -79,11 +83,16 @@ export class HostFiles {
     return folder.delete(name);
   }
 
-  unlinkRecord(directory: VmDirectory | undefined, name: "description" | "copyFiles"): void {
-    const removed = directory?.[name];
-    if (directory === undefined || removed === undefined) return;
-    this.#remember(() => Object.assign(directory, { [name]: removed }));
-    directory[name] = undefined;
+  /** This change is not synced either. */
+  changeRecord<Name extends "description" | "copyFiles" | "senderState" | "rest">(
+    directory: VmDirectory | undefined,
+    name: Name,
+    value: VmDirectory[Name],
+  ): void {
+    if (directory === undefined || directory[name] === value) return;
+    const before = directory[name];
+    this.#remember(() => (directory[name] = before));
+    directory[name] = value;
   }
 
   #remember(undo: () => void): void {
@@ -99,7 +108,7 @@ export class HostFiles {
     const sinceMs = this.#clock.monotonicMs() - JOURNAL_MS;
     for (const { atMs, undo } of this.#unsynced.toReversed()) if (atMs > sinceMs) undo();
     this.#unsynced = [];
-    for (const [, folder] of this.#folders()) for (const file of folder.values()) file.content = file.syncedContent;
+    for (const [, folder] of this.#folders()) for (const file of folder.values()) file.data = file.syncedData;
   }
 
   storedDisks(): StoredDisk[] {
@@ -107,14 +116,17 @@ export class HostFiles {
       [...folder].map(([name, file]) => ({
         path: `${path}/${name}`,
         fileId: file.id,
-        content: file.content,
+        content: file.data.content,
         snapshots: () =>
           record.snapshots
             .filter(({ tag, disks }) => disks.includes(name) && file.snapshots.has(tag))
             .map((snapshot) => snapshot.name),
         destroy: () => void folder.delete(name),
-        rot: () => void (file.content = file.syncedContent = GARBAGE),
-        corrupt: () => void Object.assign(file, { content: GARBAGE, syncedContent: GARBAGE, isCorrupt: true }),
+        rot: () => rot(file),
+        corrupt() {
+          rot(file);
+          file.isCorrupt = true;
+        },
       })),
     );
   }
@@ -137,26 +149,22 @@ export function lastDescriptionOf(directory: VmDirectory | undefined): VmDescrip
   return directory?.description ?? directory?.copyDescription;
 }
 
-export function writeFile(file: DiskFile, { before, after }: Omit<DiskWrite, "name">, sync: boolean): void {
-  const fits = file.content !== GARBAGE && (file.content === before || file.content === after);
-  file.content = before === undefined || fits ? after : GARBAGE;
+/** A power cut loses the write until the file is synced. */
+export function writeFile(file: DiskFile, write: BlockWrite): void {
+  file.data = withWrite(file.data, write);
   file.changes++;
-  if (sync) syncFile(file);
 }
 
-export function overwriteFile(file: DiskFile, content: number): void {
-  writeFile(file, { before: undefined, after: content }, true);
+export function overwriteFile(file: DiskFile, data: DiskData): void {
+  file.data = file.syncedData = data;
+  file.changes++;
 }
 
 export function syncFile(file: DiskFile): void {
-  file.syncedContent = file.content;
+  file.syncedData = file.data;
 }
 
-/** A fingerprint changes when its disk is replaced or written to. A missing file has none. */
-export function fingerprintsOf(directory: VmDirectory | undefined, names: Iterable<string>): Map<string, string> {
-  const entries = [...names].flatMap((name) => {
-    const file = directory?.files.get(name);
-    return file === undefined ? [] : [[name, `${file.id} ${file.changes}`] as const];
-  });
-  return new Map(entries);
+function rot(file: DiskFile): void {
+  file.data = rotted(file.data);
+  file.syncedData = rotted(file.syncedData);
 }

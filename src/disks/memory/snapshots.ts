@@ -21,7 +21,7 @@ export function openSnapshotDisks(daemon: Daemon, vmId: string, around?: AroundS
     if (guest === undefined) return changeFiles(daemon, vmId, atRest, action, tag);
     const here = (): Promise<void> =>
       daemon.betweenWrites(guest, () => {
-        if (around === undefined && guest.mirror !== undefined) {
+        if (around === undefined && guest.jobs.epochs.size > 0) {
           throw new BlixardError("HYPERVISOR_FAILED", "the disks are being copied");
         }
         for (const { file } of guest.openDisks.values()) changeFile(file, action, tag);
@@ -63,13 +63,13 @@ export async function changeFiles(daemon: Daemon, vmId: string, names: readonly 
 }
 
 function changeFile(file: DiskFile, action: Action, tag: string): void {
-  if (action === "take") file.snapshots.set(tag, { content: file.content, sizeBytes: file.sizeBytes });
+  if (action === "take") file.snapshots.set(tag, { data: file.data, sizeBytes: file.sizeBytes });
   if (action === "discard" && !file.snapshots.delete(tag)) return;
   const state = action === "restore" ? file.snapshots.get(tag) : file;
   if (state === undefined) throw new BlixardError("TOOL_FAILED", `a disk has no snapshot ${tag}`);
   file.sizeBytes = state.sizeBytes;
   // Each of these changes syncs the file, and changes its fingerprint.
-  overwriteFile(file, state.content);
+  overwriteFile(file, state.data);
 }
 
 /** The VM gets a file that may have been one of its disks before. Snapshots of other VMs are removed from it. */

@@ -17,8 +17,11 @@ import {
 } from "./host-files.ts";
 import type { Daemon } from "#runtime/simulated/daemon.ts";
 import { diskMissing, type Host, requireUsable } from "#runtime/simulated/host-state.ts";
-import { openSession, sourceOf } from "./sessions.ts";
 import { adoptSnapshots, openSnapshotDisks } from "./snapshots.ts";
+import type { CopySender } from "../protocol/copy-sender.ts";
+import { openCopySession } from "../protocol/copy-session.ts";
+import { sourceOf } from "./block-device.ts";
+import type { DiskData } from "./disk-data.ts";
 
 const nameOf = ({ volumeId, diskSetId }: VolumeFile): string => `${volumeId}-${diskSetId}`;
 const fileNamed = (name: string): VolumeFile => ({ volumeId: name.slice(0, -13), diskSetId: name.slice(-12) });
@@ -27,14 +30,13 @@ const fileNamed = (name: string): VolumeFile => ({ volumeId: name.slice(0, -13),
 export function createVolumes(
   daemon: Daemon,
   withDisks: <T>(vmId: string, work: () => Promise<T>) => Promise<T>,
-  whileHalted: (guest: Guest, work: () => Promise<void>) => Promise<void>,
+  senderOf: (guest: Guest) => CopySender,
 ): Volumes {
   const { host } = daemon;
   const { files, guests, onEvent } = host;
 
   function changeDisks(guest: Guest, work: () => void): Promise<void> {
-    const change = (): Promise<void> => daemon.callHypervisor(guest).then(work);
-    return guest.mirror === undefined ? change() : whileHalted(guest, change);
+    return senderOf(guest).changeDisks(() => daemon.callHypervisor(guest).then(work));
   }
 
   function tellGuest(vmId: string, work: (guest: Guest) => void): Promise<void> {
@@ -53,14 +55,13 @@ export function createVolumes(
     if (file === undefined) throw diskMissing(name);
     await describeDisk(daemon, vmId, name, disk);
     await changeDisks(guest, () => {
-      for (const mirror of guest.mirrors) mirror.ticket = undefined;
       file.sizeBytes = Math.max(file.sizeBytes, sizeBytes);
       if (plugged !== undefined) return;
       const seen = {
         name,
         volumeId: volume.id || undefined,
         isPersistent: disk.kind === "persistent",
-        content: file.content,
+        content: file.data.content,
       };
       guest.openDisks.set(name, { ...seen, file });
       onEvent({ kind: "disks_opened", vmId, how: "plug", disks: [seen] });
@@ -145,8 +146,10 @@ export function createVolumes(
     async sendStaged(vmId, disk, copy, signal) {
       await daemon.wait("transfer", signal);
       const { files: folder, record } = files.directoryOf(vmId);
-      const staged = sourceOf(disk.name, requireUsable(folder.get(`${disk.name}.arriving`), disk.name));
-      using session = openSession(daemon, copy, signal);
+      const staged = sourceOf(disk.name, requireUsable(folder.get(`${disk.name}.arriving`), disk.name), () =>
+        daemon.wait("call"),
+      );
+      using session = openCopySession(copy, daemon.clock, signal);
       await sendVolume({ session, record }, disk, staged);
     },
     adopt: (vmId, disk) => withDisks(vmId, () => adoptStaged(daemon, vmId, disk)),
@@ -174,14 +177,14 @@ function createVolumeFiles(daemon: Daemon): VolumeFiles {
     async send(named, session) {
       const file = requireFile(host, named);
       await daemon.wait("transfer");
-      const data = Buffer.from(JSON.stringify([file.sizeBytes, file.content, [...file.snapshots]]));
+      const data = Buffer.from(JSON.stringify([file.sizeBytes, file.data, [...file.snapshots]]));
       await session.ask({ kind: "write", disk: named.diskSetId, ranges: [] }, { data });
     },
     async receive(named, request, data) {
       if (request.kind !== "write") return;
       await daemon.beforeGrowth();
       // Only `send` makes this text, which is the whole file.
-      const parts = JSON.parse(data.toString()) as [number, number, [string, DiskState][]];
+      const parts = JSON.parse(data.toString()) as [number, DiskData, [string, DiskState][]];
       storeFile(host, named, files.createFile(...parts));
     },
     // A simulated file arrives at once.

@@ -126,7 +126,7 @@ export async function removeVm(context: StepContext, { assignment, trace }: Step
   const { vmId } = assignment;
   const remove = async (): Promise<void> => {
     // A change that loses its disks halfway would fail, although it has had its effect.
-    await vm.copier.awaitChanges();
+    await vm.copies.awaitChanges();
     await keepForgottenDisks(diskSets, assignment);
     await deactivateDisks(diskSets, assignment);
     // With this still set, the report of an idle set would mean that the store has forgotten a move.

@@ -8,12 +8,12 @@ import { requireSteadyVolumes, type SnapshotChange, type VmSnapshot } from "../r
 import { guestSpecOf, volumeDisksOf } from "../rules/vm-volumes.ts";
 import { areDisksIdle } from "./claim-disks.ts";
 import type { VmEnvironment } from "#agent/vm/vm-environment.ts";
-import type { DiskCopier } from "./disk-copier.ts";
+import type { VmCopies } from "./vm-copies.ts";
 
 /** @throws BlixardError SNAPSHOT_UNSUPPORTED, VM_STATE_CONFLICT; errors of `Runtime.changeSnapshots` */
 export async function changeVmSnapshots(
   { runtime, vmTelemetry }: Pick<VmEnvironment, "runtime" | "vmTelemetry">,
-  copier: Pick<DiskCopier, "change">,
+  copies: Pick<VmCopies, "change">,
   assignment: VmAssignment,
   change: SnapshotChange,
 ): Promise<VmSnapshot> {
@@ -27,7 +27,7 @@ export async function changeVmSnapshots(
     checkSnapshotChange(assignment, change.kind);
     const { vmId, spec } = assignment;
     // If it is repeated without the copy, the operation ID prevents a second change.
-    return copier.change("a change of the snapshots", async (copy) => {
+    return copies.change("a change of the snapshots", async (copy) => {
       if (await areDisksIdle(runtime.diskSets, assignment)) throw disksNotReady(assignment);
       for (const disk of volumeDisksOf(guestSpecOf(spec))) await runtime.volumes.adopt(vmId, disk);
       return runtime.changeSnapshots(vmId, change, copy);

@@ -117,7 +117,7 @@ async function followVolume(
       const damage = await claimDisks(context, assignment);
       if (damage !== undefined) refuseArrival(context, assignment, damage);
       await volumes.stage(vmId, disk);
-      const copy = await vm.copier.change(what, async (route) => {
+      const copy = await vm.copies.change(what, async (route) => {
         if (route !== undefined)
           await withPatience(environment.clock, signal, () => volumes.sendStaged(vmId, disk, route, signal));
         return route;
@@ -126,11 +126,11 @@ async function followVolume(
     }
     case "attached":
       if (vm.machine === undefined || (pluggedBytes ?? 0) >= disk.sizeBytes) return;
-      return vm.copier.change(what, () => volumes.plug(vmId, disk));
+      return vm.copies.change(what, () => volumes.plug(vmId, disk));
     case "leaving":
       if (pluggedBytes !== undefined) {
         await volumes.unmount(vmId, disk);
-        await vm.copier.change(what, () => volumes.unplug(vmId, disk));
+        await vm.copies.change(what, () => volumes.unplug(vmId, disk));
       }
       return report("unplugged");
     case "released":
@@ -139,7 +139,7 @@ async function followVolume(
       if (volume.isRecovered === true && (await hasDisk(context, assignment, disk))) return report("unreleased");
       // The copy may still have it. A user can go back to a copy that has ended.
       if (!(await release(context, assignment, disk)))
-        return vm.copier.end(`volume ${name} is missing on the VM's node`);
+        return vm.copies.end(`volume ${name} is missing on the VM's node`);
       if (await environment.changeVolume({ ...file, kind: "stored" })) return;
       throw new BlixardError("STORE_UNAVAILABLE", "the cluster has not recorded the file on this node");
   }

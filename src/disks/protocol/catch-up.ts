@@ -3,11 +3,8 @@ import { BlixardError } from "#base/errors.ts";
 import type { SnapshotRecord } from "../rules/vm-snapshot.ts";
 import type { VolumeDisk } from "../rules/vm-volumes.ts";
 import { type CopiedDisk, type CopySession, incomingName } from "./copy-session.ts";
-
-export interface SourceDisk extends CopiedDisk {
-  /** Makes a disk of the copy equal to this snapshot. Without a tag, it sends the present content, which must not change. */
-  send(session: CopySession, target: string, tag?: string): Promise<void>;
-}
+import type { SourceDisk } from "../ports.ts";
+import { sendDifferences, withoutLock } from "./compare-disks.ts";
 
 interface CatchUp {
   readonly session: CopySession;
@@ -40,7 +37,7 @@ export async function sendVolume(catchUp: CatchUp, { name, volume }: VolumeDisk,
   const arriving = { disk: name, attempt: volume.nextSetId };
   const { disks } = await session.ask({ kind: "expect", ...arriving, sizeBytes: staged.sizeBytes });
   await sendSnapshotsOf(catchUp, staged, disks?.[0]);
-  await staged.send(session, incomingName(name));
+  await sendUnchanging(session, staged, incomingName(name));
   await session.ask({ kind: "stage", ...arriving });
 }
 
@@ -61,9 +58,15 @@ async function sendSnapshotsOf(catchUp: CatchUp, disk: SourceDisk, there: Copied
   }
   if (there.sizeBytes !== sizeBytes) await session.ask({ kind: "resize", disk: name, sizeBytes }, slow);
   for (const tag of wanted.filter((each) => !kept.includes(each))) {
-    await disk.send(session, name, tag);
+    await sendUnchanging(session, disk, name, tag);
     await session.ask({ kind: "snapshot", action: "take", tag, disks: [name] }, slow);
   }
+}
+
+/** Makes the copy's disk with this name equal to a snapshot, or to a disk that no guest has. */
+async function sendUnchanging(session: CopySession, disk: SourceDisk, name: string, tag?: string): Promise<void> {
+  using source = await disk.open(tag);
+  await sendDifferences({ name, source, session, whileLocked: withoutLock });
 }
 
 export async function sendRecord(session: CopySession, record: SnapshotRecord, timeoutMs?: number): Promise<void> {

@@ -5,7 +5,7 @@ import { causeChain } from "#base/errors.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import type { CopyRequest } from "#runtime/runtime.ts";
-import { type CopyFiles, createCopyServer, serveLocally } from "./copy-server.ts";
+import { type CopyFiles, createCopyReceiver, serveLocally } from "./copy-receiver.ts";
 import { connectedPair, openCopySession, serveCopySession } from "./copy-session.ts";
 
 test("answers do not pile up in memory if the other node does not read them", async () => {
@@ -36,8 +36,8 @@ test("a size is refused if the list of its windows would not fit into an answer"
 });
 
 test("the copy of a VM refuses requests without an epoch or an attempt", async (context) => {
-  const files: Partial<CopyFiles> = { prepare: async () => async () => {} };
-  const server = createCopyServer(files as CopyFiles);
+  const files: Partial<CopyFiles> = { prepare: async () => async () => {}, onIdle() {} };
+  const server = createCopyReceiver(files as CopyFiles);
   await server.keep({ vmId: "vm", epoch: 1, spec: parseVmSpec({ image: "demo" }) } as CopyRequest, context.signal);
   for (const [route, why] of [
     [{}, /for another copy/],

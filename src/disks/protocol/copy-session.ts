@@ -44,7 +44,7 @@ export type SessionRequest = z.output<typeof requestSchema>;
 const answerSchema = z.partial(
   z.object({
     error: z.string(),
-    disks: z.array(z.object({ name: z.string(), sizeBytes: bytes, tags: z.array(z.string()) })),
+    disks: z.array(z.object({ name: z.string(), sizeBytes: bytes, tags: z.readonly(z.array(z.string())) })),
     ticket: z.object({ port: z.int(), key: z.string() }),
   }),
 );

@@ -20,13 +20,22 @@ export function parseDiskFault(
 
 /** Finds the fault of a halted guest in the reply to `query-block`, because an earlier daemon received the event. */
 export function findDiskFault(blocks: QmpReply<"query-block">, names: readonly string[]): DiskFault {
-  const block = blocks.find((entry) => entry["io-status"] === "nospace" || entry["io-status"] === "failed");
+  const block = blocks.find(hasFailed);
   const isFull = block?.["io-status"] === "nospace";
   return {
     reason: isFull ? "disk_full" : "disk_error",
     disk: diskName(block?.inserted?.["node-name"], names),
     message: isFull ? "No space left on device" : "a write failed",
   };
+}
+
+/** QEMU remembers a failed write until the guest runs again, and then repeats it. */
+export function hasDiskFault(blocks: QmpReply<"query-block">): boolean {
+  return blocks.some(hasFailed);
+}
+
+function hasFailed(block: QmpReply<"query-block">[number]): boolean {
+  return block["io-status"] === "nospace" || block["io-status"] === "failed";
 }
 
 function diskName(node: unknown, names: readonly string[]): string {

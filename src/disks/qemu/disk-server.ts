@@ -18,12 +18,11 @@ import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import { isAlive } from "#process/identity.ts";
 import { endKeptProcess, findKeptProcess, type KeptCommand, startKeptProcess } from "#process/keeper/kept-process.ts";
 import { spawnProcess } from "#process/spawn.ts";
-import type { SourceDisk } from "../protocol/catch-up.ts";
 import type { VmFiles } from "./confined-qemu-img.ts";
 import { diskFileName } from "./vm-disks.ts";
 import { diskTables } from "#runtime/qemu/plan/disk-arguments.ts";
-import { sendDifferences, withoutLock } from "./compare-disks.ts";
-import { KEY_IDENTITY } from "./secure-nbd.ts";
+import { connectSecurely, KEY_IDENTITY } from "./secure-nbd.ts";
+import type { DiskServers, ServerAddress } from "../ports.ts";
 
 export interface ServedDisk {
   readonly name: string;
@@ -39,7 +38,6 @@ export interface CopyPorts {
 }
 
 const serverSchema = z.object({ port: z.int(), key: z.string() });
-export type DiskServer = z.output<typeof serverSchema>;
 
 /** The listener is the first one, as with systemd's socket activation. */
 const BASE_DESCRIPTOR = 4;
@@ -48,12 +46,35 @@ const RECORD_NAME = /^server-(.+)\.json$/;
 /** The relay, this node's daemon, and two that have not ended yet. */
 const MAXIMUM_CLIENTS = 4;
 
-/**
- * Accepts writes from those who have the key. It syncs each one, because QEMU does not pass on when the guest does.
- * It outlives the daemon. End the previous server of the disk first.
- * @throws BlixardError PORT_TAKEN, TOOL_MISSING, DISK_FULL
- */
-export async function startDiskServer(files: VmFiles, disk: ServedDisk, ports: CopyPorts): Promise<DiskServer> {
+/** @param baseOf returns the image below a disk */
+export function createDiskServers(
+  files: VmFiles,
+  ports: CopyPorts,
+  baseOf: (disk: string) => ServedDisk["base"],
+): DiskServers {
+  const host = { "0.0.0.0": "127.0.0.1", "::": "::1" }[ports.host] ?? ports.host;
+  return {
+    async list() {
+      const names = (await unlessMissing(readdir(files.directory.root))) ?? [];
+      return names.flatMap((name) => RECORD_NAME.exec(name)?.[1] ?? []);
+    },
+    start: (name) => startDiskServer(files, { name, base: baseOf(name) }, ports),
+    find(disk) {
+      const found = findKeptProcess(recordPathOf(files, disk), serverSchema);
+      return found !== undefined && isAlive(found.identity) ? found.note : undefined;
+    },
+    connect: async (server) =>
+      connectNbd(await connectSecurely({ ...server, host }), "", [ALLOCATION], { isGreeted: true }),
+    async end(disk) {
+      const left = await endKeptProcess(recordPathOf(files, disk), { graceMs: 0, waitsForThreads: true });
+      if (left === undefined) return;
+      throw new BlixardError("HYPERVISOR_UNRESPONSIVE", `process ${left.pid} writes to a copy, and does not end`);
+    },
+  };
+}
+
+/** It accepts writes from those who have the key, and syncs each one, because QEMU does not pass on when the guest does. */
+async function startDiskServer(files: VmFiles, disk: ServedDisk, ports: CopyPorts): Promise<ServerAddress> {
   const key = randomBytes(32).toString("hex");
   const keyFolder = await writeKey(files, disk.name, key);
   await using base = disk.base && (await open(disk.base.path, "r"));
@@ -71,39 +92,12 @@ export async function startDiskServer(files: VmFiles, disk: ServedDisk, ports: C
   return { port, key };
 }
 
-/** Undefined: none runs. */
-export function findDiskServer(files: VmFiles, disk: string): DiskServer | undefined {
-  const found = findKeptProcess(recordPathOf(files, disk), serverSchema);
-  return found !== undefined && isAlive(found.identity) ? found.note : undefined;
-}
-
-/** Returns the names of the disks that may have a server, also one of an earlier daemon. */
-export async function listServedDisks({ directory }: VmFiles): Promise<readonly string[]> {
-  const names = (await unlessMissing(readdir(directory.root))) ?? [];
-  return names.flatMap((name) => RECORD_NAME.exec(name)?.[1] ?? []);
-}
-
-/** Afterwards, it writes no more. Idempotent. @throws BlixardError HYPERVISOR_UNRESPONSIVE */
-export async function endDiskServer(files: VmFiles, disk: string): Promise<void> {
-  const left = await endKeptProcess(recordPathOf(files, disk), { graceMs: 0, waitsForThreads: true });
-  if (left === undefined) return;
-  throw new BlixardError("HYPERVISOR_UNRESPONSIVE", `process ${left.pid} writes to a copy, and does not end`);
-}
-
 function recordPathOf({ directory }: VmFiles, disk: string): string {
   return join(directory.root, `server-${disk}.json`);
 }
 
-/** Implements `SourceDisk.send`. */
-export function senderOf(files: VmFiles, disk: ServedDisk): SourceDisk["send"] {
-  return async (session, name, tag) => {
-    using source = await openUnchanging(files, disk, tag);
-    await sendDifferences({ name, source, session, whileLocked: withoutLock });
-  };
-}
-
-/** A guest may use the disk while a snapshot is read, because its tables and data never change. */
-async function openUnchanging(files: VmFiles, disk: ServedDisk, tag: string | undefined): Promise<NbdClient> {
+/** Implements `SourceDisk.open`. A guest may use the disk while a snapshot is read, because its data never changes. */
+export async function openUnchanging(files: VmFiles, disk: ServedDisk, tag: string | undefined): Promise<NbdClient> {
   await using base = disk.base && (await open(disk.base.path, "r"));
   const options = ["--read-only", ...(tag === undefined ? [] : [`--load-snapshot=snapshot.name=${tag}`])];
   const command = planServer(files, disk, options, { isShared: true });

@@ -5,7 +5,8 @@ import { isDiskFull } from "#base/system-error.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import type { VolumeFiles } from "../protocol/volumes.ts";
 import { findVolumeFile, moveToVolumeFile, prepareIncoming } from "./volume-files.ts";
-import { answerComparison, type BlockDevice, countDifferences, sendDifferences, withoutLock } from "./compare-disks.ts";
+import { answerComparison, countDifferences, sendDifferences, withoutLock } from "../protocol/compare-disks.ts";
+import type { BlockDevice } from "../ports.ts";
 
 export function createFileTransfer(vmsDir: string): Pick<VolumeFiles, "send" | "receive"> {
   return {

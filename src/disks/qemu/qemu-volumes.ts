@@ -5,7 +5,7 @@ import { sendVolume } from "../protocol/catch-up.ts";
 import { openCopySession } from "../protocol/copy-session.ts";
 import { createVmQueues } from "#runtime/vm-queues.ts";
 import type { Volumes } from "../protocol/volumes.ts";
-import { senderOf } from "./disk-server.ts";
+import { openUnchanging } from "./disk-server.ts";
 import { createFileTransfer } from "./file-transfer.ts";
 import { inspectDisk, type VmFiles } from "./confined-qemu-img.ts";
 import { prepareFileSystem } from "./file-system.ts";
@@ -60,7 +60,8 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
     async sendStaged(vmId, disk, copy, signal) {
       const files = filesOf(vmId);
       const name = stagedName(disk.name);
-      const staged = { name, ...(await inspectDisk(files, name)), send: senderOf(files, { name, base: undefined }) };
+      const open = (tag?: string) => openUnchanging(files, { name, base: undefined }, tag);
+      const staged = { name, ...(await inspectDisk(files, name)), open };
       using session = openCopySession(copy, parts().host.clock, signal);
       await sendVolume({ session, record: await readSnapshotRecord(files.directory) }, disk, staged);
     },

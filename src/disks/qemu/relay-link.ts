@@ -6,7 +6,6 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { atMost } from "#base/waiting.ts";
-import type { ByteRange } from "#nbd/nbd-client.ts";
 import { listenAtPath } from "#process/child-listener.ts";
 import { isAlive, isSameProcess, type ProcessIdentity } from "#process/identity.ts";
 import { identitySchema } from "#process/identity-schema.ts";
@@ -25,37 +24,17 @@ import type { ChildHandle } from "#process/spawn.ts";
 import type { VmFiles } from "./confined-qemu-img.ts";
 import { exists } from "./vm-disks.ts";
 import { connectToQemu } from "#runtime/qemu/monitor/qemu-socket.ts";
-import { CONTROL_SOCKET, QEMU_SOCKET, type RelayCommand, type RelaySettings } from "./relay-protocol.ts";
-import type { Ticket } from "./secure-nbd.ts";
-
-/** Methods reject with BlixardError HYPERVISOR_FAILED if the relay has ended or hangs. Disposing of it leaves the relay running. */
-export interface RelayLink extends Disposable {
-  readonly isOpen: boolean;
-  configure(settings: RelaySettings): Promise<void>;
-  setTargets(epochs: readonly number[]): Promise<void>;
-  status(epoch: number): Promise<RelayStatus>;
-  connect(epoch: number, disk: string, ticket: Ticket): Promise<void>;
-  /**
-   * No new write of the guest to this range reaches the copy during `work`.
-   * @returns the writes that were under way or held back meanwhile
-   */
-  whileLocked(epoch: number, disk: string, range: ByteRange, work: () => Promise<void>): Promise<readonly ByteRange[]>;
-  /** The guest's writes no longer wait for the copy. */
-  release(): Promise<void>;
-}
+import { CONTROL_SOCKET, QEMU_SOCKET, type RelayCommand } from "./relay-protocol.ts";
+import type { RelayLink, RelayProcess, RelaySettings } from "../ports.ts";
 
 const disksSchema = z.array(z.object({ name: z.string(), sizeBytes: z.number() }));
 const statusSchema = z.object({
-  /** The oldest write that is not confirmed has waited for this long. */
   waitingMs: z.number(),
   isConnected: z.boolean(),
   needTickets: disksSchema,
-  /** Explains why the last connection or write failed. It is empty if a write has succeeded since. */
   problem: z.string(),
-  /** Long waits that have ended since the last status. */
   waits: z.array(z.object({ startTimeMs: z.number(), timeMs: z.number() })),
 });
-export type RelayStatus = z.output<typeof statusSchema>;
 const rangesSchema = z.array(z.object({ offset: z.number(), length: z.number() }));
 const noteSchema = z.object({ hypervisor: identitySchema, settings: z.object({ disks: disksSchema }) });
 
@@ -65,8 +44,33 @@ const RECORD = "relay.json";
 const TIMEOUT_MS = 20_000;
 const MAXIMUM_LINE_BYTES = 2 ** 20;
 
-/** Ends the VM's previous relay first. @param hypervisor the relay ends with this process */
-export async function startRelay(
+/** @param hypervisor the relay ends with this process. Undefined: it has ended already */
+export function createRelayProcess(
+  files: VmFiles,
+  hypervisor: ProcessIdentity | undefined,
+  clock: Clock,
+): RelayProcess {
+  const { root } = files.directory;
+
+  /** It ignores a relay of the VM's previous QEMU. */
+  function readSettings(): RelaySettings | undefined {
+    const note = readNote(root);
+    return note && hypervisor && isSameProcess(note.hypervisor, hypervisor) ? note.settings : undefined;
+  }
+
+  return {
+    connect: async () => readSettings() && openLink(root, clock).catch(() => undefined),
+    async start(settings) {
+      if (hypervisor === undefined) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
+      return startRelay(files, hypervisor, settings, clock);
+    },
+    readSettings,
+    wasStarted: () => exists(join(root, RECORD)),
+    end: () => endRelay(root),
+  };
+}
+
+async function startRelay(
   { vmId, directory: { root, guest }, host: { confinement } }: VmFiles,
   hypervisor: ProcessIdentity,
   settings: RelaySettings,
@@ -98,24 +102,8 @@ export async function startRelay(
   }
 }
 
-/** Returns whether a relay was started, and `endRelay` has not been called since. */
-export function hasRelay(root: string): Promise<boolean> {
-  return exists(join(root, RECORD));
-}
-
 export async function endRelay(root: string): Promise<void> {
   await removeKeptProcess(join(root, RECORD), { graceMs: 0 });
-}
-
-/** Returns the settings of this QEMU's relay, even after a crash. It ignores a relay of the VM's previous QEMU. */
-export function readRelaySettings(root: string, qemu: ProcessIdentity): RelaySettings | undefined {
-  const note = readNote(root);
-  return note && isSameProcess(note.hypervisor, qemu) ? note.settings : undefined;
-}
-
-/** Undefined: this QEMU has none that runs. */
-export async function connectRelay(root: string, qemu: ProcessIdentity, clock: Clock): Promise<RelayLink | undefined> {
-  return readRelaySettings(root, qemu) && openLink(root, clock).catch(() => undefined);
 }
 
 function readNote(root: string) {
@@ -148,17 +136,11 @@ async function openLink(root: string, clock: Clock): Promise<RelayLink> {
       replaceNote(join(root, RECORD), { ...readNote(root), settings });
       await ask({ kind: "configure", settings }, z.null());
     },
-    setTargets: async (epochs) => void (await ask({ kind: "targets", epochs }, z.null())),
+    setCopies: async (epochs) => void (await ask({ kind: "targets", epochs }, z.null())),
     status: (epoch) => ask({ kind: "status", epoch }, statusSchema),
     connect: async (epoch, disk, ticket) => void (await ask({ kind: "connect", epoch, disk, ticket }, z.null())),
-    async whileLocked(epoch, disk, range, work) {
-      await ask({ kind: "lock", epoch, disk, range }, z.null());
-      const outcome = await Promise.allSettled([work()]);
-      // The answer also proves that this relay has held the lock all the time.
-      const touched = await ask({ kind: "unlock" }, rangesSchema);
-      if (outcome[0].status === "rejected") throw outcome[0].reason;
-      return touched;
-    },
+    lock: async (epoch, disk, range) => void (await ask({ kind: "lock", epoch, disk, range }, z.null())),
+    unlock: () => ask({ kind: "unlock" }, rangesSchema),
     release: async () => void (await ask({ kind: "release" }, z.null())),
     [Symbol.dispose]: () => void socket.destroy(),
   };

@@ -1,16 +1,10 @@
 /** Defines the protocol between a daemon and a relay: lines of JSON, with one answer for each command. */
 import type { ByteRange } from "#nbd/nbd-client.ts";
-import type { Ticket } from "./secure-nbd.ts";
+import type { RelaySettings, Ticket } from "../ports.ts";
 
-/** The relay's argument. */
-export interface RelaySettings {
-  readonly disks: readonly { readonly name: string; readonly sizeBytes: number }[];
-}
-
+/** `Relay` describes them. A relay outlives an upgrade of its daemon, so they keep their names. */
 export type RelayCommand =
-  /** These copies must confirm each write. A new relay confirms none until it gets this command. */
   | { readonly kind: "targets"; readonly epochs: readonly number[] }
-  /** The guest has these disks now. Those that have not changed keep their connections. */
   | { readonly kind: "configure"; readonly settings: RelaySettings }
   | { readonly kind: "status"; readonly epoch: number }
   | { readonly kind: "connect"; readonly epoch: number; readonly disk: string; readonly ticket: Ticket }

@@ -6,14 +6,7 @@ import { once } from "node:events";
 import { connect as connectTcp, type Socket } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
-
-/** Gives access to one server, for as long as that process lives. */
-export interface Ticket {
-  readonly host: string;
-  readonly port: number;
-  /** Hexadecimal. */
-  readonly key: string;
-}
+import type { Ticket } from "../ports.ts";
 
 export const KEY_IDENTITY = "blixard";
 /** The flags are "fixed newstyle" and "no zeroes". */

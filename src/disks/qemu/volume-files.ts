@@ -10,7 +10,7 @@ import { isDiskSetId } from "../rules/disk-set.ts";
 import { isObjectId } from "#model/names.ts";
 import { withDiskTags } from "../rules/vm-snapshot.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
-import { diskNamesOf, isOwn, type VolumeDisk, type VolumeFile } from "../rules/vm-volumes.ts";
+import { diskNamesOf, isOwn, type VolumeDisk, volumeDisksOf, type VolumeFile } from "../rules/vm-volumes.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { VolumeFiles } from "../protocol/volumes.ts";
@@ -186,6 +186,16 @@ export async function requireVolume(files: VmFiles, disk: VolumeDisk): Promise<v
   await withStorageErrors(() => adoptStaged(files, disk));
   const path = pathOfDisk(files, disk.name);
   if (!isOwn(disk) && !(await exists(path))) throw diskMissing(disk.name, path);
+}
+
+/** Makes all staged volumes of the VM its disks, and resolves with their names. @throws as `requireVolume` */
+export async function adoptVolumes(files: VmFiles, spec: VmSpec): Promise<readonly string[]> {
+  const adopted: string[] = [];
+  for (const disk of volumeDisksOf(spec)) {
+    if (await exists(pathOfDisk(files, stagedName(disk.name)))) adopted.push(disk.name);
+    await requireVolume(files, disk);
+  }
+  return adopted;
 }
 
 /** Implements `Volumes.release`. The file keeps its part of the VM's snapshots, in case it returns. */

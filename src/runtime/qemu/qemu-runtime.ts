@@ -22,12 +22,7 @@ import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { removeTree } from "#process/foreign-folder.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import {
-  changeSnapshots,
-  continueRestore,
-  finishSnapshots,
-  type SnapshotDisks,
-} from "#disks/protocol/change-snapshots.ts";
+import { continueRestore, finishSnapshots, type SnapshotDisks } from "#disks/protocol/change-snapshots.ts";
 import type { CopyRoute } from "../other-hosts.ts";
 import type { LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
 import { createVmQueues, takeTurn, type VmQueues } from "../vm-queues.ts";
@@ -36,10 +31,9 @@ import { createEndedGuests, type EndedGuests } from "./machine/ended-guests.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import { createGuardianLink, type GuardianLink } from "./monitor/guardian-link.ts";
-import { type CopyServer, createCopyServer } from "#disks/protocol/copy-server.ts";
-import { createCopyFiles } from "#disks/qemu/copy-files.ts";
-import { openCopySession } from "#disks/protocol/copy-session.ts";
-import { type AroundSnapshot, withCopiedSnapshots } from "#disks/protocol/copy-snapshots.ts";
+import { type CopyReceiver, createCopyReceiver } from "#disks/protocol/copy-receiver.ts";
+import { createCopyFiles } from "#disks/protocol/copy-files.ts";
+import { type AroundSnapshot, changeSnapshotsWithCopy } from "#disks/protocol/copy-snapshots.ts";
 import type { CopyPorts } from "#disks/qemu/disk-server.ts";
 import { endRelay } from "#disks/qemu/relay-link.ts";
 import { readSnapshotRecord } from "#disks/qemu/snapshot-record.ts";
@@ -65,6 +59,9 @@ import { createDiskLogFiles } from "./machine/vm-log.ts";
 import { removeLeftTap } from "./network/vm-network.ts";
 import { createDiskSets } from "#disks/qemu/disk-sets.ts";
 import { createQemuVolumes } from "#disks/qemu/qemu-volumes.ts";
+import { createReceiverPorts } from "#disks/qemu/receiver-files.ts";
+import { createSenderFiles } from "#disks/qemu/sender-files.ts";
+import { readCopyAtRest } from "#disks/protocol/sender-state.ts";
 
 export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir"> {
   /** Contains `vms/`, `vm-logs/` and `guardian/`. The caller must have locked it. */
@@ -105,7 +102,7 @@ interface RuntimeParts {
   readonly link: GuardianLink;
   readonly machines: QemuMachines;
   readonly ended: EndedGuests;
-  readonly copies: CopyServer;
+  readonly copies: CopyReceiver;
   readonly backups: QemuBackups;
   readonly bridges: Repetition;
   /** The files of a VM's disks belong to its machine, or to a change of its snapshots. */
@@ -160,6 +157,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     openCopy: async (vmId) => parts().copies.open(vmId),
     closeCopy: async (vmId) => parts().copies.close(vmId),
     checkCopy: async (vmId, when, onlyDisks) => parts().copies.check(vmId, when, onlyDisks),
+    readCopyAtRest: (vmId) => readCopyAtRest(createSenderFiles(directoryOf(vmId))),
     diskSets: createDiskSets(vmsDir, async (vmId) => {
       await parts().backups.interrupt(vmId, "a move");
       await parts().copies.end(vmId);
@@ -241,7 +239,11 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     client,
     addMachine: machines.add,
   };
-  const copies = createCopyServer(createCopyFiles(vmsDir, host, options.copyPorts));
+  const copies = createCopyReceiver(
+    createCopyFiles((vmId) =>
+      createReceiverPorts({ vmId, directory: vmDirectoryOf(vmsDir, vmId), host }, options.copyPorts),
+    ),
+  );
   const bridges = watchBridges({ guests: machines.bridged, tools, clock, tasks: telemetry.tasks, logger });
   const inOrder = createVmQueues();
   const settleDisks = (vmId: string) => continueRestore(snapshotDisksOf({ vmsDir, host, machines }, vmId));
@@ -349,9 +351,8 @@ async function changeAllSnapshots(parts: RuntimeParts, vmId: string, change: Sna
   const open = (around?: AroundSnapshot): SnapshotDisks => snapshotDisksOf(parts, vmId, around);
   // The VM may have come here from a lost node, and not have started yet.
   await parts.copies.end(vmId);
-  using session = copy && openCopySession(copy, clock, new AbortController().signal);
-  const disks = session ? await withCopiedSnapshots(open, session, parts.machines.find(vmId)?.diskCopy) : open();
-  return await changeSnapshots(disks, change, clock);
+  const files = createSenderFiles(vmDirectoryOf(parts.vmsDir, vmId));
+  return changeSnapshotsWithCopy({ open, files, running: parts.machines.find(vmId)?.diskCopy, clock }, change, copy);
 }
 
 function snapshotDisksOf(

@@ -28,10 +28,10 @@ export function createBackups(daemon: Daemon, inOrder: VmQueues): DiskBackups {
     restore: (request, signal) => alone(request.vmId, () => restore(daemon, request, inOrder), signal),
     async readVolume(version, name) {
       await daemon.beforeGrowth();
-      const { sizeBytes, content } = requireUsable(requireFile(host, version), name);
+      const { sizeBytes, data } = requireUsable(requireFile(host, version), name);
       const use = beginUse(daemon, version.volumeId);
       const from = { kind: "zeros" } as const;
-      host.parts.set(from, { use, file: host.files.createFile(sizeBytes, content) });
+      host.parts.set(from, { use, file: host.files.createFile(sizeBytes, data) });
       return { parts: [{ name, kind: "disk", sizeBytes, from }], [Symbol.asyncDispose]: use[Symbol.asyncDispose] };
     },
     async restoreVolume({ file: version, part }) {
@@ -101,7 +101,7 @@ function holdRunning(daemon: Daemon, guest: Guest): Promise<(readonly [string, D
     if (obstacle !== undefined || !guest.hasBegun || guest.hasLeft) {
       throw new BlixardError("VM_STATE_CONFLICT", `the VM's disks are busy with ${obstacle ?? "a start or a move"}`);
     }
-    return [...guest.openDisks].map(([name, { file }]) => [name, files.createFile(file.sizeBytes, file.content)]);
+    return [...guest.openDisks].map(([name, { file }]) => [name, files.createFile(file.sizeBytes, file.data)]);
   });
 }
 

@@ -2,45 +2,43 @@
 import { BlixardError } from "#base/errors.ts";
 import type { ImageFileRole } from "#model/image/image.ts";
 import type { SnapshotChange } from "#disks/rules/vm-snapshot.ts";
-import { changeSnapshots, finishSnapshots } from "#disks/protocol/change-snapshots.ts";
-import { type AroundSnapshot, withCopiedSnapshots } from "#disks/protocol/copy-snapshots.ts";
+import { finishSnapshots } from "#disks/protocol/change-snapshots.ts";
+import { type AroundSnapshot, changeSnapshotsWithCopy } from "#disks/protocol/copy-snapshots.ts";
 import type { CopyRoute } from "../other-hosts.ts";
 import type { GuestSave, LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
 import { createVmQueues, type VmQueues } from "../vm-queues.ts";
 import { createBackups } from "./backups.ts";
-import { type CopyServer, createCopyServer } from "#disks/protocol/copy-server.ts";
-import { createCopyFiles } from "#disks/memory/copy-files.ts";
-import { requireCompleteCopy } from "#disks/memory/disk-mirror.ts";
+import { type CopyReceiver, createCopyReceiver } from "#disks/protocol/copy-receiver.ts";
+import { createReceiverPorts } from "#disks/memory/receiver-files.ts";
+import { createSenderFiles } from "#disks/memory/sender-ports.ts";
+import { createCopyFiles } from "#disks/protocol/copy-files.ts";
+import { readCopyAtRest } from "#disks/protocol/sender-state.ts";
+import { GuestEndedError } from "#disks/protocol/volumes.ts";
 import { createDiskSets, removeDirectory } from "#disks/memory/disk-sets.ts";
-import type { Guest } from "./guest.ts";
 import { ROOT } from "#disks/memory/host-files.ts";
 import type { Daemon } from "./daemon.ts";
 import { endUse } from "./host-state.ts";
-import { beginGuest, launchGuest } from "./launch.ts";
+import { launchGuest } from "./launch.ts";
 import { createMachine, type SimulatedMachine } from "./machine.ts";
 import { simulatedState } from "./migration.ts";
-import { openSession } from "#disks/memory/sessions.ts";
 import { openSnapshotDisks } from "#disks/memory/snapshots.ts";
 import { createVolumes } from "#disks/memory/volumes.ts";
+import { succeeds } from "#base/waiting.ts";
 
 interface Parts {
   readonly daemon: Daemon;
-  readonly copies: CopyServer;
+  readonly copies: CopyReceiver;
   readonly machines: Map<string, SimulatedMachine>;
   /** The files of a VM's disks belong to one piece of work at a time. */
   readonly inOrder: VmQueues;
-  /** Requests to pause or resume a guest wait for work that has halted it. */
-  readonly halts: VmQueues;
 }
-
-const NEVER = new AbortController().signal;
 
 export function createRuntime(daemon: Daemon): Runtime {
   const { host } = daemon;
   const { files } = host;
-  const copies = createCopyServer(createCopyFiles(daemon));
+  const copies = createCopyReceiver(createCopyFiles((vmId) => createReceiverPorts(daemon, vmId)));
   const inOrder = createVmQueues();
-  const parts: Parts = { daemon, copies, machines: new Map(), inOrder, halts: createVmQueues() };
+  const parts: Parts = { daemon, copies, machines: new Map(), inOrder };
 
   /** Does `work` in the VM's turn, after a backup has let go of its disks. */
   function withDisks<T>(vmId: string, reason: string, work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
@@ -63,12 +61,13 @@ export function createRuntime(daemon: Daemon): Runtime {
     openCopy: copies.open,
     closeCopy: copies.close,
     checkCopy: copies.check,
+    readCopyAtRest: (vmId) => readCopyAtRest(createSenderFiles(daemon, vmId)),
     diskSets: createDiskSets(daemon, (vmId) => daemon.withoutReading(vmId, "a move", () => copies.end(vmId))),
     backups: createBackups(daemon, inOrder),
     volumes: createVolumes(
       daemon,
       (vmId, work) => withDisks(vmId, "a change of its volumes", work),
-      (guest, work) => whileHalted(parts, guest, work),
+      ({ vmId }) => requireMachine(parts, vmId).diskCopy,
     ),
     keptVmIds: () => daemon.wait("call").then(() => files.keptVmIds()),
     async describe(vmId) {
@@ -80,7 +79,7 @@ export function createRuntime(daemon: Daemon): Runtime {
     wasCopy: async (vmId) => files.vms.get(vmId)?.copyDescription !== undefined,
     remove: (vmId) => withDisks(vmId, "its removal", () => remove(parts, vmId)),
     save: (vmId, signal) => daemon.withoutReading(vmId, "a template", () => save(daemon, vmId, signal)),
-    suspend: (vmId) => withDisks(vmId, "a suspension", () => suspend(parts, vmId)),
+    suspend: (vmId) => withDisks(vmId, "a suspension", async () => requireMachine(parts, vmId).suspend()),
     isSuspended: (vmId) => daemon.wait("call").then(() => files.vms.get(vmId)?.isSuspended === true),
     listSnapshots: (vmId) => inOrder(vmId, async () => files.vms.get(vmId)?.record.snapshots ?? []),
     changeSnapshots: (vmId, change, copy) =>
@@ -95,27 +94,34 @@ export function createRuntime(daemon: Daemon): Runtime {
   };
 }
 
-function addMachine({ daemon, machines, halts }: Parts, guest: Guest): SimulatedMachine {
-  const machine = createMachine(daemon, guest, () => halts(guest.vmId, async () => {}));
-  machines.set(guest.vmId, machine);
+function findMachine({ daemon, machines }: Parts, vmId: string): SimulatedMachine | undefined {
+  return daemon.host.guests.has(vmId) ? machines.get(vmId) : undefined;
+}
+
+function requireMachine(parts: Parts, vmId: string): SimulatedMachine {
+  const machine = findMachine(parts, vmId);
+  if (machine === undefined) throw new GuestEndedError();
   return machine;
 }
 
 async function recover(parts: Parts): Promise<readonly RecoveredMachine[]> {
-  const { daemon, inOrder } = parts;
+  const { daemon, machines, inOrder } = parts;
   const { guests, exits } = daemon.host;
   await daemon.wait("call");
   const recovered: RecoveredMachine[] = [];
   for (const [vmId, end] of exits) if (!guests.has(vmId)) recovered.push({ kind: "exited", vmId, ...end });
-  const found = [...guests.values()];
-  for (const guest of found) recovered.push({ kind: "running", vmId: guest.vmId, machine: addMachine(parts, guest) });
-  for (const guest of found) {
+  const found = [...guests.values()].map((guest) => ({ guest, machine: createMachine(daemon, guest) }));
+  for (const { guest, machine } of found) {
+    machines.set(guest.vmId, machine);
+    recovered.push({ kind: "running", vmId: guest.vmId, machine });
+  }
+  for (const { guest, machine } of found) {
     // As in `planAdoption`, a guest that arrives may still belong to the other host.
-    if (guest.state === "arriving") guest.end("start_failed");
-    else if (!guest.hasBegun) await beginGuest(daemon, guest);
+    const mayGoOn = guest.state !== "arriving" && (guest.hasBegun || (await succeeds(machine.begin())));
+    if (!mayGoOn) guest.end("start_failed");
   }
   // If this fails, it is repeated before the next start or change. A restore waits for those, which know the copy.
-  for (const { vmId } of found) {
+  for (const vmId of machines.keys()) {
     inOrder(vmId, () => finishSnapshots(openSnapshotDisks(daemon, vmId))).catch(() => undefined);
   }
   return recovered;
@@ -133,7 +139,9 @@ async function launch(parts: Parts, request: LaunchRequest, signal: AbortSignal)
     await copies.close(vmId);
     await finishSnapshots(openSnapshotDisks(daemon, vmId));
   }
-  return addMachine(parts, await launchGuest(daemon, request, signal));
+  const machine = await launchGuest(daemon, request, signal);
+  parts.machines.set(vmId, machine);
+  return machine;
 }
 
 async function remove({ daemon, copies, machines }: Parts, vmId: string): Promise<void> {
@@ -148,23 +156,6 @@ async function remove({ daemon, copies, machines }: Parts, vmId: string): Promis
   await removeDirectory(daemon, host.files.vms, vmId);
   host.logFiles.removeOwn(vmId);
   await daemon.beforeChange();
-}
-
-async function suspend({ daemon, halts }: Parts, vmId: string): Promise<void> {
-  const guest = daemon.requireGuest(vmId);
-  const directory = daemon.host.files.directoryOf(vmId);
-  if (directory.isSuspended === true) return;
-  await halts(vmId, async () => {
-    await daemon.betweenWrites(guest, () => guest.halt());
-    try {
-      await daemon.beforeGrowth();
-      guest.refuseWhenGone();
-    } catch (error) {
-      if (!guest.isPaused) guest.resume();
-      throw error;
-    }
-    directory.isSuspended = true;
-  });
 }
 
 /** The files contain nothing of the guest, so a VM from this template boots with empty disks. */
@@ -192,22 +183,6 @@ async function changeAllSnapshots(parts: Parts, vmId: string, change: SnapshotCh
   const open = (around?: AroundSnapshot) => openSnapshotDisks(daemon, vmId, around);
   // The VM may have come here from a lost node, and not have started yet.
   await copies.end(vmId);
-  const guest = daemon.host.guests.get(vmId);
-  const running = guest && { whileDetached: (work: () => Promise<void>) => whileHalted(parts, guest, work) };
-  using session = copy && openSession(daemon, copy, NEVER);
-  const disks = session ? await withCopiedSnapshots(open, session, running) : open();
-  return await changeSnapshots(disks, change, daemon.clock);
-}
-
-/** The guest and its copy change without a write in between. A crash leaves the guest halted. */
-function whileHalted({ daemon, halts }: Parts, guest: Guest, work: () => Promise<void>): Promise<void> {
-  return halts(guest.vmId, async () => {
-    await daemon.betweenWrites(guest, () => guest.halt());
-    try {
-      requireCompleteCopy(guest);
-      await work();
-    } finally {
-      if (!guest.isPaused && daemon.host.files.vms.get(guest.vmId)?.isSuspended !== true) guest.resume();
-    }
-  });
+  const host = { open, files: createSenderFiles(daemon, vmId), clock: daemon.clock };
+  return changeSnapshotsWithCopy({ ...host, running: findMachine(parts, vmId)?.diskCopy }, change, copy);
 }

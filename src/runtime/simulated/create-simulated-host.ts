@@ -6,10 +6,11 @@ import { createMemoryLogFiles } from "../log-files.ts";
 import { fileOfPart } from "./backups.ts";
 import { createRuntime } from "./create-runtime.ts";
 import type { Guest } from "./guest.ts";
-import { HostFiles, JOURNAL_MS, overwriteFile, writeFile } from "#disks/memory/host-files.ts";
+import { HostFiles, JOURNAL_MS, overwriteFile } from "#disks/memory/host-files.ts";
 import { Daemon } from "./daemon.ts";
 import { endUse, type Host } from "./host-state.ts";
 import { EMPTY, type SimulatedHost, type SimulatedHostOptions } from "./simulated-host.ts";
+import { dataWith } from "#disks/memory/disk-data.ts";
 
 export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHost {
   const { clock, readUptimeMs = () => clock.monotonicMs() } = options;
@@ -23,7 +24,8 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
     logFiles: createMemoryLogFiles(clock),
     guests: new Map(),
     exits: new Map(),
-    copyServers: new Map(),
+    diskServers: new Map(),
+    power: new AbortController(),
     uses: new Map(),
     parts: new WeakMap(),
     deadline: createDeadline(clock, readUptimeMs, () => {
@@ -37,10 +39,19 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
     for (const vmId of host.uses.keys()) endUse(host, vmId, "the end of the node");
   }
 
+  const listServers = () => host.diskServers.values().flatMap((servers) => servers.values());
+
+  function killCopyProcesses(): void {
+    for (const guest of host.guests.values()) guest.jobs.relay?.kill();
+    for (const server of listServers()) server.hasEnded = true;
+    host.diskServers.clear();
+  }
+
   return {
-    createRuntime(daemonClock) {
+    createRuntime(daemonClock, tasks) {
       endUses();
-      return createRuntime(new Daemon(host, daemonClock));
+      for (const { jobs } of host.guests.values()) if (jobs.relay?.isAlive === true) jobs.relay.endLock();
+      return createRuntime(new Daemon(host, daemonClock, tasks));
     },
     guests: host.guests,
     logFiles: host.logFiles,
@@ -55,7 +66,9 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
         if (isRecent(guest.startTimeMs)) host.exits.delete(guest.vmId);
       }
       endUses();
-      host.copyServers.clear();
+      killCopyProcesses();
+      host.power.abort(NOT_NEEDED);
+      host.power = new AbortController();
       host.deadline.set(undefined);
       host.files.losePower();
     },
@@ -63,20 +76,13 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
       for (const guest of host.guests.values()) guest.end("guardian_lost");
     },
     // The other parts of a backup are the files of its image.
-    readPart: ({ kind, from }) => (kind === "disk" ? fileOfPart(host, from).content : EMPTY),
+    readPart: ({ kind, from }) => (kind === "disk" ? fileOfPart(host, from).data.content : EMPTY),
     writePart({ to }, content) {
       // A job that only verifies a backup has no file for it.
-      if (host.parts.has(to)) overwriteFile(fileOfPart(host, to), content);
+      if (host.parts.has(to)) overwriteFile(fileOfPart(host, to), dataWith(content));
     },
-    writeCopy(vmId, key, writes) {
-      const server = host.copyServers.get(vmId);
-      if (server?.key !== key || writes.some(({ name }) => !server.files.has(name))) return false;
-      for (const write of writes) {
-        const file = server.files.get(write.name);
-        if (file !== undefined) writeFile(file, write, true);
-      }
-      return true;
-    },
+    killCopyProcesses,
+    findServer: (key) => listServers().find((server) => server.key === key),
   };
 }
 

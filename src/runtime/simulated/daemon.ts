@@ -5,18 +5,24 @@ import { GuestEndedError } from "#disks/protocol/volumes.ts";
 import type { Guest } from "./guest.ts";
 import { endUse, type Host } from "./host-state.ts";
 import type { SimulatedWork } from "./simulated-host.ts";
+import type { Tasks } from "#base/tasks.ts";
+import { createVmQueues } from "../vm-queues.ts";
 
 const MONITOR_TIMEOUT_SECONDS = 30;
 
 export class Daemon {
   readonly host: Host<Guest>;
   readonly clock: Clock;
+  readonly tasks: Tasks;
+  /** Requests to pause or resume a guest wait for work that has halted it. */
+  readonly halts = createVmQueues();
   /** The disks of these VMs cannot be read for a backup, for the given reasons. */
   readonly obstacles = new Set<{ readonly vmId: string; readonly reason: string }>();
 
-  constructor(host: Host<Guest>, clock: Clock) {
+  constructor(host: Host<Guest>, clock: Clock, tasks: Tasks) {
     this.host = host;
     this.clock = clock;
+    this.tasks = tasks;
   }
 
   /** Every effect follows such a wait, so a daemon that was killed has no further effects. */
@@ -50,12 +56,16 @@ export class Daemon {
   /** Does `work` when no write waits. A hypervisor completes writes before it halts its guest or takes a snapshot. */
   async betweenWrites<T>(guest: Guest, work: () => T, signal?: AbortSignal): Promise<T> {
     await this.callHypervisor(guest);
+    await this.awaitWrites(guest, signal);
+    return work();
+  }
+
+  async awaitWrites(guest: Guest, signal?: AbortSignal): Promise<void> {
     for (let seconds = 0; guest.waitingSinceMs !== undefined; seconds++) {
       if (seconds === MONITOR_TIMEOUT_SECONDS) throw unresponsive();
       await this.clock.delay(1000, signal);
     }
     guest.refuseWhenGone();
-    return work();
   }
 
   requireGuest(vmId: string): Guest {

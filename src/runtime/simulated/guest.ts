@@ -1,31 +1,20 @@
-/** A simulated guest with its hypervisor and its relay. It needs no daemon, so it waits on the host's clock. */
+/** A simulated guest with its hypervisor. It needs no daemon, so it waits on the host's clock. */
 import type { Duplex } from "node:stream";
 import { BlixardError } from "#base/errors.ts";
 import { NOT_NEEDED } from "#base/waiting.ts";
 import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
-import type { CopyAtRest, DiskFault, GuestBoot, LaunchRequest, MachineEvent } from "../runtime.ts";
-import { type DiskFile, fingerprintsOf, syncFile, writeFile } from "#disks/memory/host-files.ts";
+import type { DiskFault, GuestBoot, LaunchRequest, MachineEvent } from "../runtime.ts";
+import { type DiskFile, syncFile, writeFile } from "#disks/memory/host-files.ts";
 import { endUse, type Host } from "./host-state.ts";
-import { type DiskWrite, GARBAGE, type GuestDisk, type SimulatedGuest } from "./simulated-host.ts";
+import { GARBAGE, type GuestDisk, type SimulatedGuest } from "./simulated-host.ts";
+import { type BlockWrite, planWrite } from "#disks/memory/disk-data.ts";
+import { GuestJobs } from "#disks/memory/guest-jobs.ts";
 
 /** `content` is what the guest has last read or written. The file may have changed by itself since. */
 export interface OpenDisk extends Omit<GuestDisk, "content"> {
   readonly file: DiskFile;
   content: number;
-}
-
-/** Simulates `disks/qemu/mirror-state.ts`. While a guest has a mirror, writes complete only when the copy has them. */
-export interface Mirror {
-  readonly epoch: number;
-  isComplete: boolean;
-  start?: "same_disks" | "other_disks" | undefined;
-  /** This permission lets the guest write to the copy. Only a daemon can get a new one. */
-  ticket?: { readonly nodeId: string; readonly key: string } | undefined;
-  /** The copy has not confirmed these writes yet. */
-  waiting?: { readonly sinceMs: number; readonly writes: readonly DiskWrite[] } | undefined;
-  /** This is called when a write begins to wait, and when the copy ends. */
-  onTrouble?: () => void;
 }
 
 /** The daemon that has the guest's machine. */
@@ -36,7 +25,6 @@ interface Observer {
 
 const CLEAN_CAUSES: ReadonlySet<VmExitCause> = new Set(["shutdown", "reboot", "completed", "program_failed"]);
 const EXIT_CODES: Partial<Record<VmExitCause, number>> = { completed: 0, program_failed: 1 };
-const RESEND_MS = 1000;
 
 export class Guest implements SimulatedGuest {
   readonly vmId: string;
@@ -49,24 +37,20 @@ export class Guest implements SimulatedGuest {
   readonly #origin: "boot" | "resume" | "arrival";
   readonly #lifetime = new AbortController();
   readonly #exit = Promise.withResolvers<VmExit>();
-  mirror: Mirror | undefined;
-  /** It is to replace `mirror`. */
-  nextMirror: Mirror | undefined;
-  /** This is set if the guest has ended cleanly. */
-  fingerprints: CopyAtRest["fingerprints"] | undefined;
+  readonly jobs: GuestJobs;
+  /** It has ended by itself, with all its writes finished. */
+  hasEndedCleanly = false;
   hasBegun = false;
   hasLeft = false;
   isHung = false;
   /** All its memory has come from the other host. */
   hasArrived = false;
-  writeCount = 0;
   #isHalted = false;
   #isPaused = false;
   #fault: DiskFault | undefined;
   #ready: MachineEvent | undefined;
   #observer: Observer | undefined;
   #waiting: { readonly sinceMs: number; readonly sync: boolean } | undefined;
-  #isResending = false;
   /** The guest does this as soon as it can run. */
   #postponed: (() => void)[] = [];
 
@@ -76,6 +60,7 @@ export class Guest implements SimulatedGuest {
     this.request = request;
     this.vmId = request.vmId;
     this.startTimeMs = host.clock.now();
+    this.jobs = new GuestJobs(host, () => this.#finishWrite());
     this.number = host.nextNumber();
     this.isSilent = host.isSilent?.(request.vmId) === true;
   }
@@ -106,8 +91,8 @@ export class Guest implements SimulatedGuest {
     return this.#isPaused;
   }
 
-  get mirrors(): readonly Mirror[] {
-    return [this.mirror, this.nextMirror].filter((mirror) => mirror !== undefined);
+  get hasDiskFault(): boolean {
+    return this.#fault !== undefined;
   }
 
   get waitingSinceMs(): number | undefined {
@@ -136,7 +121,7 @@ export class Guest implements SimulatedGuest {
     const { vmId, request } = this;
     const host = this.#host;
     this.hasBegun = true;
-    for (const disk of this.openDisks.values()) disk.content = disk.file.content;
+    for (const disk of this.openDisks.values()) disk.content = disk.file.data.content;
     if (host.reach === undefined) {
       host.logFiles.write(vmId, `simulated: this machine runs as ${request.instanceId}, and no guest writes here\n`);
     }
@@ -223,67 +208,25 @@ export class Guest implements SimulatedGuest {
 
   write(contentOf: (disk: GuestDisk) => number, { sync }: { readonly sync: boolean }): void {
     if (this.state !== "ready" || this.#waiting !== undefined || this.#host.reach === undefined) return;
-    const writes = [...this.openDisks.values()].map((disk) => {
+    const writes = new Map<string, BlockWrite>();
+    for (const disk of this.openDisks.values()) {
       const { file, ...seen } = disk;
-      const write = { name: disk.name, before: disk.content, after: contentOf(seen) };
-      writeFile(file, write, false);
-      disk.content = write.after;
-      return write;
-    });
-    this.writeCount++;
-    const sinceMs = this.#host.clock.monotonicMs();
-    this.#waiting = { sinceMs, sync };
-    for (const mirror of this.mirrors) mirror.waiting = { sinceMs, writes };
+      disk.content = contentOf(seen);
+      const write = planWrite(file.data, disk.content);
+      writeFile(file, write);
+      writes.set(disk.name, write);
+    }
+    this.#waiting = { sinceMs: this.#host.clock.monotonicMs(), sync };
     this.#host.onEvent({ kind: "written", vmId: this.vmId, disks: this.disks });
-    this.deliver();
+    this.jobs.forward(writes);
   }
 
-  /** Sends the whole content of the disks to the copy. Writes wait for that. */
-  sendDisks(mirror: Mirror): void {
-    const writes = [...this.openDisks].map(([name, { file }]) => ({ name, before: undefined, after: file.content }));
-    this.#waiting = { sinceMs: this.#host.clock.monotonicMs(), sync: false, ...this.#waiting };
-    mirror.waiting = { sinceMs: this.#waiting.sinceMs, writes };
-    this.deliver();
-  }
-
-  /** Completes the write that waits, if each copy takes it or has ended. */
-  deliver(): void {
+  #finishWrite(): void {
     const waiting = this.#waiting;
     if (waiting === undefined) return;
-    for (const mirror of this.mirrors) this.#deliverTo(mirror);
-    if (this.mirrors.some((mirror) => mirror.waiting !== undefined)) return;
     this.#waiting = undefined;
     if (waiting.sync) this.sync();
     this.#proceed();
-  }
-
-  #deliverTo(mirror: Mirror): void {
-    const { clock } = this.#host;
-    const { waiting, ticket: copy } = mirror;
-    if (waiting === undefined) return;
-    if (waiting.writes.length > 0 && !this.#send(mirror, waiting.writes)) return mirror.onTrouble?.();
-    mirror.waiting = undefined;
-    const waitedMs = clock.monotonicMs() - waiting.sinceMs;
-    if (copy !== undefined && waitedMs >= RESEND_MS) {
-      const timeMs = clock.now();
-      this.#observer?.report({ kind: "copy_waited", startTimeMs: timeMs - waitedMs, timeMs, copy });
-    }
-  }
-
-  #send(mirror: Mirror, writes: readonly DiskWrite[]): boolean {
-    if (mirror.ticket === undefined) return false;
-    const other = this.#host.reach?.(mirror.ticket.nodeId);
-    if (other?.writeCopy(this.vmId, mirror.ticket.key, writes) === true) return true;
-    if (other !== undefined) mirror.ticket = undefined;
-    else if (!this.#isResending) {
-      this.#isResending = true;
-      const resend = (): void => {
-        this.#isResending = false;
-        this.deliver();
-      };
-      this.#host.clock.delay(RESEND_MS, this.lifetime).then(resend, () => undefined);
-    }
-    return false;
   }
 
   /** No write may wait. @param only the name of one disk */
@@ -301,12 +244,12 @@ export class Guest implements SimulatedGuest {
     const isClean = CLEAN_CAUSES.has(cause) && isRunning && this.#waiting === undefined;
     const exit = { cause, exitCode: EXIT_CODES[cause], signal: undefined, timeMs: host.clock.now(), detail: "" };
     this.#waiting = undefined;
-    for (const mirror of this.mirrors) mirror.waiting = undefined;
+    this.jobs.relay?.kill();
     this.#lifetime.abort(NOT_NEEDED);
     host.guests.delete(vmId);
     host.exits.set(vmId, { instanceId: this.request.instanceId, exit });
     endUse(host, vmId, "the end of the guest");
-    if (isClean) this.fingerprints = fingerprintsOf(host.files.vms.get(vmId), this.openDisks.keys());
+    this.hasEndedCleanly = isClean;
     if (isClean) this.sync();
     this.#observer?.report({ kind: "exited", exit });
     this.#exit.resolve(exit);

@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { MemoryLogFiles } from "../log-files.ts";
 import type { DiskFile, HostFiles } from "#disks/memory/host-files.ts";
-import type { HostEvent, SimulatedGuest, SimulatedHostOptions } from "./simulated-host.ts";
+import type { HostEvent, ServedFile, SimulatedGuest, SimulatedHostOptions } from "./simulated-host.ts";
 
 export interface Host<Guest = SimulatedGuest> extends SimulatedHostOptions {
   readonly durationOf: NonNullable<SimulatedHostOptions["durationOf"]>;
@@ -14,14 +14,23 @@ export interface Host<Guest = SimulatedGuest> extends SimulatedHostOptions {
   readonly guests: Map<string, Guest>;
   /** The guardian keeps the last exit of each VM until that VM is launched again or removed. */
   readonly exits: Map<string, { readonly instanceId: string; readonly exit: VmExit }>;
-  /** These processes take the writes of guests on other hosts. Each keeps its files open. */
-  readonly copyServers: Map<string, { readonly key: string; readonly files: ReadonlyMap<string, DiskFile> }>;
+  /** The keys are the IDs of VMs, and then the names of disks. */
+  readonly diskServers: Map<string, Map<string, DiskServer>>;
+  /** It is aborted and replaced when the host loses its power. */
+  power: AbortController;
   /** Each VM has at most one reading or restore. */
   readonly uses: Map<string, DiskUse>;
   /** The keys are the `from` and `to` objects of the parts, which stay the same when a caller renames a part. */
   readonly parts: WeakMap<object, { readonly use: DiskUse; readonly file: DiskFile }>;
   readonly deadline: { readonly isPast: () => boolean; readonly set: (uptimeMs: number | undefined) => void };
   readonly nextNumber: () => number;
+}
+
+/** A process that takes the writes for one disk of a copy. It keeps its file open. */
+export interface DiskServer extends ServedFile {
+  readonly key: string;
+  readonly file: DiskFile;
+  hasEnded: boolean;
 }
 
 export interface DiskUse {

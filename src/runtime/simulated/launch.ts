@@ -3,30 +3,38 @@ import { BlixardError } from "#base/errors.ts";
 import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import type { LaunchRequest } from "../runtime.ts";
 import { Guest } from "./guest.ts";
-import { fingerprintsOf } from "#disks/memory/host-files.ts";
 import type { Daemon } from "./daemon.ts";
 import { type Host, requireUsable } from "./host-state.ts";
 import { forgetSuspension, makeDisks, planDisks } from "#disks/memory/vm-disks.ts";
+import { createSenderFiles } from "#disks/memory/sender-ports.ts";
+import { startWithCopy, withArrivedVolumes } from "#disks/protocol/sender-state.ts";
+import { createMachine, type SimulatedMachine } from "./machine.ts";
 
-export async function launchGuest(daemon: Daemon, request: LaunchRequest, signal: AbortSignal): Promise<Guest> {
+export async function launchGuest(
+  daemon: Daemon,
+  request: LaunchRequest,
+  signal: AbortSignal,
+): Promise<SimulatedMachine> {
   const { host } = daemon;
-  const { vmId, vmName, arriving } = request;
+  const { vmId, vmName, instanceId, arriving, copy } = request;
   const before = host.files.vms.get(vmId);
   if (before?.isRestoring === true && before.description === undefined) {
     throw new BlixardError("DISK_MISSING", `VM ${vmName} was not restored completely`);
   }
   if (request.forgetsMemory && arriving === undefined) await forgetSuspension(daemon, before);
-  const earlier = planDisks(request)
-    .map(({ name }) => name)
-    .filter((name) => before?.files.has(`${name}.arriving`) !== true);
+  const disks = planDisks(request);
+  const staged = disks.map(({ name }) => name).filter((name) => before?.files.has(`${name}.arriving`) === true);
   await makeDisks(daemon, request, signal);
+  const files = createSenderFiles(daemon, vmId);
+  if (copy !== undefined) await startWithCopy(files, instanceId, withArrivedVolumes(files, copy, staged), disks);
   await daemon.wait("call", signal);
   const earlierExit = host.exits.get(vmId);
-  const guest = spawn(host, request, earlier);
+  const guest = spawn(host, request);
+  const machine = createMachine(daemon, guest);
   try {
     await daemon.wait("launch", signal);
     if (host.happens("launch_fails")) throw new BlixardError("HYPERVISOR_FAILED", "the hypervisor did not start");
-    if (arriving === undefined) await beginGuest(daemon, guest);
+    if (arriving === undefined) await machine.begin();
     guest.refuseWhenGone();
   } catch (error) {
     guest.end("start_failed");
@@ -35,18 +43,11 @@ export async function launchGuest(daemon: Daemon, request: LaunchRequest, signal
     throw error;
   }
   host.exits.delete(vmId);
-  return guest;
+  return machine;
 }
 
-/** The next daemon does this if a crash came between the start of the hypervisor and that of its guest. */
-export async function beginGuest(daemon: Daemon, guest: Guest): Promise<void> {
-  if (!guest.hasEnded) await forgetSuspension(daemon, daemon.host.files.vms.get(guest.vmId));
-  if (!guest.hasEnded) guest.begin();
-}
-
-/** @param earlier names the disks, without volumes that were staged on both hosts */
-function spawn(host: Host, request: LaunchRequest, earlier: readonly string[]): Guest {
-  const { vmId, vmName, spec, arriving, copy } = request;
+function spawn(host: Host, request: LaunchRequest): Guest {
+  const { vmId, vmName, spec, arriving } = request;
   const directory = host.files.directoryOf(vmId);
   const isResumed = arriving === undefined && directory.isSuspended === true;
   if (isResumed && host.refusesMemory?.(vmId) === true) {
@@ -61,11 +62,7 @@ function spawn(host: Host, request: LaunchRequest, earlier: readonly string[]): 
   for (const { sizeBytes, ...disk } of planDisks(request)) {
     const file = requireUsable(directory.files.get(disk.name), disk.name);
     file.sizeBytes = Math.max(file.sizeBytes, sizeBytes);
-    guest.openDisks.set(disk.name, { ...disk, file, content: file.content });
-  }
-  if (copy !== undefined) {
-    const isSame = [...fingerprintsOf(directory, earlier)].every(([name, now]) => copy.fingerprints.get(name) === now);
-    guest.mirror = { epoch: copy.epoch, isComplete: true, start: isSame ? "same_disks" : "other_disks" };
+    guest.openDisks.set(disk.name, { ...disk, file, content: file.data.content });
   }
   host.guests.set(vmId, guest);
   return guest;

@@ -5,6 +5,7 @@ import { createManualClock } from "#test/support/manual-clock.ts";
 import { aLaunchRequest } from "#test/support/simulated-hosts.ts";
 import type { Machine } from "../runtime.ts";
 import { createSimulatedHost } from "./create-simulated-host.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 async function eventKinds(machine: Machine): Promise<string[]> {
   const kinds: string[] = [];
@@ -15,7 +16,7 @@ async function eventKinds(machine: Machine): Promise<string[]> {
 function start() {
   const clock = createManualClock();
   const host = createSimulatedHost({ clock });
-  return { host, runtime: host.createRuntime(clock) };
+  return { host, runtime: host.createRuntime(clock, strictTasks()) };
 }
 
 const never = new AbortController().signal;

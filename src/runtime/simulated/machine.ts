@@ -1,18 +1,24 @@
 /** One daemon sees and controls a simulated guest through this machine. */
 import { BlixardError } from "#base/errors.ts";
-import { atMost } from "#base/waiting.ts";
+import { atMost, NOT_NEEDED, succeeds } from "#base/waiting.ts";
 import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
 import { publishedPortsOf, suitsEveryNode } from "#model/vm/vm-network.ts";
 import { createMachineEvents } from "../machine-events.ts";
 import type { Hindrance, Machine, MachineEvent } from "../runtime.ts";
-import { createDiskCopy } from "#disks/memory/disk-mirror.ts";
 import type { Guest } from "./guest.ts";
 import type { Daemon } from "./daemon.ts";
 import { createMigration } from "./migration.ts";
 import { createSimulatedChannel } from "./simulated-channel.ts";
 import { forgetSuspension } from "#disks/memory/vm-disks.ts";
+import { type CopySender, createCopySender } from "#disks/protocol/copy-sender.ts";
+import { createSenderPorts } from "#disks/memory/sender-ports.ts";
 
 export interface SimulatedMachine extends Machine {
+  readonly diskCopy: CopySender;
+  /** Lets a guest run that has not run yet. */
+  begin(): Promise<void>;
+  /** Saves the guest's memory. It stays halted, unless this fails. */
+  suspend(): Promise<void>;
   /** The daemon stops, so the events end. The guest keeps running. */
   letGo(): void;
 }
@@ -21,8 +27,7 @@ export interface SimulatedMachine extends Machine {
 const FIRST_PORT = 49_152;
 const PORT_COUNT = 16_000;
 
-/** @param idle resolves when the guest is not being saved, and no snapshot is being taken */
-export function createMachine(daemon: Daemon, guest: Guest, idle: () => Promise<void>): SimulatedMachine {
+export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
   const { clock, host } = daemon;
   const { vmId, instanceId, spec } = guest.request;
   const stream = createMachineEvents();
@@ -34,7 +39,27 @@ export function createMachine(daemon: Daemon, guest: Guest, idle: () => Promise<
     () => guest.isHung || hindranceOf(guest) !== undefined,
   );
   const ports = publishedPortsOf(spec.network);
-  guest.observe({ report: stream.push, connectTelemetry: channel.connectTelemetry });
+  const stopped = new AbortController();
+  /** Resolves when the guest is not being saved, and no snapshot is being taken. */
+  const idle = (): Promise<void> => daemon.halts(vmId, async () => {});
+  const diskCopy = createCopySender({
+    ports: createSenderPorts(daemon, guest),
+    vmId,
+    instanceId,
+    clock,
+    tasks: daemon.tasks,
+    lifetime: AbortSignal.any([guest.lifetime, stopped.signal]),
+    whileHalted,
+    exclusively: (work) => daemon.withoutReading(vmId, "a change of the copy", work),
+    report: stream.push,
+  });
+  guest.observe({ report, connectTelemetry: channel.connectTelemetry });
+
+  function report(event: MachineEvent): void {
+    // A daemon that was killed records nothing.
+    if (event.kind === "exited" && guest.hasEndedCleanly) clock.delay(0).then(diskCopy.onAtRest, () => undefined);
+    stream.push(event);
+  }
 
   async function* readEvents(): AsyncGenerator<MachineEvent> {
     for await (const event of stream.events) {
@@ -44,12 +69,47 @@ export function createMachine(daemon: Daemon, guest: Guest, idle: () => Promise<
     }
   }
 
-  async function resume(): Promise<void> {
-    await idle();
+  async function beforeRunning(): Promise<void> {
     // The saved memory matches the disks only until the guest runs again.
     if (!guest.hasEnded) await forgetSuspension(daemon, host.files.vms.get(vmId));
+    if (!guest.hasEnded) await diskCopy.beforeRunning();
+  }
+
+  async function resume(): Promise<void> {
+    await idle();
+    await beforeRunning();
     await daemon.callHypervisor(guest);
     guest.resume();
+  }
+
+  /** If the guest cannot run, it is reported as paused, so the node tries again. */
+  async function runOn(): Promise<void> {
+    if (guest.isPaused || guest.hasLeft || guest.hasEnded) return;
+    if (await succeeds(beforeRunning())) guest.resume();
+    else guest.pause();
+  }
+
+  /** A crash of the daemon leaves the guest halted. */
+  function whileHalted(work: () => Promise<void>): Promise<void> {
+    return daemon.halts(vmId, async () => {
+      await daemon.betweenWrites(guest, () => guest.halt());
+      try {
+        await work();
+      } finally {
+        if (host.files.vms.get(vmId)?.isSuspended !== true) await runOn();
+      }
+    });
+  }
+
+  async function suspend(): Promise<void> {
+    const directory = host.files.directoryOf(vmId);
+    if (directory.isSuspended === true) return;
+    await whileHalted(async () => {
+      await daemon.beforeGrowth();
+      guest.refuseWhenGone();
+      directory.isSuspended = true;
+      if (!guest.hasDiskFault) diskCopy.onAtRest();
+    });
   }
 
   async function kill(cause: VmExitCause): Promise<VmExit> {
@@ -71,8 +131,13 @@ export function createMachine(daemon: Daemon, guest: Guest, idle: () => Promise<
     mustReport: guest.request.image.guestAgent && !guest.isSilent,
     readinessSoFar: "hypervisor",
     events: readEvents(),
-    migration: createMigration(daemon, guest),
-    diskCopy: createDiskCopy(daemon, guest),
+    migration: createMigration(daemon, guest, { beforeRunning, requireComplete: diskCopy.requireComplete }),
+    diskCopy,
+    async begin() {
+      await beforeRunning();
+      if (!guest.hasEnded) guest.begin();
+    },
+    suspend,
     guest: channel,
     async pause() {
       await idle();
@@ -103,7 +168,10 @@ export function createMachine(daemon: Daemon, guest: Guest, idle: () => Promise<
     hindrance: async () => hindranceOf(guest),
     console: () => Promise.reject(notSimulated("console")),
     ssh: () => Promise.reject(notSimulated("ssh server")),
-    letGo: stream.close,
+    letGo() {
+      stopped.abort(NOT_NEEDED);
+      stream.close();
+    },
   };
 }
 

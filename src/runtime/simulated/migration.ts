@@ -1,13 +1,12 @@
 /** Sends a guest to another host, and receives one, as in `qemu/transfer/`. */
 import { BlixardError } from "#base/errors.ts";
-import { serveLocally } from "#disks/protocol/copy-server.ts";
+import { serveLocally } from "#disks/protocol/copy-receiver.ts";
 import { type ConnectChannel, MEMORY_CHANNEL } from "../other-hosts.ts";
 import type { GuestState, MachineMigration } from "../runtime.ts";
-import { requireCompleteCopy } from "#disks/memory/disk-mirror.ts";
 import type { Guest } from "./guest.ts";
 import type { Daemon } from "./daemon.ts";
-import { openSession } from "#disks/memory/sessions.ts";
-import { forgetSuspension } from "#disks/memory/vm-disks.ts";
+import type { CopySender } from "#disks/protocol/copy-sender.ts";
+import { openCopySession } from "#disks/protocol/copy-session.ts";
 
 export const simulatedState: GuestState = {
   machine: {
@@ -28,8 +27,11 @@ const MAXIMUM_SILENCE_MS = 5_000;
 /** The memory stands for the devices, which must be the same on both hosts. */
 const memoryOf = (guest: Guest): string => [...guest.openDisks.keys()].toSorted().join(" ");
 
-export function createMigration(daemon: Daemon, guest: Guest): MachineMigration {
-  const { host } = daemon;
+export function createMigration(
+  daemon: Daemon,
+  guest: Guest,
+  { beforeRunning, requireComplete }: Pick<CopySender, "beforeRunning" | "requireComplete">,
+): MachineMigration {
   const { vmId } = guest;
 
   function requireArriving(): void {
@@ -44,7 +46,7 @@ export function createMigration(daemon: Daemon, guest: Guest): MachineMigration 
       const send = (): Promise<number> => sendGuest(daemon, guest, connect, signal);
       const haltTimeMs = await daemon.withoutReading(vmId, "a move", send);
       // The store may not have heard yet that the copy has failed.
-      if (guest.openDisks.size > 0) requireCompleteCopy(guest);
+      if (guest.openDisks.size > 0) await requireComplete();
       return haltTimeMs;
     },
     async openArrival() {
@@ -58,7 +60,7 @@ export function createMigration(daemon: Daemon, guest: Guest): MachineMigration 
       });
     },
     async arrive() {
-      await forgetSuspension(daemon, host.files.vms.get(vmId));
+      await beforeRunning();
       await daemon.callHypervisor(guest);
       requireArriving();
       if (!guest.hasArrived) throw new BlixardError("HYPERVISOR_FAILED", "the guest has not arrived completely");
@@ -73,11 +75,7 @@ export function createMigration(daemon: Daemon, guest: Guest): MachineMigration 
 async function sendGuest(daemon: Daemon, guest: Guest, connect: ConnectChannel, signal: AbortSignal): Promise<number> {
   if (guest.state === "booting" || guest.isPaused)
     throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
-  using memory = openSession(
-    daemon,
-    { epoch: 0, nodeId: "", host: "", connect: () => connect(MEMORY_CHANNEL) },
-    signal,
-  );
+  using memory = openCopySession({ connect: () => connect(MEMORY_CHANNEL) }, daemon.clock, signal);
   await memory.ask({ kind: "reset" }, { timeoutMs: MAXIMUM_SILENCE_MS });
   await daemon.wait("transfer", signal);
   await daemon.betweenWrites(guest, () => guest.halt(), signal);

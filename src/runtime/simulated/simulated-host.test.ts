@@ -3,13 +3,15 @@ import { test } from "node:test";
 import type { VolumeDisk } from "#disks/rules/vm-volumes.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { aLaunchRequest } from "#test/support/simulated-hosts.ts";
-import { serveLocally } from "#disks/protocol/copy-server.ts";
+import { serveLocally } from "#disks/protocol/copy-receiver.ts";
 import { sendFile } from "#disks/protocol/file-session.ts";
 import type { CopyRoute } from "../other-hosts.ts";
 import type { LaunchRequest, Machine } from "../runtime.ts";
 import { createSimulatedHost } from "./create-simulated-host.ts";
 import { EMPTY, GARBAGE, type HostEvent, type SimulatedHost } from "./simulated-host.ts";
 import { HostFiles } from "#disks/memory/host-files.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
+import { succeeds } from "#base/waiting.ts";
 
 const never = new AbortController().signal;
 const request = aLaunchRequest("vm");
@@ -29,13 +31,16 @@ function createPair() {
     });
     reachable.set(nodeId, host);
     let isKilled = false;
-    const runtime = host.createRuntime({
-      ...clock,
-      async delay(delayMs, signal) {
-        await clock.delay(delayMs, signal);
-        if (isKilled) await new Promise(() => undefined);
+    const runtime = host.createRuntime(
+      {
+        ...clock,
+        async delay(delayMs, signal) {
+          await clock.delay(delayMs, signal);
+          if (isKilled) await new Promise(() => undefined);
+        },
       },
-    });
+      strictTasks(),
+    );
     return {
       host,
       killDaemon: () => void (isKilled = true),
@@ -53,13 +58,20 @@ function createPair() {
 
   const here = createNode("here");
   const there = createNode("there");
-  const route: CopyRoute = { epoch: 2, nodeId: "there", host: "", connect: () => there.runtime.openCopy("vm") };
+  const route: CopyRoute = { epoch: 2, nodeId: "there", host: "there", connect: () => there.runtime.openCopy("vm") };
+  /** The protocol of copies polls, so time must pass. */
+  async function meanwhile<T>(work: Promise<T>): Promise<T> {
+    let isOver = false;
+    void succeeds(work).then(() => (isOver = true));
+    for (await clock.advance(0); !isOver;) await clock.advance(10);
+    return work;
+  }
   async function beginCopy(machine: Machine): Promise<void> {
     await there.runtime.keepCopy({ ...request, epoch: route.epoch }, never);
-    await machine.diskCopy.begin(route, {}, never);
+    await meanwhile(machine.diskCopy.begin(route, {}, never));
   }
   const lastSynced = () => events.findLast((event) => event.kind === "synced")?.disks[0]?.content;
-  return { clock, reachable, here, there, route, beginCopy, lastSynced };
+  return { clock, reachable, here, there, route, meanwhile, beginCopy, lastSynced };
 }
 
 test("a power loss drops the writes that were not synced, and the loss of the guardian drops none", async () => {
@@ -79,7 +91,7 @@ test("after a power loss, the guardian knows only the guests whose records were 
   await clock.advance(60_000);
   await here.launch({ vmId: "young" });
   here.host.losePower();
-  const recovered = await here.host.createRuntime(clock).recover();
+  const recovered = await here.host.createRuntime(clock, strictTasks()).recover();
   assert.partialDeepStrictEqual(recovered, [{ vmId: "vm", exit: { cause: "host_rebooted" } }]);
   assert.equal(recovered.length, 1);
 });
@@ -137,7 +149,7 @@ test("writes reach the copy without the daemons, until the copy is closed", asyn
   there.killDaemon();
   here.write(2);
   assert.deepEqual([there.data().content, lastSynced()], [2, 2]);
-  await there.host.createRuntime(clock).closeCopy("vm");
+  await there.host.createRuntime(clock, strictTasks()).closeCopy("vm");
   here.write(3);
   assert.deepEqual([there.data().content, lastSynced()], [2, 2]);
 });
@@ -165,7 +177,7 @@ test("writes wait while the copy is away, and continue when it answers or ends",
 });
 
 test("the next guest continues a copy only after a clean end, and only with the same disks", async () => {
-  const { here, there, route, beginCopy } = createPair();
+  const { here, there, route, meanwhile, beginCopy } = createPair();
   const first = await here.launch();
   await beginCopy(first);
   await first.shutdown(gracefully);
@@ -173,7 +185,7 @@ test("the next guest continues a copy only after a clean end, and only with the 
   const second = await here.launch({ hasDisks: true, copy });
   here.write(1);
   assert.equal(there.data().content, EMPTY);
-  await second.diskCopy.begin(route, { isComplete: true }, never);
+  await meanwhile(second.diskCopy.begin(route, { isComplete: true }, never));
   assert.equal(there.data().content, 1);
   await second.kill("boot_timeout");
   assert.equal(await second.diskCopy.atRest(), undefined);
@@ -182,13 +194,13 @@ test("the next guest continues a copy only after a clean end, and only with the 
 });
 
 test("only a scrub notices a copy that has rotted, and later writes do not heal it", async () => {
-  const { here, there, beginCopy } = createPair();
+  const { here, there, meanwhile, beginCopy } = createPair();
   const machine = await here.launch();
   await beginCopy(machine);
   there.data().rot();
   here.write(1);
   assert.deepEqual([there.data().content, await there.runtime.checkCopy("vm", "idle")], [GARBAGE, undefined]);
-  assert.partialDeepStrictEqual(await machine.diskCopy.scrub({ isUrgent: true }, never), [{ disk: "data" }]);
+  assert.partialDeepStrictEqual(await meanwhile(machine.diskCopy.scrub({ isUrgent: true }, never)), [{ disk: "data" }]);
   there.data().destroy();
   assert.match((await there.runtime.checkCopy("vm", "idle")) ?? "", /missing/);
 });
@@ -227,7 +239,7 @@ test("a new daemon kills a machine that waits for a guest, and the sender's gues
   const { here, there, clock } = createPair();
   const { migration } = await here.launch();
   const arriving = await there.launch({ arriving: migration.state });
-  await there.host.createRuntime(clock).recover();
+  await there.host.createRuntime(clock, strictTasks()).recover();
   await assert.rejects(migration.send(arriving.migration.openArrival, never), { code: "NODE_UNREACHABLE" });
   assert.deepEqual([here.host.guests.get("vm")?.state, there.host.guests.size], ["ready", 0]);
 });

@@ -2,7 +2,7 @@
  * A host without real guests. Its guests and disks outlive the daemon, as they do with a guardian and a file system.
  * The driver `simulated` uses it in a real daemon, and the simulator adds delays, faults and writes.
  *
- * The content of a disk is one number, which stands for its last write.
+ * The content of a disk is one number, which stands for its last write (`disks/memory/disk-data.ts`).
  */
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
@@ -10,6 +10,7 @@ import type { PartDestination, PartSource } from "#model/backup/archive.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import type { MemoryLogFiles } from "../log-files.ts";
 import type { DiskFault, LaunchRequest, Runtime } from "../runtime.ts";
+import type { Tasks } from "#base/tasks.ts";
 
 /** A new disk has this content. */
 export const EMPTY = 0;
@@ -29,7 +30,7 @@ export interface SimulatedHostOptions {
    * The writes of guests go to their copies directly, not through the daemons. The result is undefined while that host
    * is off or cannot be reached. Without this function, guests do not write, and their copies never fall silent.
    */
-  readonly reach?: (nodeId: string) => SimulatedHost | undefined;
+  readonly reach?: (hostName: string) => SimulatedHost | undefined;
   /** The host calls this synchronously, after the change. */
   readonly onEvent?: (event: HostEvent) => void;
   /**
@@ -97,12 +98,20 @@ export interface SimulatedGuest {
   connectTelemetry(): Duplex | undefined;
 }
 
-/** A write changes only a part of a disk. So a disk that had neither of these contents becomes `GARBAGE`. */
-export interface DiskWrite {
-  readonly name: string;
-  /** If it is undefined, the whole disk is overwritten. */
-  readonly before: number | undefined;
-  readonly after: number;
+/** The server of one disk of a copy, as the relay on another host sees it. */
+export interface ServedFile {
+  readonly sizeBytes: number;
+  readonly hasEnded: boolean;
+  /** Writes and syncs a block. Returns false if the disk is full. */
+  write(write: { readonly index: number; readonly block: Block }): boolean;
+}
+
+/** A block of a simulated disk. */
+export interface Block {
+  /** Counts the writes to the disk. 0: this block was never written. */
+  readonly serial: number;
+  readonly content: number;
+  readonly checksum: number;
 }
 
 /** A disk of a VM, a copy of one, one that was set aside, or the file of a volume. Snapshots are not listed. */
@@ -124,7 +133,7 @@ export interface StoredDisk {
 
 export interface SimulatedHost {
   /** The runtime of one daemon. Its work waits on this clock, so it stops where it is when that daemon is killed. */
-  createRuntime(daemonClock: Clock): Runtime;
+  createRuntime(daemonClock: Clock, tasks: Tasks): Runtime;
   readonly guests: ReadonlyMap<string, SimulatedGuest>;
   storedDisks(): readonly StoredDisk[];
   /** All guests end, and the disks lose what was not synced. */
@@ -134,8 +143,10 @@ export interface SimulatedHost {
   /** Reads this part as a backup does. @throws BlixardError BACKUP_INTERRUPTED if the reading has given way */
   readPart(part: PartSource): number;
   writePart(part: PartDestination, content: number): void;
-  /** Other hosts call this for the writes of their guests. It returns false if the permission has ended. */
-  writeCopy(vmId: string, key: string, writes: readonly DiskWrite[]): boolean;
+  /** The relays and the servers of copies crash. */
+  killCopyProcesses(): void;
+  /** The relays of other hosts call this with the key of a ticket. */
+  findServer(key: string): ServedFile | undefined;
   /** Works like `Runtime.keptVmIds`. */
   keptVmIds(): readonly string[];
   readonly logFiles: MemoryLogFiles;

@@ -5,6 +5,7 @@ import type { Spec } from "../workload/vm-operations.ts";
 import { addTarget, MINUTE_MS } from "./backup-steps.ts";
 import { adoptOrphan, expectEarlierData, listOrphans, listTrash, restoreFromTrash, saveStore } from "./recovery.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 /** The VM `db` has an own disk, the volume `data`, and a backup. */
 async function withBackup(scene: Scene) {
@@ -230,7 +231,7 @@ for (const left of ["a copy without disks", "an incomplete copy", "later disks"]
     const first = scene.machine(nodeId);
     await scene.settle(scene.vms.migrateVm({ vm: "copy" }));
     await scene.vms.migrateVm({ vm: "copy", node: first.id });
-    const files = first.host.createRuntime(scene.cluster.clock);
+    const files = first.host.createRuntime(scene.cluster.clock, strictTasks());
     await scene.until("the description of the copy", () => files.wasCopy(id), { stepMs: 1, limitMs: 2000 });
     if (left === "an incomplete copy") await scene.until("its disk", () => files.diskSets.hasDisks(id));
     if (left === "later disks") await scene.pass();

@@ -6,6 +6,7 @@ import type { SimulatedHost, SimulatedHostOptions } from "#runtime/simulated/sim
 import { type MachineState, type SimulatedDaemon, startDaemon, type Surroundings } from "./daemon.ts";
 import type { History } from "./history.ts";
 import { createProcess, type SimulatedProcess } from "./process.ts";
+import { createTasks, isBug } from "#base/tasks.ts";
 
 export interface SimulatedMachine {
   readonly id: string;
@@ -64,7 +65,12 @@ export function createMachine(surroundings: Surroundings, history: History, opti
   }
 
   async function run(current: SimulatedProcess): Promise<void> {
-    const started = await startDaemon(surroundings, state, current, wrapRuntime(host.createRuntime(current.clock)));
+    const tasks = createTasks({
+      now: current.clock.now,
+      log: (_level, _message, _task, error) => (isBug(error) ? exit(current, error) : undefined),
+    });
+    const runtime = wrapRuntime(host.createRuntime(current.clock, tasks));
+    const started = await startDaemon(surroundings, state, current, runtime);
     if (!current.isAlive) return;
     daemon = started;
     network.listeners.set(id, started.listener);

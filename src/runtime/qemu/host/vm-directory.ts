@@ -53,6 +53,10 @@ export function vmDirectoryOf(vmsDir: string, vmId: string) {
     copyDescription: join(root, "copy.json"),
     /** Lists the files of the copy. */
     copyFiles: join(root, "copy-files.json"),
+    /** Says how far the copy of the running guest's disks is. */
+    senderState: join(root, "mirror.json"),
+    /** Exists while the last guest has finished all its writes, and no other one has run. */
+    rest: join(root, "rest.json"),
     /** It is beside `root`, and has a directory for each idle disk set of the VM. */
     older: `${root}${OLDER_SUFFIX}`,
   };

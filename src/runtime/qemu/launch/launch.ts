@@ -13,7 +13,8 @@ import { replaceDurableFile } from "#process/durable-file.ts";
 import { readDeviceState } from "#process/jail/own-devices.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../../runtime.ts";
-import { startWithCopy, withStagedVolumes } from "#disks/qemu/mirror-state.ts";
+import { startWithCopy, withArrivedVolumes } from "#disks/protocol/sender-state.ts";
+import { createSenderFiles } from "#disks/qemu/sender-files.ts";
 import { machineNameOf } from "../plan/qemu-arguments.ts";
 import { buildCloudInitSeed } from "./cloud-init-seed.ts";
 import { containerSettings } from "../seed/container-settings.ts";
@@ -41,7 +42,7 @@ import { ensureDisks, ensureUefiVariables, OVERLAY_NAME, withStorageErrors } fro
 import { ensureNetwork, removeTap, type VmNetworkPlan } from "../network/vm-network.ts";
 import { volumeDisksOf } from "#disks/rules/vm-volumes.ts";
 import { prepareFileSystem } from "#disks/qemu/file-system.ts";
-import { requireVolume } from "#disks/qemu/volume-files.ts";
+import { adoptVolumes, requireVolume } from "#disks/qemu/volume-files.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
 
 // Another program may take a chosen port before QEMU opens it.
@@ -58,7 +59,10 @@ export async function launchVm(
 ): Promise<QemuMachine> {
   // This comes first, because the cluster no longer counts on this memory, even if the launch fails.
   if (asked.forgetsMemory && asked.arriving === undefined) await forgetSuspension(directory);
-  const copy = asked.copy && (await withStagedVolumes({ vmId: asked.vmId, directory, host }, asked.copy, asked.spec));
+  const files = createSenderFiles(directory);
+  const copy =
+    asked.copy &&
+    withArrivedVolumes(files, asked.copy, await adoptVolumes({ vmId: asked.vmId, directory, host }, asked.spec));
   const { request, disks } = await timePhase("disks", host, async () => {
     const hasNewRoot = await replaceRootDisk({ vmId: asked.vmId, directory, host }, asked, () =>
       giveUpSavedState(directory),
@@ -71,7 +75,7 @@ export async function launchVm(
     const based = await onOwnBase(directory, asked);
     return { request: based, disks: await makeDisks(based, { directory, hasNewRoot }, host, signal) };
   });
-  if (copy !== undefined) await startWithCopy(directory, request.instanceId, copy, disks);
+  if (copy !== undefined) await startWithCopy(files, request.instanceId, copy, disks);
   const launch = { request, directory, host, signal };
   const saved = await findResumeSource(request, directory, host, signal);
   if (saved?.memoryPath === undefined || planContinuation(saved.machine, host).opensMemoryReadOnly === true) {

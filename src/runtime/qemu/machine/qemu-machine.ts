@@ -18,7 +18,10 @@ import { createMachineEvents } from "../../machine-events.ts";
 import type { Machine } from "../../runtime.ts";
 import { createMachineBackups, type MachineBackups } from "../backup/machine-backups.ts";
 import type { ChannelFault } from "../channel/agent-port.ts";
-import { createDiskMirror, type DiskMirror } from "#disks/qemu/mirror-disks.ts";
+import { type CopySender, createCopySender } from "#disks/protocol/copy-sender.ts";
+import { createBlockJobs } from "#disks/qemu/block-jobs.ts";
+import { createRelayProcess } from "#disks/qemu/relay-link.ts";
+import { createSenderFiles } from "#disks/qemu/sender-files.ts";
 import { hasRoom } from "#disks/qemu/vm-disks.ts";
 import { AgentLink } from "../guest/agent-link.ts";
 import { createGuestPause, type HaltedWork } from "../guest/guest-pause.ts";
@@ -51,6 +54,8 @@ import { readHindrance, readMachineUsage, readThrottledSeconds } from "./machine
 import { openConsole } from "./vm-console.ts";
 import { createMachineVolumes, type MachineVolumes } from "#disks/qemu/machine-volumes.ts";
 import { deletePreviousRoots } from "#disks/qemu/root-disk.ts";
+import { hasDiskFault } from "#disks/qemu/disk-fault.ts";
+import { query } from "../monitor/qmp-query.ts";
 
 export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
   readonly note: InstanceNote;
@@ -66,11 +71,11 @@ export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
    */
   whileFrozen(work: HaltedWork): Promise<void>;
   /**
-   * Halts the guest and does `work`. The guest stays halted, unless this fails. @throws BlixardError VM_STATE_CONFLICT
+   * Halts the guest, and saves it with `work`. It stays halted, unless this fails. @throws BlixardError VM_STATE_CONFLICT
    */
   halt(work: HaltedWork): Promise<void>;
   readonly snapshots: MachineSnapshots;
-  readonly diskCopy: DiskMirror;
+  readonly diskCopy: CopySender;
   readonly backups: MachineBackups;
   readonly volumes: MachineVolumes;
   /** Sends a command to the monitor. */
@@ -154,12 +159,17 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
       }
       await pause.whileFrozen(agent, withQuietPort(work));
     },
-    halt: (work) => pause.halt(withQuietPort(work)),
+    halt: (work) =>
+      pause.halt(async (halted) => {
+        await withQuietPort(work)(halted);
+        // After a fault of a disk, a write may have failed halfway.
+        if (!hasDiskFault(await query(execute, "query-block"))) diskCopy.onAtRest();
+      }),
     execute,
     warn: (message) => parts.events.push({ kind: "warned", message, timeMs: clock.now() }),
     end(exit) {
       // A guest that is halted may have a write that has failed halfway.
-      if (exit.code === 0 && exit.reason === "" && !pause.isHalted) diskCopy.onCleanExit();
+      if (exit.code === 0 && exit.reason === "" && !pause.isHalted) diskCopy.onAtRest();
       dispatch({ kind: "exited", exit: planVmExit(exit, note.readyPort) });
     },
     letGo: () => dispatch({ kind: "let_go" }),
@@ -215,9 +225,13 @@ function createTransfers(parts: MachineParts): Pick<QemuMachine, "snapshots" | "
     readiness: readinessOf(parts.state),
     begin: () => beginMachine(parts),
   });
-  const diskCopy = createDiskMirror({
+  const diskCopy = createCopySender({
     ...shared,
-    hypervisor: parts.report.identity,
+    ports: {
+      jobs: createBlockJobs(shared),
+      relay: createRelayProcess(shared.files, parts.report.identity, parts.clock),
+      files: createSenderFiles(directory),
+    },
     exclusively: (work) => backups.without("a change of the copy", work),
     report: (event) => parts.events.push(event),
   });

@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { type Duplex, duplexPair } from "node:stream";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { createRelayDisk } from "./relay-disk.ts";
+import { createRelayDisk } from "../protocol/relay-disk.ts";
+import { connectServer as connectNbdServer, type NbdWrite, serveQemu } from "./relay-nbd.ts";
 
 const COPY = 2;
 const NEXT = 3;
@@ -47,14 +48,18 @@ function connectTo(accept: (stream: Duplex) => void) {
   };
 }
 
-function createScene(targets = [COPY]) {
+function createScene(copies = [COPY]) {
   const time = { nowMs: 0 };
   const problems: string[] = [];
   const clock = { monotonicMs: () => time.nowMs };
-  const relay = createRelayDisk({ clock, onConfirmed() {}, onProblem: (_epoch, problem) => problems.push(problem) });
-  relay.setTargets(targets);
-  const connectServer = (epoch = COPY) => connectTo((stream) => relay.connect(epoch, stream));
-  const connectQemu = () => connectTo((stream) => relay.serve(stream));
+  const relay = createRelayDisk<NbdWrite>({
+    clock,
+    onConfirmed() {},
+    onProblem: (_epoch, problem) => problems.push(problem),
+  });
+  relay.setCopies(copies);
+  const connectServer = (epoch = COPY) => connectTo((stream) => connectNbdServer(relay, epoch, stream));
+  const connectQemu = () => connectTo((stream) => serveQemu(relay, stream));
   return { relay, time, problems, connectServer, connectQemu, qemu: connectQemu(), server: connectServer() };
 }
 
@@ -139,9 +144,9 @@ test("when one of two copies ends, writes still wait for the other", async () =>
   const { relay, qemu, server } = createScene([COPY, NEXT]);
   await qemu.send(aWrite(1, 0), aWrite(2, 512));
   await server.send(aReply(1));
-  relay.setTargets([COPY]);
+  relay.setCopies([COPY]);
   assert.deepEqual(await qemu.received(), aReply(1));
-  relay.setTargets([]);
+  relay.setCopies([]);
   assert.equal(await qemu.received(), undefined);
 });
 
@@ -149,7 +154,7 @@ test("a new relay sends and confirms nothing until it knows its copies", async (
   const { relay, qemu, server } = createScene([]);
   await qemu.send(aWrite(1, 0));
   assert.deepEqual([await qemu.received(), await server.received()], [undefined, undefined]);
-  relay.setTargets([COPY]);
+  relay.setCopies([COPY]);
   assert.deepEqual(await server.received(), aWrite(1, 0));
 });
 

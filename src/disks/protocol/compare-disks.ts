@@ -9,16 +9,18 @@
  */
 import { hash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
-import { ALLOCATION, type ByteRange, hasData, type NbdClient } from "#nbd/nbd-client.ts";
-import type { CopySession, SessionAnswer, SessionRequest } from "../protocol/copy-session.ts";
-
-export type BlockDevice = Pick<NbdClient, "sizeBytes" | "read" | "write" | "writeZeros" | "ranges">;
+import { ALLOCATION, type ByteRange, hasData } from "#nbd/nbd-client.ts";
+import type { CopySession, SessionAnswer, SessionRequest } from "./copy-session.ts";
+import type { BlockDevice } from "../ports.ts";
 
 export interface ComparedDisk {
   readonly name: string;
   readonly source: BlockDevice;
   readonly session: CopySession;
-  /** Works like `RelayLink.whileLocked`. */
+  /**
+   * No new write of the guest to this range reaches the copy during `work`.
+   * @returns the writes that were under way or held back meanwhile
+   */
   readonly whileLocked: (range: ByteRange, work: () => Promise<void>) => Promise<readonly ByteRange[]>;
 }
 

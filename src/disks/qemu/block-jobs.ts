@@ -1,4 +1,4 @@
-/** Manages QEMU's part of a copy: a job for each disk that forwards the guest's writes, and exports to read disks. */
+/** The jobs of a copy with QEMU: a `blockdev-mirror` for each disk forwards the guest's writes, and exports read disks. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import type { Clock } from "#base/clock.ts";
@@ -10,22 +10,26 @@ import type { QemuDirectory } from "#runtime/qemu/monitor/qemu-socket.ts";
 import type { Execute } from "#runtime/qemu/monitor/qmp-client.ts";
 import { type QmpReply, query } from "#runtime/qemu/monitor/qmp-query.ts";
 import { QEMU_SOCKET } from "./relay-protocol.ts";
+import type { BlockJob, BlockJobs, SourceDisk } from "../ports.ts";
+import type { VmFiles } from "./confined-qemu-img.ts";
+import { openUnchanging, type ServedDisk } from "./disk-server.ts";
 
-export interface MirrorHost {
+export interface JobsHost {
+  readonly files: VmFiles;
   readonly execute: Execute;
   readonly place: QemuDirectory;
   readonly clock: Clock;
   /** Aborted when the guest has ended, or when the daemon stops. */
   readonly lifetime: AbortSignal;
+  readonly disks: () => readonly GuestDisk[];
 }
 
-export interface MirroredDisk {
-  readonly name: string;
+interface GuestDisk extends ServedDisk {
   /** Its block node. */
   readonly node: string;
 }
 
-const JOB = /^copy\d+-\d+$/;
+const JOB = /^copy\d+-(\d+)$/;
 const BEFORE_READY: ReadonlySet<string> = new Set(["created", "running", "paused"]);
 const EXPORT_PREFIX = "copy-";
 const MONITOR_POLL_MS = 200;
@@ -37,8 +41,49 @@ const RECONNECT_SECONDS = 2 ** 31 - 1;
 /** Job and block node of one disk. They keep their name when another copy replaces this one. */
 const jobOf = (index: number, epoch: number): string => `copy${index}-${epoch}`;
 
+export function createBlockJobs(host: JobsHost): BlockJobs {
+  return {
+    diskNames: () => host.disks().map(({ name }) => name),
+    inspectDisks: () => inspectDisks(host),
+    list: async () => (await listJobs(host)).map(describeJob),
+    start: (epoch) => startJobs(host, epoch),
+    end: (options) => endJobs(host, options),
+    async activateDisks() {
+      // QEMU takes a file over when it exports it.
+      for (const { node } of host.disks()) await (await readNode(host, node))[Symbol.asyncDispose]();
+    },
+    async read(name) {
+      const disk = host.disks().find((each) => each.name === name);
+      if (disk === undefined) throw lacksDisk(name);
+      return readNode(host, disk.node);
+    },
+    endReads: () => removeExports(host),
+  };
+}
+
+async function inspectDisks({ execute, disks, files }: JobsHost): Promise<readonly SourceDisk[]> {
+  const nodes = await query(execute, "query-named-block-nodes", { flat: true });
+  return disks().map((disk) => {
+    const { "virtual-size": sizeBytes, snapshots = [] } =
+      nodes.find((node) => node["node-name"] === disk.node)?.image ?? {};
+    if (sizeBytes === undefined) throw lacksDisk(disk.name);
+    const tags = snapshots.map(({ name }) => name);
+    return { name: disk.name, sizeBytes, tags, open: (tag) => openUnchanging(files, disk, tag) };
+  });
+}
+
+function lacksDisk(name: string): BlixardError {
+  return new BlixardError("HYPERVISOR_FAILED", `the guest has no disk ${name}`);
+}
+
+function describeJob({ id, status, error }: QmpReply<"query-jobs">[number]): BlockJob {
+  const epoch = Number(JOB.exec(id)?.[1]);
+  if (status === "concluded" || status === "aborting") return { epoch, state: "failed", error };
+  return { epoch, state: status === "ready" ? "ready" : "starting" };
+}
+
 /** The monitor may be away for a moment, above all after a restart of the daemon. */
-export async function listJobs({ execute, clock, lifetime }: MirrorHost): Promise<QmpReply<"query-jobs">> {
+async function listJobs({ execute, clock, lifetime }: JobsHost): Promise<QmpReply<"query-jobs">> {
   const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
   for (;;) {
     try {
@@ -50,11 +95,11 @@ export async function listJobs({ execute, clock, lifetime }: MirrorHost): Promis
   }
 }
 
-/** From then on, each write of the guest completes only when the relay has confirmed it. The jobs copy nothing else. */
-export async function startJobs(host: MirrorHost, disks: readonly MirroredDisk[], epoch: number): Promise<void> {
+/** The jobs copy nothing but the new writes. */
+async function startJobs(host: JobsHost, epoch: number): Promise<void> {
   const { execute } = host;
   const known = (await listJobs(host)).map(({ id }) => id);
-  for (const [index, { name, node }] of disks.entries()) {
+  for (const [index, { name, node }] of host.disks().entries()) {
     const target = jobOf(index, epoch);
     if (known.includes(target)) continue;
     // An earlier daemon may have stopped between the two commands.
@@ -80,30 +125,8 @@ export async function startJobs(host: MirrorHost, disks: readonly MirroredDisk[]
   }
 }
 
-/** Returns whether the jobs have nothing left to copy. @throws BlixardError HYPERVISOR_FAILED if QEMU has ended one */
-export async function checkJobs(host: MirrorHost, diskCount: number): Promise<boolean> {
-  const own = await listJobs(host);
-  const broken = own.find(({ status }) => status === "concluded" || status === "aborting");
-  if (broken === undefined && own.length === diskCount) return own.every(({ status }) => status === "ready");
-  throw new BlixardError("HYPERVISOR_FAILED", `a disk could not be copied: ${broken?.error ?? "the copy ended"}`);
-}
-
-/** Newer versions of QEMU pass a write on at once only after the job has set itself up. */
-export async function awaitJobs(host: MirrorHost, diskCount: number): Promise<void> {
-  const untilMs = host.clock.monotonicMs() + MAXIMUM_WAIT_MS;
-  while (!(await checkJobs(host, diskCount))) {
-    if (host.clock.monotonicMs() > untilMs)
-      throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the copy does not begin");
-    await pause(host.clock, JOB_POLL_MS);
-  }
-}
-
-/**
- * The guest writes here alone from then on. QEMU first finishes the writes that are under way, and its monitor waits until
- * the relay has confirmed them.
- * @param options.force needs no relay. It is the last resort, for a host on which no relay can start
- */
-export async function endJobs(host: MirrorHost, { force = false } = {}): Promise<void> {
+/** QEMU first finishes the writes that are under way, and its monitor waits until the relay has confirmed them. */
+async function endJobs(host: JobsHost, { force = false } = {}): Promise<void> {
   const { execute, clock } = host;
   if (!force) await awaitSetup(host);
   for (const { id } of await listJobs(host)) {
@@ -120,18 +143,14 @@ export async function endJobs(host: MirrorHost, { force = false } = {}): Promise
 }
 
 /** QEMU ends a job by force if it is not ready yet. */
-async function awaitSetup(host: MirrorHost): Promise<void> {
+async function awaitSetup(host: JobsHost): Promise<void> {
   const untilMs = host.clock.monotonicMs() + MAXIMUM_WAIT_MS;
   while ((await listJobs(host)).some(({ status }) => BEFORE_READY.has(status)) && host.clock.monotonicMs() < untilMs) {
     await pause(host.clock, JOB_POLL_MS);
   }
 }
 
-/** Reads what the guest sees. It also makes QEMU take over the file of a guest that has arrived. */
-export async function readDisk(
-  host: MirrorHost,
-  { node }: MirroredDisk,
-): Promise<{ readonly source: NbdClient } & AsyncDisposable> {
+async function readNode(host: JobsHost, node: string): Promise<{ readonly source: NbdClient } & AsyncDisposable> {
   const { execute, place } = host;
   const id = `${EXPORT_PREFIX}${node}`;
   await using server = await ensureNbdServer(execute, place);
@@ -149,8 +168,7 @@ export async function readDisk(
   };
 }
 
-/** Also removes the exports of an earlier daemon. QEMU keeps a disk open until they are gone. */
-export async function removeExports({ execute, clock }: MirrorHost): Promise<void> {
+async function removeExports({ execute, clock }: JobsHost): Promise<void> {
   const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
   while (clock.monotonicMs() < untilMs) {
     const own = (await query(execute, "query-block-exports")).filter(({ id }) => id.startsWith(EXPORT_PREFIX));

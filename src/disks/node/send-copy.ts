@@ -1,4 +1,4 @@
-/** Fills and watches one copy, and tells the store and the log of it. `disk-copier.ts` decides which one, and when it ends. */
+/** Fills and watches one copy, and tells the store and the log of it. `vm-copies.ts` decides which one, and when it ends. */
 import { vmDiskCopyComplete, vmDiskCopyEnded } from "#gen/telemetry/events.ts";
 import { vmCopy } from "#gen/telemetry/spans.ts";
 import { BlixardError, withContext } from "#base/errors.ts";
@@ -68,7 +68,7 @@ export async function requireReachable(
   );
 }
 
-export function createCopyKeeper(environment: VmEnvironment) {
+export function createCopySending(environment: VmEnvironment) {
   const { clock, vmTelemetry } = environment;
   const { telemetry } = vmTelemetry;
   /** The log says already that this copy is complete. */

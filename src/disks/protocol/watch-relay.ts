@@ -1,14 +1,16 @@
-/** Looks after a relay for the daemon: restarts it, gets tickets for it, and finds out how long writes wait. */
+/** Looks after the relay for one copy: restarts it, gets tickets for it, and finds out how long writes wait. */
 import type { Clock } from "#base/clock.ts";
 import { causeChain } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { backoffMs } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
-import { openCopySession } from "../protocol/copy-session.ts";
-import type { RelayLink, RelayStatus } from "./relay-link.ts";
+import type { MachineEvent } from "#runtime/runtime.ts";
+import type { RelayLink, RelayStatus } from "../ports.ts";
+import { openCopySession } from "./copy-session.ts";
+import type { GuestRelay } from "./guest-relay.ts";
 
-export interface RelayFeed {
+export interface RelayWatch {
   /** Writes have been waiting, or the relay has been away, for this long. It is 0 if neither applies. */
   readonly waitingMs: number;
   /** It has a connection for each disk. */
@@ -19,11 +21,10 @@ export interface RelayFeed {
   hurry(): void;
 }
 
-export interface RelayFeedOptions {
+interface RelayWatchOptions {
   readonly route: CopyRoute;
-  /** Connects to the relay, and starts it if necessary. */
-  readonly openRelay: () => Promise<RelayLink>;
-  readonly onWait: (wait: RelayStatus["waits"][number]) => void;
+  readonly relay: GuestRelay;
+  readonly report: (event: MachineEvent & { readonly kind: "copy_waited" }) => void;
   readonly clock: Clock;
   readonly vmId: string;
   readonly tasks: Tasks;
@@ -35,8 +36,10 @@ const TICKET_TIMEOUT_MS = 10_000;
 const RETRY = { initialMs: 50, maximumMs: 1_000 };
 
 /** Continues until the signal is aborted. */
-export function feedRelay(options: RelayFeedOptions, signal: AbortSignal): RelayFeed {
-  const { route, openRelay, onWait, clock, vmId, tasks } = options;
+export function watchRelay(options: RelayWatchOptions, signal: AbortSignal): RelayWatch {
+  const { route, relay, clock, vmId, tasks } = options;
+  const onWait = (wait: RelayStatus["waits"][number]): void =>
+    options.report({ kind: "copy_waited", ...wait, copy: route });
   const task = { name: "disk_copy", vmId, signal } as const;
   const wake = createWakeSignal(clock);
   let status: RelayStatus | undefined;
@@ -47,13 +50,13 @@ export function feedRelay(options: RelayFeedOptions, signal: AbortSignal): Relay
   let retryAtMs = 0;
   let isAsking = false;
 
-  async function getTickets(relay: RelayLink, disks: RelayStatus["needTickets"]): Promise<void> {
+  async function getTickets(link: RelayLink, disks: RelayStatus["needTickets"]): Promise<void> {
     isAsking = true;
     using session = openCopySession(route, clock, signal);
     try {
       for (const { name: disk, sizeBytes } of disks) {
         const { ticket } = await session.ask({ kind: "ticket", disk, sizeBytes }, { timeoutMs: TICKET_TIMEOUT_MS });
-        if (ticket !== undefined) await relay.connect(route.epoch, disk, { ...ticket, host: route.host });
+        if (ticket !== undefined) await link.connect(route.epoch, disk, { ...ticket, host: route.host });
       }
       problem = "";
     } catch (error) {
@@ -67,8 +70,8 @@ export function feedRelay(options: RelayFeedOptions, signal: AbortSignal): Relay
 
   async function follow(): Promise<void> {
     const mayAsk = !isAsking && clock.monotonicMs() >= retryAtMs;
-    const relay = await openRelay();
-    status = await relay.status(route.epoch);
+    const link = await relay.openWithCopies(signal);
+    status = await link.status(route.epoch);
     statusAtMs = clock.monotonicMs();
     for (const wait of status.waits) onWait(wait);
     // A program may give up, and send its span, before the write completes.
@@ -76,7 +79,7 @@ export function feedRelay(options: RelayFeedOptions, signal: AbortSignal): Relay
     if (status.isConnected && status.waitingMs < POLL_MS) attempts = 0;
     // The other host may hang, and the waits must still be measured.
     const { needTickets } = status;
-    if (mayAsk && needTickets.length > 0) tasks.run(task, () => getTickets(relay, needTickets));
+    if (mayAsk && needTickets.length > 0) tasks.run(task, () => getTickets(link, needTickets));
   }
 
   const following = tasks.repeat({ ...task, clock, backoff: POLL_MS, wake }, async () => {

@@ -2,7 +2,7 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { NOT_NEEDED, pause, unlessAborted } from "#base/waiting.ts";
-import type { RelayFeed } from "./feed-relay.ts";
+import type { RelayWatch } from "./watch-relay.ts";
 
 interface Waiting {
   readonly clock: Clock;
@@ -15,37 +15,37 @@ const POLL_MS = 200;
 const MAXIMUM_WAIT_MS = 20_000;
 
 /** A firewall may block the ports. */
-export async function awaitConnections(feed: RelayFeed, { clock }: Waiting, signal: AbortSignal): Promise<void> {
+export async function awaitConnections(watch: RelayWatch, { clock }: Waiting, signal: AbortSignal): Promise<void> {
   const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
-  while (!feed.isConnected) {
-    if (clock.monotonicMs() > untilMs) throw unreachable("the other node cannot be reached", feed);
+  while (!watch.isConnected) {
+    if (clock.monotonicMs() > untilMs) throw unreachable("the other node cannot be reached", watch);
     await clock.delay(POLL_MS / 10, signal);
   }
 }
 
 /** A complete copy is worth keeping while its host is away, as long as no write waits for it. */
-export function awaitReturn(feed: RelayFeed, options: Waiting, signal: AbortSignal): Promise<void> {
-  return limitWaits(feed, options, signal, async (either) => {
-    while (!feed.isConnected) await options.clock.delay(POLL_MS, either);
+export function awaitReturn(watch: RelayWatch, options: Waiting, signal: AbortSignal): Promise<void> {
+  return limitWaits(watch, options, signal, async (either) => {
+    while (!watch.isConnected) await options.clock.delay(POLL_MS, either);
   });
 }
 
 /** Rejects when a write has waited too long, whatever `work` waits for: the other host, or a monitor that is blocked. */
 export async function limitWaits<T>(
-  feed: RelayFeed,
+  watch: RelayWatch,
   { clock, limitMs = MAXIMUM_WAIT_MS }: Waiting,
   signal: AbortSignal,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const over = new AbortController();
   const either = AbortSignal.any([signal, over.signal]);
-  async function watch(): Promise<void> {
+  async function checkWaits(): Promise<void> {
     while (await pause(clock, POLL_MS, either)) {
-      if (feed.waitingMs < limitMs) continue;
-      over.abort(unreachable(`writes were not confirmed within ${limitMs / 1000} s`, feed));
+      if (watch.waitingMs < limitMs) continue;
+      over.abort(unreachable(`writes were not confirmed within ${limitMs / 1000} s`, watch));
     }
   }
-  watch().catch((error: unknown) => over.abort(error));
+  checkWaits().catch((error: unknown) => over.abort(error));
   try {
     return await unlessAborted(work(either), either);
   } finally {
@@ -53,6 +53,6 @@ export async function limitWaits<T>(
   }
 }
 
-function unreachable(message: string, { problem }: RelayFeed): BlixardError {
+function unreachable(message: string, { problem }: RelayWatch): BlixardError {
   return new BlixardError("NODE_UNREACHABLE", problem === "" ? message : `${message}: ${problem}`);
 }

@@ -3,7 +3,7 @@
  *
  *   assignment with a copy + machine ─► send what differs ─► store "complete" ─► watch ─(no answer)─► store "ended" ─► end
  *
- * A guest that has shut down or rebooted cleanly continues its copy. Before a guest writes without a copy, the store must
+ * A guest that has shut down, rebooted or was suspended cleanly continues its copy. Before a guest writes without a copy, the store must
  * have confirmed that none counts as complete. Until then, its writes wait, or it does not start.
  * If the node cannot reach the store, the guardian ends the guest at its deadline.
  *
@@ -17,12 +17,12 @@ import { succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
 import type { CopyAtRest, Machine } from "#runtime/runtime.ts";
-import { createCopyKeeper, routeTo } from "./copy-keeper.ts";
+import { createCopySending, routeTo } from "./send-copy.ts";
 import { createCountedCopies } from "./counted-copies.ts";
 import { type CopiedMachine, createDiskScrubber } from "./disk-scrubber.ts";
 import type { VmEnvironment } from "#agent/vm/vm-environment.ts";
 
-export interface DiskCopier {
+export interface VmCopies {
   /** Call this after each change of the assignment or the machine. */
   follow(assignment: VmAssignment | undefined, machine: Machine | undefined): void;
   /**
@@ -59,7 +59,7 @@ const COPY_FAILURES: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** @param stopped aborted when the daemon stops. The copy continues with the next one */
-export function createDiskCopier(environment: VmEnvironment, stopped: AbortSignal): DiskCopier {
+export function createVmCopies(environment: VmEnvironment, stopped: AbortSignal): VmCopies {
   const { clock, vmTelemetry } = environment;
   const { telemetry } = vmTelemetry;
   let assignment: VmAssignment | undefined;
@@ -76,9 +76,9 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   let pauses = 0;
   /** Each is work under way that knows only the copies up to its epoch. */
   const holds = new Set<{ readonly epoch: number }>();
-  const keeper = createCopyKeeper(environment);
-  const scrubber = createDiskScrubber(environment, keeper.ask);
-  const copies = createCountedCopies({ assignment: () => assignment, ask: keeper.ask, onAbandoned: update });
+  const sending = createCopySending(environment);
+  const scrubber = createDiskScrubber(environment, sending.ask);
+  const copies = createCountedCopies({ assignment: () => assignment, ask: sending.ask, onAbandoned: update });
 
   function plan(): CopyTask | undefined {
     const copy = copies.present();
@@ -133,7 +133,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       await target.diskCopy.end();
     } catch (error) {
       if (machine !== target || stopped.aborted) return;
-      await keeper.kill(target, error);
+      await sending.kill(target, error);
     }
   }
 
@@ -141,10 +141,10 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     const { copy, next, machine: target } = current;
     writer = target;
     try {
-      await keeper.keep(current, next?.epoch, signal, (sentBytes, until) =>
+      await sending.keep(current, next?.epoch, signal, (sentBytes, until) =>
         // A copy that is being replaced needs no report, and would be refused as soon as it has been.
         next === undefined
-          ? keeper.reportComplete(current, sentBytes, until).then(() => scrubber.run(current, until))
+          ? sending.reportComplete(current, sentBytes, until).then(() => scrubber.run(current, until))
           : keepNext({ ...current, copy: next }, until),
       );
     } catch (error) {
@@ -155,7 +155,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       const hasFailed = toBlixardError(error).code !== "VM_STATE_CONFLICT";
       if (!(await succeeds(copies.forget(current.assignment, reason, signal, hasFailed)))) return;
       await endJobs(target);
-      keeper.logEnd(current, reason);
+      sending.logEnd(current, reason);
     }
   }
 
@@ -163,12 +163,12 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   async function keepNext(next: CopiedMachine, signal: AbortSignal): Promise<void> {
     try {
       await unlessAborted(diskChanges, signal);
-      await keeper.keepNext(next, signal);
+      await sending.keepNext(next, signal);
     } catch (error) {
       signal.throwIfAborted();
       const reason = causeChain(error).join(": ");
       if (await copies.abandon(next.machine.vmId, next.copy, { reason, hasFailed: true }, signal))
-        keeper.logEnd(next, reason);
+        sending.logEnd(next, reason);
     }
   }
 
@@ -221,8 +221,8 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       throw new BlixardError("VM_STATE_CONFLICT", `the copy of its disks on ${toNodeId} has ended`);
     },
     async prepareLaunch(from, signal) {
-      const atRest = await writer?.diskCopy.atRest();
-      // Whatever this launch does to the disks, the next one must not rely on the same guest.
+      // The last guest's sender may still be writing its state.
+      const atRest = await (writer?.diskCopy.atRest() ?? environment.runtime.readCopyAtRest(from.vmId));
       writer = undefined;
       const reason = "the guest was started again";
       const copy = await copies.settle(from.vmId, reason, signal);

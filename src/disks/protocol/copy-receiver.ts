@@ -1,5 +1,5 @@
 /**
- * Keeps the copies of disks whose guests run on other hosts, for every kind of hypervisor. It takes the requests of those
+ * Keeps the copies of disks whose guests run on other hosts (`copy-sender.ts` is the other half). It takes the requests of those
  * hosts in order, and refuses late ones. The guests' own writes do not pass through here.
  */
 import type { Duplex } from "node:stream";
@@ -9,7 +9,7 @@ import type { CopyRequest, Runtime } from "#runtime/runtime.ts";
 import { createVmQueues } from "#runtime/vm-queues.ts";
 import { connectedPair, serveCopySession, type SessionAnswer, type SessionRequest } from "./copy-session.ts";
 
-export interface CopyServer {
+export interface CopyReceiver {
   readonly keep: Runtime["keepCopy"];
   readonly open: Runtime["openCopy"];
   readonly check: Runtime["checkCopy"];
@@ -20,15 +20,15 @@ export interface CopyServer {
   stop(): void;
 }
 
-/** A driver does this with the files of copies. */
+/** `copy-files.ts` does this with the files of copies. */
 export interface CopyFiles {
   /** Makes the files, or brings them in line with the VM's volumes. @returns what answers requests from then on */
   prepare(request: CopyRequest, signal: AbortSignal): Promise<Answer>;
   findDamage(vmId: string, onlyDisks: readonly string[] | undefined): Promise<string | undefined>;
   /** This check takes longer, and nobody may write meanwhile. */
-  checkTables?(vmId: string, onlyDisks: readonly string[] | undefined): Promise<string | undefined>;
+  checkTables(vmId: string, onlyDisks: readonly string[] | undefined): Promise<string | undefined>;
   /** No session is open any more. */
-  onIdle?(vmId: string): void;
+  onIdle(vmId: string): void;
   endWrites(vmId: string): Promise<void>;
   /** A guest may get other files, which is no damage if these disks are a copy again later. */
   forgetFiles(vmId: string): Promise<void>;
@@ -45,7 +45,7 @@ interface KeptCopy extends Pick<CopyRequest, "epoch" | "spec"> {
 
 const READS: ReadonlySet<SessionRequest["kind"]> = new Set(["ticket", "windows", "hash"]);
 
-export function createCopyServer(files: CopyFiles): CopyServer {
+export function createCopyReceiver(files: CopyFiles): CopyReceiver {
   const copies = new Map<string, KeptCopy>();
   const inOrder = createVmQueues();
   let sessionCount = 0;
@@ -53,7 +53,7 @@ export function createCopyServer(files: CopyFiles): CopyServer {
   function forget(vmId: string): void {
     for (const session of copies.get(vmId)?.sessions ?? []) session.destroy();
     copies.delete(vmId);
-    files.onIdle?.(vmId);
+    files.onIdle(vmId);
   }
 
   function end(vmId: string): Promise<void> {
@@ -75,7 +75,7 @@ export function createCopyServer(files: CopyFiles): CopyServer {
       const { sessions } = copies.get(vmId) ?? {};
       if (sessions === undefined) throw new BlixardError("VM_NOT_ON_NODE", `there is no copy of VM ${vmId} here`);
       const session = ++sessionCount;
-      const restIfIdle = (): void => (copies.get(vmId)?.sessions.size ? undefined : files.onIdle?.(vmId));
+      const restIfIdle = (): void => (copies.get(vmId)?.sessions.size ? undefined : files.onIdle(vmId));
       const stream: Duplex = serveLocally((epoch, request, data) =>
         inOrder(vmId, async () => {
           const copy = copies.get(vmId);
@@ -101,7 +101,7 @@ export function createCopyServer(files: CopyFiles): CopyServer {
       const damage = await inOrder(vmId, () => files.findDamage(vmId, onlyDisks));
       if (damage === undefined && when === "idle") return undefined;
       await end(vmId);
-      return damage ?? files.checkTables?.(vmId, onlyDisks);
+      return damage ?? files.checkTables(vmId, onlyDisks);
     },
     end,
     close: (vmId) => end(vmId).then(() => files.forgetFiles(vmId)),

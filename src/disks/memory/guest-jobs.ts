@@ -1,0 +1,62 @@
+/** The block jobs of a simulated hypervisor. Like QEMU's, they pass a write to the relay after the disk has got it. */
+import type { Host } from "#runtime/simulated/host-state.ts";
+import type { RelaySettings } from "../ports.ts";
+import { BLOCK_BYTES, type BlockWrite } from "./disk-data.ts";
+import { MemoryRelay, type MemoryWrite } from "./relay-process.ts";
+
+export class GuestJobs {
+  readonly #host: Host;
+  readonly #onFinished: () => void;
+  /** The relay has not confirmed these writes yet. The keys are the names of their disks. */
+  readonly #open = new Map<string, BlockWrite>();
+  /** The keys are the names of the disks that have a job, and the values the epochs for which they were started. */
+  readonly epochs = new Map<string, number>();
+  relay: MemoryRelay | undefined;
+  /** They outlive a relay that crashes. */
+  settings: RelaySettings | undefined;
+
+  /** @param onFinished is called when no write is open any more */
+  constructor(host: Host, onFinished: () => void) {
+    this.#host = host;
+    this.#onFinished = onFinished;
+  }
+
+  /** The keys are the names of the disks. */
+  forward(writes: ReadonlyMap<string, BlockWrite>): void {
+    for (const [name, write] of writes) if (this.epochs.has(name)) this.#open.set(name, write);
+    if (this.#open.size === 0) this.#onFinished();
+    else this.#submit();
+  }
+
+  /** The jobs connect to it, and repeat their writes. */
+  startRelay(settings: RelaySettings): MemoryRelay {
+    this.relay?.kill();
+    this.settings = settings;
+    this.relay = new MemoryRelay(this.#host, settings);
+    this.#submit();
+    return this.relay;
+  }
+
+  /** The writes that are open count as finished. */
+  end(): void {
+    this.epochs.clear();
+    if (this.#open.size === 0) return;
+    this.#open.clear();
+    this.#onFinished();
+  }
+
+  #submit(): void {
+    if (this.relay?.isAlive !== true) return;
+    this.relay.use((relay) => {
+      for (const [name, write] of [...this.#open]) relay.find(name)?.disk.submit(this.#describe(name, write));
+    });
+  }
+
+  #describe(name: string, write: BlockWrite): MemoryWrite {
+    const succeed = (): void => {
+      if (this.#open.get(name) === write && this.#open.delete(name) && this.#open.size === 0) this.#onFinished();
+    };
+    const range = { offset: write.index * BLOCK_BYTES, length: BLOCK_BYTES };
+    return { ...write, ...range, id: BigInt(this.#host.nextNumber()), succeed };
+  }
+}

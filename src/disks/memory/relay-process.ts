@@ -1,0 +1,101 @@
+/** Runs the real relay (`protocol/relay.ts`) beside a simulated guest. It needs no daemon, so it waits on the host's clock. */
+import type { ByteRange } from "#nbd/nbd-client.ts";
+import type { Host } from "#runtime/simulated/host-state.ts";
+import type { ServedFile } from "#runtime/simulated/simulated-host.ts";
+import type { RelaySettings, Ticket } from "../ports.ts";
+import { createRelay, type Relay, type RelayedDisk } from "../protocol/relay.ts";
+import type { GuestWrite, ServerListener } from "../protocol/relay-disk.ts";
+import type { BlockWrite } from "./disk-data.ts";
+
+export type MemoryWrite = GuestWrite & BlockWrite;
+
+interface Connection {
+  readonly hostName: string;
+  /** Undefined: the host has no other hosts, and its guests do not write. */
+  readonly server: ServedFile | undefined;
+  readonly listener: ServerListener;
+  /** The other host has not got these yet. */
+  readonly unsent: MemoryWrite[];
+  closedAtMs?: number;
+}
+
+const RESEND_MS = 1000;
+/** The kernel goes on sending for this long after a process has closed its connection. So a write can arrive late. */
+const LINGER_MS = 100_000;
+
+export class MemoryRelay {
+  readonly #host: Host;
+  readonly #relay: Relay<MemoryWrite>;
+  readonly #connections = new Set<Connection>();
+  readonly #power: AbortSignal;
+  #isResending = false;
+  isAlive = true;
+  unlock: (() => readonly ByteRange[]) | undefined;
+
+  constructor(host: Host, settings: RelaySettings) {
+    this.#host = host;
+    this.#power = host.power.signal;
+    this.#relay = createRelay({ clock: host.clock, dial: async (...parts) => this.#dial(...parts) });
+    this.#relay.configure(settings);
+  }
+
+  /** Calls the relay, and then lets its connections carry what it has sent. */
+  use<T>(work: (relay: Relay<MemoryWrite>) => T): T {
+    const result = work(this.#relay);
+    this.#carry();
+    return result;
+  }
+
+  /** Also call this when the daemon that has the lock has ended. */
+  endLock(): readonly ByteRange[] {
+    const { unlock } = this;
+    this.unlock = undefined;
+    return this.use(() => unlock?.() ?? []);
+  }
+
+  kill(): void {
+    this.isAlive = false;
+    for (const connection of this.#connections) connection.closedAtMs ??= this.#host.clock.monotonicMs();
+  }
+
+  #dial({ host: hostName, key }: Ticket, epoch: number, { disk, sizeBytes }: RelayedDisk<MemoryWrite>): void {
+    const { reach, clock } = this.#host;
+    // The relay connects directly, and that path can fail while the daemons reach each other.
+    const server = reach?.(hostName)?.findServer(key);
+    if (reach !== undefined && server === undefined) throw new Error("there is no answer");
+    if (server !== undefined && server.sizeBytes !== sizeBytes) throw new Error("its disk has another size");
+    const unsent: MemoryWrite[] = [];
+    const ends: Pick<Connection, "closedAtMs"> = {};
+    const close = (): void => void (ends.closedAtMs ??= clock.monotonicMs());
+    const listener = disk.connect(epoch, { send: (write) => unsent.push(write), close });
+    this.#connections.add(Object.assign(ends, { hostName, server, listener, unsent }));
+  }
+
+  #carry(): void {
+    const { reach, clock } = this.#host;
+    for (const connection of this.#connections) {
+      if (reach?.(connection.hostName) !== undefined) this.#deliver(connection);
+      const { closedAtMs, unsent } = connection;
+      const isOver = closedAtMs !== undefined && (unsent.length === 0 || clock.monotonicMs() > closedAtMs + LINGER_MS);
+      if (isOver) this.#connections.delete(connection);
+    }
+    if (this.#isResending || this.#connections.values().every(({ unsent }) => unsent.length === 0)) return;
+    this.#isResending = true;
+    const resend = (): void => {
+      this.#isResending = false;
+      this.#carry();
+    };
+    clock.delay(RESEND_MS, this.#power).then(resend, () => undefined);
+  }
+
+  #deliver({ server, listener, unsent }: Connection): void {
+    for (const write of unsent.splice(0)) {
+      if (server?.hasEnded !== false) break;
+      const isWritten = server.write(write);
+      if (!this.isAlive) continue;
+      if (isWritten) listener.onConfirmed(write.id);
+      else listener.onFailed("its disk is full");
+    }
+    if (this.isAlive && server?.hasEnded === true) listener.onFailed();
+  }
+}

@@ -1,0 +1,122 @@
+/** A daemon reaches the jobs, the relay and the records of a simulated guest through these ports. */
+import { BlixardError } from "#base/errors.ts";
+import type { Daemon } from "#runtime/simulated/daemon.ts";
+import type { Guest } from "#runtime/simulated/guest.ts";
+import type { BlockJobs, RelayLink, RelayProcess, SenderFiles, SenderPorts } from "../ports.ts";
+import type { Relay } from "../protocol/relay.ts";
+import { noSnapshots } from "../rules/vm-snapshot.ts";
+import { deviceOf, sourceOf } from "./block-device.ts";
+import type { MemoryRelay, MemoryWrite } from "./relay-process.ts";
+
+export function createSenderPorts(daemon: Daemon, guest: Guest): SenderPorts {
+  return {
+    jobs: createBlockJobs(daemon, guest),
+    relay: createRelayProcess(daemon, guest),
+    files: createSenderFiles(daemon, guest.vmId),
+  };
+}
+
+function createBlockJobs(daemon: Daemon, guest: Guest): BlockJobs {
+  const { jobs, openDisks } = guest;
+  const call = (): Promise<void> => daemon.wait("call").then(() => guest.refuseWhenGone());
+  return {
+    diskNames: () => [...openDisks.keys()],
+    inspectDisks: () => call().then(() => [...openDisks].map(([name, { file }]) => sourceOf(name, file, call))),
+    list: () => call().then(() => [...jobs.epochs.values()].map((epoch) => ({ epoch, state: "ready" }))),
+    async start(epoch) {
+      for (const name of [...openDisks.keys()]) {
+        await daemon.betweenWrites(guest, () => {
+          const isKnown = jobs.relay?.isAlive === true && jobs.relay.use((relay) => relay.find(name)) !== undefined;
+          if (!isKnown) throw new BlixardError("HYPERVISOR_FAILED", `no relay takes the writes to disk ${name}`);
+          jobs.epochs.getOrInsert(name, epoch);
+        });
+      }
+    },
+    async end({ force = false } = {}) {
+      await call();
+      if (!force) await daemon.awaitWrites(guest);
+      jobs.end();
+    },
+    activateDisks: call,
+    async read(name, signal) {
+      await daemon.wait("transfer", signal);
+      const { file } = openDisks.get(name) ?? {};
+      if (file === undefined) throw new BlixardError("HYPERVISOR_FAILED", `the guest has no disk ${name}`);
+      return { source: deviceOf({ read: () => call().then(() => file.data) }), [Symbol.asyncDispose]: async () => {} };
+    },
+    endReads: call,
+  };
+}
+
+function createRelayProcess(daemon: Daemon, guest: Guest): RelayProcess {
+  const { jobs } = guest;
+  return {
+    connect: () => daemon.wait("call").then(() => (jobs.relay?.isAlive ? openLink(jobs.relay) : undefined)),
+    async start(settings) {
+      await daemon.wait("launch");
+      if (guest.hasEnded) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
+      return openLink(jobs.startRelay(settings));
+    },
+    readSettings: () => jobs.settings,
+    wasStarted: async () => jobs.settings !== undefined,
+    async end() {
+      if (jobs.settings === undefined) return;
+      await daemon.wait("call");
+      jobs.relay?.kill();
+      jobs.relay = jobs.settings = undefined;
+    },
+  };
+
+  function openLink(process: MemoryRelay): RelayLink {
+    /** Most calls only look, and come five times a second. They take no time, which keeps simulations quick. */
+    async function look<T>(work: (relay: Relay<MemoryWrite>) => T): Promise<T> {
+      await daemon.clock.delay(0);
+      if (process.isAlive) return process.use(work);
+      throw new BlixardError("HYPERVISOR_FAILED", "the process that sends writes to the copy has ended");
+    }
+    const ask = <T>(work: (relay: Relay<MemoryWrite>) => T): Promise<T> => daemon.wait("call").then(() => look(work));
+    return {
+      get isOpen() {
+        return process.isAlive;
+      },
+      configure: (settings) => ask((relay) => relay.configure((jobs.settings = settings))),
+      setCopies: (epochs) => look((relay) => relay.setCopies(epochs)),
+      status: (epoch) => look((relay) => relay.status(epoch)),
+      connect: (...parts) => ask((relay) => void relay.connect(...parts)),
+      lock: (epoch, disk, range) => ask((relay) => void (process.unlock = relay.find(disk)?.disk.lock(epoch, range))),
+      unlock: () => ask(() => process.endLock()),
+      release: () => ask((relay) => relay.release()),
+      [Symbol.dispose]() {},
+    };
+  }
+}
+
+export function createSenderFiles(daemon: Daemon, vmId: string): SenderFiles {
+  const { files } = daemon.host;
+  return {
+    readState: async () => files.vms.get(vmId)?.senderState,
+    async writeState(state) {
+      if (state === undefined && files.vms.get(vmId)?.senderState === undefined) return;
+      await daemon.wait("call");
+      files.changeRecord(files.vms.get(vmId), "senderState", state);
+    },
+    readRest: async () => files.vms.get(vmId)?.rest,
+    writeRest: (rest) => files.changeRecord(files.vms.get(vmId), "rest", rest),
+    async removeRest() {
+      if (files.vms.get(vmId)?.rest === undefined) return;
+      await daemon.wait("file");
+      files.changeRecord(files.vms.get(vmId), "rest", undefined);
+      files.syncJournal();
+    },
+    takeFingerprints(disks) {
+      const fingerprints = new Map<string, string>();
+      for (const name of disks) {
+        const file = files.vms.get(vmId)?.files.get(name);
+        if (file === undefined) return undefined;
+        fingerprints.set(name, `${file.id} ${file.changes}`);
+      }
+      return fingerprints;
+    },
+    readSnapshotRecord: async () => files.vms.get(vmId)?.record ?? noSnapshots,
+  };
+}

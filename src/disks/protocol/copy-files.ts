@@ -1,0 +1,196 @@
+/**
+ * Makes the files of copies whose guest runs on another host, and answers that host's requests (`copy-receiver.ts` puts
+ * them in order). The guest's writes go to one server for each disk. Each connection of the other host's relay gets a new
+ * server, and the previous one ends first, so no late write can follow a newer one.
+ */
+import { BlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
+import type { CopyRequest } from "#runtime/runtime.ts";
+import type { BlockDevice, ReceiverFiles, ReceiverPorts, ServerAddress } from "../ports.ts";
+import { findDisputedDisks, noSnapshots, type SnapshotRecord, withDiskTags } from "../rules/vm-snapshot.ts";
+import { copiedDisksOf, hasArrived, volumeDisksOf } from "../rules/vm-volumes.ts";
+import { answerComparison } from "./compare-disks.ts";
+import type { CopyFiles } from "./copy-receiver.ts";
+import { type CopiedDisk, incomingName, type SessionAnswer, type SessionRequest } from "./copy-session.ts";
+
+interface Writers extends ReceiverPorts {
+  /** This daemon's connections to the servers, by disk, while there is a session. */
+  readonly clients: Map<string, BlockDevice & Disposable>;
+}
+
+interface KeptCopy extends Writers {
+  readonly disks: readonly string[];
+  /** Volumes that arrive may have these files. */
+  readonly incoming: readonly string[];
+}
+
+const ROOT = "root";
+
+export function createCopyFiles(portsOf: (vmId: string) => ReceiverPorts): CopyFiles {
+  const known = new Map<string, Writers>();
+  const writersOf = (vmId: string): Writers => known.get(vmId) ?? { ...portsOf(vmId), clients: new Map() };
+  return {
+    async prepare(request, signal) {
+      const { vmId, spec, image } = request;
+      const writers = known.getOrInsertComputed(vmId, writersOf);
+      const disks = [...(image.disk ? [ROOT] : []), ...copiedDisksOf(spec).map(({ name }) => name)];
+      const arriving = volumeDisksOf(spec).filter(({ volume }) => volume.state === "arriving");
+      const copy = { ...writers, disks, incoming: arriving.map(({ name }) => incomingName(name)) };
+      await copy.files.describeAsCopy(request);
+      for (const disk of volumeDisksOf(spec).filter(hasArrived)) await copy.files.adoptStaged(disk);
+      if (!request.hasDisks) await seedCopy(copy, request, signal);
+      await copy.files.ensureDisks(request, signal);
+      await dropOtherFiles(copy);
+      return (...asked) => answer(copy, ...asked);
+    },
+    findDamage: (vmId, onlyDisks) => writersOf(vmId).files.findDamage(onlyDisks),
+    checkTables: (vmId, onlyDisks) => writersOf(vmId).files.checkTables(onlyDisks),
+    onIdle(vmId) {
+      const writers = known.get(vmId);
+      if (writers !== undefined) closeClients(writers);
+    },
+    async endWrites(vmId) {
+      await endServers(writersOf(vmId));
+      known.delete(vmId);
+    },
+    forgetFiles: (vmId) => writersOf(vmId).files.forgetDisks(),
+  };
+}
+
+/**
+ * Begins a new copy from the VM's older disks on this node, so that only differences have to be sent. They are cloned, never
+ * changed: until the new copy is complete, they may be the only good ones. Whatever a clone contains, the comparison makes
+ * it right. A disk for which this fails stays missing, and is created empty.
+ */
+async function seedCopy({ files, disks }: KeptCopy, request: CopyRequest, signal: AbortSignal): Promise<void> {
+  for (const setId of request.seedSetIds ?? []) {
+    for (const disk of disks) {
+      if (disk === ROOT && !(await hasSameRoot(files, setId, request))) continue;
+      await succeeds(files.clone(setId, disk, signal));
+      signal.throwIfAborted();
+    }
+  }
+}
+
+/** Over another image, the snapshots in the disk would have other content. */
+async function hasSameRoot(files: ReceiverFiles, setId: string, request: CopyRequest): Promise<boolean> {
+  const { imageDigest, rootResetTimeMs = 0 } = (await files.readIdleDescription(setId)) ?? {};
+  return imageDigest === request.image.digest && rootResetTimeMs === (request.rootResetTimeMs ?? 0);
+}
+
+/** These are the files of volumes that the VM has given up, or that no longer arrive. */
+async function dropOtherFiles(copy: KeptCopy): Promise<void> {
+  const { files, servers, disks } = copy;
+  const isUnknown = (name: string): boolean => !hasFile(copy, name);
+  await endServers(copy, (await servers.list()).filter(isUnknown));
+  await files.removeArrivals((volume) => isUnknown(incomingName(volume)));
+  for (const name of await files.recordDisks(disks)) {
+    const record = await files.readSnapshotRecord();
+    if (record.snapshots.length > 0) await files.writeSnapshotRecord(withDiskTags(record, name, []));
+    await files.remove(name);
+  }
+}
+
+async function answer(copy: KeptCopy, request: SessionRequest, data: Buffer): Promise<SessionAnswer | void> {
+  const { files } = copy;
+  const inspect = async (name: string): Promise<CopiedDisk> => ({ name, ...(await files.inspect(name)) });
+  switch (request.kind) {
+    case "reset":
+      await endServers(copy);
+      return { disks: await Promise.all(copy.disks.map(inspect)) };
+    case "expect": {
+      const name = incomingName(request.disk);
+      await endServers(copy, [name]);
+      await files.createEmpty(name, request.sizeBytes);
+      return { disks: [await inspect(name)] };
+    }
+    case "stage":
+      await endServers(copy, [incomingName(request.disk)]);
+      return files.stage(request.disk);
+    case "resize":
+      return resize(copy, request);
+    case "snapshot": {
+      const { action, tag } = request;
+      return whileAtRest(copy, request.disks, async (name) => {
+        if (action === "discard" && !(await files.inspect(name)).tags.includes(tag)) return;
+        await files.changeSnapshot(name, action, tag);
+      });
+    }
+    case "record":
+      return keepRecord(copy, JSON.parse(data.toString()) as SnapshotRecord);
+    case "ticket":
+      requireFile(copy, request.disk);
+      if ((await files.readSize(request.disk)) < request.sizeBytes) await resize(copy, request);
+      return { ticket: await replaceServer(copy, request.disk) };
+    case "windows":
+    case "hash":
+    case "write":
+      return answerComparison(await clientOf(copy, request.disk), request, data);
+  }
+}
+
+async function keepRecord(copy: KeptCopy, received: SnapshotRecord): Promise<void> {
+  const { files } = copy;
+  // The received record also replaces a damaged one.
+  const own = await files.readSnapshotRecord().catch(() => noSnapshots);
+  let record = received;
+  for (const name of findDisputedDisks(own, received)) {
+    await endServers(copy, [name]);
+    const { tags } = await files.inspect(name).catch(() => ({ tags: [] }));
+    record = withDiskTags(record, name, tags);
+  }
+  await files.writeSnapshotRecord(record);
+}
+
+function resize(copy: KeptCopy, request: { readonly disk: string; readonly sizeBytes: number }): Promise<void> {
+  return whileAtRest(copy, [request.disk], (name) => copy.files.resize(name, request.sizeBytes));
+}
+
+/** The work needs the files for itself, and may make them smaller. */
+async function whileAtRest(
+  copy: KeptCopy,
+  names: readonly string[],
+  work: (name: string) => Promise<void>,
+): Promise<void> {
+  for (const name of names) requireFile(copy, name);
+  await endServers(copy, names);
+  const damage = await copy.files.findDamage();
+  if (damage !== undefined) throw new BlixardError("DISK_MISSING", damage);
+  await copy.files.forgetSizes();
+  await Promise.all(names.map(work));
+}
+
+function hasFile({ disks, incoming }: KeptCopy, name: string): boolean {
+  return disks.includes(name) || incoming.includes(name);
+}
+
+function requireFile(copy: KeptCopy, name: string): void {
+  if (!hasFile(copy, name)) throw new BlixardError("DISK_MISSING", `the copy has no disk ${name}`);
+}
+
+async function clientOf(copy: KeptCopy, name: string): Promise<BlockDevice> {
+  requireFile(copy, name);
+  const server = copy.servers.find(name) ?? (await replaceServer(copy, name));
+  const client = copy.clients.get(name) ?? (await copy.servers.connect(server));
+  copy.clients.set(name, client);
+  return client;
+}
+
+async function replaceServer(copy: KeptCopy, name: string): Promise<ServerAddress> {
+  await endServers(copy, [name]);
+  return copy.servers.start(name);
+}
+
+/** @param names default: all */
+async function endServers(copy: Writers, names?: readonly string[]): Promise<void> {
+  closeClients(copy, names);
+  const served = (await copy.servers.list()).filter((name) => names?.includes(name) ?? true);
+  await Promise.all(served.map((name) => copy.servers.end(name)));
+}
+
+function closeClients({ clients }: Writers, names: readonly string[] = [...clients.keys()]): void {
+  for (const name of names) {
+    clients.get(name)?.[Symbol.dispose]();
+    clients.delete(name);
+  }
+}

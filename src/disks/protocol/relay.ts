@@ -1,0 +1,112 @@
+/**
+ * The relay of one guest carries its writes to the copies of all its disks, and needs no daemon for that. It loads no
+ * packages, because it runs in a small process of its own. `relay-disk.ts` says when a write succeeds.
+ */
+import type { Clock } from "#base/clock.ts";
+import type { RelaySettings, RelayStatus, Ticket } from "../ports.ts";
+import { createRelayDisk, type GuestWrite, type RelayDisk, type RelayDiskOptions } from "./relay-disk.ts";
+
+export interface Relay<Write extends GuestWrite> {
+  find(name: string): RelayedDisk<Write> | undefined;
+  /** The guest has these disks now. Those that have not changed keep their connections. */
+  configure(settings: RelaySettings): void;
+  /** These copies must confirm each write. A new relay confirms none until it knows them. */
+  setCopies(epochs: readonly number[]): void;
+  /** A failure becomes the problem in the status. */
+  connect(epoch: number, name: string, ticket: Ticket): Promise<void>;
+  status(epoch: number): RelayStatus;
+  /** The guest's writes no longer wait for a copy. */
+  release(): void;
+}
+
+export interface RelayedDisk<Write extends GuestWrite> {
+  readonly disk: RelayDisk<Write>;
+  readonly sizeBytes: number;
+}
+
+export interface RelayOptions<Write extends GuestWrite> {
+  readonly clock: Pick<Clock, "now" | "monotonicMs">;
+  /** Opens a connection, and passes it to `RelayDisk.connect`. It must refuse a server whose disk has another size. */
+  readonly dial: (ticket: Ticket, epoch: number, relayed: RelayedDisk<Write>) => Promise<void>;
+}
+
+/** The relay reports this about one copy. */
+interface CopyNews {
+  problem: string;
+  readonly waits: { startTimeMs: number; timeMs: number }[];
+  readonly connecting: Set<unknown>;
+}
+
+const REPORTED_WAIT_MS = 100;
+const MAXIMUM_WAITS = 64;
+
+export function createRelay<Write extends GuestWrite>({ clock, dial }: RelayOptions<Write>): Relay<Write> {
+  const disks = new Map<string, RelayedDisk<Write>>();
+  const news = new Map<number, CopyNews>();
+  const newsOf = (epoch: number): CopyNews =>
+    news.getOrInsertComputed(epoch, () => ({ problem: "", waits: [], connecting: new Set() }));
+
+  const diskOptions: RelayDiskOptions = {
+    clock,
+    onProblem: (epoch, problem) => void (newsOf(epoch).problem = problem),
+    onConfirmed(epoch, waitedMs) {
+      newsOf(epoch).problem = "";
+      if (waitedMs < REPORTED_WAIT_MS) return;
+      const wait = { startTimeMs: Math.round(clock.now() - waitedMs), timeMs: clock.now() };
+      const { waits } = newsOf(epoch);
+      const last = waits.at(-1);
+      // Without a daemon, the last one grows.
+      const isSame = last !== undefined && (wait.startTimeMs <= last.timeMs || waits.length === MAXIMUM_WAITS);
+      if (isSame) last.timeMs = wait.timeMs;
+      else waits.push(wait);
+    },
+  };
+
+  return {
+    find: (name) => disks.get(name),
+    configure(settings) {
+      const sizes = new Map(settings.disks.map(({ name, sizeBytes }) => [name, sizeBytes]));
+      for (const [name, { disk, sizeBytes }] of disks) {
+        if (sizes.get(name) === sizeBytes) continue;
+        disk.release();
+        disks.delete(name);
+      }
+      for (const [name, sizeBytes] of sizes) {
+        disks.getOrInsertComputed(name, () => ({ disk: createRelayDisk(diskOptions), sizeBytes }));
+      }
+    },
+    setCopies(epochs) {
+      for (const { disk } of disks.values()) disk.setCopies(epochs);
+    },
+    async connect(epoch, name, ticket) {
+      const relayed = disks.get(name);
+      if (relayed === undefined) return;
+      const copy = newsOf(epoch);
+      copy.connecting.add(relayed);
+      try {
+        await dial(ticket, epoch, relayed);
+      } catch (error) {
+        const reason = error instanceof Error ? error.message : "unknown error";
+        copy.problem = `its TCP port ${ticket.port} cannot be used: ${reason}`;
+      } finally {
+        copy.connecting.delete(relayed);
+      }
+    },
+    status(epoch) {
+      const { problem, waits, connecting } = newsOf(epoch);
+      const unconnected = [...disks].filter(([, { disk }]) => !disk.isConnected(epoch));
+      return {
+        waitingMs: Math.max(0, ...disks.values().map(({ disk }) => disk.waitingMs(epoch))),
+        isConnected: unconnected.length === 0,
+        needTickets: unconnected
+          .filter(([, relayed]) => !connecting.has(relayed))
+          .map(([name, { sizeBytes }]) => ({ name, sizeBytes })),
+        problem,
+        waits: waits.splice(0),
+      };
+    },
+    release() {
+      for (const { disk } of disks.values()) disk.release();
+    },
+  };
+}
