@@ -17,6 +17,19 @@ const BLOCK_COUNT = 4096;
 const ROUNDS = 7;
 const WRITES_PER_ROUND = 1_600;
 const TICK_US = 10_000;
+
+interface Pattern {
+  /** This many writes are under way at a time. */
+  readonly depth: number;
+  /** Each write follows the one before it, and is synced, as in the log of a database. */
+  readonly isLog: boolean;
+}
+
+const PATTERNS: Readonly<Record<string, Pattern>> = {
+  "1 at a time": { depth: 1, isLog: false },
+  "16 at a time": { depth: 16, isLog: false },
+  "appended and synced": { depth: 1, isLog: true },
+};
 const clock = createSystemClock({ keepsAlive: true });
 
 /** The peer is the same mirror to the same server, to which QEMU itself connects with TLS. */
@@ -31,17 +44,17 @@ export async function benchDiskCopyCpu(): Promise<BenchmarkRow[]> {
   await mirrorDirectly(direct.hosts[0], direct.hosts[1]);
 
   const rows: BenchmarkRow[] = [];
-  for (const depth of [1, 16]) {
+  for (const [name, pattern] of Object.entries(PATTERNS)) {
     const rounds: { readonly relayed: number; readonly plain: number }[] = [];
     for (let round = 0; round <= ROUNDS; round++) {
-      rounds.push({ relayed: await cpuPerWriteUs(ours.hosts, depth), plain: await cpuPerWriteUs(direct.hosts, depth) });
+      rounds.push({ relayed: await cpuPerWriteUs(ours.hosts, pattern), plain: await cpuPerWriteUs(direct.hosts, pattern) });
     }
     // The relay compiles its code in the first round.
     const summarize = (measure: (round: (typeof rounds)[number]) => number) => ({
       interval: bootstrap(rounds.slice(1).map(measure), median),
       observations: ROUNDS,
     });
-    const what = `CPU per 4 KiB write over a direct mirror with TLS, ${depth} at a time`;
+    const what = `CPU per 4 KiB write over a direct mirror with TLS, ${name}`;
     rows.push(
       { what, unit: "×", budget: speedBudget({ atMost: 1.4 }), ...summarize(({ relayed, plain }) => relayed / plain) },
       { what: "  the direct mirror", unit: "µs", budget: undefined, ...summarize(({ plain }) => plain) },
@@ -50,13 +63,14 @@ export async function benchDiskCopyCpu(): Promise<BenchmarkRow[]> {
   return rows;
 }
 
-async function cpuPerWriteUs([owner, keeper]: readonly [CopyHost, CopyHost, CopyHost], depth: number): Promise<number> {
+async function cpuPerWriteUs([owner, keeper]: readonly [CopyHost, CopyHost, CopyHost], { depth, isLog }: Pattern): Promise<number> {
   const helpers = await Promise.all([owner.helperProcess(), keeper.helperProcess()]);
   const pids = [owner.qemu.process.pid, ...helpers.flatMap((identity) => identity?.pid ?? [])];
   const readTicks = (): number => pids.reduce((sum, pid) => sum + cpuTicksOf(pid), 0);
   async function write(): Promise<void> {
     for (let done = 0; done < WRITES_PER_ROUND / depth; done++) {
-      await owner.qemu.guest.write(randomInt(BLOCK_COUNT) * BLOCK_BYTES, randomBytes(BLOCK_BYTES));
+      await owner.qemu.guest.write((isLog ? done : randomInt(BLOCK_COUNT)) * BLOCK_BYTES, randomBytes(BLOCK_BYTES));
+      if (isLog) await owner.qemu.guest.flush();
     }
   }
   const before = readTicks();

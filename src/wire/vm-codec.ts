@@ -1,6 +1,5 @@
 /** Maps a VM's intent, placement and assignment to their records. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { DiskSetSchema } from "#gen/api/blixard/v1/disk_set_pb.ts";
 import { PlacementRefusalSchema, VmMoveSchema, VmOperationSchema, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import {
   ArrivalRecordSchema,
@@ -17,7 +16,6 @@ import {
   VmSettingsRecordSchema,
   VolumeDiskRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
-import { type DiskSet, diskSetStates } from "#disks/rules/disk-set.ts";
 import type { DiskVolume } from "#model/vm/vm-disk.ts";
 import {
   type PlacementEvent,
@@ -46,6 +44,7 @@ import { mapModel } from "./mapping.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { vmSpecFromMessage, vmSpecToMessage } from "./vm-spec-codec.ts";
 import { completionMapping, exitMapping, volumeStateCodec } from "./vm-status-codec.ts";
+import { diskSetMapping, expiryMsCodec } from "./disk-set-codec.ts";
 
 const MAXIMUM_SHARED_SPECS = 10_000;
 /** Longer specs contain data of a single VM. */
@@ -84,6 +83,7 @@ export const vmIntentMapping = mapModel<VmIntent>().to(VmRecordSchema, {
   suspension: omitEmpty(oneOf(["requested", "earlier"])),
   secretVersions: omitEmpty(),
   trashSecretIds: omitEmpty(),
+  purgeTimeMs: { ...expiryMsCodec, property: "expiry" },
   pending: settingsMapping,
   release: mapModel<VmRelease>().to(VmReleaseRecordSchema, {
     state: orElse(oneOf(["waiting", "proving", "undone", "failed"]), "failed"),
@@ -103,12 +103,6 @@ const migrationMapping = mapModel<VmMigration>().to(MigrationRecordSchema, { rea
 const diskCopyMapping = mapModel<VmDiskCopy>().to(DiskCopyRecordSchema, {
   // Nobody may rely on a copy whose state is of a newer version.
   state: orElse(oneOf(["copying", "complete", "ended"]), "ended"),
-});
-
-export const diskSetMapping = mapModel<DiskSet>().to(DiskSetSchema, {
-  // A set in a state of a newer version is never deleted.
-  state: orElse(oneOf(diskSetStates), "found"),
-  expiryTime: omitEmpty(),
 });
 
 const volumeDiskMapping = mapModel<VolumeDisk>().to(VolumeDiskRecordSchema, {

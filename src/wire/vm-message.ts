@@ -26,7 +26,7 @@ import { desiredVmStateCodec } from "./enum-codec.ts";
 import { vmSpecToReply } from "./vm-spec-codec.ts";
 import { vmStatusToMessage } from "./vm-status-codec.ts";
 import { mapModel } from "./mapping.ts";
-import { diskSetMapping } from "./vm-codec.ts";
+import { diskSetMapping } from "./disk-set-codec.ts";
 
 /** Baggage belongs to its caller and is not shown to others. */
 const trace = { toWire: (context: TraceContext) => traceCodec.toWire({ ...context, baggage: "" }) };

@@ -55,8 +55,10 @@ function destroy({ cluster }: Scene, machine: SimulatedMachine): BegunFault | un
 function damageCopy(scene: Scene): BegunFault | undefined {
   const { cluster, random, moments } = scene;
   const hasCopy = ({ placement }: Vm): boolean => completeDiskCopy(placement) !== undefined;
-  // Few VMs are stopped, and no boot tests their copies.
-  const vm = pickVm(scene, (each) => hasCopy(each) && each.status.state === "stopped") ?? pickVm(scene, hasCopy);
+  // Few VMs move or are stopped, and no boot tests their copies.
+  const isRare = ({ placement, status }: Vm): boolean =>
+    currentMigration(placement) !== undefined || status.state === "stopped";
+  const vm = pickVm(scene, (each) => hasCopy(each) && isRare(each)) ?? pickVm(scene, hasCopy);
   const own = cluster.machines.find(({ id }) => id === vm?.placement?.nodeId);
   const copy = cluster.machines.find(({ id }) => id === completeDiskCopy(vm?.placement)?.toNodeId);
   const disk =
@@ -70,7 +72,7 @@ function damageCopy(scene: Scene): BegunFault | undefined {
   const file = files?.find(({ content }) => disk?.expected.has(content));
   if (own === undefined || disk === undefined || file === undefined) return undefined;
   // A machine that waits for a guest has checked and opened its files, so nothing could notice the damage.
-  if (currentMigration(vm?.placement) !== undefined) return undefined;
+  if (copy?.host.guests.has(vm?.intent.id ?? "") === true) return undefined;
   // No boot shows that a volume has rotted, because it can be attached to a guest that runs.
   const damage = random.pick(
     isVolume(disk) ? (["destroy", "corrupt"] as const) : (["destroy", "corrupt", "rot", "rot"] as const),
@@ -136,6 +138,20 @@ export const faults: Readonly<Record<string, Fault>> = {
   guardian: {
     weight: 1,
     begin: (_scene, machine) => (machine.host.loseGuardian(), { text: `the guardian of ${machine.id} ends` }),
+  },
+  relay: {
+    weight: 2,
+    begin: (_scene, machine) => (
+      machine.host.killCopyProcesses(),
+      { text: `the relays and the servers of copies on ${machine.id} crash` }
+    ),
+  },
+  full: {
+    weight: 2,
+    begin(_scene, { id, host }) {
+      host.setFull(true);
+      return { text: `the disk of ${id} is full`, end: () => host.setFull(false) };
+    },
   },
   destruction: { weight: 1, begin: destroy },
   partition: {

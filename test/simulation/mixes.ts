@@ -79,7 +79,7 @@ export const mixes = {
     steps: 40,
     pauseMs: (random) => random.pick([50, 2000, 10_000, 30_000]),
     faultChances: [0.05, 0.15, 0.3],
-    faultFactors: { guest: 0, hypervisor: 0, damage: 0, target: 0, authority: 0, recovery: 0 },
+    faultFactors: { guest: 0, hypervisor: 0, full: 0, damage: 0, target: 0, authority: 0, recovery: 0 },
     faultDurationsMs: [500, 3000, 10_000, 25_000],
   },
 } satisfies Record<string, Mix>;

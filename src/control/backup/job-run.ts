@@ -12,7 +12,6 @@ import { isGone } from "#model/cluster/node.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
-import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import { nextSequence } from "#kinds/declared/backup/backup-records.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
@@ -160,7 +159,7 @@ export function planVmTransfer(
 /** @throws BlixardError VM_STATE_CONFLICT if the VM's node will not return, and the VM gets no other */
 function refuseRemovedNode(view: StoreView, vm: Vm): void {
   const node = view.node(vm.placement?.nodeId ?? "");
-  if (node === undefined || !isGone(node) || judgeLostVm(node, effectiveSpecOf(vm), vm.placement).mayMove) return;
+  if (node === undefined || !isGone(node) || judgeLostVm(node, vm).mayMove) return;
   const { name, restoreJobId } = vm.intent;
   throw new BlixardError("VM_STATE_CONFLICT", `${node.id} was removed together with the disks of VM ${name}`, {
     hint: restoreJobId === undefined ? `\`blixard vm get ${name}\` shows what is left.` : "Try again.",

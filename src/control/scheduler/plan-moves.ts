@@ -5,7 +5,6 @@ import { judgeLostVm } from "#model/cluster/node-loss.ts";
 import { COPY_DAMAGED } from "#disks/rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmDiskCopy, VmMoveReason } from "#model/vm/vm-placement.ts";
-import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 export interface PlannedMove {
@@ -45,7 +44,7 @@ function reasonToMove(view: StoreView, node: Node, vmId: string): VmMoveReason |
   const vm = view.vm(vmId);
   if (vm === undefined || isEnding(vm)) return undefined;
   if (node.alive) return view.hasRemoved(node.id, vmId) ? "drained" : undefined;
-  return judgeLostVm(node, effectiveSpecOf(vm), vm.placement).mayMove ? "node_lost" : undefined;
+  return judgeLostVm(node, vm).mayMove ? "node_lost" : undefined;
 }
 
 /** Says what the second node has found wrong with this copy. */

@@ -75,7 +75,7 @@ function followLeaving(view: StoreView, intent: VmIntent, placement: VmPlacement
   if (intent.isDeletionComplete === true) return placement;
   if (isEnding({ intent, placement })) {
     const alone = endDiskCopy(placement, { reason: "the VM was deleted", timeMs });
-    return { ...alone, isLeaving: true, diskSets: expireWithOwner(alone.diskSets, intent.purgeTimeMs) };
+    return { ...alone, isLeaving: true, diskSets: expireWithOwner(alone.diskSets, intent.expiry) };
   }
   const isCalledOff = placement.isLeaving && view.node(placement.nodeId ?? "")?.draining !== true;
   return isCalledOff ? { ...placement, isLeaving: false } : placement;

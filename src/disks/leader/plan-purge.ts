@@ -4,7 +4,7 @@ import { BlixardError } from "#base/errors.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { secretKind } from "#kinds/declared/secret/secret.ts";
 import { dataOf, statusOfVolume, volumeKind, withData } from "#kinds/declared/volume.ts";
-import { type DiskSet, isRestorable, PURGED, purgeDiskSet } from "../rules/disk-set.ts";
+import { type DiskSet, isRestorable, purgeDiskSet } from "../rules/disk-set.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
 import { newPlacement } from "#model/vm/move-vm.ts";
 import { unknownSpec } from "#model/vm/vm-assignments.ts";
@@ -62,7 +62,7 @@ function planOrphanDeletion(
     trashProjectId: view.object(projectKind, item.project, item.project)?.metadata.id,
     desiredState: "deleted",
     operations: [vmOperationOf(operation, "delete")],
-    purgeTimeMs: PURGED,
+    expiry: { state: "purged" },
     isDeletionComplete: true,
   };
   const found = followDiskReports(newPlacement(vmId, timeMs), orphan, { isDeleted: true, timeMs });

@@ -91,14 +91,14 @@ function planFiles(
     set.nodeId === releasing ||
     (mayBeComplete(set) && staying.length < volume.spec.copies);
   const cause = { reason: `the volume is kept on ${targets.join(" and ")}`, timeMs };
-  const { id, ownerId, expiryTimeMs } = source;
+  const { id, ownerId, expiry } = source;
   const added = targets
     .filter((nodeId) => !hasRecord(nodeId, id))
-    .map((nodeId) => ({ ...newDiskSet({ id, nodeId, ownerId, state: "receiving", ...cause }), expiryTimeMs }));
+    .map((nodeId) => ({ ...newDiskSet({ id, nodeId, ownerId, state: "receiving", ...cause }), expiry }));
   function follow(set: DiskSet): DiskSet {
     if (!isNeeded(set)) return retireDiskSet(set, cause);
     // A node that still has the file only needs to confirm that.
-    return set.id === id && isRestorable(set) ? { ...enterDiskState(set, "receiving", cause), expiryTimeMs } : set;
+    return set.id === id && isRestorable(set) ? { ...enterDiskState(set, "receiving", cause), expiry } : set;
   }
   return [...changeDiskSets(data.diskSets, follow), ...added];
 }

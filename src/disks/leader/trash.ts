@@ -2,13 +2,12 @@
  * The trash is the one list of what can be restored: deleted VMs, volumes and secrets, older disk sets, and what nodes have without
  * a record. A restore or a purge only changes records. Nothing is copied or moved for it.
  */
-import { timestampMs } from "@bufbuild/protobuf/wkt";
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { objectAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { hasRole, type Principal, type ProjectSelection, selectProjects } from "#model/access/principal.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
-import { isDiskSetId, NOTHING_TO_KEEP } from "../rules/disk-set.ts";
+import { isDiskSetId } from "../rules/disk-set.ts";
 import { parseVmReference } from "#model/names.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -19,6 +18,7 @@ import type { Request } from "#control/request.ts";
 import { planPurge } from "./plan-purge.ts";
 import { planVolumesOfVm } from "./plan-restored-objects.ts";
 import { planTrashRestore } from "./plan-trash-restore.ts";
+import { expiryCodec } from "#wire/disk-set-codec.ts";
 
 export interface TrashRequest extends Request {
   /** This is the ID of an item, or the name of a deleted or orphaned one. */
@@ -54,7 +54,8 @@ export function createTrash(options: AdmissionOptions & { readonly repository: T
     // Only the leader decides that an item has expired, because the clock may be ahead.
     return [...entries].filter(
       ({ item }) =>
-        isShown(item.project) && (item.purgeTime === undefined || timestampMs(item.purgeTime) > NOTHING_TO_KEEP),
+        isShown(item.project) &&
+        (item.purgeTime === undefined || expiryCodec.fromWire(item.purgeTime).state === "kept"),
     );
   }
 

@@ -4,7 +4,7 @@
  * the cluster knows or has forgotten. Every function can be repeated after a crash.
  */
 import { BlixardError } from "#base/errors.ts";
-import { type DiskSet, isLive, newDiskSetId, PURGED } from "../rules/disk-set.ts";
+import { type DiskSet, isLive, isPurged, newDiskSetId } from "../rules/disk-set.ts";
 import { diskNamesOf, isOwn } from "../rules/vm-volumes.ts";
 import type { DiskSetReport, VmAssignment } from "#model/vm/vm.ts";
 import type { DiskSets } from "#runtime/runtime.ts";
@@ -101,7 +101,7 @@ export async function keepForgottenDisks(disks: DiskSets, assignment: VmAssignme
   if (recoveryTimeMs === undefined) return false;
   const label = await disks.readLabel(vmId);
   const set = diskSets.find(({ id }) => id === label?.id);
-  if (set === undefined || !label?.hasRun || set.state === "found" || set.expiryTimeMs === PURGED) return false;
+  if (set === undefined || !label?.hasRun || set.state === "found" || isPurged(set)) return false;
   const known = new Set(diskNamesOf(spec));
   if ((await disks.listDisks(vmId)).every((name) => known.has(name))) return false;
   await disks.writeLabel(vmId, { id: newDiskSetId(set.id, recoveryTimeMs), hasRun: true });

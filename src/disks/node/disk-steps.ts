@@ -103,19 +103,14 @@ export async function setOtherFilesAside({ environment }: StepContext, assignmen
 
 /** Call this before a launch. @returns what is wrong with the disks, if they are a copy on which no guest has run */
 export async function chooseDisks(context: StepContext, assignment: VmAssignment): Promise<string | undefined> {
-  const { vm, environment } = context;
-  const { runtime } = environment;
-  const { diskSets } = runtime;
+  const { runtime } = context.environment;
   const { vmId, spec } = assignment;
-  const { hasDisks, lastExit } = vm.life.observed;
-  // The volume that needed the copy may have left since. A copy from the trash is still idle.
-  const labels = [await diskSets.readLabel(vmId), ...(await diskSets.listIdle(vmId))];
-  const hadCopies = spec.diskCopies > 1 || labels.some((label) => label?.hasRun === false);
   await useOwnDisks(context, assignment);
-  const mayBeCopy = hadCopies && (hasDisks || assignedDiskSet(assignment)?.hasData === true) && lastExit === undefined;
-  const isCopy = mayBeCopy && (await diskSets.readLabel(vmId))?.hasRun !== true;
+  if (assignedDiskSet(assignment)?.wasCopy !== true) return undefined;
+  // The label is lost if the whole directory is.
+  const hasRun = (await runtime.diskSets.readLabel(vmId))?.hasRun || context.vm.life.observed.lastExit !== undefined;
   // A damaged volume must not keep the VM from starting after it has left.
-  return isCopy ? runtime.checkCopy(vmId, "start", diskNamesOf(spec)) : undefined;
+  return hasRun ? undefined : runtime.checkCopy(vmId, "start", diskNamesOf(spec));
 }
 
 /** It happens before it is reported. After a crash in between, repeating it has no effect. */

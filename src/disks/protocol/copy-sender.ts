@@ -24,7 +24,7 @@ import { awaitJobs, checkJobs } from "./check-jobs.ts";
 import { createComparisons } from "./comparisons.ts";
 import { type CopySession, openCopySession } from "./copy-session.ts";
 import type { RunningCopy } from "./copy-snapshots.ts";
-import { createGuestRelay } from "./guest-relay.ts";
+import { createGuestRelay, type GuestRelay } from "./guest-relay.ts";
 import { awaitConnections, awaitReturn, limitWaits } from "./limit-waits.ts";
 import { hasEveryWrite, openSenderState, readCopyAtRest, settleNext } from "./sender-state.ts";
 import { type RelayWatch, watchRelay } from "./watch-relay.ts";
@@ -200,15 +200,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     await relay.release();
     await inTurn(async () => {
       await state.write(undefined);
-      const isReleased = await relay.release();
-      // A daemon that stops leaves the jobs to the next one.
-      lifetime.throwIfAborted();
-      const ending = jobs.end({ force: !isReleased });
-      // The relay may crash while the hypervisor waits for the last writes.
-      while ((await atMost(clock, POLL_MS, succeeds(ending))) === undefined) await relay.release();
-      await ending;
-      await succeeds(jobs.endReads());
-      await relay.end();
+      await endJobsAndRelay(options, relay);
     });
   }
 
@@ -262,6 +254,18 @@ export function createCopySender(options: CopySenderOptions): CopySender {
       if ((await state.read())?.phase === "detached") await inTurn(attach);
     },
   };
+}
+
+async function endJobsAndRelay({ ports, clock, lifetime }: CopySenderOptions, relay: GuestRelay): Promise<void> {
+  const isReleased = await relay.release();
+  // A daemon that stops leaves the jobs to the next one.
+  lifetime.throwIfAborted();
+  const ending = ports.jobs.end({ force: !isReleased });
+  // The relay may crash while the hypervisor waits for the last writes.
+  while ((await atMost(clock, POLL_MS, succeeds(ending))) === undefined) await relay.release();
+  await ending;
+  await succeeds(ports.jobs.endReads());
+  await relay.end();
 }
 
 /** Resolves when the other host has files of the right sizes, with all snapshots. */

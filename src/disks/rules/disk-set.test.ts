@@ -16,7 +16,11 @@ import {
   type Successor,
 } from "./disk-set.ts";
 
-const expiredAt = (nowMs: number) => (set: DiskSet) => (set.expiryTimeMs ?? Infinity) <= nowMs;
+const expiredAt =
+  (nowMs: number) =>
+  ({ expiry }: DiskSet) =>
+    expiry?.state === "kept" ? expiry.timeMs <= nowMs : expiry !== undefined;
+const keptUntil = (timeMs: number) => ({ state: "kept", timeMs }) as const;
 const NOW = 1000;
 const cause = { reason: "something happened", timeMs: NOW };
 const proven: Successor = { goodCopies: 2, wantedCopies: 2, isUsable: true };
@@ -66,7 +70,7 @@ test("an older set is deleted when its successor is usable and has all its copie
 });
 
 test("sets expire with their owner, unless they were found or a node still writes to them", () => {
-  const sets = expireWithOwner(oneOfEach, NOW);
+  const sets = expireWithOwner(oneOfEach, keptUntil(NOW));
   assert.deepEqual(deletedOf(sets, unproven, NOW - 1), ["abandoned"]);
   assert.deepEqual(deletedOf(sets, unproven), ["current", "older", "differing", "abandoned"]);
   assert.deepEqual(deletedOf(expireWithOwner(sets, undefined), unproven), ["abandoned"], "the owner is restored");
@@ -75,8 +79,8 @@ test("sets expire with their owner, unless they were found or a node still write
 test("a purged set is deleted at once, whatever happens to its owner", () => {
   const purged = oneOfEach.filter(isRestorable).map(purgeDiskSet);
   assert.ok(!purged.some(isRestorable));
-  for (const expiryTimeMs of [undefined, NOW + 1]) {
-    assert.deepEqual(deletedOf(expireWithOwner(purged, expiryTimeMs), unproven), ["older", "differing", "found"]);
+  for (const expiry of [undefined, keptUntil(NOW + 1)]) {
+    assert.deepEqual(deletedOf(expireWithOwner(purged, expiry), unproven), ["older", "differing", "found"]);
   }
 });
 
@@ -89,7 +93,7 @@ test("of many older sets, the first four and the last four stay, and so does eac
 });
 
 test("planning the deletions again changes nothing", () => {
-  const planned = planDeletions(expireWithOwner(oneOfEach, NOW), proven, NOW, expiredAt(NOW));
+  const planned = planDeletions(expireWithOwner(oneOfEach, keptUntil(NOW)), proven, NOW, expiredAt(NOW));
   assert.deepEqual(planDeletions(planned, proven, NOW + 1, expiredAt(NOW + 1)), planned);
 });
 

@@ -59,15 +59,29 @@ export interface DiskSet {
   readonly reason: string;
   /** It has had this state since then. An older set lacks what was written later. */
   readonly timeMs: number;
-  /** Only a deletion of its owner or a purge sets it: to a time, to `PURGED`, or to `NOTHING_TO_KEEP`. */
-  readonly expiryTimeMs?: number | undefined;
+  /** Only a deletion of its owner or a purge sets it. */
+  readonly expiry?: TrashExpiry | undefined;
   /** Its files must exist. Otherwise, its node creates them. */
   readonly hasData: boolean;
   /** The store knows that a guest may have run on it. */
   readonly hasRun: boolean;
+  /** It has been a copy. So its node checks it before a guest runs on it for the first time. */
+  readonly wasCopy?: boolean | undefined;
   /** A set of a VM that is not in use contains these of the VM's present volumes. */
   readonly volumeIds: readonly string[];
 }
+
+/**
+ * Says how long deleted data stays in the trash.
+ *
+ * - `kept`: until this time.
+ * - `purged`: a user has given the data up.
+ * - `nothing_to_keep`: the VM has no persistent disk of its own. Nobody has given data up, so a node still keeps a disk
+ *   that a recovered store has forgotten.
+ */
+export type TrashExpiry =
+  | { readonly state: "kept"; readonly timeMs: number }
+  | { readonly state: "purged" | "nothing_to_keep" };
 
 /** The rule needs to know this about the owner's present data. */
 export interface Successor {
@@ -85,7 +99,7 @@ export const MAXIMUM_FOUND_SETS_PER_NODE = 16;
 /** The first older sets have proved good, and the last ones have the newest data. */
 const KEPT_AT_EACH_END = 4;
 
-/** Returns whether `expiryTimeMs` has come. A clock can be wrong, so a comparison is not enough. */
+/** Returns whether the set has expired. A clock can be wrong, so a comparison is not enough. */
 export type HasExpired = (set: DiskSet) => boolean;
 
 /** Marks the sets that their nodes may delete now. */
@@ -114,23 +128,19 @@ export function planDeletions(
 
 /**
  * Gives the sets the expiry of their deleted owner. Found sets get none, because the user may not have known of them.
- * @param expiryTimeMs is undefined if the owner is restored
+ * @param expiry is undefined if the owner is restored
  */
-export function expireWithOwner(sets: readonly DiskSet[], expiryTimeMs: number | undefined): readonly DiskSet[] {
-  return sets.map((set) => (set.state === "found" || set.expiryTimeMs === PURGED ? set : { ...set, expiryTimeMs }));
+export function expireWithOwner(sets: readonly DiskSet[], expiry: TrashExpiry | undefined): readonly DiskSet[] {
+  return sets.map((set) => (set.state === "found" || isPurged(set) ? set : { ...set, expiry }));
 }
 
-/** This expiry has passed on every clock. It means that a user has given the data up. */
-export const PURGED = 1;
-/**
- * This one has passed, too. A deleted VM gets it if it has no persistent disk of its own. Nobody has given data up, so a
- * node still keeps a disk that a recovered store has forgotten.
- */
-export const NOTHING_TO_KEEP = 2;
+export function isPurged({ expiry }: { readonly expiry?: TrashExpiry | undefined }): boolean {
+  return expiry?.state === "purged";
+}
 
 /** A user gives the set up, whatever has run on it. */
 export function purgeDiskSet(set: DiskSet): DiskSet {
-  return { ...set, expiryTimeMs: PURGED, hasRun: true };
+  return { ...set, expiry: { state: "purged" }, hasRun: true };
 }
 
 export type Cause = Pick<DiskSet, "reason" | "timeMs">;
@@ -169,8 +179,8 @@ export function isLive({ state }: DiskSet): boolean {
 }
 
 /** A user can go back to it. */
-export function isRestorable({ state, expiryTimeMs }: DiskSet): boolean {
-  return (state === "older" || state === "differing" || state === "found") && expiryTimeMs !== PURGED;
+export function isRestorable({ state, expiry }: DiskSet): boolean {
+  return (state === "older" || state === "differing" || state === "found") && !isPurged({ expiry });
 }
 
 export function newDiskSet(

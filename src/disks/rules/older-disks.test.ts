@@ -85,7 +85,8 @@ function obsoleteOn(placement: VmPlacement, nodeId: string): readonly string[] {
 }
 
 function withDeletions(placement: VmPlacement, successor: Successor): VmPlacement {
-  const hasExpired = ({ expiryTimeMs = Infinity }: DiskSet): boolean => expiryTimeMs <= NOW;
+  const hasExpired = ({ expiry }: DiskSet): boolean =>
+    expiry?.state === "kept" ? expiry.timeMs <= NOW : expiry !== undefined;
   return { ...placement, diskSets: planDeletions(placement.diskSets, successor, NOW, hasExpired) };
 }
 

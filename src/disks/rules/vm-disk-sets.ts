@@ -60,7 +60,14 @@ export function changeDisksOn(
 /** The VM's guest runs on this set from now on. */
 export function useDiskSet(set: DiskSet, cause: Cause): DiskSet {
   const current = set.state === "current" ? set : enterDiskState(set, "current", cause);
-  return { ...current, reason: cause.reason, hasData: true, hasRun: true, volumeIds: [] };
+  return {
+    ...current,
+    ...(!set.hasRun && { wasCopy: true }),
+    reason: cause.reason,
+    hasData: true,
+    hasRun: true,
+    volumeIds: [],
+  };
 }
 
 function arrivedVolumeIdsOf({ volumes }: VmPlacement): readonly string[] {
@@ -84,7 +91,7 @@ export function followDiskReports(
   };
   const asFound = (set: DiskSet): DiskSet => ({
     ...enterDiskState(set, "found", forgotten),
-    expiryTimeMs: undefined,
+    expiry: undefined,
     hasRun: true,
     volumeIds: arrivedVolumeIdsOf(before),
   });

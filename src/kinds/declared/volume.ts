@@ -1,7 +1,6 @@
 /** A volume is a disk that outlives its VM. `disks/rules/vm-volumes.ts` has the rules for its data. */
 import { create, isMessage } from "@bufbuild/protobuf";
 import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
-import { type DiskSet as DiskSetMessage, DiskSetSchema } from "#gen/api/blixard/v1/disk_set_pb.ts";
 import {
   type Volume,
   type VolumeAssigned,
@@ -13,7 +12,7 @@ import {
 } from "#gen/api/blixard/v1/volume_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { type DiskSet, type DiskSetState, expireWithOwner, isRestorable, TRASH_MS } from "#disks/rules/disk-set.ts";
+import { type DiskSet, expireWithOwner, isRestorable, TRASH_MS } from "#disks/rules/disk-set.ts";
 import { invalid } from "#model/names.ts";
 import { noUsage, type Usage } from "#model/quota.ts";
 import { isGone } from "#model/cluster/node.ts";
@@ -37,6 +36,7 @@ import {
 import { minuteText } from "#wire/common-codec.ts";
 import { defineKind, type Kind, type KindView, nameOf, type ObjectOf, TRASH } from "../kind.ts";
 import { projectKind } from "./project.ts";
+import { diskSetMapping } from "#wire/disk-set-codec.ts";
 
 export type VolumeObject = ObjectOf<Volume>;
 type VolumeView = Pick<KindView, "usersOf" | "vm" | "node">;
@@ -87,7 +87,10 @@ export const volumeKind: Kind<Volume> = defineKind({
     }
     const user = userOf(view, volume);
     if (user !== undefined && !isWanted(user.vm.intent, user.disk)) throw volumeInUse(user, "name");
-    const diskSets = expireWithOwner(dataOf(volume).diskSets, time && timestampMs(time) + TRASH_MS);
+    const diskSets = expireWithOwner(
+      dataOf(volume).diskSets,
+      time && { state: "kept", timeMs: timestampMs(time) + TRASH_MS },
+    );
     if (diskSets.length === 0) return undefined;
     const projectId = view.object(projectKind, project, project)?.metadata.id ?? "";
     const deletion = create(VolumeDeletionSchema, { project, projectId, name, time });
@@ -179,25 +182,19 @@ export interface VolumeData extends Pick<
 }
 
 export function dataOf({ assigned = create(VolumeAssignedSchema) }: Volume): VolumeData {
-  return { ...assigned, diskSets: assigned.diskSets.map(diskSetFromMessage) };
+  return { ...assigned, diskSets: assigned.diskSets.map(diskSetMapping.fromWire) };
 }
 
 export function withData(volume: VolumeObject, { diskSets, ...change }: Partial<VolumeData>): VolumeObject {
   const { assigned = create(VolumeAssignedSchema) } = volume;
   return {
     ...volume,
-    assigned: { ...assigned, ...change, diskSets: diskSets?.map(diskSetToMessage) ?? assigned.diskSets },
+    assigned: {
+      ...assigned,
+      ...change,
+      diskSets: diskSets?.map((set) => diskSetMapping.toWire({ ...set, volumeIds: [] })) ?? assigned.diskSets,
+    },
   };
-}
-
-function diskSetFromMessage({ time, expiryTime, state, ...fields }: DiskSetMessage): DiskSet {
-  const times = { timeMs: time ? timestampMs(time) : 0, expiryTimeMs: expiryTime && timestampMs(expiryTime) };
-  return { ...fields, ...times, state: state as DiskSetState };
-}
-
-function diskSetToMessage({ timeMs, expiryTimeMs, ...fields }: DiskSet): DiskSetMessage {
-  const expiry = expiryTimeMs !== undefined && { expiryTime: timestampFromMs(Math.round(expiryTimeMs)) };
-  return create(DiskSetSchema, { ...fields, ...expiry, volumeIds: [], time: timestampFromMs(Math.round(timeMs)) });
 }
 
 /** These files have the volume's present data. */

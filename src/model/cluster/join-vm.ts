@@ -1,5 +1,4 @@
 /** Combines intent, placement and status to one VM. Pure. */
-import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import type { Node } from "./node.ts";
 import { judgeLostVm } from "./node-loss.ts";
 import { summarizeRefusals } from "../vm/refusal-groups.ts";
@@ -60,7 +59,7 @@ function withFailure(status: VmStatus, placement: VmPlacement | undefined): VmSt
 
 /** The node's last report is no longer valid. */
 function lostStatus(reported: VmStatus, intent: VmIntent, placement: VmPlacement | undefined, node: Node): VmStatus {
-  const { mayMove, reason, message } = judgeLostVm(node, effectiveSpecOf({ intent, placement }), placement);
+  const { mayMove, reason, message } = judgeLostVm(node, { intent, placement });
   const refusals = placement?.refusals ?? [];
   return {
     ...reported,

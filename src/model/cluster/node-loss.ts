@@ -8,7 +8,8 @@ import { completeDiskCopy, currentDiskCopy } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import type { Node } from "./node.ts";
 import type { VmPlacement } from "../vm/vm-placement.ts";
-import type { VmSpec } from "../vm/vm.ts";
+import type { Vm } from "../vm/vm.ts";
+import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 
 export interface LostVmVerdict {
   readonly mayMove: boolean;
@@ -18,12 +19,15 @@ export interface LostVmVerdict {
 
 type LostNode = Pick<Node, "id" | "fenced" | "removed">;
 
-export function judgeLostVm(
-  { id, fenced, removed }: LostNode,
-  spec: Pick<VmSpec, "onNodeLoss" | "diskCopies">,
-  placement: VmPlacement | undefined,
-): LostVmVerdict {
+export function judgeLostVm({ id, fenced, removed }: LostNode, vm: Pick<Vm, "intent" | "placement">): LostVmVerdict {
+  const { intent, placement } = vm;
+  const spec = effectiveSpecOf(vm);
   const copy = completeDiskCopy(placement);
+  // It serves nobody, so nothing would be gained for the loss of its memory.
+  if (copy !== undefined && intent.suspension === "requested" && !removed) {
+    const message = `${id} does not answer. The VM waits for it: its saved memory is there. \`blixard vm start ${intent.name}\` boots it on ${copy.toNodeId} instead`;
+    return { mayMove: false, reason: "waits_for_node", message };
+  }
   if (spec.onNodeLoss === "hold" && copy === undefined) {
     const older = describeOlderDisks(placement, id);
     if (removed) {

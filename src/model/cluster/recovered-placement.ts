@@ -4,8 +4,8 @@ import {
   type Cause,
   type DiskSet,
   isRestorable,
-  NOTHING_TO_KEEP,
-  PURGED,
+  type TrashExpiry,
+  isPurged,
 } from "#disks/rules/disk-set.ts";
 import { endDiskCopy } from "#disks/rules/disk-copy.ts";
 import { changeDisksOn, retireDisksOn } from "#disks/rules/vm-disk-sets.ts";
@@ -16,18 +16,18 @@ import { isLeaving } from "#disks/rules/vm-volumes.ts";
 /**
  * The store may lack that a copy or a move has ended, and also that its set has become complete. A guest may have run on
  * any set since, so their nodes have to report that again.
- * @param purgeTimeMs is that of a deleted VM. Its sets get it only when its volumes have left
+ * @param expiry is that of a deleted VM. Its sets get it only when its volumes have left
  */
-export function distrustRecovered(placement: VmPlacement, cause: Cause, purgeTimeMs = PURGED): VmPlacement {
+export function distrustRecovered(placement: VmPlacement, cause: Cause, expiry?: TrashExpiry): VmPlacement {
   const { reason, timeMs } = cause;
   const doubt = { reason: `${reason}, and the copy may be incomplete`, timeMs };
   const kept = placement.diskSets
     .filter(({ state }) => state === "receiving")
     .reduce((before, { nodeId }) => keepAsOlder(before, nodeId, doubt), placement);
   const ended = callOffMigration(endDiskCopy(kept, cause), reason, timeMs);
-  const goesToTrash = purgeTimeMs > NOTHING_TO_KEEP;
+  const goesToTrash = expiry?.state === "kept";
   const isUncertain = (set: DiskSet): boolean =>
-    isRestorable(set) || (set.expiryTimeMs === undefined ? goesToTrash : set.expiryTimeMs !== PURGED);
+    isRestorable(set) || (set.expiry === undefined ? goesToTrash : !isPurged(set));
   const diskSets = ended.diskSets.map((set) => (isUncertain(set) ? { ...set, hasRun: false } : set));
   const volumes = ended.volumes.map((disk) =>
     isLeaving(disk) ? { ...disk, volume: { ...disk.volume, isRecovered: true } } : disk,

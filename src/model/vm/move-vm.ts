@@ -46,7 +46,7 @@ export function moveVm(placement: VmPlacement, to: Destination, status: VmStatus
   function follow(set: DiskSet): DiskSet {
     if (set === disks) return useDiskSet(set, cause);
     // This set becomes the copy without a comparison, so its node must not replace missing files by empty ones.
-    return set.state === "current" ? { ...set, hasData: true } : set;
+    return set.state === "current" ? { ...set, hasData: true, wasCopy: true } : set;
   }
   return {
     ...placement,

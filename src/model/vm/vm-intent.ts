@@ -1,6 +1,6 @@
 /** Applies an accepted operation to what users want of a VM. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { NOTHING_TO_KEEP, PURGED, TRASH_MS } from "#disks/rules/disk-set.ts";
+import { type TrashExpiry, isPurged, TRASH_MS } from "#disks/rules/disk-set.ts";
 import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import { hasLastingData } from "#disks/rules/vm-disk-sets.ts";
 import {
@@ -82,7 +82,7 @@ export function withPendingSettings(intent: VmIntent, before: VmIntent): VmInten
  */
 export function planIntentChange(current: VmIntent, operation: IntentOperation): VmIntent {
   const { force, purge = false, ...kept } = operation;
-  const asksForMore = (force && !current.force) || (purge && current.purgeTimeMs !== PURGED);
+  const asksForMore = (force && !current.force) || (purge && !isPurged(current));
   if (operation.kind === "delete" && isBeingDeleted(current) && !asksForMore) return current;
   const suspension = suspensionAfter(current, operation);
   return {
@@ -100,8 +100,9 @@ export function planIntentChange(current: VmIntent, operation: IntentOperation):
 function planDeletion(current: VmIntent, purge: boolean, timeMs: number): Partial<VmIntent> {
   // Until its restore has succeeded, it has nothing to protect.
   if (current.restoreJobId === undefined) requireUnprotected(current);
-  const expiryTimeMs = hasLastingData(current.spec) ? timeMs + TRASH_MS : NOTHING_TO_KEEP;
-  return { purgeTimeMs: purge ? PURGED : (current.purgeTimeMs ?? expiryTimeMs) };
+  if (purge) return { expiry: { state: "purged" } };
+  const kept: TrashExpiry = { state: "kept", timeMs: timeMs + TRASH_MS };
+  return { expiry: current.expiry ?? (hasLastingData(current.spec) ? kept : { state: "nothing_to_keep" }) };
 }
 
 /** @throws BlixardError DELETION_PROTECTED */

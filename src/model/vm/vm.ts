@@ -6,7 +6,7 @@
 import type { ValueSources } from "../applied.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { VmLiveness } from "../liveness/liveness.ts";
-import type { DiskSet } from "#disks/rules/disk-set.ts";
+import type { TrashExpiry, DiskSet } from "#disks/rules/disk-set.ts";
 import type { VolumeReport, WantedVolume } from "./vm-disk.ts";
 import type { VmExit, VmExitCause } from "./vm-exit.ts";
 import type { VmSpecValues } from "./vm-fields.ts";
@@ -147,8 +147,8 @@ export interface VmIntent extends VmSettings {
   readonly volumes?: readonly WantedVolume[] | undefined;
   /** It is deleted, and has given up its name, address and image. The record remains for its disk sets. */
   readonly isDeletionComplete?: boolean | undefined;
-  /** A user has deleted it, and its disks stay in the trash until then. */
-  readonly purgeTimeMs?: number | undefined;
+  /** A user has deleted it, and its disks stay in the trash for this long. */
+  readonly expiry?: TrashExpiry | undefined;
   /** Its project had this ID when it was deleted. A later project with the same name must not get its disks. */
   readonly trashProjectId?: string | undefined;
   /** It got its lifetime, or lost its protection, at this time. Undefined: it has had the lifetime since its creation. */

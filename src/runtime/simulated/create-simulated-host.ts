@@ -18,7 +18,8 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
   const host: Host<Guest> = {
     ...options,
     durationOf: options.durationOf ?? (() => 0),
-    happens: options.happens ?? (() => false),
+    happens: (fault) => (fault === "disk_is_full" && host.isFull) || options.happens?.(fault) === true,
+    isFull: false,
     onEvent: options.onEvent ?? (() => undefined),
     files: new HostFiles(clock),
     logFiles: createMemoryLogFiles(clock),
@@ -80,6 +81,10 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
     writePart({ to }, content) {
       // A job that only verifies a backup has no file for it.
       if (host.parts.has(to)) overwriteFile(fileOfPart(host, to), dataWith(content));
+    },
+    setFull(isFull) {
+      host.isFull = isFull;
+      if (!isFull) for (const guest of host.guests.values()) guest.repairDisk();
     },
     killCopyProcesses,
     findServer: (key) => listServers().find((server) => server.key === key),

@@ -208,6 +208,9 @@ export class Guest implements SimulatedGuest {
 
   write(contentOf: (disk: GuestDisk) => number, { sync }: { readonly sync: boolean }): void {
     if (this.state !== "ready" || this.#waiting !== undefined || this.#host.reach === undefined) return;
+    const [firstDisk] = this.openDisks.keys();
+    if (this.#host.isFull && firstDisk !== undefined)
+      return this.failDisk({ reason: "disk_full", disk: firstDisk, message: "No space left on device" });
     const writes = new Map<string, BlockWrite>();
     for (const disk of this.openDisks.values()) {
       const { file, ...seen } = disk;

@@ -18,6 +18,7 @@ export interface Host<Guest = SimulatedGuest> extends SimulatedHostOptions {
   readonly diskServers: Map<string, Map<string, DiskServer>>;
   /** It is aborted and replaced when the host loses its power. */
   power: AbortController;
+  isFull: boolean;
   /** Each VM has at most one reading or restore. */
   readonly uses: Map<string, DiskUse>;
   /** The keys are the `from` and `to` objects of the parts, which stay the same when a caller renames a part. */

@@ -143,6 +143,8 @@ export interface SimulatedHost {
   /** Reads this part as a backup does. @throws BlixardError BACKUP_INTERRUPTED if the reading has given way */
   readPart(part: PartSource): number;
   writePart(part: PartDestination, content: number): void;
+  /** While the disk is full, no file can grow, copies refuse writes, and a guest that writes is halted. */
+  setFull(isFull: boolean): void;
   /** The relays and the servers of copies crash. */
   killCopyProcesses(): void;
   /** The relays of other hosts call this with the key of a ticket. */

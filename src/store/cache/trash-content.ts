@@ -5,7 +5,7 @@ import { type TrashItem, TrashItemSchema } from "#gen/api/blixard/v1/trash_pb.ts
 import { dataOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
-import { type Cause, type DiskSet, isRestorable, PURGED } from "#disks/rules/disk-set.ts";
+import { type Cause, type DiskSet, isPurged, isRestorable } from "#disks/rules/disk-set.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
@@ -13,6 +13,7 @@ import type { VmIntent } from "#model/vm/vm.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import type { Orphan, StoreView } from "./store-view.ts";
 import { holderOfVm, isSameProject, listSecrets, type SecretEntry, type SecretHolder } from "./trashed-secrets.ts";
+import { expiryCodec } from "#wire/disk-set-codec.ts";
 
 interface Listed {
   readonly item: TrashItem;
@@ -100,7 +101,7 @@ function* listSets(
   if (!isDeleted) return;
   const rankOf = (set: DiskSet): number => (isReachable(set) ? 2 : 0) + (set.state === "current" ? 1 : 0);
   const sets = all
-    .filter((set) => set.state !== "obsolete" && set.state !== "found" && set.expiryTimeMs !== PURGED)
+    .filter((set) => set.state !== "obsolete" && set.state !== "found" && !isPurged(set))
     .toSorted((left, right) => Number(isComplete(left)) - Number(isComplete(right)) || rankOf(left) - rankOf(right));
   const best = sets.at(-1);
   if (best === undefined) return;
@@ -132,7 +133,7 @@ function toListed(
     foundNodeIds = [],
   }: Cause & Pick<TrashItem, "id" | "state"> & { foundNodeIds?: string[] },
 ): Listed {
-  const expiryTimeMs = sets.at(-1)?.expiryTimeMs;
+  const expiry = sets.at(-1)?.expiry;
   const nodeIds = [...new Set(sets.map(({ nodeId }) => nodeId).toReversed())];
   const item = create(TrashItemSchema, {
     ...owner,
@@ -143,7 +144,7 @@ function toListed(
     foundNodeIds,
     time: timeToMessage(timeMs),
   });
-  if (expiryTimeMs !== undefined) item.purgeTime = timeToMessage(expiryTimeMs);
+  if (expiry !== undefined) item.purgeTime = expiryCodec.toWire(expiry);
   return { item, sets };
 }
 

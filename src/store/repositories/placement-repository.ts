@@ -108,9 +108,9 @@ export function createPlacementRepository(
       await distrustJobs(store, cause.timeMs);
       const { timeMs } = cause;
       for (const entry of (await store.range(kindPrefix("vms"))).entries) {
-        const { id, purgeTimeMs } = vmIntentCodec.decode(entry).value;
+        const { id, expiry } = vmIntentCodec.decode(entry).value;
         const distrust = (stored: VmPlacement) => ({
-          placement: distrustRecovered(stored, cause, purgeTimeMs),
+          placement: distrustRecovered(stored, cause, expiry),
           timeMs,
         });
         if (await change(id, distrust)) continue;

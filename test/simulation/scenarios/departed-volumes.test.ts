@@ -18,8 +18,7 @@ async function goBackWithoutVolume(scene: Scene, verb: "stop" | "suspend"): Prom
   await scene.change(verb, "db");
   first.powerOff();
   await scene.pass(FAILOVER_MS);
-  // A suspended VM has no complete copy, so it does not fail over by itself.
-  if (verb === "suspend") await restoreOlderDisks(scene, "db");
+  // A suspended VM waits for its node, which has its memory, until its user asks for something else.
   await scene.change("stop", "db");
   await scene.expectVm("db", { nodeId: second.id });
   await detach(scene);

@@ -160,18 +160,6 @@ describe("a VM with a complete copy", () => {
     await expectPlaces(scene, second, first);
   });
 
-  scenario("keeps it through a reboot, and through a stop and a start, but not through a crash", async (scene) => {
-    const { first, second } = await scene.createCopiedVm();
-    const copy = await copyOf(scene);
-    await scene.settle(scene.endGuest("db", "reboot"));
-    await scene.change("stop", "db");
-    await scene.change("start", "db");
-    assert.deepEqual([scene.boots, await copyOf(scene)], [3, copy]);
-    await scene.settle(scene.endGuest("db", "crash"));
-    await expectPlaces(scene, first, second);
-    assert.notDeepEqual((await copyOf(scene)).time, copy.time);
-  });
-
   scenario("lets only its own node connect to that copy", async (scene) => {
     const { first, second } = await scene.createCopiedVm();
     const vm = await scene.vm("db");
@@ -265,6 +253,72 @@ describe("a VM with a complete copy", () => {
     await scene.pass();
     await scene.purge("db");
     assert.deepEqual(scene.holders(), []);
+  });
+});
+
+describe("a VM that has a complete copy", () => {
+  scenario("keeps it through a reboot, and through a stop and a start, but not through a crash", async (scene) => {
+    const { first, second } = await scene.createCopiedVm();
+    const copy = await copyOf(scene);
+    await scene.settle(scene.endGuest("db", "reboot"));
+    await scene.change("stop", "db");
+    await scene.change("start", "db");
+    assert.deepEqual([scene.boots, await copyOf(scene)], [3, copy]);
+    await scene.settle(scene.endGuest("db", "crash"));
+    await expectPlaces(scene, first, second);
+    assert.notDeepEqual((await copyOf(scene)).time, copy.time);
+  });
+
+  scenario("keeps it through a suspension, and through restarts of both daemons meanwhile", async (scene) => {
+    const { first, second } = await scene.createCopiedVm();
+    const diskCopy = await copyOf(scene);
+    for (const verb of ["suspend", "stop"] as const) {
+      await scene.change(verb, "db");
+      for (const machine of [first, second]) {
+        machine.killDaemon();
+        machine.start();
+      }
+      await scene.pass();
+      await scene.change("start", "db");
+      await scene.expectVm("db", { state: "running", diskCopy });
+    }
+    assert.equal(scene.boots, 2);
+  });
+
+  scenario("keeps it when snapshots are made, restored and deleted while it is stopped", async (scene) => {
+    const { first, second } = await scene.createCopiedVm();
+    const diskCopy = await copyOf(scene);
+    await scene.change("stop", "db");
+    for (const name of ["kept", "unwanted"]) await scene.vms.createVmSnapshot({ vm: "db", name });
+    await scene.vms.restoreVmSnapshot({ vm: "db", name: "kept" });
+    await scene.vms.deleteVmSnapshot({ vm: "db", name: "unwanted" });
+    await scene.change("start", "db");
+    await scene.expectVm("db", { state: "running", diskCopy });
+    assert.deepEqual(contentsOn(second), contentsOn(first));
+  });
+
+  scenario("waits for its node while it is suspended, and boots from the copy when it is started", async (scene) => {
+    const { first, second } = await scene.createCopiedVm();
+    await scene.change("suspend", "db");
+    first.powerOff();
+    await scene.pass(60_000);
+    await scene.expectVm("db", { state: "stopped", reason: "suspended", nodeId: first.id });
+    await scene.change("start", "db");
+    await scene.expectVm("db", { state: "running", nodeId: second.id });
+    assert.deepEqual([scene.foundOn("own")], contentsOn(first));
+  });
+
+  scenario("keeps it when the relay and the servers crash, and while the second disk is full", async (scene) => {
+    const { first, second } = await scene.createCopiedVm();
+    const diskCopy = await copyOf(scene);
+    for (const { host } of [first, second]) host.killCopyProcesses();
+    await scene.pass(5_000);
+    second.host.setFull(true);
+    await scene.pass(10_000);
+    second.host.setFull(false);
+    await scene.pass(60_000);
+    await scene.expectVm("db", { state: "running", diskCopy });
+    assert.deepEqual(contentsOn(second), contentsOn(first));
   });
 });
 
