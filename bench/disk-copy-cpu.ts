@@ -47,7 +47,10 @@ export async function benchDiskCopyCpu(): Promise<BenchmarkRow[]> {
   for (const [name, pattern] of Object.entries(PATTERNS)) {
     const rounds: { readonly relayed: number; readonly plain: number }[] = [];
     for (let round = 0; round <= ROUNDS; round++) {
-      rounds.push({ relayed: await cpuPerWriteUs(ours.hosts, pattern), plain: await cpuPerWriteUs(direct.hosts, pattern) });
+      rounds.push({
+        relayed: await cpuPerWriteUs(ours.hosts, pattern),
+        plain: await cpuPerWriteUs(direct.hosts, pattern),
+      });
     }
     // The relay compiles its code in the first round.
     const summarize = (measure: (round: (typeof rounds)[number]) => number) => ({
@@ -63,7 +66,10 @@ export async function benchDiskCopyCpu(): Promise<BenchmarkRow[]> {
   return rows;
 }
 
-async function cpuPerWriteUs([owner, keeper]: readonly [CopyHost, CopyHost, CopyHost], { depth, isLog }: Pattern): Promise<number> {
+async function cpuPerWriteUs(
+  [owner, keeper]: readonly [CopyHost, CopyHost, CopyHost],
+  { depth, isLog }: Pattern,
+): Promise<number> {
   const helpers = await Promise.all([owner.helperProcess(), keeper.helperProcess()]);
   const pids = [owner.qemu.process.pid, ...helpers.flatMap((identity) => identity?.pid ?? [])];
   const readTicks = (): number => pids.reduce((sum, pid) => sum + cpuTicksOf(pid), 0);

@@ -158,6 +158,7 @@ const layersOfDisks: Readonly<Record<string, string>> = {
   volumes: "kinds",
   leader: "control",
   node: "agent",
+  "ports.ts": "runtime",
   protocol: "runtime",
   qemu: "runtime",
   memory: "runtime",

@@ -175,4 +175,32 @@ describe("a copy of a VM's disks", () => {
     await snapshots(there, "restore", "late");
     assert.equal(await readRoot(1), "late");
   });
+
+  it("stays complete through a snapshot without a guest, a suspension, and a restart of the daemon", async () => {
+    request = { ...request, vmId: "suspended" };
+    const { vmId } = request;
+    const [here, there] = hosts;
+    const route = routeTo(there, 2);
+    const first = await boot(here, false);
+    await there.keepCopy({ ...request, hasDisks: false, epoch: route.epoch }, never);
+    await first.diskCopy.begin(route, {}, never);
+    await first.shutdown({ timeoutMs: 60_000, force: false });
+    await here.changeSnapshots(vmId, { kind: "create", name: "stopped", operationId: randomUUID() }, route);
+    const second = await boot(here, true, await here.readCopyAtRest(vmId));
+    assert.equal(await second.diskCopy.begin(route, { isComplete: true }, never), 0);
+
+    await runInGuest(here, second, "word=resumed; echo suspended >/dev/vda; sync");
+    await here.suspend(vmId);
+    await second.shutdown({ timeoutMs: 0, force: true });
+    await here.stop();
+    const { runtime: next } = await scenes[0].startRuntime();
+    await next.recover();
+    const resumed = await boot(next, true, await next.readCopyAtRest(vmId));
+    assert.equal(await resumed.diskCopy.begin(route, { isComplete: true }, never), 0);
+    await runInGuest(next, resumed, "echo $word >/dev/vda; sync");
+    assert.equal(await readRoot(1), "resumed");
+    assert.deepEqual(await resumed.diskCopy.scrub({ isUrgent: true }, never), []);
+    await resumed.shutdown({ timeoutMs: 0, force: true });
+    assert.equal(await next.readCopyAtRest(vmId), undefined);
+  });
 });

@@ -2,7 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { withDiskTags } from "../rules/vm-snapshot.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
-import { diskNamesOf, isOwn, type VolumeDisk, type VolumeFile } from "../rules/vm-volumes.ts";
+import { diskNamesOf, isOwn, type VolumeDisk, volumeDisksOf, type VolumeFile } from "../rules/vm-volumes.ts";
 import { finishRestoreOf } from "../protocol/change-snapshots.ts";
 import { sendVolume } from "../protocol/catch-up.ts";
 import { withDescribedDisk } from "../qemu/vm-description.ts";
@@ -22,6 +22,7 @@ import type { CopySender } from "../protocol/copy-sender.ts";
 import { openCopySession } from "../protocol/copy-session.ts";
 import { sourceOf } from "./block-device.ts";
 import type { DiskData } from "./disk-data.ts";
+import type { LaunchRequest } from "#runtime/runtime.ts";
 
 const nameOf = ({ volumeId, diskSetId }: VolumeFile): string => `${volumeId}-${diskSetId}`;
 const fileNamed = (name: string): VolumeFile => ({ volumeId: name.slice(0, -13), diskSetId: name.slice(-12) });
@@ -234,6 +235,15 @@ export async function adoptStaged(daemon: Daemon, vmId: string, { name, volume }
   if (!directory.files.delete(`${name}.arriving`)) return;
   directory.files.set(name, staged);
   if (outdated !== undefined) keepAsReplaced(directory, name, outdated);
+}
+
+/** Makes all staged volumes of the VM its disks, and resolves with their names. */
+export async function adoptVolumes(daemon: Daemon, { vmId, spec }: LaunchRequest): Promise<readonly string[]> {
+  const staged = volumeDisksOf(spec).filter(({ name }) =>
+    daemon.host.files.vms.get(vmId)?.files.has(`${name}.arriving`),
+  );
+  for (const disk of staged) await adoptStaged(daemon, vmId, disk);
+  return staged.map(({ name }) => name);
 }
 
 /** A volume is never replaced by an empty disk. */

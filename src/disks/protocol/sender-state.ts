@@ -69,9 +69,19 @@ export async function changeAtRest<T>(files: SenderFiles, work: () => Promise<T>
   return result;
 }
 
-/** The copy has got these volumes too, when they arrived. Call this when they have become disks. */
-export function withArrivedVolumes(files: SenderFiles, copy: CopyAtRest, names: readonly string[]): CopyAtRest {
-  return { ...copy, fingerprints: new Map([...copy.fingerprints, ...(files.takeFingerprints(names) ?? [])]) };
+/**
+ * Call this when a launch begins. Whatever it does to the disks, the next one must not rely on the same guest.
+ * @param adoptVolumes makes the volumes that have arrived since that guest disks, and resolves with their names. The copy
+ * has got them too, so they count as unchanged
+ */
+export async function claimCopyAtRest(
+  files: SenderFiles,
+  copy: CopyAtRest,
+  adoptVolumes: () => Promise<readonly string[]>,
+): Promise<CopyAtRest> {
+  await files.removeRest();
+  const adopted = files.takeFingerprints(await adoptVolumes()) ?? [];
+  return { ...copy, fingerprints: new Map([...copy.fingerprints, ...adopted]) };
 }
 
 /**

@@ -7,8 +7,9 @@ import type { Daemon } from "./daemon.ts";
 import { type Host, requireUsable } from "./host-state.ts";
 import { forgetSuspension, makeDisks, planDisks } from "#disks/memory/vm-disks.ts";
 import { createSenderFiles } from "#disks/memory/sender-ports.ts";
-import { startWithCopy, withArrivedVolumes } from "#disks/protocol/sender-state.ts";
+import { claimCopyAtRest, startWithCopy } from "#disks/protocol/sender-state.ts";
 import { createMachine, type SimulatedMachine } from "./machine.ts";
+import { adoptVolumes } from "#disks/memory/volumes.ts";
 
 export async function launchGuest(
   daemon: Daemon,
@@ -16,17 +17,16 @@ export async function launchGuest(
   signal: AbortSignal,
 ): Promise<SimulatedMachine> {
   const { host } = daemon;
-  const { vmId, vmName, instanceId, arriving, copy } = request;
+  const { vmId, vmName, instanceId, arriving } = request;
   const before = host.files.vms.get(vmId);
   if (before?.isRestoring === true && before.description === undefined) {
     throw new BlixardError("DISK_MISSING", `VM ${vmName} was not restored completely`);
   }
   if (request.forgetsMemory && arriving === undefined) await forgetSuspension(daemon, before);
-  const disks = planDisks(request);
-  const staged = disks.map(({ name }) => name).filter((name) => before?.files.has(`${name}.arriving`) === true);
-  await makeDisks(daemon, request, signal);
   const files = createSenderFiles(daemon, vmId);
-  if (copy !== undefined) await startWithCopy(files, instanceId, withArrivedVolumes(files, copy, staged), disks);
+  const copy = request.copy && (await claimCopyAtRest(files, request.copy, () => adoptVolumes(daemon, request)));
+  await makeDisks(daemon, request, signal);
+  if (copy !== undefined) await startWithCopy(files, instanceId, copy, planDisks(request));
   await daemon.wait("call", signal);
   const earlierExit = host.exits.get(vmId);
   const guest = spawn(host, request);

@@ -13,7 +13,7 @@ import { replaceDurableFile } from "#process/durable-file.ts";
 import { readDeviceState } from "#process/jail/own-devices.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../../runtime.ts";
-import { startWithCopy, withArrivedVolumes } from "#disks/protocol/sender-state.ts";
+import { claimCopyAtRest, startWithCopy } from "#disks/protocol/sender-state.ts";
 import { createSenderFiles } from "#disks/qemu/sender-files.ts";
 import { machineNameOf } from "../plan/qemu-arguments.ts";
 import { buildCloudInitSeed } from "./cloud-init-seed.ts";
@@ -60,9 +60,8 @@ export async function launchVm(
   // This comes first, because the cluster no longer counts on this memory, even if the launch fails.
   if (asked.forgetsMemory && asked.arriving === undefined) await forgetSuspension(directory);
   const files = createSenderFiles(directory);
-  const copy =
-    asked.copy &&
-    withArrivedVolumes(files, asked.copy, await adoptVolumes({ vmId: asked.vmId, directory, host }, asked.spec));
+  const adopt = () => adoptVolumes({ vmId: asked.vmId, directory, host }, asked.spec);
+  const copy = asked.copy && (await claimCopyAtRest(files, asked.copy, adopt));
   const { request, disks } = await timePhase("disks", host, async () => {
     const hasNewRoot = await replaceRootDisk({ vmId: asked.vmId, directory, host }, asked, () =>
       giveUpSavedState(directory),
