@@ -1,8 +1,9 @@
 /** `apply`, `diff` and `export` against the real API. test/e2e/apply.test.ts has what needs a node. */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { writeFile } from "node:fs/promises";
+import { mkdir, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { dirname, join } from "node:path";
@@ -208,7 +209,7 @@ describe("networks in a file", () => {
     // No node could boot it.
     t.mock.method(scene.api.vms, "create", () => Promise.reject(new BlixardError("VM_FAILED", "no boot")));
     const { output, errors } = await scene.apply(template + members + network());
-    assert.deepEqual([output, errors.includes("no boot")], ["+ network shop\n", true]);
+    assert.deepEqual([output, errors.includes("no boot")], ["+ network shop\n- network shop\n", true]);
   });
 
   test("must not publish a service at the host port of a VM", async (t) => {
@@ -246,6 +247,20 @@ describe("images in a file", () => {
       [[image]]\nname = "one"\nkernel = "one"\n[[image]]\nname = "two"\n`;
     assert.match(await refused(scene, `${text}kernel = "lost"`), /shop\.toml:7:3: image two: .*lost cannot be read/);
     assert.match(await refused(scene, text), /image two: the image is missing, and has no source/);
+  });
+
+  test("whose import fails leave no new project behind, unless another image is in it", async (t) => {
+    const scene = await createApplyScene(t);
+    await scene.write("good", aKernel(5000));
+    await scene.write("bad", "no kernel");
+    const image = (name: string) => `[[image]]\nname = "${name}"\nkernel = "${name}"\n`;
+    const project = 'default_project = "shop"\n[[project]]\nname = "shop"\n';
+    const { output, errors } = await scene.apply(project + image("bad"));
+    assert.match(errors, /image bad/);
+    assert.equal(output, "+ project shop\n- project shop\n");
+    assert.doesNotMatch(await scene.succeed("project", "list"), /shop/);
+    assert.notEqual((await scene.apply(project + image("good") + image("bad"))).exitCode, 0);
+    assert.match(await scene.succeed("image", "list", "--project", "shop"), /good/);
   });
 
   test("cannot change, and must have a source if they are missing", async (t) => {
@@ -345,6 +360,17 @@ describe("--prune", () => {
   const prune = async (scene: ApplyScene, name: string, text: string, ...more: readonly string[]) =>
     scene.succeed("apply", "-f", await scene.write(name, text), "--prune", ...more);
 
+  async function checkOut(
+    { api }: ApplyScene,
+    folder: string,
+    origin = "https://example.com/team/shop",
+  ): Promise<void> {
+    const cwd = join(api.directory, folder);
+    await mkdir(cwd, { recursive: true });
+    execFileSync("git", ["init", "--quiet"], { cwd, stdio: "ignore" });
+    execFileSync("git", ["remote", "add", "origin", origin], { cwd });
+  }
+
   test("deletes only what the same file has created", async (t) => {
     const scene = await createApplyScene(t);
     await scene.succeed("vm", "create", "by-hand", "--image", "app");
@@ -358,6 +384,8 @@ describe("--prune", () => {
 
   test("recognises the file or folder in another checkout, and a set under any name", async (t) => {
     const scene = await createApplyScene(t);
+    await checkOut(scene, "ada", "git@example.com:team/shop.git");
+    await checkOut(scene, "bob", "https://runner:token@example.com/team/shop");
     await prune(scene, "ada/shop.toml", vmTable("web") + vmTable("old"));
     await prune(scene, "bob/shop.toml", vmTable("web") + vmTable("new"));
     assert.deepEqual(scene.vmNames(), ["new", "web"]);
@@ -365,11 +393,11 @@ describe("--prune", () => {
     await prune(scene, "other.toml", `set = "shop"\n${vmTable("last")}`);
     assert.deepEqual(scene.vmNames(), ["last", "web"]);
 
-    await scene.write("one/b.toml", vmTable("b"));
-    await scene.succeed("apply", "-f", dirname(await scene.write("one/a.toml", vmTable("a"))));
-    await prune(scene, "one/a.toml", vmTable("a"));
+    await scene.write("ada/one/b.toml", vmTable("b"));
+    await scene.succeed("apply", "-f", dirname(await scene.write("ada/one/a.toml", vmTable("a"))));
+    await prune(scene, "ada/one/a.toml", vmTable("a"));
     assert.ok(scene.vmNames().includes("b"), "one file of a folder does not prune the others");
-    await scene.succeed("apply", "-f", dirname(await scene.write("copy/one/a.toml", vmTable("a"))), "--prune");
+    await scene.succeed("apply", "-f", dirname(await scene.write("bob/one/a.toml", vmTable("a"))), "--prune");
     assert.deepEqual(scene.vmNames(), ["a", "last", "web"]);
   });
 
@@ -385,8 +413,34 @@ describe("--prune", () => {
     assert.deepEqual(scene.vmNames(), ["a", "b", "c", "d", "e", "f"]);
   });
 
+  for (const [where, repositories] of Object.entries<Record<string, string>>({
+    "outside a repository": {},
+    "in the same repository": { ".": "https://example.com/all" },
+    "in another repository": { shop: "https://example.com/shop", blog: "https://example.com/blog" },
+  })) {
+    test(`a file with the same name ${where} takes a VM over, and neither prunes the other's`, async (t) => {
+      const scene = await createApplyScene(t);
+      for (const [folder, origin] of Object.entries(repositories)) await checkOut(scene, folder, origin);
+      await prune(scene, "shop/vms.toml", vmTable("moved") + vmTable("shop"));
+      const path = await scene.write("blog/vms.toml", vmTable("moved") + vmTable("blog"));
+      assert.match((await scene.run("apply", "-f", path, "--prune")).errors, /--prune leaves VM shop alone/);
+      await prune(scene, "shop/vms.toml", vmTable("shop"));
+      assert.deepEqual(scene.vmNames(), ["blog", "moved", "shop"]);
+    });
+  }
+
+  test("two services that were cloned from one repository do not prune each other", async (t) => {
+    const scene = await createApplyScene(t);
+    for (const name of ["shop", "blog"]) {
+      await checkOut(scene, name);
+      await prune(scene, `${name}/vms.toml`, vmTable(name));
+    }
+    assert.deepEqual(scene.vmNames(), ["blog", "shop"]);
+  });
+
   test("recognises another checkout by its groups", async (t) => {
     const scene = await createApplyScene(t);
+    for (const folder of ["ada", "bob"]) await checkOut(scene, folder);
     await prune(scene, "ada/shop.toml", groupTable("web") + groupTable("old"));
     assert.match(
       await prune(scene, "bob/shop.toml", groupTable("web")),
@@ -469,4 +523,14 @@ test("the name of a variable does not become a reference in an export", async (t
   await scene.succeed("vm", "create", "db", "--image", "app", "--env", "${env:A}=1");
   Object.assign(scene.environment, { A: "secret", SECRET_DEFAULT_vm_DB_env___env_A_: "1" });
   assert.equal((await scene.diff(await scene.succeed("export"))).exitCode, 0);
+});
+
+test("a diff says that another volume at the same path needs its option", async (t) => {
+  const scene = await createApplyScene(t);
+  const volumes = ["one", "two"].map((name) => `[[volume]]\nname = "${name}"\nsize = "64MiB"\n`).join("");
+  const withVolume = (text: string) => volumes + vmTable("db", `volumes = ["${text}"]`);
+  await applied(scene, withVolume("one:/data"));
+  assert.match((await scene.diff(withVolume("two:/data"))).output, /^The apply needs --swap-volumes, because vm db/m);
+  assert.match(await refused(scene, withVolume("two:/data")), /--swap-volumes/);
+  assert.doesNotMatch((await scene.diff(withVolume("two:/other"))).output, /--swap-volumes/);
 });

@@ -27,6 +27,7 @@ import { type Span, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
+import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
@@ -37,6 +38,7 @@ export interface FakeServices {
   readonly images?: Partial<ServiceImpl<typeof ImageService>>;
   readonly nodes?: Partial<ServiceImpl<typeof NodeService>>;
   readonly groups?: Partial<ServiceImpl<typeof GroupService>>;
+  readonly services?: Partial<ServiceImpl<typeof ServiceService>>;
   readonly jobs?: Partial<ServiceImpl<typeof JobService>>;
   readonly logs?: Partial<ServiceImpl<typeof LogService>>;
   readonly trash?: Partial<ServiceImpl<typeof TrashService>>;
@@ -131,6 +133,7 @@ export class FakeNode implements AsyncDisposable {
     router.service(ProjectService, { listProjects: () => ({}) }, options);
     router.service(NodeService, services.nodes ?? {}, options);
     router.service(GroupService, services.groups ?? {}, options);
+    router.service(ServiceService, services.services ?? {}, options);
     router.service(JobService, services.jobs ?? {}, options);
     router.service(LogService, services.logs ?? {}, options);
     router.service(TrashService, services.trash ?? {}, options);

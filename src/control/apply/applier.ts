@@ -17,7 +17,7 @@ import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
 import type { ObjectRequest } from "../objects/object-admission.ts";
 import type { Request } from "../request.ts";
 import { type ApplyInput, type Plan, planApply, problemOf } from "./plan-apply.ts";
-import { checkHeader } from "./plan-prune.ts";
+import { checkHeader } from "./apply-set.ts";
 import { reserveAddresses } from "./reserve-addresses.ts";
 import type { Step, Writers } from "./steps.ts";
 

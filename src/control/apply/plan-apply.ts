@@ -34,17 +34,11 @@ import { parseProjectName } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import { recogniseOtherSets, recogniseSet } from "./apply-set.ts";
 import { planImageOrTemplate } from "./plan-images.ts";
 import { inOrderOfUse, planObject } from "./plan-objects.ts";
 import { checkClaims, type Order, planOrder } from "./plan-order.ts";
-import {
-  findUndeclared,
-  planDeletion,
-  recogniseOtherSets,
-  recogniseSet,
-  type StoredObject,
-  transitionOfDeletion,
-} from "./plan-prune.ts";
+import { findUndeclared, planDeletion, type StoredObject, transitionOfDeletion } from "./plan-prune.ts";
 import { createVmPlanner } from "./plan-vms.ts";
 import { createPlannedView } from "./planned-view.ts";
 import { createPools } from "./pools.ts";
@@ -109,7 +103,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
   );
   const set = recogniseSet(view, header, declared);
   const projects = new Set(declared.map(({ project }) => project));
-  const { undeclared, otherProjects } = findUndeclared({ ...input, view, targets }, set, projects);
+  const { undeclared, otherProjects } = findUndeclared({ ...input, view, targets }, set.all, projects);
   const pruned = header.prune ? undeclared : [];
   const deleting = findDeleting(view, projects.union(new Set(pruned.map(({ project }) => project))), pruned);
   const leaving = new Map([...deleting, ...pruned].map((object) => [pathOf(object), object]));
@@ -185,7 +179,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
   return {
     steps: problems.size === 0 ? steps : [],
     waits: problems.size === 0 ? [...waits, ...findUnplaced(planning, steps)] : [],
-    warnings: describeLeft(left, header.prune ? otherProjects : []),
+    warnings: [...describeLeft(left), ...(header.prune ? describeSpared(set.doubtful, otherProjects) : [])],
     restartReason,
     problems: [...problems.values()].toSorted((a, b) => (a.declaration ?? Infinity) - (b.declaration ?? Infinity) || 0),
     targets: declared,
@@ -267,14 +261,20 @@ function checkTrash(
   }
 }
 
-function describeLeft(left: readonly ObjectName[], otherProjects: readonly string[]): readonly string[] {
+function describeLeft(left: readonly ObjectName[]): readonly string[] {
   const names = listFirst(left.map(describeObject), NAMED_OBJECTS);
   const fate =
     left.length === 1
       ? "is no longer declared, but stays. --prune deletes it"
       : "are no longer declared, but stay. --prune deletes them";
+  return left.length === 0 ? [] : [`${names} ${fate}.`];
+}
+
+function describeSpared(doubtful: readonly ObjectName[], otherProjects: readonly string[]): readonly string[] {
+  const names = listFirst(doubtful.map(describeObject), NAMED_OBJECTS);
+  const doubt = `--prune leaves ${names} alone: a file with this name has created that elsewhere, and may belong to another service. If it is this file, delete that by hand, and begin the file with \`set = "NAME"\`.`;
   return [
-    ...(left.length === 0 ? [] : [`${names} ${fate}.`]),
+    ...(doubtful.length === 0 ? [] : [doubt]),
     ...otherProjects.map(
       (name) =>
         `Project ${name} stays, because --prune deletes only in projects that the file names. To empty it, declare it without its objects.`,

@@ -1,5 +1,4 @@
 /** Finds what an earlier apply of the same files has created, and what they no longer declare. Changes nothing. */
-import type { ApplyHeader } from "#gen/api/blixard/v1/apply_pb.ts";
 import { create } from "@bufbuild/protobuf";
 import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -8,14 +7,12 @@ import { type Kind, nameOf, type ObjectName, type ObjectOf, pathOf } from "#kind
 import { describeObject, objectInUse } from "#kinds/object-errors.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { hasRole, type Principal } from "#model/access/principal.ts";
-import { parseOrigin } from "#model/applied.ts";
-import { invalid } from "#model/names.ts";
 import { qualifiedName } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { requireRightToWeaken } from "../objects/object-admission.ts";
 import { ownersOfVolume } from "../objects/volume-owners.ts";
-import { type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
+import { type Planning, type Step, stepFor, type Transition } from "./steps.ts";
 import { heldByObject, heldByVm } from "./claims.ts";
 import { withoutVms } from "./planned-view.ts";
 import { growthBetween } from "./pools.ts";
@@ -27,86 +24,13 @@ import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import { isBeingDeleted, requireUnprotected } from "#model/vm/vm-intent.ts";
 import { imageUsersOf } from "#store/cache/find.ts";
 
-/** Values of `appliedFrom`: `set shop`, or a name and a location such as `shop.toml#0123456789ab`. */
-export interface ApplySet {
-  /** New objects get this value. If it is empty, they belong to no set. */
-  readonly own: string;
-  readonly all: ReadonlySet<string>;
-}
-
-/** @throws BlixardError INVALID_ARGUMENT */
-export function checkHeader({ name, set, location, folderLocation }: ApplyHeader): void {
-  parseOrigin(name, "header.name", 256);
-  parseOrigin(set, "header.set", 63);
-  if (![location, folderLocation].every((hash) => /^[0-9a-f]{0,16}$/.test(hash)))
-    throw invalid("header.location", "it is not a hash", "Use up to 16 hexadecimal digits.");
-}
-
-/**
- * The name alone does not do: two services may each have a `vms.toml`, and must not prune each other. The location alone
- * does not do either, because another checkout has another one.
- */
-export function recogniseSet(
-  view: StoreView,
-  { name, set, location }: ApplyHeader,
-  targets: readonly ObjectName[],
-): ApplySet {
-  const here = `${name}#${location}`;
-  const places = location === "" ? [] : [...findOtherCheckouts(view, name, here, targets), here];
-  const all = [...(set === "" ? [] : [`set ${set}`]), ...places];
-  return { own: all[0] ?? "", all: new Set(all) };
-}
-
-/**
- * They have the same name, and have created mostly the VMs, groups and jobs that are declared now. One in common is no
- * proof: it may come from another service's file. A place that has created some itself is such another service.
- */
-function findOtherCheckouts(
-  view: StoreView,
-  name: string,
-  here: string,
-  targets: readonly ObjectName[],
-): readonly string[] {
-  const declared = new Set(targets.map(pathOf));
-  const projects = [...new Set(targets.map(({ project }) => project))];
-  const all = projects.flatMap((project) => objectsIn(view, project)).filter((each) => each.vm || ownsVms(each));
-  if (all.some(({ appliedFrom }) => appliedFrom === here)) return [];
-  const others = all.filter(
-    ({ appliedFrom, vm }) => appliedFrom.startsWith(`${name}#`) && !(vm && isBeingDeleted(vm.intent)),
-  );
-  return [...Map.groupBy(others, ({ appliedFrom }) => appliedFrom)]
-    .filter(([, created]) => 2 * created.filter((each) => declared.has(pathOf(each))).length >= created.length)
-    .map(([from]) => from);
-}
-
-/**
- * A file must not prune what another one declares by now, so such an object leaves its set. Two kinds of files only
- * repeat what others declare, and do not count: one file of an applied folder, and one with no object of its own, such
- * as an export.
- */
-export function recogniseOtherSets(
-  view: StoreView,
-  header: ApplyHeader,
-  set: ApplySet,
-  targets: readonly Target[],
-): Planning["isOfOtherSet"] {
-  const isOwn = ({ kind: kindName, project, name }: Target): boolean => {
-    const kind = kindNamed(kindName);
-    if (kind === undefined && kindName !== "vm") return false;
-    const found = kind ? view.object(kind, project, name)?.metadata : view.findVm(name, project)?.intent;
-    return found === undefined || set.all.has(found.appliedFrom ?? "");
-  };
-  const counts = set.own !== "" && (header.set !== "" || targets.some(isOwn));
-  return (from = "") => counts && from !== "" && !set.all.has(from) && !from.endsWith(`/#${header.folderLocation}`);
-}
-
 export interface StoredObject extends ObjectName {
   readonly appliedFrom: string;
   readonly vm?: Vm;
 }
 
 /** Everything in a project, each before what it uses. The project itself is last. */
-function objectsIn(view: StoreView, project: string): readonly StoredObject[] {
+export function objectsIn(view: StoreView, project: string): readonly StoredObject[] {
   const vms = view
     .vmsByName(project)
     .map((vm) => ({ kind: "vm", project, name: vm.intent.name, appliedFrom: vm.intent.appliedFrom ?? "", vm }));
@@ -131,10 +55,11 @@ function objectsIn(view: StoreView, project: string): readonly StoredObject[] {
 /**
  * Searches only the projects that the declarations name. The same file, or a copy with the same set, may create a
  * project for tests and one for production. So another project of the set is only found once the set has nothing in it.
+ * @param set see `ApplySet.all`
  */
 export function findUndeclared(
   { view, targets, principal }: { view: StoreView; targets: Planning["targets"]; principal: Principal },
-  set: ApplySet,
+  set: ReadonlySet<string>,
   projects: ReadonlySet<string>,
 ): { readonly undeclared: readonly StoredObject[]; readonly otherProjects: readonly string[] } {
   // A restore has given these volumes another name, and needs them if it fails.
@@ -143,12 +68,12 @@ export function findUndeclared(
   );
   const search = (project: string) =>
     objectsIn(view, project).filter(
-      (object) => set.all.has(object.appliedFrom) && !targets.has(pathOf(object)) && !replaced.includes(pathOf(object)),
+      (object) => set.has(object.appliedFrom) && !targets.has(pathOf(object)) && !replaced.includes(pathOf(object)),
     );
   const created = [...view.objects(projectKind)]
     .filter(
       ({ metadata: { name, appliedFrom } }) =>
-        set.all.has(appliedFrom) && !projects.has(name) && hasRole(principal, "operator", name),
+        set.has(appliedFrom) && !projects.has(name) && hasRole(principal, "operator", name),
     )
     .map(({ metadata }) => metadata.name);
   const { empty = [], used = [] } = Object.groupBy(created, (project) =>

@@ -259,23 +259,30 @@ function planStep(
     before: showFields(before.spec, changed, wasStopped),
     after: showFields(settings.spec, changed, declared.stopped),
     lostDisks: losesRootDisk(intent, settings) ? ["root"] : [],
+    swapsVolume: findSwap(intent.spec, settings.spec) !== undefined,
   });
 }
 
 /** After a restore under another name, the file may still declare the volume whose data was ruined. */
 function refuseSwap({ name, spec }: VmIntent, next: VmSpec): void {
+  const swap = findSwap(spec, next);
+  if (swap === undefined) return;
+  throw invalid(
+    "spec.volumes",
+    `VM ${name} would get volume ${swap.added} in place of ${swap.removed}, and so other data`,
+    `To keep its data, declare ${swap.removed}. To accept the change, add --swap-volumes.`,
+  );
+}
+
+function findSwap(spec: VmSpec, next: VmSpec): { readonly removed: string; readonly added: string } | undefined {
   const had = spec.volumes.map(splitVolume);
   const wanted = next.volumes.map(splitVolume);
   const added = wanted.filter((volume) => !had.some((each) => each.name === volume.name));
   for (const removed of had.filter((volume) => !wanted.some((each) => each.name === volume.name))) {
     const successor = added.find(({ path }) => path === removed.path);
-    if (successor === undefined) continue;
-    throw invalid(
-      "spec.volumes",
-      `VM ${name} would get volume ${successor.name} in place of ${removed.name}, and so other data`,
-      `To keep its data, declare ${removed.name}. To accept the change, add --swap-volumes.`,
-    );
+    if (successor !== undefined) return { removed: removed.name, added: successor.name };
   }
+  return undefined;
 }
 
 function parseWanted(planning: Planning, target: Target, own: ImageManifest | undefined): Wanted {

@@ -129,7 +129,7 @@ export function stepFor(
   write: Step["write"],
   details: Pick<
     MessageInitShape<typeof PlannedChangeSchema>,
-    "fields" | "before" | "after" | "lostDisks" | "warnings" | "notes"
+    "fields" | "before" | "after" | "lostDisks" | "swapsVolume" | "warnings" | "notes"
   > = {},
 ): Step {
   const change = { action, kind, project, name, ...(index !== undefined && { declaration: index }), ...details };

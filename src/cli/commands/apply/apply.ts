@@ -25,7 +25,7 @@ import { defineCommand, flag } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
 import { startLimit, type TimeLimit, VM_TIMEOUT_MS, waitFor, waitForAnswer, waitOptions } from "../../wait.ts";
-import { awaitOtherMembers, awaitOtherServices } from "./await-checks.ts";
+import { awaitFirstChecks, awaitOtherMembers, awaitOtherServices } from "./await-checks.ts";
 import {
   changeLines,
   neededOptionLines,
@@ -80,12 +80,15 @@ export const apply = defineCommand({
     const unchanged = run.countUnchanged();
     const missing = plan.changes.filter(isMissingImage);
     if (missing.length > 0) {
-      const { provide } = await import("./provide-images.ts");
+      const { provide, takeBack } = await import("./provide-images.ts");
       await checkSources(context, request, plan);
       // This writes what they need, such as their project.
       await run.apply(header);
       for (const change of missing) {
-        await provide(context, request, change, plan.appliedFrom);
+        await provide(context, request, change, plan.appliedFrom).catch(async (error: unknown) => {
+          await run.report(await takeBack(context, run.done));
+          throw error;
+        });
         await run.report([{ ...change, done: true }]);
       }
       plan = await run.apply(header);
@@ -117,6 +120,7 @@ export const apply = defineCommand({
       const hadVms = await awaitDeletions(context, plan.unsettledVms, timeout);
       if ((hadVms || hadMembers) && isUnfinished(plan)) plan = await run.apply(pruning);
     }
+    if (wait && wasUnsettled) await awaitFirstChecks(context, run.done.filter(isNewOrChangedService));
     const left = plan.changes.filter(({ done }) => !done);
     const response = create(ApplyResponseSchema, { plan: { ...plan, unchanged, changes: [...run.done, ...left] } });
     await context.printer.message(ApplyResponseSchema, response, () => [
@@ -156,6 +160,10 @@ async function readWarnings({ node, signal }: CommandContext, changes: readonly 
 
 function isMissingImage({ action, kind }: PlannedChange): boolean {
   return action === "create" && (kind === "image" || kind === "template");
+}
+
+function isNewOrChangedService({ action, kind }: PlannedChange): boolean {
+  return action !== "delete" && kind === "service";
 }
 
 function isUnfinished({ changes }: ApplyPlan): boolean {

@@ -4,9 +4,12 @@ import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { isProblemOfCheck } from "#model/network/service-members.ts";
 import { pagesOf } from "../../client/node-connection.ts";
 import type { CommandContext } from "../../context.ts";
+import { WaitTimeoutError } from "../../failure.ts";
 import { startLimit, waitFor } from "../../wait.ts";
 
 const INTERVAL_MS = 250;
+/** The program has this long to open its port, and the service to check it again. */
+const FIRST_CHECK_MS = 10_000;
 
 type Named = Pick<Vm, "name" | "project">;
 
@@ -48,6 +51,18 @@ export async function awaitOtherServices(
       const isServing = old?.status?.members.some(({ check }) => check?.passing) === true;
       const stays = !pruned.some(({ name, project }) => name === metadata?.name && project === leaving.project);
       return isServing && stays && spec?.network === old.spec?.network && status?.servingCount === 0 ? members : [];
+    });
+  }
+}
+
+/** Gives new VMs a moment to pass the checks of these services. One that still fails becomes a warning. */
+export async function awaitFirstChecks(context: CommandContext, services: readonly Named[]): Promise<void> {
+  for (const [project, some] of Map.groupBy(services, (service) => service.project)) {
+    const names = some.map(({ name }) => name);
+    await awaitMembers(context, { name: names[0] ?? "", project }, "serving", FIRST_CHECK_MS, (members, { metadata }) =>
+      names.includes(metadata?.name ?? "") ? members.filter(({ check }) => check !== undefined) : [],
+    ).catch((error: unknown) => {
+      if (!(error instanceof WaitTimeoutError)) throw error;
     });
   }
 }

@@ -111,6 +111,9 @@ export function neededOptionLines({ changes, restartReason }: ApplyPlan): readon
     .map(({ action }) => (action === "delete" ? "--delete-disks" : "--replace-root-disk"));
   return [
     ...Array.from(new Set(options), (option) => `The apply needs ${option}, because it loses data.`),
+    ...changes
+      .filter(({ swapsVolume }) => swapsVolume)
+      .map((change) => printable(`The apply needs --swap-volumes, because ${subjectOf(change)} gets other data.`)),
     ...(restartReason === "" ? [] : [printable(`The apply needs --restart: ${restartReason}.`)]),
   ];
 }

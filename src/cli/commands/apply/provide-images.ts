@@ -3,6 +3,11 @@ import type { PlannedChange } from "#gen/api/blixard/v1/apply_pb.ts";
 import type { ImageSource } from "#gen/api/blixard/v1/image_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
+import type { Kind } from "#kinds/kind.ts";
+import { networkKind } from "#kinds/declared/network/network.ts";
+import { callsOf } from "#kinds/object-calls.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../../context.ts";
 import { vmDraftOf } from "../../file/file-format.ts";
@@ -58,6 +63,23 @@ export async function provide(
   } catch (error) {
     throw inFile(files, declaration, error);
   }
+}
+
+/**
+ * Deletes the projects and networks that were created only for an image that could not be provided. The cluster refuses
+ * that for those that have something in them by now.
+ * @returns the deletions
+ */
+export async function takeBack({ node }: CommandContext, done: readonly PlannedChange[]): Promise<PlannedChange[]> {
+  const deletions: PlannedChange[] = [];
+  for (const change of done.toReversed()) {
+    const { action, name, project } = change;
+    const kind = [projectKind, networkKind].find((each) => each.name === change.kind);
+    if (action !== "create" || kind === undefined) continue;
+    const deletion = callsOf(kind as Kind, node.client(kind.service)).delete({ name, project }, {});
+    if (await succeeds(deletion)) deletions.push({ ...change, action: "delete" });
+  }
+  return deletions;
 }
 
 function inFile(files: LoadedFiles, declaration: number | undefined, error: unknown): BlixardError {

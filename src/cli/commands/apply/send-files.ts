@@ -25,6 +25,7 @@ import {
   STANDARD_INPUT,
   withHint,
 } from "../../file/read-file.ts";
+import { findRepositoryPath } from "../../file/repository-path.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { usageError } from "../../usage-error.ts";
 
@@ -73,10 +74,17 @@ export async function readRequest(
     usageError("--prune cannot know what the standard input has created before", 'Begin it with `set = "NAME"`.');
   }
   const name = isInput ? path : `${basename(resolve(path))}${isFolder ? "/" : ""}`;
-  const locate = (place: string): string => (isInput ? "" : hash("sha256", `${hostname()}:${place}`).slice(0, 12));
+  const locate = (place: string): string => (isInput ? "" : shortHash(`${hostname()}:${place}`));
   const location = locate(resolve(path));
   const folderLocation = isFolder ? "" : locate(dirname(resolve(path)));
-  return { ...loaded, header: create(ApplyHeaderSchema, { name, set, location, folderLocation, prune }) };
+  const inRepository = isInput ? undefined : await findRepositoryPath(resolve(path), isFolder);
+  const repositoryLocation = inRepository === undefined ? "" : shortHash(inRepository);
+  const header = create(ApplyHeaderSchema, { name, set, location, folderLocation, repositoryLocation, prune });
+  return { ...loaded, header };
+}
+
+function shortHash(text: string): string {
+  return hash("sha256", text).slice(0, 12);
 }
 
 /** The messages of a request. */
