@@ -89,3 +89,14 @@ test("a job changes before the group whose release runs it, and is pruned after 
   assert.equal((await scene.diff(await scene.succeed("export"))).exitCode, 0);
   assert.match((await scene.apply(vmTable("other"), "--prune")).output, /- group web\n- job migrate\n/);
 });
+
+test("no VM takes the volume of a group that is between two members, unless its count is 0", async (t) => {
+  const scene = await createApplyScene(t);
+  await scene.succeed("volume", "create", "data", "--size", "64MiB");
+  await scene.succeed("group", "create", "db", "--image", "app", "--volume", "data:/data");
+  await scene.succeed("vm", "create", "other", "--image", "app");
+  for (const words of ["vm create thief --image app --volume data", "volume attach data other"])
+    assert.match((await scene.run(...words.split(" "))).errors, /volume data belongs to group db.*group scale db 0/s);
+  await scene.succeed("group", "scale", "db", "0");
+  await scene.succeed("volume", "attach", "data", "other");
+});

@@ -4,19 +4,18 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
+import { namesVolume } from "#kinds/declared/group/kept-volumes.ts";
 import { goodOf, targetOf } from "#kinds/declared/group/versions.ts";
 import { jobKind } from "#kinds/declared/job/job.ts";
 import { type KindView, nameOf, type ObjectName, type PinnedVm } from "#kinds/kind.ts";
 import { objectInUse } from "#kinds/object-errors.ts";
 import { statusOfVolume, volumeKind } from "#kinds/declared/volume.ts";
-import { splitVolume } from "#model/vm/vm-disk.ts";
 
 /** The list is empty for other kinds, and for a lost volume, which has to make way for its backup. */
 export function ownersOfVolume(view: KindView, { kind, project, name }: ObjectName): readonly ObjectName[] {
   const volume = kind === volumeKind.name ? view.object(volumeKind, project, name) : undefined;
   if (volume === undefined || statusOfVolume(view, volume).state === "lost") return [];
-  const namesIt = (settings: Pick<PinnedVm, "vm"> | undefined) =>
-    settings?.vm?.volumes.some((text) => splitVolume(text).name === name) === true;
+  const namesIt = (settings: Pick<PinnedVm, "vm"> | undefined): boolean => namesVolume(settings, name);
   const groups = view
     .objects(groupKind, { project })
     .filter((each) => [each.spec, goodOf(each), targetOf(each)].some(namesIt));

@@ -5,6 +5,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
+import { refuseVolumesOfGroups } from "#kinds/declared/group/kept-volumes.ts";
 import { overrideView } from "#kinds/kind.ts";
 import { linksOfVm, withAddress } from "#kinds/declared/vm-links.ts";
 import { addUsage, growthOfVm, noUsage, type Usage } from "#model/quota.ts";
@@ -44,6 +45,7 @@ export function createVmWriter({ withinQuota, ...cached }: WriterOptions): VmWri
     function decide(stored: StoreView) {
       const view = options?.otherChanges?.applyTo(stored) ?? stored;
       refuseBusyVolumes(view, before, next);
+      refuseVolumesOfGroups(view, before, next);
       const intent = withAddress(
         overrideView(view, { reservedAddresses: options?.reservedAddresses }),
         before,
