@@ -93,6 +93,8 @@ export interface Agent extends Machines, Guests {
   mayMakeFile(file: VolumeFile): boolean;
   readonly appendLog: LogCourier["receive"];
   readonly searchLogs: SearchLogs;
+  readonly deleteLogs: LogCourier["deleteLogs"];
+  readonly countUnsentLogs: LogCourier["countUnsent"];
   /** Connections of another node to the machine for its guest, or to the copy of its disks. @throws BlixardError VM_NOT_ON_NODE */
   openChannel(vmId: string, fromNodeId: string, channel: number): Promise<Duplex>;
 }
@@ -197,6 +199,8 @@ export function createAgent(options: AgentOptions): Agent {
     },
     mayMakeFile: (file) => vms.list().some((vm) => vm.mayMakeFile(file)),
     appendLog: logs.receive,
+    deleteLogs: logs.deleteLogs,
+    countUnsentLogs: logs.countUnsent,
     searchLogs: createLogSearch({ logFiles, logs, clock }),
     usage,
   };

@@ -27,6 +27,7 @@ export const commandTable: CommandTable = {
   "vm scrub": async () => (await import("./commands/vm/change-state.ts")).vmScrub,
   "vm export": async () => (await import("./commands/vm/disks/export.ts")).vmExport,
   "vm delete": async () => (await import("./commands/vm/delete.ts")).vmDelete,
+  "vm delete-logs": async () => (await import("./commands/vm/delete-logs.ts")).vmDeleteLogs,
   "vm logs": async () => (await import("./commands/vm/follow.ts")).vmLogs,
   "vm console": async () => (await import("./commands/vm/channels.ts")).vmConsole,
   "vm ssh": async () => (await import("./commands/vm/channels.ts")).vmSsh,

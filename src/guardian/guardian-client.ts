@@ -51,6 +51,8 @@ export interface GuardianClient {
   openSerial(options: OpenSerialOptions): Promise<SerialStream>;
   /** @throws BlixardError GUEST_CHANNEL_UNAVAILABLE if the VM has no guest */
   writeRecords(records: LogRecords): Promise<void>;
+  /** Returns how many bytes of logs were lost since the last call. @throws BlixardError INVALID_ARGUMENT in an old guardian */
+  takeLostBytes(): Promise<number>;
   /** Stops the guardian. @throws BlixardError VM_STATE_CONFLICT if guests run, unless `force` is set */
   shutdown(options: { readonly force: boolean }): Promise<void>;
   close(): void;
@@ -113,6 +115,7 @@ export async function connectGuardian(options: GuardianClientOptions): Promise<G
       return { offset: Number(result), frames: readFrames(socket), socket };
     },
     writeRecords: (records) => request({ op: "write-records", ...records }),
+    takeLostBytes: () => request({ op: "take-lost-bytes" }),
     shutdown: ({ force }) => request({ op: "shutdown", force }),
     close: () => socket.destroy(),
   };

@@ -83,7 +83,7 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
   await unlink(socketPath).catch(() => {});
 
   const { promise: ended, resolve: resolveEnded } = Promise.withResolvers<void>();
-  const shared = { ...options, tasks, log, lendHub: createSerialHubs() };
+  const shared = { ...options, tasks, log, ...createSerialHubs() };
   const guests = createGuests({
     ...shared,
     groups,

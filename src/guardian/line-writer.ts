@@ -1,13 +1,13 @@
 /**
  * Collects a guest's output into lines, and gives them their time. A serial port delivers a line in pieces, and readers
- * of the log would otherwise have to join them across records, pages and gaps.
+ * of the log cannot join them across records and gaps.
  */
-import { encodeOutput, MAXIMUM_CONTENT_BYTES } from "#model/log/log-frames.ts";
+import { encodeFrame, encodeOutput, MAXIMUM_CONTENT_BYTES } from "#model/log/log-frames.ts";
 
 export interface LineWriter {
   write(block: Buffer): void;
-  /** Writes a line that has no end yet. */
-  flush(): void;
+  /** The guest has ended. Readers must not join its last line with the output of the next guest. */
+  end(): void;
 }
 
 /** A prompt has no line break. It is written when the guest has been silent for this long. */
@@ -19,6 +19,7 @@ export function createLineWriter(append: (frames: Buffer) => void): LineWriter {
   let pending: Buffer = Buffer.alloc(0);
   let firstTimeMs = 0;
   let lastTimeMs = 0;
+  let isWithinLine = false;
   let timer: NodeJS.Timeout | undefined;
 
   function writeFirst(length: number): void {
@@ -37,10 +38,15 @@ export function createLineWriter(append: (frames: Buffer) => void): LineWriter {
       lastTimeMs = Date.now();
       if (pending.length === 0) firstTimeMs = lastTimeMs;
       pending = Buffer.concat([pending, block]);
+      isWithinLine = pending.lastIndexOf("\n") < pending.length - 1;
       writeFirst(pending.lastIndexOf("\n") + 1);
       if (pending.length >= MAXIMUM_CONTENT_BYTES || lastTimeMs - firstTimeMs > LONGEST_LINE_MS) flush();
       if (pending.length > 0) timer = setTimeout(flush, SILENCE_MS).unref();
     },
-    flush,
+    end() {
+      flush();
+      if (isWithinLine) append(encodeFrame("output", lastTimeMs, Buffer.alloc(0)));
+      isWithinLine = false;
+    },
   };
 }

@@ -31,7 +31,8 @@ function parseOperation(value: JsonObject): GuardianRequest {
     case "hello":
       return { op: "hello", protocol: asNumber(value["protocol"], "protocol") };
     case "list":
-      return { op: "list" };
+    case "take-lost-bytes":
+      return { op: value["op"] };
     case "spawn":
       return { op: "spawn", guest: parseGuestCommand(asObject(value["guest"], "guest")) };
     case "kill":

@@ -101,6 +101,7 @@ export interface GroupLimits {
 export type GuardianRequest =
   | { readonly op: "hello"; readonly protocol: number }
   | { readonly op: "list" }
+  | { readonly op: "take-lost-bytes" }
   | { readonly op: "spawn"; readonly guest: GuestCommand }
   | { readonly op: "kill"; readonly instanceId: string; readonly graceMs: number; readonly reason: ExitReason }
   | { readonly op: "limit"; readonly instanceId: string; readonly limits: GroupLimits }

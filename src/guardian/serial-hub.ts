@@ -37,8 +37,8 @@ const FOLLOWER_QUEUE_BYTES = 1024 * 1024;
 const LAST_OUTPUT_WAIT_MS = 2_000;
 const TAIL_BYTES = 8 * 1024;
 
-export async function openSerialHub(logDir: string): Promise<SerialHub> {
-  const log = await openSerialLog(logDir, serialLogLimits);
+export async function openSerialHub(logDir: string, onLost?: (bytes: number) => void): Promise<SerialHub> {
+  const log = await openSerialLog(logDir, serialLogLimits, onLost);
   const followers = new Map<Socket, string | undefined>();
   /** The keys are the IDs of instances. */
   const inputs = new Map<string, Writable>();
@@ -89,7 +89,7 @@ export async function openSerialHub(logDir: string): Promise<SerialHub> {
           await publish(block);
         }
         guestCount--;
-        lines.flush();
+        lines.end();
         written = written.then(() => log.close());
         await written;
         for (const [socket, followed] of followers) if (followed === instanceId) socket.end();
@@ -124,16 +124,31 @@ export async function openSerialHub(logDir: string): Promise<SerialHub> {
 /** Lends the one hub of a VM until `lease` is disposed of. `logDir` must always be the same for a VM. */
 export type LendHub = (vm: { vmId: string; logDir: string }, lease: DisposableStack) => Promise<SerialHub>;
 
+export interface SerialHubs {
+  readonly lendHub: LendHub;
+  /** Returns how many bytes could not be written to any log since the last call. */
+  readonly takeLostBytes: () => number;
+}
+
 /** A hub without users has no open file and no follower, so it only needs to be forgotten. */
-export function createSerialHubs(): LendHub {
+export function createSerialHubs(): SerialHubs {
   const hubs = new Map<string, { readonly opening: Promise<SerialHub>; users: number }>();
-  return ({ vmId, logDir }, lease) => {
-    const shared = hubs.getOrInsertComputed(vmId, () => ({ opening: openSerialHub(logDir), users: 0 }));
-    shared.users++;
-    lease.defer(() => {
-      shared.users--;
-      if (shared.users === 0) hubs.delete(vmId);
-    });
-    return shared.opening;
+  let lostBytes = 0;
+  const onLost = (bytes: number): void => void (lostBytes += bytes);
+  return {
+    lendHub({ vmId, logDir }, lease) {
+      const shared = hubs.getOrInsertComputed(vmId, () => ({ opening: openSerialHub(logDir, onLost), users: 0 }));
+      shared.users++;
+      lease.defer(() => {
+        shared.users--;
+        if (shared.users === 0) hubs.delete(vmId);
+      });
+      return shared.opening;
+    },
+    takeLostBytes() {
+      const taken = lostBytes;
+      lostBytes = 0;
+      return taken;
+    },
   };
 }

@@ -82,7 +82,8 @@ describe("the serial log", () => {
   });
 
   it("keeps its earlier output on a full disk, and records how much is lost at its end", async (t) => {
-    const log = await openSerialLog(dir, limits);
+    let lostBytes = 0;
+    const log = await openSerialLog(dir, limits, (bytes) => (lostBytes += bytes));
     await log.append(Buffer.from("kept"));
     await using file = await open(dir);
     t.mock.method(Object.getPrototypeOf(file) as typeof file, "writeFile", () => Promise.reject(new Error("ENOSPC")));
@@ -90,6 +91,7 @@ describe("the serial log", () => {
     await log.close();
     assert.equal((await readAll()).text, "kept");
     assert.equal(endOffsetOf(await listSegments(dir)), 84);
+    assert.equal(lostBytes, 80);
   });
 
   it("is empty when it does not exist", async () => {

@@ -91,8 +91,15 @@ export interface SerialLogWriter {
   close(): Promise<void>;
 }
 
-/** Continues after the existing segments. */
-export async function openSerialLog(dir: string, limits: SerialLogLimits): Promise<SerialLogWriter> {
+/**
+ * Continues after the existing segments.
+ * @param onLost gets the size of each piece that could not be written
+ */
+export async function openSerialLog(
+  dir: string,
+  limits: SerialLogLimits,
+  onLost?: (bytes: number) => void,
+): Promise<SerialLogWriter> {
   const segments = await listSegments(dir);
   let endOffset = endOffsetOf(segments);
   const pathOf = (offset: number): string => join(dir, `serial-${offset}.log`);
@@ -143,6 +150,7 @@ export async function openSerialLog(dir: string, limits: SerialLogLimits): Promi
     } catch {
       // The disk is full or broken. Later output starts a new segment, so that offsets stay correct.
       isLost = true;
+      onLost?.(piece.length);
       startOffset = undefined;
     }
     endOffset += piece.length;

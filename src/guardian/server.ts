@@ -20,6 +20,7 @@ import {
   MAXIMUM_LINE_BYTES,
   PROTOCOL_VERSION,
 } from "./protocol.ts";
+import type { SerialHubs } from "./serial-hub.ts";
 
 export interface GuardianServer {
   readonly clientCount: number;
@@ -27,7 +28,7 @@ export interface GuardianServer {
   close(): Promise<void>;
 }
 
-export interface GuardianServerOptions extends Pick<GuestsOptions, "lendHub" | "clock" | "tasks" | "log"> {
+export interface GuardianServerOptions extends SerialHubs, Pick<GuestsOptions, "clock" | "tasks" | "log"> {
   readonly socketPath: string;
   readonly identity: ProcessIdentity;
   readonly guests: Guests;
@@ -199,6 +200,8 @@ async function perform(request: Exclude<GuardianRequest, { op: `open-${string}` 
       using lease = new DisposableStack();
       return await (await options.lendHub(request, lease)).writeRecords(request.records);
     }
+    case "take-lost-bytes":
+      return options.takeLostBytes();
     case "fence":
       if (request.deadlineUptimeSeconds === null) fence.disarm();
       else fence.arm(request.deadlineUptimeSeconds);

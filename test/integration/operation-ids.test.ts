@@ -57,6 +57,7 @@ const services = [
 /** Methods in the audit log that need no operation ID. */
 const exceptions: Readonly<Record<string, string>> = {
   Login: "sent again with the same certificate request it gives the same user",
+  DeleteLogs: "it stores nothing, and what it has deleted stays deleted",
   RenewLogin: "it stores nothing",
   MoveLogin: "sent again it gives another certificate for the same key",
   SaveClusterKey: "it changes nothing",

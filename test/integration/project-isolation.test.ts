@@ -70,7 +70,9 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["NodeNetworkService", DENIED],
   ["NodeGuestService", DENIED],
   ["NodeLogService", DENIED],
-  ["LogService/ReadLogs", ({ vm, objects }) => [vm, `vm/${vm}`, ...objects.values()].map((name) => ({ name }))],
+  ...withNames("LogService", "ReadLogs DeleteLogs", ({ vm, objects }) =>
+    [vm, `vm/${vm}`, ...objects.values()].map((name) => ({ name })),
+  ),
   ["NodeUsageService", DENIED],
   ...withNames("UsageService", "GetNodeUsage ListNodeUsage", DENIED),
   ["UsageService/GetVmUsage", aboutVm()],

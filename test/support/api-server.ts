@@ -124,6 +124,8 @@ export const noMachines: NodePorts["localMachines"] = {
   listSnapshots: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   changeSnapshots: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   appendLog: async () => [],
+  deleteLogs: async () => 0,
+  countUnsentLogs: () => 0,
   searchLogs: async () => ({ readings: [], missingNodeIds: [], omittedVmCount: 0, hasDeletedVms: false }),
   receiveGuest: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
 };

@@ -45,6 +45,8 @@ export interface LogArchive {
   /** Undefined: the log is not in the archive. */
   filesOf(vmId: string): readonly LogFile[] | undefined;
   vms(): Promise<readonly FormerVm[]>;
+  /** Returns false if the log is not in the archive, or its VM is back. */
+  delete(vmId: string): Promise<boolean>;
   /** Drops what is beyond the limits. */
   readonly sweep: () => Promise<void>;
 }
@@ -95,11 +97,23 @@ export function createLogArchive(options: LogArchiveOptions, inTurn: VmQueues): 
     for (const name of [AGE, LEFT, DELETED]) await logFiles.remove(vmId, name);
   }
 
+  /** The VM is back from the trash, and has its log again. */
+  function isBack(vmId: string): boolean {
+    return (findVm(vmId)?.assignment?.role ?? "former") !== "former";
+  }
+
+  async function deleteLog(vmId: string): Promise<boolean> {
+    const log = logs.get(vmId);
+    if (log === undefined || isBack(vmId)) return false;
+    for (const { name } of log.files) await logFiles.remove(vmId, name);
+    await forget(vmId);
+    return true;
+  }
+
   async function evict({ log, reason, keptBytes }: Eviction<ArchivedLog>): Promise<void> {
     const { id: vmId } = log.vm;
     if (logs.get(vmId) !== log) return;
-    // The VM is back from the trash, and has its log again.
-    if ((findVm(vmId)?.assignment?.role ?? "former") !== "former") return forget(vmId);
+    if (isBack(vmId)) return forget(vmId);
     let surplusBytes = log.bytes - keptBytes;
     dropped[reason].add(surplusBytes);
     for (const { name, epoch, offset, sizeBytes } of log.files) {
@@ -146,6 +160,7 @@ export function createLogArchive(options: LogArchiveOptions, inTurn: VmQueues): 
       if (!isLoaded) await alone(load);
       return [...logs.values()].map(({ vm }) => vm);
     },
+    delete: (vmId) => inTurn(vmId, () => deleteLog(vmId)),
     sweep: () => alone(sweep),
   };
 }

@@ -8,7 +8,8 @@
  *   it is deleted  ──► its parts stay here for a while (`log-archive.ts`)
  */
 import { atMost, backoffMs } from "#base/waiting.ts";
-import type { FormerVm } from "#model/log/kept-logs.ts";
+import { chooserOf, type FormerVm } from "#model/log/kept-logs.ts";
+import type { LogDeletion } from "#model/log/log-query.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import {
   type LogFile,
@@ -40,6 +41,10 @@ export interface LogCourier {
   withFiles(vmId: string, read: (files: readonly LogFile[]) => Promise<void>, signal: AbortSignal): Promise<void>;
   /** Returns the deleted VMs of a project whose logs are here. */
   deletedVms(projectId: string): Promise<readonly FormerVm[]>;
+  /** Deletes the logs of deleted VMs, and returns their number. */
+  readonly deleteLogs: (deletion: LogDeletion) => Promise<number>;
+  /** Returns the number of logs that another node is still to get. It leaves out those of VMs that have no node. */
+  readonly countUnsent: () => number;
 }
 
 export interface LogCourierOptions extends LogArchiveOptions {
@@ -55,7 +60,7 @@ const MIRROR_INTERVAL_MS = 1_000;
 const TRIM_INTERVAL_MS = 60_000;
 const SWEEP_INTERVAL_MS = 10 * 60_000;
 const RETRY = { initialMs: 100, maximumMs: 5_000 };
-/** A drained node should be done before it reports that the VM has left. After this time, it goes on in the background. */
+/** A drained node should be done before it reports that the VM has left. After this time, only the drain waits. */
 const LEAVE_MS = 30_000;
 const FAILURES_BEFORE_WARNING = 8;
 
@@ -70,12 +75,14 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
   const mirrored = new Map<string, string>();
   /** VMs about which another node has asked since their hand-over began. That node relies on the answer. */
   const asked = new Set<string>();
+  const unsent = new Set<string>();
   const sweepTask = { name: "vm_log", warning: "could not drop the logs of deleted VMs" } as const;
   const sweep = (): Promise<number> => archive.sweep().then(() => SWEEP_INTERVAL_MS);
   tasks.repeat({ ...sweepTask, clock, backoff: SWEEP_INTERVAL_MS, signal: stopped }, sweep).start(SWEEP_INTERVAL_MS);
 
   async function keep(vmId: string, assignment: VmAssignment | undefined): Promise<NextPass> {
     if (assignment?.role === "former") return "retry";
+    unsent.delete(vmId);
     await stored.trim(vmId);
     const files = await stored.listWithOwn(vmId);
     const address = assignment && successorAddressOf(assignment);
@@ -96,7 +103,11 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
     const files = await stored.list(vmId);
     const destination =
       files.length === 0 ? ({ kind: "discard" } as const) : await controlPlane.findLogDestination(vmId);
-    if ("address" in destination) await send(options, vmId, files, destination.address);
+    if ("address" in destination) {
+      unsent.add(vmId);
+      await send(options, vmId, files, destination.address);
+    }
+    unsent.delete(vmId);
     if (destination.kind === "later" || destination.kind === "relay") return "retry";
     return stored.change(vmId, async () => {
       // The VM may be coming back, and two nodes must not both delete what the other one has.
@@ -136,6 +147,10 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
     tasks.repeat({ ...task, clock, backoff: RETRY }, pass).start(delayMs);
   }
 
+  async function deletedVms(projectId: string): Promise<readonly FormerVm[]> {
+    return (await archive.vms()).filter((vm) => vm.projectId === projectId);
+  }
+
   async function resume(): Promise<void> {
     await archive.sweep();
     for (const vmId of await logFiles.vmIds()) if (archive.filesOf(vmId) === undefined) follow(vmId);
@@ -170,7 +185,14 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
       const archived = () => (findVm(vmId) === undefined ? archive.filesOf(vmId) : undefined);
       return stored.change(vmId, async () => read(archived() ?? (await stored.listWithOwn(vmId))), signal);
     },
-    deletedVms: async (projectId) => (await archive.vms()).filter((vm) => vm.projectId === projectId),
+    deletedVms,
+    async deleteLogs({ projectId, deleted, presentIds }) {
+      let count = 0;
+      for (const { id } of (await deletedVms(projectId)).filter(chooserOf(deleted)))
+        if (!presentIds.includes(id) && (await archive.delete(id))) count++;
+      return count;
+    },
+    countUnsent: () => unsent.size,
   };
 }
 

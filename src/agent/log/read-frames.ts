@@ -1,4 +1,5 @@
 /** Reads the frames of one part of a VM's log, in either direction. A frame may lie in several files, but in no gap. */
+import { joinFrames } from "#model/log/log-entries.ts";
 import { type LogFrame, MAXIMUM_FRAME_BYTES, parseFrames } from "#model/log/log-frames.ts";
 import type { LogFile } from "#model/vm/vm-log.ts";
 import type { LogFiles } from "#runtime/log-files.ts";
@@ -12,7 +13,7 @@ export interface StoredPart {
 
 const BLOCK_BYTES = 2 * MAXIMUM_FRAME_BYTES;
 
-export async function* framesAfter(part: StoredPart, offset: number): AsyncGenerator<LogFrame, undefined> {
+async function* framesAfter(part: StoredPart, offset: number): AsyncGenerator<LogFrame, undefined> {
   for (const range of rangesOf(part)) {
     for (let start = Math.max(offset, range.start); start < range.end;) {
       const end = Math.min(start + BLOCK_BYTES, range.end);
@@ -33,6 +34,17 @@ export async function* framesBefore(part: StoredPart, offset: number): AsyncGene
       end = start === range.start ? start : (frames[0]?.offset ?? start + MAXIMUM_FRAME_BYTES);
     }
   }
+}
+
+/** Reads from the offset in one direction, and joins the frames that have the pieces of one line. */
+export async function* wholeLines(part: StoredPart, offset: number, isBackward: boolean): AsyncGenerator<LogFrame> {
+  let held: LogFrame | undefined;
+  for await (const frame of (isBackward ? framesBefore : framesAfter)(part, offset)) {
+    const joined = held && (isBackward ? joinFrames(frame, held) : joinFrames(held, frame));
+    if (held !== undefined && joined === undefined) yield held;
+    held = joined ?? frame;
+  }
+  if (held !== undefined) yield held;
 }
 
 /** Returns the end of the last frame before this time, or 0. If the clock was set back, it finds one such place. */

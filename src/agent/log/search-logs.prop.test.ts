@@ -105,6 +105,18 @@ describe("the pages of a search", () => {
       ));
   }
 
+  test("have a long or slow line in one piece, with its level and all its characters", async (t) => {
+    const { logFiles, remove, read } = aNode(t);
+    const long = JSON.stringify({ message: "€".repeat(30_000), level: "error" });
+    for (const piece of [`${long}\n`, "ERROR: connecting... ", "failed\nlogin: ", "[    9.000000] Kernel panic\n"])
+      logFiles.write("a", piece);
+    await remove("a");
+    for (const isBackward of [false, true]) {
+      const errors = await read({ isBackward, pageSize: 1, severity: "error" });
+      assert.deepEqual(errors, [long, "ERROR: connecting... failed", "[    9.000000] Kernel panic"]);
+    }
+  });
+
   test("each take a limited amount of work, and together find a line behind a flood", async (t) => {
     const { write, remove, pages } = aNode(t);
     write("a", `${"y\n".repeat(100_000)}needle`);

@@ -10,7 +10,7 @@ import { type LogFile, missingStays } from "#model/vm/vm-log.ts";
 import type { LogFiles } from "#runtime/log-files.ts";
 import type { SearchLogs } from "../machines.ts";
 import type { LogCourier } from "./log-courier.ts";
-import { findTime, framesAfter, framesBefore, lengthOf, type StoredPart } from "./read-frames.ts";
+import { findTime, framesBefore, lengthOf, type StoredPart, wholeLines } from "./read-frames.ts";
 
 export interface LogSearchOptions {
   readonly logFiles: LogFiles;
@@ -100,7 +100,7 @@ async function readPart(stored: StoredPart, order: PartOrder): Promise<LogPage> 
   let rank = -Infinity;
   const pageOf = (horizon?: number): LogPage => ({ readings: [{ part, offset, endOffset, batches }], horizon });
 
-  for await (const frame of (isBackward ? framesBefore : framesAfter)(stored, offset)) {
+  for await (const frame of wholeLines(stored, offset, isBackward)) {
     if (isBackward && frame.timeMs < sinceMs) break;
     rank = Math.max(rank, isBackward ? -frame.timeMs : frame.timeMs);
     if (rank > order.horizon || workBytes <= 0 || room.isFull()) return pageOf(rank);

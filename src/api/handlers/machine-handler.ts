@@ -71,7 +71,10 @@ export function createMachineHandler(ports: MachinePorts): ServiceImpl<typeof Ma
         return { data: await images.readChunk(sha256) };
       throw new BlixardError("PERMISSION_DENIED", `no VM of node ${caller} needs this part of an image`);
     },
-    listKeptImages: async () => ({ digests: (await images.keptManifests()).map(({ digest }) => digest) }),
+    listKeptImages: async () => ({
+      digests: (await images.keptManifests()).map(({ digest }) => digest),
+      unsentLogCount: machines.countUnsentLogs(),
+    }),
     readTrace: ({ traceId, guests }) => readTrace(ports, traceId, projectsFromMessage(guests)),
     async findTraces(request) {
       const query = { ...request, projects: projectsFromMessage(request.projects) };

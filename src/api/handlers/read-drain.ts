@@ -39,7 +39,16 @@ export async function readDrain(ports: ServerPorts, reference: string, signal: A
   const remaining = explainDrain(view, id, ports.maximumVmsPerNode);
   const members = cache.outdatedSinceMs() === undefined ? listed : undefined;
   const answers = own?.answers === true && addresses !== undefined;
-  const facts = { remaining, answers, members, images, addresses: addresses ?? [], nowMs: ports.clock.now() };
+  const unsentLogCount = own?.unsentLogCount ?? 0;
+  const facts = {
+    remaining,
+    answers,
+    members,
+    images,
+    unsentLogCount,
+    addresses: addresses ?? [],
+    nowMs: ports.clock.now(),
+  };
   const { safe, obstacles, warnings } = judgeSwitchOff(view, node, facts);
   const switchOff = create(SwitchOffSchema, { safe, obstacles: [...obstacles], warnings: [...warnings] });
   return { node, remaining, switchOff };
@@ -80,12 +89,15 @@ async function readAddresses(
 }
 
 async function readImages(ports: ServerPorts, { id, alive, apiAddress }: Node, signal: AbortSignal) {
-  const silent = { answers: false, digests: [] };
-  if (id !== ports.nodeId && apiAddress === undefined) return { answers: true, digests: undefined };
+  const silent = { answers: false, digests: [], unsentLogCount: 0 };
+  if (id !== ports.nodeId && apiAddress === undefined) return { ...silent, answers: true, digests: undefined };
   if (id !== ports.nodeId && !alive) return silent;
   try {
-    const { digests } = await machineServiceOf(ports, id).listKeptImages({}, { signal, timeoutMs: NODE_TIMEOUT_MS });
-    return { answers: true, digests };
+    const { digests, unsentLogCount } = await machineServiceOf(ports, id).listKeptImages(
+      {},
+      { signal, timeoutMs: NODE_TIMEOUT_MS },
+    );
+    return { answers: true, digests, unsentLogCount };
   } catch (error) {
     // This node does answer, so the operator needs the real reason.
     if (id === ports.nodeId) throw error;

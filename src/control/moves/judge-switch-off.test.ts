@@ -35,6 +35,7 @@ async function judge(cluster: string, answers = true): Promise<string> {
     members,
     images: { here: [], onServers: [] },
     addresses: [],
+    unsentLogCount: 0,
   });
   const [obstacle] = obstacles;
   if (obstacle === undefined) return ["yes", ...warnings].join(": ");

@@ -44,6 +44,7 @@ export interface Obstacle {
     | "disk_copy"
     | "image_copy"
     | "floating_address"
+    | "log_copy"
     | "store_unavailable"
     | "server_replacement"
     | "quorum";
@@ -81,6 +82,8 @@ export interface SwitchOffFacts {
   /** Digests of the images on the node, and on each of `stayingServers`. Undefined: it has no address for its API. */
   readonly images: { readonly here: Digests; readonly onServers: readonly Digests[] };
   readonly addresses: readonly AddressDrain[];
+  /** The node still has to hand over the logs of this many VMs that have left it. */
+  readonly unsentLogCount: number;
 }
 
 type Digests = readonly string[] | undefined;
@@ -139,6 +142,7 @@ function findAll(view: StoreView, node: Node, facts: SwitchOffFacts): readonly F
     ...findInVolumes(view, id),
     ...findInImages(view, id, facts.images),
     ...facts.addresses.flatMap((drain) => judgeFloatingAddress(drain, ageMs, hasOtherNode) ?? []),
+    ...findInLogs(id, facts.unsentLogCount),
     ...(members.length === 0 ? findAgentsWithoutServer(view, node) : findInConsensus(view, id, members)),
   ];
 }
@@ -319,6 +323,12 @@ function findInOlderDisks(view: StoreView, nodeId: string): readonly Finding[] {
 // --- Images
 
 /** A new server copies the images only after it has got its vote, and a new image is on one server at first. */
+function findInLogs(nodeId: string, count: number): readonly Finding[] {
+  if (count === 0) return [];
+  const message = `${nodeId} still sends the logs of ${count === 1 ? "1 VM" : `${count} VMs`} to other nodes`;
+  return [temporary("log_copy", message, `If this lasts, the log of ${nodeId} says why.`)];
+}
+
 function findInImages(view: StoreView, nodeId: string, images: SwitchOffFacts["images"]): readonly Finding[] {
   const { here, onServers } = images;
   if (onServers.length === 0 || onServers.includes(undefined)) return [];

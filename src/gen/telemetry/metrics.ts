@@ -2536,14 +2536,14 @@ export const vmTelemetryDropped = {
   seriesLimit: 50000,
 } as const;
 
-/** Logs of deleted VMs that were dropped because of `expired` or `no_room`, and OTLP records that were `not_written` to the log of their VM. */
+/** Logs of deleted VMs that were dropped because of `expired` or `no_room`, and output or OTLP records that were `not_written` to the log of their VM, for example on a full disk. */
 export const nodeVmLogDropped = {
   name: "blixard.node.vm_log.dropped",
   prometheusName: "blixard_node_vm_log_dropped_bytes_total",
   instrument: "counter",
   unit: "By",
   valueType: "int",
-  brief: "Logs of deleted VMs that were dropped because of `expired` or `no_room`, and OTLP records that were `not_written` to the log of their VM.",
+  brief: "Logs of deleted VMs that were dropped because of `expired` or `no_room`, and output or OTLP records that were `not_written` to the log of their VM, for example on a full disk.",
   attributes: {
     "error.type": { type: "string", requirement: "required" },
   },

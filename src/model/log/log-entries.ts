@@ -18,10 +18,14 @@ const storedRecord = z.tuple([
 
 /** systemd gives the output of services the same prefix, but adds `name[pid]:`. */
 const KERNEL_LINE = /^\[ {0,8}\d{1,9}\.\d{6}\](?! (?!systemd)[\w.@-]{1,64}\[\d{1,9}\]: (?!segfault))/;
+const KERNEL_PREFIX_BYTES = 128;
 const BOOT_STATUS = /^(?:\[ {2}OK {2}\] | {9}(?:Starting|Stopping|Mounting|Unmounting|Expecting) )/;
 /** These lines say why a program has ended. */
 const KERNEL_ERROR = /Kernel panic|[Oo]ut of memory|segfault|traps: |BUG: |I\/O error|-fs error/;
 const TRACE_ID = /trace[_.-]?id"?[=:] ?"?(?!0{32})([\da-f]{32})\b/i;
+
+/** A page must have room for a line. */
+const LONGEST_LINE_BYTES = 256 * 1024;
 
 /** Cuts the longest texts until the record fits into a frame. */
 export function encodeRecord({ timeMs, severity, text, traceId, spanId, attributes }: LogRecord): string {
@@ -42,6 +46,26 @@ export function entriesOfFrame(frame: LogFrame, vm: PresentVm): readonly LogEntr
     .split(/[\r\n]+/)
     .filter((line) => line.trim() !== "")
     .map((line) => entryOfLine(line, frame.timeMs, vm));
+}
+
+/** Returns both frames as one if the later one continues a line that was long or slow. An empty frame ends a line. */
+export function joinFrames(earlier: LogFrame, later: LogFrame): LogFrame | undefined {
+  const isContinued =
+    earlier.kind === "output" &&
+    later.kind === "output" &&
+    earlier.endOffset === later.offset &&
+    later.endOffset - earlier.offset <= LONGEST_LINE_BYTES &&
+    !endsLine(earlier.escaped.at(-1)) &&
+    !endsLine(later.escaped[0]) &&
+    // The kernel does not wait for the end of a prompt.
+    !KERNEL_LINE.test(later.escaped.toString("latin1", 0, KERNEL_PREFIX_BYTES));
+  return isContinued
+    ? { ...later, offset: earlier.offset, escaped: Buffer.concat([earlier.escaped, later.escaped]) }
+    : undefined;
+}
+
+function endsLine(byte: number | undefined): boolean {
+  return byte === undefined || /[\r\n]/.test(String.fromCodePoint(byte));
 }
 
 export function noticeOfGap(bytes: number, timeMs: number, vm: PresentVm): LogEntry {

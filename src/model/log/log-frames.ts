@@ -16,7 +16,7 @@ export interface LogFrame {
   readonly endOffset: number;
 }
 
-/** A longer line is split, and a longer record is cut. */
+/** A longer line takes several frames, and a longer record is cut. */
 export const MAXIMUM_CONTENT_BYTES = 16 * 1024;
 export const MAXIMUM_FRAME_BYTES = 2 * MAXIMUM_CONTENT_BYTES + 32;
 /** A page of a search has whole frames, so a frame must not have very many lines. */

@@ -82,6 +82,13 @@ export interface DeletedVmChoice {
   readonly select: readonly string[];
 }
 
+export interface LogDeletion {
+  readonly projectId: string;
+  readonly deleted: DeletedVmChoice;
+  /** These VMs exist. One of them may be back from the trash, and not have a node yet. */
+  readonly presentIds: readonly string[];
+}
+
 export interface LogCursor {
   readonly isBackward: boolean;
   /** It is false for the first page. */

@@ -56,6 +56,7 @@ import { createSealedMemory } from "./host/sealed-memory.ts";
 import { type DiskAccess, probeDiskAccess } from "./host/host-io.ts";
 import { type VmDirectory, vmDirectoryOf } from "./host/vm-directory.ts";
 import { createDiskLogFiles } from "./machine/vm-log.ts";
+import { countLostOutput } from "./machine/lost-output.ts";
 import { removeLeftTap } from "./network/vm-network.ts";
 import { createDiskSets } from "#disks/qemu/disk-sets.ts";
 import { createQemuVolumes } from "#disks/qemu/qemu-volumes.ts";
@@ -105,6 +106,7 @@ interface RuntimeParts {
   readonly copies: CopyReceiver;
   readonly backups: QemuBackups;
   readonly bridges: Repetition;
+  readonly lostOutput: Repetition;
   /** The files of a VM's disks belong to its machine, or to a change of its snapshots. */
   readonly inOrder: VmQueues;
   /** There is room for the files of one template for each VM. */
@@ -143,6 +145,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
         span.setAttributes({ "blixard.guardian.adopted": (await link.start()).adopted });
       });
       bridges.start();
+      started.lostOutput.start();
       return offers.start();
     },
     recover: async () => recover(parts()),
@@ -195,7 +198,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       await started.backups.stop();
       machines.letGo();
       copies.stop();
-      await Promise.all([bridges.stop(), offers.stop(), host.sealedMemory.stop()]);
+      await Promise.all([bridges.stop(), started.lostOutput.stop(), offers.stop(), host.sealedMemory.stop()]);
       await link.stop();
     },
   };
@@ -257,6 +260,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     ended,
     copies,
     bridges,
+    lostOutput: countLostOutput({ client, clock, telemetry }),
     backups: createQemuBackups({
       vmsDir,
       host,

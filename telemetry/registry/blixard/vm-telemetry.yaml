@@ -93,7 +93,7 @@ groups:
     type: metric
     metric_name: blixard.node.vm_log.dropped
     stability: development
-    brief: Logs of deleted VMs that were dropped because of `expired` or `no_room`, and OTLP records that were `not_written` to the log of their VM.
+    brief: Logs of deleted VMs that were dropped because of `expired` or `no_room`, and output or OTLP records that were `not_written` to the log of their VM, for example on a full disk.
     instrument: counter
     unit: By
     attributes:

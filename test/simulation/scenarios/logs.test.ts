@@ -130,6 +130,28 @@ scenario("the logs of a group are found by version and after its deletion, but n
   assert.deepEqual(await read(), []);
 });
 
+scenario("the logs of deleted members can be deleted on all nodes, also on one that was away", async (scene) => {
+  const groups = scene.client(GroupService);
+  await scene.settle(groups.createGroup({ name: "web", spec: { vm: { image: "small" }, count: 3 } }));
+  const { lines, write, read } = useLogs(scene, "web");
+  await write();
+  const firstCount = lines.length;
+  await groups.restartGroup({ name: "web" });
+  await scene.until("the release", async () => (await scene.vmNames()).every((name) => name.startsWith("web-v2")));
+  await write();
+  const away = scene.machine("node-3");
+  away.killDaemon();
+  const deleteLogs = () => scene.client(LogService).deleteLogs({ name: "group/web" });
+  await scene.pass(3000);
+  const first = await deleteLogs();
+  assert.deepEqual(first.silentNodeIds, [away.id]);
+  away.start();
+  await scene.pass();
+  const second = await deleteLogs();
+  assert.deepEqual([first.vmCount + second.vmCount, second.silentNodeIds], [3, []]);
+  assert.deepEqual(await read(), lines.slice(firstCount));
+});
+
 describe("the logs of a VM", () => {
   scenario("reach a follower in order through moves, and up to the last line", async (scene) => {
     await scene.createVm("web");

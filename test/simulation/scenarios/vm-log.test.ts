@@ -1,6 +1,7 @@
 /** The log belongs to the VM. Its guest writes numbered lines, wherever it runs. */
 import assert from "node:assert/strict";
-import { describe } from "node:test";
+import { describe, mock } from "node:test";
+import { BlixardError } from "#base/errors.ts";
 import { NodeLossPolicy, type ReadVmLogResponse } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import { type Scene, scenario, WITH_COPY } from "./scene.ts";
@@ -75,6 +76,26 @@ describe("the log of a VM", () => {
     await scene.pass(30_000);
     await scene.vms.startVm({ vm: "web" });
     await write();
+    assert.equal(await read(scene), lines.join(""));
+  });
+
+  scenario("keeps a drain waiting for as long as the next node cannot store it", async (scene) => {
+    const { first, lines } = await createWriter(scene);
+    await scene.change("stop", "web");
+    const refusals = scene.machines
+      .filter((machine) => machine !== first)
+      .map(({ host }) =>
+        mock.method(host.logFiles, "append", () => Promise.reject(new BlixardError("DISK_FULL", "full"))),
+      );
+    await scene.nodes.drainNode({ node: first.id });
+    await scene.pass(90_000);
+    const obstacles = async () =>
+      (await scene.nodes.getDrain({ node: first.id })).switchOff?.obstacles.map(({ reason }) => reason);
+    assert.deepEqual(await obstacles(), ["log_copy"]);
+    for (const refusal of refusals) refusal.mock.restore();
+    await scene.until("the hand-over", async () => (await obstacles())?.length === 0);
+    first.powerOff();
+    await scene.pass(30_000);
     assert.equal(await read(scene), lines.join(""));
   });
 

@@ -4,6 +4,7 @@ import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { LogLevel, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Node } from "#model/cluster/node.ts";
@@ -61,6 +62,10 @@ export const guestOperations: readonly Operation[] = [
     { message: { case: "entry", value: { path: "", kind: 1 } } },
     { message: { case: "endOfFile", value: true } },
   ]),
+  operation(LogService.method.deleteLogs, 0.2, (scene) => {
+    const intent = pickVm(scene)?.intent;
+    return intent && { request: { project: intent.project, name: intent.owner?.name ?? intent.name } };
+  }),
   inGuest(VmService.method.attachVmConsole, (vm) => [{ message: { case: "vm", value: vm } }]),
   inGuest(VmService.method.connectVmSsh, (vm) => [{ message: { case: "vm", value: vm } }]),
   inGuest(BackupService.method.exportVm, (vm) => [{ vm }]),

@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { findNetwork, vmsIn } from "#kinds/declared/network/network.ts";
 import { serviceKind } from "#kinds/declared/network/service.ts";
-import { type DeletedVmChoice, logSourceKinds } from "#model/log/log-query.ts";
+import { type DeletedVmChoice, type LogDeletion, logQueryLimits, logSourceKinds } from "#model/log/log-query.ts";
 import { invalid } from "#model/names.ts";
 import { readSelector } from "#model/network/network-texts.ts";
 import { selects } from "#model/network/plan-connection.ts";
@@ -22,16 +22,28 @@ const SOURCE = new RegExp(String.raw`^(?:(${logSourceKinds.join("|")})/)?([\w.-]
 
 /** @throws BlixardError INVALID_ARGUMENT */
 export function findLogSource(view: StoreView, project: string, text: string): LogSource {
-  const [, kind = "", name] = SOURCE.exec(text) ?? [];
-  if (name === undefined) {
-    throw invalid("name", "the name is not valid", "Write NAME, group/NAME, job/NAME, service/NAME or vm/NAME.");
-  }
+  const { kind, name } = parseSource(text);
   for (const candidate of kind === "" ? logSourceKinds : [kind]) {
     const found = findVms(view, project, candidate, name);
     if (found !== undefined) return { ...found, name: `${candidate}/${name}`, exists: true };
   }
   // Nobody knows what a deleted service has selected.
   return { name: text, exists: false, vms: [], deleted: kind === "service" ? undefined : { kind, name, select: [] } };
+}
+
+/** Unlike a reader, it also means an earlier VM, group or job with the name of one that exists. @throws as `findLogSource` */
+export function findDeletedLogs(view: StoreView, project: string, text: string): Omit<LogDeletion, "projectId"> {
+  const { vms, deleted } = findLogSource(view, project, text);
+  const choice = deleted?.kind === "service" ? deleted : { ...parseSource(text), select: [] };
+  // Nobody knows what a deleted service has selected.
+  if (choice !== deleted && choice.kind === "service") throw logSourceNotFound({ name: text }, project, []);
+  return { deleted: choice, presentIds: vms.slice(0, logQueryLimits.presentVms).map(({ intent }) => intent.id) };
+}
+
+function parseSource(text: string): { readonly kind: string; readonly name: string } {
+  const [, kind = "", name] = SOURCE.exec(text) ?? [];
+  if (name !== undefined) return { kind, name };
+  throw invalid("name", "the name is not valid", "Write NAME, group/NAME, job/NAME, service/NAME or vm/NAME.");
 }
 
 function findVms(view: StoreView, project: string, kind: string, name: string) {
@@ -54,7 +66,7 @@ function findVms(view: StoreView, project: string, kind: string, name: string) {
 }
 
 export function logSourceNotFound(
-  { name }: LogSource,
+  { name }: Pick<LogSource, "name">,
   project: string,
   silentNodeIds: readonly string[],
 ): BlixardError {

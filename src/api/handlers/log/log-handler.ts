@@ -5,18 +5,27 @@ import type { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { createPageBuilder, cursorAfter, cursorAtEnd, entriesOfPage } from "#model/log/log-page.ts";
-import { type LogQuery, logQueryLimits, type PresentVm } from "#model/log/log-query.ts";
+import { type LogDeletion, type LogQuery, logQueryLimits, type PresentVm } from "#model/log/log-query.ts";
 import { invalid } from "#model/names.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import { earlierStays } from "#model/vm/vm-log.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import type { NodePorts, ServerPorts } from "../../ports.ts";
 import { askNodes } from "../ask-nodes.ts";
-import { findLogSource, type LogSource, logSourceNotFound } from "./find-log-source.ts";
-import { encodeCursor, entryMapping, pageMapping, parseCursor, parseFilter, queryMapping } from "./log-mappings.ts";
+import { findDeletedLogs, findLogSource, type LogSource, logSourceNotFound } from "./find-log-source.ts";
+import {
+  deletionMapping,
+  encodeCursor,
+  entryMapping,
+  pageMapping,
+  parseCursor,
+  parseFilter,
+  queryMapping,
+} from "./log-mappings.ts";
 
-/** A node reads its disk for this, so it gets longer than for other questions. */
-const SEARCH_TIMEOUT_MS = 5_000;
+/** A node uses its disk for this, so it gets longer than for other questions. */
+const DISK_TIMEOUT_MS = 5_000;
 /** A follower gets the first lines of a new VM even if the clock of its node is this far behind. */
 const CLOCK_ERROR_MS = 5_000;
 
@@ -25,6 +34,7 @@ export function createNodeLogHandler({ localMachines }: NodePorts): ServiceImpl<
     async searchLogs(request, { signal }) {
       return pageMapping.toWire(await localMachines.searchLogs(queryMapping.fromWire(request), signal));
     },
+    deleteLogs: async (request) => ({ vmCount: await localMachines.deleteLogs(deletionMapping.fromWire(request)) }),
   };
 }
 
@@ -35,8 +45,7 @@ export function createLogHandler(ports: ServerPorts): ServiceImpl<typeof LogServ
       const view = ports.cache.snapshot();
       const startTimeMs = ports.clock.now() - CLOCK_ERROR_MS;
       const cursor = parseCursor(request);
-      const projectId = view.object(projectKind, project, project)?.metadata.id;
-      if (projectId === undefined) throw projectNotFound(project);
+      const projectId = idOfProject(view, project);
       const source = findLogSource(view, project, request.name);
       const pageSize = Math.min(request.pageSize || Infinity, logQueryLimits.pageSize);
       const query = { projectId, filter: parseFilter(request), cursor, pageSize };
@@ -56,7 +65,30 @@ export function createLogHandler(ports: ServerPorts): ServiceImpl<typeof LogServ
         ...(cursor.isBackward && !cursor.hasBegun && { followCursor: encodeCursor(cursorAtEnd(page, startTimeMs)) }),
       };
     },
+    async deleteLogs({ project, name }, { signal }) {
+      const view = ports.cache.snapshot();
+      const deletion = { projectId: idOfProject(view, project), ...findDeletedLogs(view, project, name) };
+      const nodeIds = view.nodes().flatMap((node) => (isGone(node) ? [] : node.id));
+      let vmCount = 0;
+      const silentNodeIds = await askNodes(ports, nodeIds, signal, async (nodeId) => {
+        const count = await deleteOnNode(ports, nodeId, deletion, signal);
+        vmCount += count;
+      });
+      return { vmCount, silentNodeIds };
+    },
   };
+}
+
+function idOfProject(view: StoreView, project: string): string {
+  const id = view.object(projectKind, project, project)?.metadata.id;
+  if (id === undefined) throw projectNotFound(project);
+  return id;
+}
+
+async function deleteOnNode(ports: ServerPorts, nodeId: string, deletion: LogDeletion, signal: AbortSignal) {
+  if (nodeId === ports.nodeId) return ports.localMachines.deleteLogs(deletion);
+  const client = ports.nodeClient(NodeLogService, nodeId);
+  return (await client.deleteLogs(deletionMapping.toWire(deletion), { signal, timeoutMs: DISK_TIMEOUT_MS })).vmCount;
 }
 
 async function searchNodes(
@@ -93,7 +125,7 @@ async function searchNodes(
 async function searchNode(ports: ServerPorts, nodeId: string, query: LogQuery, signal: AbortSignal) {
   if (nodeId === ports.nodeId) return ports.localMachines.searchLogs(query, signal);
   const client = ports.nodeClient(NodeLogService, nodeId);
-  const options = { signal, timeoutMs: SEARCH_TIMEOUT_MS };
+  const options = { signal, timeoutMs: DISK_TIMEOUT_MS };
   return pageMapping.fromWire(await client.searchLogs(queryMapping.toWire(query), options));
 }
 

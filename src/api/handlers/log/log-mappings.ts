@@ -1,10 +1,18 @@
 /** Maps queries and pages of logs to their messages, and checks what users send. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { unlessThrown } from "#base/errors.ts";
-import { LogCursorSchema, SearchLogsRequestSchema, SearchLogsResponseSchema } from "#gen/api/blixard/node/v1/log_pb.ts";
+import {
+  DeleteLogsRequestSchema,
+  DeletedVmChoiceSchema,
+  LogCursorSchema,
+  SearchLogsRequestSchema,
+  SearchLogsResponseSchema,
+} from "#gen/api/blixard/node/v1/log_pb.ts";
 import { LogEntrySchema, LogFilterSchema, type ReadLogsRequest } from "#gen/api/blixard/v1/log_pb.ts";
 import {
+  type DeletedVmChoice,
   type LogCursor,
+  type LogDeletion,
   type LogEntry,
   type LogFilter,
   logOrigins,
@@ -25,6 +33,9 @@ export const pageMapping = mapModel<NodeLogPage>().to(SearchLogsResponseSchema);
 export const queryMapping = mapModel<LogQuery>().to(SearchLogsRequestSchema, {
   filter: required(filterMapping),
   cursor: required(cursorMapping),
+});
+export const deletionMapping = mapModel<LogDeletion>().to(DeleteLogsRequestSchema, {
+  deleted: required(mapModel<DeletedVmChoice>().to(DeletedVmChoiceSchema)),
 });
 
 const MAXIMUM_CURSOR_BYTES = 64 * logQueryLimits.parts;

@@ -13,7 +13,57 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/log.proto.
  */
 export const file_blixard_v1_log: GenFile = /*@__PURE__*/
-  fileDesc("ChRibGl4YXJkL3YxL2xvZy5wcm90bxIKYmxpeGFyZC52MSKMAQoPUmVhZExvZ3NSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIlCgZmaWx0ZXIYAyABKAsyFS5ibGl4YXJkLnYxLkxvZ0ZpbHRlchIQCghmcm9tX2VuZBgEIAEoCBIOCgZjdXJzb3IYBSABKAwSEQoJcGFnZV9zaXplGAYgASgNIrcBCglMb2dGaWx0ZXISKQoFc2luY2UYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnNlYXJjaBgCIAEoCRIPCgd2ZXJzaW9uGAMgASgNEhAKCHNldmVyaXR5GAQgASgJEhAKCHRyYWNlX2lkGAUgASgJEg8KB29yaWdpbnMYBiADKAkSKQoFdW50aWwYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIrMBChBSZWFkTG9nc1Jlc3BvbnNlEgwKBG5hbWUYASABKAkSJQoHZW50cmllcxgCIAMoCzIULmJsaXhhcmQudjEuTG9nRW50cnkSEAoIaGFzX21vcmUYAyABKAgSDgoGY3Vyc29yGAQgASgMEhUKDWZvbGxvd19jdXJzb3IYBSABKAwSFwoPc2lsZW50X25vZGVfaWRzGAYgAygJEhgKEG9taXR0ZWRfdm1fY291bnQYByABKA0ipQIKCExvZ0VudHJ5EigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXZtX2lkGAIgASgJEg8KB3ZtX25hbWUYAyABKAkSDwoHdmVyc2lvbhgEIAEoDRIOCgZvcmlnaW4YBSABKAkSEAoIc2V2ZXJpdHkYBiABKAkSDAoEdGV4dBgHIAEoCRIQCgh0cmFjZV9pZBgIIAEoCRIPCgdzcGFuX2lkGAkgASgJEjgKCmF0dHJpYnV0ZXMYCiADKAsyJC5ibGl4YXJkLnYxLkxvZ0VudHJ5LkF0dHJpYnV0ZXNFbnRyeRoxCg9BdHRyaWJ1dGVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ATJdCgpMb2dTZXJ2aWNlEk8KCFJlYWRMb2dzEhsuYmxpeGFyZC52MS5SZWFkTG9nc1JlcXVlc3QaHC5ibGl4YXJkLnYxLlJlYWRMb2dzUmVzcG9uc2UiCPrKGAQIAhgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
+  fileDesc("ChRibGl4YXJkL3YxL2xvZy5wcm90bxIKYmxpeGFyZC52MSIyChFEZWxldGVMb2dzUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkiPwoSRGVsZXRlTG9nc1Jlc3BvbnNlEhAKCHZtX2NvdW50GAEgASgNEhcKD3NpbGVudF9ub2RlX2lkcxgCIAMoCSKMAQoPUmVhZExvZ3NSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIlCgZmaWx0ZXIYAyABKAsyFS5ibGl4YXJkLnYxLkxvZ0ZpbHRlchIQCghmcm9tX2VuZBgEIAEoCBIOCgZjdXJzb3IYBSABKAwSEQoJcGFnZV9zaXplGAYgASgNIrcBCglMb2dGaWx0ZXISKQoFc2luY2UYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnNlYXJjaBgCIAEoCRIPCgd2ZXJzaW9uGAMgASgNEhAKCHNldmVyaXR5GAQgASgJEhAKCHRyYWNlX2lkGAUgASgJEg8KB29yaWdpbnMYBiADKAkSKQoFdW50aWwYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIrMBChBSZWFkTG9nc1Jlc3BvbnNlEgwKBG5hbWUYASABKAkSJQoHZW50cmllcxgCIAMoCzIULmJsaXhhcmQudjEuTG9nRW50cnkSEAoIaGFzX21vcmUYAyABKAgSDgoGY3Vyc29yGAQgASgMEhUKDWZvbGxvd19jdXJzb3IYBSABKAwSFwoPc2lsZW50X25vZGVfaWRzGAYgAygJEhgKEG9taXR0ZWRfdm1fY291bnQYByABKA0ipQIKCExvZ0VudHJ5EigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXZtX2lkGAIgASgJEg8KB3ZtX25hbWUYAyABKAkSDwoHdmVyc2lvbhgEIAEoDRIOCgZvcmlnaW4YBSABKAkSEAoIc2V2ZXJpdHkYBiABKAkSDAoEdGV4dBgHIAEoCRIQCgh0cmFjZV9pZBgIIAEoCRIPCgdzcGFuX2lkGAkgASgJEjgKCmF0dHJpYnV0ZXMYCiADKAsyJC5ibGl4YXJkLnYxLkxvZ0VudHJ5LkF0dHJpYnV0ZXNFbnRyeRoxCg9BdHRyaWJ1dGVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ATK0AQoKTG9nU2VydmljZRJPCghSZWFkTG9ncxIbLmJsaXhhcmQudjEuUmVhZExvZ3NSZXF1ZXN0GhwuYmxpeGFyZC52MS5SZWFkTG9nc1Jlc3BvbnNlIgj6yhgECAIYARJVCgpEZWxldGVMb2dzEh0uYmxpeGFyZC52MS5EZWxldGVMb2dzUmVxdWVzdBoeLmJsaXhhcmQudjEuRGVsZXRlTG9nc1Jlc3BvbnNlIgj6yhgECAMQAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
+
+/**
+ * @generated from message blixard.v1.DeleteLogsRequest
+ */
+export type DeleteLogsRequest = Message<"blixard.v1.DeleteLogsRequest"> & {
+  /**
+   * This has the same meaning as in ReadLogsRequest. It also means earlier VMs, groups and jobs with that name.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string project = 2;
+   */
+  project: string;
+};
+
+/**
+ * Describes the message blixard.v1.DeleteLogsRequest.
+ * Use `create(DeleteLogsRequestSchema)` to create a new message.
+ */
+export const DeleteLogsRequestSchema: GenMessage<DeleteLogsRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_log, 0);
+
+/**
+ * @generated from message blixard.v1.DeleteLogsResponse
+ */
+export type DeleteLogsResponse = Message<"blixard.v1.DeleteLogsResponse"> & {
+  /**
+   * The logs of this many VMs were deleted.
+   *
+   * @generated from field: uint32 vm_count = 1;
+   */
+  vmCount: number;
+
+  /**
+   * These nodes did not answer, and may still have logs.
+   *
+   * @generated from field: repeated string silent_node_ids = 2;
+   */
+  silentNodeIds: string[];
+};
+
+/**
+ * Describes the message blixard.v1.DeleteLogsResponse.
+ * Use `create(DeleteLogsResponseSchema)` to create a new message.
+ */
+export const DeleteLogsResponseSchema: GenMessage<DeleteLogsResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_log, 1);
 
 /**
  * @generated from message blixard.v1.ReadLogsRequest
@@ -63,7 +113,7 @@ export type ReadLogsRequest = Message<"blixard.v1.ReadLogsRequest"> & {
  * Use `create(ReadLogsRequestSchema)` to create a new message.
  */
 export const ReadLogsRequestSchema: GenMessage<ReadLogsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_log, 0);
+  messageDesc(file_blixard_v1_log, 2);
 
 /**
  * @generated from message blixard.v1.LogFilter
@@ -118,7 +168,7 @@ export type LogFilter = Message<"blixard.v1.LogFilter"> & {
  * Use `create(LogFilterSchema)` to create a new message.
  */
 export const LogFilterSchema: GenMessage<LogFilter> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_log, 1);
+  messageDesc(file_blixard_v1_log, 3);
 
 /**
  * @generated from message blixard.v1.ReadLogsResponse
@@ -179,7 +229,7 @@ export type ReadLogsResponse = Message<"blixard.v1.ReadLogsResponse"> & {
  * Use `create(ReadLogsResponseSchema)` to create a new message.
  */
 export const ReadLogsResponseSchema: GenMessage<ReadLogsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_log, 2);
+  messageDesc(file_blixard_v1_log, 4);
 
 /**
  * @generated from message blixard.v1.LogEntry
@@ -251,7 +301,7 @@ export type LogEntry = Message<"blixard.v1.LogEntry"> & {
  * Use `create(LogEntrySchema)` to create a new message.
  */
 export const LogEntrySchema: GenMessage<LogEntry> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_log, 3);
+  messageDesc(file_blixard_v1_log, 5);
 
 /**
  * Reads what the programs in VMs have printed, and the log records that they have sent with OTLP.
@@ -269,6 +319,16 @@ export const LogService: GenService<{
     methodKind: "unary";
     input: typeof ReadLogsRequestSchema;
     output: typeof ReadLogsResponseSchema;
+  },
+  /**
+   * Deletes the logs of deleted VMs on all nodes that answer. Those of VMs that exist stay.
+   *
+   * @generated from rpc blixard.v1.LogService.DeleteLogs
+   */
+  deleteLogs: {
+    methodKind: "unary";
+    input: typeof DeleteLogsRequestSchema;
+    output: typeof DeleteLogsResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_v1_log, 0);

@@ -15,7 +15,51 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/log.proto.
  */
 export const file_blixard_node_v1_log: GenFile = /*@__PURE__*/
-  fileDesc("ChlibGl4YXJkL25vZGUvdjEvbG9nLnByb3RvEg9ibGl4YXJkLm5vZGUudjEihAIKEVNlYXJjaExvZ3NSZXF1ZXN0EhIKCnByb2plY3RfaWQYASABKAkSKwoHcHJlc2VudBgCIAMoCzIaLmJsaXhhcmQubm9kZS52MS5QcmVzZW50Vm0SMQoHZGVsZXRlZBgDIAEoCzIgLmJsaXhhcmQubm9kZS52MS5EZWxldGVkVm1DaG9pY2USFQoNZGVsZXRlZF9saW1pdBgEIAEoDRIlCgZmaWx0ZXIYBSABKAsyFS5ibGl4YXJkLnYxLkxvZ0ZpbHRlchIqCgZjdXJzb3IYBiABKAsyGi5ibGl4YXJkLm5vZGUudjEuTG9nQ3Vyc29yEhEKCXBhZ2Vfc2l6ZRgHIAEoDSJlCglQcmVzZW50Vm0SCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgd2ZXJzaW9uGAMgASgNEi0KB2VhcmxpZXIYBCADKAsyHC5ibGl4YXJkLm5vZGUudjEuRWFybGllclN0YXkiYQoPRGVsZXRlZFZtQ2hvaWNlEgwKBGtpbmQYASABKAkSDAoEbmFtZRgCIAEoCRIVCghvd25lcl9pZBgDIAEoCUgAiAEBEg4KBnNlbGVjdBgEIAMoCUILCglfb3duZXJfaWQieAoJTG9nQ3Vyc29yEhMKC2lzX2JhY2t3YXJkGAEgASgIEhEKCWhhc19iZWd1bhgCIAEoCBIVCg1zdGFydF90aW1lX21zGAMgASgDEiwKB29mZnNldHMYBCADKAsyGy5ibGl4YXJkLm5vZGUudjEuUGFydE9mZnNldCIqCgpQYXJ0T2Zmc2V0EgwKBHBhcnQYASABKAkSDgoGb2Zmc2V0GAIgASgEIrMBChJTZWFyY2hMb2dzUmVzcG9uc2USLgoIcmVhZGluZ3MYASADKAsyHC5ibGl4YXJkLm5vZGUudjEuUGFydFJlYWRpbmcSFAoHaG9yaXpvbhgCIAEoAUgAiAEBEhgKEG1pc3Npbmdfbm9kZV9pZHMYAyADKAkSGAoQb21pdHRlZF92bV9jb3VudBgEIAEoDRIXCg9oYXNfZGVsZXRlZF92bXMYBSABKAhCCgoIX2hvcml6b24iawoLUGFydFJlYWRpbmcSDAoEcGFydBgBIAEoCRIOCgZvZmZzZXQYAiABKAQSEgoKZW5kX29mZnNldBgDIAEoBBIqCgdiYXRjaGVzGAQgAygLMhkuYmxpeGFyZC5ub2RlLnYxLkxvZ0JhdGNoIk8KCExvZ0JhdGNoEgwKBHJhbmsYASABKAESDgoGb2Zmc2V0GAIgASgEEiUKB2VudHJpZXMYAyADKAsyFC5ibGl4YXJkLnYxLkxvZ0VudHJ5MnEKDk5vZGVMb2dTZXJ2aWNlEl8KClNlYXJjaExvZ3MSIi5ibGl4YXJkLm5vZGUudjEuU2VhcmNoTG9nc1JlcXVlc3QaIy5ibGl4YXJkLm5vZGUudjEuU2VhcmNoTG9nc1Jlc3BvbnNlIgj6yhgECAYYAWIGcHJvdG8z", [file_blixard_node_v1_machine, file_blixard_v1_log, file_blixard_v1_method_rules]);
+  fileDesc("ChlibGl4YXJkL25vZGUvdjEvbG9nLnByb3RvEg9ibGl4YXJkLm5vZGUudjEibwoRRGVsZXRlTG9nc1JlcXVlc3QSEgoKcHJvamVjdF9pZBgBIAEoCRIxCgdkZWxldGVkGAIgASgLMiAuYmxpeGFyZC5ub2RlLnYxLkRlbGV0ZWRWbUNob2ljZRITCgtwcmVzZW50X2lkcxgDIAMoCSImChJEZWxldGVMb2dzUmVzcG9uc2USEAoIdm1fY291bnQYASABKA0ihAIKEVNlYXJjaExvZ3NSZXF1ZXN0EhIKCnByb2plY3RfaWQYASABKAkSKwoHcHJlc2VudBgCIAMoCzIaLmJsaXhhcmQubm9kZS52MS5QcmVzZW50Vm0SMQoHZGVsZXRlZBgDIAEoCzIgLmJsaXhhcmQubm9kZS52MS5EZWxldGVkVm1DaG9pY2USFQoNZGVsZXRlZF9saW1pdBgEIAEoDRIlCgZmaWx0ZXIYBSABKAsyFS5ibGl4YXJkLnYxLkxvZ0ZpbHRlchIqCgZjdXJzb3IYBiABKAsyGi5ibGl4YXJkLm5vZGUudjEuTG9nQ3Vyc29yEhEKCXBhZ2Vfc2l6ZRgHIAEoDSJlCglQcmVzZW50Vm0SCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgd2ZXJzaW9uGAMgASgNEi0KB2VhcmxpZXIYBCADKAsyHC5ibGl4YXJkLm5vZGUudjEuRWFybGllclN0YXkiYQoPRGVsZXRlZFZtQ2hvaWNlEgwKBGtpbmQYASABKAkSDAoEbmFtZRgCIAEoCRIVCghvd25lcl9pZBgDIAEoCUgAiAEBEg4KBnNlbGVjdBgEIAMoCUILCglfb3duZXJfaWQieAoJTG9nQ3Vyc29yEhMKC2lzX2JhY2t3YXJkGAEgASgIEhEKCWhhc19iZWd1bhgCIAEoCBIVCg1zdGFydF90aW1lX21zGAMgASgDEiwKB29mZnNldHMYBCADKAsyGy5ibGl4YXJkLm5vZGUudjEuUGFydE9mZnNldCIqCgpQYXJ0T2Zmc2V0EgwKBHBhcnQYASABKAkSDgoGb2Zmc2V0GAIgASgEIrMBChJTZWFyY2hMb2dzUmVzcG9uc2USLgoIcmVhZGluZ3MYASADKAsyHC5ibGl4YXJkLm5vZGUudjEuUGFydFJlYWRpbmcSFAoHaG9yaXpvbhgCIAEoAUgAiAEBEhgKEG1pc3Npbmdfbm9kZV9pZHMYAyADKAkSGAoQb21pdHRlZF92bV9jb3VudBgEIAEoDRIXCg9oYXNfZGVsZXRlZF92bXMYBSABKAhCCgoIX2hvcml6b24iawoLUGFydFJlYWRpbmcSDAoEcGFydBgBIAEoCRIOCgZvZmZzZXQYAiABKAQSEgoKZW5kX29mZnNldBgDIAEoBBIqCgdiYXRjaGVzGAQgAygLMhkuYmxpeGFyZC5ub2RlLnYxLkxvZ0JhdGNoIk8KCExvZ0JhdGNoEgwKBHJhbmsYASABKAESDgoGb2Zmc2V0GAIgASgEEiUKB2VudHJpZXMYAyADKAsyFC5ibGl4YXJkLnYxLkxvZ0VudHJ5MtABCg5Ob2RlTG9nU2VydmljZRJfCgpTZWFyY2hMb2dzEiIuYmxpeGFyZC5ub2RlLnYxLlNlYXJjaExvZ3NSZXF1ZXN0GiMuYmxpeGFyZC5ub2RlLnYxLlNlYXJjaExvZ3NSZXNwb25zZSII+soYBAgGGAESXQoKRGVsZXRlTG9ncxIiLmJsaXhhcmQubm9kZS52MS5EZWxldGVMb2dzUmVxdWVzdBojLmJsaXhhcmQubm9kZS52MS5EZWxldGVMb2dzUmVzcG9uc2UiBvrKGAIIBmIGcHJvdG8z", [file_blixard_node_v1_machine, file_blixard_v1_log, file_blixard_v1_method_rules]);
+
+/**
+ * @generated from message blixard.node.v1.DeleteLogsRequest
+ */
+export type DeleteLogsRequest = Message<"blixard.node.v1.DeleteLogsRequest"> & {
+  /**
+   * @generated from field: string project_id = 1;
+   */
+  projectId: string;
+
+  /**
+   * @generated from field: blixard.node.v1.DeletedVmChoice deleted = 2;
+   */
+  deleted?: DeletedVmChoice | undefined;
+
+  /**
+   * @generated from field: repeated string present_ids = 3;
+   */
+  presentIds: string[];
+};
+
+/**
+ * Describes the message blixard.node.v1.DeleteLogsRequest.
+ * Use `create(DeleteLogsRequestSchema)` to create a new message.
+ */
+export const DeleteLogsRequestSchema: GenMessage<DeleteLogsRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_log, 0);
+
+/**
+ * @generated from message blixard.node.v1.DeleteLogsResponse
+ */
+export type DeleteLogsResponse = Message<"blixard.node.v1.DeleteLogsResponse"> & {
+  /**
+   * @generated from field: uint32 vm_count = 1;
+   */
+  vmCount: number;
+};
+
+/**
+ * Describes the message blixard.node.v1.DeleteLogsResponse.
+ * Use `create(DeleteLogsResponseSchema)` to create a new message.
+ */
+export const DeleteLogsResponseSchema: GenMessage<DeleteLogsResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_log, 1);
 
 /**
  * @generated from message blixard.node.v1.SearchLogsRequest
@@ -62,7 +106,7 @@ export type SearchLogsRequest = Message<"blixard.node.v1.SearchLogsRequest"> & {
  * Use `create(SearchLogsRequestSchema)` to create a new message.
  */
 export const SearchLogsRequestSchema: GenMessage<SearchLogsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_log, 0);
+  messageDesc(file_blixard_node_v1_log, 2);
 
 /**
  * @generated from message blixard.node.v1.PresentVm
@@ -94,7 +138,7 @@ export type PresentVm = Message<"blixard.node.v1.PresentVm"> & {
  * Use `create(PresentVmSchema)` to create a new message.
  */
 export const PresentVmSchema: GenMessage<PresentVm> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_log, 1);
+  messageDesc(file_blixard_node_v1_log, 3);
 
 /**
  * @generated from message blixard.node.v1.DeletedVmChoice
@@ -126,7 +170,7 @@ export type DeletedVmChoice = Message<"blixard.node.v1.DeletedVmChoice"> & {
  * Use `create(DeletedVmChoiceSchema)` to create a new message.
  */
 export const DeletedVmChoiceSchema: GenMessage<DeletedVmChoice> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_log, 2);
+  messageDesc(file_blixard_node_v1_log, 4);
 
 /**
  * @generated from message blixard.node.v1.LogCursor
@@ -158,7 +202,7 @@ export type LogCursor = Message<"blixard.node.v1.LogCursor"> & {
  * Use `create(LogCursorSchema)` to create a new message.
  */
 export const LogCursorSchema: GenMessage<LogCursor> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_log, 3);
+  messageDesc(file_blixard_node_v1_log, 5);
 
 /**
  * @generated from message blixard.node.v1.PartOffset
@@ -180,7 +224,7 @@ export type PartOffset = Message<"blixard.node.v1.PartOffset"> & {
  * Use `create(PartOffsetSchema)` to create a new message.
  */
 export const PartOffsetSchema: GenMessage<PartOffset> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_log, 4);
+  messageDesc(file_blixard_node_v1_log, 6);
 
 /**
  * @generated from message blixard.node.v1.SearchLogsResponse
@@ -217,7 +261,7 @@ export type SearchLogsResponse = Message<"blixard.node.v1.SearchLogsResponse"> &
  * Use `create(SearchLogsResponseSchema)` to create a new message.
  */
 export const SearchLogsResponseSchema: GenMessage<SearchLogsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_log, 5);
+  messageDesc(file_blixard_node_v1_log, 7);
 
 /**
  * @generated from message blixard.node.v1.PartReading
@@ -249,7 +293,7 @@ export type PartReading = Message<"blixard.node.v1.PartReading"> & {
  * Use `create(PartReadingSchema)` to create a new message.
  */
 export const PartReadingSchema: GenMessage<PartReading> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_log, 6);
+  messageDesc(file_blixard_node_v1_log, 8);
 
 /**
  * @generated from message blixard.node.v1.LogBatch
@@ -276,7 +320,7 @@ export type LogBatch = Message<"blixard.node.v1.LogBatch"> & {
  * Use `create(LogBatchSchema)` to create a new message.
  */
 export const LogBatchSchema: GenMessage<LogBatch> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_log, 7);
+  messageDesc(file_blixard_node_v1_log, 9);
 
 /**
  * Searches the logs on the called node. `src/model/log/log-query.ts` explains the fields.
@@ -291,6 +335,14 @@ export const NodeLogService: GenService<{
     methodKind: "unary";
     input: typeof SearchLogsRequestSchema;
     output: typeof SearchLogsResponseSchema;
+  },
+  /**
+   * @generated from rpc blixard.node.v1.NodeLogService.DeleteLogs
+   */
+  deleteLogs: {
+    methodKind: "unary";
+    input: typeof DeleteLogsRequestSchema;
+    output: typeof DeleteLogsResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_node_v1_log, 0);
