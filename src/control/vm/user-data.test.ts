@@ -42,6 +42,20 @@ describe("user data with broken YAML", () => {
     }
   });
 
+  it("is refused for what only PyYAML refuses", () => {
+    const refused = [
+      ...["runcmd: [[curl, http://example.com/?a=b]]", "a: [:x]", "hostname: {{ name }}", "[a]: b"],
+      ...["a:\tb", "a: b\t# c", "a: 1\n\t\nb: 2", 'a: "\u001B[0m"', "a: [test, =]", "a: <<", "<<: 1"],
+      ...["expiredate: 2027-02-30", "a: &x 1\nb: &x 2", "password: &hun.ter", "password: !!hunter x"],
+    ];
+    for (const text of refused) assert.match(refusalOf(`#cloud-config\n${text}`), /line [23].* not valid YAML/, text);
+    const accepted = [
+      ...["runcmd: [[tar, -xf, -]]", "runcmd: [[curl, 'http://example.com/?a=b']]", "a: http://example.com/?a=b"],
+      ...['a: "b\tc" #\td', "a: |\n  all:\n  \tmake", "a: &x {b: 1}\nc: {<<: *x}\nd: {<<: [*x]}", "a: 2028-02-29"],
+    ];
+    for (const text of accepted) assert.equal(refusalOf(`#cloud-config\n${text}`), "", text);
+  });
+
   it("is reported if it is nested too deeply", () => {
     assert.match(refusalOf(`#cloud-config\na: ${"[".repeat(4000)}`), /nested too deeply/);
   });

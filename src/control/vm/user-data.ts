@@ -4,10 +4,11 @@
  */
 import { isUtf8 } from "node:buffer";
 import { gunzipSync } from "node:zlib";
-import { type Document, isAlias, isMap, isSeq, Lexer, LineCounter, parseDocument, visit, type YAMLError } from "yaml";
+import { isMap, isSeq, Lexer, LineCounter, parseDocument, type YAMLError } from "yaml";
 import { messageOf } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
 import { isCompressed, markerOf, MAXIMUM_UNPACKED_USER_DATA_BYTES, parsePlainUserData } from "#model/vm/cloud-init.ts";
+import { findPyYamlProblem } from "./pyyaml-rules.ts";
 
 /** Parsing takes a few microseconds for each. Texts of any length, such as scripts, count as one. */
 const MAXIMUM_TOKENS = 5_000;
@@ -27,7 +28,7 @@ export function checkUserData(given: string, field = "spec.userData"): void {
   const [error] = document.errors;
   if (error !== undefined && mayBeAccepted(error, userData)) return;
   const problem =
-    error === undefined ? findUnknownName(document) : { offset: error.pos[0], message: withoutText(error.message) };
+    error === undefined ? findPyYamlProblem(userData, document) : { offset: error.pos[0], message: withoutText(error.message) };
   if (problem !== undefined) {
     const { line, col } = lineCounter.linePos(problem.offset);
     const hint = "Correct the user data. `cloud-init schema --config-file FILE` checks its content too.";
@@ -48,24 +49,12 @@ export function checkUserData(given: string, field = "spec.userData"): void {
 
 /**
  * PyYAML, which cloud-init uses, is less strict than the standard: it accepts any indentation between brackets and
- * quotes, and a comment directly after them. Our parser cannot continue there, so cloud-init checks such a text.
+ * quotes, a comment directly after them, and a single `-` in them. Our parser cannot continue there, so cloud-init checks such a text.
  */
 function mayBeAccepted({ message, pos: [offset] }: YAMLError, text: string): boolean {
+  if (/^-[,\]}]/.test(text.slice(offset, offset + 2))) return true;
   const closing = /(?:Missing closing |sufficiently indented and end with a )(["'\]}])/.exec(message)?.[1];
   return closing === undefined ? message.startsWith("Comments must be separated") : text.includes(closing, offset);
-}
-
-/** A value without quotes that begins with `*` or `!`, such as a password, names an anchor or a tag. */
-function findUnknownName(document: Document): { readonly offset: number; readonly message: string } | undefined {
-  const anchors = new Set<string | undefined>();
-  let offset: number | undefined;
-  visit(document, {
-    Node(_key, node) {
-      if (isAlias(node) ? !anchors.has(node.source) : /^!./.test(node.tag ?? "")) offset ??= node.range?.[0];
-      anchors.add(node.anchor);
-    },
-  });
-  return offset === undefined ? undefined : { offset, message: "a value that begins with * or ! needs quotes" };
 }
 
 /** Some messages repeat the text, which may be a password. */
