@@ -6,6 +6,7 @@ import { approximateSize, formatDuration } from "#base/quantity.ts";
 import { formatTarHeader, TAR_BLOCK_BYTES, tarPaddingBytes } from "#base/tar-header.ts";
 import { unlessAborted, withDeadline } from "#base/waiting.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
+import { withoutGuestQuotes } from "./public-fields.ts";
 
 export interface Part {
   readonly file: string;
@@ -28,11 +29,11 @@ export interface PartLimits {
 
 const LEFT_OUT = `The report has no keys, tokens or credentials, and no values of secrets. It also leaves out what often has passwords:
 - the variables, user data, SSH keys, commands, kernel arguments and paths of checks of VMs, groups, jobs and services
-- the logs, spans and disks of guests
+- the logs, spans and disks of guests, and the reason of a kernel panic
 - the paths of requests, the names of programs and the baggage in the spans of nodes
 
-It does have names, labels and addresses of nodes, VMs, users and other objects. An error may quote a guest,
-such as the line of a kernel panic. Read the report before you publish it.`;
+It does have names, labels and addresses of nodes, VMs, users and other objects. An error may name a file
+in a guest. Read the report before you publish it.`;
 
 /** It never throws. */
 export async function collectPart(part: Part, limits: PartLimits, interrupted: AbortSignal): Promise<CollectedPart> {
@@ -46,7 +47,7 @@ export async function collectPart(part: Part, limits: PartLimits, interrupted: A
     for await (const text of source instanceof Promise ? [await source] : source) {
       sizeBytes += Buffer.byteLength(text);
       if (sizeBytes > maximumBytes) return `it has more than ${approximateSize(maximumBytes)}.`;
-      pieces.push(Buffer.from(text));
+      pieces.push(Buffer.from(withoutGuestQuotes(text)));
     }
     return undefined;
   }

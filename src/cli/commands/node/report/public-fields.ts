@@ -71,3 +71,11 @@ export function publicSpans(spans: readonly Span[]): Span[] {
       return { ...span, attributes: Object.fromEntries(attributes) };
     });
 }
+
+/** A message quotes the guest's console after these words. The quote ends with its line, or with its string in JSON. */
+const PANIC_QUOTE = /(kernel panicked(?: while it booted)?)(?:: | \()(?:[^"\\\n]|\\[^n\n])*/g;
+
+/** It works on JSON and on the node's log, because states, events, spans and log lines all repeat such a message. */
+export function withoutGuestQuotes(text: string): string {
+  return text.replaceAll(PANIC_QUOTE, `$1: ${LEFT_OUT}`);
+}
