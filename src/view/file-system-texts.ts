@@ -6,6 +6,8 @@ import { projectOption } from "#model/project.ts";
 
 /** The alert BlixardVmFileSystemFilling has the same limit. */
 const NEARLY_FULL_PERCENT = 90;
+/** A file system that has grown has at least this share of the space that was added to its image. */
+const GROWN_SHARE = 0.75;
 
 /** A node of version 0.1 does not report the free bytes. */
 export function freeBytesOf({ freeBytes, sizeBytes, usedBytes }: FileSystemUsage): number {
@@ -56,6 +58,12 @@ export function vmSpaceWarnings(vm: Vm, fileSystems: readonly FileSystemUsage[])
       return warningsOf(`Disk ${disk.name} at ${mountPoint}`, space, update(option));
     }
     const rootBytes = vm.spec?.diskSizeBytes || vm.imageDiskBytes;
+    if (mountPoint === "/" && space.sizeBytes < GROWN_SHARE * Number(rootBytes - vm.imageDiskBytes)) {
+      const sizes = `${approximateSize(space.sizeBytes)} of the root disk's ${approximateSize(rootBytes)}`;
+      return [
+        `The file system has grown to only ${sizes}. \`blixard vm logs ${vm.name}${projectOption(project)}\` may say why.`,
+      ];
+    }
     if (mountPoint === "/" && rootBytes > 0n)
       return warningsOf("The root disk", space, update(`--disk-size ${doubled(rootBytes)}`));
     // The guest has mounted it, so only the guest knows its disk.

@@ -58,3 +58,23 @@ test("a full or filling volume shows its free space, and a warning with the comm
   assert.match(details, warning);
   assert.match(details, /The root disk is nearly full: 5 MiB are free.*`blixard vm update box --disk-size 128MiB/);
 });
+
+test("vm get says that the root's file system has not grown with its disk", async () => {
+  async function details(fileSystemMebibytes: number): Promise<string> {
+    const vm = {
+      id: "box",
+      name: "box",
+      imageDiskBytes: sizeBytes,
+      spec: { diskSizeBytes: 16n * sizeBytes },
+      status: { startTime: {} },
+    };
+    const fileSystems = [{ ...aSpace("/", 5, 50), sizeBytes: fileSystemMebibytes * MEBIBYTE }];
+    await using node = await FakeNode.start({
+      vms: { getVm: () => ({ vm }) },
+      usage: { getVmUsage: () => ({ current: { usage: {} }, fileSystems }) },
+    });
+    return (await runOn(node, ["vm", "get", "box"])).io.output;
+  }
+  assert.match(await details(58), /^Warning +The file system has grown to only 58 MiB of the root disk's 1 GiB/m);
+  assert.doesNotMatch(await details(950), /Warning/);
+});
