@@ -46,8 +46,15 @@ type Bytes = AsyncIterable<Uint8Array>;
 export async function importImage(importer: Importer, input: ImageHeaderInput, data: Bytes, signal: AbortSignal) {
   const { roomBytes = Infinity, ...header } = parseImageHeader(input);
   await makeFolders(importer);
+  const onDroppedAttributes = (count: number): void =>
+    importer.telemetry.logger.warn(
+      `the import leaves out ${count} privileged extended attributes of the image's files`,
+      {
+        "blixard.image.name": header.name,
+      },
+    );
   return runImport(importer, header, async (hold) => {
-    const files = await receiveFiles({ ...importer, hold, roomBytes, signal }, header.files, data);
+    const files = await receiveFiles({ ...importer, hold, roomBytes, signal, onDroppedAttributes }, header.files, data);
     return describe(importer, { ...header, files });
   });
 }

@@ -21,10 +21,11 @@ import { createGuestReader } from "./formats/guest-reader.ts";
 import { inspectBoot } from "./formats/inspect-boot.ts";
 import { type FileFacts, incompleteDisk, inspectFile } from "./formats/inspect-file.ts";
 import { CHUNK_SIZE_BYTES } from "./manifest.ts";
+import type { ConvertOptions } from "./convert/convert-disk.ts";
 import { openDisk } from "./convert/open-disk.ts";
 import { findLastCluster, type ReadFileAt } from "./formats/qcow2-extent.ts";
 
-interface Reception extends ImageFolder {
+interface Reception extends ImageFolder, Pick<ConvertOptions, "onDroppedAttributes"> {
   /** Gets every chunk. */
   readonly hold: Hold;
   /** See `ImageHeaderInput`. */

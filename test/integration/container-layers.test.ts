@@ -16,16 +16,18 @@ import { findTool } from "#process/find-tool.ts";
 import { hasRoot } from "#test/support/capability.ts";
 import { aKernel, imageTools, openImageStore } from "#test/support/image-files.ts";
 import { archiveOfLayers, type LayerEntry, tarOf } from "#test/support/layer-image.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 
 const run = promisify(execFile);
 const never = new AbortController().signal;
+const telemetry = createMemoryTelemetry();
 let directory: string;
 let images: ImageStore;
 
 before(async () => {
   directory = await mkdtemp(join(tmpdir(), "blixard-layers-"));
   await writeFile(join(directory, "victim"), "untouched");
-  images = await openImageStore(join(directory, "images"));
+  images = await openImageStore(join(directory, "images"), { telemetry });
 });
 after(async () => {
   await images.stop();
@@ -209,6 +211,7 @@ test("attributes that only the host's root may set are left out, and the layer i
   const look = await importLayers(archiveOfLayers([marked, marked], { pack: gzipSync }));
   const names = (await look("ea_list /bin/app")).match(/\w+\.\w+/g);
   assert.deepEqual(names?.toSorted(), ["security.capability", "user.note"]);
+  assert.match(JSON.stringify(telemetry.logs.at(-1)), /leaves out 2 privileged extended attributes/);
   const { cause } = await refusal(archiveOfLayers([layer(app)], { pack: () => marked }));
   assert.match(String(cause), /cannot be unpacked/);
 });

@@ -28,6 +28,7 @@ export interface PreparedLayer {
   readonly sizeBytes: number;
   /** It includes the directories. */
   readonly fileCount: number;
+  readonly hiddenAttributeCount: number;
 }
 
 /** Limit for files and directories of all layers. The largest public images have a few hundred thousand. */
@@ -58,11 +59,12 @@ export async function prepareLayers(
     const compression = recognizeCompression(await packed.peek(COMPRESSION_START_BYTES));
     const unpacked = compression === undefined ? remainingOf(packed) : decompress(compression, packed, options);
     const filesBefore = budget.files;
-    const { sha256, originalSha256 } = await storeChecked(unpacked, `${path}.tar`, budget, signal);
+    const stored = await storeChecked(unpacked, `${path}.tar`, budget, signal);
+    const { sha256 } = stored;
     if (sha256 !== name) await rm(path);
     await rename(`${path}.tar`, join(directory, sha256));
     const { size: sizeBytes } = await stat(join(directory, sha256));
-    prepared.set(name, { sha256, originalSha256, sizeBytes, fileCount: filesBefore - budget.files });
+    prepared.set(name, { ...stored, sizeBytes, fileCount: filesBefore - budget.files });
   }
   return names.flatMap((name) => prepared.get(name) ?? []);
 }
@@ -100,7 +102,11 @@ async function storeChecked(
   using reader = createByteReader(copied(), signal);
   await requireBounded(readTar(reader, hideAttribute), budget);
   const originalSha256 = hash.digest("hex");
-  return { originalSha256, sha256: hiddenCount === 0 ? originalSha256 : await sumOf(path, signal) };
+  return {
+    originalSha256,
+    hiddenAttributeCount: hiddenCount,
+    sha256: hiddenCount === 0 ? originalSha256 : await sumOf(path, signal),
+  };
 }
 
 async function sumOf(path: string, signal: AbortSignal): Promise<string> {

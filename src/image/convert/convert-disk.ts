@@ -49,6 +49,8 @@ export function recognizeForeignDisk(start: Buffer): ForeignFormat["format"] | u
 }
 
 export interface ConvertOptions extends ToolOptions, TemporaryFiles {
+  /** It gets the number of extended attributes in a container image that the converter may not set. */
+  readonly onDroppedAttributes?: ((count: number) => void) | undefined;
   /** Maximum size of the source, and of what each step makes of it. */
   readonly maximumBytes: number;
   /** Selects one of several images in a container archive. */

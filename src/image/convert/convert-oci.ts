@@ -98,6 +98,8 @@ async function makeDisk(
   requireOciPlatform(config);
   const layers = await prepareLayers(blobs, image.layers, options, signal);
   await writeLayout(layout, config, layers);
+  const hiddenCount = [...new Set(layers)].reduce((sum, layer) => sum + layer.hiddenAttributeCount, 0);
+  if (hiddenCount > 0) options.onDroppedAttributes?.(hiddenCount);
   const fileCount = [...new Set(layers)].reduce((sum, layer) => sum + layer.fileCount, 0);
 
   const bundle = join(unpacked, "bundle");
