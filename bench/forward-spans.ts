@@ -36,7 +36,11 @@ export async function benchForwardSpans(): Promise<BenchmarkRow[]> {
       scope: { name: "blixard" },
       bytesPerSecond: 2 ** 40,
       maximumSeries: 0,
-      routes: { isReady: () => true, forward: (_vm, _signal, { items }) => void (forwarded = items) },
+      routes: {
+        isReady: () => true,
+        expectsTotals: () => true,
+        forward: (_vm, _signal, { items }) => void (forwarded = items),
+      },
       traces: createGuestTraces(clock, createTurns(clock)),
       members: createMemberCounts(clock),
       turns: { enter: () => undefined },

@@ -61,7 +61,11 @@ export async function runCommand(name: string, command: Command, line: LineToRun
   warnsOfOldData = false;
   if (trace.hasCalls) {
     const { sendSpans } = await import("./client/send-spans.ts");
-    await sendSpans(node, trace, { exitCode, failure, processId: io.processId });
+    const lost = await sendSpans(node, trace, { exitCode, failure, processId: io.processId });
+    if (lost > 0 && trace.isAwaited && failure === undefined)
+      await succeeds(
+        warn(`The trace may lack ${lost} spans of this command, because the node has not confirmed them.`),
+      );
   }
   if (failure === undefined && node.address?.kind === "cluster") {
     const { renewLogin } = await import("./client/renew-login.ts");

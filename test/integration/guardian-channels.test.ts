@@ -42,7 +42,8 @@ describe("under a guardian", () => {
       await assert.rejects(client.writeRecords({ vmId, logDir, records: ["late"] }), /the guest has ended/);
       const frames = parseFrames(await readFile(join(logDir, "serial-0.log")));
       const texts = frames.map((frame) => `${frame.kind} ${contentOf(frame).toString()}`);
-      assert.deepEqual(texts, ["output login: ", "record paid", "output bye"]);
+      // The empty frame keeps readers from joining the last words with the next boot.
+      assert.deepEqual(texts, ["output login: ", "record paid", "output bye", "output "]);
       assert.ok(frames.every(({ timeMs }) => startTimeMs <= timeMs && timeMs <= Date.now()));
     });
 

@@ -96,6 +96,18 @@ async function startNode(t: TestContext, guests?: GuestOptions) {
 const named = (name: string): Buffer => tracesRequest([aGuestSpan({ name })]);
 
 describe("a program in a guest", () => {
+  test("is told once that a destination for totals may drop its deltas", async (t) => {
+    const { post } = await (await startNode(t)).startGuest("web");
+    async function isWarnedOf(aggregationTemporality: number): Promise<boolean> {
+      const dataPoints = [{ timeUnixNano: `${Date.now()}000000`, asInt: "1" }];
+      const metrics = [{ name: "orders", sum: { dataPoints, aggregationTemporality, isMonotonic: true } }];
+      const request = JSON.stringify({ resourceMetrics: [{ scopeMetrics: [{ metrics }] }] });
+      const answer = await post("metrics", request, { "content-type": "application/json" });
+      return (await answer.text()).includes("TEMPORALITY_PREFERENCE=cumulative");
+    }
+    assert.deepEqual([await isWarnedOf(2), await isWarnedOf(1), await isWarnedOf(1)], [false, true, false]);
+  });
+
   test("has its log records in the VM's log before it gets the answer", async (t) => {
     const { post, records } = await (await startNode(t)).startGuest("web");
     const ids = { traceId: "ab".repeat(16), spanId: "cd".repeat(8) };

@@ -1,4 +1,4 @@
-/** Sends a command's finished spans to the node, so that its trace begins with the command. A failure is ignored. */
+/** Sends a command's finished spans to the node, so that its trace begins with the command. */
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { basename } from "node:path";
@@ -19,18 +19,18 @@ const SHORT_TIMEOUT_MS = 200;
 const SILENCE_CODES: ReadonlySet<string> = new Set(["NODE_UNREACHABLE", "DEADLINE_EXCEEDED"]);
 const SERVICE_NAME = "blixard-cli";
 
-/** Finishes the trace. It never fails, and takes at most three seconds. */
+/** Finishes the trace. It never fails, and takes at most three seconds. Resolves with the number of spans that are lost. */
 export async function sendSpans(
   node: NodeConnection,
   trace: CommandTrace,
   { failure, ...outcome }: { readonly exitCode: number; readonly processId: number; readonly failure?: unknown },
-): Promise<void> {
+): Promise<number> {
   const error = failure instanceof BlixardError ? failure : undefined;
   const isHurried = failure instanceof InterruptedError || SILENCE_CODES.has(error?.code ?? "");
   const spans = trace.finish({ ...outcome, error }).map((span) => toWire(span, trace.context));
   const resource = toWireAttributes(resourceOfThisProcess());
   const call = { signal: NEVER_INTERRUPTED, timeoutMs: isHurried ? SHORT_TIMEOUT_MS : TIMEOUT_MS };
-  await succeeds(node.client(TelemetryService).recordSpans({ spans, resource }, call));
+  return (await succeeds(node.client(TelemetryService).recordSpans({ spans, resource }, call))) ? 0 : spans.length;
 }
 
 function toWire(span: FinishedSpan, { traceId, sampled }: TraceContext) {

@@ -80,7 +80,7 @@ type Call<R> = (request: Message | AsyncIterable<object>, options: CallOptions) 
 /** Each change in the console has a trace of its own, which begins here. Dispose of the result before the connection. */
 function callAsCommand(context: CommandContext): CalledNode & AsyncDisposable {
   const { node, io } = context;
-  const unsent = new Set<Promise<void>>();
+  const unsent = new Set<Promise<unknown>>();
 
   function methodOf<R>({ parent, localName }: DescMethod): Call<R> {
     const client: object = node.client(parent);

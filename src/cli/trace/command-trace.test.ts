@@ -53,7 +53,7 @@ test("a command sends at most 256 spans, including its own", () => {
   const trace = new CommandTrace("vm create", new FakeCliIo(), true);
   for (let call = 0; call < 1_000; call++) trace.startCall("x.Y/Z", server, "grpc").end({ status: "OK" });
   const spans = trace.finish(outcome);
-  assert.equal(spans.length, 256);
+  assert.deepEqual([spans.length, spans.at(-1)?.attributes["blixard.cli.dropped_span_count"]], [256, 745]);
   assert.equal(spans.at(-1)?.name, "blixard vm create");
 });
 

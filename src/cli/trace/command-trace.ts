@@ -66,6 +66,7 @@ export class CommandTrace {
   readonly #baggage: { readonly baggage?: string };
   #context: TraceContext | undefined;
   #hasStarted = false;
+  #droppedCount = 0;
   readonly #recorded: boolean;
   readonly #attributes: Record<string, string | number> = {};
   readonly #finished: FinishedSpan[] = [];
@@ -113,8 +114,8 @@ export class CommandTrace {
   }
 
   #keep(span: Omit<FinishedSpan, "parentSpanId" | "endTimeMs">): void {
-    if (this.#finished.length >= MAXIMUM_SPANS - 1) return;
-    this.#finished.push({ ...span, parentSpanId: this.context.spanId, endTimeMs: this.#sources.now() });
+    if (this.#finished.length >= MAXIMUM_SPANS - 1) this.#droppedCount++;
+    else this.#finished.push({ ...span, parentSpanId: this.context.spanId, endTimeMs: this.#sources.now() });
   }
 
   /** @param method `blixard.v1.VmService/CreateVm` */
@@ -167,6 +168,7 @@ export class CommandTrace {
       attributes: {
         "blixard.cli.command": this.command,
         "blixard.cli.exit_code": exitCode,
+        ...(this.#droppedCount > 0 && { "blixard.cli.dropped_span_count": this.#droppedCount }),
         "process.pid": processId,
         ...this.#attributes,
         ...(error === undefined ? {} : { "blixard.error.code": error.code, "error.type": error.code }),
@@ -174,6 +176,11 @@ export class CommandTrace {
       errorMessage: error?.message,
     };
     return [...this.#finished, own];
+  }
+
+  /** The caller has given the command a trace that is recorded, and so will look for its spans. */
+  get isAwaited(): boolean {
+    return this.#inherited?.sampled === true;
   }
 
   /** True if there are spans to send. */

@@ -22,6 +22,7 @@ export const attributes = {
   "blixard.link.relation": { type: "string", brief: "Reason for a link between two spans." },
   "blixard.cli.command": { type: "string", brief: "The command, without its arguments." },
   "blixard.cli.exit_code": { type: "int", brief: "Exit code of the command." },
+  "blixard.cli.dropped_span_count": { type: "int", brief: "Spans that the command has left out, because it keeps at most 256." },
   "blixard.route.name": { type: "string", brief: "Name of the route." },
   "blixard.edge.request.result": { type: "string", brief: "What became of a request to a route.", values: ["answered","failed","timeout","unreachable","broken","abandoned","refused","unserved"] },
   "blixard.edge.connection.failure": { type: "string", brief: "Why no VM got a connection to a published TCP port.", values: ["refused","unreachable"] },

@@ -143,6 +143,7 @@ export const cliCommand = {
   attributes: {
     "blixard.cli.command": { type: "string", requirement: "required" },
     "blixard.cli.exit_code": { type: "int", requirement: "recommended" },
+    "blixard.cli.dropped_span_count": { type: "int", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
     "blixard.image.name": { type: "string", requirement: "recommended" },

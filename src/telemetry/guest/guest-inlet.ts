@@ -55,7 +55,7 @@ export interface InletEnvironment {
   readonly scope: SpanScope;
   readonly bytesPerSecond: number;
   readonly maximumSeries: number;
-  readonly routes: Pick<GuestRoutes, "forward" | "isReady">;
+  readonly routes: Pick<GuestRoutes, "forward" | "isReady" | "expectsTotals">;
   readonly traces: Pick<GuestTraces, "open">;
   readonly members: MemberLedger;
   /** Shared by all VMs, so that many at once do not block the node. */
@@ -74,6 +74,8 @@ const LEAST_ITEM_BYTES = 64;
 /** Some content is slow to read. A millisecond counts as this much, so at 1 MiB/s a VM gets 4 % of the node's thread. */
 const BYTES_PER_CPU_MS = 26_000;
 const HOST_ATTRIBUTES = ["service.namespace", "service.instance.id", "host.id", "host.name"];
+const DELTA_WARNING =
+  "the VM sends metrics as deltas, which Prometheus drops; set OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=cumulative in it";
 
 const dropTexts: Readonly<Record<DropReason, string>> = {
   future: "their time is in the future",
@@ -207,6 +209,15 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
   /** One request after the other: many that unpack at once would pass the limit together. */
   let last: Promise<unknown> = Promise.resolve();
   let lastFigures: SystemFigures | undefined;
+  let hasWarnedOfDeltas = false;
+
+  /** The Collector accepts them, and only its exporter drops them. So nobody else could tell the program or the operator. */
+  function warnOfDeltas({ hasDeltas }: StampedRequest): readonly string[] {
+    if (!hasDeltas || hasWarnedOfDeltas || !routes.expectsTotals(source.project)) return [];
+    hasWarnedOfDeltas = true;
+    environment.logger.warn(DELTA_WARNING, vmAttributes(source));
+    return [DELTA_WARNING];
+  }
 
   async function receive({ signal, encoding, compression, body }: GuestRequest): Promise<GuestAnswer> {
     if (!routes.isReady(source.project)) return refuse("unavailable", "the node does not know the destination yet");
@@ -221,7 +232,11 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
       if (signal === "logs") await keepRecords(stamped, spent);
       const droppedItems = stamped.dropped.values().reduce((sum, count) => sum + count, 0);
       costBytes = Math.max(costBytes, stamped.bytes.length, (stamped.items + droppedItems) * LEAST_ITEM_BYTES);
-      return { kind: "accepted", droppedItems, message: describeLosses(stamped) };
+      return {
+        kind: "accepted",
+        droppedItems,
+        message: [...describeLosses(stamped), ...warnOfDeltas(stamped)].join("; "),
+      };
     } catch (error) {
       if (error instanceof TooLargeError) costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
       return refuseFor(error);
@@ -284,12 +299,12 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
   };
 }
 
-function describeLosses({ dropped, removedAttributes, firstFault }: StampedRequest): string {
+function describeLosses({ dropped, removedAttributes, firstFault }: StampedRequest): readonly string[] {
   return [
     ...dropped.entries().map(([reason, count]) => `${count} were dropped: ${dropTexts[reason]}`),
     ...(removedAttributes === 0 ? [] : [`${removedAttributes} attributes were removed`]),
     ...(firstFault === undefined ? [] : [`the first fault: ${firstFault}`]),
-  ].join("; ");
+  ];
 }
 
 /** @throws TooLargeError, MalformedError */

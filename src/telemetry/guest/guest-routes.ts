@@ -20,6 +20,8 @@ export interface GuestRoutes extends Ending {
   /** False until the project's destination is known: its data must not go to the site by mistake. */
   isReady(project: string): boolean;
   forward(vm: VmIdentity, signal: GuestSignal, request: EncodedRequest): void;
+  /** Returns whether a destination of the project's metrics is set up for totals, and so may drop deltas. */
+  expectsTotals(project: string): boolean;
   /** Replaces the destinations of all projects. Call it again only after it has resolved. */
   setProjects(projects: readonly ProjectDestination[]): Promise<void>;
 }
@@ -87,6 +89,7 @@ export function createGuestRoutes(options: GuestRoutesOptions): GuestRoutes {
     forward({ project, vmId }, signal, { bytes, items }) {
       if (isReady(project)) (projects.get(project)?.outlet ?? site).forward(signal, { bytes, items, owner: vmId });
     },
+    expectsTotals: (project) => (projects.get(project)?.outlet ?? site).expectsTotals,
     async setProjects(wanted) {
       const byName = new Map(wanted.map((project) => [project.name, project]));
       const outdated = [...projects.values()].filter(({ project: { id, name, generation } }) => {
@@ -143,6 +146,7 @@ function openOutlet(
     return { signal, ...createForwarder({ signal, sender, requestLimits }) };
   });
   return {
+    expectsTotals: destinations.metrics.some(({ temporality = "cumulative" }) => temporality === "cumulative"),
     forward(signal: GuestSignal, request: OwnedRequest): void {
       for (const forwarder of forwarders) if (forwarder.signal === signal) forwarder.enqueue(request);
     },

@@ -1,10 +1,11 @@
 /** Decides which well-formed spans, log records and points of one request are kept, and links new traces to their causes. */
 import { hash } from "node:crypto";
+import { AggregationTemporality } from "#gen/otlp/opentelemetry/proto/metrics/v1/metrics_pb.ts";
 import type { GuestCause } from "../guest-port.ts";
 import { writeLink } from "../otlp/encode/encode-spans.ts";
 import type { MessageRule } from "../otlp/encode/message-rules.ts";
 import type { ProtobufWriter } from "../otlp/encode/protobuf-writer.ts";
-import { MalformedError, type WireReader } from "../otlp/encode/wire-reader.ts";
+import { MalformedError, type WireReader, wireTypes } from "../otlp/encode/wire-reader.ts";
 import { isReservedMetric } from "./reserved-names.ts";
 
 export interface ItemContext {
@@ -18,6 +19,8 @@ export interface ItemContext {
 export type ItemFault = "future" | "past" | "series_limit" | "reserved_name" | "invalid_id";
 
 const MAXIMUM_LINKS = 4;
+/** These fields of a metric have a sum, a histogram and an exponential histogram. */
+const FIELDS_WITH_TEMPORALITY = new Set([7, 9, 10]);
 /**
  * Prometheus refuses a whole request for one point that is 11 minutes ahead or 65 behind. A point that is less far ahead
  * blocks its series once the clock is corrected.
@@ -31,6 +34,8 @@ export class ItemChecks {
   /** The period of the spans that were kept. */
   startTimeMs = Infinity;
   endTimeMs = -Infinity;
+  /** A counter or a histogram of the request has changes instead of totals. */
+  hasDeltas = false;
   readonly #writer: ProtobufWriter;
   readonly #context: ItemContext;
   /** The series of the current point shares these parts with other series. */
@@ -55,6 +60,7 @@ export class ItemChecks {
       const name = isThere ? first.text("latin1") : "";
       this.#series.metric = digestOf(this.#series.scope + name);
       this.#series.isReserved = isReservedMetric(name);
+      this.hasDeltas ||= isDelta(at.message());
     }
   }
 
@@ -145,6 +151,15 @@ export class ItemChecks {
     if (timeMs < this.#context.nowMs - POINT_PAST_MS) return "past";
     return this.#context.admitSeries(digestOf(key), weight) ? undefined : "series_limit";
   }
+}
+
+function isDelta(metric: WireReader): boolean {
+  while (metric.next()) {
+    if (!FIELDS_WITH_TEMPORALITY.has(metric.field) || metric.wireType !== wireTypes.delimited) continue;
+    const data = metric.message();
+    return data.find(2) && data.bytes[data.start] === AggregationTemporality.DELTA.valueOf();
+  }
+  return false;
 }
 
 /** Prometheus refuses a whole request if the buckets of one point do not add up. Only NaN may be in no bucket. */

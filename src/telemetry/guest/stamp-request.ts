@@ -41,6 +41,7 @@ export interface StampedRequest {
   readonly removedAttributes: number;
   /** Describes the first part that was malformed or too large. */
   readonly firstFault: string | undefined;
+  readonly hasDeltas: boolean;
   /** The period from the first start to the last end of its spans. */
   readonly startTimeMs: number;
   readonly endTimeMs: number;
@@ -79,9 +80,9 @@ export function* stampRequest(signal: GuestSignal, bytes: Buffer, stamp: Stamp):
   at.end = bytes.length;
   yield* copy.walk({ rule: requestRules[signal], at, reader: at.message(), depth: 0, seenBits: 0 });
   const { items, dropped, removedAttributes, firstFault } = copy;
-  const { startTimeMs, endTimeMs } = copy.checks;
+  const { startTimeMs, endTimeMs, hasDeltas } = copy.checks;
   spareWriter = writer;
-  return { bytes: writer.take(), items, dropped, removedAttributes, firstFault, startTimeMs, endTimeMs };
+  return { bytes: writer.take(), items, dropped, removedAttributes, firstFault, hasDeltas, startTimeMs, endTimeMs };
 }
 
 /** Tracks how far the fields of one message have been copied. */

@@ -39,6 +39,11 @@ groups:
         stability: development
         brief: Exit code of the command.
         examples: [0, 4]
+      - id: blixard.cli.dropped_span_count
+        type: int
+        stability: development
+        brief: Spans that the command has left out, because it keeps at most 256.
+        examples: [12]
 
   - id: span.blixard.cli.start
     type: span
@@ -67,6 +72,7 @@ groups:
     attributes:
       - { ref: blixard.cli.command, requirement_level: required }
       - ref: blixard.cli.exit_code
+      - ref: blixard.cli.dropped_span_count
       - ref: blixard.error.code
       - ref: blixard.vm.name
       - ref: blixard.image.name

@@ -66,6 +66,16 @@ test("an inherited TRACEPARENT is continued, with its sampling decision", async 
   assert.ok(node.spans.every((span) => span.sampled));
 });
 
+test("a command says how many spans a recorded trace of its caller may lack", async () => {
+  const recordSpans = () => Promise.reject(new Error("the node is busy"));
+  await using node = await FakeNode.start({ vms: { listVms: () => ({}) }, telemetry: { recordSpans } });
+  for (const isSampled of [true, false]) {
+    const environment = { TRACEPARENT: `00-${"ab".repeat(16)}-${"cd".repeat(8)}-0${Number(isSampled)}` };
+    const { exitCode, io } = await runOn(node, ["vm", "list"], { environment });
+    assert.deepEqual([exitCode, /may lack \d+ spans of this command/.test(io.errors)], [0, isSampled]);
+  }
+});
+
 test("a failed call is in the trace with its status, and the command with its exit code", async () => {
   await using node = await FakeNode.start({
     vms: {
