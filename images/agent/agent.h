@@ -214,6 +214,11 @@ void freeze_file_systems(uint32_t stream, char **words);
 // If it fails, it writes the reason to the standard error.
 bool grow_file_system(const char *directory, const char *device);
 
+// --- attributes.c
+
+// The files must exist in both places. If it fails, it writes the reason to the standard error.
+bool copy_attributes(const char *from, const char *to, bool is_recursive);
+
 // --- renewal.c
 
 void freeze_programs(uint32_t stream, char **words);

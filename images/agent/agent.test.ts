@@ -162,6 +162,17 @@ describe("a command", () => {
 });
 
 describe("a file", () => {
+  test("whose folder takes no new files is unchanged after a broken write", async () => {
+    await outputOf(guest, "mkdir fixed; echo old >fixed/file; chmod 555 fixed");
+    async function* broken(): AsyncGenerator<Uint8Array> {
+      // This is more than the channel buffers, so the agent has read most of it.
+      yield* piecesOf(randomBytes(8 * 2 ** 20));
+      throw new Error("the source has failed");
+    }
+    await assert.rejects(guest.files().write("fixed/file", broken(), {}, never), /the source has failed/);
+    assert.equal(await outputOf(guest, "chmod 755 fixed; head -c 9 fixed/file"), "old\n");
+  });
+
   test("is written and read with its mode, which it keeps when it is replaced", async () => {
     const [files, content] = [guest.files(), randomBytes(1_000_003)];
     await files.write("data", piecesOf(content), { mode: 0o751, modifiedTimeMs: 1_500_000_000_123 }, never);

@@ -107,6 +107,15 @@ static void copy_in_place(int source, const char *path, struct facts facts) {
   or_fail(finish_file(file, facts), "file");
 }
 
+// Memory is the last choice, because a large file could take all of it.
+static int open_nameless(void) {
+  for (const char *const *directory = WORDS("/var/tmp", "/tmp", "/dev/shm"); *directory != NULL; directory++) {
+    int file = sys(open, *directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    if (file >= 0) return file;
+  }
+  return sys(memfd_create, "content", 0);
+}
+
 // The result is that of cp. But the content arrives beside the file first, so that a broken stream does not damage it.
 static void overwrite_file(const char *path, const struct stat *old, struct facts facts) {
   or_fail(sys(access, path, W_OK), "file");
@@ -116,10 +125,9 @@ static void overwrite_file(const char *path, const struct stat *old, struct fact
   if (file == -ENOSPC || file == -EDQUOT) fail(file, "file");
   if (file < 0) {
     // The directory takes no new files, as in /proc.
-    file = or_fail(open_file(path, O_WRONLY | O_TRUNC), "file");
+    file = or_fail(open_nameless(), "file");
     or_fail(receive_content(file), "file");
-    or_fail(finish_file(file, facts), "file");
-    return;
+    return copy_in_place(file, path, facts);
   }
   long result = receive_content(file);
   // A rename is atomic, but it would lose other names, extended attributes such as ACLs, and an owner that only root

@@ -2,9 +2,11 @@
 //
 //   blixard-agent serve NAME=VALUE…       serves the node; agent.h describes the settings
 //
-// Guests need four more things that their shell cannot do:
+// Guests need five more things that their shell cannot do:
 //
 //   blixard-agent grow DIRECTORY DEVICE   grows the ext4 file system that is mounted there to the size of its device
+//   blixard-agent attributes FROM TO [all]
+//                                         copies the extended attributes of a file, with `all` also of those below it
 //   blixard-agent run FILE PROGRAM ARG…   runs the program in a new session, and writes its wait status to the file. A
 //                                         shell would ignore SIGINT in it, and confuse `exit 137` with SIGKILL
 //   blixard-agent enter ROOT DIRECTORY USER SECRETS NAME=VALUE… PROGRAM ARG…
@@ -92,6 +94,8 @@ int dispatch(long count, char **arguments, char **environment) {
   const char *verb = count < 2 ? "" : arguments[1];
   if (equal(verb, "serve") && parse_settings(arguments + 2)) return serve();
   if (equal(verb, "grow") && count == 4) return !grow_file_system(arguments[2], arguments[3]);
+  if (equal(verb, "attributes") && (count == 4 || count == 5))
+    return !copy_attributes(arguments[2], arguments[3], count == 5);
   if (equal(verb, "run") && count >= 4) return run_and_record(arguments[2], arguments + 3, environment);
   if (equal(verb, "enter") && count >= 7)
     enter_image(arguments[2], arguments[3], arguments[4], arguments[5], arguments + 6);

@@ -8,6 +8,7 @@ import { constants, type Stats } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rmdir, unlink } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
+import { bytesOfName } from "#base/file-names.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 
 /** Refers to a file without opening it, so a pipe does not block and a device does nothing. Node.js has no name for it. */
@@ -65,12 +66,17 @@ export class ForeignFolder implements AsyncDisposable {
     }
   }
 
+  /** Like `at`, for a name that may not be UTF-8 (`base/file-names.ts`). */
+  atBytes<T>(name: string, work: (path: Buffer) => Promise<T>): Promise<T> {
+    return this.at(name, (path) => work(bytesOfName(path)));
+  }
+
   /** @param createMode with it, missing folders are created */
   async openFolder(path: string, createMode?: number): Promise<ForeignFolder> {
     const [name = "", ...rest] = path.split("/");
     const handle = await this.#find(name, "folder", (facts) => facts.isDirectory()).catch(async (error: unknown) => {
       if (createMode === undefined || systemCodeOf(error) !== "ENOENT") throw error;
-      await this.at(name, (entry) => mkdir(entry, createMode)).catch(unless("EEXIST"));
+      await this.atBytes(name, (entry) => mkdir(entry, createMode)).catch(unless("EEXIST"));
       return this.#find(name, "folder", (facts) => facts.isDirectory());
     });
     const folder = new ForeignFolder(join(this.name, name), handle);
@@ -95,7 +101,7 @@ export class ForeignFolder implements AsyncDisposable {
 
   /** Removes an entry with all that it contains. `rm` walks by paths, and so could be led outside. Idempotent. */
   remove(name: string): Promise<void> {
-    return this.at(name, (path) => removeEntry(Buffer.from(path), 0));
+    return this.atBytes(name, (path) => removeEntry(path, 0));
   }
 
   list(): Promise<string[]> {
@@ -118,10 +124,12 @@ export class ForeignFolder implements AsyncDisposable {
     // Only a request for a folder makes the kernel mount an automatic mount point.
     const flags = O_PATH | constants.O_NOFOLLOW;
     if (kind === "folder") {
-      const folder = await this.at(name, (path) => open(path, flags | constants.O_DIRECTORY)).catch(unless("ENOTDIR"));
+      const folder = await this.atBytes(name, (path) => open(path, flags | constants.O_DIRECTORY)).catch(
+        unless("ENOTDIR"),
+      );
       if (folder !== undefined) return folder;
     }
-    const handle = await this.at(name, (path) => open(path, flags));
+    const handle = await this.atBytes(name, (path) => open(path, flags));
     try {
       const facts = await handle.stat();
       if (facts.isSymbolicLink()) throw refuse(shown, "is a symbolic link");

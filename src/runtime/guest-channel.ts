@@ -103,12 +103,12 @@ export type GuestProcessExit =
   | { readonly kind: "exited"; readonly code: number }
   | { readonly kind: "killed"; readonly signal: number };
 
+/** Paths, names and targets need not be UTF-8: see `base/file-names.ts`. */
 export interface GuestFiles {
   /** Follows symbolic links. The iteration throws unless the content is complete. */
   read(path: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /**
-   * Writes as cp does, also through links. After a failure, a plain file is unchanged, unless its directory takes no new
-   * files. That directory must exist.
+   * Writes as cp does, also through links. After a failure, a plain file is unchanged. Its directory must exist.
    */
   write(path: string, content: AsyncIterable<Uint8Array>, facts: NewFileFacts, signal: AbortSignal): Promise<void>;
   /** Does not follow a symbolic link, unless the path ends with a slash. */
@@ -138,7 +138,7 @@ export interface GuestFileInfo {
   readonly modifiedTimeMs: number;
   /** Only a link has a target. */
   readonly target?: string | undefined;
-  /** Says why it cannot be copied. A name or a target that is not UTF-8 has U+FFFD in place of some bytes. */
+  /** Says why it cannot be copied. */
   readonly problem?: string;
 }
 

@@ -24,8 +24,13 @@ const FILES: readonly LayerEntry[] = [
   { name: "etc/hostname", content: "builder\n" },
   folder("tmp", 0o1777),
   folder("run", 0o775, "0", "77"),
-  folder("data", 0o2750, "1000", "77"),
-  { name: "data/.seed", content: "seed\n", mode: 0o600, pax: { uid: "1000" } },
+  { ...folder("data", 0o2750), pax: { uid: "1000", gid: "77", "SCHILY.xattr.user.note": "mark-of-folder" } },
+  {
+    name: "data/.seed",
+    content: "seed\n",
+    mode: 0o600,
+    pax: { uid: "1000", "SCHILY.xattr.user.note": "mark-of-file" },
+  },
   folder("data/logs", 0o770, "5", "6"),
   { name: "data/logs/first", content: "first\n" },
   { name: "large/file", content: Buffer.alloc(70 * 2 ** 20, 1) },
@@ -86,6 +91,10 @@ test("a container has the image's owners, files, groups and variables, also on n
     "/data/logs 5:6 770",
     "3",
   ]);
+
+  // BusyBox has no tool that reads extended attributes, but they are on the device.
+  const marks = "sync; strings /dev/disk/by-id/*_data | grep -o 'mark-of-f[a-z]*' | cut -c -12 | sort -u";
+  assert.equal(await inGuest(marks), "mark-of-file\nmark-of-fold");
 
   // A copy that has stopped halfway begins again.
   await refuse("volume attach more:/large app --wait", /the files of \/large cannot be copied to more: No space left/);

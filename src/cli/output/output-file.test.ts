@@ -6,6 +6,7 @@ import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { hasRoot } from "#test/support/capability.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { ACL, getAttribute, setAttribute } from "#test/support/file-attributes.ts";
 import { openOutputFile } from "./output-file.ts";
 
 async function createScene(script: string) {
@@ -29,6 +30,26 @@ test("links and hard links stay, and their file changes only when its content is
     await scene.write("name");
     assert.equal(scene.shell("test file -ef name; cat file; stat -c %a file; ls -A"), "new\n664\nfile\nname\n");
   }
+});
+
+test("a file keeps its ACL, without which its group could read it, and its other attributes", async () => {
+  await using scene = await createScene("");
+  const path = join(scene.path, "file");
+  const attributes = { "system.posix_acl_access": ACL, "user.origin": Buffer.from("mine") };
+  for (const [name, value] of Object.entries(attributes)) setAttribute(path, name, value);
+  await scene.write("file");
+  assert.deepEqual(
+    Object.keys(attributes).map((name) => getAttribute(path, name)),
+    Object.values(attributes),
+  );
+  assert.equal(scene.shell("cat file"), "new\n");
+});
+
+test("a file whose folder takes no new files changes only when its content is complete", async () => {
+  await using scene = await createScene("");
+  const before = await readFile("/proc/self/comm", "utf8");
+  await scene.write("/proc/self/comm", { isComplete: false });
+  assert.equal(await readFile("/proc/self/comm", "utf8"), before);
 });
 
 test("a link to a missing file is refused", async () => {

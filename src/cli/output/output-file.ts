@@ -5,6 +5,7 @@
 import { randomUUID } from "node:crypto";
 import { constants, fstatSync, type Stats } from "node:fs";
 import { access, type FileHandle, lstat, open, realpath, rename, rm, stat } from "node:fs/promises";
+import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { isatty } from "node:tty";
@@ -13,6 +14,7 @@ import { isDiskFull, systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { OutputStream } from "../io.ts";
 import { usageError } from "../usage-error.ts";
+import { copyAttributes } from "./copy-attributes.ts";
 
 /** Disposing of it before `finish` leaves no file behind. */
 export interface OutputFile extends AsyncDisposable {
@@ -86,7 +88,7 @@ async function openPath(path: string, options: OutputOptions): Promise<OutputFil
   return openBeside(real, existing, options).catch((error: unknown) => {
     if (isDiskFull(error)) throw error;
     // The folder takes no new files, as in /proc.
-    return openDirectly(real, options);
+    return openBeside(real, existing, options, tmpdir());
   });
 }
 
@@ -109,10 +111,17 @@ async function openDirectly(path: string, { isSecret = false }: OutputOptions): 
   return { write: (data) => file.writeFile(data), finish: close, [Symbol.asyncDispose]: close };
 }
 
-async function openBeside(path: string, existing: Stats | undefined, options: OutputOptions): Promise<OutputFile> {
+/** @param folder the content arrives there */
+async function openBeside(
+  path: string,
+  existing: Stats | undefined,
+  options: OutputOptions,
+  folder = dirname(path),
+): Promise<OutputFile> {
   // Several machines may write to the same shared folder at the same time.
-  const temporary = join(await realpath(dirname(path)), `.blixard-${randomUUID()}`);
+  const temporary = join(await realpath(folder), `.blixard-${randomUUID()}`);
   const file = await open(temporary, "wx+", existing === undefined ? options.mode : 0o600);
+  if (existing !== undefined) await copyAttributes(open(path, constants.O_RDONLY | constants.O_NOFOLLOW), file);
 
   async function complete(handle: FileHandle): Promise<void> {
     // Only the owner may set the time, although others may write.
@@ -133,11 +142,14 @@ async function openBeside(path: string, existing: Stats | undefined, options: Ou
     async finish() {
       await complete(file);
       if (existing === undefined) return rename(temporary, path);
-      if (existing.nlink === 1 && (await succeeds(replace(existing)))) return;
+      if (existing.nlink === 1 && folder === dirname(path) && (await succeeds(replace(existing)))) return;
       await using target = await open(path, constants.O_WRONLY | constants.O_TRUNC | constants.O_NOFOLLOW);
       for await (const piece of file.createReadStream({ start: 0, autoClose: false }))
         await target.writeFile(piece as Buffer);
-      await complete(target);
+      // Files in /proc cannot be synced.
+      await complete(target).catch((error: unknown) =>
+        systemCodeOf(error) === "EINVAL" ? undefined : Promise.reject(error),
+      );
     },
     async [Symbol.asyncDispose]() {
       await using _closed = file;

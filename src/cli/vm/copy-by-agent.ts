@@ -64,7 +64,7 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
     using cleanUp = new DisposableStack();
     const call = cleanUp.adopt(new AbortController(), (each) => each.abort());
     const options = { signal: AbortSignal.any([signal, call.signal]), timeoutMs: 0 };
-    const responses = guests.readFiles({ vm, user, path: pathInGuest(source) }, options);
+    const responses = guests.readFiles({ vm, user, path: pathInGuest(source), rawNames: true }, options);
     await downloadFiles(responses, downloadOf(copy, source, io, onFailure)).catch(failureOf(source));
   }
   return exitCode;

@@ -7,6 +7,7 @@ import { test } from "node:test";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { FileKind, type ReadFilesResponse, ReadFilesResponseSchema } from "#gen/api/blixard/v1/guest_pb.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { ACL, getAttribute, setAttribute } from "#test/support/file-attributes.ts";
 import { downloadFiles } from "./download-files.ts";
 
 type Event = NonNullable<MessageInitShape<typeof ReadFilesResponseSchema>["event"]>;
@@ -133,4 +134,29 @@ test("a guest neither writes into a pipe or a hard link in the target folder, no
     "pipe",
   ]);
   assert.equal(shell("test -p copy/pipe; cat kept copy/hard"), "mine\nfrom the guest");
+});
+
+test("a file that is replaced in a folder keeps its ACL", async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-copy-"));
+  const path = join(directory.path, "shared");
+  await writeFile(path, "mine");
+  setAttribute(path, "system.posix_acl_access", ACL);
+  await download(directory.path, [folder(""), ...file("shared")]);
+  assert.deepEqual(
+    [await readFile(path, "utf8"), getAttribute(path, "system.posix_acl_access")],
+    ["from the guest", ACL],
+  );
+});
+
+test("names that are not UTF-8 keep their bytes, and stay apart", async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-copy-"));
+  const raw = (path: string, kind: FileKind, target = ""): Event => ({
+    case: "entry",
+    value: { kind, rawPath: Buffer.from(path, "latin1"), rawTarget: Buffer.from(target, "latin1") },
+  });
+  const entries = [raw("é", FileKind.DIRECTORY), raw("é/è", FileKind.FILE), raw("é/ê", FileKind.LINK, "è")];
+  assert.deepEqual(await download(directory.path, [folder(""), ...entries]), []);
+  const inside = (name: string): Buffer => Buffer.from(join(directory.path, "é", name), "latin1");
+  assert.deepEqual((await readdir(inside(""), "latin1")).toSorted(), ["è", "ê"]);
+  assert.ok((await stat(inside("ê"))).isFile());
 });

@@ -9,13 +9,16 @@ import { lstat, open, realpath, rename, rm, stat, symlink } from "node:fs/promis
 import { basename, dirname, join, posix } from "node:path";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { BlixardError, messageOf } from "#base/errors.ts";
+import { bytesOfName } from "#base/file-names.ts";
 import { unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { type FileEntry, FileKind, type ReadFilesResponse } from "#gen/api/blixard/v1/guest_pb.ts";
 import { isPathBelow } from "#model/vm/guest-command.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
+import { namesFromWire } from "#wire/file-entry.ts";
 import { OutputClosedError } from "../failure.ts";
 import type { OutputStream } from "../io.ts";
+import { copyAttributes } from "../output/copy-attributes.ts";
 import { openOutputFile, type OutputFile } from "../output/output-file.ts";
 
 export interface Download {
@@ -66,7 +69,7 @@ export async function downloadFiles(
     const { path, kind, mode = 0o644 } = entry;
     const isInside = path === "" ? folders.size === 0 : isPathBelow(path) && folders.has(posix.dirname(path));
     if (!isInside) throw new Error("it is not in a folder of this copy");
-    if (files.has(path)) throw new Error("another file of this copy has the same name in UTF-8");
+    if (files.has(path)) throw new Error("another file of this copy has the same name");
     const local = join(top, path);
     if (kind === FileKind.FILE) {
       const modifiedTime = entry.modifyTime && timestampDate(entry.modifyTime);
@@ -120,11 +123,12 @@ export async function downloadFiles(
         await file?.write(event.value).catch(failAll);
       } else if (event.case === "entry") {
         await endFile(true);
-        file = await attempt(event.value.path, store(event.value));
+        const entry = { ...event.value, ...namesFromWire(event.value) };
+        file = await attempt(entry.path, store(entry));
       } else if (event.case === "again" && file !== undefined) {
         await endFile((await attempt(file.path, fillFrom(event.value, file))) === true);
       } else if (event.case === "failure") {
-        await endFile(event.value.path !== file?.path);
+        await endFile(event.value.path !== file?.path.toWellFormed());
         await onFailure(event.value.path, event.value.message);
       }
     }
@@ -160,9 +164,9 @@ function leadsOutside({ path, target }: FileEntry): boolean {
 async function makeLink(root: ForeignFolder, path: string, target: string): Promise<void> {
   await using folder = await root.openFolder(dirname(path));
   await folder.at(temporaryName(), async (temporary) => {
-    await symlink(target, temporary);
+    await symlink(bytesOfName(target), temporary);
     try {
-      await folder.at(basename(path), (local) => rename(temporary, local));
+      await folder.atBytes(basename(path), (local) => rename(temporary, local));
     } finally {
       await rm(temporary, { force: true });
     }
@@ -173,12 +177,13 @@ async function makeLink(root: ForeignFolder, path: string, target: string): Prom
 async function openFile(entry: FileEntry, folder: ForeignFolder, name: string, mode: number): Promise<ArrivingFile> {
   await using opening = new AsyncDisposableStack();
   opening.use(folder);
-  const existing: Stats | undefined = await folder.at(name, (path) => lstat(path)).catch(() => undefined);
+  const existing: Stats | undefined = await folder.atBytes(name, (path) => lstat(path)).catch(() => undefined);
   if (existing !== undefined && !existing.isFile() && !existing.isSymbolicLink())
     throw new Error("a folder, a device, a pipe or a socket has its name");
   const temporary = temporaryName();
   const handle = opening.use(await folder.at(temporary, (path) => open(path, "wx", mode)));
   opening.defer(() => folder.remove(temporary));
+  if (existing?.isFile() === true) await copyAttributes(folder.openFile(name), handle);
   const opened = opening.move();
   return {
     path: entry.path,
@@ -191,7 +196,7 @@ async function openFile(entry: FileEntry, folder: ForeignFolder, name: string, m
       }
       if (entry.modifyTime !== undefined) await handle.utimes(new Date(), timestampDate(entry.modifyTime));
       await handle.close();
-      await folder.at(temporary, (from) => folder.at(name, (to) => rename(from, to)));
+      await folder.at(temporary, (from) => folder.atBytes(name, (to) => rename(from, to)));
     },
     [Symbol.asyncDispose]: () => opened.disposeAsync(),
   };

@@ -1,5 +1,4 @@
 /** Copies a file or a folder of this machine into a guest, in one call. */
-import { isUtf8 } from "node:buffer";
 import type { Stats } from "node:fs";
 import { lstat, open, readdir, readlink, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -7,9 +6,10 @@ import type { MessageInitShape } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { Client } from "@connectrpc/connect";
 import { BlixardError, messageOf } from "#base/errors.ts";
-import { NOT_UTF8 } from "#model/vm/guest-command.ts";
+import { nameOfBytes } from "#base/file-names.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
 import { FileKind, type GuestService, type WriteFilesRequestSchema } from "#gen/api/blixard/v1/guest_pb.ts";
+import { namesToWire } from "#wire/file-entry.ts";
 
 export interface Upload {
   readonly vm: string;
@@ -45,30 +45,34 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
     if (facts === undefined) return;
     const local = path === "" ? source : `${source}/${path}`;
     const name = basename(path);
+    const names = namesToWire({ path, target: "" });
     const mode = facts.mode & PERMISSIONS;
     if (facts.isDirectory()) {
       // Its owner must be able to fill it.
-      yield { message: { case: "entry", value: { path, kind: FileKind.DIRECTORY, mode: mode | 0o700 } } };
+      yield { message: { case: "entry", value: { ...names, kind: FileKind.DIRECTORY, mode: mode | 0o700 } } };
       await using folder = await attempt(path, parent?.openFolder(name) ?? ForeignFolder.open(source));
       if (folder === undefined) return;
       const entries = folder.at(".", (each) => readdir(each, "buffer"));
       for (const entry of (await attempt(path, entries)) ?? []) {
-        const child = join(path, entry.toString());
-        const childFacts = Promise.try(() => folder.at(textOf(entry), (each) => lstat(each)));
+        const child = join(path, nameOfBytes(entry));
+        const childFacts = folder.atBytes(nameOfBytes(entry), (each) => lstat(each));
         yield* send(child, await attempt(child, childFacts), folder);
       }
     } else if (facts.isSymbolicLink() && parent !== undefined) {
-      const linkTarget = await attempt(path, parent.at(name, (each) => readlink(each, "buffer")).then(textOf));
+      const linkTarget = await attempt(
+        path,
+        parent.atBytes(name, (each) => readlink(each, "buffer")).then(nameOfBytes),
+      );
       if (linkTarget === undefined) return;
-      yield { message: { case: "entry", value: { path, kind: FileKind.LINK, target: linkTarget } } };
+      yield {
+        message: { case: "entry", value: { ...namesToWire({ path, target: linkTarget }), kind: FileKind.LINK } },
+      };
     } else if (facts.isFile() || path === "") {
       await using file = await attempt(path, parent?.openFile(name) ?? open(source));
       if (file === undefined) return;
-      // The entry cannot be taken back once it is sent. A pipe would lose what this reads.
-      if (parent !== undefined && (await attempt(path, file.read(Buffer.alloc(1), 0, 1, 0))) === undefined) return;
       const time = facts.isFile() && { modifyTime: timestampFromMs(Math.floor(facts.mtimeMs)) };
       yield {
-        message: { case: "entry", value: { path, ...time, mode } },
+        message: { case: "entry", value: { ...names, ...time, mode } },
       };
       const content = file.createReadStream({ highWaterMark: PIECE_BYTES, autoClose: false });
       try {
@@ -78,10 +82,14 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
       } catch (cause) {
         // A call that fails throws its own error into this generator.
         if (cause !== content.errored) throw cause;
-        throw new BlixardError("FILE_UNUSABLE", `${local} cannot be read`, {
-          cause,
-          hint: "Check the file and its disk.",
-        });
+        if (parent === undefined)
+          throw new BlixardError("FILE_UNUSABLE", `${local} cannot be read`, {
+            cause,
+            hint: "Check the file and its disk.",
+          });
+        await onFailure(local, messageOf(cause));
+        yield { message: { case: "cancelFile", value: true } };
+        return;
       }
       yield { message: { case: "endOfFile", value: true } };
     } else await onFailure(local, "devices, pipes and sockets are not copied");
@@ -94,9 +102,4 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
 
   const { failures } = await guests.writeFiles(requests(), { signal, timeoutMs: 0 });
   for (const { path, message } of failures) await onFailure(join(source, path), message);
-}
-
-function textOf(name: Buffer): string {
-  if (!isUtf8(name)) throw new Error(NOT_UTF8);
-  return name.toString();
 }

@@ -25,7 +25,8 @@ export function findPyYamlProblem(text: string, document: Document): YamlProblem
       const isPlain = isScalar(node) && node.type === "PLAIN";
       const message = judgeNames(node, anchors) ?? (isPlain ? judgePlain(node, key === "key", isInFlow) : undefined);
       if (message !== undefined) problems.push({ offset, message });
-      if (key === "key" && isCollection(node)) problems.push({ offset, message: "a value with {{ or a key with [ needs quotes" });
+      if (key === "key" && isCollection(node))
+        problems.push({ offset, message: "a value with {{ or a key with [ needs quotes" });
       if (isScalar(node) && !isPlain) bare += text.slice(bare.length, offset) + " ".repeat(end - offset);
       if (node.anchor !== undefined) anchors.set(node.anchor, node);
     },
@@ -33,11 +34,14 @@ export function findPyYamlProblem(text: string, document: Document): YamlProblem
       if (!isScalar(key) || key.type !== "PLAIN" || key.source !== "<<") return;
       const resolve = (node: unknown): unknown => (isAlias(node) ? anchors.get(node.source) : node);
       const merged = resolve(value);
-      if (merged === undefined || (isSeq(merged) ? merged.items : [merged]).every((each) => !isScalar(resolve(each)))) return;
+      if (merged === undefined || (isSeq(merged) ? merged.items : [merged]).every((each) => !isScalar(resolve(each))))
+        return;
       problems.push({ offset: key.range?.[0] ?? 0, message: "<< can merge only mappings" });
     },
   });
-  const tab = (bare + text.slice(bare.length)).replaceAll(/(?<!\S)#.*/g, (comment) => " ".repeat(comment.length)).indexOf("\t");
+  const tab = (bare + text.slice(bare.length))
+    .replaceAll(/(?<!\S)#.*/g, (comment) => " ".repeat(comment.length))
+    .indexOf("\t");
   return problems[0] ?? (tab < 0 ? undefined : { offset: tab, message: "a tab needs quotes, or must be a space" });
 }
 
@@ -54,6 +58,7 @@ function judgePlain({ source = "", tag }: Scalar, isKey: boolean, isInFlow: bool
   if (isInFlow && /.\?|^:/.test(source)) return "between brackets, a value with ? or a leading : needs quotes";
   if (tag !== undefined) return undefined;
   if (!isKey && (source === "=" || source === "<<")) return "this value needs quotes";
-  const isWrongDate = DATE.test(source) && (source.startsWith("0000") || !new Date(source).toJSON()?.startsWith(source));
+  const isWrongDate =
+    DATE.test(source) && (source.startsWith("0000") || !new Date(source).toJSON()?.startsWith(source));
   return isWrongDate ? "a value that only looks like a date needs quotes" : undefined;
 }

@@ -28,7 +28,9 @@ export function checkUserData(given: string, field = "spec.userData"): void {
   const [error] = document.errors;
   if (error !== undefined && mayBeAccepted(error, userData)) return;
   const problem =
-    error === undefined ? findPyYamlProblem(userData, document) : { offset: error.pos[0], message: withoutText(error.message) };
+    error === undefined
+      ? findPyYamlProblem(userData, document)
+      : { offset: error.pos[0], message: withoutText(error.message) };
   if (problem !== undefined) {
     const { line, col } = lineCounter.linePos(problem.offset);
     const hint = "Correct the user data. `cloud-init schema --config-file FILE` checks its content too.";

@@ -2,6 +2,7 @@
  * Reads the entries of a tar archive: ustar, with the extensions of POSIX (PAX) and GNU for long names, large files and
  * sparse files. Source: POSIX.1-2024 pax, GNU tar manual.
  */
+import { nameOfBytes } from "#base/file-names.ts";
 import { BlixardError } from "#base/errors.ts";
 import { TAR_BLOCK_BYTES, tarPaddingBytes } from "#base/tar-header.ts";
 import { type ByteReader, fill } from "./byte-reader.ts";
@@ -130,7 +131,7 @@ function readName(header: Buffer): string {
 }
 
 function readText(header: Buffer, offset: number, length: number): string {
-  return header.toString("utf8", offset, offset + length).replace(/\0.*$/s, "");
+  return nameOfBytes(Buffer.from(header.toString("latin1", offset, offset + length).replace(/\0.*$/s, ""), "latin1"));
 }
 
 /** Octal digits, or binary if the first bit is set. */
@@ -145,7 +146,7 @@ function* parsePax(bytes: Buffer): Generator<{ key: string; value: string; keyOf
   for (let offset = 0; offset < bytes.length;) {
     const length = Number.parseInt(bytes.toString("latin1", offset, offset + 20), 10);
     if (!(length > 0)) break;
-    const record = bytes.toString("utf8", offset, offset + length - 1);
+    const record = nameOfBytes(bytes.subarray(offset, offset + length - 1));
     const [, key, value] = /^\d+ ([^=]+)=(.*)$/s.exec(record) ?? [];
     if (key !== undefined && value !== undefined) yield { key, value, keyOffset: offset + record.indexOf(" ") + 1 };
     offset += length;

@@ -43,9 +43,6 @@ export function parseGuestPath(path: string, field: string): string {
   throw invalid(field, "the path is not valid", `Use 1 to ${MAXIMUM_GUEST_PATH_BYTES} bytes, without a null byte.`);
 }
 
-/** The API has paths as text, so this is why some files are left out of a copy. */
-export const NOT_UTF8 = "its name or its link is not UTF-8; rename it, or pack the folder with tar";
-
 /** Returns whether a relative path names something below the directory in which it begins. */
 export function isPathBelow(path: string): boolean {
   return !path.includes("\0") && path.split("/").every((name) => name !== "" && name !== "." && name !== "..");

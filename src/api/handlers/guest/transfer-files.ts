@@ -21,6 +21,7 @@ import { invalid } from "#model/names.ts";
 import { isPathBelow, MAXIMUM_GUEST_PATH_BYTES, parseGuestPath, parseGuestUser } from "#model/vm/guest-command.ts";
 import type { GuestFileInfo, GuestFiles } from "#runtime/guest-channel.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
+import { namesFromWire, namesToWire } from "#wire/file-entry.ts";
 import { limitData, outOfOrder, readStart } from "../streamed-requests.ts";
 
 const MAXIMUM_DEPTH = 256;
@@ -33,6 +34,7 @@ const DIRECTORY_OVERHEAD_BYTES = 128;
 const MAXIMUM_TIME_MS = 253_402_300_799_000;
 const MAXIMUM_MODE = 0o7777;
 const MAXIMUM_FAILURES = 256;
+const NOT_UTF8 = "its name or its link is not UTF-8; `blixard vm cp` copies it";
 const kinds = { file: FileKind.FILE, directory: FileKind.DIRECTORY, link: FileKind.LINK, other: FileKind.OTHER };
 const writableKinds = new Set<FileKind>([FileKind.UNSPECIFIED, FileKind.FILE, FileKind.DIRECTORY, FileKind.LINK]);
 
@@ -57,8 +59,10 @@ export async function* readFiles(
   async function* readChildren({ path: parent, depth }: Found): AsyncGenerator<ReadFilesResponse> {
     for await (const { name, ...info } of files.list(below(root, parent), signal)) {
       const found = { path: parent === "" ? name : `${parent}/${name}`, info, depth: depth + 1 };
-      if (info.problem !== undefined && !request.withoutContent) {
-        yield respond({ case: "failure", value: { path: found.path, message: info.problem } });
+      const isUnderstood = request.rawNames || `${name}/${info.target}`.isWellFormed();
+      const problem = isUnderstood ? info.problem : NOT_UTF8;
+      if (problem !== undefined && !request.withoutContent) {
+        yield respond({ case: "failure", value: failureOf(found.path, problem) });
         continue;
       }
       if (info.kind !== "directory" || found.depth === maximumDepth) {
@@ -84,7 +88,7 @@ export async function* readFiles(
       }
     } catch (error) {
       if (path === "" || !isAboutOneFile(error)) throw error;
-      yield respond({ case: "failure", value: { path, message: error.message } });
+      yield respond({ case: "failure", value: failureOf(path, error.message) });
     }
   }
 
@@ -106,8 +110,9 @@ export async function writeFiles(
   if (start.createParents) await files.makeDirectory(posix.dirname(root), 0o755, signal);
   for await (const { message } of rest) {
     if (message.case !== "entry") throw outOfOrder("a message is not the entry that is expected");
-    const { kind, mode, target, modifyTime } = message.value;
-    const path = parseGuestPath(below(root, parseEntry(message.value)), "entry.path");
+    const entry = { ...message.value, ...namesFromWire(message.value) };
+    const { kind, mode, target, modifyTime } = entry;
+    const path = parseGuestPath(below(root, parseEntry(entry)), "entry.path");
     let unread: AsyncIterable<Uint8Array> | undefined;
     try {
       if (kind === FileKind.DIRECTORY) await files.makeDirectory(path, mode ?? 0o755, signal);
@@ -121,19 +126,32 @@ export async function writeFiles(
         await files.write(path, lent, { mode, keepsMode: start.keepModes, modifiedTimeMs }, signal);
       }
     } catch (error) {
+      if (error instanceof FileCancelled) continue;
       if (!start.keepGoing || path === root || !isAboutOneFile(error) || failures.length === MAXIMUM_FAILURES)
         throw error;
-      failures.push({ path: message.value.path, message: error.message });
-      for await (const _ of unread ?? []) signal.throwIfAborted();
+      failures.push(failureOf(entry.path, error.message));
+      await skip(unread ?? [], signal);
     }
   }
   return create(WriteFilesResponseSchema, { failures });
+}
+
+/** The caller knows why, so this is not a failure of the call. */
+class FileCancelled extends Error {}
+
+async function skip(content: AsyncIterable<Uint8Array> | readonly never[], signal: AbortSignal): Promise<void> {
+  try {
+    for await (const _ of content) signal.throwIfAborted();
+  } catch (error) {
+    if (!(error instanceof FileCancelled)) throw error;
+  }
 }
 
 /** A stream that just ends may come from a caller that has failed, and must not replace the file. */
 async function* contentOf(requests: AsyncIterable<WriteFilesRequest>): AsyncGenerator<Uint8Array> {
   for await (const { message } of requests) {
     if (message.case === "endOfFile") return;
+    if (message.case === "cancelFile") throw new FileCancelled();
     if (message.case !== "data") break;
     yield limitData(message.value, "data");
   }
@@ -170,7 +188,17 @@ function below(root: string, path: string): string {
 function entryOf({ path, info: { kind, mode, sizeBytes, modifiedTimeMs, target = "" } }: Found) {
   const modifyTime = timeToMessage(limitTime(modifiedTimeMs));
   const size = BigInt(Math.min(Math.max(0, sizeBytes), Number.MAX_SAFE_INTEGER));
-  return { path, kind: kinds[kind], mode: mode & MAXIMUM_MODE, sizeBytes: size, modifyTime, target };
+  return {
+    ...namesToWire({ path, target }),
+    kind: kinds[kind],
+    mode: mode & MAXIMUM_MODE,
+    sizeBytes: size,
+    modifyTime,
+  };
+}
+
+function failureOf(path: string, message: string): { path: string; message: string } {
+  return { path: path.toWellFormed(), message };
 }
 
 function limitTime(timeMs: number): number {

@@ -34,7 +34,10 @@ test("the copy of a folder names a file that can be opened but not read, and goe
         yield { event: { case: "entry", value: { kind: FileKind.DIRECTORY } } };
       },
       async writeFiles(requests) {
-        for await (const { message } of requests) if (message.case === "entry") sent.push(message.value.path);
+        for await (const { message } of requests) {
+          if (message.case === "entry") sent.push(message.value.path);
+          if (message.case === "cancelFile") sent.pop();
+        }
         return {};
       },
     },

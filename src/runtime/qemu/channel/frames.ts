@@ -4,6 +4,7 @@
  *
  *   frame = type:u16 lane:u16 stream:u32 length:u32 payload trailer:u32     (little-endian)
  */
+import { bytesOfName } from "#base/file-names.ts";
 
 export const frameTypes = ["open", "started", "data", "end", "credit", "signal", "resize", "result", "close"] as const;
 
@@ -92,7 +93,7 @@ export function encodeNumber(number: number): Buffer {
 
 /** Each word ends with a zero byte. */
 export function encodeWords(words: readonly string[]): Buffer {
-  return Buffer.from(`${words.join("\0")}\0`);
+  return bytesOfName(`${words.join("\0")}\0`);
 }
 
 export function decodeWords(payload: Buffer): readonly string[] {

@@ -1,8 +1,7 @@
 /** Reads and writes files in a guest. images/agent/files.c is the other end. */
-import { isUtf8 } from "node:buffer";
 import { constants } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
-import { NOT_UTF8 } from "#model/vm/guest-command.ts";
+import { nameOfBytes } from "#base/file-names.ts";
 import type { GuestFileInfo, GuestFiles } from "../../guest-channel.ts";
 import type { AgentStream } from "./agent-stream.ts";
 import { interrupted } from "./channel-errors.ts";
@@ -18,7 +17,7 @@ const MAXIMUM_ENTRY_LENGTH = 8 * 1024;
 
 export function createGuestFiles(open: OpenStream, user = ""): GuestFiles {
   async function begin(operation: string, path: string, words: string[], signal: AbortSignal): Promise<AgentStream> {
-    const subjects = { file: path, ...(user === "" ? {} : { user, group: user }) };
+    const subjects = { file: path.toWellFormed(), ...(user === "" ? {} : { user, group: user }) };
     return open({ kind: "process", words: ["file", operation, user, path, ...words], subjects }, signal);
   }
 
@@ -93,16 +92,15 @@ function parseEntry([name = "", mode = "", size = "", modified = "", target = ""
   // A caller that copies a directory joins the name with a path of its own.
   if (/^\.{0,2}$|\//.test(name) || ![mode, size, modified].every((text) => /^\d{1,20}$/.test(text))) throw malformed();
   const kind = kinds[Number(mode) & constants.S_IFMT] ?? "other";
-  const [nameBytes, targetBytes] = [Buffer.from(name, "latin1"), Buffer.from(target, "latin1")];
+  const nameOf = (word: string): string => nameOfBytes(Buffer.from(word, "latin1"));
   return {
-    name: nameBytes.toString(),
+    name: nameOf(name),
     kind,
     mode: Number(mode) & PERMISSIONS,
     sizeBytes: Math.min(Number(size), Number.MAX_SAFE_INTEGER),
     // The end of the year 9999, where timestamps end.
     modifiedTimeMs: Math.min(Number(modified), Date.UTC(9999, 11, 31)),
-    target: kind === "link" ? targetBytes.toString() : undefined,
-    ...(isUtf8(nameBytes) && isUtf8(targetBytes) ? {} : { problem: NOT_UTF8 }),
+    target: kind === "link" ? nameOf(target) : undefined,
     ...(mode === "0" && { problem: "the guest cannot examine it; `ls -l` there says why" }),
   };
 }

@@ -38,7 +38,10 @@ test("the spans of guests are left out, and those of nodes lose the texts that c
 test("the line of a panic is left out of every message that quotes it", () => {
   for (const reason of ["", "boot_timeout"] as const) {
     for (const more of ["", "CPU: 0 PID: 1 Comm: swapper/0"]) {
-      const channelTails = { qmp: '{"event":"GUEST_PANICKED"}', serial: `Kernel panic - not syncing: a") hunter2\n${more}` };
+      const channelTails = {
+        qmp: '{"event":"GUEST_PANICKED"}',
+        serial: `Kernel panic - not syncing: a") hunter2\n${more}`,
+      };
       const exit = planVmExit({ reason, channelTails, timeMs: 0, stderrTail: "" });
       const line = JSON.stringify({ detail: exit.detail, message: describeExit(exit), restarts: 2 });
       assert.match(line, /hunter2.*hunter2/);
