@@ -712,7 +712,7 @@ export type SwitchOffObstacle = Message<"blixard.v1.SwitchOffObstacle"> & {
   /**
    * Machine-readable: "not_drained", "node_lost", "node_silent", "vm_leaving", "no_room", "migration_failed",
    * "guest_running", "job_running", "saved_memory", "disk_copy", "image_copy", "store_unavailable",
-   * "floating_address", "server_replacement" or "quorum".
+   * "floating_address", "log_copy", "server_replacement" or "quorum".
    *
    * @generated from field: string reason = 1;
    */
