@@ -1,18 +1,24 @@
 /** Converts durations (`1m30s`, `250ms`) and sizes (`256MiB`, `10GB`) to and from numbers. */
 
-const DURATION_UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-const DURATION_PART = /(\d+(?:\.\d+)?) ?(ms|s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?)/g;
-const DURATION = new RegExp(`^${DURATION_PART.source}(?: ?${DURATION_PART.source})*$`);
+const DURATION_UNITS_MS: Readonly<Record<string, number>> = {
+  ...{ ms: 1, s: 1_000, m: 60_000, h: 3_600_000 },
+  ...{ d: 86_400_000, w: 604_800_000 },
+};
+const DURATION_PART =
+  /(\d+(?:\.\d+)?|\.\d+)\s*(?:(ms(?:ecs?)?|millis(?:econds?)?)|(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?|w(?:eeks?)?))/g;
+const DURATION = new RegExp(`^${DURATION_PART.source}(?:,?\\s+${DURATION_PART.source}|${DURATION_PART.source})*$`);
 const MAXIMUM_LENGTH = 64;
 
 /** Milliseconds, rounded. Undefined if the text is not a duration. A unit is required, except for `0`. */
-export function parseDuration(text: string): number | undefined {
-  if (text.length > MAXIMUM_LENGTH) return undefined;
+export function parseDuration(given: string): number | undefined {
+  // `1M` is a month in many programs.
+  if (given.length > MAXIMUM_LENGTH || /M(?![A-Za-z])/.test(given)) return undefined;
+  const text = given.trim().toLowerCase();
   if (text === "0") return 0;
   if (!DURATION.test(text)) return undefined;
   let totalMs = 0;
-  for (const [, amount = "", unit = ""] of text.matchAll(DURATION_PART))
-    totalMs += Number(amount) * (DURATION_UNITS_MS[unit === "ms" ? unit : unit.charAt(0)] ?? 0);
+  for (const [, amount = "", , unit] of text.matchAll(DURATION_PART))
+    totalMs += Number(amount) * (DURATION_UNITS_MS[unit?.charAt(0) ?? "ms"] ?? 0);
   return Number.isSafeInteger(Math.round(totalMs)) ? Math.round(totalMs) : undefined;
 }
 
@@ -30,7 +36,7 @@ export function formatDuration(durationMs: number): string {
   return text === "" ? "0s" : text;
 }
 
-const SIZE = /^(\d+)(?:\.(\d+))? ?(?:b|([kmgt])(i?b?))?$/;
+const SIZE = /^(?=\.?\d)(\d*)(?:\.(\d+))?\s*(?:b|([kmgt])(i?b?))?$/;
 const SIZE_PREFIXES = "kmgt";
 
 /** Says what becomes of a size that is not a whole number of steps. */
@@ -46,7 +52,7 @@ export interface SizeSteps {
  * number of steps is exact, and others are rounded up.
  */
 export function parseSize(text: string, { multipleOf = 1, isMemory = false }: SizeSteps = {}): number | undefined {
-  const match = text.length > MAXIMUM_LENGTH ? null : SIZE.exec(text.trim().toLowerCase());
+  const match = text.length > MAXIMUM_LENGTH ? null : SIZE.exec(withShortUnit(text.trim().toLowerCase()));
   if (match === null) return undefined;
   const [, whole = "", fraction = "", prefix, suffix] = match;
   const power = prefix === undefined ? 0n : BigInt(SIZE_PREFIXES.indexOf(prefix) + 1);
@@ -60,6 +66,14 @@ export function parseSize(text: string, { multipleOf = 1, isMemory = false }: Si
   if (prefix === undefined && wanted < step) return Number(whole);
   const bytes = Number((wanted + step - 1n) / step) * multipleOf;
   return Number.isSafeInteger(bytes) ? bytes : undefined;
+}
+
+/** `2 gigabytes` and `2 gbyte` become `2 gb`, and `2 gibibytes` becomes `2 gib`. */
+function withShortUnit(text: string): string {
+  return text
+    .replace(/bytes?$/, "b")
+    .replace(/(kilo|mega|giga|tera)b$/, (_whole, prefix: string) => `${prefix.charAt(0)}b`)
+    .replace(/(kibi|mebi|gibi|tebi)b$/, (_whole, prefix: string) => `${prefix.charAt(0)}ib`);
 }
 
 const BINARY_UNITS = ["B", "KiB", "MiB", "GiB", "TiB"] as const;

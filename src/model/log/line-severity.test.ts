@@ -24,6 +24,16 @@ test("a line of JSON has the level of its own field", () => {
     ["error", '{"t":{"$date":"2027"},"s":"E","c":"NETWORK","msg":"x"}'],
     ["error", 'shop[7]: {"severity":"ERROR"}'],
     ["error", '{"level":50,"time":1,"msg":"this line was cu'],
+    ["error", '{"level":"50"}'],
+    ["error", '{"level":400}'],
+    ["error", '{"version":"1.1","short_message":"x","level":3}'],
+    ["error", '{"severityNumber":17}'],
+    ["warn", '{"PRIORITY":"4","MESSAGE":"x"}'],
+    ["error", '{"levelno":40}'],
+    ["error", '{"log_level":"error"}'],
+    ["error", '{"L":"ERROR","M":"x"}'],
+    ["error", '{"text":"x","record":{"level":{"name":"ERROR","no":40}}}'],
+    ["", '{"job":"mail","priority":1}'],
     ["", '{"msg":"an ERROR of somebody else"}'],
   ]);
 });
@@ -54,6 +64,32 @@ test("a line of text has the level that its logger writes", () => {
     ["fatal", "panic: index out of range"],
     ["fatal", "PHP Fatal error:  Uncaught Exception"],
     ["error", "npm error code ENOENT"],
+    ["error", "<3>payment failed"],
+    ["error", "<11>Jan 31 14:00:00 host shop: x"],
+    ["error", "[E 2027-01-31 14:00:00.000 ServerApp] x"],
+    ["error", "2027/01/31 14:00:00 ...s/pay.go:7:Init() [E] x"],
+    ["warn", "2027-01-31T14:00:00Z W! [outputs] slow"],
+    ["fatal", "[31-Jan-2027 14:00:00 UTC] PHP Fatal error:  x"],
+    ["warn", "NOTICE: PHP message: PHP Warning:  x"],
+    ["error", "2027.01.31 14:00:00.000000 [ 7 ] {} <Error> Application: x"],
+    ["error", "2027-01-31 14:00:00.0000|Error|Shop|x"],
+    ["error", "Jan 31 14:00:00 host postfix/smtpd[7]: error: x"],
+    ["error", "[14:00:00] [Server thread/ERROR]: x"],
+    ["error", "2027-01-31 14:00:00 - shop - error - x"],
+    ["error", "ts=1 log.level=error msg=x"],
+  ]);
+});
+
+test("what a runtime reports of an uncaught error has a level", () => {
+  assertSeverities([
+    ["error", "TypeError: x is not a function"],
+    ["error", "Error [ERR_MODULE_NOT_FOUND]: x"],
+    ["error", "Traceback (most recent call last):"],
+    ["error", "psycopg2.OperationalError: x"],
+    ["error", 'Exception in thread "main" java.lang.NullPointerException'],
+    ["fatal", "thread 'main' panicked at src/main.rs:2:5:"],
+    ["warn", "(node:7) [DEP0040] DeprecationWarning: x"],
+    ["", "Errors: 0"],
   ]);
 });
 
@@ -72,6 +108,11 @@ test("words in the message do not change the level", () => {
     ["info", "1:M 31 Jan 2027 14:00:00.000 * no ERROR"],
     ["", '10.0.0.1 - - [31/Jan/2027:14:00:00 +0000] "GET /ERROR?level=error HTTP/1.1" 200 5 "-" "FATAL bot"'],
     ["", "GET /search?level=error 200"],
+    ["info", "<6>no ERROR"],
+    ["info", "2027-01-31 14:00:00.000 | SUCCESS  | shop:pay:7 - an ERROR is fixed"],
+    ["info", "[Nest] 7  - 01/31/2027, 2:00:00 PM     LOG [Pay] no ERROR"],
+    ["", "TRACE / HTTP/1.1 405"],
+    ["", "log level: debug"],
     ["", "finished without an error"],
   ]);
 });
