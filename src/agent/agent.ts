@@ -26,7 +26,7 @@ import { createRecordKeeper } from "./log/keep-records.ts";
 import { createLogCourier, type LogCourier } from "./log/log-courier.ts";
 import { readVmLog } from "./log/read-log.ts";
 import { createLogSearch } from "./log/search-logs.ts";
-import type { Guests, Machines, SearchLogs } from "./machines.ts";
+import type { Guests, Machines, NodeLogs } from "./machines.ts";
 import { createLaunchGate, type LaunchGate } from "./node/launch-gate.ts";
 import type { NodeServices } from "./node/node-networks.ts";
 import { createSlots } from "#base/slots.ts";
@@ -69,7 +69,7 @@ export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint"> {
   readonly services?: NodeServices;
 }
 
-export interface Agent extends Machines, Guests {
+export interface Agent extends NodeLogs, Machines, Guests {
   /**
    * Resolves when machines of an earlier daemon are supervised and the first assignments have been applied.
    * @throws BlixardError when the runtime or the control plane cannot be used; the reason of `signal`
@@ -92,9 +92,6 @@ export interface Agent extends Machines, Guests {
   /** A VM of this node may still turn its disk into this file of a detached volume, even if it has left the node since. */
   mayMakeFile(file: VolumeFile): boolean;
   readonly appendLog: LogCourier["receive"];
-  readonly searchLogs: SearchLogs;
-  readonly deleteLogs: LogCourier["deleteLogs"];
-  readonly countUnsentLogs: LogCourier["countUnsent"];
   /** Connections of another node to the machine for its guest, or to the copy of its disks. @throws BlixardError VM_NOT_ON_NODE */
   openChannel(vmId: string, fromNodeId: string, channel: number): Promise<Duplex>;
 }
@@ -200,7 +197,7 @@ export function createAgent(options: AgentOptions): Agent {
     mayMakeFile: (file) => vms.list().some((vm) => vm.mayMakeFile(file)),
     appendLog: logs.receive,
     deleteLogs: logs.deleteLogs,
-    countUnsentLogs: logs.countUnsent,
+    countUnsentLogs: logs.countUnsentLogs,
     searchLogs: createLogSearch({ logFiles, logs, clock }),
     usage,
   };

@@ -2,7 +2,7 @@
  * Declares what the API needs from the node of a VM. The agent implements it for the VMs of its own node, and
  * `peer/remote-machines.ts` for those of another node. Every method throws VM_NOT_ON_NODE if the VM is not there.
  */
-import type { LogQuery, NodeLogPage } from "#model/log/log-query.ts";
+import type { LogDeletion, LogQuery, NodeLogPage } from "#model/log/log-query.ts";
 import type { NodeUsage, UsagePoint, VmUsage } from "#model/usage.ts";
 import type { EarlierStay, LogPosition } from "#model/vm/vm-log.ts";
 import type { SnapshotChange, VmSnapshot } from "#disks/rules/vm-snapshot.ts";
@@ -48,6 +48,15 @@ export interface LogChunk {
 
 /** Reads one page from the logs of the present and deleted VMs of one node. */
 export type SearchLogs = (query: LogQuery, signal: AbortSignal) => Promise<NodeLogPage>;
+
+/** The logs of all VMs that one node has or had. */
+export interface NodeLogs {
+  readonly searchLogs: SearchLogs;
+  /** Deletes the logs of deleted VMs, and returns their number. */
+  readonly deleteLogs: (deletion: LogDeletion) => Promise<number>;
+  /** Returns the number of logs that another node is still to get. It leaves out those of VMs that have no node. */
+  readonly countUnsentLogs: () => number;
+}
 
 /** Commands and files in the guests of one node. `runCommand` and `files` throw VM_NOT_ON_NODE, VM_STATE_CONFLICT, and as `GuestChannel`. */
 export interface Guests {

@@ -6,8 +6,7 @@ import type { DescService, Message } from "@bufbuild/protobuf";
 import type { Client } from "@connectrpc/connect";
 import type { NodeBackups } from "#agent/backups.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
-import type { Agent } from "#agent/agent.ts";
-import type { Guests, Machines, UsageReader } from "#agent/machines.ts";
+import type { Guests, Machines, NodeLogs, UsageReader } from "#agent/machines.ts";
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { Access } from "#control/access/access.ts";
@@ -67,7 +66,7 @@ export interface MachinePorts {
   readonly nodeId: string;
   readonly clock: Clock;
   readonly tasks: Tasks;
-  readonly localMachines: Machines & GuestReceiver & Pick<Agent, "searchLogs" | "deleteLogs" | "countUnsentLogs">;
+  readonly localMachines: Machines & GuestReceiver & NodeLogs;
   readonly traces: TraceReader;
   readonly images: Pick<ImageStore, "readChunk" | "keptManifests">;
   readonly peerRights: PeerRights;

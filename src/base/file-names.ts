@@ -2,7 +2,6 @@
  * Names of files are bytes, and need not be UTF-8. As in Python, a text keeps each byte of such a name above 127 as a lone
  * surrogate, so that no two names become one. Messages and system calls need `bytesOfName`.
  */
-import { isUtf8 } from "node:buffer";
 
 const FIRST_SURROGATE = 0xdc00;
 
@@ -13,8 +12,8 @@ export function nameOfBytes(bytes: Uint8Array): string {
 }
 
 function partOf(latin1: string): string {
-  const bytes = Buffer.from(latin1, "latin1");
-  if (isUtf8(bytes)) return bytes.toString();
+  const text = Buffer.from(latin1, "latin1").toString();
+  if (Buffer.from(text).toString("latin1") === latin1) return text;
   return latin1.replaceAll(/[\x80-\xFF]/g, (byte) =>
     String.fromCodePoint(FIRST_SURROGATE + (byte.codePointAt(0) ?? 0)),
   );

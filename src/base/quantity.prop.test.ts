@@ -9,7 +9,15 @@ test("a duration needs a unit", () => {
   assert.equal(parseDuration("0"), 0);
   const spelledOut = ["5min", "5 minutes", "30sec", "1h 30m", "2hrs", "1 day", "5 ms"];
   assert.deepEqual(spelledOut.map(parseDuration), [300_000, 300_000, 30_000, 5_400_000, 7_200_000, 86_400_000, 5]);
-  const others = { " 30S ": 30_000, "5MIN": 300_000, "2 Weeks": 1_209_600_000, ".5h": 1_800_000, "1h, 1m": 3_660_000, "500 milliseconds": 500, "5\u00A0msec": 5 };
+  const others = {
+    " 30S ": 30_000,
+    "5MIN": 300_000,
+    "2 Weeks": 1_209_600_000,
+    ".5h": 1_800_000,
+    "1h, 1m": 3_660_000,
+    "500 milliseconds": 500,
+    "5\u00A0msec": 5,
+  };
   assert.deepEqual(Object.keys(others).map(parseDuration), Object.values(others));
   for (const wrong of ["", "5", "s", "-1s", "1M", "1y", "1,5h", "1mon", "9".repeat(60) + "d"])
     assert.equal(parseDuration(wrong), undefined, wrong);
@@ -21,7 +29,10 @@ test("a size may have binary or decimal units, and other texts are refused", () 
   assert.equal(parseSize("512M"), 512 * 1024 ** 2);
   assert.equal(parseSize("0.5 KiB"), 512);
   const others = { ".5K": 512, "2\u00A0kByte": 2_000, "2 kilobytes": 2_000, "2 kibibytes": 2_048, "7 bytes": 7 };
-  assert.deepEqual(Object.keys(others).map((text) => parseSize(text)), Object.values(others));
+  assert.deepEqual(
+    Object.keys(others).map((text) => parseSize(text)),
+    Object.values(others),
+  );
   for (const wrong of ["", "MiB", ".", "1,5G", "1,024MB", "-1", "1.5", "1PiBB", "ten", "9".repeat(60)])
     assert.equal(parseSize(wrong), undefined, wrong);
 });

@@ -45,14 +45,18 @@ export interface SizeSteps {
   readonly multipleOf?: number;
   /** `512MB` then means 512 MiB, as in Docker. */
   readonly isMemory?: boolean;
+  /** It may end with `/s`. */
+  readonly isRate?: boolean;
 }
 
 /**
  * Bytes. Undefined if the text is not a size. `M`, `Mi` and `MiB` mean 2^20, and `MB` means 10^6. A size that is a whole
  * number of steps is exact, and others are rounded up.
  */
-export function parseSize(text: string, { multipleOf = 1, isMemory = false }: SizeSteps = {}): number | undefined {
-  const match = text.length > MAXIMUM_LENGTH ? null : SIZE.exec(withShortUnit(text.trim().toLowerCase()));
+export function parseSize(given: string, steps: SizeSteps = {}): number | undefined {
+  const { multipleOf = 1, isMemory = false, isRate = false } = steps;
+  const text = (isRate ? given.replace(/\/s$/, "") : given).trim().toLowerCase();
+  const match = text.length > MAXIMUM_LENGTH ? null : SIZE.exec(withShortUnit(text));
   if (match === null) return undefined;
   const [, whole = "", fraction = "", prefix, suffix] = match;
   const power = prefix === undefined ? 0n : BigInt(SIZE_PREFIXES.indexOf(prefix) + 1);

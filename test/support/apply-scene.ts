@@ -4,6 +4,7 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { TestContext } from "node:test";
 import { runCli } from "#cli/run-cli.ts";
+import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { type ApiFixture, type ApiFixtureOptions, startApi } from "./api-server.ts";
 import { FakeCliIo } from "./fake-cli-io.ts";
 import { anImage } from "./store-fixtures.ts";
@@ -97,4 +98,21 @@ export function applyAt(node: TestNode) {
     },
     list: async () => (await node.json<{ vms?: readonly ListedVm[] }>(["vm", "list"])).vms ?? [],
   };
+}
+
+export async function storedRecords({ api }: ApplyScene): Promise<readonly string[]> {
+  return (await api.store.range(STORE_PREFIX)).entries.map(({ key, modRevision }) => `${key} ${modRevision}`);
+}
+
+/** The command fails, and the store stays as it was. Returns its error. */
+export async function refused(scene: ApplyScene, text: string, ...options: readonly string[]): Promise<string> {
+  const before = await storedRecords(scene);
+  const { exitCode, errors } = await scene.apply(text, ...options);
+  assert.notEqual(exitCode, 0);
+  assert.deepEqual(await storedRecords(scene), before);
+  return errors;
+}
+
+export async function applied(scene: ApplyScene, text: string, ...options: readonly string[]): Promise<string> {
+  return scene.succeed("apply", "-f", await scene.write("shop.toml", text), ...options);
 }

@@ -9,7 +9,6 @@
  */
 import { atMost, backoffMs } from "#base/waiting.ts";
 import { chooserOf, type FormerVm } from "#model/log/kept-logs.ts";
-import type { LogDeletion } from "#model/log/log-query.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import {
   type LogFile,
@@ -25,10 +24,11 @@ import {
 import { createVmQueues } from "#runtime/vm-queues.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AssignmentEvent, ControlPlane, PeerNodes } from "../control-plane.ts";
+import type { NodeLogs } from "../machines.ts";
 import { createLogArchive, type LogArchiveOptions } from "./log-archive.ts";
 import { readFrom } from "./read-log.ts";
 
-export interface LogCourier {
+export interface LogCourier extends Omit<NodeLogs, "searchLogs"> {
   /** Call it after the supervisors have followed the event. */
   follow(event: AssignmentEvent): void;
   /** Call it when the VM's last guest here has ended, before its files are removed. */
@@ -41,10 +41,6 @@ export interface LogCourier {
   withFiles(vmId: string, read: (files: readonly LogFile[]) => Promise<void>, signal: AbortSignal): Promise<void>;
   /** Returns the deleted VMs of a project whose logs are here. */
   deletedVms(projectId: string): Promise<readonly FormerVm[]>;
-  /** Deletes the logs of deleted VMs, and returns their number. */
-  readonly deleteLogs: (deletion: LogDeletion) => Promise<number>;
-  /** Returns the number of logs that another node is still to get. It leaves out those of VMs that have no node. */
-  readonly countUnsent: () => number;
 }
 
 export interface LogCourierOptions extends LogArchiveOptions {
@@ -192,7 +188,7 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
         if (!presentIds.includes(id) && (await archive.delete(id))) count++;
       return count;
     },
-    countUnsent: () => unsent.size,
+    countUnsentLogs: () => unsent.size,
   };
 }
 

@@ -184,7 +184,10 @@ function valueOf(field: PlainField): FileValue {
       return sizeValue(field);
     case "limit": {
       const { unit, minimum, maximum } = field;
-      if (unit === "bytes") return sizeValue({ minimum, maximum, multipleOf: 1 });
+      if (unit === "bytes") {
+        const kind = size({ minimumBytes: minimum, maximumBytes: maximum, isRate: true });
+        return { ...sizeValue({ minimum, maximum, multipleOf: 1 }), kind };
+      }
       return unit === "cpus"
         ? { kind: decimal(field), schema: { type: "number", minimum, maximum }, write: String }
         : integerValue(field);

@@ -86,6 +86,7 @@ memory = "1GB"
 shm_size = "64Mi"
 disks = [{ name = "data", size = "10GB" }]
 boot_timeout = "5min"
+disk_bandwidth = "50MiB/s"
 restart = "Always"
 publish = "8080:80"
 volumes = "uploads:/uploads"
@@ -101,6 +102,7 @@ environment = { PORT = 8080, "discovery.type" = "single", LINES = "a\\nB=2", TOK
     shmSizeBytes: 64 * 1024 ** 2,
     disks: [{ sizeBytes: 9537 * 1024 ** 2 }],
     bootTimeoutMs: 300_000,
+    diskBandwidthBytes: 50 * 1024 ** 2,
     restartPolicy: "always",
     network: { ports: [{ hostPort: 8080, guestPort: 80 }] },
     volumes: ["uploads:/uploads"],
@@ -119,6 +121,9 @@ test("a mistyped variable is refused with its cause, and without its text", asyn
     ['["export A=hunter2"]', /begins with a keyword such as `export`/],
     ['["A = hunter2"]', /is followed by a space/],
     ['["A: hunter2"]', /has no `=`/],
+    ['["A+=hunter2"]', /followed by an operator/],
+    ['["A=hunter2,B=2"]', /several variables would become one/],
+    ['["A=hunter2 B=2"]', /several variables would become one/],
     ['["#A=hunter2"]', /like a comment/],
     ['["A=hunter2\\r"]', /ends with a carriage return/],
     ['["${file:.env}"]', /several lines of variables/],

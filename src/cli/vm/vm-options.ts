@@ -120,7 +120,11 @@ export function vmDraftFromOptions(values: Readonly<Record<string, unknown>>, ow
 function withOwnValue(variable: string, own: Environment): readonly string[] {
   if (variable.includes("=")) return [variable];
   const value = own[variable];
-  return value === undefined ? [] : [`${variable}=${value}`];
+  if (value !== undefined) return [`${variable}=${value}`];
+  // As in Docker, a variable that is not set is left out. But no shell has one such as `.env` or `PORT:80`.
+  return /^[A-Z_]\w*$/i.test(variable)
+    ? []
+    : usageError("--env: a variable has no `=`", "Write NAME=VALUE, once for each variable.");
 }
 
 function optionOf(name: VmFieldName, field: Exclude<VmField, { kind: "network" }>, help: string): OptionDefinition {

@@ -111,17 +111,23 @@ export function severityOfLine(line: string): string {
 }
 
 function severityOfFields(fields: Readonly<Record<string, unknown>>): string {
-  const values = new Map(Object.entries(fields).map(([key, value]) => [key.toLowerCase().replaceAll(/[^a-z]/g, ""), value]));
+  const values = new Map(
+    Object.entries(fields).map(([key, value]) => [key.toLowerCase().replaceAll(/[^a-z]/g, ""), value]),
+  );
   const levels = [...LEVEL_KEYS.map((key) => values.get(key)), ...NESTED_LEVELS.map((path) => valueAt(fields, path))];
   // slog writes levels between its own as `ERROR+2`.
-  const words = levels.map((level) => (typeof level === "string" ? severityOfWord(level.replace(/[+-]?\d+$/, "")) : ""));
+  const words = levels.map((level) =>
+    typeof level === "string" ? severityOfWord(level.replace(/[+-]?\d+$/, "")) : "",
+  );
   const letter = typeof fields["s"] === "string" && "c" in fields ? severityOfSign[fields["s"].charAt(0)] : undefined;
   // GELF has the numbers of syslog in `level`, and only journald means them with `priority`.
   if ("short_message" in fields) values.set("priority", values.get("level"));
   else if (!("PRIORITY" in fields)) values.delete("priority");
   const numbers = Object.entries(NUMBER_KEYS).map(([key, severityOf]) => {
     const level = values.get(key);
-    return typeof level === "number" || (typeof level === "string" && level !== "") ? severityOf(Number(level)) : undefined;
+    return typeof level === "number" || (typeof level === "string" && level !== "")
+      ? severityOf(Number(level))
+      : undefined;
   });
   return words.find((word) => word !== "") ?? letter ?? numbers.find((each) => each !== undefined) ?? "";
 }

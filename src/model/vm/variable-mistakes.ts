@@ -25,15 +25,17 @@ const mistakesOfNames: readonly (readonly [RegExp, string, string])[] = [
   [/[\s\p{C}]/u, "has a space or an invisible character", WRITE_A_PAIR],
   [/["'`]/, "has a quote", "Write NAME=VALUE, without quotes around the name."],
   [/^\$\w/, "begins with `$`", WRITE_A_PAIR],
+  [/\w[+?:]$/, "is followed by an operator such as `+=`", WRITE_A_PAIR],
 ];
 
 export const SEVERAL_VARIABLES: Mistake = {
   message: "several lines of variables would become one variable",
-  hint: "Give each variable by itself. For one value with such lines, write `environment` as a table in a file, or export the variable and use `--env NAME`.",
+  hint: "Give each variable by itself. For one value like that, write `environment` as a table in a file, or export the variable and use `--env NAME`.",
 };
 
 /** A value whose first line has another `=`, or is a comment, is a whole file on purpose. */
 const LINES_OF_VARIABLES = /^\w+=[^=#\n][^=\n]*\n(?:(?:#.*)?\r?\n)*(?:export )?[A-Z_][A-Z\d_]*=[^=\s]/;
+const LIST_OF_VARIABLES = /^[A-Z_][A-Z\d_]*=[^=\s,]*(?:[ ,]+[A-Z_][A-Z\d_]*=[^=\s,]*)+$/;
 
 export function mistakeOfName(name: string): Mistake | undefined {
   const [, problem, hint = ""] = mistakesOfNames.find(([pattern]) => pattern.test(name)) ?? [];
@@ -43,6 +45,7 @@ export function mistakeOfName(name: string): Mistake | undefined {
 /** @param text `NAME=VALUE` as a person has written it */
 export function mistakeOfVariable(text: string): Mistake | undefined {
   if (LINES_OF_VARIABLES.test(text)) return SEVERAL_VARIABLES;
+  if (LIST_OF_VARIABLES.test(text)) return { ...SEVERAL_VARIABLES, message: "several variables would become one" };
   if (/^[^\n]*\r$/.test(text))
     return { message: "a variable ends with a carriage return", hint: "Save its file with Unix line ends." };
   return mistakeOfName(keyOfPair(text));

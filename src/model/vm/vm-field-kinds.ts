@@ -215,7 +215,7 @@ function isWithin({ unit, minimum, maximum }: LimitOptions, limit: number): bool
 export function parseLimit(field: LimitOptions, text: string): number | undefined {
   if (text === "none") return 0;
   const plain = /^\d+(\.\d+)?$/.test(text) ? Number(text) : undefined;
-  const limit = plain ?? (field.unit === "bytes" ? parseSize(text.replace(/\/s$/, "")) : undefined);
+  const limit = plain ?? (field.unit === "bytes" ? parseSize(text, { isRate: true }) : undefined);
   return limit === 0 || (limit !== undefined && isWithin(field, limit)) ? limit : undefined;
 }
 

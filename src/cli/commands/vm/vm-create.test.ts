@@ -296,6 +296,8 @@ test("invalid combinations of options are refused before anything is sent", asyn
   for (const [option, value, reason] of [
     ["--memory", "512", /"512" is out of range.*\n.*Use 64MiB to 4TiB/],
     ["--env", "export A=b", /--env: the name of a variable begins with a keyword such as `export`/],
+    ["--env", "prod.env", /--env: a variable has no `=`/],
+    ["--env", "PORT:80", /--env: a variable has no `=`/],
     ["--env", "A=1\r\nB=2", /several lines of variables would become one variable/],
   ] as const) {
     const { io } = await runOn(node, ["vm", "create", "web", "--image", "demo", option, value]);
