@@ -2,7 +2,17 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, utimesSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, test } from "node:test";
@@ -121,6 +131,14 @@ describe("as an installed package", () => {
     assert.equal(started.from, "bundle");
     assert.equal(started.node, pinnedNode);
     assert.ok(home);
+  });
+
+  test("an archive of the repository says that it lacks the program", () => {
+    const home = join(dir, "node_modules", "blixard");
+    mkdirSync(dirname(home));
+    renameSync(createCheckout(), home);
+    const { status, stderr } = spawnSync(join(home, "bin", "blixard"), { encoding: "utf8" });
+    assert.deepEqual([status, /^blixard: .* without its program .*\n$/.test(stderr)], [2, true], stderr);
   });
 
   test("without the Node.js package, it prints what to do", () => {
