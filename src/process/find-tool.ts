@@ -81,12 +81,12 @@ export function toolEnvironment(
   { path, cacheDir }: FindToolOptions,
 ): Readonly<Record<string, string>> {
   if (cacheDir === undefined || !command.startsWith(`${cacheDir}/`)) return { PATH: path };
-  const folders = ["usr/lib", "lib"].map((folder) => join(cacheDir, "root", folder, libraryFolder));
+  const folders = ["usr/lib", "lib"].map((folder) => join(cacheDir, "root", folder, LIBRARY_FOLDER));
   return { PATH: path, LD_LIBRARY_PATH: folders.join(delimiter) };
 }
 
 /** Debian's name of the architecture. */
-const libraryFolder = process.arch === "arm64" ? "aarch64-linux-gnu" : "x86_64-linux-gnu";
+export const LIBRARY_FOLDER = process.arch === "arm64" ? "aarch64-linux-gnu" : "x86_64-linux-gnu";
 
 function hintFor(name: string, cacheDir: string | undefined): string {
   const packageName = packages[name];

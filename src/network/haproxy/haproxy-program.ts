@@ -3,7 +3,7 @@ import { chownSync, rmSync, statSync, symlinkSync } from "node:fs";
 import { join, relative } from "node:path";
 import { listenAtPath } from "#process/child-listener.ts";
 import { replaceVolatileFileSync } from "#process/durable-file.ts";
-import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import { findTool, type FindToolOptions, LIBRARY_FOLDER } from "#process/find-tool.ts";
 import { type JailRules, jailProgram } from "#process/jail/jail.ts";
 import type { JailUser } from "#process/jail/user-ids.ts";
 import type { ProgramProcess, StartProcess } from "#process/keeper/kept-program.ts";
@@ -41,10 +41,12 @@ export function probeHaproxy(process: ProgramProcess, signal: AbortSignal): Prom
   return askHaproxy(runtimeSocketOf(process), "show version", signal);
 }
 
-/** Changes when HAProxy's package is upgraded. @throws BlixardError TOOL_MISSING */
+/** Changes when the package of HAProxy or of OpenSSL is upgraded. @throws BlixardError TOOL_MISSING */
 export function readHaproxyVersion(tools: FindToolOptions): string {
-  const { size, mtimeMs } = statSync(findTool("haproxy", tools));
-  return `${size} ${mtimeMs}`;
+  const program = findTool("haproxy", tools);
+  const files = [program, join(program, "../../lib", LIBRARY_FOLDER, "libssl.so.3")];
+  const found = files.flatMap((path) => statSync(path, { throwIfNoEntry: false }) ?? []);
+  return found.map(({ size, mtimeMs }) => `${size} ${mtimeMs}`).join(" ");
 }
 
 /** Starts the process before it waits for anything. */
