@@ -137,7 +137,7 @@ describe("the signals of the edge", { skip }, () => {
     good.dropsRequests = true;
     const session = connectHttp2(`http://127.0.0.1:${HTTP_PORT}`);
     context.after(() => session.destroy());
-    for (let sent = 0; sent < 10; sent++) await assert.rejects(buffer(session.request({ ":authority": "panic.test" })));
+    for (let sent = 0; sent < 10; sent++) await succeeds(buffer(session.request({ ":authority": "panic.test" })));
     await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-1": 5, "broken panic-2": 10 });
     assert.partialDeepStrictEqual(scene.traffic.readTraffic("panic", 0)?.recent, { broken: 15, retries: 0 });
     for (let sent = 0; sent < 2; sent++)

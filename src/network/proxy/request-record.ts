@@ -84,8 +84,8 @@ export function parseKind(text: string): RequestKind | undefined {
   const server = chosen.startsWith("<") ? undefined : chosen;
   const grpcStatus = grpc === "-" ? undefined : (grpcStatusNames[Number(grpc)] ?? "UNKNOWN");
   const { sent, cause, phase } = readEnding(Number(code), ending);
-  // HAProxy records a status even if nobody was there to get it.
-  const status = sent < 100 || (cause === "C" && !"DL".includes(phase)) ? undefined : sent;
+  // HAProxy records a status even if nobody was there to get it. Version 3.0 does that with 400 in any phase.
+  const status = sent < 100 || (cause === "C" && (sent === 400 || !"DL".includes(phase))) ? undefined : sent;
   const method = methods.find((each) => each === word) ?? "_OTHER";
   const facts = { backend, server, routeName, scheme, method, status, grpcStatus };
   return { ...facts, result: resultOf(facts, cause, phase) };
