@@ -1,6 +1,12 @@
 /** Decides how long a drain waits for the clients of the node's floating addresses. Pure. */
 import type { AddressDrain } from "#model/network/network.ts";
-import type { Obstacle } from "./judge-switch-off.ts";
+
+/** An obstacle of `judge-switch-off.ts`. */
+interface Wait {
+  readonly reason: "floating_address";
+  readonly message: string;
+  readonly temporary: true;
+}
 
 /** A move takes a few seconds. After this time, no other node seems to be on that LAN. */
 const MOVE_TIMEOUT_MS = 60_000;
@@ -12,8 +18,8 @@ export function judgeFloatingAddress(
   { address, hasMoved, connectionCount }: AddressDrain,
   ageMs: number,
   hasOtherNode: boolean,
-): Obstacle | string | undefined {
-  const wait = (message: string): Obstacle => ({ reason: "floating_address", message, temporary: true });
+): Wait | string | undefined {
+  const wait = (message: string): Wait => ({ reason: "floating_address", message, temporary: true });
   if (!hasMoved) {
     return hasOtherNode && ageMs < MOVE_TIMEOUT_MS
       ? wait(`${address} is moving to another node`)
