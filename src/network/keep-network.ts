@@ -228,7 +228,7 @@ export class KeptNetwork {
     this.#pending = { isAll: false, hasNewPaths: false, vmIds: new Set() };
     this.open ??= await this.#openIn(await ensureNamespace(this.#options), false);
     const { router, paths } = this.open;
-    const record = () => writeNetworkRecord(this.#options.directory, this.view.network, router.locals.values());
+    const record = () => writeNetworkRecord(this.#options.directory, this.view, router.locals.values());
     if (isAll) {
       // The record comes first, so that the next daemon finds the namespace in any case.
       if (router.filter === undefined) await record();

@@ -74,6 +74,8 @@ export interface NetworkChange {
   readonly certificates: Changed<EdgeCertificate>;
   /** Includes this node. */
   readonly peers: Changed<NetworkPeer>;
+  /** The services that each member has served, as an earlier daemon has recorded them. */
+  readonly servedIds?: ReadonlyMap<string, readonly string[]>;
 }
 
 /** The changed values by ID. Undefined: it is gone. */

@@ -7,11 +7,12 @@ import { join } from "node:path";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
 import { NETWORK_MTU } from "#model/network/mtu.ts";
-import type { NetworkMember, PrivateNetwork } from "#model/network/network.ts";
+import type { NetworkMember } from "#model/network/network.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import { readOrEmpty } from "#process/read-file.ts";
 import type { NetworkChange } from "./network-plane.ts";
 import type { Neighbors } from "./plan/neighbors.ts";
+import type { NetworkView } from "./plan/network-state.ts";
 
 const text = z.string();
 const optionalText = z.optional(z.string());
@@ -29,6 +30,7 @@ const networkSchema = z.object({
     isUserNetwork: z.optional(z.boolean()),
   }),
   members: z.array(z.object({ id: text, name: text, address: text, nodeId: optionalText, nextNodeId: optionalText })),
+  servedIds: z._default(z.record(text, z.array(text)), {}),
 });
 const wireGuardSchema = z.optional(z.object({ publicKey: text, port: z.int() }));
 const peersSchema = z.array(
@@ -43,11 +45,13 @@ export const pathOfNetwork = (directory: string, id: string, ending: string): st
 
 export async function writeNetworkRecord(
   directory: string,
-  network: PrivateNetwork,
+  { network, servedIds }: Pick<NetworkView, "network" | "servedIds">,
   locals: Iterable<NetworkMember>,
 ): Promise<void> {
+  const members = [...locals];
+  const served = Object.fromEntries(members.map(({ id }) => [id, servedIds.get(id) ?? []]));
   // The schema leaves out the fields that the next daemon does not need.
-  const record = networkSchema.parse({ network, members: [...locals] });
+  const record = networkSchema.parse({ network, members, servedIds: served });
   await replaceVolatileFile(pathOfNetwork(directory, network.id, NETWORK), JSON.stringify(record));
 }
 
@@ -74,6 +78,7 @@ export async function readRecords(directory: string): Promise<NetworkChange> {
     isComplete: true,
     networks: byId(records.map(({ network }) => network)),
     members: byId(members),
+    servedIds: new Map(records.flatMap(({ servedIds }) => Object.entries(servedIds))),
     rules: new Map(),
     services: new Map(),
     routes: new Map(),

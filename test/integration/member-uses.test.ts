@@ -16,7 +16,8 @@ test(
       scene.change({ networks: { shop: aNetwork() }, services: { sql: aService("sql", { address, drainTimeoutMs }) } });
     await withDrainTime(3_600_000);
     const web = await scene.addGuest("web", one, { address: "10.9.0.2" });
-    const db = await scene.addGuest("db", two, { address: "10.9.0.3", serviceIds: ["sql"] });
+    const db = await scene.addGuest("db", two, { address: "10.9.0.3" });
+    await scene.changeMember("db", { serviceIds: ["sql"] });
     const uses = () => one.plane.usesOf("db", two.id);
     const counts = (count: number) =>
       scene.waitFor(`${count} in progress`, async () => (await uses()).inProgress === count);
@@ -33,6 +34,8 @@ test(
     const selector = [{ key: "version", value: "2", negated: false }];
     await scene.change({ services: { sql: aService("sql", { address, drainTimeoutMs: 3_600_000, selector }) } });
     assert.equal(two.plane.planDrain("db")?.timeoutMs, 3_600_000);
+    await two.restart();
+    assert.equal(two.plane.planDrain("db")?.timeoutMs, 3_600_000, "a new daemon knows that too");
     assert.equal((await uses()).inProgress, 1);
     assert.equal(one.plane.planDrain("web"), undefined);
 

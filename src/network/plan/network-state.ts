@@ -22,6 +22,8 @@ export interface NetworkView {
   readonly services: ReadonlyMap<string, NetworkService>;
   readonly routes: ReadonlyMap<string, NetworkRoute>;
   readonly neighbors: Neighbors;
+  /** The services that each member has served at any time. */
+  readonly servedIds: ReadonlyMap<string, readonly string[]>;
 }
 
 /** Maps each network to the members that have changed, or to "all" if a change concerns all of them. */
@@ -45,29 +47,29 @@ export function createNetworkState(nodeId: string): NetworkState {
   const services = createNetworkTable<NetworkService>();
   const routes = createNetworkTable<NetworkRoute>();
   let neighbors: Neighbors = new Map();
-  /** The services that each member has served at any time. */
   const servedIds = new Map<string, readonly string[]>();
 
-  function noteServices(vmId: string): void {
+  function noteServices(vmId: string, recorded: readonly string[]): void {
     const member = members.get(vmId);
     if (member === undefined) return void servedIds.delete(vmId);
     const earlier = servedIds.get(vmId)?.filter((id) => services.get(id) !== undefined) ?? [];
-    servedIds.set(vmId, [...new Set([...earlier, ...member.serviceIds])]);
+    servedIds.set(vmId, [...new Set([...recorded, ...earlier, ...member.serviceIds])]);
   }
 
   function apply(change: NetworkChange): Touched {
     const { isComplete } = change;
     const touched = new Map<string, Set<string> | "all">();
-    for (const { networkId, id } of members.apply(change.members, isComplete)) {
+    const changedMembers = members.apply(change.members, isComplete);
+    for (const { networkId, id } of changedMembers) {
       const ids = touched.get(networkId) ?? new Set<string>();
       if (ids !== "all") touched.set(networkId, ids.add(id));
-      noteServices(id);
     }
     const shared = [
       ...rules.apply(change.rules, isComplete),
       ...services.apply(change.services, isComplete),
       ...routes.apply(change.routes, isComplete),
     ];
+    for (const { id } of changedMembers) noteServices(id, change.servedIds?.get(id) ?? []);
     for (const { networkId } of shared) touched.set(networkId, "all");
     for (const { id } of applyChanges(networks, change.networks, isComplete)) touched.set(id, "all");
     const before = neighbors;
@@ -93,6 +95,7 @@ export function createNetworkState(nodeId: string): NetworkState {
         services: services.of(id),
         routes: routes.of(id),
         neighbors,
+        servedIds,
       };
     },
     member: members.get,
