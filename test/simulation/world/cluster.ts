@@ -42,6 +42,7 @@ import { createNetwork, type Network } from "./network.ts";
 import { createProcess } from "./process.ts";
 import { STORE } from "./remote-store.ts";
 import { createScheduler, type Scheduler } from "./scheduler.ts";
+import { vmDiskFault } from "#gen/telemetry/events.ts";
 
 type ClusterStore = KeyValueStore & Pick<MemoryKeyValueStore, "restartLeases">;
 
@@ -271,10 +272,12 @@ function recordLog(history: History, nodeId: string, line: string): void {
   const {
     level,
     message,
+    event_name: event,
     "error.type": code = "",
     "exception.message": cause,
   } = JSON.parse(line) as Record<string, string>;
-  if (level === "error" && !HOST_ERRORS.test(code)) history.violate(`${nodeId} has logged an error: ${line}`);
+  const isOfHost = HOST_ERRORS.test(code) || event === vmDiskFault.name;
+  if (level === "error" && !isOfHost) history.violate(`${nodeId} has logged an error: ${line}`);
   else if (level !== "info")
     history.record("detail", `${nodeId} warns: ${message}${cause === undefined ? "" : ` (${cause})`}`);
 }
