@@ -1,4 +1,5 @@
 /** Moves the kernel's entries for the connections of a VM. See plan-connections.ts. */
+import { toBlixardError } from "#base/errors.ts";
 import { gatewayOf, readRange } from "#model/address-range.ts";
 import { isInRange } from "#model/network/plan-address.ts";
 import type { NetworkTools } from "../host/network-tools.ts";
@@ -22,6 +23,31 @@ export async function listConnections(
     .slice(0, MAXIMUM_CONNECTIONS);
 }
 
+const ENTRY_IS_GONE = "such conntrack doesn't exist";
+/** Each attempt deletes some entries. Thousands that expire every second need a few dozen. */
+const MAXIMUM_ATTEMPTS = 500;
+
+/**
+ * To delete entries, conntrack lists them first. If one expires meanwhile, it gives up, and skips all later commands.
+ * @param commands deletions come before additions
+ */
 export async function changeConnections(tools: NetworkTools, commands: readonly string[]): Promise<void> {
-  await tools.load("conntrack", ["--load-file"], commands);
+  const load = (lines: readonly string[]): Promise<void> => tools.load("conntrack", ["--load-file"], lines);
+  if (await completes(load(commands))) return;
+  const { deletions = [], additions = [] } = Object.groupBy(commands, (line) =>
+    line.startsWith("-D ") ? "deletions" : "additions",
+  );
+  for (let attempt = 1; attempt < MAXIMUM_ATTEMPTS; attempt++)
+    if (await completes(load(deletions))) return load(additions);
+  return load(commands);
+}
+
+async function completes(loading: Promise<void>): Promise<boolean> {
+  try {
+    await loading;
+    return true;
+  } catch (error) {
+    if (toBlixardError(error).message.includes(ENTRY_IS_GONE)) return false;
+    throw error;
+  }
 }
