@@ -7,12 +7,13 @@ import {
   ANSWER_PORT,
   createPrivateHost,
   isInPrivateHost,
+  neighbors,
   runInPrivateHost,
 } from "#test/support/private-host.ts";
 import { createQemuScene, launchRequest, never, nextEvent, runInGuest, testImage } from "#test/support/qemu-scene.ts";
 
 /** QEMU's user network leads the gateway's address to the host. */
-const tried = { ...addresses, gateway: "10.0.2.2" };
+const tried = { ...addresses, ...neighbors, gateway: "10.0.2.2" };
 
 type Answers = Readonly<Record<keyof typeof tried, string>>;
 
@@ -25,7 +26,7 @@ async function askFromGuest(): Promise<Answers> {
       kind: "user",
       ports: [{ protocol: "tcp", hostAddress: "127.0.0.1", hostPort: 80, guestPort: 80 }],
       egress: true,
-      egressRanges: ["192.168.77.2/31"],
+      egressRanges: ["192.168.77.2/31", "10.0.2.0/27", "10.0.2.40/32", "10.0.2.128/25"],
     } as const;
     const machine = await runtime.launch(launchRequest(await testImage(), { network }), never);
     assert.equal((await nextEvent(machine.events[Symbol.asyncIterator]())).kind, "ready");
@@ -46,8 +47,9 @@ if (isInPrivateHost) {
 } else {
   test("a guest with egress reaches public addresses and its ranges, but no node and no metadata", async (context) => {
     if (!hasRoot(context)) return;
-    const { outside, lan, ...closed } = await runInPrivateHost<Answers>(import.meta.filename);
-    for (const answer of [outside, lan]) assert.match(answer, /from outside/);
+    const { outside, lan, neighbor, otherNeighbor, ...closed } = await runInPrivateHost<Answers>(import.meta.filename);
+    for (const answer of [outside, lan, neighbor]) assert.match(answer, /from outside/);
+    assert.doesNotMatch(otherNeighbor, /from outside/);
     for (const [name, answer] of Object.entries(closed)) assert.match(answer, /refused|unreachable/, name);
   });
 }

@@ -22,6 +22,8 @@ export const addresses = {
   otherNode: OTHER_NODE,
   floating: "192.168.77.4",
 } as const;
+/** These machines outside have addresses in the range of the user network. */
+export const neighbors = { neighbor: "10.0.2.40", otherNeighbor: "10.0.2.41" } as const;
 export const ANSWER_PORT = 8000;
 
 const INSIDE = "--in-private-host";
@@ -70,6 +72,7 @@ export async function createPrivateHost(): Promise<PrivateHost> {
       ...(["metadata", "lan", "otherNode", "floating"] as const).map(
         (name) => `address add ${addresses[name]}/32 dev lo`,
       ),
+      ...Object.values(neighbors).map((address) => `address add ${address}/32 dev lo`),
       `address add ${addresses.outside}/24 dev outside`,
       "link set outside up",
     ],

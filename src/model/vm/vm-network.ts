@@ -1,4 +1,5 @@
 /** Network of a VM: none, the hypervisor's user network, a bridge, or a private network. Two of them publish ports. */
+import { addressFromNumber, gatewayOf, readRange } from "../address-range.ts";
 import { describe, invalid, parseNetworkName } from "../names.ts";
 import { isWithin, parseEgressRanges } from "./egress-ranges.ts";
 
@@ -74,18 +75,31 @@ export const userNetworkAddresses = {
   nameServer: "10.0.2.3",
 };
 
-/** A cloud's network has at most this size. A larger range is a general permission, and says nothing about this subnet. */
-const AROUND_USER_NETWORK = "10.0.0.0/16";
+/** The user network needs these itself. The first one is the address of the router in a VM's own network. */
+export const takenUserAddresses = [
+  gatewayOf(userNetworkAddresses.range),
+  userNetworkAddresses.gateway,
+  userNetworkAddresses.nameServer,
+  userNetworkAddresses.guest,
+];
 
-/** Returns a warning if a guest in the user network is meant to reach addresses that are those of its own network. */
+/**
+ * Lists the addresses of machines outside that a guest takes for neighbors in its user network. Its gateway answers ARP for
+ * them. Another range for the guest would break those with fixed settings, and the saved ones.
+ */
+export function listOutsideNeighbors(egressRanges: readonly string[]): readonly string[] {
+  const { base = 0, size = 0 } = readRange(userNetworkAddresses.range) ?? {};
+  return Array.from({ length: size - 2 }, (_, index) => addressFromNumber(base + 1 + index))
+    .filter((address) => !takenUserAddresses.includes(address))
+    .filter((address) => egressRanges.some((wanted) => isWithin(`${address}/32`, wanted)));
+}
+
+/** Returns a warning if a guest in the user network is meant to reach a machine that has an address of that network. */
 export function describeHiddenRange(egressRanges: readonly string[]): string | undefined {
-  const { range: own } = userNetworkAddresses;
-  const hidden = egressRanges.find(
-    (range) => isWithin(range, own) || (isWithin(own, range) && isWithin(range, AROUND_USER_NETWORK)),
-  );
+  const hidden = takenUserAddresses.find((address) => egressRanges.includes(`${address}/32`));
   return (
     hidden &&
-    `its egress range ${hidden} overlaps the user network, so it cannot reach machines in ${own}; a private network with egress can`
+    `its user network needs the address ${hidden} itself; a private network with egress can reach that machine`
   );
 }
 

@@ -11,13 +11,20 @@
 import { createHash } from "node:crypto";
 import { gatewayOf } from "#model/address-range.ts";
 import { entrancesOf } from "#model/network/egress.ts";
-import type { NetworkRule, NetworkService, PortRange, Selector, ServicePort } from "#model/network/network.ts";
+import type {
+  NetworkRule,
+  NetworkService,
+  PortRange,
+  PrivateNetwork,
+  Selector,
+  ServicePort,
+} from "#model/network/network.ts";
 import { EGRESS_IDS } from "../egress-users.ts";
 import { CHECK_SOURCES, CLIENT_SOURCES, LINK_GROUP } from "./plan-edge-links.ts";
 import type { NetworkView } from "./network-state.ts";
 import { INNER_RANGE, type Neighbor } from "./neighbors.ts";
 import { dnsLimits, egressLink, gatewayTable } from "./plan-gateway.ts";
-import { gatewayAliasesOf } from "./plan-user-network.ts";
+import { gatewayAliasesOf, insideOf } from "./plan-user-network.ts";
 
 export const TUNNEL = "blixard-vx";
 /** Interface group of the guests' taps. */
@@ -145,8 +152,8 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
   const inside = services.filter((one): one is NetworkService & { address: string } => one.address !== undefined);
   const selectors = selectorsOf(view);
   const chains = {
-    ...sourceChains(range, self, limits),
-    ...hookChains(gateway, range, self),
+    ...sourceChains(view.network, self, limits),
+    ...hookChains(gateway, view.network, self),
     ...outsideChains(view),
     ...gatewayTable.chains,
     ...linkChains(range),
@@ -220,7 +227,11 @@ export function openPortsOf({ services, routes }: NetworkView): readonly OpenPor
 
 export type Chains = Readonly<Record<string, readonly string[]>>;
 
-function sourceChains(range: string, { innerAddress }: Neighbor, limits: ConnectionLimits): Chains {
+const notIn = (addresses: readonly string[]): string => `!= { ${addresses.join(", ")} }`;
+const toOutside = (network: PrivateNetwork): string => `ip daddr ${notIn([...insideOf(network), "255.255.255.255"])}`;
+
+function sourceChains(network: PrivateNetwork, { innerAddress }: Neighbor, limits: ConnectionLimits): Chains {
+  const { range } = network;
   const turnAround = `ip daddr set ip saddr ip saddr set ${innerAddress} udp dport set udp sport udp sport set ${PROBE_PORT}`;
   const rate = `${limits.maxConnectionRate}/second burst ${2 * limits.maxConnectionRate} packets`;
   const each = Math.ceil(limits.maxConnections / CONNECTION_LISTS);
@@ -246,7 +257,7 @@ function sourceChains(range: string, { innerAddress }: Neighbor, limits: Connect
       `update @connection_rates { iifname limit rate over ${rate} } goto over_limit`,
       `meta mark set numgen inc mod ${CONNECTION_LISTS} add @open_connections { iifname . meta mark ct count over ${each} } goto over_limit`,
       "meta mark set 0",
-      `ip daddr != { ${range}, 255.255.255.255 } goto new_egress`,
+      `${toOutside(network)} goto new_egress`,
     ],
     new_egress: [
       `add @open_egress { iifname ct count over ${MAXIMUM_EGRESS_CONNECTIONS} } goto over_limit`,
@@ -258,7 +269,7 @@ function sourceChains(range: string, { innerAddress }: Neighbor, limits: Connect
 
 /** Decides what becomes of a connection to a stopped VM, or to an address outside the network. */
 function outsideChains(view: NetworkView): Chains {
-  const { egress, range } = view.network;
+  const { egress } = view.network;
   const entrances = (egress ? [...view.services.values()] : []).flatMap((service) =>
     entrancesOf(service).flatMap((entrance) => {
       const { protocol, port, floatingAddress, isOnNodes } = entrance;
@@ -273,7 +284,7 @@ function outsideChains(view: NetworkView): Chains {
     entrances: entrances.map(({ chain, match }) => `${match} goto ${chain}`),
     dead_ends: [
       "ct state new meta l4proto { tcp, udp } ip daddr @settled fib daddr oif missing reject with icmp type admin-prohibited",
-      `${FROM_GUEST} ct state new ip daddr != { ${range}, 255.255.255.255 } goto leaving`,
+      `${FROM_GUEST} ct state new ${toOutside(view.network)} goto leaving`,
     ],
     leaving: [
       // Other packets may answer a proxy whose connection this node has not seen begin.
@@ -302,12 +313,14 @@ function linkChains(range: string): Chains {
   };
 }
 
-function hookChains(gateway: string, range: string, { innerAddress }: Neighbor): Chains {
+function hookChains(gateway: string, network: PrivateNetwork, { innerAddress }: Neighbor): Chains {
+  const { range } = network;
+  const isOutside = notIn(insideOf(network));
   return {
     first_packets: [
       `${FROM_GUEST} ct state new ct status & confirmed == 0 jump new_connection`,
       `${FROM_GUEST} ip daddr @services goto services`,
-      `${FROM_GUEST} ip daddr != ${range} goto entrances`,
+      `${FROM_GUEST} ip daddr ${isOutside} goto entrances`,
     ],
     node_to_services: ["ip daddr @services goto services"],
     new_sources: [
@@ -315,7 +328,7 @@ function hookChains(gateway: string, range: string, { innerAddress }: Neighbor):
       // Other nodes route this address back, so the connection goes on when its VM moves.
       `${FROM_LINK} snat to ${innerAddress}`,
       // A guest that calls a published address looks like a client of this node's proxy.
-      `ct status dnat ${CALLED} != ${range} snat to ${innerAddress}`,
+      `ct status dnat ${CALLED} ${isOutside} snat to ${innerAddress}`,
       // Without this, a VM that reaches itself through a service would get a packet from its own address.
       `ip saddr . ip daddr @hairpins snat to ${gateway}`,
     ],

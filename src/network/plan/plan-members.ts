@@ -100,10 +100,12 @@ export const setRoute = (route: string): string => `route replace ${route} proto
 export function planFixedRoutes(view: NetworkView): readonly [string, string][] {
   const { network, services, neighbors, nodeId } = view;
   const others = [...neighbors.values()].filter(({ id }) => id !== nodeId);
+  // The rest of a user network follows the default route, so the node also answers ARP requests for it.
+  const closed = network.isUserNetwork === true ? [] : [network.range];
   // A service or an alias needs a route only so that the node answers the guests' ARP requests for it.
   const addresses = [...[...services.values()].flatMap(({ address }) => address ?? []), ...gatewayAliasesOf(network)];
   return [
-    [network.range, `unreachable ${network.range}`],
+    ...closed.map((range): [string, string] => [range, `unreachable ${range}`]),
     ...others.map((to): [string, string] => [
       to.innerAddress,
       `${destinationAt(to, to.innerAddress, view)} dev ${TUNNEL}`,

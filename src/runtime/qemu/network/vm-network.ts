@@ -7,7 +7,14 @@ import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { type OwnPorts, requireNotReserved } from "#model/cluster/own-ports.ts";
 import { findPortForOwnNetwork } from "#model/network/publication.ts";
-import { type PublishedPort, publishedPortsOf, suitsEveryNode, type VmNetwork } from "#model/vm/vm-network.ts";
+import {
+  egressRangesOf,
+  listOutsideNeighbors,
+  type PublishedPort,
+  publishedPortsOf,
+  suitsEveryNode,
+  type VmNetwork,
+} from "#model/vm/vm-network.ts";
 import { type GuestInterfaces, guestMacAddress, TAP_ADDRESS, tapNameOf } from "#network/guest-interface.ts";
 import { readHostResolver } from "#network/names/host-resolver.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
@@ -68,7 +75,9 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
         return { ...plan, network: { ...user, interfaceName: tap.interfaceName } };
       }
       const publishedPorts = await chooseForwardedPorts(spec.ports, options);
-      const network = { ...user, forwards: options.isArriving === true ? [] : publishedPorts };
+      const outsideNeighbors = listOutsideNeighbors(egressRangesOf(spec));
+      const forwards = options.isArriving === true ? [] : publishedPorts;
+      const network = { ...user, forwards, ...(outsideNeighbors.length > 0 && { outsideNeighbors }) };
       return { ...none, network, publishedPorts, needsHostNetwork: spec.egress || publishedPorts.length > 0 };
     }
     case "private": {

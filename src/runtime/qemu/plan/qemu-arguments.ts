@@ -128,6 +128,17 @@ function uefiArguments(plan: QemuPlan): string[] {
   ];
 }
 
+/** Servers hardly ever have a port from this one on. */
+const FIRST_UNUSED_PORT = 65_280;
+
+/**
+ * QEMU answers ARP only for addresses at which it serves a port. So each gets one that leads nowhere, and all its other ports
+ * lead to the outside. QEMU refuses the same number twice.
+ */
+function neighborOption(address: string, index: number): string {
+  return `,guestfwd=tcp:${address}:${FIRST_UNUSED_PORT + index}-null`;
+}
+
 function networkArguments(plan: QemuPlan): string[] {
   const { network } = plan;
   if (network === undefined) return [];
@@ -149,7 +160,9 @@ function networkArguments(plan: QemuPlan): string[] {
       // With egress, only the egress guard keeps the guest from the host's loopback interface.
       const restrict = network.egress === true ? "off" : "on";
       const search = (network.searchDomains ?? []).map((domain) => `,dnssearch=${domain}`);
-      return ["-netdev", `user,id=net0,restrict=${restrict},ipv6=off${[...search, ...forwards].join("")}`, ...device];
+      const neighbors = (network.outsideNeighbors ?? []).map(neighborOption);
+      const settings = [...search, ...forwards, ...neighbors].join("");
+      return ["-netdev", `user,id=net0,restrict=${restrict},ipv6=off${settings}`, ...device];
     }
     case "tap":
       return ["-netdev", `${tapOf(network.interfaceName)}${tap.netdev}`, ...device];

@@ -90,6 +90,8 @@ export type QemuNetwork =
       readonly egress?: boolean;
       /** A guest with egress gets those of the host. */
       readonly searchDomains?: readonly string[];
+      /** Machines outside that have an address in the range of the user network. */
+      readonly outsideNeighbors?: readonly string[];
       /** This tap leads to a network of the VM's own, which does the work instead of QEMU. */
       readonly interfaceName?: string;
     }
