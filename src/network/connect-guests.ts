@@ -18,6 +18,8 @@ export interface ConnectGuestsOptions extends Pick<GuestInterfaces, "offersOwnNe
   readonly networks: ReadonlyMap<string, KeptNetwork>;
   /** Returns the cluster's record of the VM as a member of its network. */
   readonly memberOf: (vmId: string) => NetworkMember | undefined;
+  /** Deletes the interface with this name if it has outlasted its network. */
+  readonly removeParked: (name: string) => Promise<void>;
   /** Resolves when any network has next been brought up to date. */
   readonly nextUpdate: () => Promise<void>;
   /** Returns why this node cannot have networks, or undefined. */
@@ -52,6 +54,7 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
   async function remove(vmId: string): Promise<void> {
     const name = tapNameOf(vmId);
     ports.forget(vmId);
+    await options.removeParked(name);
     // The VM may belong to another network by now, or to none.
     for (const network of [...networks.values()]) {
       const { taps, lostTaps } = network.open?.router ?? {};

@@ -19,6 +19,7 @@ import { connectGuests } from "./connect-guests.ts";
 import { tapNameOf } from "./guest-interface.ts";
 import { createGuestPorts } from "./guest-ports.ts";
 import { createNetworkTools, type NetworkHost } from "./host/network-tools.ts";
+import { createParkedTaps } from "./host/parked-taps.ts";
 import { ensureWireGuardKeys, readPathMtu, testHost, type WireGuardKind } from "./host/test-host.ts";
 import type { TunnelsOptions } from "./host/tunnel-options.ts";
 import { createTunnels } from "./host/tunnels.ts";
@@ -73,6 +74,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   const directory = join(options.runDir, "networks");
   const host = { ...options, directory, toolsIn: createNetworkTools(tools), logger, tasks, metrics: telemetry.metrics };
   const state = createNetworkState(nodeId);
+  const parked = createParkedTaps(host);
   const networks = new Map<string, KeptNetwork>();
   /** Networks that are being removed. They still need their tunnels. */
   const leaving = new Map<KeptNetwork, Promise<void>>();
@@ -95,6 +97,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
     );
     const network = new KeptNetwork(view, {
       ...host,
+      parked,
       tunnels: carrier.tunnels,
       nextCheckDelayMs: () => planCheckDelayMs(checkIntervalMs, networks.size, options.random()),
       whenFree: Promise.all(inTheWay.map(([, removal]) => removal)),
@@ -117,8 +120,18 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       .finally(() => {
         leaving.delete(network);
         carrier?.wake();
+        offerParked();
       });
     leaving.set(network, removal);
+  }
+
+  /** The new network of a guest may have been quicker than the removal of its old one. */
+  function offerParked(): void {
+    for (const network of parked.names.size === 0 ? [] : networks.values()) {
+      const vmIds = network.open?.router.locals.keys().filter((id) => parked.names.has(tapNameOf(id)));
+      const wanted = new Set(vmIds);
+      if (wanted.size > 0 && hasHeardFromCluster) network.want(network.view, wanted);
+    }
   }
 
   function update(change: NetworkChange): void {
@@ -146,6 +159,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       ({ support, wireGuard } = await findSupport(host));
       if (support.kind === "unsupported") return support;
       await mkdir(directory, { recursive: true, mode: 0o700 });
+      await parked.adopt();
       const left = [...state.apply(await readRecords(directory)).keys()].flatMap((id) => state.view(id) ?? []);
       await Promise.all(left.map((view) => telemetry.tracing.run(undefined, () => add(view).adopt())));
       carrier?.wake();
@@ -155,6 +169,12 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
     guests: connectGuests({
       networks,
       memberOf: state.member,
+      async removeParked(name) {
+        await Promise.all(
+          [...leaving].flatMap(([{ open }, removal]) => (open?.router.taps.has(name) ? [removal] : [])),
+        );
+        await parked.release(name, undefined);
+      },
       edge,
       clock,
       ports,
@@ -198,7 +218,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       ]);
       metrics?.[Symbol.dispose]();
       await carrier?.tunnels.check().catch(() => undefined);
-      await Promise.all([carrier?.tunnels.letGo(), edge?.stop()]);
+      await Promise.all([carrier?.tunnels.letGo(), parked.letGo(), edge?.stop()]);
     },
   };
 }

@@ -19,12 +19,21 @@ import {
 } from "./host/kept-namespace.ts";
 import type { Edge } from "./edge/edge.ts";
 import type { NetworkHost } from "./host/network-tools.ts";
+import type { ParkedTaps } from "./host/parked-taps.ts";
 import type { MemberUses, PathReport, PortState } from "./network-plane.ts";
 import { pathOfNetwork, removeNetworkRecord, writeNetworkRecord } from "./network-records.ts";
 import type { NetworkView } from "./plan/network-state.ts";
 import { TUNNEL } from "./plan/plan-filter.ts";
 import { readLinks, readRouter, type RouterReading } from "./router/read-router.ts";
-import { findDamage, openRouter, type Router, type RouterOptions, syncRouter, updateRouter } from "./router/router.ts";
+import {
+  connectTap,
+  findDamage,
+  openRouter,
+  type Router,
+  type RouterOptions,
+  syncRouter,
+  updateRouter,
+} from "./router/router.ts";
 import { countServiceConnections } from "./router/service-connections.ts";
 import { type PathWatch, watchPaths } from "./watch-paths.ts";
 
@@ -35,6 +44,7 @@ interface OpenNetwork {
 
 export interface KeptNetworkOptions extends NetworkHost, Pick<RouterOptions, "tunnels" | "limits" | "random"> {
   readonly edge: Edge | undefined;
+  readonly parked: ParkedTaps;
   /** Returns the time until the next look for damage. */
   readonly nextCheckDelayMs: () => number;
   /** Resolves when the namespace may be created. */
@@ -156,7 +166,7 @@ export class KeptNetwork {
     const { whenFree, edge, directory } = this.#options;
     await Promise.all([this.#stop(), whenFree]);
     await edge?.detach(this.view.network.id);
-    if (this.open !== undefined) await dismantle(this.open.router);
+    if (this.open !== undefined) await dismantle(this.open.router, this.#options.parked);
     await removeNetworkRecord(directory, this.view.network.id);
   }
 
@@ -240,8 +250,20 @@ export class KeptNetwork {
       const changes = await updateRouter(router, vmIds, hasNewPaths ? this.view.services.keys() : []);
       if (changes.some(({ before, after }) => before?.isLocal === true || after?.isLocal === true)) await record();
     }
+    await this.#connectParked(router);
     this.#failure = undefined;
     this.#options.onApplied();
+  }
+
+  async #connectParked(router: Router): Promise<void> {
+    const { parked, edge } = this.#options;
+    for (const member of parked.names.size === 0 ? [] : [...router.locals.values()]) {
+      const name = tapNameOf(member.id);
+      if (member.nodeId !== this.view.nodeId || router.taps.has(name)) continue;
+      if (!(await parked.release(name, router.namespace))) continue;
+      await connectTap(router, member, undefined);
+      edge?.setRunning(member.id, true);
+    }
   }
 
   async #stop(): Promise<void> {
@@ -253,8 +275,11 @@ export class KeptNetwork {
 }
 
 /** A guest or a socket may keep the namespace alive. It must not keep the tunnel's ID in use, or a way to other nodes. */
-async function dismantle({ namespace, taps }: Router): Promise<void> {
-  const names = [...(await readLinks(namespace)).keys()].filter((name) => name === TUNNEL || taps.has(name));
-  await namespace.ip(names.map((name) => `link delete dev ${name}`));
+async function dismantle({ namespace, taps }: Router, parked: ParkedTaps): Promise<void> {
+  const links = await readLinks(namespace);
+  const hasGuest = (name: string): boolean => (taps.get(name) ?? "waiting") !== "waiting";
+  const names = [...links.keys()].filter((name) => name === TUNNEL || taps.has(name));
+  await namespace.ip(names.filter((name) => !hasGuest(name)).map((name) => `link delete dev ${name}`));
+  for (const name of names.filter(hasGuest)) await parked.park(name, namespace);
   await namespace.remove();
 }

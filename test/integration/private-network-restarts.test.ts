@@ -4,10 +4,13 @@ import assert from "node:assert/strict";
 import { readdir, readFile, readlink } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
+import { succeeds } from "#base/waiting.ts";
+import { createNetworkTools } from "#network/host/network-tools.ts";
 import { testHost } from "#network/host/test-host.ts";
+import { changeConnections } from "#network/router/move-connections.ts";
 import { isAlive, type ProcessIdentity } from "#process/identity.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
-import { ipIn, labTools, runIn } from "#test/support/network-lab.ts";
+import { createNetworkLab, ipIn, labTools, runIn } from "#test/support/network-lab.ts";
 import {
   aMember,
   aNetwork,
@@ -24,6 +27,23 @@ const DB = { address: "10.9.0.12", port: 80 };
 it("says what a host lacks for private networks", async () => {
   assert.match(JSON.stringify(await testHost(labTools, false)), /need root/);
   assert.match(JSON.stringify(await testHost({ path: "" }, true)), /Install the Debian package iproute2/);
+});
+
+it("replaces the connections of a guest while its old ones expire", { skip: skipWithoutRoot() }, async () => {
+  await using lab = await createNetworkLab();
+  const { path } = await lab.addNamespace();
+  const tools = createNetworkTools(labTools)(path);
+  const entryOf = (port: number) => `-p udp -s 10.9.0.11 -d 10.9.0.12 --sport 1 --dport ${port}`;
+  await changeConnections(
+    tools,
+    Array.from({ length: 20_000 }, (_, index) => `-A ${entryOf(index + 2)} -t ${1 + (index % 3)}`),
+  );
+  await waitFor(
+    "the first to expire",
+    async () => !(await succeeds(tools.run("conntrack", ["-G", ...entryOf(2).split(" ")]))),
+  );
+  await changeConnections(tools, ["-D -s 10.9.0.11", `-A ${entryOf(1)} -t 600`]);
+  assert.match(await tools.run("conntrack", ["--dump"]), /^udp .* dport=1 .*\n$/);
 });
 
 describe("the network of a node", { skip: skipWithoutRoot(), timeout: 300_000 }, () => {
@@ -114,10 +134,28 @@ describe("the network of a node", { skip: skipWithoutRoot(), timeout: 300_000 },
       certificates: new Map(),
     };
     two.plane.update({ ...nothing, peers: new Map(), isComplete: true });
-    await waitFor("node-2 is clean", async () => (await traces(two)).join("") === "");
+    await waitFor(
+      "node-2 has only the guest's interface",
+      async () => (await traces(two)).join("") === "parked.namespace",
+    );
     assert.deepEqual(two.telemetry.logs.slice(logCount), []);
     await two.reconnect();
-    await scene.plug(db);
+    assert.equal(await web.call("tcp", DB), "db sees 10.9.0.11");
+  });
+
+  it("connects an orphan that is restored into a network with another ID, also after a restart", async () => {
+    const membersIn = (networkId: string) =>
+      Object.fromEntries(
+        [web, db].map(({ id, address, node }) => [id, aMember(id, { address, networkId, nodeId: node.id })]),
+      );
+    await scene.change({ networks: { shop: undefined }, members: { web: undefined, db: undefined } });
+    await two.restart();
+    await scene.change({ networks: { again: aNetwork({ id: "again", tunnelId: 2 }) }, members: membersIn("again") });
+    await waitFor("an answer", async () => (await web.call("tcp", DB)) === "db sees 10.9.0.11");
+    await scene.change({ networks: { again: undefined, shop: aNetwork() }, members: membersIn("shop") });
+    for (const node of [one, two])
+      await waitFor("the move", async () => !/again|parked/.test((await traces(node)).join()));
+    await waitFor("an answer", async () => (await web.call("tcp", DB)) === "db sees 10.9.0.11");
   });
 
   it("leaves nothing behind when it is deleted, or when a node without guests stops", async () => {
@@ -127,6 +165,7 @@ describe("the network of a node", { skip: skipWithoutRoot(), timeout: 300_000 },
       await waitFor("node-1 is clean", async () => (await traces(one)).join("") === "");
       await scene.change({ networks: { shop: undefined }, members: { web: undefined, db: undefined } });
     });
+    await two.plane.guests.remove(db.id);
     await waitFor("node-2 is clean", async () => (await traces(two)).join("") === "" && !holders.some(isAlive));
   });
 });
