@@ -4,7 +4,7 @@
  */
 import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, isAbsolute, join } from "node:path";
-import { BlixardError, unlessThrown } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 
 export interface FindToolOptions {
   /** Folders to search, as in `PATH`. */
@@ -68,11 +68,6 @@ export function findTool(name: string, { path, cacheDir }: FindToolOptions): str
   const found = candidates.find(isExecutable);
   if (found !== undefined) return found;
   throw new BlixardError("TOOL_MISSING", `${name} is missing or cannot be executed`, { hint: hintFor(name, cacheDir) });
-}
-
-/** Returns a number that changes when the program's package is upgraded. Undefined: the program is missing. */
-export function readToolVersion(name: string, options: FindToolOptions): number | undefined {
-  return unlessThrown(() => statSync(findTool(name, options)).mtimeMs);
 }
 
 /** Environment for a program from `findTool`. Programs in the cache also have their libraries there. */

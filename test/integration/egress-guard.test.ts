@@ -1,6 +1,6 @@
 /** Tests which connections the kernel allows to the user that guests with egress run as. */
 import assert from "node:assert/strict";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -101,6 +101,16 @@ async function findOut(): Promise<Findings> {
   await waitFor("the rules are in force again", areInForce);
   found["afterFlush"] = [await reachedBy(plain.groupId), await reachedBy(trusted.groupId)];
   await guard.stop();
+
+  // This one would look again only in an hour.
+  const slow = createEgressGuard({ ...options, intervalMs: 3_600_000 });
+  await slow.close(plain);
+  await waitFor("its monitor", async () =>
+    /^\S+ +12 +\d+ +0*[1-9a-f]/m.test(await readFile("/proc/net/netlink", "utf8")),
+  );
+  await runNft("flush", "ruleset");
+  await waitFor("the rules are in force at once", areInForce);
+  await slow.stop();
 
   // The next daemon has no server, and nftables only works after some time.
   await runNft("flush", "ruleset");

@@ -80,7 +80,7 @@ describe("a guest with egress resolves what its host resolves", { skip: skipWith
       await useServers(addresses);
       assert.equal(await lookUp("wiki.corp.example"), "198.51.100.7");
       // Over TCP, dnsmasq waits for a silent server until the node has left that out.
-      await scene.waitFor("the list", () => serversOfForwarder() === `server=${addresses.at(-1)}\n`);
+      await scene.waitFor("the list", () => serversOfForwarder().startsWith(`server=${addresses.at(-1)}\n`));
       assert.equal((await lookUp("many.example")).split(",").length, 200);
       assert.equal(await lookUp("host.example"), "ENOTFOUND");
       assert.equal(await problems(), "");
@@ -106,16 +106,36 @@ describe("a guest with egress resolves what its host resolves", { skip: skipWith
   test("with its search domains, after that of the network", async () => {
     await useServers([servers.good], "other.example corp.example");
     const script = join(scene.node(1).runDir, "script");
-    writeFileSync(script, '#!/bin/sh\n[ $1 != bound ] || echo "$search"\n', { mode: 0o755 });
+    writeFileSync(script, '#!/bin/sh\n[ $1 != bound ] || echo "$search $opt58"\n', { mode: 0o755 });
     const askDhcp = () =>
       runIn(web.path, ["busybox", "udhcpc", "-f", "-q", "-n", "-t", "30", "-T", "1", "-O", "search", "-s", script]);
-    await scene.waitFor("DHCP", async () => (await askDhcp()) === "shop.internal other.example corp.example\n");
+    // The last word is the time after which it asks again: 300 s.
+    await scene.waitFor(
+      "DHCP",
+      async () => (await askDhcp()) === "shop.internal other.example corp.example 0000012c\n",
+    );
   });
 
   test("and hears of a failure, not that a name does not exist, when the servers fail", async () => {
     await outside.call("serveDns", { address: servers.failing, names: { "wiki.lan": ["198.51.100.3"] }, otherwise: 2 });
-    await useServers([servers.failing]);
-    assert.deepEqual(await Promise.all(["wiki.lan", "mail.lan"].map(lookUp)), ["198.51.100.3", "ESERVFAIL"]);
+    const once = (name: string) => web.call("lookUp", { name, server: GATEWAY, isOnce: true });
+    for (const addresses of [[servers.failing], [servers.refusing, servers.failing]]) {
+      await useServers(addresses);
+      assert.deepEqual(await Promise.all(["wiki.lan", "mail.lan"].map(once)), ["198.51.100.3", "ESERVFAIL"]);
+    }
+  });
+
+  test("and reaches machines in the range of the user network from a network that stands in for it", async () => {
+    const target = { address: "10.0.2.40", port: 90 };
+    await ipIn(outside.path, "address add 10.0.2.40 dev lo", "address add 10.0.2.41 dev lo");
+    await outside.call("serve", { name: "outside", port: target.port });
+    const values = { range: "10.0.2.0/24", egress: true, egressRanges: ["10.0.2.40/32"], isUserNetwork: true };
+    await scene.change({ networks: { own: aNetwork({ id: "own", tunnelId: 2, ...values }) } });
+    const own = await scene.addGuest("own", scene.node(1), { networkId: "own", address: "10.0.2.15" });
+    await scene.waitFor("an answer", async () => (await own.call("tcp", target)) === "outside sees 192.0.2.1");
+    assert.match(await own.call("tcp", { ...target, address: "10.0.2.41" }), REFUSED);
+    await scene.node(1).plane.guests.remove(own.id);
+    await scene.change({ networks: { own: undefined }, members: { own: undefined } });
   });
 
   test("and the node reports when no server answers, but not when one knows only the search domain", async () => {

@@ -10,9 +10,11 @@ import { isAlive } from "#process/identity.ts";
 import { findServing } from "#process/keeper/program-directory.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
+import { createEdgeScene } from "#test/support/edge-scene.ts";
 import { ipIn, labTools, runIn } from "#test/support/network-lab.ts";
 import {
   aNetwork,
+  aService,
   createNetworkScene,
   type NetworkScene,
   type SceneGuest,
@@ -218,6 +220,21 @@ describe("on a LAN that drops fragments", { skip: skipWithoutRoot(), timeout: 30
       assert.match(await ipIn(shop.web.path, `route get ${DB}`), isEncrypted ? /mtu 1290/ : /mtu 1350/);
     });
   }
+
+  it("so does the proxy of a published port, in both directions", async () => {
+    await using edges = await createEdgeScene(2);
+    const [near, far] = [edges.node(1), edges.node(2)];
+    await far.restart(async () => void (await ipIn(far.machine.path, "link set dev lan mtu 1400")));
+    await reconnect(edges);
+    const published = { hostAddress: "0.0.0.0", hostPort: 88 };
+    const services = { db: aService("db", { address: "10.9.255.1", targetPort: STREAM.port, published }) };
+    await edges.change({ networks: { shop: aNetwork({ isEncrypted: true }) }, services });
+    const db = await edges.addGuest("db", far, { address: DB, serviceIds: ["db"] });
+    await db.call("mirror", STREAM);
+    const client = await edges.lab.addMachine(100);
+    const target = { address: near.machine.address, port: published.hostPort, bytes: STREAM.bytes };
+    await edges.waitFor("the proxy", async () => (await client.call("sendToMirror", target)) === STREAM.bytes);
+  });
 
   it("no node has sent a fragment", async () => {
     for (const { machine } of scene.nodes)

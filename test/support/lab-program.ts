@@ -237,6 +237,17 @@ const actions = {
     await once(server.listen(port, address), "listening");
   },
 
+  /** Returns to each TCP client what it sends. */
+  async mirror({ port }: Target): Promise<void> {
+    await once(createServer((socket) => socket.on("error", () => undefined).pipe(socket)).listen(port), "listening");
+  },
+
+  /** Returns how many of the bytes have come back. */
+  async sendToMirror({ address, port, bytes }: Target & { readonly bytes: number }): Promise<number> {
+    const chunks = await Array.fromAsync<Buffer>(connect(port, address).end(Buffer.alloc(bytes))).catch(() => []);
+    return Buffer.concat(chunks).length;
+  },
+
   /** Reads so much from `pour`. */
   async drain({ address, port, bytes }: Target & { readonly bytes: number }): Promise<void> {
     let left = bytes;

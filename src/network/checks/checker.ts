@@ -60,6 +60,7 @@ export function createChecker(options: CheckerOptions): Checker {
       ...version,
       title: "the checker",
       probe: probeHaproxy,
+      followsUpgradesOf: "haproxy",
       stopGraceMs: 0,
       onRestart: () => restarts.add(1),
     });

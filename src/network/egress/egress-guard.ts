@@ -7,7 +7,7 @@
  *   guest → libslirp (group of egress-users.ts) → connect() → hook "output" → rejected or allowed
  *
  * Other programs may remove the rules (many firewall configurations contain "flush ruleset"), so they are written again
- * regularly while they are needed. A file has the cluster's addresses for a daemon that starts without a server.
+ * at once, and regularly, while they are needed. A file has the cluster's addresses for a daemon that starts without a server.
  */
 import { createHash } from "node:crypto";
 import { join } from "node:path";
@@ -26,7 +26,8 @@ import { runCommand, type RunResult } from "#process/run.ts";
 import { readHostResolver } from "../names/host-resolver.ts";
 import type { ProgramHost } from "../program-host.ts";
 import { keepForwarder } from "./keep-forwarder.ts";
-import { EGRESS_TABLE, planEgressRules } from "./plan-egress-rules.ts";
+import { EGRESS_TABLE, planEgressRules, planLastResort } from "./plan-egress-rules.ts";
+import { watchFlushes } from "./watch-flushes.ts";
 
 /** A program that opens connections for guests. */
 export interface EgressProgram {
@@ -109,6 +110,8 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
       const { code, stderr } = await runNft(["-f", "-"], planEgressRules({ ...known, suffix, nameServers, ranges }));
       if (code !== 0) throw unprotected(`nftables refused the rules: ${stderr.trim().split("\n")[0] ?? ""}`);
       allowedServers = nameServers;
+      // Without it, guests only wait longer for a name that fails.
+      if (nameServers.length > 1) await runNft(["-f", "-"], planLastResort());
     } catch (error) {
       for (const id of groups) changedGroups.add(id);
       throw error;
@@ -123,6 +126,8 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
     if (!stdout.includes("jump")) logger.warn("restored the firewall rules that keep guests away from nodes");
     return intervalMs;
   });
+
+  const flushes = watchFlushes(options, changed.wake);
 
   /** It reads the files by their names each time, because hosts replace them by a rename. */
   async function followResolver(): Promise<number> {
@@ -141,6 +146,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
 
   function startWatching(): void {
     watch.start(intervalMs);
+    flushes.start();
     names.start(RESOLVER_INTERVAL_MS);
     observed ??= options.metrics.observeGroup({
       name: "dns_forwarder",
@@ -201,7 +207,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
     async stop() {
       stopped.abort();
       observed?.[Symbol.dispose]();
-      await forwarder.release();
+      await Promise.all([flushes.stop(), forwarder.release()]);
       if (hasHeardFromCluster && programs.size === 0) await forwarder.remove();
     },
   };

@@ -64,7 +64,9 @@ export function keepEgress(network: PrivateNetwork, options: EgressOptions): Egr
     });
   }
   const title = `the program for the egress of network ${network.name}`;
-  const kept = keepProgram({ ...options, ...versionOf(network), title, probe: requireTap, stopGraceMs: 0 });
+  // The name also matches libslirp, which reads the guests' packets.
+  const watching = { probe: requireTap, followsUpgradesOf: "slirp" };
+  const kept = keepProgram({ ...options, ...versionOf(network), ...watching, title, stopGraceMs: 0 });
   return {
     ...kept,
     follow: (current) => kept.update(versionOf(current)),

@@ -15,18 +15,12 @@ import { writeResolver } from "#process/jail/resolver-copy.ts";
 import { type JailUser, openUserIds } from "#process/jail/user-ids.ts";
 import { type KeptProgram, keepProgram, type ProgramVersion } from "#process/keeper/kept-program.ts";
 import { makeProgramDirectory, planProgramRules, removeProgram } from "#process/keeper/program-directory.ts";
-import {
-  createDnsmasqProbe,
-  jailDnsmasq,
-  planCommonArguments,
-  readDnsmasqVersion,
-  writeDnsmasqFiles,
-} from "../names/dnsmasq.ts";
+import { createDnsmasqProbe, jailDnsmasq, planCommonArguments, writeDnsmasqFiles } from "../names/dnsmasq.ts";
 import { type HostResolver, parseHosts, readHostResolver } from "../names/host-resolver.ts";
 import { testNameServer } from "../names/test-name-server.ts";
 import { dnsLimits } from "../plan/plan-gateway.ts";
 import type { ProgramHost } from "../program-host.ts";
-import { FORWARDER_PORT, FORWARDER_PREFIX } from "./plan-egress-rules.ts";
+import { FORWARDER_PORT, FORWARDER_PREFIX, LAST_RESORT } from "./plan-egress-rules.ts";
 
 export interface KeptForwarder {
   /**
@@ -44,6 +38,8 @@ export interface KeptForwarder {
 
 /** Lists that block advertisements have many more. */
 const MAXIMUM_HOSTS = 10_000;
+/** A guest and the name server of its network repeat a query this often within 5 s. */
+const REPETITIONS = 3;
 const TEST_INTERVAL_MS = 5_000;
 
 /** Returns the `resolverDir` of a program with guarded egress. @throws errors of the file system */
@@ -74,7 +70,13 @@ export function keepForwarder(host: ProgramHost): KeptForwarder {
     makeProgramDirectory(dir, gid);
     const restarts = host.metrics.bind(networkProgramRestarts, { "blixard.network.program": "forwarder" });
     const program = { dir, title: "the DNS forwarder", probe: createDnsmasqProbe(), stopGraceMs: 0 };
-    return keepProgram({ ...host, ...program, ...version, onRestart: () => restarts.add(1) });
+    return keepProgram({
+      ...host,
+      ...program,
+      ...version,
+      followsUpgradesOf: "dnsmasq",
+      onRestart: () => restarts.add(1),
+    });
   }
 
   function planHosts(text: string): readonly string[] {
@@ -90,7 +92,7 @@ export function keepForwarder(host: ProgramHost): KeptForwarder {
       kept ??= keep(user, version);
       kept.update(version);
       const isChanged = writeDnsmasqFiles(dir, {
-        "servers-file": servers.choose(resolver).map((address) => `server=${address}`),
+        "servers-file": planServers(servers.choose(resolver), resolver),
         ...(hosts !== knownHosts && { "addn-hosts": planHosts(hosts) }),
       });
       // An earlier daemon may have ended between writing the files and the signal.
@@ -110,6 +112,16 @@ export function keepForwarder(host: ProgramHost): KeptForwarder {
   };
 }
 
+/**
+ * In strict order, dnsmasq does not pass on that its last server has failed. So the list ends with one whose failure it does
+ * pass on. A query that is repeated also moves on, so the last real server stands there several times, and may be slow.
+ */
+function planServers(working: readonly string[], { nameServers }: HostResolver): readonly string[] {
+  const again = Array.from({ length: REPETITIONS }, () => working.at(-1));
+  const end = nameServers.length > 1 ? [...again, `${LAST_RESORT.address}#${LAST_RESORT.port}`] : [];
+  return [...working, ...end].map((address) => `server=${address}`);
+}
+
 function planVersion(
   { runDir, tools }: ProgramHost,
   dir: string,
@@ -121,12 +133,11 @@ function planVersion(
     ...planCommonArguments(dir),
     ...[`--listen-address=${addressOf(runDir)}`, `--port=${FORWARDER_PORT}`],
     // Without this, it takes the fastest answer, and a public server would deny the names that only the first one knows.
-    // With it, dnsmasq 2.90 does not pass on that the last server has failed.
     ...(resolver.nameServers.length > 1 ? ["--strict-order"] : []),
     `--dns-forward-max=${dnsLimits.openQueriesOfNode}`,
     `--max-tcp-connections=${dnsLimits.connectionsOfNode}`,
   ];
-  return { version: readDnsmasqVersion(args, tools), launch: (start) => start({ ...jailDnsmasq(rules, tools), args }) };
+  return { version: hash("sha256", args.join(" ")), launch: (start) => start({ ...jailDnsmasq(rules, tools), args }) };
 }
 
 /**

@@ -16,8 +16,18 @@ export const FORWARDER_PREFIX = "127.183";
 /** Only root can open it, and IANA has not assigned it. Port 53 would collide with a name server at all addresses. */
 export const FORWARDER_PORT = 335;
 
+/** No program listens here. The kernel answers each query with a failure: see `planLastResort`. */
+export const LAST_RESORT = { address: "127.184.0.1", port: FORWARDER_PORT };
+
 const DNS = "meta l4proto { tcp, udp } th dport 53";
 const FORWARDERS = `ip daddr ${FORWARDER_PREFIX}.0.0/16`;
+const TO_LAST_RESORT = `ip daddr ${LAST_RESORT.address} udp dport ${LAST_RESORT.port}`;
+
+/** The two bytes of flags in a DNS message follow the 8 bytes of UDP's header, and its ID. The second one ends with the code. */
+const DNS_FLAGS = { both: `@th,${(8 + 2) * 8},16`, second: `@th,${(8 + 3) * 8},8` };
+/** dnsmasq takes "not implemented" for final. Each number also says that the server offers recursion. */
+const NOT_IMPLEMENTED = { answer: `${DNS_FLAGS.both} set 0x8184`, matches: `${DNS_FLAGS.second} & 0x0f == 4` };
+const TO_SERVER_FAILURE = `${DNS_FLAGS.second} set 0x82`;
 
 const hooks: Readonly<Record<string, string>> = {
   // Before address translation, so that published ports of containers count as ports of the host.
@@ -67,6 +77,7 @@ export function planEgressRules(rules: EgressRules): string {
       `meta nfproto ipv6 ${refuse}`,
       ...match(`${DNS} ip daddr`, ipv4, "accept"),
       `${FORWARDERS} ${DNS} goto forwarder_${suffix}`,
+      `${TO_LAST_RESORT} accept`,
       // At any machine, because a node that has just joined would accept packets with this node's address.
       ...match("udp dport", tunnelPorts, refuse),
       ...match("ip daddr", CLOSED_RANGES, refuse),
@@ -90,6 +101,21 @@ export function planEgressRules(rules: EgressRules): string {
     ...ranges.entries().flatMap(([groupId, own]) => planGrant(groupId, own)),
     "",
   ].join("\n");
+}
+
+/**
+ * Input for `nft -f`. It turns a query to the last resort into its answer, and gives the forwarder's clients the usual code
+ * for that. Loopback has no checksums. A kernel may refuse to change packets, so this is not part of the guard's transaction.
+ */
+export function planLastResort(): string {
+  const turnAround = `ip daddr set ip saddr ip saddr set ${LAST_RESORT.address} udp dport set udp sport udp sport set ${LAST_RESORT.port}`;
+  const lines = [
+    `iif lo ${TO_LAST_RESORT} ${turnAround} ${NOT_IMPLEMENTED.answer}`,
+    `iif lo ip saddr ${FORWARDER_PREFIX}.0.0/16 udp sport { 53, ${FORWARDER_PORT} } ${NOT_IMPLEMENTED.matches} ${TO_SERVER_FAILURE}`,
+  ];
+  return [...planChain("last_resort", lines, "{ type filter hook prerouting priority raw; policy accept; }"), ""].join(
+    "\n",
+  );
 }
 
 /** nftables has no empty sets. */

@@ -11,7 +11,7 @@ import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { networkProgramRestarts } from "#gen/telemetry/metrics.ts";
 import { listenAtPath } from "#process/child-listener.ts";
-import { findTool, readToolVersion } from "#process/find-tool.ts";
+import { findTool } from "#process/find-tool.ts";
 import { jailProgram, type JailRules } from "#process/jail/jail.ts";
 import { fixedUser } from "#process/jail/user-ids.ts";
 import { type KeptProgram, keepProgram, type ProgramVersion, type StartProcess } from "#process/keeper/kept-program.ts";
@@ -29,8 +29,6 @@ import type { TunnelsOptions } from "./tunnel-options.ts";
 export interface WireGuardGo {
   /** Starts the program, or takes it over. @throws BlixardError NETWORK_UNAVAILABLE, TOOL_FAILED */
   configure(namespace: KeptNamespace, settings: WireGuardSettings): Promise<void>;
-  /** Returns whether its package was upgraded since the last `configure`. */
-  isOutdated(): boolean;
   /** Also ends the program of an earlier daemon. Idempotent. */
   remove(): Promise<void>;
   /** The program goes on. */
@@ -54,7 +52,6 @@ export function openWireGuardGo(options: TunnelsOptions): WireGuardGo {
   const nameOnHost = `wg${hash("sha256", dir).slice(0, 12)}`;
   const removeFromHost = (): Promise<boolean> => succeeds(host.ip([`link delete dev ${nameOnHost}`]));
   let kept: KeptProgram | undefined;
-  let toolVersion: number | undefined;
 
   function startIn(processDir: string, start: StartProcess): Promise<unknown> {
     const rules: JailRules = {
@@ -77,7 +74,7 @@ export function openWireGuardGo(options: TunnelsOptions): WireGuardGo {
 
   const versionOf = (namespace: KeptNamespace, settings: WireGuardSettings): ProgramVersion => ({
     // It cannot read the MTU of a device that has moved.
-    version: [toolVersion, namespace.id, settings.mtuBytes].join(" "),
+    version: `${namespace.id} ${settings.mtuBytes}`,
     async launch(start, { dir: processDir }) {
       // A new process cannot open the device of its predecessor, which is in another namespace.
       await Promise.all([removeFromHost(), succeeds(namespace.ip([`link delete dev ${WIREGUARD}`]))]);
@@ -105,6 +102,7 @@ export function openWireGuardGo(options: TunnelsOptions): WireGuardGo {
       dir,
       title: PROGRAM,
       probe: (process, signal) => ask(process.dir, ["set=1"], signal),
+      followsUpgradesOf: PROGRAM,
       stopGraceMs: 0,
       onRestart: () => restarts.add(1),
     });
@@ -112,7 +110,6 @@ export function openWireGuardGo(options: TunnelsOptions): WireGuardGo {
 
   return {
     async configure(namespace, settings) {
-      toolVersion = readToolVersion(PROGRAM, tools);
       const version = versionOf(namespace, settings);
       kept ??= keep(version);
       kept.update(version);
@@ -121,7 +118,6 @@ export function openWireGuardGo(options: TunnelsOptions): WireGuardGo {
         throw new BlixardError("NETWORK_UNAVAILABLE", kept.problem() ?? `${PROGRAM} does not run`);
       await applySettings(serving.dir, namespace, settings);
     },
-    isOutdated: () => kept !== undefined && toolVersion !== readToolVersion(PROGRAM, tools),
     async remove() {
       await kept?.release();
       kept = undefined;

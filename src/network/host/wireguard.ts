@@ -79,7 +79,7 @@ export function createWireGuard(options: TunnelsOptions): WireGuard {
   }
 
   async function isIntact(): Promise<boolean> {
-    if (failure !== undefined || namespace === undefined || program.isOutdated()) return false;
+    if (failure !== undefined || namespace === undefined) return false;
     // The route is gone if the device is down or gone.
     return neighbors().size === 1 || (await namespace.run("ip", ["route", "show"])).includes(WIREGUARD);
   }

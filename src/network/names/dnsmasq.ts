@@ -1,9 +1,8 @@
 /** What the name server of a network and the DNS forwarder of a node have in common: both are dnsmasq 2.90 or newer. */
-import { hash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { replaceVolatileFileSync } from "#process/durable-file.ts";
-import { findTool, type FindToolOptions, readToolVersion } from "#process/find-tool.ts";
+import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { jailProgram, type JailRules } from "#process/jail/jail.ts";
 import type { ProgramProcess } from "#process/keeper/kept-program.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
@@ -38,11 +37,6 @@ export function jailDnsmasq(rules: JailRules, tools: FindToolOptions) {
   // It polls a socket for each open query, until it has a third of this. Then queries share them.
   const limits = [...(rules.limits ?? []), "--nofile=2048"];
   return jailProgram(findTool("dnsmasq", tools), { ...rules, limits }, tools);
-}
-
-/** It also changes with the installed program, so that a security update takes effect. */
-export function readDnsmasqVersion(settings: readonly string[], tools: FindToolOptions): string {
-  return hash("sha256", [readToolVersion("dnsmasq", tools), ...settings].join(" "));
 }
 
 /** Returns whether a file has changed. @throws errors of the file system */

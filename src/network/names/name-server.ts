@@ -3,6 +3,7 @@
  *
  *   change ─► files ─► SIGHUP ─► dnsmasq ─► its leases ─► files
  */
+import { hash } from "node:crypto";
 import { chownSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { PrivateNetwork } from "#model/network/network.ts";
@@ -10,13 +11,7 @@ import { type KeptProgram, keepProgram, type ProgramVersion } from "#process/kee
 import { findServing, planProgramRules } from "#process/keeper/program-directory.ts";
 import { readOrEmptySync } from "#process/read-file.ts";
 import type { ProgramPlace } from "../program-host.ts";
-import {
-  createDnsmasqProbe,
-  type DnsmasqFiles,
-  jailDnsmasq,
-  readDnsmasqVersion,
-  writeDnsmasqFiles,
-} from "./dnsmasq.ts";
+import { createDnsmasqProbe, type DnsmasqFiles, jailDnsmasq, writeDnsmasqFiles } from "./dnsmasq.ts";
 import { readHostResolver } from "./host-resolver.ts";
 import { type Guest, parseLeases, planAddresses, planArguments } from "./plan-name-server.ts";
 
@@ -44,7 +39,7 @@ export function keepNameServer(network: PrivateNetwork, place: ProgramPlace): Na
     return start({ ...jailDnsmasq(rules, tools), args: [...args, `--dhcp-leasefile=${leasesPath}`] });
   };
   // To forget the leases, `follow` appends something to the version. A new daemon must take that process over too.
-  const base = readDnsmasqVersion([place.namespaceId, ...args], tools);
+  const base = hash("sha256", [place.namespaceId, ...args].join(" "));
   const running = findServing(dir)?.version;
   const kept = keepProgram({
     ...place,
@@ -52,6 +47,7 @@ export function keepNameServer(network: PrivateNetwork, place: ProgramPlace): Na
     version: running?.startsWith(base) === true ? running : base,
     launch,
     probe: createDnsmasqProbe(),
+    followsUpgradesOf: "dnsmasq",
     stopGraceMs: 0,
   });
   // An earlier daemon may have ended between writing the files and the signal.

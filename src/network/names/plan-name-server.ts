@@ -15,6 +15,8 @@ export type Leases = ReadonlyMap<string, string>;
 
 /** A guest that was suspended for longer asks again, and gets the same address. */
 const LEASE_TIME = "30d";
+/** A guest renews its lease this often, and so follows a change of the search domains. */
+const RENEWAL_SECONDS = 300;
 /** Their file stays below the jail's limit of 1 MiB. */
 const MAXIMUM_LEASES = 16_384;
 /** dnsmasq writes all leases for each request, and keeps those of deleted VMs until they expire. */
@@ -98,6 +100,7 @@ export function planAddresses(network: PrivateNetwork, { guests, leases, searchD
     ),
     "dhcp-optsfile": [
       ["option:domain-search", domainOf(network.name), ...(network.egress ? searchDomains : [])].join(),
+      `option:T1,${RENEWAL_SECONDS}`,
     ],
   };
   const isBlocked = clients.some(({ earlier }) => earlier.some((one) => present.has(one)));

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { existsSync, readFileSync, statSync } from "node:fs";
+import { copyFileSync, existsSync, readFileSync, renameSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -46,6 +46,19 @@ async function serving(kept: KeptProgram, version?: string) {
 const waitForFile = (dir: string, name: string) => waitFor(name, () => existsSync(join(dir, name)));
 
 describe("a kept program", () => {
+  it("is replaced when an upgrade has replaced its file", async (context) => {
+    const { keep, messages, dir } = await createScene(context);
+    const command = join(dir, "own-shell");
+    copyFileSync("/bin/sh", command);
+    const launch: ProgramVersion["launch"] = (start, next) => start({ command, args: ["-c", SERVE], cwd: next.dir });
+    const kept = keep({ launch, followsUpgradesOf: "own-shell", probeIntervalMs: 20 });
+    const { identity } = await serving(kept);
+    copyFileSync("/bin/sh", `${command}.new`);
+    renameSync(`${command}.new`, command);
+    await waitFor("another process", () => !isAlive(identity) && kept.serving());
+    assert.deepEqual(messages, []);
+  });
+
   it("is adopted by the next daemon, which starts it again when it ends", async (context) => {
     const { keep, messages } = await createScene(context);
     const first = keep(versionOf("1", `echo out of luck >&2; ${SERVE}`));

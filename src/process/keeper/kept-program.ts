@@ -3,6 +3,7 @@
  * it ends or hangs, and replaced when its version differs.
  */
 import { closeSync, openSync } from "node:fs";
+import { basename } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, messageWithHint } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
@@ -10,6 +11,7 @@ import { atMost, backoffMs, pause, succeeds, unlessAborted, untilNextIntervalMs,
 import { createWakeSignal } from "#base/wake-signal.ts";
 import { isAlive } from "../identity.ts";
 import { signalProcess } from "../kill-ladder.ts";
+import { readOrEmptySync } from "../read-file.ts";
 import type { ChildHandle } from "../spawn.ts";
 import { type KeptCommand, startKeptProcess, waitForGreeting } from "./kept-process.ts";
 import {
@@ -56,6 +58,11 @@ export interface KeepProgramOptions extends ProgramVersion {
   readonly probeIntervalMs?: number;
   /** The time between SIGTERM and SIGKILL. Default 3 s. */
   readonly stopGraceMs?: number;
+  /**
+   * The process is replaced when it runs a program or a library whose name contains this, and an upgrade has replaced that
+   * file. So a security update takes effect.
+   */
+  readonly followsUpgradesOf?: string;
   /** A new process starts beside the old one, which serves until the new one is ready. Default: the old one stops first. */
   readonly overlap?: Overlap;
   /** The serving process has ended or hung. */
@@ -132,6 +139,7 @@ export function keepProgram(options: KeepProgramOptions): KeptProgram {
       missedProbes = (await succeeds(ask(options, process, signal))) ? 0 : missedProbes + 1;
       signal.throwIfAborted();
       if (missedProbes === 0 && isCurrent()) starts = 0;
+      if (runsReplacedFile(process, options.followsUpgradesOf)) return processes.remove(process, stopGraceMs);
     }
     const hangs = missedProbes >= MAXIMUM_MISSED_PROBES;
     if (!hangs && isAlive(process.identity)) return;
@@ -230,6 +238,12 @@ export function keepProgram(options: KeepProgramOptions): KeptProgram {
     release,
     remove: () => release().then(() => removeProgram(options.dir, stopGraceMs)),
   };
+}
+
+function runsReplacedFile({ identity }: ProgramProcess, name: string | undefined): boolean {
+  if (name === undefined) return false;
+  const mappings = readOrEmptySync(`/proc/${identity.pid}/maps`).split("\n");
+  return mappings.some((line) => line.endsWith(" (deleted)") && basename(line).includes(name));
 }
 
 function spawnIn(dir: string, version: string, command: KeptCommand): Promise<ChildHandle> {
