@@ -16,7 +16,7 @@ import { BlixardError } from "#base/errors.ts";
 import { streamOf } from "#base/streams.ts";
 import { PROOF_HEADER } from "#trust/call-proof.ts";
 import { forwardDataTime } from "#wire/data-time.ts";
-import { toRepeatableRequest } from "#wire/repeatable-request.ts";
+import { isSentOnce, toRepeatableRequest } from "#wire/repeatable-request.ts";
 import { fromRpcError, isInterrupted } from "#wire/rpc-error.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 import type { ServerList } from "./server-list.ts";
@@ -38,7 +38,7 @@ type Message = MessageShape<DescMethod["input"]>;
 
 function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
   const { peers, servers, headersOf } = options;
-  const { role, slow, unrepeatable } = getOption(method, rules);
+  const { role, slow } = getOption(method, rules);
   if (role === CallerRole.NODE) {
     return (): never => {
       throw notAServer();
@@ -54,9 +54,8 @@ function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
       // A signed request must not change, so it can be repeated only if it has its own operation ID.
       const isSigned = PROOF_HEADER in headers;
       const request = isSigned ? input : toRepeatableRequest(method.input, input);
-      const isSentOnce = unrepeatable || (isSigned && "operationId" in input && input.operationId === "");
       // A single server gets a second chance: the connection to it may just have closed.
-      for (let remaining = isSentOnce ? 1 : Math.max(2, servers.all.length); ;) {
+      for (let remaining = isSentOnce(method, request) ? 1 : Math.max(2, servers.all.length); ;) {
         const server = servers.current;
         const timeoutMs = context.timeoutMs() ?? (slow ? 0 : undefined);
         try {

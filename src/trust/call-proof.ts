@@ -4,14 +4,15 @@
  *
  *   <time>.<SHA-256 of the first message>.<signature of both, the called node and the method>
  *
- * An agent can pass such a call on, and repeat it for a few minutes. It cannot make up another one.
+ * An agent can pass such a call on for a few minutes. It cannot make up another one.
  */
-import { createPrivateKey, hash, type KeyObject, sign, verify, X509Certificate } from "node:crypto";
-import { type DescMessage, type MessageShape, toBinary } from "@bufbuild/protobuf";
+import { createPrivateKey, type KeyObject, sign, verify, X509Certificate } from "node:crypto";
+import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { Interceptor } from "@connectrpc/connect";
 import { BlixardError } from "#base/errors.ts";
 import type { Secret } from "#base/secret.ts";
 import { unlessAborted } from "#base/waiting.ts";
+import { digestOf, signMessages } from "./stream-proof.ts";
 
 export const PROOF_HEADER = "blixard-proof";
 
@@ -25,16 +26,25 @@ export interface ProvedCall {
   readonly method: string;
 }
 
+export interface CheckedProof {
+  /** The first message must have this digest. */
+  readonly firstDigest: string;
+  /** The user's. */
+  readonly publicKey: KeyObject;
+  /** No other call has it, and an agent cannot change it. */
+  readonly id: string;
+}
+
 const PROOF = /^(\d{1,15})\.([\w-]{43})?\.([\w-]{1,128})$/;
 
 /** It must be the last interceptor that changes requests. */
 export function signCalls(privateKeyPem: Secret, nodeId: string, now: () => number): Interceptor {
-  let key: KeyObject | undefined;
+  let loaded: KeyObject | undefined;
   return (next) => async (request) => {
+    const key = (loaded ??= createPrivateKey(privateKeyPem.reveal()));
     const { input, name, parent } = request.method;
     function addProof(first: MessageShape<DescMessage> | undefined): void {
       const claim = `${Math.round(now())}.${first === undefined ? "" : digestOf(input, first)}`;
-      key ??= createPrivateKey(privateKeyPem.reveal());
       const signature = sign("sha256", signedText({ nodeId, method: `${parent.typeName}/${name}` }, claim), key);
       request.header.set(PROOF_HEADER, `${claim}.${signature.toString("base64url")}`);
     }
@@ -42,7 +52,7 @@ export function signCalls(privateKeyPem: Secret, nodeId: string, now: () => numb
       addProof(request.message);
       return next(request);
     }
-    const messages = request.message[Symbol.asyncIterator]();
+    const messages = signMessages(request.message[Symbol.asyncIterator](), request.method, key);
     const first = await unlessAborted(messages.next(), request.signal);
     addProof(first.done === true ? undefined : first.value);
     return next({ ...request, message: resume(first, messages) });
@@ -61,18 +71,18 @@ function resume<T>(first: IteratorResult<T>, rest: AsyncIterator<T>): AsyncItera
 }
 
 /**
- * Returns the digest that the first message must have.
  * @param certificate of the user, in DER
  * @throws BlixardError PERMISSION_DENIED
  */
-export function checkProof(proof: string, certificate: Buffer, call: ProvedCall, nowMs: number): string {
+export function checkProof(proof: string, certificate: Buffer, call: ProvedCall, nowMs: number): CheckedProof {
   const [, time, digest = "", signature] = PROOF.exec(proof) ?? [];
   const { publicKey } = new X509Certificate(certificate);
   const text = signedText(call, `${time}.${digest}`);
   if (signature === undefined || !verify("sha256", text, publicKey, Buffer.from(signature, "base64url"))) {
     throw notSigned(call.nodeId);
   }
-  if (Math.abs(nowMs - Number(time)) <= PROOF_LIFETIME_MS) return digest;
+  if (Math.abs(nowMs - Number(time)) <= PROOF_LIFETIME_MS)
+    return { firstDigest: digest, publicKey, id: randomPartOf(signature) };
   throw new BlixardError(
     "PERMISSION_DENIED",
     `the signature of the call that ${call.nodeId} passed on is too old or too new`,
@@ -82,14 +92,16 @@ export function checkProof(proof: string, certificate: Buffer, call: ProvedCall,
   );
 }
 
+/** An ECDSA signature in DER is `30 <length> 02 <length of r> r …`. Everybody can change its other number, but not r. */
+function randomPartOf(signature: string): string {
+  const der = Buffer.from(signature, "base64url");
+  return der.toString("base64url", 4, 4 + (der[3] ?? 0));
+}
+
 export function notSigned(nodeId: string): BlixardError {
   return new BlixardError("PERMISSION_DENIED", `node ${nodeId} passed on a call that its user has not signed`, {
     hint: "Call a server; `blixard node list` shows them. Only Blixard's own clients can work through other nodes.",
   });
-}
-
-export function digestOf(schema: DescMessage, message: MessageShape<DescMessage>): string {
-  return hash("sha256", toBinary(schema, message), "base64url");
 }
 
 function signedText({ nodeId, method }: ProvedCall, claim: string): Buffer {

@@ -189,13 +189,10 @@ for (const listener of ["unix", "tcp"] as const) {
     let output = "";
     console.on("data", (message) => (output += Buffer.from(message.output).toString()));
     console.on("error", () => undefined);
-    console.write({
-      $typeName: "blixard.v1.AttachVmConsoleRequest",
-      project: "",
-      message: { case: "vm", value: "web-1" },
-    });
+    const { input } = VmService.method.attachVmConsole;
+    console.write(create(input, { message: { case: "vm", value: "web-1" } }));
     const typed = { case: "input", value: Buffer.from("uname\n") } as const;
-    console.write({ $typeName: "blixard.v1.AttachVmConsoleRequest", project: "", message: typed });
+    console.write(create(input, { message: typed }));
     await waitFor("the guest's echo", () => output === "login: uname\n");
     console.cancel();
     await waitFor("the console to be let go", () => consoles[0]?.disposed === true);

@@ -8,10 +8,10 @@ import type { Interceptor, StreamResponse } from "@connectrpc/connect";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
-import { digestOf, notSigned } from "#trust/call-proof.ts";
 import { beginAudit } from "./audit.ts";
-import { type CallRequest, changeRequest, enterProject, type ProjectDirectory } from "./call-project.ts";
+import { type CallRequest, enterProject, type ProjectDirectory } from "./call-project.ts";
 import { callKey, type Call } from "./call.ts";
+import { createSignedCheck } from "./check-signed.ts";
 import { FULL_DISK_HINT, writeDataTime } from "#wire/data-time.ts";
 import { writeRefusedKeysHeader, writeServersHeader } from "#wire/servers-header.ts";
 import { isUnexpected, toConnectError } from "./errors.ts";
@@ -57,6 +57,8 @@ export function createCallInterceptor(
   logger: Logger,
   { fullServerId, outdatedSinceMs, serverAddresses, refusedKeys, projects }: ClusterNews,
 ): Interceptor {
+  const checkSigned = createSignedCheck();
+
   function describe(error: unknown, reader: Reader | undefined): unknown {
     if (isUnexpected(error)) logger.error("a call failed with an unexpected error", {}, error);
     const known = isMissing(error) && outdatedSinceMs?.() !== undefined ? mayExist(error) : error;
@@ -116,17 +118,6 @@ export function createCallInterceptor(
 
 function withPace<T extends CallRequest | StreamResponse>(part: T, call: Call | undefined): T {
   return part.stream && call?.pace !== undefined ? { ...part, message: paced(part.message, call.pace) } : part;
-}
-
-/** An agent must not change what its user has signed. @throws BlixardError PERMISSION_DENIED; for a stream, its first message does */
-function checkSigned(request: CallRequest, call: Call | undefined): CallRequest {
-  if (call?.caller.signedDigest === undefined) return request;
-  const { signedDigest, forwardedBy = "" } = call.caller;
-  function check(message: MessageShape<DescMessage>): MessageShape<DescMessage> {
-    if (digestOf(request.method.input, message) === signedDigest) return message;
-    throw notSigned(forwardedBy);
-  }
-  return changeRequest(request, check);
 }
 
 function isMissing(error: unknown): error is BlixardError {

@@ -118,7 +118,7 @@ function mayLess(now: Principal, before: Principal): boolean {
 }
 
 /** Changes the only message of a request, or the first one of a stream. */
-export function changeRequest(request: CallRequest, change: (message: Message) => Message): CallRequest {
+function changeRequest(request: CallRequest, change: (message: Message) => Message): CallRequest {
   return request.stream
     ? { ...request, message: changeFirst(request.message, change) }
     : { ...request, message: change(request.message) };

@@ -14,6 +14,7 @@ import {
 import { BlixardError } from "#base/errors.ts";
 import { describePrincipal, mayCall, type Principal, type ProjectSelection } from "#model/access/principal.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
+import type { CheckedProof } from "#trust/call-proof.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
 import type { Pace } from "./guest-traffic.ts";
 import type { CallRules } from "./method-rules.ts";
@@ -29,8 +30,8 @@ export interface Caller {
   readonly certificate?: Buffer | undefined;
   /** ID of the node that passed the call on. */
   readonly forwardedBy?: string | undefined;
-  /** Digest of the first message, as the user has signed it. Only calls that an agent passed on have one. */
-  readonly signedDigest?: string | undefined;
+  /** It says what the user has signed. Only calls that an agent passed on have one. */
+  readonly proof?: CheckedProof | undefined;
 }
 
 export interface Call {

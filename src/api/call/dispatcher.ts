@@ -162,8 +162,7 @@ function rejectionOf(call: Call): RejectionReason | undefined {
 function isDenial({ selection, caller, latestPrincipal, rules }: Call, status: string): boolean {
   const isHidden =
     rules.scope === "project" && selection?.allProjects === false && !maySee(latestPrincipal, selection.project);
-  const isCheckedLate =
-    selection !== undefined || caller.signedDigest !== undefined || caller.principal.kind === "node";
+  const isCheckedLate = selection !== undefined || caller.proof !== undefined || caller.principal.kind === "node";
   return isHidden || status === "UNAUTHENTICATED" || (isCheckedLate && status === "PERMISSION_DENIED");
 }
 

@@ -11,7 +11,7 @@ import type { HandlerContext } from "@connectrpc/connect";
 import { BlixardError } from "#base/errors.ts";
 import type { Principal } from "#model/access/principal.ts";
 import { notAServer } from "#peer/forward-calls.ts";
-import { checkProof, PROOF_HEADER } from "#trust/call-proof.ts";
+import { type CheckedProof, checkProof, PROOF_HEADER } from "#trust/call-proof.ts";
 import type { CertificateHolder } from "#trust/certificate-holder.ts";
 import type { HttpRequest } from "../transport/http-front.ts";
 import { callKey } from "./call.ts";
@@ -21,7 +21,7 @@ export const CALLER_HEADER = "blixard-caller";
 
 export interface ForwardedCaller extends Pick<CertificateHolder, "principal"> {
   readonly certificate?: Buffer;
-  readonly signedDigest?: string;
+  readonly proof?: CheckedProof;
 }
 
 export interface ForwardingPolicy {
@@ -67,6 +67,6 @@ export function readForwardedCaller(
   return {
     principal,
     certificate,
-    signedDigest: checkProof(headerOf(request, PROOF_HEADER) ?? "", certificate, call, now()),
+    proof: checkProof(headerOf(request, PROOF_HEADER) ?? "", certificate, call, now()),
   };
 }
