@@ -17,6 +17,7 @@ import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
 import { defaultQuotas } from "#model/quota.ts";
+import type { Holdings } from "#model/quota.ts";
 import { traceRuleLimits } from "#model/telemetry/trace-rule.ts";
 import type { VmStatus } from "#model/vm/vm.ts";
 import { backupKey, placementKey } from "#store/kv/keys.ts";
@@ -48,9 +49,9 @@ async function start(context: TestContext, quotas: string, options: ApiFixtureOp
   const eve = await scene.logIn("eve", "--role operator --project shop");
   const bob = await scene.logIn("bob", "--role operator --project default");
 
-  /** Does what the leader and a node would do for the shop's VM `db`. */
-  async function report(status: Partial<VmStatus>, olderSets: readonly number[] = []): Promise<void> {
-    const { id: vmId, spec } = cache.snapshot().findVm("db", "shop")?.intent ?? assert.fail();
+  /** Does what the leader and a node would do for a VM of the shop. */
+  async function report(status: Partial<VmStatus>, olderSets: readonly number[] = [], name = "db"): Promise<void> {
+    const { id: vmId, spec } = cache.snapshot().findVm(name, "shop")?.intent ?? assert.fail();
     const diskSets = olderSets.map((number) => aDiskSet({ id: diskSetId(number), nodeId: "node-2", state: "older" }));
     const placement = aPlacement({ vmId, epoch: 9, diskSets, volumes: firstVolumesOf(spec) });
     await store.transact({ compare: [], success: [putRecord(placementKey(vmId), placementCodec, placement)] });
@@ -226,6 +227,39 @@ test("backups count with the size of their disks, and so do those that are not w
   assert.match(await eve.run("project get shop"), /^Backups:? +1 GiB of 2 GiB$/m);
   await eve.run("backup create db");
   assert.match(await eve.fail("backup create db"), /the quota of project shop for backups[^]*--max-backups/);
+});
+
+test("requests that arrive at the same moment do not exceed a quota on holdings together", async (context) => {
+  const { api, eve, owner, report } = await start(context, "--max-backups 2GiB --max-kept 1GiB");
+  const names = Array.from({ length: 8 }, (_, index) => `n${index}`);
+  async function countAccepted(request: (name: string) => Promise<unknown>): Promise<number> {
+    const refusals = (await Promise.allSettled(names.map(request))).filter((each) => each.status === "rejected");
+    for (const { reason } of refusals) assert.match(String(reason), /the quota of project shop/);
+    return names.length - refusals.length;
+  }
+  const held = (holding: keyof Holdings): number => api.cache.snapshot().holdingOf("shop", holding);
+  await owner.run("backup target create nas s3://bucket --no-encryption --project shop", CREDENTIALS);
+  await eve.run("vm create db --image demo --disk name=data,size=1GiB,persistent --on-node-loss hold");
+  await report({});
+  assert.equal(await countAccepted(() => eve.run("backup create db")), 2);
+
+  for (const name of names) {
+    await eve.run(`vm create ${name} --image demo --memory 512MiB`);
+    await report({}, [], name);
+  }
+  assert.equal(await countAccepted((vm) => eve.client(VmService).suspendVm({ vm })), 2);
+
+  await owner.run(`project update shop --max-objects ${held("objectCount") + 3}`);
+  assert.equal(await countAccepted((name) => eve.run(`secret create ${name} --generate`)), 3);
+
+  await owner.run("project update shop --max-objects 100 --max-records 1MiB");
+  const userData = `#!/bin/sh\n#${"x".repeat(60_000)}`;
+  for (const round of ["a", "b", "c"]) {
+    const create = (name: string) =>
+      eve.client(VmService).createVm({ name: round + name, spec: { image: "demo", userData } });
+    await countAccepted(create);
+  }
+  assert.ok(held("recordBytes") > MEBIBYTE / 2 && held("recordBytes") <= MEBIBYTE, `${held("recordBytes")}`);
 });
 
 test("the backups in a bucket are listed only as far as the quota for records allows", async (context) => {

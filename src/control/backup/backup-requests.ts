@@ -183,7 +183,8 @@ async function submit(
       };
       // A project at its quota must be able to free room.
       const addsRecords = kind !== "delete" && kind !== "prune";
-      const begin = { what: `begin a job to ${kind}`, operation, jobId: id, addsRecords };
+      const checkHoldings = kind === "backup" ? requireBackupRoom : undefined;
+      const begin = { what: `begin a job to ${kind}`, operation, jobId: id, addsRecords, checkHoldings };
       return options.repository.request(begin, planJob, { signal });
     },
   });
@@ -247,12 +248,10 @@ function planSubject(view: StoreView, name: string, project: string): JobFields 
         `volume ${name} is ${state}, so it has no data to back up`,
         "Name a VM, or a volume with data.",
       );
-    requireBackupRoom(view, project, volume.metadata.id, `volume ${name}`);
     return subjectOfVolume(volume);
   }
   const { intent } = findVmWithDisks(view, name, project);
   refuseWhileRestored("back up", intent);
-  requireBackupRoom(view, project, intent.id, `VM ${intent.name}`);
   return subjectOfVm(intent);
 }
 
@@ -304,10 +303,13 @@ function requireRoom(view: StoreView, project: string): void {
 }
 
 /** Backups that are not written yet count too. Policies never ask, so a quota ends nobody's protection. */
-function requireBackupRoom(view: StoreView, project: string, subjectId: string, subject: string): void {
+function requireBackupRoom(view: StoreView, { project, vm, vmId: subjectId }: BackupJob): void {
+  const subject = `${view.vm(subjectId) === undefined ? "volume" : "VM"} ${vm}`;
   const bytesOf = (id: string): number => {
-    const vm = view.vm(id);
-    return vm === undefined ? Number(findVolume(view, project, id)?.spec.sizeBytes ?? 0) : resourcesOfVm(vm).diskBytes;
+    const found = view.vm(id);
+    return found === undefined
+      ? Number(findVolume(view, project, id)?.spec.sizeBytes ?? 0)
+      : resourcesOfVm(found).diskBytes;
   };
   const begun = view.backups.activeJobs.values().filter((job) => job.project === project && job.kind === "backup");
   const bytes = begun.reduce((sum, { vmId }) => sum + bytesOf(vmId), bytesOf(subjectId));

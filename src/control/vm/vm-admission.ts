@@ -22,7 +22,6 @@ import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { type ChangeIntentOptions, vmIdOf, type VmRepository } from "#store/repositories/vm-repository.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
-import { checkHolding } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type Answered, operationIdReused } from "#store/writes/operations.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
@@ -169,10 +168,6 @@ async function changeVm(
       throw new BlixardError("VM_STATE_CONFLICT", `VM ${current.name} has changed`);
     if (options.isForOwner !== true) refuseIfOwned(kind, current);
     checkOperation(kind, vm, input.fromDisk);
-    if (kind === "suspend" && !isSuspended(vm)) {
-      const request = { project: current.project, title: `the memory of VM ${current.name}` };
-      checkHolding(cache.snapshot(), request, "keptBytes", current.spec.memoryBytes);
-    }
     if (kind === "delete" && next !== current) {
       const project = cache.snapshot().object(projectKind, current.project, current.project);
       const trashSecretIds = secretIdsOf(cache.snapshot(), current);

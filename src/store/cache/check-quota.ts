@@ -17,6 +17,7 @@ import {
   usageOfImage,
   usageOfVm,
 } from "#model/quota.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
 import type { Transaction } from "../kv/key-value-store.ts";
 import type { StoreView } from "./store-view.ts";
 import { trashBytesOf, trashOf } from "./trash-content.ts";
@@ -45,7 +46,7 @@ export function checkQuota(view: StoreView, growth: Growth, spec = specOf(view, 
 }
 
 /**
- * It has no guard in the store, so requests that arrive at the same moment can exceed the quota together.
+ * By itself, this only refuses early, as `checkQuota` does.
  * @param more what the request adds
  * @throws BlixardError QUOTA_EXCEEDED
  */
@@ -62,6 +63,11 @@ export function checkHolding(
   if (held + more > limit) throw holdingExceeded(request, holding, { held, more, limit });
 }
 
+/** @throws BlixardError QUOTA_EXCEEDED */
+export function checkSuspension(view: StoreView, { project, name, spec }: VmIntent): void {
+  checkHolding(view, { project, title: `the memory of VM ${name}` }, "keptBytes", spec.memoryBytes);
+}
+
 /** Returns how much the project's quota leaves, or infinity if it has none. */
 export function roomOf(view: StoreView, project: string, holding: keyof Holdings): number {
   const spec = specOf(view, project);
@@ -69,13 +75,15 @@ export function roomOf(view: StoreView, project: string, holding: keyof Holdings
   return Math.max(0, limit - view.holdingOf(project, holding));
 }
 
-/** Checks what a transaction adds to the store. @throws BlixardError QUOTA_EXCEEDED */
-export function checkRecords(view: StoreView, growth: Growth, { success }: Transaction): void {
+/** Checks what a transaction adds to the store, and returns that. @throws BlixardError QUOTA_EXCEEDED */
+export function checkRecords(view: StoreView, growth: Growth, { success }: Transaction) {
   const added = success.flatMap((each) => (each.kind === "put" ? view.growthOfRecord(each.key, each.value) : []));
-  for (const holding of ["objectCount", "recordBytes"] as const) {
+  function check(holding: "objectCount" | "recordBytes"): number {
     const more = added.reduce((sum, each) => sum + each[holding], 0);
     if (more > 0) checkHolding(view, growth, holding, more);
+    return more;
   }
+  return { objectCount: check("objectCount"), recordBytes: check("recordBytes") };
 }
 
 /**

@@ -7,6 +7,7 @@ import { noUsage } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { batchLimits } from "../kv/key-value-limits.ts";
+import type { StoreView } from "../cache/store-view.ts";
 import type { CallOptions, KeyValue, KeyValueStore } from "../kv/key-value-store.ts";
 import { backupJobKey, backupKey, backupListingKey, backupPrefix, vmKey } from "../kv/keys.ts";
 import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
@@ -39,6 +40,8 @@ export interface JobRequest extends Pick<OnceRequest<BackupJob>, "what"> {
   readonly operation: Operation & { readonly project: string };
   readonly jobId: string;
   readonly addsRecords?: boolean;
+  /** See `GateOptions`. */
+  readonly checkHoldings?: ((view: StoreView, job: BackupJob) => void) | undefined;
 }
 
 export interface Listing {
@@ -103,13 +106,16 @@ export function createBackupRepository(store: KeyValueStore, withinQuota = witho
   }
 
   return {
-    request: ({ what, operation, jobId, addsRecords = false }, plan, options) =>
+    request: ({ what, operation, jobId, addsRecords = false, checkHoldings }, plan, options) =>
       settleOnce(store, { what, operation, codec: backupJobCodec, options }, async (once) => {
         const key = backupJobKey(jobId);
         const previous = await readRecord(store, key, backupJobCodec, options);
         const next = await plan(previous?.value);
         const growth = { project: operation.project, title: `a job to ${next.kind}`, usage: noUsage, addsRecords };
-        return withinQuota(growth, once(next, replaceRecord(key, backupJobCodec, { previous, next })), options);
+        return withinQuota(growth, once(next, replaceRecord(key, backupJobCodec, { previous, next })), {
+          ...options,
+          checkHoldings: checkHoldings && ((view) => checkHoldings(view, next)),
+        });
       }),
     add(term, jobs) {
       const writes = jobs.map((job) => ({

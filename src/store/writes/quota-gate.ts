@@ -9,30 +9,35 @@
  *
  *   read the guard ─► the cache reaches it ─► check each ─► one transaction ─► the next ones
  *
- * Without a quota, a transaction only compares its project's record, in case a quota is being set.
+ * Without a quota, a transaction only compares its project's record, in case a quota is being set. The same guard
+ * protects holdings, such as the number of objects. Only one such transaction of a project is sent at a time.
  */
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import { withDeadline } from "#base/waiting.ts";
 import { useOfProject } from "#kinds/links.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import { SHARED } from "#model/project.ts";
 import { addUsage, findExceeded, grows, type Growth, growthOnly, hasQuota, type Usage } from "#model/quota.ts";
 import type { Tracing } from "#telemetry/port.ts";
-import { checkQuota, checkRecords, findQuotas } from "../cache/check-quota.ts";
+import { checkQuota, checkRecords, findQuotas, roomOf } from "../cache/check-quota.ts";
 import { type CachedStore, readBack } from "../cache/read-back.ts";
 import type { StoreView } from "../cache/store-view.ts";
 import { planGroups } from "../kv/joined-transactions.ts";
 import type { CallOptions, KeyValueStore, Transaction, TransactionResult } from "../kv/key-value-store.ts";
 import { objectKey, quotaGuardKey } from "../kv/keys.ts";
 import { combine, getKey, type RevisionCompare, unchanged } from "./transaction-parts.ts";
+import { createWriteRates, writeLimits } from "./write-rates.ts";
 
 /**
  * Works like `KeyValueStore.transact`. It fails only because of the transaction's own comparisons.
  * @throws BlixardError QUOTA_EXCEEDED, OBJECT_NOT_FOUND, STORE_*
  */
-export type QuotaGate = (growth: Growth, transaction: Transaction, options?: CallOptions) => Promise<TransactionResult>;
+export type QuotaGate = (growth: Growth, transaction: Transaction, options?: GateOptions) => Promise<TransactionResult>;
+
+export interface GateOptions extends CallOptions {
+  /** Checks a quota on holdings, with every competing write in the view. @throws BlixardError QUOTA_EXCEEDED */
+  readonly checkHoldings?: ((view: StoreView) => void) | undefined;
+}
 
 export interface QuotaGateOptions extends CachedStore {
   readonly tracing: Pick<Tracing, "run">;
@@ -43,45 +48,20 @@ export function withoutQuotas(store: KeyValueStore): QuotaGate {
   return (_growth, transaction, options) => store.transact(transaction, options);
 }
 
-interface Waiting {
+interface Waiting extends Pick<GateOptions, "signal" | "checkHoldings"> {
   readonly growth: Growth;
   readonly transaction: Transaction;
-  readonly signal: AbortSignal | undefined;
   readonly resolve: (result: TransactionResult) => void;
   readonly reject: (error: unknown) => void;
 }
 
 /** With the guard and the cluster's key, they fill what `batchLimits` leaves free. */
 const MAXIMUM_PROJECTS = 6;
+/** Three servers let this much of a project's large writes pass at once. */
+const UNGUARDED_ROOM_BYTES = 3 * writeLimits.burstBytes;
 const CACHE_TIMEOUT_MS = 10_000;
 /** Each lost race means that another server has succeeded, so this is only reached if something is broken. */
 const MAXIMUM_LOST_RACES = 1_000;
-
-/**
- * The store keeps the old value and the answer of every write for a while, so changing one large object again and again
- * would fill it. Large writes of a project therefore wait for this rate, on each server. They are never refused.
- */
-export const writeLimits = { freeBytes: 4 * 1024, burstBytes: 64 * 2 ** 20, bytesPerSecond: 256 * 1024 } as const;
-
-/** The result counts a transaction, and returns a promise if it has to wait. */
-function createWriteRates(clock: Clock) {
-  const { freeBytes, burstBytes, bytesPerSecond } = writeLimits;
-  const rates = new Map<string, TokenBucket>();
-  return (project: string, { success }: Transaction, signal: AbortSignal | undefined): Promise<void> | undefined => {
-    const bytes = success.reduce((sum, each) => sum + (each.kind === "put" ? each.value.length : 0), -freeBytes);
-    if (bytes <= 0) return undefined;
-    const rate = rates.getOrInsertComputed(project, () =>
-      createTokenBucket(burstBytes, bytesPerSecond, () => clock.monotonicMs()),
-    );
-    rate.charge(bytes);
-    if (rate.waitMs() === 0) return undefined;
-    return clock.delay(rate.waitMs(), signal).catch((error: unknown) => {
-      // Otherwise, callers that give up could pile up a debt of hours.
-      rate.charge(-bytes);
-      throw error;
-    });
-  };
-}
 
 export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptions): QuotaGate {
   /** The API limits the number of calls, and so this. */
@@ -145,9 +125,9 @@ export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptio
     isSending = false;
   }
 
-  function enqueue(growth: Growth, transaction: Transaction, signal: AbortSignal | undefined) {
+  function enqueue(growth: Growth, transaction: Transaction, options: GateOptions | undefined) {
     return new Promise<TransactionResult>((resolve, reject) => {
-      waiting.add({ growth, transaction, signal, resolve, reject });
+      waiting.add({ ...options, growth, transaction, resolve, reject });
       if (isSending) return;
       isSending = true;
       // Belongs to none of the callers' traces.
@@ -157,9 +137,11 @@ export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptio
 
   return async (growth, transaction, options) => {
     const { project } = growth;
-    if (growth.addsRecords === true) checkRecords(cache.snapshot(), growth, transaction);
-    const turn = awaitRate(project, transaction, options?.signal);
+    const checkHoldings = planHoldingsCheck(cache.snapshot(), growth, transaction, options);
+    const bytes = transaction.success.reduce((sum, each) => sum + (each.kind === "put" ? each.value.length : 0), 0);
+    const turn = awaitRate(project, bytes, options?.signal);
     if (turn !== undefined) await turn;
+    if (checkHoldings !== undefined) return enqueue(growth, transaction, { ...options, checkHoldings });
     if (project === SHARED || !grows(growth.usage)) return store.transact(transaction, options);
     for (let race = 0; race < MAXIMUM_LOST_RACES; race++) {
       let view = cache.snapshot();
@@ -169,13 +151,31 @@ export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptio
         if (stored === undefined) throw projectNotFound(project);
         view = await catchUp(stored.modRevision);
       }
-      if (hasQuota(findQuotas(view, project))) return enqueue(growth, transaction, options?.signal);
+      if (hasQuota(findQuotas(view, project))) return enqueue(growth, transaction, options);
       // The project may still have a quota on its holdings, such as kept data.
       checkQuota(view, growth);
       const result = await transactIf([projectUnchanged(view, project)], transaction, options);
       if (result !== undefined) return result;
     }
     throw tooManyRaces();
+  };
+}
+
+/**
+ * Returns the check that the guard must protect, if there is one. Every project has a quota on its records, but VMs
+ * are created without the guard while that is far away.
+ * @throws BlixardError QUOTA_EXCEEDED
+ */
+function planHoldingsCheck(now: StoreView, growth: Growth, transaction: Transaction, options: GateOptions = {}) {
+  if (growth.addsRecords !== true) return options.checkHoldings;
+  const added = checkRecords(now, growth, transaction);
+  const needsGuard =
+    (added.objectCount > 0 && roomOf(now, growth.project, "objectCount") < Infinity) ||
+    (added.recordBytes > 0 && roomOf(now, growth.project, "recordBytes") < UNGUARDED_ROOM_BYTES);
+  if (!needsGuard) return options.checkHoldings;
+  return (view: StoreView): void => {
+    checkRecords(view, growth, transaction);
+    options.checkHoldings?.(view);
   };
 }
 
@@ -188,7 +188,10 @@ function chooseFitting(waiting: Set<Waiting>, view: StoreView): readonly Waiting
       each.signal?.throwIfAborted();
       const before = planned.get(project);
       // Only what is stored refuses a request, because the others here may still fail.
-      if (before === undefined) checkQuota(view, each.growth);
+      if (before === undefined) {
+        checkQuota(view, each.growth);
+        each.checkHoldings?.(view);
+      } else if (each.checkHoldings !== undefined) return false;
       else if (findExceeded(findQuotas(view, project), before, usage) !== undefined) return false;
       planned.set(project, addUsage(before ?? view.usageOf(project), growthOnly(usage)));
       return true;

@@ -10,6 +10,7 @@ import { overrideView } from "#kinds/kind.ts";
 import { linksOfVm, withAddress } from "#kinds/declared/vm-links.ts";
 import { addUsage, growthOfVm, noUsage, type Usage } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
+import { checkSuspension } from "../cache/check-quota.ts";
 import { type CachedStore, decideOnView, readBack } from "../cache/read-back.ts";
 import type { StoreView } from "../cache/store-view.ts";
 import type { CallOptions, Transaction, TransactionResult } from "../kv/key-value-store.ts";
@@ -54,6 +55,9 @@ export function createVmWriter({ withinQuota, ...cached }: WriterOptions): VmWri
       return { intent, ...planLinks(view, { ...intent, kind: "vm" }, linksOfVm(before), linksOfVm(intent)) };
     }
 
+    const suspends = next.suspension === "requested" && before?.desiredState !== "stopped";
+    const checkHoldings = suspends ? (view: StoreView) => checkSuspension(view, next) : undefined;
+
     // Each lost race means that another request has got an address, so this ends.
     for (let links = await decideOnView(cached, options?.signal, decide); ;) {
       const { intent, compare, operations } = links;
@@ -61,7 +65,7 @@ export function createVmWriter({ withinQuota, ...cached }: WriterOptions): VmWri
       const transaction = { ...own, compare: [...own.compare, ...compare], success: [...own.success, ...operations] };
       const growth = growthOfVm(before, intent);
       const usage = addUsage(growth.usage, options?.otherChanges?.usage ?? noUsage);
-      const result = await withinQuota({ ...growth, usage }, transaction, options);
+      const result = await withinQuota({ ...growth, usage }, transaction, { ...options, checkHoldings });
       if (result.succeeded || compare.length === 0) return result;
       await readBack(cached.cache, cached.clock, result.revision, options?.signal);
       links = await decideOnView(cached, options?.signal, decide);
