@@ -73,8 +73,11 @@ export interface ControlPlane {
   permitJobStart(vmId: string, instanceId: string): Promise<boolean>;
   /** A member of a group has failed its liveness check for this long. `hold` says why its restart must wait. */
   readonly askRestartTurn: (vmId: string, failedMs: number) => Promise<{ readonly hold?: string | undefined }>;
-  /** Returns where this node sends its parts of the serial log of a VM that is not here. */
-  findLogDestination(vmId: string): Promise<LogDestination>;
+  /**
+   * Returns where this node sends its parts of the serial log of a VM that is not here.
+   * @param senderId asks about the parts that this other node offers. They are discarded if it has never had the VM
+   */
+  findLogDestination(vmId: string, senderId?: string): Promise<LogDestination>;
   /** @param generation of the assignment @throws BlixardError VM_NOT_ON_NODE, SECRET_UNAVAILABLE */
   readVmSecrets(vmId: string, generation: number): Promise<SecretValues>;
   /** @throws BlixardError IMAGE_NOT_FOUND */

@@ -148,6 +148,8 @@ export interface GuestReceiver {
 export interface PeerRights {
   needsChunk(nodeId: string, sha256: string): boolean;
   sendsGuest(nodeId: string, vmId: string): boolean;
+  /** @throws BlixardError if it has to ask a server, and none answers */
+  hasLog(nodeId: string, vmId: string): Promise<boolean>;
 }
 
 /** Traces on this node: the span recorder. */

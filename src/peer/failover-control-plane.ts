@@ -118,7 +118,7 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     listImages: () => read((controlPlane) => controlPlane.listImages()),
     // These follow the current server. Their callers retry, and the calls above notice a server that has failed.
     askRestartTurn: (vmId, failedMs) => controlPlaneOf(servers.current).askRestartTurn(vmId, failedMs),
-    findLogDestination: (vmId) => controlPlaneOf(servers.current).findLogDestination(vmId),
+    findLogDestination: (vmId, senderId) => controlPlaneOf(servers.current).findLogDestination(vmId, senderId),
     watchObjects: (signal) =>
       controlPlaneOf(servers.current).watchObjects(AbortSignal.any([signal, servers.whileCurrent])),
   };

@@ -72,8 +72,8 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
     },
     permitJobStart: async (vmId, instanceId) => (await client.permitJobStart({ vmId, instanceId })).permitted,
     askRestartTurn: (vmId, failedMs) => client.askRestartTurn({ vmId, failedMs }),
-    async findLogDestination(vmId) {
-      const { kind, address } = await client.findLogDestination({ vmId });
+    async findLogDestination(vmId, senderId) {
+      const { kind, address } = await client.findLogDestination({ vmId, senderId });
       if (kind === "owner" || kind === "relay") return { kind, address };
       return { kind: kind === "discard" ? kind : "later" };
     },

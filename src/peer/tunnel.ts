@@ -7,6 +7,7 @@ import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
+import { createShares } from "#base/shares.ts";
 
 /** The first line of a tunnel. */
 export interface TunnelTarget {
@@ -104,6 +105,7 @@ export interface TunnelListener {
 
 export interface TunnelListenerOptions {
   readonly protocol: string;
+  /** One node gets at most half of them. */
   readonly maximumConnections: number;
   /** Connects to where the tunnel leads. @throws BlixardError to refuse it */
   readonly open: (encrypted: Socket, nodeId: string) => Promise<TunnelEnd>;
@@ -112,13 +114,17 @@ export interface TunnelListenerOptions {
 export function acceptTunnels(options: TunnelListenerOptions): TunnelListener {
   const { protocol, maximumConnections, open } = options;
   const resets = new Set<() => void>();
+  const shares = createShares(maximumConnections);
 
   async function carry(far: TunnelEnd, encrypted: Socket, nodeId: string): Promise<void> {
-    if (resets.size >= maximumConnections) {
-      throw new BlixardError("TOO_MANY_REQUESTS", `the node already has ${resets.size} connections of ${protocol}`);
-    }
+    const slot = shares.take(nodeId);
+    if (slot === undefined)
+      throw new BlixardError("TOO_MANY_REQUESTS", `node ${nodeId} has its share of the connections of ${protocol}`);
     resets.add(far.reset);
-    encrypted.once("close", () => resets.delete(far.reset));
+    encrypted.once("close", () => {
+      resets.delete(far.reset);
+      slot[Symbol.dispose]();
+    });
     joinEnds(far, await open(encrypted, nodeId));
   }
 

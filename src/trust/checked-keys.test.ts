@@ -167,3 +167,12 @@ test("a new server counts as one with its first call, and a former one a minute 
   await clock.advance(62_000);
   assert.deepEqual(node.principal(), { kind: "node", nodeId: "node-1" });
 });
+
+test("a server announces that another one no longer counts as a server, although no record has changed", async (context) => {
+  const { changes, clock, server, connect } = await aNode(context, { "node-1": "server" });
+  server.isThisNode = true;
+  await connect("node-1");
+  server.roles["node-1"] = "node";
+  await clock.advance(61_000);
+  assert.equal(changes.mock.callCount(), 1);
+});

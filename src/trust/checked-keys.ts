@@ -78,6 +78,8 @@ function createAnswers(options: CheckedKeysOptions, stopping: AbortSignal) {
     const known = entries.get(id);
     const answer = lookUp?.(key);
     if (known !== undefined) {
+      // The open calls of a former server must end, also if a new call is the first to notice.
+      if (known.answer?.role === "server" && answer?.role === "node") queueMicrotask(announceChange);
       known.answer = answer ?? known.answer;
       return known;
     }
@@ -97,8 +99,10 @@ function createAnswers(options: CheckedKeysOptions, stopping: AbortSignal) {
   /** Calls do not wait for these checks. */
   function checkServers(): void {
     for (const entry of entries.values()) {
-      if (entry.answer?.role !== "server" || lookUp?.(entry.key) !== undefined) continue;
-      tasks.run({ name: "key_checks" }, () => check([entry], entry.answer?.accessRevision));
+      if (entry.answer?.role !== "server") continue;
+      const own = lookUp?.(entry.key);
+      if (own === undefined) tasks.run({ name: "key_checks" }, () => check([entry], entry.answer?.accessRevision));
+      else if (own.role !== "server") announceChange();
     }
   }
 

@@ -36,6 +36,7 @@ test("a server keeps nothing of the list that it has sent to a node while the no
   } as unknown as NodeGatewayOptions;
   const handler = createControlPlaneHandler({
     controlPlaneFor: () => createNodeGateway(options),
+    cache: options.cache,
     telemetry: createMemoryTelemetry(),
     clock: createSystemClock(),
   });

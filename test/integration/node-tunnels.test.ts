@@ -72,3 +72,17 @@ test("users, and nodes of other clusters, get no tunnel", async (context) => {
   for (const material of [await cluster.user("ada"), stranger])
     assert.equal(await text(open(material)).catch(() => ""), "");
 });
+
+test("one node gets only half of the tunnels", async (context) => {
+  const { cluster, open } = await startNode(context, (socket) => socket.resume().write("hello"));
+  for (let count = 0; count < 4; count++)
+    await once(
+      open().on("error", () => undefined),
+      "data",
+    );
+  assert.equal(await text(open()).catch(() => ""), "");
+  await once(
+    open(await cluster.node("node-3")).on("error", () => undefined),
+    "data",
+  );
+});

@@ -62,7 +62,7 @@ async function startCluster(context: TestContext) {
 
   const controlPlaneFor = (nodeId: string) =>
     ({ watchObjects: (signal) => delivery.watch(nodeId, signal) }) satisfies Partial<ControlPlane> as ControlPlane;
-  const handler = createControlPlaneHandler({ controlPlaneFor, telemetry, clock });
+  const handler = createControlPlaneHandler({ controlPlaneFor, cache, telemetry, clock });
 
   function startNode(nodeId: string) {
     const watchObjects: typeof handler.watchObjects = (request, call: HandlerContext) => {

@@ -9,7 +9,7 @@ import { defaultApiLimits as api } from "#api/api-server.ts";
 import { denialLimits } from "#api/call/audit.ts";
 import { STRANGERS_PART } from "#api/call/call-shares.ts";
 import { guestTrafficLimits } from "#api/call/guest-traffic.ts";
-import { STRANGERS_CONNECTIONS } from "#api/transport/http-connections.ts";
+import { NODE_PART, STRANGERS_CONNECTIONS } from "#api/transport/http-connections.ts";
 import { RESETS_PER_SECOND } from "#api/transport/http-front.ts";
 import { MAXIMUM_SHORT_CALLS } from "#backup/worker-archive.ts";
 import { approximateSize as size } from "#base/quantity.ts";
@@ -28,13 +28,14 @@ import { keptLogLimits } from "#model/log/kept-logs.ts";
 import { defaultQuotas } from "#model/quota.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import { traceRuleLimits } from "#model/telemetry/trace-rule.ts";
+import { nodeShareLimits } from "#api/handlers/node-share.ts";
 import { shareOf } from "#network/proxy/plan-configuration.ts";
 import { planReplacedLimits } from "#network/proxy/plan-replacement.ts";
 import { samplingLimit } from "#network/proxy/plan-telemetry.ts";
 import { histogramLimits } from "#network/traffic/tally.ts";
 import { MAXIMUM_FLOWS } from "#network/udp/relay.ts";
 import { streamLimits } from "#runtime/qemu/channel/agent-port.ts";
-import { writeLimits } from "#store/writes/quota-gate.ts";
+import { writeLimits } from "#store/writes/write-rates.ts";
 import { guestTraceLimits } from "#telemetry/guest/guest-traces.ts";
 import { metricsServerLimits } from "#telemetry/http/metrics-server.ts";
 
@@ -103,6 +104,11 @@ const figures: Readonly<Record<string, readonly (number | string)[]>> = {
   "objects and images": [defaultQuotas.objectCount],
   "records of VMs": [size(defaultQuotas.recordBytes)],
   "large writes": [writeLimits.burstBytes, writeLimits.bytesPerSecond].map(size),
+  "what one node writes": [
+    nodeShareLimits.orphans,
+    ...[nodeShareLimits.orphanBytes, nodeShareLimits.recordBytes].map(size),
+  ],
+  "connections of other nodes": [api.maximumNodeConnections, api.maximumNodeConnections * NODE_PART],
   "operation IDs": [size(MAXIMUM_OPERATION_BYTES)],
   "trace rules": slots(traceRuleLimits.rules),
   "running backups": slots(jobLimits.backups),

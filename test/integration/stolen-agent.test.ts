@@ -1,25 +1,32 @@
 /** What somebody can do with the key of a node that is not a server. */
 import assert from "node:assert/strict";
 import { hash, X509Certificate } from "node:crypto";
+import { Readable } from "node:stream";
 import { test, type TestContext } from "node:test";
 import { create, type DescMethod, type DescService } from "@bufbuild/protobuf";
-import { createClient, type Interceptor, type Transport } from "@connectrpc/connect";
+import { createClient, type Interceptor, type StreamRequest, type Transport } from "@connectrpc/connect";
 import { apiServices } from "#api/api-services.ts";
+import { nodeShareLimits } from "#api/handlers/node-share.ts";
+import { NODE_PART } from "#api/transport/http-connections.ts";
 import { openContextFiles } from "#cli/client/contexts.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
+import { ApplyService, DeclarationsSchema, type DiffRequest } from "#gen/api/blixard/v1/apply_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { TunnelEndpoint } from "#model/network/network.ts";
+import type { VmStatus } from "#model/vm/vm.ts";
 import { joinCluster } from "#peer/join-cluster.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
 import { assignmentCodec } from "#store/records/codecs.ts";
+import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { connect } from "#sdk/main.ts";
 import { assignmentKey } from "#store/kv/keys.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
+import { type ApiFixtureOptions, noMachines } from "#test/support/api-server.ts";
 import { openTransport, startProjects } from "#test/support/project-scene.ts";
-import { anImage, aRegistration } from "#test/support/store-fixtures.ts";
+import { anImage, aRegistration, aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { PROOF_LIFETIME_MS, signCalls } from "#trust/call-proof.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
@@ -54,8 +61,8 @@ const OPEN_METHODS = {
   MachineService: ["Ping", "AppendLog", "ReceiveGuest", "ReadChunk"],
 };
 
-async function stealAgent(context: TestContext) {
-  const scene = await startProjects(context);
+async function stealAgent(context: TestContext, options?: ApiFixtureOptions) {
+  const scene = await startProjects(context, options);
   const invitation = (await scene.owner.run("cluster token create")).trim();
   const joined = await joinCluster({ invitation, nodeId: "stolen", version: "", addresses: [], now: Date.now });
   const tls = clientTlsOptions(joined, { clusterId: joined.clusterId, acceptsAgent: () => true, now: Date.now });
@@ -289,4 +296,121 @@ test("it gets only the secrets of guests that it has to run", async (context) =>
   await assert.rejects(readAs("stolen", { desiredState: "stopped" }), refused);
   await assert.rejects(readAs("stolen", { project: "shop" }), { code: "SECRET_UNAVAILABLE" });
   assert.match(await readAs("stolen", {}), /^\w{40}$/);
+});
+
+test("it can neither change, cut nor repeat a stream that a user has signed", async (context) => {
+  const { client, logIn } = await stealAgent(context);
+  const { trust } = await logIn("ada", "--role admin");
+  const sign = signCalls(trust.privateKeyPem, "stolen", Date.now);
+  async function* declared() {
+    const { input } = ApplyService.method.diff;
+    yield create(input, { message: { case: "header", value: { name: "shop.toml" } } });
+    for (const _part of [1, 2]) yield create(input, { message: { case: "declarations", value: {} } });
+  }
+  function diff(change: (messages: DiffRequest[]) => DiffRequest[], times = 1): Promise<string> {
+    const passOn: Interceptor = (next) => async (request) => {
+      const messages = (await Array.fromAsync(request.stream ? request.message : [])) as DiffRequest[];
+      const send = () => next({ ...request, message: Readable.from(change(messages)) } as StreamRequest);
+      for (let count = 1; count < times; count++)
+        await Array.fromAsync((await send()).message as AsyncIterable<object>);
+      return send();
+    };
+    return outcomeOf(client(ApplyService, callingAs(trust), sign, passOn).diff(declared()));
+  }
+  const other = create(DeclarationsSchema, { items: [{}] });
+  const changes: Record<string, (messages: DiffRequest[]) => DiffRequest[]> = {
+    changed: (all) =>
+      all.map((each, index) => (index === 1 ? { ...each, message: { case: "declarations", value: other } } : each)),
+    reordered: (all) => [...all.slice(0, 1), ...all.slice(1).toReversed()],
+    dropped: (all) => all.toSpliced(1, 1),
+    cut: (all) => all.slice(0, -1),
+    unsigned: (all) => all.map((each) => ({ ...each, proof: new Uint8Array() })),
+  };
+  assert.equal(await diff((all) => all), "ok");
+  for (const [name, change] of Object.entries(changes)) assert.match(await diff(change), /has not signed/, name);
+  assert.match(await diff((all) => all, 2), /passed on the same call twice/);
+});
+
+test("it can repeat a change only if its operation ID makes that harmless", async (context) => {
+  const { client, logIn } = await stealAgent(context);
+  const { trust } = await logIn("ada", "--role admin");
+  const twice: Interceptor = (next) => async (request) => {
+    await outcomeOf(next(request));
+    return next(request);
+  };
+  const vms = client(VmService, callingAs(trust), signCalls(trust.privateKeyPem, "stolen", Date.now), twice);
+  assert.match(await outcomeOf(vms.restartVm({ vm: "web", operationId: "first" })), /^VM_NOT_FOUND/);
+  assert.match(await outcomeOf(vms.restartVm({ vm: "web" })), /passed on the same call twice/);
+});
+
+test("it cannot fill the store with orphans or with large records", async (context) => {
+  const { api, controlPlane } = await stealAgent(context);
+  let sequence = 0;
+  const report = (values: Partial<VmStatus>) =>
+    controlPlane.reportStatus(
+      { status: aStatus({ nodeId: "stolen", ...values }), sequence: ++sequence },
+      context.signal,
+    );
+  const large = "x".repeat(nodeShareLimits.recordBytes);
+  await assert.rejects(report({ message: large }), { code: "REQUEST_TOO_LARGE" });
+  const registration = aRegistration({ id: "stolen", acceleratorReason: large });
+  await assert.rejects(controlPlane.register(registration, false), { code: "REQUEST_TOO_LARGE" });
+
+  const orphan = { description: undefined, diskBytes: 0 };
+  const statuses = createStatusRepository(api.store);
+  let revision = 0n;
+  for (let index = 1; index < nodeShareLimits.orphans; index++) {
+    const status = { ...aStatus({ vmId: `vm-${index}`, orphan }), nodeId: "stolen" };
+    revision = (await statuses.report(status, aReportOrder())) ?? assert.fail();
+  }
+  await api.cache.waitForRevision(revision);
+  await report({ vmId: "last", orphan });
+  await waitFor("the last orphan", () => api.cache.snapshot().status("stolen", "last"));
+  await assert.rejects(report({ vmId: "further", orphan }), { code: "QUOTA_EXCEEDED" });
+  await report({ vmId: "last", orphan, message: "it is known, so it may change" });
+  await report({ vmId: "last", orphan, removed: true });
+  await waitFor("the end of that orphan", () => api.cache.snapshot().status("stolen", "last") === undefined);
+  await report({ vmId: "further", orphan });
+});
+
+test("it cannot take the connections of the other nodes", async (context) => {
+  const { transport, startAgent, agentOwner } = await stealAgent(context, {
+    limits: { maximumNodeConnections: 2 / NODE_PART },
+  });
+  const ping = () => outcomeOf(createClient(MachineService, transport()).ping({}));
+  assert.deepEqual([await ping(), await ping()], ["ok", "ok"]);
+  assert.match(await ping(), /^NODE_UNREACHABLE/);
+  await startAgent();
+  assert.match(await agentOwner.run("node list"), /node-2/);
+});
+
+test("it adds text only to the logs of VMs that it has had", async (context) => {
+  const appended: string[] = [];
+  const machines = {
+    ...noMachines,
+    async appendLog(vmId: string) {
+      appended.push(vmId);
+      return [];
+    },
+  };
+  const { api, client } = await stealAgent(context, { machines });
+  const assignment = anAssignment({ vmId: "own", role: "former" });
+  const put = putRecord(assignmentKey("stolen", "own"), assignmentCodec, assignment);
+  await api.cache.waitForRevision((await api.store.transact({ compare: [], success: [put] })).revision);
+  for (const vmId of ["foreign", "own"]) await client(MachineService).appendLog({ vmId, piece: { epoch: 1n } });
+  assert.deepEqual(appended, ["own"]);
+});
+
+test("the calls that it has opened as a server end when it no longer counts as one", async (context) => {
+  const { api, client } = await stealAgent(context);
+  async function register(server: boolean): Promise<void> {
+    const request = { registration: aRegistration({ id: "stolen", server }), instanceId: "first", leaseTtlMs: 60_000 };
+    await api.cache.waitForRevision((await api.nodes.register(request)).revision);
+  }
+  await register(true);
+  const watch = client(VmService, callingAs("owner")).watchVms({})[Symbol.asyncIterator]();
+  await watch.next();
+  await register(false);
+  api.server.recheckCallers();
+  assert.match(await outcomeOf(watch.next()), /^PERMISSION_DENIED.*is not a server/);
 });

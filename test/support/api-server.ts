@@ -15,7 +15,7 @@ import { createAuthorityReplacer } from "#control/access/authority-replacer.ts";
 import { createReplacementRepository } from "#store/repositories/replacement-repository.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
 import { createCertificateIssuer, issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
-import { needsChunk } from "#control/access/node-rights.ts";
+import { hasHadVm, needsChunk } from "#control/access/node-rights.ts";
 import { roleOfKey } from "#control/access/role-of-key.ts";
 import { createMembership, type Membership } from "#control/cluster/membership.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
@@ -161,7 +161,7 @@ export const noPlane = {
   probeChallenges: () => Promise.resolve("it has no proxy"),
 };
 
-export const noPeerRights = { needsChunk: () => false, sendsGuest: () => false };
+export const noPeerRights = { needsChunk: () => false, sendsGuest: () => false, hasLog: async () => false };
 
 export const noDoctor: Doctor = {
   async *diagnose() {
@@ -403,7 +403,11 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     nodeClient: options.nodeClient ?? noNodes,
     planes: options.planes ?? noPlane,
     localPlane: noPlane,
-    peerRights: { ...noPeerRights, needsChunk: (nodeId, sha256) => needsChunk(cache.snapshot(), nodeId, sha256) },
+    peerRights: {
+      ...noPeerRights,
+      needsChunk: (nodeId, sha256) => needsChunk(cache.snapshot(), nodeId, sha256),
+      hasLog: async (nodeId, vmId) => hasHadVm(cache.snapshot(), nodeId, vmId),
+    },
     localMachines: { ...noMachines, ...machines },
     manifests,
     images,

@@ -52,7 +52,7 @@ interface ReadCaller extends Omit<Caller, "listener"> {
 
 /**
  * A caller with an invalid certificate has the rights of an unauthenticated one. Certificates and roles are checked again
- * while the call is open. Who passed it on, and whether that node was a server, counts as it was when the call began.
+ * while the call is open. A call that a server has begun ends when that node no longer counts as one.
  */
 function createCallerReader(
   certified: CertifiedPeer | undefined,
@@ -67,6 +67,11 @@ function createCallerReader(
       const peer: Principal = certified?.principal() ?? { kind: "anonymous" };
       first ??= peer;
       if (first.kind !== "node") return { principal: peer, certificate };
+      // As an agent, it may only go on with what it could begin now.
+      if (first.isServer === true && peer.kind === "node" && peer.isServer !== true) {
+        first = peer;
+        forwarded = undefined;
+      }
       if (request.headers[CALLER_HEADER] === undefined) return { principal: first, certificate };
       forwardedBy = first.nodeId;
       forwarded ??= readForwardedCaller(request, first, policy);

@@ -34,6 +34,7 @@ test("each report in a call has its own trace, number and error, and does not wa
   };
   const handler = createControlPlaneHandler({
     controlPlaneFor: () => ({ reportStatus }) as ControlPlane,
+    cache: { snapshot: () => assert.fail("no report is about an orphan") },
     telemetry,
     clock: createSystemClock(),
   });

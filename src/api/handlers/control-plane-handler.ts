@@ -5,11 +5,15 @@ import { Readable } from "node:stream";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
-import type {
-  ControlPlaneService,
-  ReportStatusRequest,
-  WatchAssignmentsResponseSchema,
+import {
+  ChangeVolumeRequestSchema,
+  type ControlPlaneService,
+  DiskCopyChangeSchema,
+  MigrationEndSchema,
+  type ReportStatusRequest,
+  type WatchAssignmentsResponseSchema,
 } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
+import { NodeRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid, parseVmReference } from "#model/names.ts";
@@ -28,9 +32,12 @@ import { vmStatusMapping } from "#wire/vm-status-codec.ts";
 import { callingNode, callKey, isCalledByServer } from "../call/call.ts";
 import { toConnectError } from "../call/errors.ts";
 import type { ServerPorts } from "../ports.ts";
+import { createNodeShare, type NodeShare } from "./node-share.ts";
 
 type AssignmentMessage = MessageInitShape<typeof WatchAssignmentsResponseSchema>;
-type ControlPlanePorts = Pick<ServerPorts, "controlPlaneFor" | "telemetry" | "clock">;
+type ControlPlanePorts = Pick<ServerPorts, "controlPlaneFor" | "telemetry" | "clock"> & {
+  readonly cache: Pick<ServerPorts["cache"], "snapshot">;
+};
 
 /** Keeps each message of a snapshot well below the clients' limit. */
 const RECORDS_PER_MESSAGE = 500;
@@ -43,7 +50,8 @@ const MAXIMUM_DISK_NAME_LENGTH = 64;
 const INSTANCE_ID = /^[\w-]{1,64}$/;
 
 export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl<typeof ControlPlaneService> {
-  const answerReport = createReportReceiver(ports);
+  const share = createNodeShare(() => ports.cache.snapshot(), ports.clock);
+  const answerReport = createReportReceiver(ports, share);
 
   function portOf(context: HandlerContext, instanceId = ""): ControlPlane {
     return ports.controlPlaneFor(callingNode(context.values), instanceId);
@@ -54,6 +62,7 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
       if (!INSTANCE_ID.test(instanceId)) throw invalid("instanceId", "the instance id is not valid", "Send a UUID.");
       if (registration === undefined) throw invalid("registration", "there is no registration", "Send one.");
       checkNode(context, registration.id, "registration.id");
+      await share.admit(NodeRecordSchema, registration, context);
       const { fenced, ...node } = registrationMapping.fromWire(registration);
       if (node.tunnel !== undefined) requireValidTunnel(node.tunnel, "registration.tunnel");
       requireValidAddresses(node);
@@ -90,15 +99,18 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
     },
     async endMigration({ vmId, epoch, end }, context) {
       if (end === undefined) throw invalid("end", "there is no result", "Send one.");
+      await share.admit(MigrationEndSchema, end, context);
       return { stays: await portOf(context).endMigration(vmId, Number(epoch), migrationEndMapping.fromWire(end)) };
     },
     async changeDiskCopy({ vmId, change }, context) {
       if (change === undefined) throw invalid("change", "there is no change", "Send one.");
       change.differences.splice(MAXIMUM_DIFFERENCES);
       for (const difference of change.differences) difference.disk = difference.disk.slice(0, MAXIMUM_DISK_NAME_LENGTH);
+      await share.admit(DiskCopyChangeSchema, change, context);
       return { accepted: await portOf(context).changeDiskCopy(vmId, diskCopyChangeMapping.fromWire(change)) };
     },
     async changeVolume(request, context) {
+      await share.admit(ChangeVolumeRequestSchema, request, context);
       const change = volumeChangeMapping.fromWire(request);
       if (isAboutVm(change)) parseVmReference(change.vmId);
       return { accepted: await portOf(context).changeVolume(change) };
@@ -107,7 +119,7 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
       return { permitted: await portOf(context).permitJobStart(vmId, instanceId) };
     },
     askRestartTurn: ({ vmId, failedMs }, context) => portOf(context).askRestartTurn(vmId, failedMs),
-    findLogDestination: ({ vmId }, context) => portOf(context).findLogDestination(vmId),
+    findLogDestination: ({ vmId, senderId }, context) => portOf(context).findLogDestination(vmId, senderId),
     async readVmSecrets({ vmId, generation }, context) {
       return { values: await portOf(context).readVmSecrets(vmId, Number(generation)) };
     },
@@ -127,7 +139,7 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
 }
 
 /** Returns a function that stores one status report in its turn, and answers it. */
-function createReportReceiver({ controlPlaneFor, telemetry, clock }: ControlPlanePorts) {
+function createReportReceiver({ controlPlaneFor, telemetry, clock }: ControlPlanePorts, share: NodeShare) {
   /** After the loss of many nodes, thousands of reports arrive at once. */
   const reportTurns = createTurnQueue(clock);
 
@@ -138,6 +150,7 @@ function createReportReceiver({ controlPlaneFor, telemetry, clock }: ControlPlan
     const { order, ...status } = vmStatusMapping.fromWire(record);
     if (order === undefined || order.instanceId === "")
       throw invalid("status.order", "the report has no number", "Number the reports.");
+    await share.admitStatus(record, context);
     const report = { status, sequence: order.sequence };
     await telemetry.tracing.run(traceContextFromMessage(trace), () =>
       controlPlaneFor(callingNode(context.values), order.instanceId).reportStatus(report, context.signal),

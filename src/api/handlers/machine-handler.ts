@@ -33,7 +33,9 @@ export function createMachineHandler(ports: MachinePorts): ServiceImpl<typeof Ma
       const { vmId, ...wanted } = readLogMapping.fromWire(request);
       for await (const chunk of machines.readLog(vmId, wanted, signal)) yield logChunkMapping.toWire(chunk);
     },
-    async appendLog({ vmId, piece }) {
+    async appendLog({ vmId, piece }, { values }) {
+      // After an error, a node that the cluster has forgotten would offer its parts forever.
+      if (!isCalledByServer(values) && !(await peerRights.hasLog(callingNode(values), vmId))) return {};
       const parts = await machines.appendLog(vmId, piece && logPieceMapping.fromWire(piece));
       return { parts: parts.map(logPartMapping.toWire) };
     },

@@ -4,7 +4,7 @@
  */
 import type { Http2Session } from "node:http2";
 import type { Duplex } from "node:stream";
-import { holderOfAddress, itemsOfLargestHolder } from "#base/shares.ts";
+import { createShares, holderOfAddress, itemsOfLargestHolder } from "#base/shares.ts";
 import type { CertifiedPeer } from "./tls-front.ts";
 
 export interface ConnectionLimits {
@@ -29,6 +29,9 @@ export type ConnectionHolder =
 /** Strangers may keep this part of the connections, so that a new caller has the time to show its credentials. */
 export const STRANGERS_CONNECTIONS = 1 / 8;
 
+/** One node gets this part of the connections of nodes. With half of them, it would leave too few for a thousand others. */
+export const NODE_PART = 1 / 16;
+
 export interface HttpConnection {
   /** Undefined if it is not a TCP connection. */
   readonly address: string | undefined;
@@ -38,7 +41,8 @@ export interface HttpConnection {
   /** Identity of the TLS client. Undefined without TLS. */
   certified?: CertifiedPeer;
   session?: Http2Session;
-  isNode: boolean;
+  /** Only the connections of nodes have one. */
+  nodeSlot?: Disposable | undefined;
   activeCalls: number;
   timer?: NodeJS.Timeout;
 }
@@ -50,13 +54,15 @@ export function createHttpConnections(limits: ConnectionLimits, onOverload: (add
   /** The one that has been idle for longest comes first. */
   const connections = new Set<HttpConnection>();
   const emptied: (() => void)[] = [];
+  const nodeShares = createShares(limits.maximumNodeConnections, limits.maximumNodeConnections * NODE_PART);
   let nodeConnections = 0;
   let isDraining = false;
 
   function release(connection: HttpConnection): void {
     clearTimeout(connection.timer);
     if (!connections.delete(connection)) return;
-    if (connection.isNode) nodeConnections--;
+    if (connection.nodeSlot !== undefined) nodeConnections--;
+    connection.nodeSlot?.[Symbol.dispose]();
     if (connections.size === 0) for (const resolve of emptied.splice(0)) resolve();
   }
 
@@ -68,7 +74,7 @@ export function createHttpConnections(limits: ConnectionLimits, onOverload: (add
   /** Otherwise, clients that only hold connections could lock out all others. */
   function makeRoom(): boolean {
     if (connections.size - nodeConnections < limits.maximumConnections) return true;
-    const others = [...connections].filter(({ isNode }) => !isNode);
+    const others = [...connections].filter(({ nodeSlot }) => nodeSlot === undefined);
     const victim = chooseVictim(others, limits.maximumConnections);
     if (victim === undefined) return false;
     refuse(victim);
@@ -97,19 +103,20 @@ export function createHttpConnections(limits: ConnectionLimits, onOverload: (add
         return undefined;
       }
       const holder: ConnectionHolder = { kind: address === undefined ? "owner" : "stranger" };
-      const connection: HttpConnection = { address, holder, socket, isNode: false, activeCalls: 0 };
+      const connection: HttpConnection = { address, holder, socket, activeCalls: 0 };
       connections.add(connection);
       socket.once("close", () => release(connection));
       closeAfter(connection, limits.headerTimeoutMs);
       return connection;
     },
-    /** Counts a connection as one of a node. @returns false if nodes have too many */
-    admitNode(connection: HttpConnection): boolean {
-      if (nodeConnections >= limits.maximumNodeConnections) {
+    /** Counts a connection as one of a node. @returns false if that node has its share already */
+    admitNode(connection: HttpConnection, nodeId: string): boolean {
+      if (!connections.has(connection)) return false;
+      connection.nodeSlot = nodeShares.take(nodeId);
+      if (connection.nodeSlot === undefined) {
         refuse(connection);
         return false;
       }
-      connection.isNode = true;
       nodeConnections++;
       return true;
     },

@@ -15,7 +15,11 @@ import { type CertifiedPeer, createTlsFront } from "./tls-front.ts";
 test("when many nodes give up their calls to a slow server at once, they keep their connections", async (t) => {
   const cluster = await createTrustedCluster("c");
   const [server, client] = [await cluster.node("node-1"), await cluster.node("node-2")];
-  const identify = (): CertifiedPeer => ({ principal: () => ({ kind: "node", nodeId: "node-2" }) });
+  let nodeCount = 0;
+  function identify(): CertifiedPeer {
+    const nodeId = `agent-${++nodeCount}`;
+    return { principal: () => ({ kind: "node", nodeId }) };
+  }
   let overloads = 0;
   const port = await listen(t, {
     tls: createTlsFront({ material: () => server, identify }, [], createMemoryTelemetry().logger),

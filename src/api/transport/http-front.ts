@@ -101,7 +101,7 @@ export function createHttpFront(options: HttpFrontOptions): HttpFront {
 
   function countReset(session: Http2Session): void {
     const connection = bySession.get(session);
-    if (connection === undefined || connection.isNode) return;
+    if (connection === undefined || connection.nodeSlot !== undefined) return;
     const rate = resets.getOrInsertComputed(nameOfHolder(connection.holder), () =>
       createTokenBucket(RESET_BURST, RESETS_PER_SECOND, () => clock.monotonicMs()),
     );
@@ -210,7 +210,8 @@ function negotiate(
       connection.socket = encrypted;
       connection.certified = certified;
       // This only decides which limit of connections applies, so it need not wait for a check.
-      if (nodeIdOf(certified, true) !== undefined && !connections.admitNode(connection)) return;
+      const nodeId = nodeIdOf(certified, true);
+      if (nodeId !== undefined && !connections.admitNode(connection, nodeId)) return;
       readPreface(encrypted, decided);
     });
   });

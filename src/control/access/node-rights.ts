@@ -14,6 +14,14 @@ export function isServer(view: Pick<StoreView, "serverParts" | "node">, nodeId: 
   return part.invitation !== undefined || nowMs < part.changeTimeMs + FORMER_SERVER_MS;
 }
 
+/** Returns whether the node has run the VM or kept its disks, as far as its placement remembers. */
+export function hasHadVm(view: Pick<StoreView, "assignment" | "placements">, nodeId: string, vmId: string): boolean {
+  const { history = [], diskSets = [] } = view.placements.get(vmId)?.value ?? {};
+  return (
+    view.assignment(nodeId, vmId) !== undefined || [...history, ...diskSets].some((each) => each.nodeId === nodeId)
+  );
+}
+
 /** Qualified names of the images of the VMs that the node has, receives, or keeps a copy of. */
 export function imagesOfNode(view: Pick<StoreView, "assignmentsOf">, nodeId: string): ReadonlySet<string> {
   return new Set(

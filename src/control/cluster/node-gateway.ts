@@ -29,7 +29,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { wantedTrust } from "#trust/authority-replacement.ts";
 import { awaitsTrustReport } from "../access/replacement-progress.ts";
-import { imagesOfAssignment, imagesOfNode, isServer } from "../access/node-rights.ts";
+import { hasHadVm, imagesOfAssignment, imagesOfNode, isServer } from "../access/node-rights.ts";
 import { planRestartTurn } from "../liveness/plan-restart-turn.ts";
 import { planLogDestination } from "./plan-log-destination.ts";
 import type { ObjectDelivery } from "../objects/object-delivery.ts";
@@ -198,7 +198,11 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       const { owner } = vm.intent;
       return { hold: owner && planRestartTurn(vm, view.vmsOwnedBy(owner.id), failedMs) };
     },
-    findLogDestination: async (vmId) => planLogDestination(cache.snapshot(), vmId, nodeId),
+    async findLogDestination(vmId, senderId) {
+      const view = cache.snapshot();
+      if (senderId !== undefined && !hasHadVm(view, senderId, vmId)) return { kind: "discard" };
+      return planLogDestination(view, vmId, nodeId);
+    },
     readVmSecrets: async (vmId, generation) => secretsForNode(cache.snapshot(), nodeId, vmId, generation),
     async resolveImage(name) {
       const image = (await needsImage(name)) ? await images.get(name) : undefined;

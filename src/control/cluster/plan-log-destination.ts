@@ -11,7 +11,9 @@ export function planLogDestination(view: StoreView, vmId: string, senderId: stri
   const isLeaving = view.assignment(ownerId, vmId)?.value.role === "former";
   const owner = isLeaving ? undefined : addressOf(view.node(ownerId));
   if (owner !== undefined) return { kind: "owner", address: owner };
-  const others = view.node(senderId)?.draining === true ? view.nodes().filter(({ draining }) => !draining) : [];
+  // The VM's next node takes a log only from a server, or from a node that has had the VM.
+  const relays = view.nodes().filter(({ server, draining }) => server && !draining);
+  const others = view.node(senderId)?.draining === true ? relays : [];
   const relay = others.map(addressOf).find((address) => address !== undefined);
   return relay === undefined ? { kind: "later" } : { kind: "relay", address: relay };
 }

@@ -12,7 +12,7 @@ import { refuseLostSettings } from "#model/secret/lost-settings.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
 import { imageNameOf, type NewVmSpecInput, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import type { VmChanges } from "#model/vm/vm-update.ts";
-import { isSuspended, wantedSettings, withPendingSettings } from "#model/vm/vm-intent.ts";
+import { wantedSettings, withPendingSettings } from "#model/vm/vm-intent.ts";
 import type { Vm, VmIntent, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";

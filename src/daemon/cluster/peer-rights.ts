@@ -6,10 +6,19 @@ import type { PeerRights } from "#api/ports.ts";
 import { needsChunk } from "#control/access/node-rights.ts";
 import type { ServerLink } from "./server-link.ts";
 
-export function createPeerRights(link: Pick<ServerLink, "server">, agent: Pick<Agent, "vms">): PeerRights {
+export function createPeerRights(
+  link: Pick<ServerLink, "server" | "controlPlane">,
+  agent: Pick<Agent, "vms">,
+): PeerRights {
+  const assignmentOf = (vmId: string) => agent.vms.find((vm) => vm.vmId === vmId)?.assignment;
+  const sendsGuest = (nodeId: string, vmId: string): boolean => assignmentOf(vmId)?.migration?.fromNodeId === nodeId;
   return {
     needsChunk: (nodeId, sha256) => link.server !== undefined && needsChunk(link.server.view(), nodeId, sha256),
-    sendsGuest: (nodeId, vmId) =>
-      agent.vms.find((vm) => vm.vmId === vmId)?.assignment?.migration?.fromNodeId === nodeId,
+    sendsGuest,
+    async hasLog(nodeId, vmId) {
+      // The node of a copy gets new output every second, also while no server answers.
+      if (sendsGuest(nodeId, vmId) || assignmentOf(vmId)?.diskCopy?.fromNodeId === nodeId) return true;
+      return (await link.controlPlane.findLogDestination(vmId, nodeId)).kind !== "discard";
+    },
   };
 }
