@@ -4,6 +4,7 @@ import { BlixardError } from "#base/errors.ts";
 import { createFakeControlPlane } from "#test/support/agent-fixtures.ts";
 import { createFailoverControlPlane } from "./failover-control-plane.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
+import { aRegistration } from "#test/support/store-fixtures.ts";
 import { ServerList } from "./server-list.ts";
 
 function aCluster(troubled: readonly string[], refusing: readonly string[] = []) {
@@ -61,6 +62,13 @@ test("a heartbeat is confirmed within a second while any server works, and a sil
   assert.deepEqual(confirmed, ["lease"]);
   await clock.advance(3_000);
   assert.equal(servers.current, "c:1");
+});
+
+test("a registration goes to the server that has confirmed the heartbeat, and not to the silent one", async () => {
+  const { asked, clock, controlPlane } = aCluster(["a:1", "b:1"]);
+  await Promise.all([controlPlane.heartbeat("lease"), clock.advance(1_000)]);
+  await controlPlane.register(aRegistration(), true);
+  assert.equal(asked.at(-1), "c:1");
 });
 
 test("with an external store and many servers, a slow heartbeat goes only to a few of them", async () => {

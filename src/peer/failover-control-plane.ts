@@ -26,6 +26,8 @@ const MAXIMUM_OTHER_SERVERS = 5;
 
 export function createFailoverControlPlane(options: FailoverControlPlaneOptions): ControlPlane {
   const { servers, controlPlaneOf, clock } = options;
+  /** This server has just confirmed a heartbeat that the current one has left unanswered. */
+  let standIn: string | undefined;
 
   /** Makes one attempt, because the agent decides when to retry. */
   async function call<T>(work: (controlPlane: ControlPlane) => Promise<T>, server = servers.current): Promise<T> {
@@ -78,13 +80,17 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
    */
   async function heartbeat(leaseId: string, onLate: OnLate): Promise<LeaseGrant> {
     const { current, all } = servers;
+    standIn = undefined;
     const first = heartbeatAt(current, leaseId, onLate);
     const early = await atMost(clock, heartbeatTiming.askOthersAfterMs, first).catch(rethrowLostLease);
     if (early !== undefined) return early;
     const asked = all.filter((server) => server !== current).slice(0, MAXIMUM_OTHER_SERVERS);
     const others = asked.map((server) => heartbeatAt(server, leaseId, onLate));
     try {
-      return await Promise.any([first, ...others]);
+      const answers = [first, ...others].map(async (grant, index) => [await grant, asked[index - 1]] as const);
+      const [grant, server] = await Promise.any(answers);
+      standIn = server;
+      return grant;
     } catch {
       await Promise.all(others.map((other) => other.catch(rethrowLostLease)));
       return first;
@@ -92,11 +98,15 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
   }
 
   return {
-    register: (registration, fenced, absenceMs) =>
-      findingServers(
-        servers.current,
-        call((controlPlane) => controlPlane.register(registration, fenced, absenceMs)),
-      ),
+    register(registration, fenced, absenceMs) {
+      // No heartbeat is sent meanwhile, so it must not wait for a silent server, such as one whose role is changing.
+      const server = standIn !== undefined && servers.all.includes(standIn) ? standIn : servers.current;
+      standIn = undefined;
+      return findingServers(
+        server,
+        call((controlPlane) => controlPlane.register(registration, fenced, absenceMs), server),
+      );
+    },
     heartbeat: (leaseId, onLate) => findingServers(servers.current, heartbeat(leaseId, onLate)),
     async *watchAssignments(signal) {
       const server = servers.current;

@@ -54,6 +54,21 @@ describe("an agent of a cluster with other nodes", () => {
     controlPlane.heartbeat = punctual.heartbeat;
   });
 
+  test("keeps its guests if a registration takes nearly until their deadline", async (t) => {
+    const { agent, clock, controlPlane, start } = createAgentBench(t);
+    controlPlane.growCluster();
+    controlPlane.changeLease(60_000);
+    await start(anAssignment());
+    await clock.advance(4_000);
+    const punctual = { ...controlPlane };
+    controlPlane.register = (...request) => clock.delay(9_500).then(() => punctual.register(...request));
+    controlPlane.heartbeat = (leaseId) => clock.delay(100).then(() => punctual.heartbeat(leaseId));
+    controlPlane.changeLease(15_000);
+    await clock.advance(60_000);
+    controlPlane.register = punctual.register;
+    assert.deepEqual([agent.vms[0]?.status.state, agent.vms[0]?.status.restarts], ["running", 0]);
+  });
+
   test("keeps its guests for longer with a longer lease, and ends them in time if the answer to a shorter one is lost", async (t) => {
     const bench = createAgentBench(t);
     const { clock, controlPlane } = bench;

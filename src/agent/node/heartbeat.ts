@@ -141,7 +141,9 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     }
     if (misses > 0) telemetry.logger.info(`heartbeats are confirmed again; ${misses} were missed`);
     misses = 0;
-    return untilNextIntervalMs(clock, startMs, intervalMsAfter(last));
+    // A slow registration has used up much of its own deadline.
+    const isOverdue = readUptimeMs() - (last?.sentUptimeMs ?? 0) > intervalMsAfter(last);
+    return isOverdue ? 0 : untilNextIntervalMs(clock, startMs, intervalMsAfter(last));
   }
 
   return {
@@ -196,5 +198,6 @@ function changingPartOf(registration: AgentRegistration): string {
     missingLimits,
     addresses,
     registration.hasFullDisk,
+    registration.etcdVersion,
   ]);
 }
