@@ -6,7 +6,8 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { pidsMentioning, runCli, TestNode, type CliResult } from "#test/support/test-node.ts";
+import { pidsMentioning, runCli, SIMULATED_NODE, TestNode, type CliResult } from "#test/support/test-node.ts";
+import { startExternalEtcd } from "#test/support/external-etcd.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { hasRoot } from "#test/support/capability.ts";
 
@@ -145,4 +146,13 @@ test("all errors of a configuration are reported together", async () => {
   assert.match(result.stderr, /blixard\.toml:2:1/);
   assert.match(result.stderr, /blixard\.toml:3:/);
   assert.match(result.stderr, /blixard\.toml:4:/);
+});
+
+test("an external etcd with the default limit on transactions is refused, with the flag that it needs", async () => {
+  await using etcd = await startExternalEtcd("http", []);
+  const toml = `${SIMULATED_NODE}[store]\nendpoints = ["http://127.0.0.1:${etcd.port}"]\n`;
+  await using node = await TestNode.prepare({ toml });
+  const { exitCode, stderr } = await startAndFail(node);
+  assert.equal(exitCode, 2, stderr);
+  assert.match(stderr, /etcd allows too few operations in one transaction[^]*--max-txn-ops=256/);
 });

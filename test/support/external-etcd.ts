@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { spawnProcess } from "#process/spawn.ts";
+import { MAXIMUM_OPERATIONS } from "#store/kv/key-value-limits.ts";
 import { findTestEtcd } from "./etcd.ts";
 import { loopbackCertificate, loopbackKey } from "./loopback-certificate.ts";
 import { waitFor } from "./wait-for.ts";
@@ -14,7 +15,7 @@ export interface ExternalEtcd extends AsyncDisposable {
 
 export async function startExternalEtcd(
   scheme: "http" | "https",
-  options: readonly string[] = [],
+  options: readonly string[] = [`--max-txn-ops=${MAXIMUM_OPERATIONS}`],
 ): Promise<ExternalEtcd> {
   const folder = await mkdtemp(join(tmpdir(), "blixard-external-"));
   await writeFile(join(folder, "cert.pem"), loopbackCertificate);

@@ -25,6 +25,7 @@ import {
   createInstrumentedKeyValueStore,
   createWatchResumeCounter,
 } from "#store/etcd/client/instrumented-key-value-store.ts";
+import { checkStoreLimits } from "#store/kv/check-store-limits.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
 import { ensureCluster } from "#store/repositories/cluster-repository.ts";
@@ -123,6 +124,7 @@ export async function startStore(
   });
   const store = createSealingStore(raw, keyring);
   clients.started("store client", () => store.close());
+  if (external) await checkStoreLimits(raw, { signal });
   const proposed = { id: environment.clusterId, name: config.cluster.name, createTimeMs: clock.now() };
   const cluster = await ensureCluster(store, proposed, { signal });
   checkCluster(cluster.id, environment);

@@ -8,6 +8,7 @@
  */
 import { type ServiceError, status } from "@grpc/grpc-js";
 import { BlixardError, type BlixardErrorOptions, type ErrorCode } from "#base/errors.ts";
+import { MAXIMUM_OPERATIONS } from "../../kv/key-value-limits.ts";
 
 export interface CallFailure {
   readonly code: ErrorCode;
@@ -55,6 +56,12 @@ const provenRules: readonly Rule[] = [
     hint: "Delete VMs or images that are not needed, or raise the store's quota.",
   },
   { grpc: status.INVALID_ARGUMENT, text: /request is too large/, code: "REQUEST_TOO_LARGE" },
+  {
+    grpc: status.INVALID_ARGUMENT,
+    text: /too many operations in txn request/,
+    code: "CONFIG_INVALID",
+    hint: `Start every member of your etcd with --max-txn-ops=${MAXIMUM_OPERATIONS}.`,
+  },
   { grpc: status.INVALID_ARGUMENT, text: /./, code: "INVALID_ARGUMENT" },
   { grpc: status.OUT_OF_RANGE, text: /compacted|future revision/, code: "STORE_COMPACTED" },
   { grpc: status.NOT_FOUND, text: /requested lease not found/, code: "LEASE_LOST" },
@@ -123,6 +130,7 @@ export function statusNameOf(error: unknown): string | undefined {
 const explanations: Partial<Record<ErrorCode, string>> = {
   STORE_UNAVAILABLE: "the store does not answer",
   QUORUM_LOST: "the servers of the cluster have lost their quorum",
+  CONFIG_INVALID: "etcd allows too few operations in one transaction",
   STORE_FULL: "the store's database is full",
   STORE_COMPACTED: "the revision has been compacted, list again",
   LEASE_LOST: "the lease has expired",
