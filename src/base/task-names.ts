@@ -16,6 +16,7 @@ export type TaskName =
   | "edge_traffic"
   | "egress_rules"
   | "election"
+  | "etcd_version"
   | "floating_address"
   | "guardian"
   | "guest_agent"

@@ -243,7 +243,7 @@ async function startGuests(
   lifecycle: Lifecycle,
   signal: AbortSignal,
 ): Promise<StartedAgent> {
-  const host = await inspectHost(environment);
+  const host = await inspectHost(environment, lifecycle);
   const archive = createNodeArchive(environment);
   const started = await startAgent(environment, { ...parts, host, archive }, lifecycle, signal);
   keepUsage(environment, started.agent.usage.histories, lifecycle);

@@ -1,12 +1,13 @@
 /** Nodes with two real versions of etcd, as on Debian 12 and 13. Their guests are simulated. */
 import assert from "node:assert/strict";
-import { rm, writeFile } from "node:fs/promises";
+import { rm, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { clientOf } from "#test/support/open-calls.ts";
+import { createTestFolder } from "#test/support/test-folder.ts";
 import { runCli, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -37,16 +38,15 @@ async function startCluster(cleanup: AsyncDisposableStack, programs: readonly st
     runOn: (index: number, ...words: string[]) => nodeAt(index).cli([...words, "--config", nodeAt(index).configFile]),
     status,
     waitForTolerance: () => waitFor("three servers", async () => (await status()).toleratedLosses === 1),
-    async install(index: number, etcd: string) {
-      await stopAndInstall(index, etcd);
-      await nodeAt(index).startDaemon();
-    },
   };
 }
 
 test("nodes with an older etcd or none stay agents and say why, and become servers when they get a suitable one", async () => {
   await using cleanup = new AsyncDisposableStack();
-  const cluster = await startCluster(cleanup, [NEW, OLD, "/missing/etcd"]);
+  const folder = await createTestFolder("blixard-etcd-");
+  const [old, missing] = [join(folder, "old"), join(folder, "missing")];
+  await symlink(OLD, old);
+  const cluster = await startCluster(cleanup, [NEW, old, missing]);
 
   const { stdout } = await cluster.nodeAt(0).cli(["cluster", "status"]);
   assert.match(stdout, /no loss: three servers are needed, and some nodes lack a suitable etcd/);
@@ -59,8 +59,8 @@ test("nodes with an older etcd or none stay agents and say why, and become serve
   assert.match(removal.stderr, /no other node can take its place/);
   assert.equal((await cluster.status()).members.length, 1, "no node was invited");
 
-  await cluster.install(1, NEW);
-  await cluster.install(2, NEW);
+  await rm(old);
+  for (const path of [old, missing]) await symlink(NEW, path);
   await cluster.waitForTolerance();
   assert.deepEqual((await cluster.status()).etcdProblems, {});
 

@@ -5,19 +5,17 @@ import { join } from "node:path";
 import { readPressure } from "#agent/node/node-pressure.ts";
 import { measureNodeResources, type MeasuredResources } from "#agent/node/node-resources.ts";
 import { readHostTotals } from "#agent/usage/host-totals.ts";
-import { toBlixardError } from "#base/errors.ts";
-import { formatEtcdVersion } from "#model/cluster/etcd-version.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { measureDiskUsage } from "#process/disk-usage.ts";
-import { findTool } from "#process/find-tool.ts";
 import { readBootId, readUptimeSeconds } from "#process/identity.ts";
-import { readEtcdVersion } from "#store/etcd/member/etcd-version.ts";
 import { planApiAddress, readHostAddresses } from "../addresses/advertised-address.ts";
+import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
+import { followEtcdVersion } from "./follow-etcd-version.ts";
 import { readEarlierUsage } from "./keep-usage.ts";
 import type { NodeHost } from "./start-agent.ts";
 
-export async function inspectHost(environment: StartEnvironment): Promise<NodeHost> {
+export async function inspectHost(environment: StartEnvironment, lifecycle: Lifecycle): Promise<NodeHost> {
   const { config } = environment;
   return {
     resources: await measureResources(environment),
@@ -25,23 +23,13 @@ export async function inspectHost(environment: StartEnvironment): Promise<NodeHo
     // A port that changes with every start is useless for other nodes.
     apiAddress: config.node.bind.port === 0 ? undefined : await planApiAddress(config),
     location: `${readBootId()} ${readDirectoryIdentity(config.node.dataDir) ?? ""}`,
-    etcdVersion: await inspectEtcd(environment),
+    etcdVersion: await followEtcdVersion(environment, lifecycle),
     earlierUsage: await readEarlierUsage(environment),
     readInterfaces: networkInterfaces,
     readPressure,
     readTotals: readHostTotals,
     readUptimeMs: () => readUptimeSeconds() * 1000,
   };
-}
-
-/** An agent runs without etcd. A host that is only too busy to start it may still become a server. */
-async function inspectEtcd({ config, tools, peerListener }: StartEnvironment): Promise<NodeHost["etcdVersion"]> {
-  if (peerListener === undefined) return undefined;
-  try {
-    return formatEtcdVersion(await readEtcdVersion(findTool(config.store.etcdBinary, tools)));
-  } catch (error) {
-    return ["TOOL_MISSING", "TOOL_TOO_OLD"].includes(toBlixardError(error).code) ? "" : undefined;
-  }
 }
 
 async function measureResources({ config }: StartEnvironment): Promise<MeasuredResources> {

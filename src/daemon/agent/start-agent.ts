@@ -50,7 +50,7 @@ export interface NodeHost extends Pick<AgentOptions, "earlierUsage" | "readUptim
   readonly addresses: AgentRegistration["hostAddresses"];
   readonly apiAddress: AgentRegistration["apiAddress"];
   readonly location: string;
-  readonly etcdVersion?: AgentRegistration["etcdVersion"];
+  readonly etcdVersion?: () => AgentRegistration["etcdVersion"];
   readonly readInterfaces: typeof networkInterfaces;
   readonly readPressure: NodeMetricsOptions["readPressure"];
   readonly readTotals: AgentOptions["readHostTotals"];
@@ -161,7 +161,7 @@ function registrationOf(
     publicAddress: planPublicAddress(config),
     metrics: environment.metricsEndpoint,
     peerUrl: peerListener && peerUrlOf(peerListener),
-    etcdVersion: host.etcdVersion,
+    etcdVersion: host.etcdVersion?.(),
     location: host.location,
   };
 }

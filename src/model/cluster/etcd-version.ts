@@ -38,4 +38,5 @@ export function canJoin(version: EtcdVersion | undefined, cluster: EtcdVersion |
   return version.major === cluster.major && [0, 1].includes(version.minor - cluster.minor);
 }
 
-export const ETCD_FIX = "Install a suitable etcd or set store.etcd_binary, and restart the node.";
+export const ETCD_FIX =
+  "Install a suitable etcd, which the node notices within seconds. Or set store.etcd_binary, and restart the node.";

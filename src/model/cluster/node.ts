@@ -66,7 +66,7 @@ export interface NodeRegistration {
   readonly fenced: boolean;
   /** Peer address of the node's consensus member, existing or not. Undefined: the node cannot have one. */
   readonly peerUrl: string | undefined;
-  /** The version of its etcd program when the daemon started. Empty: it has no usable one. Absent: unknown. */
+  /** The version of its etcd program. Empty: it has no usable one. Absent: unknown. */
   readonly etcdVersion?: string | undefined;
   /** IPv4 addresses of the machine when the daemon started, for published ports. Empty: any address, or unknown. */
   readonly hostAddresses: readonly string[];
