@@ -121,6 +121,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   web: ["model", "kinds", "wire", "view", "api/call/errors.ts", "api/call/write-response.ts", "gen/api"],
   cli: [
     "peer/expect-agent.ts",
+    "peer/silence.ts",
     "model",
     "kinds",
     "trace",

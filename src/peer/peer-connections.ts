@@ -14,7 +14,6 @@ import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { rpcClient } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
-import { afterSilence } from "#base/silence.ts";
 import { expireTimeOf } from "#trust/certificate-renewer.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
@@ -24,6 +23,7 @@ import type { TrustMaterial } from "#trust/trust-material.ts";
 import type { TrustedConnections } from "#trust/trusted-connections.ts";
 import { createNodeClient, fromRpcError } from "#wire/rpc-error.ts";
 import { type CallPool, type CallSession, createCallPool } from "./call-pool.ts";
+import { afterSilence } from "./silence.ts";
 
 export interface PeerConnectionsOptions {
   readonly clusterId: string;

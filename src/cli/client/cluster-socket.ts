@@ -6,7 +6,7 @@ import { connect, type TLSSocket } from "node:tls";
 import type { Interceptor } from "@connectrpc/connect";
 import { BlixardError, messageOf } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
-import { afterSilence } from "#base/silence.ts";
+import { afterSilence } from "#peer/silence.ts";
 import { signCalls } from "#trust/call-proof.ts";
 import { COMMON_SERVER_NAME, hasMark, hasMarkedAuthority } from "#trust/certificates.ts";
 import { describeExpiry, isIssuedBy, splitCertificates } from "#trust/identify-peer.ts";
