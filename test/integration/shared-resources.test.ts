@@ -28,7 +28,7 @@ import { keptLogLimits } from "#model/log/kept-logs.ts";
 import { defaultQuotas } from "#model/quota.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import { traceRuleLimits } from "#model/telemetry/trace-rule.ts";
-import { nodeShareLimits } from "#api/handlers/node-share.ts";
+import { nodeShareLimits } from "#store/writes/node-share.ts";
 import { shareOf } from "#network/proxy/plan-configuration.ts";
 import { planReplacedLimits } from "#network/proxy/plan-replacement.ts";
 import { samplingLimit } from "#network/proxy/plan-telemetry.ts";

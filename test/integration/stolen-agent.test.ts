@@ -6,7 +6,7 @@ import { test, type TestContext } from "node:test";
 import { create, type DescMethod, type DescService } from "@bufbuild/protobuf";
 import { createClient, type Interceptor, type StreamRequest, type Transport } from "@connectrpc/connect";
 import { apiServices } from "#api/api-services.ts";
-import { nodeShareLimits } from "#api/handlers/node-share.ts";
+import { nodeShareLimits } from "#store/writes/node-share.ts";
 import { NODE_PART } from "#api/transport/http-connections.ts";
 import { openContextFiles } from "#cli/client/contexts.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";

@@ -10,16 +10,17 @@ import {
   type ControlPlaneService,
   DiskCopyChangeSchema,
   MigrationEndSchema,
+  RegisterNodeRequestSchema,
   type ReportStatusRequest,
   type WatchAssignmentsResponseSchema,
 } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
-import { NodeRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid, parseVmReference } from "#model/names.ts";
 import { isAboutVm } from "#disks/rules/vm-volumes.ts";
 import { createTurnQueue } from "#base/turns.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
+import { createNodeShare, type NodeShare } from "#store/writes/node-share.ts";
 import { parseServerAddress } from "#trust/invitation.ts";
 import { diskCopyChangeMapping, migrationEndMapping, volumeChangeMapping } from "#wire/report-codec.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
@@ -32,7 +33,6 @@ import { vmStatusMapping } from "#wire/vm-status-codec.ts";
 import { callingNode, callKey, isCalledByServer } from "../call/call.ts";
 import { toConnectError } from "../call/errors.ts";
 import type { ServerPorts } from "../ports.ts";
-import { createNodeShare, type NodeShare } from "./node-share.ts";
 
 type AssignmentMessage = MessageInitShape<typeof WatchAssignmentsResponseSchema>;
 type ControlPlanePorts = Pick<ServerPorts, "controlPlaneFor" | "telemetry" | "clock"> & {
@@ -58,11 +58,12 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
   }
 
   return {
-    async registerNode({ instanceId, registration, absenceMs }, context) {
+    async registerNode(request, context) {
+      const { instanceId, registration, absenceMs } = request;
       if (!INSTANCE_ID.test(instanceId)) throw invalid("instanceId", "the instance id is not valid", "Send a UUID.");
       if (registration === undefined) throw invalid("registration", "there is no registration", "Send one.");
       checkNode(context, registration.id, "registration.id");
-      await share.admit(NodeRecordSchema, registration, context);
+      await share.admit(RegisterNodeRequestSchema, request, writerOf(context));
       const { fenced, ...node } = registrationMapping.fromWire(registration);
       if (node.tunnel !== undefined) requireValidTunnel(node.tunnel, "registration.tunnel");
       requireValidAddresses(node);
@@ -99,18 +100,18 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
     },
     async endMigration({ vmId, epoch, end }, context) {
       if (end === undefined) throw invalid("end", "there is no result", "Send one.");
-      await share.admit(MigrationEndSchema, end, context);
+      await share.admit(MigrationEndSchema, end, writerOf(context));
       return { stays: await portOf(context).endMigration(vmId, Number(epoch), migrationEndMapping.fromWire(end)) };
     },
     async changeDiskCopy({ vmId, change }, context) {
       if (change === undefined) throw invalid("change", "there is no change", "Send one.");
       change.differences.splice(MAXIMUM_DIFFERENCES);
       for (const difference of change.differences) difference.disk = difference.disk.slice(0, MAXIMUM_DISK_NAME_LENGTH);
-      await share.admit(DiskCopyChangeSchema, change, context);
+      await share.admit(DiskCopyChangeSchema, change, writerOf(context));
       return { accepted: await portOf(context).changeDiskCopy(vmId, diskCopyChangeMapping.fromWire(change)) };
     },
     async changeVolume(request, context) {
-      await share.admit(ChangeVolumeRequestSchema, request, context);
+      await share.admit(ChangeVolumeRequestSchema, request, writerOf(context));
       const change = volumeChangeMapping.fromWire(request);
       if (isAboutVm(change)) parseVmReference(change.vmId);
       return { accepted: await portOf(context).changeVolume(change) };
@@ -150,7 +151,7 @@ function createReportReceiver({ controlPlaneFor, telemetry, clock }: ControlPlan
     const { order, ...status } = vmStatusMapping.fromWire(record);
     if (order === undefined || order.instanceId === "")
       throw invalid("status.order", "the report has no number", "Number the reports.");
-    await share.admitStatus(record, context);
+    await share.admitStatus(record, writerOf(context));
     const report = { status, sequence: order.sequence };
     await telemetry.tracing.run(traceContextFromMessage(trace), () =>
       controlPlaneFor(callingNode(context.values), order.instanceId).reportStatus(report, context.signal),
@@ -170,6 +171,10 @@ function createReportReceiver({ controlPlaneFor, telemetry, clock }: ControlPlan
       return { error: detail, errorMessage: failure.rawMessage };
     }
   };
+}
+
+function writerOf({ values, signal }: HandlerContext) {
+  return { nodeId: callingNode(values), signal };
 }
 
 /** In a long call, the node's certificate may have expired since the last request. */

@@ -1,13 +1,11 @@
 /** Keeps what one node writes within its share of the store, because an agent is not trusted. */
 import { type DescMessage, type MessageShape, toBinary } from "@bufbuild/protobuf";
-import type { HandlerContext } from "@connectrpc/connect";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { VmStatusRecordSchema, type VmStatusRecord } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { Orphan, StoreView } from "#store/cache/store-view.ts";
-import { createWriteRates } from "#store/writes/write-rates.ts";
 import { vmStatusMapping } from "#wire/vm-status-codec.ts";
-import { callingNode } from "../call/call.ts";
+import type { Orphan, StoreView } from "../cache/store-view.ts";
+import { createWriteRates } from "./write-rates.ts";
 
 export const nodeShareLimits = {
   /** This limits a registration, and a report that is not about an orphan. Real ones have a few KiB. */
@@ -16,11 +14,16 @@ export const nodeShareLimits = {
   orphanBytes: 64 * 2 ** 20,
 } as const;
 
+interface Writer {
+  readonly nodeId: string;
+  readonly signal: AbortSignal;
+}
+
 export interface NodeShare {
   /** Resolves when it may be stored. @throws BlixardError REQUEST_TOO_LARGE */
-  admit<S extends DescMessage>(schema: S, message: MessageShape<S>, context: HandlerContext): Promise<void>;
+  admit<S extends DescMessage>(schema: S, message: MessageShape<S>, writer: Writer): Promise<void>;
   /** @throws BlixardError REQUEST_TOO_LARGE, QUOTA_EXCEEDED */
-  admitStatus(status: VmStatusRecord, context: HandlerContext): Promise<void>;
+  admitStatus(status: VmStatusRecord, writer: Writer): Promise<void>;
 }
 
 export function createNodeShare(view: () => Pick<StoreView, "orphans">, clock: Clock): NodeShare {
@@ -42,20 +45,20 @@ export function createNodeShare(view: () => Pick<StoreView, "orphans">, clock: C
     });
   }
 
-  const admit: NodeShare["admit"] = async (schema, message, { values, signal }) => {
+  const admit: NodeShare["admit"] = async (schema, message, { nodeId, signal }) => {
     const { length } = toBinary(schema, message);
     if (length > nodeShareLimits.recordBytes)
       throw new BlixardError("REQUEST_TOO_LARGE", `a ${schema.name} of ${length} bytes is too large for the store`);
-    await awaitRate(callingNode(values), length, signal);
+    await awaitRate(nodeId, length, signal);
   };
 
   return {
     admit,
-    async admitStatus(status, context) {
-      if (status.orphan === undefined) return admit(VmStatusRecordSchema, status, context);
-      const nodeId = callingNode(context.values);
+    async admitStatus(status, writer) {
+      if (status.orphan === undefined) return admit(VmStatusRecordSchema, status, writer);
+      const { nodeId, signal } = writer;
       const { length } = toBinary(VmStatusRecordSchema, status);
-      await awaitRate(nodeId, length, context.signal);
+      await awaitRate(nodeId, length, signal);
       if (!status.removed) requireRoom(nodeId, status.vmId, length);
     },
   };
