@@ -1,9 +1,14 @@
 /** Marks the authorities of a cluster that release 0.1.0 has created. `trust/certificates.ts` explains the marks. */
+import type { AuthorityState } from "#model/access/authority.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";
 import type { AccessRepository } from "#store/repositories/access-repository.ts";
 import { hasMarkedAuthority, markAuthority } from "#trust/certificates.ts";
 import { isServer } from "./node-rights.ts";
+
+export function areMarked({ nodes }: AuthorityState): boolean {
+  return nodes.every(({ certificatePem }) => hasMarkedAuthority(certificatePem));
+}
 
 /** Does nothing while a server would be taken for an agent. Call it again later, also after a conflict. */
 export async function markAuthorities(
@@ -12,13 +17,11 @@ export async function markAuthorities(
   clusterId: string,
   options?: CallOptions,
 ): Promise<void> {
-  if (view.authorities.nodes.every(({ certificatePem }) => hasMarkedAuthority(certificatePem))) return;
+  if (areMarked(view.authorities)) return;
   const servers = view.nodes().filter(({ id, removed }) => !removed && isServer(view, id, Infinity));
   if (servers.length === 0 || servers.some(({ marksCertificates }) => marksCertificates !== true)) return;
   const previous = await repository.authorities(options);
-  if (previous === undefined || previous.value.replacement !== undefined) return;
-  const { nodes } = previous.value;
-  if (nodes.every(({ certificatePem }) => hasMarkedAuthority(certificatePem))) return;
-  const marked = await Promise.all(nodes.map((authority) => markAuthority(authority, clusterId)));
+  if (previous === undefined || previous.value.replacement !== undefined || areMarked(previous.value)) return;
+  const marked = await Promise.all(previous.value.nodes.map((authority) => markAuthority(authority, clusterId)));
   await repository.setAuthorities({ previous, next: { ...previous.value, nodes: marked } }, options);
 }

@@ -1,6 +1,10 @@
-/** Keeps this server's member on the authorities for peers that the store names, and reports that during a replacement. */
+/**
+ * Keeps this server's member on the authorities for peers that the store names, and reports that during a replacement.
+ * After an upgrade, it also marks the authority for nodes.
+ */
 import type { Repetition } from "#base/tasks.ts";
 import type { WakeSignal } from "#base/wake-signal.ts";
+import { areMarked } from "#control/access/mark-authorities.ts";
 import { fulfils } from "#model/cluster/held-trust.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ReloadAuthorities } from "#store/etcd/member/authority-reloader.ts";
@@ -22,6 +26,7 @@ export interface PeerAuthoritiesOptions extends ServerAccess {
 }
 
 const INTERVAL_MS = 60_000;
+const UPGRADE_INTERVAL_MS = 5_000;
 const BUSY_INTERVAL_MS = 1_000;
 
 export function followPeerAuthorities(
@@ -52,12 +57,14 @@ export function followPeerAuthorities(
     if (authorities.peers.length === 0) return BUSY_INTERVAL_MS;
     await replacer.tendKey(authorities, { signal });
     await options.markAuthorities(signal);
-    if (reload === undefined) return replacement === undefined ? INTERVAL_MS : BUSY_INTERVAL_MS;
+    // Nothing wakes this task when the last server of release 0.1.0 is upgraded.
+    const restMs = areMarked(authorities) ? INTERVAL_MS : UPGRADE_INTERVAL_MS;
+    if (reload === undefined) return replacement === undefined ? restMs : BUSY_INTERVAL_MS;
     if (!fulfils(heldTrust(renewer.material), wantedTrust(authorities, "peers"))) await updateFiles(signal);
     const held = heldTrust(renewer.material);
     // Without a key that they trust, a new member cannot finish joining before the others have restarted.
     const isInUse = await reload(signal, replacement?.hasLostKey);
-    if (replacement === undefined) return INTERVAL_MS;
+    if (replacement === undefined) return restMs;
     if (isInUse && !fulfils(reported, held)) await membership.reportTrust(nodeId, "memberTrust", held, { signal });
     return BUSY_INTERVAL_MS;
   });
