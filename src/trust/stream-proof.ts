@@ -9,7 +9,7 @@
  */
 import { hash, type KeyObject, randomBytes, sign, verify } from "node:crypto";
 import { once } from "node:events";
-import { type DescMessage, type DescMethod, type Message, toBinary } from "@bufbuild/protobuf";
+import { type DescMessage, type DescMethod, fromBinary, type Message, toBinary } from "@bufbuild/protobuf";
 
 type ProvedMessage = Message & { readonly proof?: Uint8Array };
 
@@ -39,13 +39,18 @@ export function signMessages(
     async next() {
       const current = ahead ?? (await messages.next());
       if (current.done === true) return current;
-      ahead = hasLastMessage(method) ? await messages.next() : undefined;
+      let message = current.value;
+      if (hasLastMessage(method)) {
+        // The source may fill the same buffer again for its next message.
+        message = fromBinary(method.input, toBinary(method.input, message));
+        ahead = await messages.next();
+      }
       const isLast = ahead?.done === true;
       const rest =
         firstDigest === undefined
           ? randomBytes(NONCE_BYTES)
-          : sign("sha256", signedText(firstDigest, ++position, isLast, method, current.value), key);
-      const value = { ...current.value, proof: Buffer.concat([Uint8Array.of(Number(isLast)), rest]) };
+          : sign("sha256", signedText(firstDigest, ++position, isLast, method, message), key);
+      const value = { ...message, proof: Buffer.concat([Uint8Array.of(Number(isLast)), rest]) };
       firstDigest ??= digestOf(method.input, value);
       return { value };
     },
