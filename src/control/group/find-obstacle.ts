@@ -20,7 +20,7 @@ import { isRefusal } from "../owner/owner-writes.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { createRoomCheck } from "../vm/plan-vm-update.ts";
-import { isCounted, isServing, isStopping, type Member, nodeOf } from "./members.ts";
+import { isCounted, isServing, isSteady, isStopping, type Member, nodeOf } from "./members.ts";
 import { splitByVersion } from "./plan-members.ts";
 import type { Obstacle, Reason } from "./release-failure.ts";
 
@@ -73,6 +73,31 @@ export function mustMakeRoom(
   if ((hasQuota && !fresh.some(isUnplaced)) || !old.every(isDown)) return false;
   if (old.length === 0 && members.some(isStopping)) return true;
   return whyNoSuccessor(view, project, version, findReplaced(old), hasQuota) === undefined;
+}
+
+/**
+ * Returns a member of a failed version that keeps the room or the quota from the good one. One goes at a time, and only
+ * while all good members that have a node serve: the good version may no longer work.
+ * @param refusal the admission has refused a member of the good version
+ */
+export function findMemberInTheWay(
+  view: StoreView,
+  group: ObjectOf<Group>,
+  members: readonly Member[],
+  refusal: Reason | undefined,
+): Member | undefined {
+  const good = goodOf(group);
+  if (good === undefined || members.some(isStopping) || members.filter(isServing).length < 2) return undefined;
+  const { own, others } = splitByVersion(members, good.number);
+  const hasQuota = refusal?.reason !== "quota_exceeded";
+  const hasWaited = (member: Member): boolean => isUnplaced(member) && member.phaseMs >= STEADY_MS;
+  if ((hasQuota && !own.some(hasWaited)) || !own.every((member) => isSteady(member) || hasWaited(member)))
+    return undefined;
+  const fitsWithout = (vm: Vm | undefined): boolean =>
+    whyNoSuccessor(view, group.metadata.project, good, vm, hasQuota) === undefined;
+  // The member before may just have freed its room.
+  if (others.length === 0 || fitsWithout(undefined)) return undefined;
+  return others.find((member) => isServing(member) && fitsWithout(member.vm));
 }
 
 function isUnplaced({ phase }: Member): boolean {

@@ -10,7 +10,7 @@ import { membersWithServices } from "#kinds/declared/network/vm-services.ts";
 import { standingOf } from "#model/network/serving.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { awaitsSuccessor } from "../moves/successor.ts";
-import { findObstacle, mustMakeRoom } from "./find-obstacle.ts";
+import { findMemberInTheWay, findObstacle, mustMakeRoom } from "./find-obstacle.ts";
 import { followMember, isServing, type Member } from "./members.ts";
 import type { Obstacle, Reason } from "./release-failure.ts";
 
@@ -30,6 +30,8 @@ export interface GroupWatch {
   readonly refusal: Reason | undefined;
   /** An old member stops first, whatever the surge is. */
   readonly makesRoom: boolean;
+  /** It stops although the group needs it, because the good version cannot come back beside it. */
+  readonly inTheWay: Member | undefined;
   readonly stateMs: number;
   readonly blockedMs: number;
   readonly seenAtMs: number;
@@ -54,7 +56,8 @@ export function watchGroup(
     ...followMember(known.get(vm.intent.id), vm, standingOf(vm, services), elapsedMs),
     awaitsSuccessor: awaitsSuccessor(view, vm),
   }));
-  const [newest] = assignedOf(group).versions;
+  const { versions, goodVersion } = assignedOf(group);
+  const [newest] = versions;
   const before = earlier && assignedOf(earlier.group).versions[0];
   const same =
     before?.number === newest?.number && before?.release?.state === newest?.release?.state ? earlier : undefined;
@@ -70,6 +73,7 @@ export function watchGroup(
     refusal,
     refusals,
     makesRoom: newest !== undefined && isInProgress(newest) && mustMakeRoom(view, group, newest, members, refusal),
+    inTheWay: isInProgress(newest) ? undefined : findMemberInTheWay(view, group, members, refusals.get(goodVersion)),
     stateMs: same === undefined ? 0 : same.stateMs + elapsedMs,
     blockedMs: staysBlocked ? same.blockedMs + elapsedMs : 0,
     seenAtMs: nowMs,

@@ -33,6 +33,7 @@ export interface GroupFacts extends Pick<
   readonly group: ObjectOf<Group>;
   readonly time: Timestamp;
   readonly makesRoom: boolean;
+  readonly inTheWay?: Member | undefined;
   readonly round?: Round | undefined;
 }
 
@@ -54,11 +55,12 @@ export interface GroupPlan extends MemberChanges {
 }
 
 export function planGroup(facts: GroupFacts): GroupPlan {
-  const { members } = facts;
+  const { members, inTheWay } = facts;
   const judged = { ...facts.group, assigned: withRound(facts) };
   const group = { ...judged, assigned: withNextState({ ...facts, group: judged }) };
   const rejected = group.assigned.versions.filter(hasEndedAtCanary).map(({ number }) => number);
-  const changes = planMembers({ ...goalOf({ ...facts, group }), rejected }, members);
+  const usual = planMembers({ ...goalOf({ ...facts, group }), rejected }, members);
+  const changes = inTheWay === undefined || usual.remove.length > 0 ? usual : { ...usual, remove: [inTheWay] };
   const kept = [...new Set(members.filter(isCounted)).difference(new Set(changes.remove))];
   return {
     ...changes,

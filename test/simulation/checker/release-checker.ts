@@ -1,6 +1,6 @@
 /**
  * Checks the promises of groups at every change of the store: a version has one canary, a bad one gets no further, and a
- * group never stops a member that it needs.
+ * group never stops a member that it needs, unless its version has failed and the good one needs its room.
  */
 import { type Group, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
@@ -16,12 +16,14 @@ import { programOf } from "../world/programs.ts";
 const LAG_MS = 20_000;
 /** In this time, a bad program shows its fault, even if its node is silent for a while. */
 const SUFFICIENT_CANARY_MS = 60_000;
+const ENDS = new Set<ReleaseState | undefined>([ReleaseState.FAILED, ReleaseState.CANCELLED]);
 
 /** @param areGuestsSpared no fault makes a good program fail, so its release must not fail either */
 export function checkReleases(cluster: SimulatedCluster, { areGuestsSpared = false } = {}): void {
   const { history, scheduler } = cluster;
   const earlier = new Map<string, { readonly group: ObjectOf<Group>; readonly serving: readonly Vm[] }>();
   const servedUntilMs = new Map<string, Map<string, number>>();
+  const crampedUntilMs = new Map<string, number>();
 
   function checkStops(group: ObjectOf<Group>, members: readonly Vm[]): void {
     const { id, name } = group.metadata;
@@ -39,7 +41,13 @@ export function checkReleases(cluster: SimulatedCluster, { areGuestsSpared = fal
       assignedOf(group).versions.some(
         (each) => each.number === intent.owner?.version && !isInProgress(each) && !hasPassedCanary(each),
       );
-    const needed = stopped.find((vm) => hadServed(vm) && !(left > 0 && isRejected(vm)));
+    if (assignedOf(group).problem !== "" || members.some(lacksRoom)) crampedUntilMs.set(id, scheduler.nowMs);
+    const isInTheWay = ({ intent }: Vm): boolean =>
+      scheduler.nowMs - (crampedUntilMs.get(id) ?? -Infinity) <= LAG_MS &&
+      assignedOf(group).versions.some(
+        ({ number, release }) => number === intent.owner?.version && ENDS.has(release?.state),
+      );
+    const needed = stopped.find((vm) => hadServed(vm) && !(left > 0 && (isRejected(vm) || isInTheWay(vm))));
     if (needed !== undefined && left < Math.min(minimumOf(before), minimumOf(group)))
       history.violate(`group ${name} has stopped ${needed.intent.name}, although only ${left} others serve`, id);
   }
@@ -87,6 +95,10 @@ export function serves({ intent, placement, status }: Vm): boolean {
     placement?.isLeaving === false &&
     status.observedRestartGeneration >= intent.restartGeneration;
   return isUp && staysUp && (status.checks ?? []).every(({ isPassing }) => isPassing);
+}
+
+function lacksRoom({ placement, status }: Vm): boolean {
+  return placement?.nodeId === undefined || status.state === "lost";
 }
 
 function minimumOf(group: ObjectOf<Group>): number {

@@ -1,6 +1,7 @@
 /** Releases that meet other things: services that change, members that are missing, and a file that goes back. */
 import assert from "node:assert/strict";
 import { ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
+import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { EMPTY } from "#runtime/simulated/simulated-host.ts";
@@ -211,6 +212,22 @@ scenario("with more surge than room, a release takes its room step by step", ALO
   await web.expectSuccess();
   assert.equal(web.fewestServing, 7);
 });
+
+for (const lack of ["room", "quota"]) {
+  scenario(`a group goes back member by member if a new count leaves it no ${lack}`, ALONE, async (scene) => {
+    // The node has room for 8 of them.
+    const web = await startWeb(scene, { count: 4, canary: {} }, { vcpus: 2 });
+    if (lack === "quota") await scene.client(ProjectService).updateProject({ name: "default", spec: { maxVms: 8 } });
+    await web.release("good");
+    await web.untilServing(2, 3);
+    await web.update({ count: 12 });
+    assert.equal((await web.untilEnded()).state, ReleaseState.FAILED);
+    web.fewestServing = Infinity;
+    await scene.pass(300_000);
+    assert.deepEqual([web.members(2).length, web.fewestServing], [0, 7]);
+    await web.untilServing(1, 8);
+  });
+}
 
 scenario("a liveness check that fails first does not delay the end of a release", ALONE, async (scene) => {
   const web = await startWeb(scene, { count: 1 });
