@@ -1,11 +1,11 @@
 /** Consoles and channels of guests under a real guardian, with small programs instead of QEMU. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFile, readdir, stat, writeFile } from "node:fs/promises";
+import { readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { listSegments, readSerialTail } from "#guardian/serial-log.ts";
-import { contentOf, outputOf, parseFrames } from "#model/log/log-frames.ts";
+import { contentOf, encodeOutput, outputOf, parseFrames } from "#model/log/log-frames.ts";
 import { useGuardianBench } from "#test/support/guardian-bench.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -45,6 +45,19 @@ describe("under a guardian", () => {
       // The empty frame keeps readers from joining the last words with the next boot.
       assert.deepEqual(texts, ["output login: ", "record paid", "output bye", "output "]);
       assert.ok(frames.every(({ timeMs }) => startTimeMs <= timeMs && timeMs <= Date.now()));
+    });
+
+    it("are counted once if their log cannot be written", async () => {
+      const { client } = await ensure();
+      const command = await guest("vm-a", "read line; echo lost");
+      const { vmId, logDir, instanceId } = command;
+      await client.spawn(command);
+      const { socket } = await client.openSerial({ vmId, logDir, instanceId });
+      await rm(logDir, { recursive: true });
+      socket.write("\n");
+      await exitOf(instanceId);
+      const bytes = encodeOutput(Date.now(), Buffer.from("lost\n")).length;
+      assert.deepEqual([await client.takeLostBytes(), await client.takeLostBytes()], [bytes, 0]);
     });
 
     it("end with the instance, while readers of the log continue with the next one", async () => {

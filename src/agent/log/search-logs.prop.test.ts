@@ -162,6 +162,16 @@ describe("the logs of deleted VMs", () => {
     assert.deepEqual([await read(), await logFiles.vmIds()], [[], []]);
   });
 
+  test("are reached with `until`, even if there are more newer ones than a query reads", async (t) => {
+    const { write, remove, read, clock } = aNode(t);
+    const startMs = clock.now();
+    for (let run = 0; run < 30; run++) {
+      write(`${run}`, `run ${run}`, clock.now());
+      await remove(`${run}`);
+    }
+    assert.deepEqual(await read({ untilMs: startMs + 1 }), ["run 0", "run 1"]);
+  });
+
   test("of a job expire later", async (t) => {
     const { write, remove, read, clock } = aNode(t, { ageMs: 3_600_000, jobAgeMs: 7_200_000 });
     write("a", "last");

@@ -2,7 +2,7 @@
 import type { Clock } from "#base/clock.ts";
 import { createSlots } from "#base/slots.ts";
 import { createTurns, type Turns } from "#base/turns.ts";
-import { chooserOf } from "#model/log/kept-logs.ts";
+import { chooserOf, type FormerVm } from "#model/log/kept-logs.ts";
 import { entriesOfFrame, matcherOf, noticeOfGap } from "#model/log/log-entries.ts";
 import { createPageBuilder, createPageRoom } from "#model/log/log-page.ts";
 import type { LogBatch, LogPage, LogQuery, NodeLogPage, PresentVm } from "#model/log/log-query.ts";
@@ -32,9 +32,12 @@ export function createLogSearch({ logFiles, logs, clock }: LogSearchOptions): Se
   async function chooseDeleted({ projectId, present, deleted, deletedLimit, filter }: LogQuery) {
     const all = deleted === undefined ? [] : (await logs.deletedVms(projectId)).filter(chooserOf(deleted));
     const presentIds = new Set(present.map(({ id }) => id));
+    // If there are too many, those count that have ended nearest to the end of the period. So `until` reaches every VM.
+    const distanceOf = ({ leaveTimeMs }: FormerVm): number =>
+      filter.untilMs === 0 ? -leaveTimeMs : Math.abs(leaveTimeMs - filter.untilMs);
     const wanted = all
       .filter(({ id, leaveTimeMs }) => !presentIds.has(id) && leaveTimeMs >= filter.sinceMs)
-      .toSorted((one, other) => other.leaveTimeMs - one.leaveTimeMs)
+      .toSorted((one, other) => distanceOf(one) - distanceOf(other))
       .map(({ id, name, owner }): PresentVm => ({ id, name, version: owner?.version ?? 0, earlier: [] }))
       .filter(({ version }) => filter.version === 0 || version === filter.version);
     const vms = wanted.slice(0, deletedLimit);

@@ -32,9 +32,9 @@ export function attributesText({ attributes }: LogEntry): string {
 
 export function describeLacks({ silentNodeIds, omittedVmCount }: ReadLogsResponse): readonly string[] {
   const nodes = someNames(silentNodeIds, 5);
-  const vms = countText(omittedVmCount, "older VM");
+  const vms = countText(omittedVmCount, "VM");
   return [
     ...(silentNodeIds.length > 0 ? [`Lines may be missing, because ${nodes} did not answer.`] : []),
-    ...(omittedVmCount > 0 ? [`The logs of ${vms} are left out. Choose a version, a run or one VM.`] : []),
+    ...(omittedVmCount > 0 ? [`The logs of ${vms} are left out. Choose a version, a run or one VM, or an earlier time with --until.`] : []),
   ];
 }

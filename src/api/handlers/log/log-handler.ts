@@ -97,10 +97,12 @@ async function searchNodes(
   common: Pick<LogQuery, "projectId" | "filter" | "cursor" | "pageSize">,
   signal: AbortSignal,
 ) {
-  const { version } = common.filter;
+  const { version, untilMs } = common.filter;
+  // If there are too many, those that were created after the period are left out first.
+  const isLate = ({ intent }: Vm): number => Number(untilMs !== 0 && intent.createTimeMs > untilMs);
   const wanted = vms
     .filter(({ intent }) => version === 0 || intent.owner?.version === version)
-    .toSorted((one, other) => other.intent.createTimeMs - one.intent.createTimeMs);
+    .toSorted((one, other) => isLate(one) - isLate(other) || other.intent.createTimeMs - one.intent.createTimeMs);
   const vmsByNode = Map.groupBy(wanted.slice(0, logQueryLimits.presentVms), lastNodeOf);
   // Any node may have the log of a deleted VM.
   const nodes = ports.cache.snapshot().nodes();

@@ -217,7 +217,7 @@ export type ReadLogsResponse = Message<"blixard.v1.ReadLogsResponse"> & {
   silentNodeIds: string[];
 
   /**
-   * There are too many VMs, so this many of the oldest are left out.
+   * There are too many VMs, so this many are left out: those that are furthest from `until`, or else the oldest.
    *
    * @generated from field: uint32 omitted_vm_count = 7;
    */
