@@ -35,6 +35,8 @@ export function describeLacks({ silentNodeIds, omittedVmCount }: ReadLogsRespons
   const vms = countText(omittedVmCount, "VM");
   return [
     ...(silentNodeIds.length > 0 ? [`Lines may be missing, because ${nodes} did not answer.`] : []),
-    ...(omittedVmCount > 0 ? [`The logs of ${vms} are left out. Choose a version, a run or one VM, or an earlier time with --until.`] : []),
+    ...(omittedVmCount > 0
+      ? [`The logs of ${vms} are left out. Choose a version, a run or one VM, or an earlier time with --until.`]
+      : []),
   ];
 }
