@@ -82,9 +82,11 @@ export class Presence {
   async dropIfFinished(): Promise<boolean> {
     const left = this.#left;
     if (left === undefined) return false;
-    const count = countConnections(await readFile("/proc/net/tcp", "utf8"), this.#address, this.#wanted.tcpPorts);
+    const own = countConnections(await readFile("/proc/net/tcp", "utf8"), this.#address, this.#wanted.tcpPorts);
+    // The packets for a predecessor pass this host too, and it has at least one connection.
+    const count = own + Number(this.predecessor !== undefined);
     // The first reading may come before the successor's announcement.
-    const isNeeded = count > 0 || left.connectionCount === undefined || this.predecessor !== undefined;
+    const isNeeded = count > 0 || left.connectionCount === undefined;
     left.connectionCount = count;
     if (this.#left !== left || (isNeeded && this.#isRecent(left) && this.#kernel.leases.has(this.#address)))
       return false;
