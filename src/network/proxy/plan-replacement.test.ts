@@ -44,6 +44,7 @@ test("large processes have lower limits", () => {
     [10, 5_000, 1_000_000].map((serverCount) => planReplacedLimits(serverCount).total),
     [128, 20, 8],
   );
+  assert.equal(planReplacedLimits(5_000, 1_800).total, 8);
 });
 
 test("all projects together have a limit too", () => {

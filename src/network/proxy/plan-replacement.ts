@@ -20,14 +20,15 @@ export interface ReplacedLimits {
 }
 
 /** Measured with HAProxy 2.6. */
-const PROCESS_BYTES = { own: 4 * 2 ** 20, perServer: 9 * 2 ** 10 };
+const PROCESS_BYTES = { own: 4 * 2 ** 20, perBackend: 28 * 2 ** 10, perServer: 9 * 2 ** 10 };
 const REPLACED_BYTES = 2 ** 30;
 /** For so long, no change of another project ends a connection. */
 export const PROTECTED_MS = 3_600_000;
 
 /** In a large cluster, each process is larger, so there may be fewer. */
-export function planReplacedLimits(serverCount: number): ReplacedLimits {
-  const fitting = REPLACED_BYTES / (PROCESS_BYTES.own + serverCount * PROCESS_BYTES.perServer);
+export function planReplacedLimits(serverCount: number, backendCount = 0): ReplacedLimits {
+  const { own, perBackend, perServer } = PROCESS_BYTES;
+  const fitting = REPLACED_BYTES / (own + backendCount * perBackend + serverCount * perServer);
   const perProject = Math.max(2, Math.min(Math.floor(fitting / 4), 32));
   return { perProject, total: 4 * perProject };
 }

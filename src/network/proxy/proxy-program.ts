@@ -169,7 +169,8 @@ export class ProxyProgram {
     const replaced = readings.flatMap((reading) => (reading.status === "fulfilled" ? [reading.value] : []));
     const payers = [...new Set(reasons.map(({ project }) => project))];
     const limits =
-      this.#options.replacedLimits ?? planReplacedLimits(plan.backends.flatMap(({ servers }) => servers).length);
+      this.#options.replacedLimits ??
+      planReplacedLimits(plan.backends.flatMap(({ servers }) => servers).length, plan.backends.length);
     const choice = (missing.length > 0 ? planReplacement : planOptionalReplacement)(payers, replaced, limits);
     if (choice === undefined) return false;
     if (choice.toEnd !== undefined) {
