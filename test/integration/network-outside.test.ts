@@ -235,6 +235,13 @@ describe("a guest that calls a published address", { skip: skipWithoutRoot() }, 
     await expectAll(entrances.slice(1), 88, /^web sees 169\.254\./, ["udp"]);
   });
 
+  test("gets a reset for a connection that it has opened before its move", async () => {
+    assert.match(await db.call("tcp", { address: FLOATING, port: 88, name: "open" }), /^web sees/);
+    await scene.move(db, scene.node(1));
+    assert.equal(await db.call("ping", { name: "open" }), "ECONNRESET");
+    await scene.move(db, scene.node(2));
+  });
+
   test("is refused at other ports, also on the node that has the floating address", async () => {
     const outside = await scene.lab.addMachine(100);
     for (const machine of [outside, ...scene.nodes.map((node) => node.machine)])

@@ -146,6 +146,13 @@ describe("an encrypted network without the kernel's WireGuard", { skip: skipWith
     assert.equal(await other.call("tcp", { address: WEB, port: 80 }), "web sees 10.9.0.13");
     assert.deepEqual([await problemsOf(one), await runIn(one.machine.path, ["ss", "-uaH"])], ["", ""]);
   });
+
+  it("reaches a node that joins it", async () => {
+    two.overrides = {};
+    await two.restart();
+    await reconnect(scene);
+    await greet();
+  });
 });
 
 describe("on a LAN that drops fragments", { skip: skipWithoutRoot(), timeout: 300_000 }, () => {

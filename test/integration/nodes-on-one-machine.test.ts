@@ -18,6 +18,10 @@ test("a private network connects nodes on loopback", { skip: skipWithoutRoot(), 
   await scene.move(db, one);
   await scene.move(db, two);
   assert.equal(await web.call("ping", { name: "open" }), "pong");
+  for (const isEncrypted of [true, false]) {
+    await scene.change({ networks: { shop: aNetwork({ isEncrypted }) } });
+    assert.equal(await web.call("ping", { name: "open", timeoutMs: 60_000 }), "pong");
+  }
 
   // The next daemon can delete a route only if it reads it correctly.
   await using router = await scene.lab.enter(web.routerPath);

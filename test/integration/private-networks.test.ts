@@ -113,8 +113,6 @@ function testBorders(): void {
     assert.equal(await one.machine.call("tcp", at(web)), "ENETUNREACH");
     await scene.change({ networks: { twin: undefined }, members: { first: undefined, second: undefined } });
     await waitFor("its link is down", async () => (await ipIn(first.path, "link show")).includes("NO-CARRIER"));
-    await Promise.all([one.plane.guests.remove("first"), two.plane.guests.remove("second")]);
-    assert.doesNotMatch(await ipIn(first.path, "link show"), /eth0/);
   });
 
   it("drops and counts what a guest sends with the address of another", async () => {

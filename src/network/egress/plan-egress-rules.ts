@@ -113,9 +113,8 @@ export function planLastResort(): string {
     `iif lo ${TO_LAST_RESORT} ${turnAround} ${NOT_IMPLEMENTED.answer}`,
     `iif lo ip saddr ${FORWARDER_PREFIX}.0.0/16 udp sport { 53, ${FORWARDER_PORT} } ${NOT_IMPLEMENTED.matches} ${TO_SERVER_FAILURE}`,
   ];
-  return [...planChain("last_resort", lines, "{ type filter hook prerouting priority raw; policy accept; }"), ""].join(
-    "\n",
-  );
+  const hook = "{ type filter hook prerouting priority raw; policy accept; }";
+  return [...planChain("last_resort", lines, hook), ""].join("\n");
 }
 
 /** nftables has no empty sets. */
