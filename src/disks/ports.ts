@@ -10,6 +10,8 @@ import type { VolumeDisk } from "./rules/vm-volumes.ts";
 
 export type BlockDevice = Pick<NbdClient, "sizeBytes" | "read" | "write" | "writeZeros" | "ranges">;
 
+export type ByteRanges = Iterable<ByteRange> | AsyncIterable<ByteRange>;
+
 export interface DiskFacts {
   readonly sizeBytes: number;
   /** The disk contains these snapshots. */
@@ -48,10 +50,20 @@ export interface BlockJobs {
   end(options?: { readonly force?: boolean }): Promise<void>;
   /** A guest that was loaded from saved memory or from another host cannot have jobs before this. */
   activateDisks(): Promise<void>;
-  /** Reads what the guest sees. Only one disk can be read at a time. */
-  read(disk: string, signal: AbortSignal): Promise<{ readonly source: BlockDevice } & AsyncDisposable>;
+  /** Tracks which ranges of the present disks change from now on. What was tracked before is forgotten. */
+  trackChanges(): Promise<void>;
+  forgetChanges(): Promise<void>;
+  /** Only one disk can be read at a time. */
+  read(disk: string, signal: AbortSignal): Promise<DiskReading>;
   /** Also ends the reads of an earlier daemon, which keep their disk open. */
   endReads(): Promise<void>;
+}
+
+export interface DiskReading extends AsyncDisposable {
+  /** It has what the guest sees. */
+  readonly source: BlockDevice;
+  /** These ranges were tracked before the reading began. Absent: this disk is not tracked. */
+  readonly changes?: (() => ByteRanges) | undefined;
 }
 
 export interface BlockJob {
@@ -94,6 +106,13 @@ export interface RelayLink extends Disposable {
   /** Its success proves that the lock has held all the time. */
   unlock(): Promise<readonly ByteRange[]>;
   release(): Promise<void>;
+  /** Undefined: the relay is of release 0.1.0. */
+  listUnconfirmed(): Promise<readonly DiskRanges[] | undefined>;
+}
+
+export interface DiskRanges {
+  readonly disk: string;
+  readonly ranges: readonly ByteRange[];
 }
 
 export interface RelayStatus {
@@ -135,10 +154,19 @@ export interface Rest {
   readonly fingerprints: Fingerprints;
 }
 
-/** The records beside a VM's disks. A power cut may undo a write of the state or of the rest. */
+/** The copy with this epoch lacks these writes of the guest, and those that its hypervisor has tracked. */
+export interface ChangeRecord {
+  readonly instanceId: string;
+  readonly epoch: number;
+  readonly unconfirmed: readonly DiskRanges[];
+}
+
+/** The records beside a VM's disks. A power cut may undo each write. */
 export interface SenderFiles {
   readState(): Promise<(SenderState & { readonly instanceId: string }) | undefined>;
   writeState(state: (SenderState & { readonly instanceId: string }) | undefined): Promise<void>;
+  readChanges(): Promise<ChangeRecord | undefined>;
+  writeChanges(record: ChangeRecord | undefined): Promise<void>;
   readRest(): Promise<Rest | undefined>;
   /** This and `takeFingerprints` are synchronous, so that nothing can come between the end of a guest and its record. */
   writeRest(rest: Rest): void;
@@ -163,8 +191,10 @@ export interface ReceiverFiles {
   /** Makes the staged file of a volume a disk, if there is one. */
   adoptStaged(disk: VolumeDisk): Promise<void>;
   readIdleDescription(setId: string): Promise<VmDescription | undefined>;
-  /** It has no effect if the copy has this disk, or if the idle set has no usable one. */
-  clone(setId: string, disk: string, signal: AbortSignal): Promise<void>;
+  /** Works like `findDamage`, for an idle set that has been a copy. */
+  findIdleDamage(setId: string): Promise<string | undefined>;
+  /** Resolves with false if the copy has this disk already, or if the idle set has no usable one. */
+  clone(setId: string, disk: string, signal: AbortSignal): Promise<boolean>;
   /** Creates the disks that are missing, unless the copy has had them. @throws BlixardError DISK_MISSING, DISK_FULL */
   ensureDisks(request: CopyRequest, signal: AbortSignal): Promise<void>;
   /** `findDamage` checks these disks from now on. Resolves with the others that it has checked until now. */

@@ -91,6 +91,8 @@ export interface CopyRequest extends Pick<
   readonly epoch: number;
   /** Each disk of a new copy begins as a clone from the first of these idle sets that has it. */
   readonly seedSetIds?: readonly string[];
+  /** This idle set was the last complete copy, so it comes before all of them. */
+  readonly earlierSetId?: string | undefined;
 }
 
 /** A guest needs this state to continue on another host. */
@@ -281,23 +283,28 @@ export interface MachineMigration {
   publishPorts(): Promise<void>;
 }
 
+/** The store knows this about a copy. */
+export interface CopyStart {
+  /** Others rely on it, so it must only be continued. */
+  readonly isComplete?: boolean;
+  /** The snapshots that the other host has may be damaged. */
+  readonly isRepair?: boolean;
+  /** Names the next copy that the store has. Any other ends, unless the route makes it the copy. */
+  readonly nextEpoch?: number | undefined;
+  /** Names the last complete copy, if the other host begins from its disks. */
+  readonly earlierEpoch?: number | undefined;
+}
+
 /** Copies the disks of a machine to another host while its guest runs. */
 export interface MachineDiskCopy {
   /**
    * Sends what the other host lacks, including snapshots. From then on, each write of the guest completes only when the
    * other host has it. An earlier daemon may have begun this copy.
-   * @param isComplete others rely on it, so it must only be continued
-   * @param isRepair the snapshots that the other host has may be damaged
-   * @param nextEpoch names the next copy that the store has. Any other ends, unless `route` makes it the copy
    * @returns the bytes that were exchanged to compare and to send
    * @throws BlixardError HYPERVISOR_FAILED, NODE_UNREACHABLE; VM_STATE_CONFLICT if the disks changed while no guest
    * ran; the signal's reason. Writes may wait until `end`
    */
-  begin(
-    route: CopyRoute,
-    options: { readonly isComplete?: boolean; readonly isRepair?: boolean; readonly nextEpoch?: number | undefined },
-    signal: AbortSignal,
-  ): Promise<number>;
+  begin(route: CopyRoute, start: CopyStart, signal: AbortSignal): Promise<number>;
   /**
    * Works like `begin`, for a copy that is to replace the complete one. Both get every write, also after a failure,
    * until `begin` says which one stays. The snapshots must not change meanwhile.

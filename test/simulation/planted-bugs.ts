@@ -85,6 +85,13 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     mix: "dense",
     seed: 1,
   },
+  "unrecorded-writes": {
+    file: "disks/protocol/comparisons.ts",
+    right: "await sendRanges(disk, unconfirmed);",
+    wrong: "",
+    mix: "unattended",
+    seed: 1,
+  },
   "early-stop": {
     file: "control/group/plan-members.ts",
     right: "if (serving <= minimum && !isUnwanted(member)) return false;",

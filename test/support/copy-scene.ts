@@ -133,9 +133,10 @@ export class CopyHost {
   async keep(epoch: number): Promise<void> {
     const { vmId } = this.files;
     if (await this.diskSets.hasDisks(vmId)) await this.diskSets.deactivate(vmId, diskSetId(this.#epoch));
+    const earlierSetId = diskSetId(this.#epoch);
     this.#epoch = epoch;
     const seedSetIds = (await this.diskSets.listIdle(vmId)).map(({ id }) => id).toReversed();
-    await this.#server.keep({ ...this.#request, epoch, seedSetIds }, never);
+    await this.#server.keep({ ...this.#request, epoch, seedSetIds, earlierSetId }, never);
   }
 
   async startGuest(copy?: CopyAtRest): Promise<NbdClient> {

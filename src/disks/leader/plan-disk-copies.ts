@@ -145,8 +145,9 @@ function planEnd(view: StoreView, placement: VmPlacement, timeMs: number): VmPla
 
 function findFault(view: StoreView, vmId: string, copy: VmDiskCopy) {
   const damage = damageOf(view, vmId, copy);
-  const why = damage === undefined ? whyUseless(view, copy) : `reports that ${damage}`;
-  return why === undefined ? undefined : { reason: `${copy.toNodeId} ${why}`, hasFailed: damage !== undefined };
+  const isDamaged = damage !== undefined;
+  const why = isDamaged ? `reports that ${damage}` : whyUseless(view, copy);
+  return why === undefined ? undefined : { reason: `${copy.toNodeId} ${why}`, hasFailed: isDamaged, isDamaged };
 }
 
 function whyUseless(view: StoreView, { state, fromNodeId, toNodeId }: VmDiskCopy): string | undefined {

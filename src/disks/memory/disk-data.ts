@@ -4,6 +4,7 @@
  * into it. So a disk that lacks an earlier write, or that mixes two histories, has the content `GARBAGE`.
  */
 import { type Block, EMPTY, GARBAGE } from "#runtime/simulated/simulated-host.ts";
+import type { ByteRange } from "#nbd/nbd-client.ts";
 
 export interface DiskData {
   readonly blocks: readonly Block[];
@@ -46,6 +47,10 @@ export function rotted(data: DiskData): DiskData {
 export function dataWith(content: number): DiskData {
   if (content === GARBAGE) return rotted(EMPTY_DATA);
   return content === EMPTY ? EMPTY_DATA : withWrite(EMPTY_DATA, planWrite(EMPTY_DATA, content));
+}
+
+export function rangeOfBlock(index: number): ByteRange {
+  return { offset: index * BLOCK_BYTES, length: BLOCK_BYTES };
 }
 
 export function encodeBlocks(blocks: readonly Block[]): Buffer {

@@ -1,7 +1,7 @@
 /** The block jobs of a simulated hypervisor. Like QEMU's, they pass a write to the relay after the disk has got it. */
 import type { Host } from "#runtime/simulated/host-state.ts";
 import type { RelaySettings } from "../ports.ts";
-import { BLOCK_BYTES, type BlockWrite } from "./disk-data.ts";
+import { type BlockWrite, rangeOfBlock } from "./disk-data.ts";
 import { MemoryRelay, type MemoryWrite } from "./relay-process.ts";
 
 export class GuestJobs {
@@ -56,7 +56,6 @@ export class GuestJobs {
     const succeed = (): void => {
       if (this.#open.get(name) === write && this.#open.delete(name) && this.#open.size === 0) this.#onFinished();
     };
-    const range = { offset: write.index * BLOCK_BYTES, length: BLOCK_BYTES };
-    return { ...write, ...range, id: BigInt(this.#host.nextNumber()), succeed };
+    return { ...write, ...rangeOfBlock(write.index), id: BigInt(this.#host.nextNumber()), succeed };
   }
 }

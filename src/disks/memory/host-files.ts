@@ -4,7 +4,7 @@ import type { VmDescription } from "#model/vm/vm.ts";
 import { noSnapshots, type SnapshotRecord } from "../rules/vm-snapshot.ts";
 import type { DiskLabel } from "#runtime/runtime.ts";
 import type { StoredDisk } from "#runtime/simulated/simulated-host.ts";
-import type { Rest, SenderFiles } from "../ports.ts";
+import type { ChangeRecord, Rest, SenderFiles } from "../ports.ts";
 import { type BlockWrite, type DiskData, EMPTY_DATA, rotted, withWrite } from "./disk-data.ts";
 
 export interface DiskState {
@@ -33,6 +33,7 @@ export interface VmDirectory {
   /** A copy consists of these files. */
   copyFiles?: ReadonlyMap<string, DiskFile> | undefined;
   senderState?: Awaited<ReturnType<SenderFiles["readState"]>>;
+  changes?: ChangeRecord | undefined;
   rest?: Rest | undefined;
   isSuspended?: boolean;
   isRestoring?: boolean;
@@ -84,7 +85,7 @@ export class HostFiles {
   }
 
   /** This change is not synced either. */
-  changeRecord<Name extends "description" | "copyFiles" | "senderState" | "rest">(
+  changeRecord<Name extends "description" | "copyFiles" | "senderState" | "changes" | "rest">(
     directory: VmDirectory | undefined,
     name: Name,
     value: VmDirectory[Name],

@@ -8,7 +8,7 @@ import { descriptionOf } from "../qemu/vm-description.ts";
 import { noSnapshots } from "../rules/vm-snapshot.ts";
 import { copiedDisksOf, guestSpecOf } from "../rules/vm-volumes.ts";
 import { deviceOf, factsOf } from "./block-device.ts";
-import { type DiskFile, lastDescriptionOf, ROOT, syncFile, writeFile } from "./host-files.ts";
+import { type DiskFile, lastDescriptionOf, ROOT, syncFile, type VmDirectory, writeFile } from "./host-files.ts";
 import { changeFiles } from "./snapshots.ts";
 import { ensureDisks } from "./vm-disks.ts";
 import { adoptStaged } from "./volumes.ts";
@@ -47,11 +47,13 @@ function createReceiverFiles(daemon: Daemon, vmId: string): ReceiverFiles {
     },
     adoptStaged: (disk) => adoptStaged(daemon, vmId, disk),
     readIdleDescription: async (setId) => lastDescriptionOf(idle(setId)),
+    findIdleDamage: async (setId) => findDamage(host, `${vmId}.older/${setId}`, idle(setId)),
     async clone(setId, disk, signal) {
       const file = idle(setId)?.files.get(disk);
-      if (file === undefined || file.isCorrupt === true || files.directoryOf(vmId).files.has(disk)) return;
+      if (file === undefined || file.isCorrupt === true || files.directoryOf(vmId).files.has(disk)) return false;
       await daemon.beforeChange(signal);
       files.directoryOf(vmId).files.set(disk, files.createFile(file.sizeBytes, file.data, file.snapshots));
+      return true;
     },
     ensureDisks(request, signal) {
       const copied = { ...request, spec: { ...request.spec, disks: copiedDisksOf(request.spec) } };
@@ -66,7 +68,7 @@ function createReceiverFiles(daemon: Daemon, vmId: string): ReceiverFiles {
     },
     forgetDisks: async () => files.changeRecord(files.vms.get(vmId), "copyFiles", undefined),
     forgetSizes: async () => {},
-    findDamage: (onlyDisks) => daemon.wait("call").then(() => findDamage(host, vmId, onlyDisks)),
+    findDamage: (onlyDisks) => daemon.wait("call").then(() => findDamage(host, vmId, files.vms.get(vmId), onlyDisks)),
     checkTables: async () => undefined,
     inspect: (disk) => daemon.wait("call").then(() => factsOf(openAtRest(disk))),
     readSize: async (disk) => open(disk).sizeBytes,
@@ -95,17 +97,17 @@ function createReceiverFiles(daemon: Daemon, vmId: string): ReceiverFiles {
 }
 
 function findDamage(
-  { files, endsWithDaemon = false }: Host,
-  vmId: string,
+  { endsWithDaemon = false }: Host,
+  path: string,
+  directory: VmDirectory | undefined,
   onlyDisks?: readonly string[],
 ): string | undefined {
-  const directory = files.vms.get(vmId);
-  if (directory === undefined) return endsWithDaemon ? undefined : `vms/${vmId} is missing`;
+  if (directory === undefined) return endsWithDaemon ? undefined : `vms/${path} is missing`;
   for (const [name, known] of directory.copyFiles ?? []) {
     if (onlyDisks?.includes(name) === false) continue;
     const file = directory.files.get(name);
-    if (file !== known) return `vms/${vmId}/${name} ${file === undefined ? "is missing" : "was replaced"}`;
-    if (file.isCorrupt === true) return `vms/${vmId}/${name} was overwritten`;
+    if (file !== known) return `vms/${path}/${name} ${file === undefined ? "is missing" : "was replaced"}`;
+    if (file.isCorrupt === true) return `vms/${path}/${name} was overwritten`;
   }
   return undefined;
 }

@@ -7,6 +7,7 @@ import type { Relay } from "../protocol/relay.ts";
 import { noSnapshots } from "../rules/vm-snapshot.ts";
 import { deviceOf, sourceOf } from "./block-device.ts";
 import type { MemoryRelay, MemoryWrite } from "./relay-process.ts";
+import { rangeOfBlock } from "./disk-data.ts";
 
 export function createSenderPorts(daemon: Daemon, guest: Guest): SenderPorts {
   return {
@@ -40,9 +41,22 @@ function createBlockJobs(daemon: Daemon, guest: Guest): BlockJobs {
     activateDisks: call,
     async read(name, signal) {
       await daemon.wait("transfer", signal);
-      const { file } = openDisks.get(name) ?? {};
+      const { file, changedBlocks } = openDisks.get(name) ?? {};
       if (file === undefined) throw new BlixardError("HYPERVISOR_FAILED", `the guest has no disk ${name}`);
-      return { source: deviceOf({ read: () => call().then(() => file.data) }), [Symbol.asyncDispose]: async () => {} };
+      const ranges = changedBlocks && [...changedBlocks].map(rangeOfBlock);
+      return {
+        source: deviceOf({ read: () => call().then(() => file.data) }),
+        changes: ranges && (() => ranges),
+        [Symbol.asyncDispose]: async () => {},
+      };
+    },
+    async trackChanges() {
+      await daemon.callHypervisor(guest);
+      for (const disk of openDisks.values()) disk.changedBlocks = new Set();
+    },
+    async forgetChanges() {
+      await call();
+      for (const disk of openDisks.values()) disk.changedBlocks = undefined;
     },
     endReads: call,
   };
@@ -86,6 +100,7 @@ function createRelayProcess(daemon: Daemon, guest: Guest): RelayProcess {
       lock: (epoch, disk, range) => ask((relay) => void (process.unlock = relay.find(disk)?.disk.lock(epoch, range))),
       unlock: () => ask(() => process.endLock()),
       release: () => ask((relay) => relay.release()),
+      listUnconfirmed: () => ask((relay) => relay.listUnconfirmed()),
       [Symbol.dispose]() {},
     };
   }
@@ -100,6 +115,9 @@ export function createSenderFiles(daemon: Daemon, vmId: string): SenderFiles {
       await daemon.wait("call");
       files.changeRecord(files.vms.get(vmId), "senderState", state);
     },
+    readChanges: async () => files.vms.get(vmId)?.changes,
+    writeChanges: (record) =>
+      daemon.wait("call").then(() => files.changeRecord(files.vms.get(vmId), "changes", record)),
     readRest: async () => files.vms.get(vmId)?.rest,
     writeRest: (rest) => files.changeRecord(files.vms.get(vmId), "rest", rest),
     async removeRest() {

@@ -21,6 +21,7 @@ import {
 } from "./claim-disks.ts";
 import { type StepContext, unlessStopped } from "#agent/vm/step-context.ts";
 import type { StepOrder } from "#agent/vm/step-effects.ts";
+import { continuedCopyOf } from "../rules/disk-copy.ts";
 
 export async function keepCopy(context: StepContext, order: StepOrder, signal: AbortSignal): Promise<void> {
   const { vm, environment } = context;
@@ -49,7 +50,7 @@ async function prepareCopy(context: StepContext, order: StepOrder, signal: Abort
   const { vm, environment, image } = context;
   const { runtime } = environment;
   const { assignment, trace } = order;
-  const { vmId, project, vmName, spec, epoch, rootResetTimeMs, diskSets } = assignment;
+  const { vmId, project, vmName, spec, epoch, rootResetTimeMs, diskSets, diskCopy } = assignment;
   const { hasDisks } = vm.life.observed;
   await claimForTransfer(runtime.diskSets, assignment);
   await readDiskSets(context);
@@ -66,6 +67,7 @@ async function prepareCopy(context: StepContext, order: StepOrder, signal: Abort
         .filter((set) => !isLive(set))
         .map(({ id }) => id)
         .toReversed(),
+      earlierSetId: diskCopy && continuedCopyOf(diskCopy)?.setId,
       epoch,
       rootResetTimeMs,
     };

@@ -3,7 +3,7 @@ import { vmDiskCopyComplete, vmDiskCopyEnded } from "#gen/telemetry/events.ts";
 import { vmCopy } from "#gen/telemetry/spans.ts";
 import { BlixardError, withContext } from "#base/errors.ts";
 import { pause, succeeds, withDeadline } from "#base/waiting.ts";
-import type { DiskCopyChange } from "../rules/disk-copy.ts";
+import { continuedCopyOf, type DiskCopyChange } from "../rules/disk-copy.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
 import type { Machine } from "#runtime/runtime.ts";
@@ -82,7 +82,12 @@ export function createCopySending(environment: VmEnvironment) {
     whenFilled: (sentBytes: number, until: AbortSignal) => Promise<void>,
   ): Promise<void> {
     const { copy, machine } = current;
-    const known = { isComplete: copy.state === "complete", isRepair: copy.isRepair === true, nextEpoch };
+    const known = {
+      isComplete: copy.state === "complete",
+      isRepair: copy.isRepair === true,
+      nextEpoch,
+      earlierEpoch: continuedCopyOf(copy)?.epoch,
+    };
     const sentBytes = await inSpan(current, signal, (route, until) => machine.diskCopy.begin(route, known, until));
     await together(signal, (until) => [machine.diskCopy.keep(until), whenFilled(sentBytes, until)]);
   }

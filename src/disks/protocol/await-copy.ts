@@ -26,7 +26,8 @@ export async function awaitCopy(route: CopyRoute, { vmId, clock, tasks }: Sender
   async function reset() {
     // A request that fails closes its session.
     const session = openCopySession(route, clock, signal);
-    return { session, copied: (await session.ask({ kind: "reset" })).disks ?? [] };
+    const { disks = [], continued = [] } = await session.ask({ kind: "reset" });
+    return { session, copied: disks, continued };
   }
 
   const untilMs = clock.monotonicMs() + USUAL_WAIT_MS;

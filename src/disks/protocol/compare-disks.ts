@@ -1,6 +1,6 @@
 /**
- * Compares a disk with its copy by hashes, and sends what differs. No record of changes is trusted, so it is right after
- * every kind of crash.
+ * Compares a disk with its copy by hashes, and sends what differs. That needs no record of changes, so it is right after
+ * every kind of crash. Where there is such a record, only its ranges are read and sent.
  *
  *   windows that have data on either side ─► hashes of large blocks ─► where they differ: hashes of small blocks ─► data
  *
@@ -11,7 +11,7 @@ import { hash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
 import { ALLOCATION, type ByteRange, hasData } from "#nbd/nbd-client.ts";
 import type { CopySession, SessionAnswer, SessionRequest } from "./copy-session.ts";
-import type { BlockDevice } from "../ports.ts";
+import type { BlockDevice, ByteRanges } from "../ports.ts";
 
 export interface ComparedDisk {
   readonly name: string;
@@ -24,11 +24,17 @@ export interface ComparedDisk {
   readonly whileLocked: (range: ByteRange, work: () => Promise<void>) => Promise<readonly ByteRange[]>;
 }
 
+interface Block extends ByteRange {
+  readonly data: Buffer;
+}
+
 const WINDOW_BYTES = 2 ** 23;
 const LARGE_BLOCK_BYTES = 2 ** 18;
 const SMALL_BLOCK_BYTES = 2 ** 12;
 /** The guest's writes to a locked range wait until it is sent. */
 const MAXIMUM_LOCK_BYTES = 2 ** 21;
+/** The other host syncs each of them. */
+const MAXIMUM_BATCH_RANGES = 128;
 const DIGEST_BYTES = 16;
 /** Beyond that, a scrub only counts. */
 const MAXIMUM_SUSPECTS = 10_000;
@@ -39,16 +45,57 @@ export const withoutLock: ComparedDisk["whileLocked"] = async (_range, work) => 
 
 /** Makes the copy equal to the source. */
 export async function sendDifferences(disk: ComparedDisk): Promise<void> {
-  const { name, session, whileLocked } = disk;
   for await (const suspect of findSuspects(disk, async () => {})) {
-    await whileLocked(suspect, async () => {
+    await disk.whileLocked(suspect, async () => {
       const { differing, dataOf } = await compare(disk, suspect, SMALL_BLOCK_BYTES);
-      const marked = differing.map((block) => ({ ...block, isZero: isZero(dataOf(block)) }));
-      const ranges = joinRanges(marked, Infinity, (left, right) => left.isZero === right.isZero);
-      const data = Buffer.concat(ranges.filter((range) => !range.isZero).map(dataOf));
-      if (ranges.length > 0) await session.ask({ kind: "write", disk: name, ranges }, { data });
+      await sendBlocks(
+        disk,
+        differing.map((block) => ({ ...block, data: dataOf(block) })),
+      );
     });
   }
+}
+
+/** Makes the copy equal to the source, if the two can differ only in these ranges. */
+export async function sendRanges(disk: ComparedDisk, ranges: ByteRanges): Promise<void> {
+  const { source, whileLocked } = disk;
+  for await (const batch of batchesOf(ranges)) {
+    const offset = Math.min(...batch.map((range) => range.offset));
+    const end = Math.max(...batch.map((range) => range.offset + range.length));
+    const read = async (range: ByteRange): Promise<Block> => ({
+      ...range,
+      data: await source.read(range.offset, range.length),
+    });
+    await whileLocked({ offset, length: end - offset }, async () =>
+      sendBlocks(disk, await Promise.all(batch.map(read))),
+    );
+  }
+}
+
+/** Scattered ranges share one lock and one request, or the round trips would take longer than a full comparison. */
+async function* batchesOf(ranges: ByteRanges): AsyncGenerator<readonly ByteRange[]> {
+  let batch: ByteRange[] = [];
+  let batchBytes = 0;
+  for await (const { offset, length } of ranges) {
+    for (let at = 0; at < length; at += LARGE_BLOCK_BYTES) {
+      const piece = { offset: offset + at, length: Math.min(LARGE_BLOCK_BYTES, length - at) };
+      batch.push(piece);
+      batchBytes += piece.length;
+      if (batchBytes < MAXIMUM_LOCK_BYTES && batch.length < MAXIMUM_BATCH_RANGES) continue;
+      yield batch;
+      batch = [];
+      batchBytes = 0;
+    }
+  }
+  if (batch.length > 0) yield batch;
+}
+
+async function sendBlocks({ name, session }: ComparedDisk, blocks: readonly Block[]): Promise<void> {
+  if (blocks.length === 0) return;
+  const marked = blocks.map(({ offset, length, data }) => ({ offset, length, isZero: isZero(data) }));
+  const ranges = joinRanges(marked, Infinity, (left, right) => left.isZero === right.isZero);
+  const data = Buffer.concat(blocks.flatMap((block, index) => (marked[index]?.isZero ? [] : [block.data])));
+  await session.ask({ kind: "write", disk: name, ranges }, { data });
 }
 
 /**

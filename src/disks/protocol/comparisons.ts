@@ -5,14 +5,23 @@ import { NOT_NEEDED } from "#base/waiting.ts";
 import type { DiskDifference } from "#model/vm/vm-placement.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
-import type { BlockJobs } from "../ports.ts";
-import { type ComparedDisk, countDifferences, sendDifferences } from "./compare-disks.ts";
+import type { BlockJobs, DiskReading } from "../ports.ts";
+import { type ComparedDisk, countDifferences, sendDifferences, sendRanges } from "./compare-disks.ts";
 import { type CopySession, openCopySession } from "./copy-session.ts";
 import type { GuestRelay } from "./guest-relay.ts";
+import type { UnconfirmedWrites } from "./change-record.ts";
 
 export interface Comparisons {
-  /** Each write of the guest must already go to this copy. */
-  sendDifferences(route: CopyRoute, session: CopySession, signal: AbortSignal): Promise<void>;
+  /**
+   * Each write of the guest must already go to this copy.
+   * @param recorded names the disks whose copy lacks only these writes and the tracked ones
+   */
+  sendDifferences(
+    route: CopyRoute,
+    session: CopySession,
+    signal: AbortSignal,
+    recorded?: UnconfirmedWrites,
+  ): Promise<void>;
   scrub(route: CopyRoute, isUrgent: boolean, signal: AbortSignal): Promise<readonly DiskDifference[]>;
   /** Does `work` while nothing reads the disks. A scrub begins again afterwards. */
   withoutScrub(work: () => Promise<void>): Promise<void>;
@@ -39,7 +48,7 @@ export function createComparisons({ jobs, relay, clock, lifetime }: ComparisonsO
     { epoch }: CopyRoute,
     session: CopySession,
     signal: AbortSignal,
-    work: (disk: ComparedDisk) => Promise<void>,
+    work: (disk: ComparedDisk, changes: DiskReading["changes"]) => Promise<void>,
   ): Promise<void> {
     return turns.run(signal, async () => {
       const link = await relay.open(signal);
@@ -52,7 +61,7 @@ export function createComparisons({ jobs, relay, clock, lifetime }: ComparisonsO
           return touched;
         }
         await using read = await jobs.read(name, signal);
-        await work({ name, source: read.source, session, whileLocked });
+        await work({ name, source: read.source, session, whileLocked }, read.changes);
       }
     });
   }
@@ -73,7 +82,13 @@ export function createComparisons({ jobs, relay, clock, lifetime }: ComparisonsO
   }
 
   return {
-    sendDifferences: (route, session, signal) => forEachDisk(route, session, signal, sendDifferences),
+    sendDifferences: (route, session, signal, recorded) =>
+      forEachDisk(route, session, signal, async (disk, changes) => {
+        const unconfirmed = recorded?.get(disk.name);
+        if (unconfirmed === undefined || changes === undefined) return sendDifferences(disk);
+        await sendRanges(disk, unconfirmed);
+        await sendRanges(disk, changes());
+      }),
     async scrub(route, isUrgent, signal) {
       for (;;) {
         const interrupted = interruption.signal;

@@ -4,7 +4,6 @@
  * server, and the previous one ends first, so no late write can follow a newer one.
  */
 import { BlixardError } from "#base/errors.ts";
-import { succeeds } from "#base/waiting.ts";
 import type { CopyRequest } from "#runtime/runtime.ts";
 import type { BlockDevice, ReceiverFiles, ReceiverPorts, ServerAddress } from "../ports.ts";
 import { findDisputedDisks, noSnapshots, type SnapshotRecord, withDiskTags } from "../rules/vm-snapshot.ts";
@@ -16,6 +15,8 @@ import { type CopiedDisk, incomingName, type SessionAnswer, type SessionRequest 
 interface Writers extends ReceiverPorts {
   /** This daemon's connections to the servers, by disk, while there is a session. */
   readonly clients: Map<string, BlockDevice & Disposable>;
+  /** These disks began as intact clones of the VM's last complete copy. If this is forgotten, all data is compared. */
+  readonly continued: Set<string>;
 }
 
 interface KeptCopy extends Writers {
@@ -28,7 +29,8 @@ const ROOT = "root";
 
 export function createCopyFiles(portsOf: (vmId: string) => ReceiverPorts): CopyFiles {
   const known = new Map<string, Writers>();
-  const writersOf = (vmId: string): Writers => known.get(vmId) ?? { ...portsOf(vmId), clients: new Map() };
+  const writersOf = (vmId: string): Writers =>
+    known.get(vmId) ?? { ...portsOf(vmId), clients: new Map(), continued: new Set() };
   return {
     async prepare(request, signal) {
       const { vmId, spec, image } = request;
@@ -62,11 +64,14 @@ export function createCopyFiles(portsOf: (vmId: string) => ReceiverPorts): CopyF
  * changed: until the new copy is complete, they may be the only good ones. Whatever a clone contains, the comparison makes
  * it right. A disk for which this fails stays missing, and is created empty.
  */
-async function seedCopy({ files, disks }: KeptCopy, request: CopyRequest, signal: AbortSignal): Promise<void> {
-  for (const setId of request.seedSetIds ?? []) {
+async function seedCopy(copy: KeptCopy, request: CopyRequest, signal: AbortSignal): Promise<void> {
+  const { files, disks, continued } = copy;
+  const { seedSetIds = [], earlierSetId } = request;
+  for (const setId of new Set(earlierSetId === undefined ? seedSetIds : [earlierSetId, ...seedSetIds])) {
+    const isIntact = setId === earlierSetId && (await files.findIdleDamage(setId)) === undefined;
     for (const disk of disks) {
       if (disk === ROOT && !(await hasSameRoot(files, setId, request))) continue;
-      await succeeds(files.clone(setId, disk, signal));
+      if ((await files.clone(setId, disk, signal).catch(() => false)) && isIntact) continued.add(disk);
       signal.throwIfAborted();
     }
   }
@@ -87,6 +92,7 @@ async function dropOtherFiles(copy: KeptCopy): Promise<void> {
   for (const name of await files.recordDisks(disks)) {
     const record = await files.readSnapshotRecord();
     if (record.snapshots.length > 0) await files.writeSnapshotRecord(withDiskTags(record, name, []));
+    copy.continued.delete(name);
     await files.remove(name);
   }
 }
@@ -97,7 +103,7 @@ async function answer(copy: KeptCopy, request: SessionRequest, data: Buffer): Pr
   switch (request.kind) {
     case "reset":
       await endServers(copy);
-      return { disks: await Promise.all(copy.disks.map(inspect)) };
+      return { disks: await Promise.all(copy.disks.map(inspect)), continued: [...copy.continued] };
     case "expect": {
       const name = incomingName(request.disk);
       await endServers(copy, [name]);

@@ -16,7 +16,7 @@ import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { atMost, NOT_NEEDED, pause, succeeds } from "#base/waiting.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
-import type { MachineDiskCopy, MachineEvent } from "#runtime/runtime.ts";
+import type { CopyStart, MachineDiskCopy, MachineEvent } from "#runtime/runtime.ts";
 import type { SenderPorts, SenderState } from "../ports.ts";
 import { awaitCopy } from "./await-copy.ts";
 import { sendRecord, sendSnapshots } from "./catch-up.ts";
@@ -25,9 +25,10 @@ import { createComparisons } from "./comparisons.ts";
 import { type CopySession, openCopySession } from "./copy-session.ts";
 import type { RunningCopy } from "./copy-snapshots.ts";
 import { createGuestRelay, type GuestRelay } from "./guest-relay.ts";
-import { awaitConnections, awaitReturn, limitWaits } from "./limit-waits.ts";
+import { awaitConnections, awaitReturn, limitNextWaits, limitWaits, type NextWork } from "./limit-waits.ts";
 import { hasEveryWrite, openSenderState, readCopyAtRest, settleNext } from "./sender-state.ts";
 import { type RelayWatch, watchRelay } from "./watch-relay.ts";
+import { type ChangeRecorder, createChangeRecorder } from "./change-record.ts";
 
 export interface CopySender extends MachineDiskCopy, RunningCopy {
   /** Does `work`, which adds, grows or removes a disk. With a copy, which must be complete, the guest is halted meanwhile. */
@@ -59,8 +60,6 @@ const POLL_MS = 200;
 const KEEP_POLL_MS = 1_000;
 /** A guest that boots does not wait for long, because the other host may have failed while it was stopped. */
 const START_WAIT_MS = 5_000;
-/** A next copy is given up before its waits can make anything else fail. */
-const NEXT_WAIT_MS = 10_000;
 
 export function createCopySender(options: CopySenderOptions): CopySender {
   const { ports, instanceId, clock, lifetime } = options;
@@ -68,6 +67,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
   const state = openSenderState(files, instanceId);
   const relay = createGuestRelay(ports, state, lifetime);
   const comparisons = createComparisons({ jobs, relay, clock, lifetime });
+  const changes = createChangeRecorder(ports, relay, instanceId);
   /** Changes of the jobs, and checks of them. */
   const turns = createSlots(1);
   const inTurn = <T>(work: () => Promise<T>): Promise<T> => turns.run(lifetime, work);
@@ -84,19 +84,8 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     return current.watch;
   }
 
-  /** Does `work` while the relay gets tickets for the next copy, and while no write waits too long for it. */
-  async function watchNext<T>(
-    route: CopyRoute,
-    signal: AbortSignal,
-    work: (signal: AbortSignal, watch: RelayWatch) => Promise<T>,
-  ): Promise<T> {
-    const over = new AbortController();
-    const watch = watchUntil(route, over.signal);
-    try {
-      return await limitWaits(watch, { clock, limitMs: NEXT_WAIT_MS }, signal, (either) => work(either, watch));
-    } finally {
-      over.abort(NOT_NEEDED);
-    }
+  function watchNext<T>(route: CopyRoute, signal: AbortSignal, work: NextWork<T>): Promise<T> {
+    return limitNextWaits((over) => watchUntil(route, over), clock, signal, work);
   }
 
   function requireCurrent(): NonNullable<typeof current> {
@@ -104,10 +93,16 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     return current;
   }
 
-  async function catchUp(route: CopyRoute, isRepair: boolean, signal: AbortSignal): Promise<number> {
+  async function catchUp(
+    route: CopyRoute,
+    { isRepair = false, earlierEpoch }: CopyStart,
+    signal: AbortSignal,
+  ): Promise<number> {
     const { epoch } = route;
     await end();
-    using session = await prepareCopy(options, route, isRepair, signal);
+    const prepared = await prepareCopy(options, route, isRepair, signal);
+    using session = prepared.session;
+    const recorded = isRepair ? undefined : await changes.read(earlierEpoch, prepared.continued);
     await inTurn(async () => (signal.throwIfAborted(), state.write({ epoch, phase: "copying" })));
     const watch = startWatch(route);
     await awaitConnections(watch, options, signal);
@@ -116,10 +111,11 @@ export function createCopySender(options: CopySenderOptions): CopySender {
         either.throwIfAborted();
         await options.exclusively(() => jobs.start(epoch));
       });
-      await comparisons.sendDifferences(route, session, either);
+      await comparisons.sendDifferences(route, session, either, recorded);
       while (!(await checkJobs(jobs))) await clock.delay(POLL_MS, either);
       await inTurn(async () => {
         either.throwIfAborted();
+        await changes.forget();
         await state.write({ epoch, phase: "complete" });
       });
     });
@@ -130,7 +126,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     const { epoch } = route;
     const { next } = (await state.read()) ?? {};
     if (next?.epoch === epoch && next.isComplete) return 0;
-    using session = await prepareCopy(options, route, isRepair, signal);
+    using session = (await prepareCopy(options, route, isRepair, signal)).session;
     await watchNext(route, signal, async (either, watch) => {
       const note = (isComplete: boolean): Promise<void> =>
         state.change(() => (either.throwIfAborted(), { next: { epoch, isComplete } }));
@@ -195,17 +191,19 @@ export function createCopySender(options: CopySenderOptions): CopySender {
   async function end(): Promise<void> {
     current?.over.abort(NOT_NEEDED);
     current = undefined;
+    const known = await state.read();
     await state.write(undefined);
     // Until then, the hypervisor's monitor may wait for a write.
     await relay.release();
     await inTurn(async () => {
       await state.write(undefined);
-      await endJobsAndRelay(options, relay);
+      await endJobsAndRelay(options, { relay, changes }, hasEveryWrite(known) ? known.epoch : undefined);
     });
   }
 
   return {
-    async begin(route, { isComplete = false, isRepair = false, nextEpoch }, signal) {
+    async begin(route, start, signal) {
+      const { isComplete = false, nextEpoch } = start;
       if ((await state.read())?.next !== undefined) {
         // This takes no turn, because the hypervisor's monitor may wait for a write to the copy that has ended.
         await state.change((known) => settleNext(known, route.epoch, nextEpoch));
@@ -219,7 +217,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
       // An earlier daemon was ending it.
       const isUnknown = known === undefined && (await jobs.list()).some(({ epoch }) => epoch === route.epoch);
       if (isComplete || isUnknown) throw new BlixardError("HYPERVISOR_FAILED", "the copy cannot be continued");
-      return catchUp(route, isRepair, signal);
+      return catchUp(route, start, signal);
     },
     keep: async (signal) =>
       limitWaits(requireCurrent().watch, options, signal, async (either) => {
@@ -256,11 +254,21 @@ export function createCopySender(options: CopySenderOptions): CopySender {
   };
 }
 
-async function endJobsAndRelay({ ports, clock, lifetime }: CopySenderOptions, relay: GuestRelay): Promise<void> {
+/** @param completeEpoch names the copy if it has had every write until now */
+async function endJobsAndRelay(
+  { ports, clock, lifetime }: CopySenderOptions,
+  { relay, changes }: { readonly relay: GuestRelay; readonly changes: ChangeRecorder },
+  completeEpoch: number | undefined,
+): Promise<void> {
   const isReleased = await relay.release();
   // A daemon that stops leaves the jobs to the next one.
   lifetime.throwIfAborted();
-  const ending = ports.jobs.end({ force: !isReleased });
+  async function endJobs(): Promise<void> {
+    const isRecorded = completeEpoch !== undefined && isReleased && (await succeeds(changes.begin()));
+    await ports.jobs.end({ force: !isReleased });
+    if (isRecorded) await succeeds(changes.finish(completeEpoch));
+  }
+  const ending = endJobs();
   // The relay may crash while the hypervisor waits for the last writes.
   while ((await atMost(clock, POLL_MS, succeeds(ending))) === undefined) await relay.release();
   await ending;
@@ -274,13 +282,13 @@ async function prepareCopy(
   route: CopyRoute,
   isRepair: boolean,
   signal: AbortSignal,
-): Promise<CopySession> {
+): Promise<{ readonly session: CopySession; readonly continued: readonly string[] }> {
   const { files, jobs } = options.ports;
-  const { session, copied } = await awaitCopy(route, options, signal);
+  const { session, copied, continued } = await awaitCopy(route, options, signal);
   try {
     const record = await files.readSnapshotRecord();
     await sendSnapshots({ session, record, isRepair }, await jobs.inspectDisks(), copied);
-    return session;
+    return { session, continued };
   } catch (error) {
     session[Symbol.dispose]();
     throw error;

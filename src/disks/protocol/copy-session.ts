@@ -45,6 +45,8 @@ const answerSchema = z.partial(
   z.object({
     error: z.string(),
     disks: z.array(z.object({ name: z.string(), sizeBytes: bytes, tags: z.readonly(z.array(z.string())) })),
+    /** These disks began as intact clones of the VM's last complete copy. */
+    continued: z.array(z.string()),
     ticket: z.object({ port: z.int(), key: z.string() }),
   }),
 );

@@ -1,7 +1,7 @@
 /** Keeps the daemon's one link to the relay of a guest, and starts a relay where none runs. */
 import { createSlots } from "#base/slots.ts";
 import { succeeds } from "#base/waiting.ts";
-import type { RelayLink, RelaySettings, SenderPorts } from "../ports.ts";
+import type { DiskRanges, RelayLink, RelaySettings, SenderPorts } from "../ports.ts";
 import type { SenderStateFile } from "./sender-state.ts";
 
 export interface GuestRelay {
@@ -12,6 +12,8 @@ export interface GuestRelay {
   followDisks(): Promise<void>;
   /** Replaces a relay that has crashed or hangs. Resolves with whether a relay now confirms all writes by itself. */
   release(): Promise<boolean>;
+  /** Returns the writes that have succeeded since the release. Undefined: a relay that has known some of them is gone. */
+  readUnconfirmed(): Promise<readonly DiskRanges[] | undefined>;
   end(): Promise<void>;
 }
 
@@ -23,6 +25,8 @@ export function createGuestRelay(
 ): GuestRelay {
   const turns = createSlots(1);
   let link: RelayLink | undefined;
+  /** A relay may have followed the request, even if it has not answered. */
+  const released = new Set<RelayLink>();
   lifetime.addEventListener("abort", () => link?.[Symbol.dispose](), { once: true });
 
   async function inspectSettings(): Promise<RelaySettings> {
@@ -44,6 +48,11 @@ export function createGuestRelay(
     return adopt(await relay.start(relay.readSettings() ?? (await inspectSettings())));
   }
 
+  function release(through: RelayLink): Promise<void> {
+    released.add(through);
+    return through.release();
+  }
+
   function open(signal: AbortSignal): Promise<RelayLink> {
     return turns.run(lifetime, async () => (signal.throwIfAborted(), (await find()) ?? start()));
   }
@@ -63,14 +72,16 @@ export function createGuestRelay(
     release: () =>
       turns.run(lifetime, async () => {
         const found = await find();
-        if (found !== undefined && (await succeeds(found.release()))) return true;
+        if (found !== undefined && (await succeeds(release(found)))) return true;
         if (lifetime.aborted || relay.readSettings() === undefined) return false;
-        return succeeds(start().then((next) => next.release()));
+        return succeeds(start().then(release));
       }),
+    readUnconfirmed: async () => (released.size === 1 ? [...released][0]?.listUnconfirmed() : undefined),
     end: () =>
       turns.run(lifetime, async () => {
         link?.[Symbol.dispose]();
         link = undefined;
+        released.clear();
         await relay.end();
       }),
   };

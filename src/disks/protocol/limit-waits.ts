@@ -13,6 +13,8 @@ interface Waiting {
 const POLL_MS = 200;
 /** The other host needs a few seconds to restart a server. */
 const MAXIMUM_WAIT_MS = 20_000;
+/** A next copy is given up before its waits can make anything else fail. */
+const NEXT_WAIT_MS = 10_000;
 
 /** A firewall may block the ports. */
 export async function awaitConnections(watch: RelayWatch, { clock }: Waiting, signal: AbortSignal): Promise<void> {
@@ -48,6 +50,24 @@ export async function limitWaits<T>(
   checkWaits().catch((error: unknown) => over.abort(error));
   try {
     return await unlessAborted(work(either), either);
+  } finally {
+    over.abort(NOT_NEEDED);
+  }
+}
+
+export type NextWork<T> = (signal: AbortSignal, watch: RelayWatch) => Promise<T>;
+
+/** Does `work` while the relay is watched for a next copy, and while no write waits too long for that copy. */
+export async function limitNextWaits<T>(
+  watchUntil: (over: AbortSignal) => RelayWatch,
+  clock: Clock,
+  signal: AbortSignal,
+  work: NextWork<T>,
+): Promise<T> {
+  const over = new AbortController();
+  const watch = watchUntil(over.signal);
+  try {
+    return await limitWaits(watch, { clock, limitMs: NEXT_WAIT_MS }, signal, (either) => work(either, watch));
   } finally {
     over.abort(NOT_NEEDED);
   }

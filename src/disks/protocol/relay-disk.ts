@@ -45,6 +45,8 @@ export interface RelayDisk<Write extends GuestWrite> {
   lock(epoch: number, range: ByteRange): () => readonly ByteRange[];
   /** The copy has ended. From now on, every write succeeds without it. */
   release(): void;
+  /** Returns the writes that have succeeded in that way. Undefined: there were too many. */
+  unconfirmed(): readonly ByteRange[] | undefined;
 }
 
 export interface RelayDiskOptions {
@@ -63,6 +65,8 @@ interface OpenWrite<Write> {
 /** This is QEMU's own limit. A guest may have taken it over. */
 const MAXIMUM_WRITES = 16;
 const MAXIMUM_TOUCHED = 1024;
+/** The jobs end a moment after the release, and a guest has at most about a thousand writes under way for each queue. */
+const MAXIMUM_UNCONFIRMED = 8192;
 
 export function createRelayDisk<Write extends GuestWrite>(options: RelayDiskOptions): RelayDisk<Write> {
   const { clock, onConfirmed, onProblem } = options;
@@ -72,6 +76,7 @@ export function createRelayDisk<Write extends GuestWrite>(options: RelayDiskOpti
   const servers = new Map<number, ServerConnection<Write>>();
   let lock: { readonly epoch: number; readonly range: ByteRange; touched: ByteRange[] } | undefined;
   let isReleased = false;
+  const unconfirmed: ByteRange[] = [];
 
   function send({ write, open }: OpenWrite<Write>, epoch: number): void {
     const isHeld = lock?.epoch === epoch && touchesLock(write);
@@ -99,6 +104,11 @@ export function createRelayDisk<Write extends GuestWrite>(options: RelayDiskOpti
     write.succeed();
   }
 
+  function succeedAlone(write: Write): void {
+    if (unconfirmed.length <= MAXIMUM_UNCONFIRMED) unconfirmed.push({ offset: write.offset, length: write.length });
+    succeed(write);
+  }
+
   function disconnect(epoch: number): void {
     const server = servers.get(epoch);
     servers.delete(epoch);
@@ -108,7 +118,7 @@ export function createRelayDisk<Write extends GuestWrite>(options: RelayDiskOpti
   return {
     submit(write) {
       if (writes.size >= MAXIMUM_WRITES || writes.has(write.id)) return false;
-      if (isReleased) return (write.succeed(), true);
+      if (isReleased) return (succeedAlone(write), true);
       const waiting: OpenWrite<Write> = { write, sinceMs: clock.monotonicMs(), open: new Map() };
       writes.set(write.id, waiting);
       for (const epoch of copies) send(waiting, epoch);
@@ -162,7 +172,8 @@ export function createRelayDisk<Write extends GuestWrite>(options: RelayDiskOpti
     release() {
       isReleased = true;
       for (const epoch of servers.keys()) disconnect(epoch);
-      for (const { write } of writes.values()) succeed(write);
+      for (const { write } of writes.values()) succeedAlone(write);
     },
+    unconfirmed: () => (unconfirmed.length > MAXIMUM_UNCONFIRMED ? undefined : unconfirmed),
   };
 }

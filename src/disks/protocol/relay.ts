@@ -3,7 +3,7 @@
  * packages, because it runs in a small process of its own. `relay-disk.ts` says when a write succeeds.
  */
 import type { Clock } from "#base/clock.ts";
-import type { RelaySettings, RelayStatus, Ticket } from "../ports.ts";
+import type { DiskRanges, RelaySettings, RelayStatus, Ticket } from "../ports.ts";
 import { createRelayDisk, type GuestWrite, type RelayDisk, type RelayDiskOptions } from "./relay-disk.ts";
 
 export interface Relay<Write extends GuestWrite> {
@@ -17,6 +17,8 @@ export interface Relay<Write extends GuestWrite> {
   status(epoch: number): RelayStatus;
   /** The guest's writes no longer wait for a copy. */
   release(): void;
+  /** Returns the writes that have succeeded since then. It leaves out a disk that has had too many. */
+  listUnconfirmed(): readonly DiskRanges[];
 }
 
 export interface RelayedDisk<Write extends GuestWrite> {
@@ -108,5 +110,10 @@ export function createRelay<Write extends GuestWrite>({ clock, dial }: RelayOpti
     release() {
       for (const { disk } of disks.values()) disk.release();
     },
+    listUnconfirmed: () =>
+      [...disks].flatMap(([name, { disk }]) => {
+        const ranges = disk.unconfirmed();
+        return ranges === undefined ? [] : { disk: name, ranges };
+      }),
   };
 }

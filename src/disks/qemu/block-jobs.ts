@@ -4,15 +4,16 @@ import { connect } from "node:net";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
-import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
+import { ALLOCATION, bitmapContext, connectNbd, isDirty } from "#nbd/nbd-client.ts";
 import { ensureNbdServer } from "#runtime/qemu/monitor/nbd-server.ts";
 import type { QemuDirectory } from "#runtime/qemu/monitor/qemu-socket.ts";
 import type { Execute } from "#runtime/qemu/monitor/qmp-client.ts";
 import { type QmpReply, query } from "#runtime/qemu/monitor/qmp-query.ts";
 import { QEMU_SOCKET } from "./relay-protocol.ts";
-import type { BlockJob, BlockJobs, SourceDisk } from "../ports.ts";
+import type { BlockJob, BlockJobs, DiskReading, SourceDisk } from "../ports.ts";
 import type { VmFiles } from "./confined-qemu-img.ts";
 import { openUnchanging, type ServedDisk } from "./disk-server.ts";
+import { forgetChanges, settleChanges, trackChanges } from "./change-bitmaps.ts";
 
 export interface JobsHost {
   readonly files: VmFiles;
@@ -42,6 +43,7 @@ const RECONNECT_SECONDS = 2 ** 31 - 1;
 const jobOf = (index: number, epoch: number): string => `copy${index}-${epoch}`;
 
 export function createBlockJobs(host: JobsHost): BlockJobs {
+  const nodes = (): string[] => host.disks().map(({ node }) => node);
   return {
     diskNames: () => host.disks().map(({ name }) => name),
     inspectDisks: () => inspectDisks(host),
@@ -50,13 +52,17 @@ export function createBlockJobs(host: JobsHost): BlockJobs {
     end: (options) => endJobs(host, options),
     async activateDisks() {
       // QEMU takes a file over when it exports it.
-      for (const { node } of host.disks()) await (await readNode(host, node))[Symbol.asyncDispose]();
+      await removeExports(host);
+      for (const node of nodes()) await (await readNode(host, node))[Symbol.asyncDispose]();
     },
     async read(name) {
       const disk = host.disks().find((each) => each.name === name);
       if (disk === undefined) throw lacksDisk(name);
-      return readNode(host, disk.node);
+      await removeExports(host);
+      return readNode(host, disk.node, await settleChanges(host.execute, disk.node));
     },
+    trackChanges: () => trackChanges(host.execute, nodes()),
+    forgetChanges: () => forgetChanges(host.execute, nodes()),
     endReads: () => removeExports(host),
   };
 }
@@ -150,17 +156,19 @@ async function awaitSetup(host: JobsHost): Promise<void> {
   }
 }
 
-async function readNode(host: JobsHost, node: string): Promise<{ readonly source: NbdClient } & AsyncDisposable> {
+/** @param bitmap has the changes of the disk */
+async function readNode(host: JobsHost, node: string, bitmap?: string): Promise<DiskReading> {
   const { execute, place } = host;
   const id = `${EXPORT_PREFIX}${node}`;
+  const bitmaps = bitmap === undefined ? [] : [bitmap];
   await using server = await ensureNbdServer(execute, place);
-  await removeExports(host);
-  await execute("block-export-add", { type: "nbd", id, name: id, "node-name": node });
+  await execute("block-export-add", { type: "nbd", id, name: id, "node-name": node, bitmaps });
   const socket = connect(server.socketPath);
   await once(socket, "connect");
-  const source = await connectNbd(socket, id, [ALLOCATION]);
+  const source = await connectNbd(socket, id, [ALLOCATION, ...bitmaps.map(bitmapContext)]);
   return {
     source,
+    changes: bitmap === undefined ? undefined : () => source.ranges(bitmapContext(bitmap), isDirty),
     async [Symbol.asyncDispose]() {
       source[Symbol.dispose]();
       await succeeds(removeExports(host));

@@ -13,10 +13,15 @@ const CLONE_TIMEOUT_MS = 6 * 3_600_000;
 const USABLE: ReadonlySet<number | undefined> = new Set([0, 3]);
 
 /** Implements `ReceiverFiles.clone`. */
-export async function cloneDisk(files: VmFiles, older: VmDirectory, name: string, signal: AbortSignal): Promise<void> {
+export async function cloneDisk(
+  files: VmFiles,
+  older: VmDirectory,
+  name: string,
+  signal: AbortSignal,
+): Promise<boolean> {
   const { vmId, directory, host } = files;
   const fileName = diskFileName(name);
-  if ((await exists(join(directory.guest, fileName))) || !(await exists(join(older.guest, fileName)))) return;
+  if ((await exists(join(directory.guest, fileName))) || !(await exists(join(older.guest, fileName)))) return false;
   const partial = join(directory.guest, `${fileName}.partial`);
   const user = host.confinement.userOf(vmId);
   await makeDisksDirectory(directory.guest);
@@ -26,7 +31,7 @@ export async function cloneDisk(files: VmFiles, older: VmDirectory, name: string
     await runCommandOrThrow({ command: findTool("cp", host.tools), args, timeoutMs: CLONE_TIMEOUT_MS, signal });
     await chmod(partial, 0o600);
     if (user !== undefined) await chown(partial, user.uid, user.gid);
-    if (!USABLE.has((await runQemuImg(files, ["check", "-q"], `${fileName}.partial`)).code)) return;
+    if (!USABLE.has((await runQemuImg(files, ["check", "-q"], `${fileName}.partial`)).code)) return false;
     await syncFile(partial);
     if (name === OVERLAY_NAME) {
       await rm(directory.base, { force: true });
@@ -35,6 +40,7 @@ export async function cloneDisk(files: VmFiles, older: VmDirectory, name: string
     }
     await rename(partial, join(directory.guest, fileName));
     await syncDirectory(directory.guest);
+    return true;
   } finally {
     await rm(partial, { force: true });
   }

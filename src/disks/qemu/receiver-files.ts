@@ -33,6 +33,7 @@ export function createReceiverPorts(files: VmFiles, ports: CopyPorts): ReceiverP
     describeAsCopy: (request) => withStorageErrors(() => describeAsCopy(files, request)),
     adoptStaged: (disk) => withStorageErrors(() => adoptStaged(files, disk)),
     readIdleDescription: (setId) => readLastDescription(vmDirectoryOf(directory.older, setId)),
+    findIdleDamage: (setId) => checkCopy(vmDirectoryOf(directory.older, setId)),
     clone: (setId, disk, signal) => cloneDisk(files, vmDirectoryOf(directory.older, setId), disk, signal),
     ensureDisks: async (request, signal) => void (rootBase = await ensureCopiedDisks(files, request, signal)),
     async recordDisks(disks) {

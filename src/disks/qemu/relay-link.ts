@@ -36,13 +36,15 @@ const statusSchema = z.object({
   waits: z.array(z.object({ startTimeMs: z.number(), timeMs: z.number() })),
 });
 const rangesSchema = z.array(z.object({ offset: z.number(), length: z.number() }));
+export const diskRangesSchema = z.array(z.object({ disk: z.string(), ranges: rangesSchema }));
 const noteSchema = z.object({ hypervisor: identitySchema, settings: z.object({ disks: disksSchema }) });
 
 /** When run from source, it is in this folder; in a bundle, it is beside the entry point. */
 const ENTRY = join(import.meta.dirname, import.meta.filename.endsWith(".ts") ? "relay-main.ts" : "../copy-relay.js");
 const RECORD = "relay.json";
 const TIMEOUT_MS = 20_000;
-const MAXIMUM_LINE_BYTES = 2 ** 20;
+/** The unconfirmed writes of all disks must fit. */
+const MAXIMUM_LINE_BYTES = 2 ** 23;
 
 /** @param hypervisor the relay ends with this process. Undefined: it has ended already */
 export function createRelayProcess(
@@ -142,6 +144,7 @@ async function openLink(root: string, clock: Clock): Promise<RelayLink> {
     lock: async (epoch, disk, range) => void (await ask({ kind: "lock", epoch, disk, range }, z.null())),
     unlock: () => ask({ kind: "unlock" }, rangesSchema),
     release: async () => void (await ask({ kind: "release" }, z.null())),
+    listUnconfirmed: async () => (await ask({ kind: "unconfirmed" }, z.nullable(diskRangesSchema))) ?? undefined,
     [Symbol.dispose]: () => void socket.destroy(),
   };
 }

@@ -98,6 +98,8 @@ function serveDaemon(socket: Socket): void {
       }
       case "release":
         return relay.release();
+      case "unconfirmed":
+        return relay.listUnconfirmed();
     }
   }
 

@@ -11,7 +11,8 @@ export type RelayCommand =
   /** One lock at a time. It ends with the daemon's connection. */
   | { readonly kind: "lock"; readonly epoch: number; readonly disk: string; readonly range: ByteRange }
   | { readonly kind: "unlock" }
-  | { readonly kind: "release" };
+  | { readonly kind: "release" }
+  | { readonly kind: "unconfirmed" };
 
 /** The relay inherits two listening sockets, and /proc/PID/stat of the QEMU with which it ends. */
 export const DESCRIPTORS = { control: 3, qemu: 4, hypervisorStat: 5 };

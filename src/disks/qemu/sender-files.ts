@@ -9,6 +9,7 @@ import type { VmDirectory } from "#runtime/qemu/host/vm-directory.ts";
 import type { Fingerprints, SenderFiles } from "../ports.ts";
 import { readSnapshotRecord } from "./snapshot-record.ts";
 import { pathOfDisk } from "./volume-files.ts";
+import { diskRangesSchema } from "./relay-link.ts";
 
 const stateSchema = z.object({
   instanceId: z.string(),
@@ -17,15 +18,17 @@ const stateSchema = z.object({
   start: z.optional(z.enum(["same_disks", "other_disks"])),
   next: z.optional(z.object({ epoch: z.int(), isComplete: z.boolean() })),
 });
+const changesSchema = z.object({ instanceId: z.string(), epoch: z.int(), unconfirmed: diskRangesSchema });
 const restSchema = z.object({ instanceId: z.string(), fingerprints: z.array(z.tuple([z.string(), z.string()])) });
 
 export function createSenderFiles(directory: VmDirectory): SenderFiles {
-  const { senderState, rest } = directory;
+  const { senderState, changes, rest } = directory;
   return {
     // A file that cannot be read is an error, because it may say that the guest must not run yet.
     readState: async () => matchJson(stateSchema, await readText(senderState)),
-    writeState: (state) =>
-      state === undefined ? rm(senderState, { force: true }) : replaceVolatileFile(senderState, JSON.stringify(state)),
+    writeState: (state) => writeOrRemove(senderState, state),
+    readChanges: async () => matchJson(changesSchema, await readText(changes)),
+    writeChanges: (record) => writeOrRemove(changes, record),
     async readRest() {
       const found = matchJson(restSchema, await readText(rest));
       return found && { ...found, fingerprints: new Map(found.fingerprints) };
@@ -41,6 +44,10 @@ export function createSenderFiles(directory: VmDirectory): SenderFiles {
     takeFingerprints: (disks) => takeFingerprints(directory, disks),
     readSnapshotRecord: () => readSnapshotRecord(directory),
   };
+}
+
+function writeOrRemove(path: string, record: object | undefined): Promise<void> {
+  return record === undefined ? rm(path, { force: true }) : replaceVolatileFile(path, JSON.stringify(record));
 }
 
 async function readText(path: string): Promise<string> {

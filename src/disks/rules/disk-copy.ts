@@ -16,9 +16,15 @@
  */
 import { isInFuture } from "#base/clock.ts";
 import { backoffMs } from "#base/waiting.ts";
-import { type Cause, enterDiskState } from "./disk-set.ts";
-import { changeDisksOn, olderDisksOf, retireDisksOn } from "./vm-disk-sets.ts";
-import { type DiskDifference, nextEpoch, type VmDiskCopy, type VmPlacement } from "#model/vm/vm-placement.ts";
+import { type Cause, enterDiskState, isLive } from "./disk-set.ts";
+import { changeDisksOn, hasDifferences, olderDisksOf, retireDisksOn } from "./vm-disk-sets.ts";
+import {
+  type DiskDifference,
+  type EarlierCopy,
+  nextEpoch,
+  type VmDiskCopy,
+  type VmPlacement,
+} from "#model/vm/vm-placement.ts";
 import type { VmAssignment, VmSpec } from "#model/vm/vm.ts";
 
 /** The node that runs the VM reports these changes of its copy. */
@@ -37,7 +43,7 @@ export type DiskCopyChange =
       readonly requestTimeMs?: number | undefined;
     };
 
-type CopyEnd = Cause & { readonly hasFailed?: boolean };
+type CopyEnd = Cause & { readonly hasFailed?: boolean; readonly isDamaged?: boolean };
 type Route = Pick<VmDiskCopy, "fromNodeId" | "toNodeId" | "toAddress">;
 
 /** Longer messages of hypervisors are cut. */
@@ -70,8 +76,9 @@ export function beginDiskCopy(placement: VmPlacement, route: Route, timeMs: numb
     ({ nodeId, state }) => nodeId === route.toNodeId && state === "differing",
   );
   const copy = { ...route, epoch: nextEpoch(placement), state: "copying", timeMs, reason: "", isRepair } as const;
+  const { failures, earlier } = placement.diskCopy ?? {};
   return completeDiskCopy(placement) === undefined
-    ? { ...placement, diskCopy: { ...copy, failures: placement.diskCopy?.failures }, nextDiskCopy: undefined }
+    ? { ...placement, diskCopy: { ...copy, failures, earlier }, nextDiskCopy: undefined }
     : { ...placement, nextDiskCopy: { ...copy, failures: placement.nextDiskCopy?.failures } };
 }
 
@@ -104,7 +111,19 @@ export function changeDiskCopy(placement: VmPlacement, change: DiskCopyChange, t
 function withCompleteCopy(placement: VmPlacement, copy: VmDiskCopy, timeMs: number): VmPlacement {
   const cause = { reason: "they are a complete copy", timeMs };
   const next = changeDisksOn(placement, copy.toNodeId, (set) => enterDiskState(set, "current", cause));
-  return { ...next, diskCopy: { ...copy, state: "complete", timeMs }, nextDiskCopy: undefined };
+  const earlier = continuedCopyOf(copy);
+  // It may have got only the changes. Otherwise, a copy that ends every few days would never be scrubbed.
+  const scrub = earlier && { timeMs: earlier.comparedTimeMs, differences: [] };
+  return {
+    ...next,
+    diskCopy: { ...copy, state: "complete", timeMs, earlier: undefined, scrub },
+    nextDiskCopy: undefined,
+  };
+}
+
+/** Returns the last complete copy, if this one begins from its disks. */
+export function continuedCopyOf({ earlier, toNodeId }: VmDiskCopy): EarlierCopy | undefined {
+  return earlier?.nodeId === toNodeId ? earlier : undefined;
 }
 
 /** It has no effect if the VM has no copy. */
@@ -123,10 +142,19 @@ function endCopy(placement: VmPlacement, which: "diskCopy" | "nextDiskCopy", end
   const { timeMs, hasFailed = false } = end;
   const reason = end.reason.slice(0, MAXIMUM_REASON_LENGTH);
   const failures = countFailures(copy, hasFailed, timeMs);
+  const earlier = copy.state === "complete" ? asEarlierCopy(placement, copy, end) : copy.earlier;
   return {
     ...retireDisksOn(placement, copy.toNodeId, { reason: `the copy ended: ${reason}`, timeMs }),
-    [which]: { ...copy, ...failures, state: "ended", timeMs, reason, scrubRequestTimeMs: undefined },
+    [which]: { ...copy, ...failures, state: "ended", timeMs, reason, scrubRequestTimeMs: undefined, earlier },
   };
+}
+
+/** A copy that is known to differ in other places than the guest's later writes needs a full comparison. */
+function asEarlierCopy({ diskSets }: VmPlacement, copy: VmDiskCopy, { isDamaged }: CopyEnd): EarlierCopy | undefined {
+  const { epoch, toNodeId: nodeId, scrub, timeMs } = copy;
+  const set = diskSets.find((each) => each.nodeId === nodeId && isLive(each));
+  if (set === undefined || isDamaged === true || hasDifferences(copy)) return undefined;
+  return { epoch, nodeId, setId: set.id, comparedTimeMs: scrub?.timeMs ?? timeMs };
 }
 
 /**

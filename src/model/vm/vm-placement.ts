@@ -63,10 +63,21 @@ export interface VmDiskCopy {
   readonly retryTimeMs?: number | undefined;
   /** It begins from older disks that differed, so their snapshots are not trusted. */
   readonly isRepair?: boolean | undefined;
+  /** The last copy that was complete, until another one is. Its node needs only what has changed since. */
+  readonly earlier?: EarlierCopy | undefined;
   /** The last comparison of both copies. */
   readonly scrub?: DiskScrub | undefined;
   /** A user has requested a scrub at this time, which is not done yet. */
   readonly scrubRequestTimeMs?: number | undefined;
+}
+
+export interface EarlierCopy {
+  readonly epoch: number;
+  readonly nodeId: string;
+  /** Its disk set. */
+  readonly setId: string;
+  /** All its data was last compared at this time. */
+  readonly comparedTimeMs: number;
 }
 
 export interface DiskScrub {

@@ -15,6 +15,8 @@ import { GuestJobs } from "#disks/memory/guest-jobs.ts";
 export interface OpenDisk extends Omit<GuestDisk, "content"> {
   readonly file: DiskFile;
   content: number;
+  /** Undefined: the hypervisor does not track this disk. */
+  changedBlocks?: Set<number> | undefined;
 }
 
 /** The daemon that has the guest's machine. */
@@ -72,7 +74,7 @@ export class Guest implements SimulatedGuest {
   }
 
   get disks(): GuestDisk[] {
-    return [...this.openDisks.values()].map(({ file: _file, ...disk }) => disk);
+    return [...this.openDisks.values()].map(({ file: _file, changedBlocks: _changed, ...disk }) => disk);
   }
 
   get lifetime(): AbortSignal {
@@ -213,10 +215,11 @@ export class Guest implements SimulatedGuest {
       return this.failDisk({ reason: "disk_full", disk: firstDisk, message: "No space left on device" });
     const writes = new Map<string, BlockWrite>();
     for (const disk of this.openDisks.values()) {
-      const { file, ...seen } = disk;
+      const { file, changedBlocks, ...seen } = disk;
       disk.content = contentOf(seen);
       const write = planWrite(file.data, disk.content);
       writeFile(file, write);
+      changedBlocks?.add(write.index);
       writes.set(disk.name, write);
     }
     this.#waiting = { sinceMs: this.#host.clock.monotonicMs(), sync };

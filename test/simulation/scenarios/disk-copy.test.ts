@@ -308,6 +308,25 @@ describe("a VM that has a complete copy", () => {
     assert.deepEqual([scene.foundOn("own")], contentsOn(first));
   });
 
+  scenario(
+    "sends only its changes to a node that was away, and is still scrubbed in time",
+    { nodes: 2 },
+    async (scene) => {
+      const { first, second } = await scene.createCopiedVm();
+      const { time: madeTime } = await copyOf(scene);
+      // Only a comparison of all data could heal this.
+      scene.damage(second, "rot");
+      second.powerOff();
+      await scene.pass(60_000);
+      second.start();
+      await scene.pass(60_000);
+      await expectPlaces(scene, first, second);
+      assert.deepEqual([healthOn(second), (await copyOf(scene)).scrub?.time], [["rotted"], madeTime]);
+      await scene.settle(scene.vms.scrubVm({ vm: "db" }));
+      assert.partialDeepStrictEqual((await copyOf(scene)).scrub?.differences, [{ disk: "own", bytes: 4096n }]);
+    },
+  );
+
   scenario("keeps it when the relay and the servers crash, and while the second disk is full", async (scene) => {
     const { first, second } = await scene.createCopiedVm();
     const diskCopy = await copyOf(scene);

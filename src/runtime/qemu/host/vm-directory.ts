@@ -55,6 +55,8 @@ export function vmDirectoryOf(vmsDir: string, vmId: string) {
     copyFiles: join(root, "copy-files.json"),
     /** Says how far the copy of the running guest's disks is. */
     senderState: join(root, "mirror.json"),
+    /** Says what that guest has changed since its copy ended. */
+    changes: join(root, "changes.json"),
     /** Exists while the last guest has finished all its writes, and no other one has run. */
     rest: join(root, "rest.json"),
     /** It is beside `root`, and has a directory for each idle disk set of the VM. */
