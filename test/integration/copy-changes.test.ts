@@ -27,10 +27,10 @@ async function catchUpAfter(trouble: (first: CopyHost, second: CopyHost) => Prom
   await first.mirror.begin(second.route, {}, never);
   signalProcess((await second.helperProcess()) ?? assert.fail(), "SIGSTOP");
   const offsets = Array.from({ length: SIZE_BYTES / BLOCK_BYTES / 100 }, (_, index) => index * 100 * BLOCK_BYTES);
-  // More of them wait than QEMU passes to the relay at a time.
   const last = randomBytes(BLOCK_BYTES);
   const waiting = offsets.slice(0, 40).map((offset) => guest.write(offset, last));
-  await waitFor("the disk to have them", async () => last.equals(await guest.read(offsets[7] ?? 0, BLOCK_BYTES)));
+  // QEMU writes to its own disk first, so these are there before anything tracks them.
+  await waitFor("the disk to have one", async () => (await readFile(fileOf(first))).includes(last));
   await trouble(first, second);
   await first.mirror.end();
   await Promise.all(waiting);

@@ -66,6 +66,31 @@ export const mixes = {
     aimsAtGuests: true,
     faultDurationsMs: [3000, 45_000, 120_000, 120_000],
   },
+  /** A VM has few places for its copy. So copies end, and come back to the same node, while the guest goes on writing. */
+  copies: {
+    nodes: [2, 2, 3],
+    servers: [1],
+    hasFewVms: true,
+    factorOf: (methodName) =>
+      /^(Get|Start)Vm$/.test(methodName)
+        ? 5
+        : Number(/^(Stop|Restart|Suspend|Update|Scrub|Migrate)Vm$|VmSnapshot$/.test(methodName)),
+    steps: 30,
+    pauseMs: (random) => random.pick([200, 5000, 15_000, 30_000]),
+    faultChances: [0.3, 0.6],
+    faultFactors: {
+      full: 6,
+      relay: 3,
+      loss: 3,
+      partition: 2,
+      guest: 0.3,
+      destruction: 0,
+      day: 0,
+      target: 0,
+      authority: 0,
+    },
+    faultDurationsMs: [3000, 25_000, 25_000, 45_000],
+  },
   /** One group gets version after version, while nodes, leaders and links fail. */
   releases: {
     nodes: [3, 4],

@@ -18,7 +18,7 @@ export interface BlockWrite {
 
 export const BLOCK_BYTES = 4096;
 /** Guests write to all blocks but the last one, so no write heals what has rotted there. */
-const WRITTEN_BLOCKS = 7;
+const WRITTEN_BLOCKS = 31;
 export const BLOCK_COUNT = WRITTEN_BLOCKS + 1;
 
 const BLANK: Block = { serial: 0, content: EMPTY, checksum: 0 };
