@@ -69,7 +69,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: "if (problem !== undefined) onProblem(epoch, problem);",
     wrong: "for (const id of [...writes.keys()]) confirm(epoch, id);",
     mix: "copies",
-    seed: 1,
+    seed: 10,
   },
   "release-before-store": {
     file: "disks/node/vm-copies.ts",
