@@ -76,7 +76,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: "failedEpoch = copy.epoch;",
     wrong: "failedEpoch = copy.epoch; await endJobs(target);",
     mix: "copies",
-    seed: 1,
+    seed: 3,
   },
   "changed-at-rest": {
     file: "disks/protocol/sender-state.ts",
