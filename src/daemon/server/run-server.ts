@@ -25,7 +25,7 @@ import type { OwnServer } from "../cluster/server-link.ts";
 import { createNodeArchive } from "../files/node-archive.ts";
 import { Lifecycle, type StopFailure } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
-import { keepRecordsSealed } from "../secret/keep-records-sealed.ts";
+import { keepRecordsSealed } from "./keep-records-sealed.ts";
 import { createServerKeyring, keyFileIn } from "../secret/server-keyring.ts";
 import { createConsensusReader } from "./consensus-reader.ts";
 import { downloadPartsInto } from "./restored-images.ts";

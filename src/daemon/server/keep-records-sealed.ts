@@ -7,7 +7,7 @@ import type { Repetition } from "#base/tasks.ts";
 import { plainRecordsKey } from "#store/kv/keys.ts";
 import { sealWithPresentKey } from "#store/secret/change-key.ts";
 import type { StartEnvironment } from "../node-environment.ts";
-import type { NodeStore } from "../server/start-store.ts";
+import type { NodeStore } from "./start-store.ts";
 
 const INTERVAL_MS = 24 * 3_600_000;
 const WAIT_MS = 30_000;
