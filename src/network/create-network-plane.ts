@@ -19,7 +19,7 @@ import { connectGuests } from "./connect-guests.ts";
 import { tapNameOf } from "./guest-interface.ts";
 import { createGuestPorts } from "./guest-ports.ts";
 import { createNetworkTools, type NetworkHost } from "./host/network-tools.ts";
-import { createParkedTaps } from "./host/parked-taps.ts";
+import { createParkedTaps } from "./router/parked-taps.ts";
 import { ensureWireGuardKeys, readPathMtu, testHost, type WireGuardKind } from "./host/test-host.ts";
 import type { TunnelsOptions } from "./host/tunnel-options.ts";
 import { createTunnels } from "./host/tunnels.ts";

@@ -19,7 +19,7 @@ import {
 } from "./host/kept-namespace.ts";
 import type { Edge } from "./edge/edge.ts";
 import type { NetworkHost } from "./host/network-tools.ts";
-import type { ParkedTaps } from "./host/parked-taps.ts";
+import type { ParkedTaps } from "./router/parked-taps.ts";
 import type { MemberUses, PathReport, PortState } from "./network-plane.ts";
 import { pathOfNetwork, removeNetworkRecord, writeNetworkRecord } from "./network-records.ts";
 import type { NetworkView } from "./plan/network-state.ts";

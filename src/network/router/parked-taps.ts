@@ -7,9 +7,9 @@
 import { join } from "node:path";
 import { createQueue } from "#base/slots.ts";
 import { TAP_PREFIX } from "../guest-interface.ts";
-import { readLinks } from "../router/read-router.ts";
-import { ensureNamespace, findNamespace, type KeptNamespace } from "./kept-namespace.ts";
-import type { NetworkHost } from "./network-tools.ts";
+import { readLinks } from "./read-router.ts";
+import { ensureNamespace, findNamespace, type KeptNamespace } from "../host/kept-namespace.ts";
+import type { NetworkHost } from "../host/network-tools.ts";
 
 /** Each method that returns a promise throws BlixardError TOOL_FAILED. */
 export interface ParkedTaps {
