@@ -231,6 +231,8 @@ interface KindRules<T extends KindMessage> {
   claims?(object: ObjectOf<T>): readonly Claim[];
   /** Returns what a change takes away from the object's users. It is refused while one of them has such a claim. */
   withdraws?(before: ObjectOf<T>, after: ObjectOf<T>, view: KindView): readonly Claim[];
+  /** Returns whether a change was checked against the other objects of its kind. It is planned again if one has changed. */
+  readsOthers?(before: ObjectOf<T>, after: ObjectOf<T>): boolean;
   /** Returns the spec without the unique values that users choose. An apply needs it to swap them between objects. */
   withoutClaims?(spec: SpecOf<T>): SpecOf<T>;
   /**

@@ -161,7 +161,7 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
   planning.authorize(kind, "update", target.project);
   // Without its VM, the volume seems to be on no node.
   if (volume && isDetached && isMessage(after, volumeKind.schema))
-    requireRoomToGrow(planning.view, volume, after.spec.sizeBytes);
+    requireRoomToGrow(planning.planned, volume, after.spec.sizeBytes);
   const difference = differenceOf(kind, before, after);
   const isChanged = (field: string): boolean => difference.fields.some(({ name }) => name === field);
   if (isChanged("network")) requireMovingGuests(planning, target, kind, before);

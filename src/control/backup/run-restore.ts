@@ -10,12 +10,14 @@
 import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { BackupCheckSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { olderDisksWith, statusOfVolume, userOf } from "#kinds/declared/volume.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { restoring } from "#model/cluster/join-vm.ts";
+import { projectOption } from "#model/project.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
+import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { areVolumesSettled } from "#disks/rules/vm-volumes.ts";
 import { readyText } from "#kinds/declared/backup/backup-records.ts";
 import { planIntentChange } from "#model/vm/vm-intent.ts";
@@ -86,13 +88,27 @@ async function startWithReplacedSecrets(run: JobRun): Promise<readonly string[]>
 }
 
 async function restoreVm(run: JobRun): Promise<void> {
-  await createWithDisks(run);
+  await createWithDisks(run).catch((error: unknown) => keepMovedVm(run, error));
   const { stopped, replacedSecrets } = jobOf(run).restore;
   const release = (vm: VmIntent): VmIntent => ({
     ...(stopped || replacedSecrets.length > 0 ? vm : started(run, vm)),
     restoreJobId: undefined,
   });
   await complete(run, { id: vmIdOfJob(run), change: release });
+}
+
+/**
+ * A recovered store may repeat a restore whose VM has since run and moved, with its volumes. A failure would delete that
+ * VM. So it stays stopped, until its user goes on with the disks that were found.
+ */
+async function keepMovedVm(run: JobRun, error: unknown): Promise<void> {
+  const found = olderDisksOf(run.cache.snapshot().vm(vmIdOfJob(run))?.placement).findLast(
+    ({ state }) => state === "found",
+  );
+  if (toBlixardError(error).code !== "DISK_MISSING" || !mayHaveNewData(run) || found === undefined) throw error;
+  const { restore } = jobOf(run);
+  const remark = `the VM has moved since the store's snapshot, so it stays stopped. To go on with its disks on ${found.nodeId}: \`blixard trash restore ${found.id}${projectOption(run.job.project)}\``;
+  await report(run, { restore: { ...restore, stopped: true, changes: [...new Set([...restore.changes, remark])] } });
 }
 
 async function restoreVolume(run: JobRun): Promise<void> {

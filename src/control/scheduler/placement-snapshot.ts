@@ -12,7 +12,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { neighbourOf } from "#store/cache/vm-index.ts";
 import { MAXIMUM_NAMED_VMS, type PendingVm, type SchedulableNode } from "./nodes-and-vms.ts";
 import type { PlacementSnapshot } from "./plan-placements.ts";
-import { completeFilesOf, dataOf, detachedVolumeBytes, volumeKind } from "#kinds/declared/volume.ts";
+import { completeFilesOf, dataOf, volumeBytesBesideVms, volumeKind } from "#kinds/declared/volume.ts";
 import { volumesOf } from "#disks/rules/vm-volumes.ts";
 
 /** @param leaving VMs that will leave their nodes */
@@ -30,7 +30,7 @@ export function placementSnapshot(
 }
 
 function nodesOf(view: StoreView): readonly SchedulableNode[] {
-  const volumeBytes = detachedVolumeBytes(view);
+  const volumeBytes = volumeBytesBesideVms(view);
   return view.nodes().map((node) => {
     const { id, capacity, cordoned, labels, hostAddresses, ownPorts, processor, tunnel, noTunnelReason } = node;
     const { vmCount, stopped, vcpus, memoryBytes, diskBytes } = view.allocation(id);

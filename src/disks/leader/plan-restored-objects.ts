@@ -31,7 +31,11 @@ export function planDeletedVolume(
 ): RestoredObject {
   const set = sets.at(-1);
   if (set === undefined) throw new BlixardError("INTERNAL", "an item of the trash has no disk set");
-  const kept = withData(volume, { deletion: undefined, diskSets: expireWithOwner(dataOf(volume).diskSets, undefined) });
+  const kept = withData(volume, {
+    deletion: undefined,
+    projectId: "",
+    diskSets: expireWithOwner(dataOf(volume).diskSets, undefined),
+  });
   const after = renamed(continueVolumeFrom(kept, set, timeMs), item, { project, name });
   return { kind: volumeKind, before: volume, after };
 }

@@ -9,6 +9,7 @@ import {
   type VolumeUser,
   withData,
 } from "#kinds/declared/volume.ts";
+import { projectKind } from "#kinds/declared/project.ts";
 import { isGone, type Node } from "#model/cluster/node.ts";
 import {
   changeDiskSets,
@@ -54,7 +55,9 @@ export function planVolume(
   });
   // An attach needs no write of its own for the address of a node that has left the list.
   const nodeAddresses = isInVm(user) ? data.nodeAddresses : Object.fromEntries(addresses);
-  return withData(volume, { diskSets, nodeAddresses });
+  const { project } = volume.metadata;
+  const projectId = (diskSets.length > 0 && view.object(projectKind, project, project)?.metadata.id) || data.projectId;
+  return withData(volume, { diskSets, nodeAddresses, projectId });
 }
 
 /** A removed node will neither delete its sets nor report them. If it returns, those of VMs are found again. */

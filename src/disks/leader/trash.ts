@@ -38,6 +38,8 @@ export interface Trash {
   purge(request: TrashRequest, signal?: AbortSignal): Promise<TrashItem>;
 }
 
+const ALL_PROJECTS: ProjectSelection = { project: DEFAULT_PROJECT, allProjects: true };
+
 export function createTrash(options: AdmissionOptions & { readonly repository: TrashRepository }): Trash {
   const { cache, clock, repository } = options;
   const startMs = clock.monotonicMs();
@@ -67,7 +69,13 @@ export function createTrash(options: AdmissionOptions & { readonly repository: T
         item.project !== "" || !principal || hasRole(principal, "operator");
       const selection = { project: operation.project, allProjects: false };
       const entries = select(listTrash(view), principal, selection).filter(mayChange);
-      const entry = findEntry(entries, reference);
+      // Nobody knows the project of such an item, so it may go into any.
+      const isMeant = ({ item }: TrashEntry): boolean => item.project === "" && item.id === reference;
+      const mayAdopt = verb === "restore" && operation.project !== DEFAULT_PROJECT;
+      const unowned = mayAdopt
+        ? select(listTrash(view).filter(isMeant), principal, ALL_PROJECTS).filter(mayChange)
+        : [];
+      const entry = findEntry([...entries, ...unowned], reference);
       if (verb === "purge") return planPurge(view, entry, operation);
       const graceLeftMs = startMs + PLANNED_ABSENCE_MS - clock.monotonicMs();
       return planTrashRestore(view, entry, {
@@ -103,8 +111,7 @@ export function createTrash(options: AdmissionOptions & { readonly repository: T
         return { ...item, missingVolumes: planVolumesOfVm(view, entry.intent, destination).missing };
       });
     },
-    countOrphans: (principal) =>
-      select(listOrphans(cache.snapshot()), principal, { project: DEFAULT_PROJECT, allProjects: true }).length,
+    countOrphans: (principal) => select(listOrphans(cache.snapshot()), principal, ALL_PROJECTS).length,
     restore: (request, signal) => accept("restore", request, signal),
     purge: (request, signal) => accept("purge", request, signal),
   };

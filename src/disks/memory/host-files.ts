@@ -2,6 +2,7 @@
 import type { Clock } from "#base/clock.ts";
 import type { VmDescription } from "#model/vm/vm.ts";
 import { noSnapshots, type SnapshotRecord } from "../rules/vm-snapshot.ts";
+import type { VolumeOwner } from "../rules/vm-volumes.ts";
 import type { DiskLabel } from "#runtime/runtime.ts";
 import type { StoredDisk } from "#runtime/simulated/simulated-host.ts";
 import type { ChangeRecord, Rest, SenderFiles } from "../ports.ts";
@@ -19,6 +20,7 @@ export interface DiskFile extends DiskState {
   /** This count stands for the time of the last change. */
   changes: number;
   isCorrupt?: boolean;
+  owner?: VolumeOwner;
   /** The keys are tags. */
   readonly snapshots: Map<string, Readonly<DiskState>>;
 }

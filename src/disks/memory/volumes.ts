@@ -165,6 +165,16 @@ export function createVolumes(
     unmount: async (vmId, { name }) => tellGuest(vmId, (guest) => guest.sync(name)),
     release: (vmId, disk) => withDisks(vmId, () => release(vmId, disk)),
     setOthersAside,
+    async releaseReplaced(vmId, project, newFile) {
+      const folder = files.vms.get(vmId)?.files ?? new Map<string, DiskFile>();
+      for (const [fileName, file] of folder) {
+        const [, name] = /^([^.]+)(?:\.\d+)?\.replaced$/.exec(fileName) ?? [];
+        if (name === undefined || files.storedDisks().filter(({ fileId }) => fileId === file.id).length > 1) continue;
+        await daemon.beforeChange();
+        file.owner = { ...project, name };
+        if (folder.delete(fileName)) storeFile(host, newFile(), file);
+      }
+    },
   };
 }
 
@@ -175,6 +185,11 @@ function createVolumeFiles(daemon: Daemon): VolumeFiles {
     list: async () => Array.from(files.volumes.keys(), fileNamed),
     has: (file) => daemon.wait("call").then(() => files.volumes.has(nameOf(file))),
     sizeOf: async (file) => files.volumes.get(nameOf(file))?.sizeBytes ?? 0,
+    readOwner: async (file) => files.volumes.get(nameOf(file))?.owner,
+    async writeOwner(named, owner) {
+      const file = files.volumes.get(nameOf(named));
+      if (file !== undefined) file.owner = owner;
+    },
     async send(named, session) {
       const file = requireFile(host, named);
       await daemon.wait("transfer");

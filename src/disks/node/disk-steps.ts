@@ -1,4 +1,5 @@
 /** Steps that keep a copy of a VM's disks, choose the disks from which it starts, and delete those that nobody needs. */
+import { hash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { momentOf } from "#base/clock.ts";
 import { causeChain, toBlixardError } from "#base/errors.ts";
@@ -85,6 +86,7 @@ export async function useOwnDisks(context: StepContext, assignment: VmAssignment
   const hasDisks = context.vm.life.observed.hasDisks && !mayReturnUnnoticed(assignment);
   await activateDisks(context.environment.runtime.diskSets, assignment, hasDisks);
   await setOtherFilesAside(context, assignment);
+  await succeeds(releaseReplacedFiles(context, assignment));
   await readDiskSets(context);
   await succeeds(readSnapshots(context));
 }
@@ -101,6 +103,17 @@ function mayReturnUnnoticed({ spec, recoveryTimeMs }: VmAssignment): boolean {
 export async function setOtherFilesAside({ environment }: StepContext, assignment: VmAssignment): Promise<void> {
   const { vmId, spec, recoveryTimeMs } = assignment;
   if (recoveryTimeMs === undefined) await environment.runtime.volumes.setOthersAside(vmId, spec);
+}
+
+/** The VM's disks would hide these files, and take them along when they end. */
+export function releaseReplacedFiles({ environment }: StepContext, assignment: VmAssignment): Promise<void> {
+  const { vmId, project, projectId = "" } = assignment;
+  let count = 0;
+  return environment.runtime.volumes.releaseReplaced(vmId, { project, projectId }, () => {
+    const seed = `${vmId} ${assignment.epoch} ${environment.clock.now()} ${count++}`;
+    const volumeId = hash("sha256", seed).replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, "$1-$2-$3-$4-$5");
+    return { volumeId, diskSetId: newDiskSetId(seed) };
+  });
 }
 
 /** Call this before a launch. @returns what is wrong with the disks, if they are a copy on which no guest has run */

@@ -5,12 +5,13 @@
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { hasSameContent } from "#base/same-content.ts";
 import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { pause } from "#base/waiting.ts";
 import { completeFilesOf, dataOf, incomingFilesOf, volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { type DiskSet, isLive } from "../rules/disk-set.ts";
-import type { VolumeFile } from "../rules/vm-volumes.ts";
+import type { VolumeFile, VolumeOwner } from "../rules/vm-volumes.ts";
 import { connectedPair } from "../protocol/copy-session.ts";
 import { receiveFile, sendFile } from "../protocol/file-session.ts";
 import { VOLUME_CHANNEL } from "#runtime/other-hosts.ts";
@@ -71,6 +72,8 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
     if (!exists && (own.state === "abandoned" || own.state === "older")) await files.removePartial(file);
     if (!exists || own.state === "receiving")
       await controlPlane.changeVolume({ ...file, kind: exists ? "stored" : "absent" });
+    const owner = exists && isLive(own) ? ownerOf(volume) : undefined;
+    if (owner !== undefined && !hasSameContent(owner, await files.readOwner(file))) await files.writeOwner(file, owner);
   }
 
   async function keep(id: string, earlier: Promise<void> | undefined, signal: AbortSignal): Promise<void> {
@@ -105,7 +108,7 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
       const own = ownFilesOf(after).map((file) => `${file.id} ${file.state}`);
       // A file that waits for a source needs to hear of one.
       const sources = after === undefined ? [] : sourcesOf(after);
-      const key = JSON.stringify([own, sources]);
+      const key = JSON.stringify([own, sources, own.length > 0 && after && ownerOf(after)]);
       const before = kept.get(id);
       if (before?.key === key) continue;
       before?.over.abort();
@@ -127,7 +130,9 @@ export async function reportFoundFiles(options: Omit<NodeVolumesOptions, "peerNo
   for (const file of await files.list()) {
     const sets = objects.list(volumeKind).get(file.volumeId)?.assigned?.diskSets ?? [];
     const isRecorded = sets.some((set) => set.nodeId === nodeId && set.id === file.diskSetId);
-    if (!isRecorded) await controlPlane.changeVolume({ ...file, kind: "found", sizeBytes: await files.sizeOf(file) });
+    if (isRecorded) continue;
+    const [sizeBytes, owner] = [await files.sizeOf(file), await files.readOwner(file)];
+    await controlPlane.changeVolume({ ...file, kind: "found", sizeBytes, owner });
   }
   return CHECK_MS;
 }
@@ -149,6 +154,12 @@ export function createVolumeSender({ objects, files, clock, tasks }: Omit<NodeVo
     tasks.run({ name: "volume_files", warning, signal }, () => slots.run(signal, send, nodeId));
     return far;
   };
+}
+
+function ownerOf(volume: VolumeObject): VolumeOwner {
+  const { deletion, projectId } = dataOf(volume);
+  const { name, project } = deletion ?? volume.metadata;
+  return { name, project, projectId: deletion?.projectId ?? projectId };
 }
 
 /** Returns the nodes that have the present data. */

@@ -1,7 +1,7 @@
 /** The node's part of the rules in `disks/rules/vm-volumes.ts`. Every step can be repeated after a crash. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError, isPassing } from "#base/errors.ts";
-import { retryWhile, unlessAborted } from "#base/waiting.ts";
+import { retryWhile, succeeds, unlessAborted } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { VmDisk, VolumeReport } from "#model/vm/vm-disk.ts";
 import {
@@ -18,7 +18,7 @@ import { GuestEndedError } from "../protocol/volumes.ts";
 import { copyUnusable } from "./copy-observation.ts";
 import { needsMount, volumesFollowed, volumesInterrupted, WAITING_FOR_VOLUME } from "./volume-observation.ts";
 import { markDisksAsRun } from "./claim-disks.ts";
-import { chooseDisks, setOtherFilesAside } from "./disk-steps.ts";
+import { chooseDisks, releaseReplacedFiles, setOtherFilesAside } from "./disk-steps.ts";
 import { type StepContext, unlessStopped } from "#agent/vm/step-context.ts";
 import type { StepOrder } from "#agent/vm/step-effects.ts";
 
@@ -47,6 +47,7 @@ export async function followVolumes(
     if (failure !== undefined && signal.aborted) return vm.observe(volumesInterrupted(vm.life.observed));
     reports.push({ ...doneReportOf(disk), ...failure });
   }
+  await unlessStopped(vm, succeeds(releaseReplacedFiles(context, assignment)));
   const known = new Set(diskProblemsOf(disks, vm.life.observed.volumes?.reports));
   for (const problem of new Set(diskProblemsOf(disks, reports)).difference(known)) {
     environment.vmTelemetry.telemetry.logger.warn(problem, { "blixard.vm.id": vmId });
@@ -137,6 +138,8 @@ async function followVolume(
       // The guest has got the volume again, and would write to a file that must never change.
       if (pluggedBytes !== undefined) throw hasForgottenDisk(name);
       if (volume.isRecovered === true && (await hasDisk(context, assignment, disk))) return report("unreleased");
+      // The assignment may be outdated, and the file's record gone. From here on, `mayRelease` keeps the record.
+      if (!(await volumes.has(file))) await report("unplugged");
       // The copy may still have it. A user can go back to a copy that has ended.
       if (!(await release(context, assignment, disk)))
         return vm.copies.end(`volume ${name} is missing on the VM's node`);

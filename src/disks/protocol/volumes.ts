@@ -1,7 +1,7 @@
 /** The files of volumes on this host, and their way to and from guests (`disks/rules/vm-volumes.ts`). All can be repeated. */
 import { BlixardError } from "#base/errors.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
-import type { VolumeDisk, VolumeFile } from "../rules/vm-volumes.ts";
+import type { VolumeDisk, VolumeFile, VolumeOwner } from "../rules/vm-volumes.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import type { CopySession, SessionAnswer, SessionRequest } from "./copy-session.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
@@ -48,6 +48,11 @@ export interface Volumes extends VolumeFiles {
    * becomes `NAME.replaced`, and takes the saved memory along. Older disks have such files, and damaged volumes leave them.
    */
   setOthersAside(vmId: string, spec: Pick<VmSpec, "disks">): Promise<void>;
+  /**
+   * Makes each `NAME.replaced` the file of a volume that the store does not know, so that the trash lists it.
+   * @param newFile returns other IDs for each call
+   */
+  releaseReplaced(vmId: string, project: Omit<VolumeOwner, "name">, newFile: () => VolumeFile): Promise<void>;
 }
 
 /** Detached volumes. A file is complete or absent, also after a crash. */
@@ -56,6 +61,9 @@ export interface VolumeFiles {
   has(file: VolumeFile): Promise<boolean>;
   /** Returns the size that a guest sees, or 0 if the file does not say. */
   sizeOf(file: VolumeFile): Promise<number>;
+  readOwner(file: VolumeFile): Promise<VolumeOwner | undefined>;
+  /** It is kept for as long as the file. @throws BlixardError DISK_FULL */
+  writeOwner(file: VolumeFile, owner: VolumeOwner): Promise<void>;
   /** Makes the other host's incoming file equal. Requests name it by its disk set. @throws BlixardError DISK_MISSING */
   send(file: VolumeFile, session: CopySession): Promise<void>;
   /** Answers such a request. With `stage`, the file is complete. @throws BlixardError DISK_FULL */

@@ -17,6 +17,7 @@ import {
   createVolumeFiles,
   findOtherDisks,
   pathOfDisk,
+  releaseReplacedFiles,
   releaseVolume,
   removeArrivals,
   requireVolume,
@@ -94,6 +95,8 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
           await withStorageErrors(() => forgetSuspension(files.directory));
         return releaseVolume(files, disk);
       }),
+    releaseReplaced: (vmId, project, newFile) =>
+      withStorageErrors(() => releaseReplacedFiles(filesOf(vmId), project, newFile)),
     setOthersAside: async (vmId, spec) =>
       withStorageErrors(async () => {
         const files = filesOf(vmId);

@@ -2,16 +2,25 @@
  * Files of volumes. A detached one is `vms/.volumes/<id>-<ID of the disk set>.qcow2`, on the file system of the VMs' disks, so that
  * attaching and detaching it copies nothing.
  */
-import { link, mkdir, open, readdir, rename, rm } from "node:fs/promises";
+import { link, lstat, mkdir, open, readdir, readFile, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
 import { unlessMissing } from "#base/system-error.ts";
 import { isDiskSetId } from "../rules/disk-set.ts";
 import { isObjectId } from "#model/names.ts";
 import { withDiskTags } from "../rules/vm-snapshot.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
-import { diskNamesOf, isOwn, type VolumeDisk, volumeDisksOf, type VolumeFile } from "../rules/vm-volumes.ts";
-import { syncDirectory } from "#process/durable-file.ts";
+import {
+  diskNamesOf,
+  isOwn,
+  type VolumeDisk,
+  volumeDisksOf,
+  type VolumeFile,
+  type VolumeOwner,
+} from "../rules/vm-volumes.ts";
+import { replaceDurableFile, syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { VolumeFiles } from "../protocol/volumes.ts";
 import type { VmFiles } from "./confined-qemu-img.ts";
@@ -31,6 +40,8 @@ import {
 } from "./vm-disks.ts";
 
 const REPLACED = ".replaced";
+const OWNER = ".owner";
+const ownerSchema = z.object({ name: z.string(), project: z.string(), projectId: z.string() });
 
 function fileNameOf({ volumeId, diskSetId }: VolumeFile): string {
   if (isObjectId(volumeId) && isDiskSetId(diskSetId)) return `${volumeId}-${diskSetId}.qcow2`;
@@ -78,9 +89,22 @@ export function createVolumeFiles(vmsDir: string): Omit<VolumeFiles, "send" | "r
       const sizeBytes = Number(header?.buffer.readBigUInt64BE() ?? 0);
       return Number.isSafeInteger(sizeBytes) ? sizeBytes : 0;
     },
-    remove: (file) => removeFiles(vmsDir, file, [...PARTIAL_SUFFIXES, ""]),
+    async readOwner(file) {
+      const text = await unlessMissing(readFile(pathOf(vmsDir, file) + OWNER, "utf8"));
+      return text === undefined ? undefined : matchJson(ownerSchema, text);
+    },
+    async writeOwner(file, owner) {
+      await withStorageErrors(() => writeOwner(vmsDir, file, owner));
+      // An attach may have taken the file meanwhile.
+      if (!(await exists(pathOf(vmsDir, file)))) await removeFiles(vmsDir, file, [OWNER]);
+    },
+    remove: (file) => removeFiles(vmsDir, file, [...PARTIAL_SUFFIXES, "", OWNER]),
     removePartial: (file) => removeFiles(vmsDir, file, PARTIAL_SUFFIXES),
   };
+}
+
+function writeOwner(vmsDir: string, file: VolumeFile, owner: VolumeOwner): Promise<void> {
+  return replaceDurableFile(pathOf(vmsDir, file) + OWNER, `${JSON.stringify(owner)}\n`);
 }
 
 const QCOW2_SIZE_OFFSET = 24;
@@ -179,6 +203,29 @@ export function replacedNameOf(fileName: string): string | undefined {
   const [, diskFile = ""] = /^(.+?)(?:\.\d+)?\.replaced$/.exec(fileName) ?? [];
   const name = diskNameOf(diskFile);
   return name && name + REPLACED;
+}
+
+/** Implements `Volumes.releaseReplaced`. */
+export async function releaseReplacedFiles(
+  files: VmFiles,
+  project: Omit<VolumeOwner, "name">,
+  newFile: () => VolumeFile,
+): Promise<void> {
+  const { guest, root } = files.directory;
+  const vmsDir = dirname(root);
+  for (const fileName of (await unlessMissing(readdir(guest))) ?? []) {
+    const name = replacedNameOf(fileName)?.slice(0, -REPLACED.length);
+    if (name === undefined) continue;
+    const path = join(guest, fileName);
+    const facts = await lstat(path);
+    // The file of a volume must never change, and this one may be another name of a disk in use.
+    if (!facts.isFile() || facts.nlink > 1) continue;
+    const file = newFile();
+    await makeFolder(vmsDir);
+    await writeOwner(vmsDir, file, { ...project, name });
+    await rename(path, pathOf(vmsDir, file));
+    await Promise.all([syncDirectory(folderOf(vmsDir)), syncDirectory(guest)]);
+  }
 }
 
 /** A volume is never replaced by an empty disk. For own disks, `ensureDisks` decides. @throws BlixardError DISK_MISSING */

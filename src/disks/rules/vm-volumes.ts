@@ -50,6 +50,14 @@ export interface VmVolumeChange extends VolumeFile {
 export interface FoundFile extends VolumeFile {
   readonly kind: "found";
   readonly sizeBytes?: number | undefined;
+  readonly owner?: VolumeOwner | undefined;
+}
+
+/** A node keeps this with each file, because the store may forget whose it is. */
+export interface VolumeOwner {
+  readonly name: string;
+  readonly project: string;
+  readonly projectId: string;
 }
 
 export function isAboutVm(change: VolumeChange): change is VmVolumeChange {

@@ -11,6 +11,7 @@ import {
   VolumeSpecSchema,
 } from "#gen/api/blixard/v1/volume_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { addCount } from "#base/maps.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { type DiskSet, expireWithOwner, isRestorable, TRASH_MS } from "#disks/rules/disk-set.ts";
 import { invalid } from "#model/names.ts";
@@ -77,6 +78,7 @@ export const volumeKind: Kind<Volume> = defineKind({
     if (before !== undefined) checkUpdate(view, before, volume);
     return volume.assigned ?? create(VolumeAssignedSchema);
   },
+  readsOthers: (before, after) => after.spec.sizeBytes > before.spec.sizeBytes,
   remains(volume, { time }, view) {
     const { name, project, id } = volume.metadata;
     if (volume.spec.protect) {
@@ -148,21 +150,28 @@ export function requireRoomToGrow(view: KindView, volume: VolumeObject, sizeByte
   const growthBytes = Number(sizeBytes - volume.spec.sizeBytes);
   if (growthBytes <= 0) return;
   for (const { id, capacity } of statusOfVolume(view, volume).nodeIds.flatMap((nodeId) => view.node(nodeId) ?? [])) {
-    const freeBytes = capacity.diskBytes - view.allocation(id).diskBytes - (detachedVolumeBytes(view).get(id) ?? 0);
+    const freeBytes = capacity.diskBytes - view.allocation(id).diskBytes - (volumeBytesBesideVms(view).get(id) ?? 0);
     if (growthBytes <= freeBytes) continue;
     const problem = `${id} has no room for ${approximateSize(growthBytes)} more of volume ${volume.metadata.name}`;
     throw invalid("spec.sizeBytes", problem, "Choose a smaller size, or move the VM to a node with more free space.");
   }
 }
 
-/** Returns the sum for each node. A volume that a VM uses counts as one of the VM's disks. */
-export function detachedVolumeBytes(view: KindView): ReadonlyMap<string, number> {
+/**
+ * Returns for each node what volumes take in addition to the disks of its VMs: the files of detached ones, and the growth
+ * that the VM of an attached one has yet to get.
+ */
+export function volumeBytesBesideVms(view: KindView): ReadonlyMap<string, number> {
   const bytes = new Map<string, number>();
   for (const volume of view.objects(volumeKind)) {
-    if (userOf(view, volume) !== undefined) continue;
-    for (const { nodeId, state } of dataOf(volume).diskSets) {
-      if (state !== "obsolete") bytes.set(nodeId, (bytes.get(nodeId) ?? 0) + Number(volume.spec.sizeBytes));
-    }
+    const user = userOf(view, volume);
+    const extraBytes = Number(volume.spec.sizeBytes) - (user?.disk.sizeBytes ?? 0);
+    if (extraBytes <= 0) continue;
+    const nodeIds =
+      user === undefined
+        ? dataOf(volume).diskSets.flatMap(({ nodeId, state }) => (state === "obsolete" ? [] : nodeId))
+        : statusOfVolume(view, volume).nodeIds;
+    for (const nodeId of nodeIds) addCount(bytes, nodeId, extraBytes);
   }
   return bytes;
 }
@@ -176,7 +185,7 @@ export function redundancyText({ spec, status }: Volume): string {
 /** Says where the data of a volume is. */
 export interface VolumeData extends Pick<
   VolumeAssigned,
-  "hasData" | "vmId" | "nodeAddresses" | "deletion" | "secretIds"
+  "hasData" | "vmId" | "nodeAddresses" | "deletion" | "secretIds" | "projectId"
 > {
   readonly diskSets: readonly DiskSet[];
 }

@@ -93,6 +93,7 @@ export const tokenKey = (tokenId: string): string => `${STORE_PREFIX}tokens/${to
 export const userKey = (name: string): string => `${STORE_PREFIX}users/${name}`;
 export const nodeKeysKey = (nodeId: string): string => `${STORE_PREFIX}node-keys/${nodeId}`;
 export const leadershipKey = (role: string): string => `${STORE_PREFIX}leadership/${role}`;
+export const objectPrefix = (kind: string): string => `${STORE_PREFIX}objects/${kind}/`;
 export const objectKey = (object: ObjectName): string => `${STORE_PREFIX}objects/${pathOf(object)}`;
 export const usePrefix = (used: ObjectName): string => `${STORE_PREFIX}uses/${pathOf(used)}/`;
 export const useKey = (used: ObjectName, userId: string): string => `${usePrefix(used)}${userId}`;

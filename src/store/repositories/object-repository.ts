@@ -16,7 +16,7 @@ import type { ObjectPlan } from "#kinds/plan-object.ts";
 import { withoutSecrets } from "#kinds/spec.ts";
 import { type CachedStore, decideOnView, readBack } from "../cache/read-back.ts";
 import type { StoreView } from "../cache/store-view.ts";
-import { imageKey, imageUserKey, objectKey, usePrefix } from "../kv/keys.ts";
+import { imageKey, imageUserKey, objectKey, objectPrefix, usePrefix } from "../kv/keys.ts";
 import type { KeyValueStore, Transaction, TransactionResult } from "../kv/key-value-store.ts";
 import { MAXIMUM_OPERATIONS } from "../kv/key-value-limits.ts";
 import { emptyAnswerCodec, imageUserCodec, objectCodec } from "../records/codecs.ts";
@@ -138,6 +138,8 @@ export function planObjectWrite<T extends KindMessage>(
     compare.push(
       ...(kind.withdraws?.(before, after, view) ?? []).map((claim) => requireUnclaimed(view, holder, claim)),
     );
+    if (kind.readsOthers?.(before, after) === true)
+      compare.push({ kind: "prefixNotNewer", prefix: objectPrefix(kind.name), than: view.revision });
     // `validate` has also read the objects that were in use before. If one is gone, the leader must still store why.
     if (kind.validate !== undefined) compare.push(...linksOf(kind, after).uses.map(isAsSeen));
   }

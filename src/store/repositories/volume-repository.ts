@@ -6,7 +6,7 @@ import { volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
 import { type FoundFile, isAboutVm, type VolumeChange } from "#disks/rules/vm-volumes.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
-import { kindPrefix, objectKey } from "../kv/keys.ts";
+import { objectKey, objectPrefix } from "../kv/keys.ts";
 import { objectCodec } from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { toVolumeWrite } from "../writes/placement-write.ts";
@@ -31,7 +31,7 @@ export function createVolumeRepository(store: KeyValueStore): VolumeRepository {
 
   /** The key of a volume has its name, so only all records show that none has this ID. A cache may be behind. */
   function addForgotten(file: FoundFile, reporter: Reporter): Promise<boolean> {
-    const prefix = `${kindPrefix("objects")}${volumeKind.name}/`;
+    const prefix = objectPrefix(volumeKind.name);
     const codec = objectCodec(volumeKind);
     return settle(`record volume ${file.volumeId}`, async () => {
       const { entries, revision } = await store.range(prefix);

@@ -271,6 +271,22 @@ scenario("a plan names the second copy of a volume until it is complete", async 
   assert.equal((await scene.volumes.getVolume({ name: "data" })).status?.hasAllCopies, true);
 });
 
+scenario("volumes that grow together share the room of their node", { nodes: 1 }, async (scene) => {
+  const { call, apply } = filesIn(scene);
+  const names = ["data", "logs"];
+  const file = (size: string) =>
+    names.map((name) => table("volume", name, { size })).join("") + table("vm", "db", { volumes: names });
+  await apply(file("1GiB"));
+  assert.match((await call("diff", file("40GiB"))).problems[0]?.message ?? "", /node-1 has no room for 39 GiB more/);
+  // A suspended VM gets the new sizes only when it continues.
+  await scene.change("suspend", "db");
+  const grow = (name: string) => scene.volumes.updateVolume({ name, spec: { sizeBytes: 40n << 30n } });
+  const outcomes = await Promise.allSettled(names.map(grow));
+  assert.deepEqual(outcomes.map(({ status }) => status).toSorted(), ["fulfilled", "rejected"]);
+  await scene.volumes.createVolume({ name: "more", spec: { sizeBytes: 30n << 30n } });
+  assert.equal((await scene.createVm("next", { volumes: ["more"] })).state, "pending");
+});
+
 scenario("a volume grows only as far as its node has room, and a diff says so", { nodes: 1 }, async (scene) => {
   const { call, apply } = filesIn(scene);
   const file = (size: string, volumes = ["data"]) =>

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { addTarget } from "./backup-steps.ts";
-import { restoreOlderDisks, revertVolume } from "./recovery.ts";
+import { listItems, restoreOlderDisks, revertVolume } from "./recovery.ts";
 import { contentsOn, type Scene, scenario } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
@@ -62,6 +62,43 @@ scenario("a node that finishes a detach after its VM has failed over keeps no fi
   await scene.pass(FAILOVER_MS);
   assert.deepEqual(scene.holders(), [second.id, scene.otherThan(first, second).id].toSorted());
 });
+
+scenario(
+  "a node that gets an assignment late makes no file of a volume that was detached meanwhile",
+  { nodes: 4, servers: 1 },
+  async (scene) => {
+    const server = scene.machine("node-1");
+    await scene.nodes.cordonNode({ node: server.id });
+    await createVolume(scene);
+    const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+    const plane = second.daemon?.link.controlPlane ?? assert.fail();
+    const watch = plane.watchAssignments.bind(plane);
+    let stall = Promise.resolve();
+    plane.watchAssignments = async function* (signal) {
+      for await (const event of watch(signal)) {
+        await stall;
+        yield event;
+      }
+    };
+    await server.stopDaemon().then(() => server.start());
+    await scene.pass();
+    scene.quirks.beforeRelease = Promise.withResolvers<void>().promise;
+    await detach(scene);
+    delete scene.quirks.beforeRelease;
+
+    // The node wakes up, hears that the volume has its files elsewhere, and gets the assignment before it registers again.
+    stall = scene.pass(3 * FAILOVER_MS + 300);
+    first.powerOff();
+    await scene.pass(FAILOVER_MS);
+    second.pauseDaemon(2 * FAILOVER_MS);
+    first.start();
+    await scene.pass(FAILOVER_MS);
+    await restoreOlderDisks(scene, "db");
+    await scene.pass(2 * FAILOVER_MS);
+    assert.deepEqual(await listItems(scene, "found"), []);
+    assert.equal((await scene.volumes.getVolume({ name: "data" })).status?.state, "detached");
+  },
+);
 
 scenario("a new disk is empty although the VM went back to disks that had a volume with its name", async (scene) => {
   await goBackWithoutVolume(scene, "stop");

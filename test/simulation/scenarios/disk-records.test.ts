@@ -265,7 +265,8 @@ scenario("a move keeps the file of a forgotten volume that its VM has got again"
   await scene.settle(scene.vms.migrateVm({ vm: "db" }));
   await scene.pass();
   await scene.expectVm("db", { state: "running", nodeId: scene.otherThan(scene.machine(nodeId)).id });
-  assert.partialDeepStrictEqual(await listOlderDisks(scene, "db"), [{ nodeId, unknown: true }]);
+  await scene.pass(60_000);
+  assert.partialDeepStrictEqual(await listItems(scene, "found"), [{ kind: "volume", name: "data", nodeIds: [nodeId] }]);
 });
 
 scenario("the deletion of a VM keeps its only disk, which the store has forgotten", ONE, async (scene) => {

@@ -3,7 +3,15 @@ import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import { addTarget, MINUTE_MS } from "./backup-steps.ts";
-import { adoptOrphan, expectEarlierData, listOrphans, listTrash, restoreFromTrash, saveStore } from "./recovery.ts";
+import {
+  adoptOrphan,
+  expectEarlierData,
+  listOrphans,
+  listTrash,
+  restoreFromTrash,
+  restoreOlderDisks,
+  saveStore,
+} from "./recovery.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 
@@ -284,4 +292,30 @@ scenario("a policy's test that the store has forgotten does not leave its disks 
 /** The next VM then comes to the node that has the forgotten disks. */
 async function cordonOthers(scene: Scene, nodeId: string): Promise<void> {
   for (const { id } of scene.machines) if (id !== nodeId) await scene.nodes.cordonNode({ node: id });
+}
+
+for (const returns of [false, true]) {
+  const move = returns ? "has left its node and come back" : "has moved";
+  scenario(`a restore that a recovered store repeats leads to the newest data if its VM ${move}`, async (scene) => {
+    const backups = await withBackup(scene);
+    await scene.change("stop", "db");
+    const job = await backups.restore("db", "copy");
+    await backups.halfDone(job);
+    const recover = await saveStore(scene);
+    await scene.settle(backups.result(job));
+    const { nodeId: node } = await scene.vm("copy");
+    await scene.settle(scene.vms.migrateVm({ vm: "copy" }));
+    if (returns) await scene.settle(scene.vms.migrateVm({ vm: "copy", node }));
+    await scene.change("stop", "copy");
+    const moved = scene.foundOn("data-2") ?? assert.fail("the guest has not arrived");
+    await recover();
+    for (const machine of scene.machines) machine.start();
+    assert.equal(await scene.settle(backups.result(job)), "succeeded");
+    // It never runs with the data of the backup in place of the newer one.
+    await scene.expectVm("copy", { state: returns ? "failed" : "stopped" });
+    if (returns) await scene.change("stop", "copy");
+    await restoreOlderDisks(scene, "copy");
+    await scene.change("start", "copy");
+    assert.ok((scene.foundOn("data-2") ?? 0) > moved);
+  });
 }

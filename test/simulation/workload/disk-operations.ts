@@ -115,6 +115,18 @@ export function planRestore(
         accepts: (content) => past.has(content),
       }));
     }
+    // A file that a VM has given up comes back as a new volume, with something that a disk of its name has had.
+    if (item.kind === "volume" && item.state === "found" && disks.length === 0) {
+      const earlier = [...scene.ledger.disks.values()].filter(({ users }) =>
+        users.values().some((name) => name === item.name),
+      );
+      const volume = scene.ledger.diskOf("", { name: item.name, volumeId: item.ownerId });
+      for (const { past, hasRotted } of earlier) {
+        for (const content of past) volume.past.add(content);
+        volume.hasRotted ||= hasRotted;
+      }
+      return allowGoingBack([volume]);
+    }
     for (const disk of disks) disk.hasRotted ||= isIncompleteAsWarned(scene, item, disk);
     return allowGoingBack(item.state === "deleted" && item.reason === "" ? [] : disks);
   }

@@ -1,7 +1,7 @@
 /** What happens to the data and the snapshots in the real files of a stopped VM when volumes and root disks come and go. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { mkdir, mkdtemp, rm } from "node:fs/promises";
+import { link, mkdir, mkdtemp, readdir, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
@@ -22,6 +22,7 @@ import { createDisk, exists, readVirtualSize } from "#disks/qemu/vm-disks.ts";
 import {
   createVolumeFiles,
   findOtherDisks,
+  releaseReplacedFiles,
   releaseVolume,
   requireVolume,
   setDiskAside,
@@ -167,6 +168,22 @@ test("if a restored store has forgotten that the VM has a volume, attaching it a
   const sizeOf = (name: string) => readVirtualSize(join(vm.files.directory.guest, name), "qcow2");
   assert.equal(await sizeOf("disk-data.qcow2.replaced"), 2 * MEBIBYTE);
   assert.equal(await sizeOf("disk-data.qcow2.2.replaced"), 3 * MEBIBYTE);
+});
+
+test("a replaced disk becomes the file of a volume with its owner, unless it is another name of a disk", async (t) => {
+  const vmsDir = await createHost(t);
+  const [vm, volumes] = [await createVm(vmsDir, "db"), createVolumeFiles(vmsDir)];
+  await vm.attach(0);
+  await vm.write("data", 2);
+  await vm.attach(0);
+  const { guest } = vm.files.directory;
+  await link(join(guest, "disk-data.qcow2"), join(guest, "disk-data.qcow2.2.replaced"));
+  const file = { volumeId, diskSetId: diskSetId(40) };
+  for (const _ of [1, 2]) await releaseReplacedFiles(vm.files, { project: "shop", projectId: "id" }, () => file);
+  assert.deepEqual([await volumes.list(), await volumes.sizeOf(file)], [[file], 2 * MEBIBYTE]);
+  assert.deepEqual(await volumes.readOwner(file), { name: "data", project: "shop", projectId: "id" });
+  await volumes.remove(file);
+  assert.deepEqual(await readdir(join(vmsDir, ".volumes")), []);
 });
 
 test("a volume that the VM has given up is kept aside, and holds up no interrupted restore", async (t) => {
