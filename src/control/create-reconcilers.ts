@@ -27,7 +27,7 @@ export function createReconcilers(
     timekeeper.reconciler,
     createPlacementReconciler(shared),
     createAssignmentReconciler(shared, expiry),
-    createDrainReconciler({ ...shared, nodes }),
+    createDrainReconciler({ ...shared, nodes, expiry }),
     createDiskCopyReconciler(shared),
     createVolumeReconciler(shared, expiry),
     createSecretReconciler(store, clock, expiry),

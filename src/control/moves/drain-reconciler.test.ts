@@ -19,6 +19,7 @@ async function createBench({ store, telemetry }: CacheScene) {
   const nodes = createNodeRepository(store);
   const term = await takeOffice(store);
   const reconciler = createDrainReconciler({
+    expiry: ({ durationMs }) => durationMs,
     placements: createPlacementRepository(store),
     nodes,
     clock,

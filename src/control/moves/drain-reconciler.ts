@@ -11,6 +11,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { recordsOf, toPlacementWrite } from "#store/writes/placement-write.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { planDrain, waitsForRetry } from "./plan-drain.ts";
+import type { Expiry } from "../loop/expiry.ts";
 import {
   joinOutcomes,
   outcomeOf,
@@ -24,7 +25,9 @@ import type { PlannedMigration } from "./plan-migration.ts";
 
 const RETRY_PERIOD_MS = 1_000;
 
-export function createDrainReconciler(options: ReconcilerOptions & { readonly nodes: NodeRepository }): Reconciler {
+export function createDrainReconciler(
+  options: ReconcilerOptions & { readonly nodes: NodeRepository; readonly expiry: Expiry },
+): Reconciler {
   const { placements, nodes, clock, telemetry, maximumVmsPerNode } = options;
   let isWaiting = false;
   return {
@@ -43,7 +46,7 @@ export function createDrainReconciler(options: ReconcilerOptions & { readonly no
       const current = view();
       const timeMs = clock.now();
       isWaiting = waitsForRetry(current, timeMs);
-      const departures = planDrain(current, { timeMs, maximumVmsPerNode });
+      const departures = planDrain(current, { timeMs, maximumVmsPerNode }, options.expiry);
       const writes = departures.flatMap((departure) => {
         const isMigration = departure.kind === "migration";
         const records = recordsOf(current, (isMigration ? departure.planned : departure).placement.vmId);

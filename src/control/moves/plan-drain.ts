@@ -25,6 +25,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { isSuspended } from "#model/vm/vm-intent.ts";
 import { drainTimeOf, type MigrationRequest, planMigration, type PlannedMigration } from "./plan-migration.ts";
 import { awaitsSuccessor, hasWaitedTooLong, needsSuccessor } from "./successor.ts";
+import type { Expiry } from "../loop/expiry.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type PlacementDecision, planPlacements } from "../scheduler/plan-placements.ts";
 
@@ -51,11 +52,11 @@ export interface DrainLimits {
   readonly maximumVmsPerNode: number;
 }
 
-export function planDrain(view: StoreView, limits: DrainLimits): readonly Departure[] {
+export function planDrain(view: StoreView, limits: DrainLimits, expiry: Expiry): readonly Departure[] {
   const nodeIds = drainedNodeIds(view);
   // All drains share this set, because each may have some members of one service.
   const busyServiceIds = new Set(nodeIds.flatMap((id) => onTheirWay(view, id)).flatMap((id) => serviceIdsOf(view, id)));
-  return nodeIds.flatMap((nodeId) => planNode(view, nodeId, busyServiceIds, limits));
+  return nodeIds.flatMap((nodeId) => planNode(view, nodeId, busyServiceIds, limits, expiry));
 }
 
 /** Returns whether a VM waits for its next attempt or for a successor, so that time alone may change the plan. */
@@ -88,10 +89,11 @@ function planNode(
   nodeId: string,
   busyServiceIds: Set<string>,
   limits: DrainLimits,
+  expiry: Expiry,
 ): readonly Departure[] {
   const awaiting = awaitingSuccessors(view, nodeId);
   // Its successor may have taken the last room, so this does not look for any. The group keeps the better of the two.
-  const { placement } = awaiting.find((vm) => hasWaitedTooLong(vm, limits.timeMs)) ?? {};
+  const { placement } = awaiting.find((vm) => hasWaitedTooLong(vm, expiry)) ?? {};
   if (placement !== undefined) return [{ kind: "eviction", placement }];
   const free = MAXIMUM_LEAVING_VMS - onTheirWay(view, nodeId).length;
   if (free <= 0) return [];

@@ -6,6 +6,7 @@ import { membersWithServices } from "#kinds/declared/network/vm-services.ts";
 import { standingOf } from "#model/network/serving.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { Expiry } from "../loop/expiry.ts";
 import { drainTimeOf } from "./plan-migration.ts";
 
 /** A successor may lack quota, or never serve. The drain then restarts the member after all. */
@@ -30,7 +31,7 @@ export function awaitsSuccessor(view: StoreView, { placement }: Vm): boolean {
   return view.node(nodeId)?.draining === true && successorTimeMs >= drainTimeOf(view, nodeId);
 }
 
-/** Another server may have noted the time, and its clock may be far ahead. */
-export function hasWaitedTooLong({ placement }: Vm, nowMs: number): boolean {
-  return Math.abs(nowMs - (placement?.successorTimeMs ?? nowMs)) >= SUCCESSOR_TIMEOUT_MS;
+export function hasWaitedTooLong({ intent, placement }: Vm, expiry: Expiry): boolean {
+  const subject = `the successor of VM ${intent.id}`;
+  return expiry({ subject, startTimeMs: placement?.successorTimeMs ?? 0, durationMs: SUCCESSOR_TIMEOUT_MS }) <= 0;
 }

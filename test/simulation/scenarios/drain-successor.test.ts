@@ -21,13 +21,18 @@ scenario("a drain replaces the only member of a group, so that one always serves
   assert.notEqual(web.member(1).name, name);
 });
 
-scenario("a drain restarts the only member after all if it gets no successor", { nodes: 2 }, async (scene) => {
-  const { web, name, node, untilEmpty } = await prepare(scene);
-  await scene.settle(scene.client(ProjectService).updateProject({ name: "default", spec: { maxVms: 1 } }));
-  await scene.settle(scene.nodes.drainNode({ node }));
-  await scene.pass(290_000);
-  assert.equal(web.fewestServing, 1);
-  await untilEmpty();
-  await web.untilOnly(1);
-  assert.equal(web.member(1).name, name);
-});
+scenario(
+  "a drain restarts the only member after all if it gets no successor, whatever the clocks say",
+  { nodes: 2 },
+  async (scene) => {
+    const { web, name, node, untilEmpty } = await prepare(scene);
+    await scene.settle(scene.client(ProjectService).updateProject({ name: "default", spec: { maxVms: 1 } }));
+    await scene.settle(scene.nodes.drainNode({ node }));
+    for (const machine of scene.machines) machine.stepClock(3_600_000);
+    await scene.pass(290_000);
+    assert.equal(web.fewestServing, 1);
+    await untilEmpty();
+    await web.untilOnly(1);
+    assert.equal(web.member(1).name, name);
+  },
+);
