@@ -131,8 +131,6 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "web",
     "trust",
     "process/durable-file.ts",
-    "backup/stores/object-store.ts",
-    "backup/stores/s3-store.ts",
     "process/find-tool.ts",
     "process/foreign-folder.ts",
     "process/journal.ts",

@@ -1,9 +1,12 @@
 /** `blixard cluster test`: runs the steps in a project of its own, prints their results, and removes the project. */
-import { type JsonValue } from "@bufbuild/protobuf";
+import { create, type JsonValue } from "@bufbuild/protobuf";
+import { type BackupTargetSpec, BackupTargetSpecSchema } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { type Node, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { causeChain } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
+import { MINIMUM_KEY_BYTES } from "#model/backup/archive.ts";
 import { addProjectToCommands } from "#model/project.ts";
 import { someNames } from "#view/counts.ts";
 import { isUp, nodeState } from "#view/node-texts.ts";
@@ -23,9 +26,10 @@ import { CommandTrace } from "../../../trace/command-trace.ts";
 import { usageError } from "../../../usage-error.ts";
 import { durationMs, wholeNumber } from "../../../values.ts";
 import { startLimit } from "../../../wait.ts";
+import { withAwsVariables } from "../../backup/target.ts";
 import type { StepContext } from "./guests.ts";
 import { type Finding, planSteps, type Scene } from "./steps.ts";
-import { createProject, removeProject, requireTestProject, targetAt } from "./test-project.ts";
+import { createProject, removeProject, requireTestProject } from "./test-project.ts";
 
 interface Result extends Omit<Finding, "outcome"> {
   readonly step: string;
@@ -95,8 +99,7 @@ export const clusterTest = defineCommand({
 async function testInProject(run: Run, options: { backups: string | undefined; nodes: number; keep: boolean }) {
   const { command, project } = run;
   const { io, printer, node, signal } = command;
-  const backupTarget =
-    options.backups === undefined ? undefined : targetAt(`${options.backups.replace(/\/+$/, "")}/${project}`, io);
+  const backupTarget = options.backups === undefined ? undefined : targetIn(options.backups, project, io);
   const nodes = (await node.client(NodeService).listNodes({})).nodes.filter(({ removed }) => !removed);
   const usable = nodes.filter((each) => isUp(each) && each.schedulable);
   const scene: Scene = { backupTarget, guests: [] };
@@ -123,6 +126,17 @@ async function testInProject(run: Run, options: { backups: string | undefined; n
     removal = options.keep ? kept : await cleanUp(run, scene.triedPlace);
   }
   await show(run, removal);
+}
+
+/** The target is encrypted with a key that nobody keeps. @throws BlixardError INVALID_ARGUMENT */
+function targetIn(place: string, project: string, io: CliIo): BackupTargetSpec {
+  const url = `${place.replace(/\/+$/, "")}/${project}`;
+  // An admin has named the endpoint, so it may be at any address.
+  const reach = url.startsWith("s3:") ? "nodes" : "";
+  const typed = create(BackupTargetSpecSchema, { url, reach, key: io.randomHex(MINIMUM_KEY_BYTES) });
+  const spec = withAwsVariables(typed, io.environment);
+  // A wrong option ends the command now, not in its last step.
+  return backupTargetKind.normalize?.(spec) ?? spec;
 }
 
 function describeUntested(nodes: readonly Node[], usable: readonly Node[], maximum: number): readonly string[] {

@@ -3,14 +3,8 @@
  * also finds what an interrupted request has made, and it can be repeated.
  */
 import { basename, dirname } from "node:path";
-import { create } from "@bufbuild/protobuf";
-import { TARGET_FILE } from "#backup/stores/object-store.ts";
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
-import {
-  BackupTargetService,
-  type BackupTargetSpec,
-  BackupTargetSpecSchema,
-} from "#gen/api/blixard/v1/backup_target_pb.ts";
+import { BackupTargetService } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
@@ -20,34 +14,20 @@ import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { errorCodes, isPassing } from "#base/errors.ts";
 import { retryWhile, succeeds } from "#base/waiting.ts";
 import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
-import { accessOf, backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
-import { MINIMUM_KEY_BYTES } from "#model/backup/archive.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { NEVER_INTERRUPTED } from "../../../client/node-connection.ts";
 import { requireVm } from "../../../client/read-vm-states.ts";
 import type { CommandContext } from "../../../context.ts";
-import type { CliIo } from "../../../io.ts";
 import { usageError } from "../../../usage-error.ts";
 import { waitForVm } from "../../../vm/wait-for-vm.ts";
 import { followJob } from "../../backup/jobs.ts";
-import { withAwsVariables } from "../../backup/target.ts";
 import type { StepContext } from "./guests.ts";
 
 /** Only a project with this label is ever removed. */
 const LABEL = "cluster-test";
 const BACKOFF = { initialMs: 200, maximumMs: 2_000 };
-
-/** The target is encrypted with a key that nobody keeps. @throws BlixardError INVALID_ARGUMENT */
-export function targetAt(url: string, io: CliIo): BackupTargetSpec {
-  // An admin has named the endpoint, so it may be at any address.
-  const reach = url.startsWith("s3:") ? "nodes" : "";
-  const typed = create(BackupTargetSpecSchema, { url, reach, key: io.randomHex(MINIMUM_KEY_BYTES) });
-  const spec = withAwsVariables(typed, io.environment);
-  // A wrong option ends the command now, not in its last step.
-  return backupTargetKind.normalize?.(spec) ?? spec;
-}
 
 /** After Ctrl-C, the request could otherwise arrive when the removal has found no project. */
 export async function createProject({ node }: CommandContext, name: string): Promise<void> {
@@ -94,10 +74,7 @@ export async function removeProject(
     await node.client(ProjectService).deleteProject({ name });
   });
   const remaining = [];
-  for (const place of places) {
-    const remove = place.startsWith("s3:") ? removeMarker : removeFolder;
-    if (basename(place) !== name || !(await remove(context, place, name))) remaining.push(place);
-  }
+  for (const place of places) if (!(await removeFolder(context, place, name))) remaining.push(place);
   return remaining;
 }
 
@@ -142,24 +119,9 @@ async function removeDisks({ node }: StepContext): Promise<void> {
     await node.client(TrashService).purgeFromTrash({ item: id });
 }
 
-/** The command has given the cluster its own access to the bucket, so it can delete the file that marks the target. */
-async function removeMarker({ io, signal }: StepContext, place: string, project: string): Promise<boolean> {
-  async function remove(): Promise<boolean> {
-    const { location } = accessOf(targetAt(place, io), project);
-    if (location.kind !== "s3") return false;
-    const { createS3Store } = await import("#backup/stores/s3-store.ts");
-    using store = createS3Store(location);
-    // The variables of a later command may name another server.
-    if ((await store.stat(TARGET_FILE, signal)) === undefined) return false;
-    await store.delete(TARGET_FILE, signal);
-    return true;
-  }
-  return remove().catch(() => false);
-}
-
 /** The API never deletes the file that marks a target. On a node, this command can delete the folder itself. */
 async function removeFolder({ node }: StepContext, place: string, project: string): Promise<boolean> {
-  if (node.address?.kind !== "unix" || !place.startsWith("/")) return false;
+  if (node.address?.kind !== "unix" || !place.startsWith("/") || basename(place) !== project) return false;
   async function remove(): Promise<void> {
     await using parent = await ForeignFolder.open(dirname(place));
     await parent.remove(project);
