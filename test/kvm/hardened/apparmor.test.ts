@@ -8,6 +8,19 @@ const host = useHost();
 
 const PROFILE = "/etc/apparmor.d/blixard";
 
+/** It returns when the node is ready. The unit has no sandbox, so it is like a shell of root. */
+const runNode = (name: string, options = ""): Promise<string> =>
+  host.run(`systemd-run --unit=${name} --collect --service-type=notify --property=TimeoutStartSec=infinity \\
+    --property=KillMode=mixed --setenv=BLIXARD_NODE__ID=${name} blixard node run --data-dir /var/tmp/${name} ${options}`);
+
+/** A node that is alone sets up no WireGuard. The other one need not keep running. */
+async function addOtherNode(): Promise<void> {
+  const token = /blx1\.\S+/.exec(await host.blixard("cluster", "token", "create", "--never-server"))?.[0];
+  await runNode("other", `--bind 127.0.0.1:7201 --join ${token}`);
+  await host.blixard("node", "cordon", "other");
+  await host.run("systemctl stop other; rm -rf /var/tmp/other");
+}
+
 test("the host's profiles still confine the programs of others", async () => {
   const profiles = await host.run("cat /sys/kernel/security/apparmor/profiles");
   for (const name of ["bwrap", "unshare", "wg", "dnsmasq", "haproxy"])
@@ -21,6 +34,7 @@ test("the host's profiles still confine the programs of others", async () => {
 test("a guest with a disk serves a route from an encrypted network with egress, and AppArmor denies nothing", async (context) => {
   const readDenials = () => host.run(`journalctl --boot --output=cat | grep 'apparmor="DENIED"' || true`);
   const earlierDenials = await readDenials();
+  await addOtherNode();
   await host.blixard("network", "create", "shop", "--encryption", "on", "--egress");
   const service = ["--network", "shop", "--select", "app=web", "--port", "80", "--check", "tcp"];
   await host.blixard("service", "create", "shop", ...service);
@@ -28,13 +42,16 @@ test("a guest with a disk serves a route from an encrypted network with egress, 
   context.after(async () => {
     await host.tryBlixard("vm", "delete", "web", "--force", "--wait");
     for (const kind of ["route", "service", "network"]) await host.blixard(kind, "delete", "shop");
+    const remove = () => host.tryBlixard("node", "remove", "other", "--revoke");
+    await waitFor("the end of the other node's lease", async () => (await remove()).exitCode === 0);
   });
   await host.createVm("web", "--network", "shop", "--label", "app=web", "--disk", "name=data,size=16MiB,persistent");
 
   assert.match(await host.exec("web", "echo served >/www/index.html; nslookup -type=a web.shop.internal"), /^Name:/m);
   const request = "busybox wget -q -O - --header 'Host: shop.example.com' http://127.0.0.1/";
   await waitFor("the route", async () => (await host.tryRun(request)).stdout === "served\n");
-  assert.match(await host.run("ss --udp --listening --numeric --no-header"), /:7002 /, "WireGuard listens");
+  // Only wg gives the device this port.
+  assert.match(await host.run("ss --udp --listening --numeric --no-header"), /:7002 /);
   const processes = await host.run("ps -e -o label:40,comm");
   for (const program of ["etcd", "qemu-system-x86", "dnsmasq", "slirp4netns", "haproxy"])
     assert.match(processes, new RegExp(`^blixard \\(enforce\\) +${program}$`, "m"));
@@ -63,8 +80,6 @@ test("a node that no package has installed loads the profile itself", async (con
     host.run(`systemctl stop by-hand; rm -rf /var/tmp/by-hand; mv /var/tmp/blixard ${PROFILE}
       apparmor_parser --replace ${PROFILE}; systemctl start blixard`),
   );
-  // It returns when the node is ready, and for that, etcd must run in its jail.
-  await host.run(`systemd-run --unit=by-hand --collect --service-type=notify --property=TimeoutStartSec=infinity \\
-    blixard node run --data-dir /var/tmp/by-hand`);
+  await runNode("by-hand");
   assert.match(await host.run("ps -C etcd -o label:40="), /^blixard \(enforce\)$/);
 });

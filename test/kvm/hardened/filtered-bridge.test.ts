@@ -14,7 +14,7 @@ test("the doctor warns while the firewall cuts the guest off, and its fix connec
     ip -n neighbor address add ${NEIGHBOR}/24 dev eth0; ip -n neighbor link set eth0 up`);
   context.after(async () => {
     await host.tryBlixard("vm", "delete", "bridged", "--force", "--wait");
-    await host.run(`iptables -P FORWARD ACCEPT; iptables -F FORWARD; modprobe --remove br_netfilter
+    await host.run(`iptables -P FORWARD ACCEPT; iptables -F FORWARD; rmmod br_netfilter
       ip netns delete neighbor; ip link delete br0`);
   });
   await host.createVm("bridged", "--network", "bridge=br0", "--cmdline", "blixard.network=static");
