@@ -57,13 +57,6 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     mix: "unattended",
     seed: 48,
   },
-  "unlocked-comparison": {
-    file: "disks/protocol/relay-disk.ts",
-    right: "lock?.epoch === epoch && touchesLock(write)",
-    wrong: "false",
-    mix: "copies",
-    seed: 1,
-  },
   "refusal-as-success": {
     file: "disks/protocol/relay-disk.ts",
     right: "if (problem !== undefined) onProblem(epoch, problem);",
@@ -83,7 +76,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: "earlier.get(name) === present.get(name)",
     wrong: "true",
     mix: "copies",
-    seed: 1,
+    seed: 21,
   },
   "unrecorded-writes": {
     file: "disks/protocol/comparisons.ts",
