@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -59,6 +61,17 @@ describe("a guest's network", () => {
     for (const address of ["10.0.2.2", ownAddress() ?? "10.0.2.2"]) {
       assert.doesNotMatch(await runInGuest(runtime, machine, get(address)), /secret/);
     }
+  });
+
+  it("shares a published UDP port with no other program", async (test) => {
+    if (!hasRoot(test)) return;
+    const { runtime } = await bench.scene.startRuntime();
+    const ports = [{ hostAddress: "127.0.0.1", hostPort: 0, guestPort: 7, protocol: "udp" as const }];
+    const network = { kind: "user" as const, ports, egress: false };
+    const [port = assert.fail()] = (await runtime.launch(launchRequest(bench.image, { network }), never))
+      .publishedPorts;
+    await using rival = createSocket({ type: "udp4", reuseAddr: true });
+    await assert.rejects(once(rival.bind(port.hostPort, port.hostAddress), "listening"), { code: "EADDRINUSE" });
   });
 
   it("has its own address on a bridge of the host, also if it continues from another guest, and returns to a new bridge", async (test) => {

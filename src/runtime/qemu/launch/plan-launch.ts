@@ -186,6 +186,8 @@ function planCommand(input: LaunchInput, plan: QemuPlan, note: InstanceNote): Gu
     network: namespacePath === undefined ? (needsHostNetwork ? "host" : "none") : { namespacePath },
     devices: planHostDevices(plan),
     capabilities: hasLowPorts ? ["net_bind_service"] : [],
+    // A TCP port needs that option, or the connections of the previous guest would block it for a minute.
+    ignoresAddressReuse: publishedPorts.length > 0 && publishedPorts.every(({ protocol }) => protocol === "udp"),
     isEgressGuarded: note.isEgressGuarded,
     usesIoUring: plan.diskAccess?.aio === "io_uring",
   });
