@@ -14,8 +14,8 @@ function toStoredMs(expiry: TrashExpiry): number {
 }
 
 function fromStoredMs(timeMs: number): TrashExpiry {
-  if (timeMs > STORED_TIMES_MS.nothing_to_keep) return { state: "kept", timeMs };
-  return { state: timeMs === STORED_TIMES_MS.purged ? "purged" : "nothing_to_keep" };
+  if (timeMs === STORED_TIMES_MS.purged) return { state: "purged" };
+  return timeMs === STORED_TIMES_MS.nothing_to_keep ? { state: "nothing_to_keep" } : { state: "kept", timeMs };
 }
 
 export const expiryMsCodec: Codec<TrashExpiry, bigint> = {
