@@ -73,6 +73,10 @@ export function createCopySender(options: CopySenderOptions): CopySender {
   const inTurn = <T>(work: () => Promise<T>): Promise<T> => turns.run(lifetime, work);
   let current: { readonly route: CopyRoute; readonly watch: RelayWatch; readonly over: AbortController } | undefined;
 
+  function throwUnlessEnded(error: unknown): void {
+    if (!lifetime.aborted) throw error;
+  }
+
   function watchUntil(route: CopyRoute, over: AbortSignal): RelayWatch {
     return watchRelay({ ...options, route, relay }, AbortSignal.any([over, lifetime]));
   }
@@ -223,10 +227,8 @@ export function createCopySender(options: CopySenderOptions): CopySender {
       limitWaits(requireCurrent().watch, options, signal, async (either) => {
         for (;;) {
           either.throwIfAborted();
-          await inTurn(() => checkJobs(jobs)).catch((error: unknown) => {
-            // The copy of a guest that has ended stays complete.
-            if (!lifetime.aborted) throw error;
-          });
+          // The copy of a guest that has ended stays complete.
+          await inTurn(() => checkJobs(jobs)).catch(throwUnlessEnded);
           await pause(clock, KEEP_POLL_MS, either);
         }
       }),
@@ -236,7 +238,8 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     prepare: async () => void (await relay.open(lifetime)),
     takeOver: (epoch) => state.write({ epoch, phase: "detached" }).then(() => jobs.activateDisks()),
     wasBegun: () => ports.relay.wasStarted(),
-    end,
+    // The jobs of a guest end with it.
+    end: () => end().catch(throwUnlessEnded),
     whileDetached,
     changeDisks: async (work) =>
       (await state.read()) === undefined ? work() : comparisons.withoutScrub(() => whileDetached(work)),
