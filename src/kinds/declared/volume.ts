@@ -11,7 +11,6 @@ import {
   VolumeSpecSchema,
 } from "#gen/api/blixard/v1/volume_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { addCount } from "#base/maps.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { type DiskSet, expireWithOwner, isRestorable, TRASH_MS } from "#disks/rules/disk-set.ts";
 import { invalid } from "#model/names.ts";
@@ -171,7 +170,7 @@ export function volumeBytesBesideVms(view: KindView): ReadonlyMap<string, number
       user === undefined
         ? dataOf(volume).diskSets.flatMap(({ nodeId, state }) => (state === "obsolete" ? [] : nodeId))
         : statusOfVolume(view, volume).nodeIds;
-    for (const nodeId of nodeIds) addCount(bytes, nodeId, extraBytes);
+    for (const nodeId of nodeIds) bytes.set(nodeId, (bytes.get(nodeId) ?? 0) + extraBytes);
   }
   return bytes;
 }
