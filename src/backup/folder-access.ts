@@ -22,7 +22,7 @@ export type FolderAccess = <T>(call: FolderCall, work: () => Promise<T>) => Prom
 /** The check of a new target has a little more time, so its error can name the folder. */
 const TIMEOUT_MS = 20_000;
 /** Some file systems keep even a process that is killed. */
-const MAXIMUM_PROBES = 256;
+export const MAXIMUM_PROBES = 256;
 /** A file system can also begin to hang just after its answer. */
 const MAXIMUM_THREADS = 2;
 

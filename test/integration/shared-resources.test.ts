@@ -11,6 +11,7 @@ import { STRANGERS_PART } from "#api/call/call-shares.ts";
 import { guestTrafficLimits } from "#api/call/guest-traffic.ts";
 import { NODE_PART, STRANGERS_CONNECTIONS } from "#api/transport/http-connections.ts";
 import { RESETS_PER_SECOND } from "#api/transport/http-front.ts";
+import { MAXIMUM_PROBES } from "#backup/folder-access.ts";
 import { MAXIMUM_SHORT_CALLS } from "#backup/worker-archive.ts";
 import { approximateSize as size } from "#base/quantity.ts";
 import { createShares } from "#base/shares.ts";
@@ -100,6 +101,7 @@ const figures: Readonly<Record<string, readonly (number | string)[]>> = {
   launches: slots(MAXIMUM_CONCURRENT_LAUNCHES),
   backups: slots(jobLimits.backupsOnNode),
   "transfers of restores": slots(MAXIMUM_TRANSFERS),
+  "processes that probe": slots(MAXIMUM_PROBES),
   "workers that read": slots(MAXIMUM_SHORT_CALLS),
   "objects and images": [defaultQuotas.objectCount],
   "records of VMs": [size(defaultQuotas.recordBytes)],
