@@ -96,7 +96,7 @@ async function startNode(t: TestContext, guests?: GuestOptions) {
 const named = (name: string): Buffer => tracesRequest([aGuestSpan({ name })]);
 
 describe("a program in a guest", () => {
-  test("is told once that a destination for totals may drop its deltas", async (t) => {
+  test("gets one warning that a destination for totals may drop its deltas", async (t) => {
     const { post } = await (await startNode(t)).startGuest("web");
     async function isWarnedOf(aggregationTemporality: number): Promise<boolean> {
       const dataPoints = [{ timeUnixNano: `${Date.now()}000000`, asInt: "1" }];
