@@ -50,12 +50,15 @@ export function startLabEdge(machinePath: string, settings: Settings): LabEdge {
     child.send({ id: calls.push(reply) - 1, method, args });
     return Promise.race([reply.promise, ended]);
   }
+  /** The answers that nobody else waits for. A stop must not kill the process before it has given them. */
+  const notices: Promise<never>[] = [];
+  const notify = (method: string, ...args: readonly unknown[]): void => void notices.push(call(method, ...args));
   return {
     readTraffic: () => undefined,
-    update: (change) => void call("update", change),
-    attach: (namespace) => void call("attach", namespace),
-    setRunning: (vmId, isRunning) => void call("setRunning", vmId, isRunning),
-    setBlocked: (networkId, nodeIds) => void call("setBlocked", networkId, nodeIds),
+    update: (change) => notify("update", change),
+    attach: (namespace) => notify("attach", namespace),
+    setRunning: (vmId, isRunning) => notify("setRunning", vmId, isRunning),
+    setBlocked: (networkId, nodeIds) => notify("setBlocked", networkId, nodeIds),
     detach: (networkId) => call("detach", networkId),
     listenerState: (port) => call("listenerState", port),
     report: (networkId) => call("report", networkId),
@@ -68,6 +71,7 @@ export function startLabEdge(machinePath: string, settings: Settings): LabEdge {
     },
     async stop() {
       if (!child.connected) return;
+      await Promise.all(notices);
       await call("stop");
       child.kill("SIGKILL");
       await once(child, "close");
