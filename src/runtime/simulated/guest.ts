@@ -1,7 +1,6 @@
 /** A simulated guest with its hypervisor. It needs no daemon, so it waits on the host's clock. */
 import type { Duplex } from "node:stream";
 import { BlixardError } from "#base/errors.ts";
-import { NOT_NEEDED } from "#base/waiting.ts";
 import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import type { DiskFault, GuestBoot, LaunchRequest, MachineEvent } from "../runtime.ts";
@@ -251,7 +250,7 @@ export class Guest implements SimulatedGuest {
     const exit = { cause, exitCode: EXIT_CODES[cause], signal: undefined, timeMs: host.clock.now(), detail: "" };
     this.#waiting = undefined;
     this.jobs.relay?.kill();
-    this.#lifetime.abort(NOT_NEEDED);
+    this.#lifetime.abort(new BlixardError("CANCELLED", "the guest has ended"));
     host.guests.delete(vmId);
     host.exits.set(vmId, { instanceId: this.request.instanceId, exit });
     endUse(host, vmId, "the end of the guest");

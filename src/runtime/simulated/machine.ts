@@ -1,6 +1,6 @@
 /** One daemon sees and controls a simulated guest through this machine. */
 import { BlixardError } from "#base/errors.ts";
-import { atMost, NOT_NEEDED, succeeds } from "#base/waiting.ts";
+import { atMost, succeeds } from "#base/waiting.ts";
 import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
 import { publishedPortsOf, suitsEveryNode } from "#model/vm/vm-network.ts";
 import { createMachineEvents } from "../machine-events.ts";
@@ -169,7 +169,7 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
     console: () => Promise.reject(notSimulated("console")),
     ssh: () => Promise.reject(notSimulated("ssh server")),
     letGo() {
-      stopped.abort(NOT_NEEDED);
+      stopped.abort(new BlixardError("CANCELLED", "the node stops"));
       stream.close();
     },
   };

@@ -4,7 +4,7 @@ import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestReport } from "#guardian/protocol.ts";
 import { readSerialTail } from "#guardian/serial-log.ts";
 import type { Clock } from "#base/clock.ts";
-import { toBlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { ReadinessSource } from "#model/vm/vm.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
@@ -108,17 +108,19 @@ export function performEffect(parts: MachineParts, effect: MachineEffect): void 
       return awaitSign("qemu_agent", waitForQemuGuestAgent(parts, lifetime.signal));
     case "kill":
       return inBackground(parts.end.kill(effect.reason), "could not stop the guest");
-    case "close":
+    case "close": {
+      const reason = effect.exit === undefined ? "the node stops" : "the guest has ended, or has left this node";
       if (effect.exit !== undefined) {
         parts.end.onExit(effect.exit);
         parts.events.push({ kind: "exited", exit: effect.exit });
       }
       // Otherwise, the guest would end its commands only when the next daemon greets it.
-      agent.restart(effect.exit === undefined ? "the node stops" : "the guest has ended, or has left this node");
-      lifetime.abort();
+      agent.restart(reason);
+      lifetime.abort(new BlixardError("CANCELLED", reason));
       parts.pause.close();
       parts.link.disconnect();
       return parts.events.close();
+    }
   }
 }
 
