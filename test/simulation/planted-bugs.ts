@@ -47,7 +47,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: " || olderDisksWith(view, user).length > 0",
     wrong: "",
     mix: "unattended",
-    seed: 115,
+    seed: 138,
   },
   "forgotten-disks": {
     commit: "4ec87894",
@@ -62,7 +62,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: "if (problem !== undefined) onProblem(epoch, problem);",
     wrong: "for (const id of [...writes.keys()]) confirm(epoch, id);",
     mix: "copies",
-    seed: 10,
+    seed: 12,
   },
   "release-before-store": {
     file: "disks/node/vm-copies.ts",
@@ -76,7 +76,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: "earlier.get(name) === present.get(name)",
     wrong: "true",
     mix: "copies",
-    seed: 21,
+    seed: 29,
   },
   "unrecorded-writes": {
     file: "disks/protocol/comparisons.ts",
