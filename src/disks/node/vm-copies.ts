@@ -132,7 +132,8 @@ export function createVmCopies(environment: VmEnvironment, stopped: AbortSignal)
     try {
       await target.diskCopy.end();
     } catch (error) {
-      if (machine !== target || stopped.aborted) return;
+      const hasEnded = machine !== target || toBlixardError(error).code === "CANCELLED";
+      if (hasEnded || stopped.aborted) return;
       await sending.kill(target, error);
     }
   }

@@ -73,10 +73,6 @@ export function createCopySender(options: CopySenderOptions): CopySender {
   const inTurn = <T>(work: () => Promise<T>): Promise<T> => turns.run(lifetime, work);
   let current: { readonly route: CopyRoute; readonly watch: RelayWatch; readonly over: AbortController } | undefined;
 
-  function throwUnlessEnded(error: unknown): void {
-    if (!lifetime.aborted) throw error;
-  }
-
   function watchUntil(route: CopyRoute, over: AbortSignal): RelayWatch {
     return watchRelay({ ...options, route, relay }, AbortSignal.any([over, lifetime]));
   }
@@ -227,8 +223,10 @@ export function createCopySender(options: CopySenderOptions): CopySender {
       limitWaits(requireCurrent().watch, options, signal, async (either) => {
         for (;;) {
           either.throwIfAborted();
-          // The copy of a guest that has ended stays complete.
-          await inTurn(() => checkJobs(jobs)).catch(throwUnlessEnded);
+          await inTurn(() => checkJobs(jobs)).catch((error: unknown) => {
+            // The copy of a guest that has ended stays complete.
+            if (!lifetime.aborted) throw error;
+          });
           await pause(clock, KEEP_POLL_MS, either);
         }
       }),
@@ -238,8 +236,12 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     prepare: async () => void (await relay.open(lifetime)),
     takeOver: (epoch) => state.write({ epoch, phase: "detached" }).then(() => jobs.activateDisks()),
     wasBegun: () => ports.relay.wasStarted(),
-    // The jobs of a guest end with it.
-    end: () => end().catch(throwUnlessEnded),
+    end: () =>
+      end().catch((error: unknown) => {
+        // A hypervisor that is gone does not answer, which is no fault of it.
+        lifetime.throwIfAborted();
+        throw error;
+      }),
     whileDetached,
     changeDisks: async (work) =>
       (await state.read()) === undefined ? work() : comparisons.withoutScrub(() => whileDetached(work)),
