@@ -7,6 +7,8 @@ import { imageImportDuration } from "#gen/telemetry/metrics.ts";
 import { imageImport } from "#gen/telemetry/spans.ts";
 import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
 import type { ImageFile, ImageManifest, SavedGuest } from "#model/image/image.ts";
+import { withTraits } from "#model/image/container-traits.ts";
+import type { OciConfig } from "#model/image/oci-image.ts";
 import { inProject } from "#model/project.ts";
 import type { GarbageCollector, Hold } from "./garbage-collector.ts";
 import type { AssembleImage } from "./image-assembler.ts";
@@ -54,8 +56,11 @@ export async function importImage(importer: Importer, input: ImageHeaderInput, d
       },
     );
   return runImport(importer, header, async (hold) => {
-    const files = await receiveFiles({ ...importer, hold, roomBytes, signal, onDroppedAttributes }, header.files, data);
-    return describe(importer, { ...header, files });
+    let { commandLine } = header;
+    const onContainerConfig = (config: OciConfig): void => void (commandLine = withTraits(commandLine, config));
+    const reception = { ...importer, hold, roomBytes, signal, onDroppedAttributes, onContainerConfig };
+    const files = await receiveFiles(reception, header.files, data);
+    return describe(importer, { ...header, files, commandLine });
   });
 }
 

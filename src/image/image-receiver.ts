@@ -25,7 +25,7 @@ import type { ConvertOptions } from "./convert/convert-disk.ts";
 import { openDisk } from "./convert/open-disk.ts";
 import { findLastCluster, type ReadFileAt } from "./formats/qcow2-extent.ts";
 
-interface Reception extends ImageFolder, Pick<ConvertOptions, "onDroppedAttributes"> {
+interface Reception extends ImageFolder, Pick<ConvertOptions, "onDroppedAttributes" | "onContainerConfig"> {
   /** Gets every chunk. */
   readonly hold: Hold;
   /** See `ImageHeaderInput`. */

@@ -8,6 +8,7 @@ import type { FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
+import type { OciConfig } from "#model/image/oci-image.ts";
 import type { TemporaryFiles } from "#process/durable-file.ts";
 import { throwStorageError, toStorageError } from "#process/storage-error.ts";
 import { messageOf } from "#process/tool-failure.ts";
@@ -51,6 +52,8 @@ export function recognizeForeignDisk(start: Buffer): ForeignFormat["format"] | u
 export interface ConvertOptions extends ToolOptions, TemporaryFiles {
   /** It gets the number of extended attributes in a container image that the converter may not set. */
   readonly onDroppedAttributes?: ((count: number) => void) | undefined;
+  /** It gets the settings of a container image. */
+  readonly onContainerConfig?: ((config: OciConfig) => void) | undefined;
   /** Maximum size of the source, and of what each step makes of it. */
   readonly maximumBytes: number;
   /** Selects one of several images in a container archive. */

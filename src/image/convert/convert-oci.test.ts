@@ -20,7 +20,7 @@ test("the program of a container image gets its volumes and its stop signal", ()
   const app = { Cmd: ["/app"], WorkingDir: "/srv" };
   const program = planProgram({ config: { ...app, StopSignal: "SIGQUIT", Volumes: { "/it's": {}, "/data": {} } } });
   assert.match(program, /stop_signal=3$/m);
-  assert.match(program, / mkdir -p \/srv '\/it'\\''s' \/data; \}$/m);
+  assert.match(program, / mkdir -p \/srv \/data '\/it'\\''s'; \}$/m);
   for (const [signal, expected] of [
     [undefined, "15"],
     ["int", "2"],

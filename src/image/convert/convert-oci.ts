@@ -20,6 +20,7 @@ import {
   parseOciJson,
   requireOciPlatform,
 } from "#model/image/oci-image.ts";
+import { healthCheckOf, volumesOfImage } from "#model/image/container-traits.ts";
 import { quoteForShell, quoteWordsForShell } from "#base/shell-words.ts";
 import { type DiskUsage, measureDiskUsage } from "#process/disk-usage.ts";
 import { ForeignFolder, removeTree } from "#process/foreign-folder.ts";
@@ -96,6 +97,7 @@ async function makeDisk(
   if ((await stat(configPath)).size > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its config is too large");
   const config = parseOciJson(ociConfigSchema, await readFile(configPath, "utf8"), `config sha256:${image.config}`);
   requireOciPlatform(config);
+  options.onContainerConfig?.(config);
   const layers = await prepareLayers(blobs, image.layers, options, signal);
   await writeLayout(layout, config, layers);
   const hiddenCount = [...new Set(layers)].reduce((sum, layer) => sum + layer.hiddenAttributeCount, 0);
@@ -184,7 +186,8 @@ async function writeStart(directory: string, image: OciConfig): Promise<void> {
  * replaces the image's HOME, and adds TERM.
  * @throws BlixardError IMAGE_INVALID
  */
-export function planProgram({ config = {} }: OciConfig): string {
+export function planProgram(image: OciConfig): string {
+  const { config = {} } = image;
   const { Entrypoint = [], Cmd: command = [], Env = [], User = "", WorkingDir = "" } = config;
   // As in Docker, `ENTRYPOINT [""]` only removes that of the base image.
   const entrypoint = Entrypoint.length === 1 && Entrypoint[0] === "" ? [] : Entrypoint;
@@ -195,12 +198,17 @@ export function planProgram({ config = {} }: OciConfig): string {
     entrypoint.length + command.length > 0
       ? `set -- ${quoteWordsForShell(command)}`
       : "{ echo 'The image has no ENTRYPOINT or CMD. Give the VM a command.'; exit 125; }";
-  const volumes = Object.keys(config.Volumes ?? {});
+  const volumes = volumesOfImage(image);
+  const check = healthCheckOf(image);
   return [
     `user=${quoteForShell(user)} stop_signal=${parseStopSignal(config.StopSignal)}`,
     `make_folders() { chroot /container /run/blixard/busybox mkdir -p ${quoteWordsForShell([cwd, ...volumes])}; }`,
     `enter_image() { enter_container ${quoteWordsForShell([cwd, ...Env])} "$@"; }`,
     `image_program() { [ $# -gt 0 ] || ${withoutCommand}; enter ${quoteWordsForShell(entrypoint)} "$@"; }`,
+    ...(volumes.length === 0 ? [] : [`with_volumes() { "$@" ${quoteWordsForShell(volumes)}; }`]),
+    ...(check === undefined
+      ? []
+      : [`with_health_check() { "$@" ${check.timeoutSeconds} ${quoteWordsForShell(check.command)}; }`]),
     "",
   ].join("\n");
 }

@@ -40,6 +40,8 @@ export const ociConfigSchema = z.looseObject({
       WorkingDir: text,
       Volumes: omittable(z.record(z.string(), z.unknown())),
       StopSignal: text,
+      Shell: texts,
+      Healthcheck: omittable(z.looseObject({ Test: texts, Timeout: omittable(z.number()) })),
     }),
   ),
   rootfs: omittable(z.looseObject({ diff_ids: texts })),
