@@ -32,6 +32,14 @@ export interface MetricsEndpoint {
   readonly instance: string;
 }
 
+/** The exclusive guests of a node run while its heartbeats are confirmed, or while all its witnesses answer. */
+export interface NodeGuestLease {
+  /** The API addresses of the servers whose guardians its own guardian asks. */
+  readonly witnesses: readonly string[];
+  /** A witness has found that both have ended. So these guests are frozen until the node registers again. */
+  readonly hasEnded?: boolean | undefined;
+}
+
 /** nodes/<node>, written by the node when it registers. */
 export interface NodeRegistration {
   readonly id: string;
@@ -62,8 +70,10 @@ export interface NodeRegistration {
   readonly publicAddress?: string | undefined;
   /** Undefined: it has no metrics page. */
   readonly metrics: MetricsEndpoint | undefined;
-  /** Guests whose VMs may start on other nodes end before the node's lease expires. */
+  /** It follows the rule of release 0.1.0: guests whose VMs may start on other nodes end before its lease expires. */
   readonly fenced: boolean;
+  /** It follows `guest-rule.ts`. `fenced` is then false, so that a leader of release 0.1.0 moves none of its VMs. */
+  readonly guestLease?: NodeGuestLease | undefined;
   /** Peer address of the node's consensus member, existing or not. Undefined: the node cannot have one. */
   readonly peerUrl: string | undefined;
   /** The version of its etcd program. Empty: it has no usable one. Absent: unknown. */
@@ -135,6 +145,11 @@ export function joiningNode(id: string): Node {
 /** Its daemon was stopped, and is expected back. Until its lease expires, the node counts as alive. */
 export function hasStopped({ location }: Pick<NodeRegistration, "location">): boolean {
   return location === undefined;
+}
+
+/** The node stops its exclusive guests when it loses contact, so the cluster can start them elsewhere. */
+export function isFencing({ fenced, guestLease }: Pick<NodeRegistration, "fenced" | "guestLease">): boolean {
+  return fenced || guestLease !== undefined;
 }
 
 /** An operator has declared that the machine will not return. */

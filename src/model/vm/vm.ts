@@ -92,6 +92,8 @@ export interface VmOwner {
   readonly name: string;
   /** The version of the group, or the number of the job's run. */
   readonly version: number;
+  /** The VM may still run when its group replaces it. See `guest-rule.ts`. */
+  readonly mayOverlap?: boolean | undefined;
 }
 
 /** A user has started a single VM with other settings. A release that has succeeded leaves nothing. */

@@ -3,7 +3,7 @@
  * with one lease per node).
  */
 import { BlixardError } from "#base/errors.ts";
-import { joiningNode, type NodeRegistration } from "#model/cluster/node.ts";
+import { isFencing, joiningNode, type NodeRegistration } from "#model/cluster/node.ts";
 import { addPolicyEvent, type NodeHistory, type NodePolicyChange } from "#model/cluster/node-history.ts";
 import { nodeNotFound, nodeWasRemoved } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
@@ -169,7 +169,7 @@ function register(store: KeyValueStore, request: RegisterNode, options?: CallOpt
     const nodeId = registration.id;
     const lease = await grant(request.leaseTtlMs);
     // Guests of a node without fencing are not moved, so its loss need not be detected quickly.
-    const written = registration.server && registration.fenced;
+    const written = registration.server && isFencing(registration);
     const holder = { nodeId, instanceId, ...(written ? { silenceLimitMs: lease.ttlMs } : {}) };
     const { revision, previousLeaseId } = await settle(`register node ${nodeId}`, async () => {
       const [node, liveness] = await Promise.all([
