@@ -11,7 +11,7 @@ import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
 import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
-import type { DiskFormat } from "#model/image/image.ts";
+import type { DiskBase } from "#model/image/image.ts";
 import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { descriptorOf, listenInChild, tuneListener } from "#process/child-listener.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
@@ -20,6 +20,7 @@ import { endKeptProcess, findKeptProcess, type KeptCommand, startKeptProcess } f
 import { spawnProcess } from "#process/spawn.ts";
 import type { VmFiles } from "./confined-qemu-img.ts";
 import { diskFileName } from "./vm-disks.ts";
+import { baseNode } from "#runtime/qemu/plan/base-node.ts";
 import { diskTables } from "#runtime/qemu/plan/disk-arguments.ts";
 import { connectSecurely, KEY_IDENTITY } from "./secure-nbd.ts";
 import type { DiskServers, ServerAddress } from "../ports.ts";
@@ -27,7 +28,7 @@ import type { DiskServers, ServerAddress } from "../ports.ts";
 export interface ServedDisk {
   readonly name: string;
   /** The image below an overlay. */
-  readonly base: { readonly path: string; readonly format: DiskFormat } | undefined;
+  readonly base: DiskBase | undefined;
 }
 
 /** The servers of copies listen on these ports. Each disk has a port of its own. */
@@ -130,8 +131,9 @@ function planServer(
   const file = { driver: "file", filename: diskFileName(name) };
   const more = isShared ? { "force-share": true } : {};
   // Never open the backing file that the header of the disk names.
-  const node = { driver: "qcow2", file, backing: base ? baseNode(base.format) : null, ...diskTables, ...more };
-  const reads = keyFolder === undefined ? [] : [keyFolder];
+  const backing = base ? baseNode(base, `/proc/self/fd/${BASE_DESCRIPTOR}`) : null;
+  const node = { driver: "qcow2", file, backing, ...diskTables, ...more };
+  const reads = [...(keyFolder === undefined ? [] : [keyFolder]), ...(base?.layerPaths ?? [])];
   const jailed = confinement.confine(vmId, findTool("sh", tools), {
     folder: directory.guest,
     reads,
@@ -145,11 +147,6 @@ function planServer(
     environment: toolEnvironment(program, tools),
     stderr: "ignore",
   };
-}
-
-function baseNode(format: DiskFormat): unknown {
-  const file = { driver: "file", filename: `/proc/self/fd/${BASE_DESCRIPTOR}`, "read-only": true };
-  return { driver: format, "read-only": true, file, ...(format === "qcow2" ? { backing: null } : {}) };
 }
 
 /** @returns its directory */

@@ -110,7 +110,8 @@ export async function onOwnBase({ base }: VmDirectory, request: LaunchRequest): 
   const { image } = request;
   if (image.disk === undefined || image.disk.path === base) return request;
   if (!(await exists(base))) return request;
-  return { ...request, image: { ...image, disk: { ...image.disk, path: base, format: "raw" }, guest: undefined } };
+  const disk = { path: base, format: "raw", firmware: image.disk.firmware } as const;
+  return { ...request, image: { ...image, disk, guest: undefined } };
 }
 
 /** Stands for everything that a root disk is made from. The name of the image does not count. */

@@ -56,14 +56,15 @@ export async function ensureDisks(options: EnsureDisksOptions): Promise<readonly
   const ensured: QemuDisk[] = [];
   if (image.disk !== undefined) {
     const fileName = diskFileName(OVERLAY_NAME);
-    const { path, format } = image.disk;
+    const { path, format, layerPaths } = image.disk;
     await ensureFile(options, fileName, (target) => {
       if (areMade && isRootPersistent && !added.includes(OVERLAY_NAME))
         throw diskMissing(OVERLAY_NAME, join(dir, fileName));
       return createOverlay(options, target, path, format);
     });
     const growth = await planGrowth(join(dir, fileName), options.rootSizeBytes);
-    ensured.push({ name: OVERLAY_NAME, fileName, format: "qcow2", base: { format }, ...growth });
+    const base = { format, ...(layerPaths && { layerPaths }) };
+    ensured.push({ name: OVERLAY_NAME, fileName, format: "qcow2", base, ...growth });
   }
   for (const [index, { name, sizeBytes, kind, volume }] of disks.entries()) {
     const fileName = diskFileName(name);

@@ -109,10 +109,16 @@ export function minorVersionOf(version: string): string {
   return version.split(".").slice(0, 2).join(".");
 }
 
-/** The complete files of an image on this node, ready for a hypervisor. */
-export interface MaterializedDisk {
+/** What lies below the overlay of a VM. */
+export interface DiskBase {
   readonly path: string;
   readonly format: DiskFormat;
+  /** The backing files of a container image's disk, from the nearest to the farthest. They are qcow2. */
+  readonly layerPaths?: readonly string[];
+}
+
+/** The complete files of an image on this node, ready for a hypervisor. */
+export interface MaterializedDisk extends DiskBase {
   /** Only used if the image has no kernel. */
   readonly firmware: DiskFirmware;
 }

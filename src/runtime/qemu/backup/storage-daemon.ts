@@ -2,18 +2,19 @@
 import { randomUUID } from "node:crypto";
 import { open } from "node:fs/promises";
 import type { NbdAddress } from "#model/backup/archive.ts";
-import type { MaterializedDisk } from "#model/image/image.ts";
+import type { DiskBase } from "#model/image/image.ts";
 import { listenInChild } from "#process/child-listener.ts";
 import { findTool } from "#process/find-tool.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import type { VmFiles } from "#disks/qemu/confined-qemu-img.ts";
 import { diskFileName, OVERLAY_NAME } from "#disks/qemu/vm-disks.ts";
+import { baseNode } from "../plan/base-node.ts";
 
 export interface ExportedFiles {
   readonly folder: string;
   readonly names: readonly string[];
   /** The image below the root disk. */
-  readonly base: Pick<MaterializedDisk, "path" | "format"> | undefined;
+  readonly base: DiskBase | undefined;
   readonly isWritable: boolean;
   /** The names are those of raw files. Default: they are those of a VM's disks. */
   readonly areRaw?: boolean;
@@ -34,7 +35,7 @@ export async function serveDisks({ vmId, directory, host }: VmFiles, disks: Expo
   const program = findTool("qemu-storage-daemon", host.tools);
   // A reader of an earlier server must not find this one.
   const session = randomUUID();
-  const jailed = host.confinement.confine(vmId, program, { folder: disks.folder });
+  const jailed = host.confinement.confine(vmId, program, { folder: disks.folder, reads: disks.base?.layerPaths ?? [] });
   const args = [
     ...["--nbd-server", `addr.type=fd,addr.str=${DESCRIPTORS.listener}`],
     ...disks.names.flatMap((name, index) => planExport(disks, name, `disk${index}`, `${session}-${name}`)),
@@ -71,11 +72,8 @@ function planExport(disks: ExportedFiles, name: string, node: string, exportName
 }
 
 function planQcow2({ base }: ExportedFiles, name: string): object {
-  const baseFile = { driver: "file", filename: `/proc/self/fd/${DESCRIPTORS.base}`, "read-only": true };
   // Never use the backing file that the header of a disk names.
-  const backing =
-    name === OVERLAY_NAME && base !== undefined
-      ? { driver: base.format, "read-only": true, file: baseFile, ...(base.format === "qcow2" && { backing: null }) }
-      : null;
+  const hasBase = name === OVERLAY_NAME && base !== undefined;
+  const backing = hasBase ? baseNode(base, `/proc/self/fd/${DESCRIPTORS.base}`) : null;
   return { driver: "qcow2", file: { driver: "file", filename: diskFileName(name) }, backing };
 }

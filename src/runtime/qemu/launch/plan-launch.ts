@@ -183,6 +183,7 @@ function planCommand(input: LaunchInput, plan: QemuPlan, note: InstanceNote): Gu
   const hasLowPorts = note.isEgressGuarded && publishedPorts.some(({ hostPort }) => hostPort < 1024);
   const qemu = host.confinement.confine(vmId, host.qemuPath, {
     folder: directory.guest,
+    reads: plan.disks.flatMap(({ base }) => base?.layerPaths ?? []),
     network: namespacePath === undefined ? (needsHostNetwork ? "host" : "none") : { namespacePath },
     devices: planHostDevices(plan),
     capabilities: hasLowPorts ? ["net_bind_service"] : [],

@@ -1,6 +1,7 @@
 /** QEMU's block nodes and devices for the disks of a VM, and their names. Pure. */
-import type { DiskFormat, SavedMachine } from "#model/image/image.ts";
+import type { SavedMachine } from "#model/image/image.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
+import { baseNode } from "./base-node.ts";
 import { SCSI_CONTROLLER } from "./guest-devices.ts";
 import { openedFile, type QemuDisk, type QemuPlan } from "./qemu-plan.ts";
 
@@ -24,7 +25,7 @@ function blockNode(plan: QemuPlan, disk: QemuDisk, id: string) {
     // Never use the backing file that the header of the disk names.
     ...(disk.format === "raw"
       ? {}
-      : { ...diskTables, backing: disk.base === undefined ? null : baseNode(plan, disk.base.format) }),
+      : { ...diskTables, backing: disk.base === undefined ? null : baseNode(disk.base, openedFile(plan, "disk")) }),
   };
 }
 
@@ -92,11 +93,4 @@ export function backupFilterNode(node: string): string {
 export function isDiskNode(node: unknown, name: string): boolean {
   const own = nodeOfDisk(name);
   return node === own || node === `${own}-copied` || node === backupFilterNode(own);
-}
-
-/** All VMs of the image share its pages in the host's cache. */
-function baseNode(plan: QemuPlan, format: DiskFormat): unknown {
-  const filename = openedFile(plan, "disk");
-  const file = { driver: "file", filename, "read-only": true };
-  return { driver: format, "read-only": true, file, ...(format === "qcow2" ? { backing: null } : {}) };
 }

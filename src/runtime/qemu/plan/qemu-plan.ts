@@ -1,7 +1,7 @@
 /** Describes what QEMU is started with for a VM, and the descriptors that the guardian opens for it. Pure. */
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { Device } from "#process/jail/own-devices.ts";
-import type { DiskFirmware, DiskFormat, GuestDevices } from "#model/image/image.ts";
+import type { DiskBase, DiskFirmware, DiskFormat, GuestDevices } from "#model/image/image.ts";
 import type { GuestLease } from "#network/guest-interface.ts";
 import type { DiskAccess } from "../host/host-io.ts";
 
@@ -75,7 +75,7 @@ export interface QemuDisk {
   readonly fileName: string;
   readonly format: DiskFormat;
   /** Image below an overlay, one of the opened files. */
-  readonly base: { readonly format: DiskFormat } | undefined;
+  readonly base: Omit<DiskBase, "path"> | undefined;
   /** QEMU makes it this large before the guest starts, because only the confined QEMU may open it. */
   readonly growToBytes?: number;
   /** The SCSI target of a volume. Volumes come after the other disks, in the order of their names. */
