@@ -1,6 +1,7 @@
 /** A node, for the scheduler and the API. */
 import type { RouteListener, TunnelEndpoint } from "../network/network.ts";
 import type { Accelerator, RuntimeDriver } from "../vm/vm.ts";
+import type { NodeVerdict } from "./node-verdict.ts";
 import type { Processor } from "./processor.ts";
 import type { OwnPorts } from "./own-ports.ts";
 
@@ -102,7 +103,10 @@ export interface NodeRegistration {
 }
 
 export interface Node extends NodeRegistration {
+  /** It holds its lease. */
   readonly alive: boolean;
+  /** Absent: it answers, or the servers have not judged its silence yet. */
+  readonly verdict?: NodeVerdict | undefined;
   /** It was alive at some time since this process started to follow the store. */
   readonly seenAlive: boolean;
   readonly cordoned: boolean;

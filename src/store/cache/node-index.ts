@@ -51,6 +51,7 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
     return {
       ...registration,
       alive: heartbeats.has(id),
+      ...(!heartbeats.has(id) && { verdict: "dead" }),
       seenAlive: seenAlive.has(id),
       cordoned: cordoned || draining || removed,
       draining,
