@@ -60,6 +60,7 @@ const MODULES = [
 const GUEST_FILES = [
   { source: "init", path: "init" },
   { source: "ask-for-address", path: "bin/ask-for-address" },
+  { source: "carry-volumes", path: "bin/carry-volumes" },
   { source: "container", path: "bin/container" },
   { source: "disks", path: "bin/blixard-disks" },
   { source: "enter-container", path: "bin/enter-container" },

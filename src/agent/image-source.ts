@@ -7,4 +7,6 @@ export interface ImageSource {
    * @throws BlixardError IMAGE_CORRUPT, IMAGE_NOT_FOUND, DISK_FULL; the reason of `signal`
    */
   materialize(manifest: ImageManifest, signal: AbortSignal): Promise<MaterializedImage>;
+  /** Lists the images whose content is here. They include deleted ones that a root disk is still made from. */
+  keptManifests(): Promise<readonly ImageManifest[]>;
 }

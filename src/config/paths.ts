@@ -124,3 +124,6 @@ export interface Endpoints {
   /** File with the token for calls over TCP. */
   readonly tokenFile?: string;
 }
+
+/** The built demo image, as an argument of `packagePath`. */
+export const DEMO_IMAGE_DIR = "images/demo/built";

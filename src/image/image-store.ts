@@ -13,6 +13,7 @@
 import { join } from "node:path";
 import { createShares } from "#base/shares.ts";
 import { imageDelete, imageMaterialize } from "#gen/telemetry/spans.ts";
+import { mayDeclareVolumes } from "#model/image/container-traits.ts";
 import type { ImageFile, ImageManifest, ImageReference, MaterializedImage } from "#model/image/image.ts";
 import { removeTree } from "#process/foreign-folder.ts";
 import { imageImportIo, imageStorageUsage } from "#gen/telemetry/metrics.ts";
@@ -64,6 +65,8 @@ export interface ImageStoreOptions extends Omit<ImageFolder, "temporaryDirectory
   readonly listManifests: () => Promise<readonly ImageManifest[]>;
   /** Deleted images. Their content is removed. Images that are only missing in the store are kept. */
   readonly listDeletions: () => Promise<readonly ImageReference[]>;
+  /** The images that root disks on this node are made from. Default: none. */
+  readonly listRootDigests?: () => Promise<ReadonlySet<string>>;
   /** The limit on concurrent imports of all projects together. Default 8. */
   readonly maximumImports?: number;
 }
@@ -115,7 +118,7 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
     async remove(image) {
       const attributes = { "blixard.image.name": image.name, "blixard.image.digest": image.digest };
       await telemetry.tracing.span(imageDelete, { attributes }, async () => {
-        await forgetManifest(folder, image);
+        if (!(await listVolumeBases(folder)).has(image.digest)) await forgetManifest(folder, image);
         await collector.request().ended;
       });
     },
@@ -146,6 +149,13 @@ export function toMaterialized(manifest: ImageManifest, pathOf: (file: ImageFile
   };
 }
 
+/** A stopped VM may have got another image. Its next start still reads the volumes of this one from its root disk. */
+async function listVolumeBases(folder: ImageFolder & ImageStoreOptions): Promise<ReadonlySet<string>> {
+  const { manifests } = await listKeptManifests(folder);
+  const digests = new Set(manifests.filter(mayDeclareVolumes).map(({ digest }) => digest));
+  return digests.size === 0 ? digests : digests.intersection((await folder.listRootDigests?.()) ?? new Set());
+}
+
 /** Removes chunks and files that no image needs. */
 async function removeUnneeded(folder: ImageFolder & ImageStoreOptions, isHeld: (name: string) => boolean) {
   const { logger } = folder.telemetry;
@@ -153,7 +163,9 @@ async function removeUnneeded(folder: ImageFolder & ImageStoreOptions, isHeld: (
   const deleted = new Set((await folder.listDeletions()).map(keyOfImage));
   const stored = await folder.listManifests();
   const storedKeys = new Set(stored.map(keyOfImage));
+  const volumeBases = await listVolumeBases(folder);
   for (const image of (await listKeptManifests(folder)).manifests) {
+    if (volumeBases.has(image.digest)) continue;
     const key = keyOfImage(image);
     if (deleted.has(key) && !storedKeys.has(key) && !isHeld(key)) await forgetManifest(folder, image);
   }

@@ -88,6 +88,7 @@ export function createAgentBench(
     },
     runtime,
     images: {
+      keptManifests: async () => [],
       materialize: async (_manifest, signal) => {
         await options.materialize?.(signal);
         return image;

@@ -73,7 +73,8 @@ export async function launchMachine(
     const { commonCpu, commonAddressBits, soleAddressBits, owner } = assignment;
     const ofCluster = { commonCpu, commonAddressBits, soleAddressBits, hasFrequentMetrics: owner?.kind === "group" };
     const startsFresh = assignment.owner !== undefined;
-    return runtime.launch({ ...request, ...ofCluster, project, startsFresh, secrets, rootResetTimeMs, copy }, both);
+    const root = { startsFresh, rootResetTimeMs, findFormerImage: (digest: string) => image.findFormer(digest, both) };
+    return runtime.launch({ ...request, ...ofCluster, ...root, project, secrets, copy }, both);
   };
   return tracing.run(boot, () => launches.run(signal, launch, assignment, onWait));
 }

@@ -1,6 +1,7 @@
 /** Provides the files of a VM's image. It remembers the manifest, so a restart works without the control plane. */
 import { vmImage } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
+import { mayDeclareVolumes } from "#model/image/container-traits.ts";
 import { type ImageManifest, imageOfVm, type MaterializedImage } from "#model/image/image.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
@@ -9,6 +10,8 @@ import type { StepTrace } from "./vm-operation.ts";
 export interface VmImage {
   /** @throws BlixardError IMAGE_NOT_FOUND, IMAGE_CORRUPT, DISK_FULL; the reason of `signal` */
   materialize(assignment: VmAssignment, trace: StepTrace, signal: AbortSignal): Promise<MaterializedImage>;
+  /** See `LaunchRequest.findFormerImage`. @throws as `materialize` */
+  findFormer(digest: string, signal: AbortSignal): Promise<MaterializedImage | undefined>;
 }
 
 export function createVmImage(environment: VmEnvironment): VmImage {
@@ -31,6 +34,10 @@ export function createVmImage(environment: VmEnvironment): VmImage {
   }
 
   return {
+    async findFormer(digest, signal) {
+      const manifest = (await images.keptManifests()).find((each) => each.digest === digest);
+      return manifest !== undefined && mayDeclareVolumes(manifest) ? images.materialize(manifest, signal) : undefined;
+    },
     async materialize(assignment, { operationId }, signal) {
       const startMs = clock.monotonicMs();
       const attributes = {

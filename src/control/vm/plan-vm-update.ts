@@ -38,7 +38,7 @@ import {
   type UpdatedSettings,
   wantedSettings,
 } from "#model/vm/vm-intent.ts";
-import type { ImageManifest } from "#model/image/image.ts";
+import { type ImageManifest, isContainerImage } from "#model/image/image.ts";
 import { diskBytesOfImage, fitToImage } from "#model/image/vm-from-image.ts";
 import { invalid } from "#model/names.ts";
 import { type ChangeKind, stateConflict } from "./operation-legality.ts";
@@ -86,7 +86,8 @@ export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): Updat
   const { spec, imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs } = intent;
   const immediate = Object.fromEntries(immediateFields.map((name) => [name, next.spec[name]]));
   const active = { imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs };
-  return { ...active, spec: { ...spec, ...immediate }, pending: next };
+  const volumes = intent.hasImageVolumes && { hasImageVolumes: true };
+  return { ...active, ...volumes, spec: { ...spec, ...immediate }, pending: next };
 }
 
 /**
@@ -106,7 +107,9 @@ export function checkVmUpdate(
     throw invalid("spec.image", `${image.name} is a template, whose guest only a new VM can continue`, hint);
   }
   refusePastLifetime(intent, values.lifetimeMs, wanted.timeMs);
-  return planSettings(intent, settingsOf(), wanted);
+  // Only a container image can take the volumes of another one.
+  const losesVolumes = image !== undefined && !isContainerImage(image);
+  return planSettings(losesVolumes ? { ...intent, hasImageVolumes: false } : intent, settingsOf(), wanted);
 }
 
 /** Returns whether the update changes anything that the VM's node must be able to follow. */

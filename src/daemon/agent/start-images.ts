@@ -1,5 +1,6 @@
 /** The images on this node, and where it gets those that it lacks. */
 import { join } from "node:path";
+import { listRootImageDigests } from "#disks/qemu/vm-description.ts";
 import { createImageStore, type ImageStore } from "#image/image-store.ts";
 import { createChunkFetcher } from "#peer/chunk-fetcher.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -19,6 +20,7 @@ export async function startImages(
     directory: join(config.node.dataDir, "images"),
     listManifests: () => controlPlane.listImages(),
     listDeletions: () => controlPlane.listImageDeletions(),
+    listRootDigests: () => listRootImageDigests(join(config.node.dataDir, "vms")),
     fetchChunk: createChunkFetcher({
       ...environment,
       peers,

@@ -1,7 +1,8 @@
 /**
  * Replaces a VM's root disk when a user has asked for that. The old one is kept until the guest has served with the new
  * one. If the VM gets its earlier settings again before that, it continues from the old disk. The VM's snapshots keep
- * their other disks, and have the old one for as long as the VM uses it.
+ * their other disks, and have the old one for as long as the VM uses it. The volumes of a container image follow the VM
+ * in both directions (`carry-volumes.ts`).
  *
  * Kept disks are hard links, and the VM's description changes last. So every step can be repeated after a crash.
  */
@@ -10,7 +11,7 @@ import { link, mkdir, readdir, rename, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { unlessMissing } from "#base/system-error.ts";
-import { isContainerImage } from "#model/image/image.ts";
+import { type DiskBase, isContainerImage } from "#model/image/image.ts";
 import type { VmDescription } from "#model/vm/vm.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { withDiskTags, withoutRoot } from "../rules/vm-snapshot.ts";
@@ -58,11 +59,50 @@ export async function replaceRootDisk(
       await restoreRoot(directory, returning);
       await adoptSnapshots(files, OVERLAY_NAME);
     }
-    const surplus = kept.length < MAXIMUM_KEPT_ROOTS ? undefined : kept.slice(1).find((name) => name !== returning);
+    const isNeeded = (name: string): boolean => name === returning || name === keptFor(before);
+    const surplus = kept.length < MAXIMUM_KEPT_ROOTS ? undefined : kept.slice(1).find((name) => !isNeeded(name));
     if (surplus !== undefined) await deleteKept(directory, join(directory.previousRoots, surplus));
     await syncDirectory(directory.root);
   });
   return true;
+}
+
+export interface RootFiles {
+  readonly overlayPath: string;
+  readonly base: DiskBase;
+}
+
+export interface VolumeCarriage {
+  readonly former: RootFiles;
+  readonly next: RootFiles;
+  /** The VM had the next disk before, and goes back to it. */
+  readonly returns: boolean;
+}
+
+/**
+ * Call it when `replaceRootDisk` has replaced the disk that `before` describes. Returns undefined if that one has no
+ * volumes of a container image, or if the new one could not take them.
+ */
+export async function findVolumeCarriage(
+  directory: VmDirectory,
+  before: VmDescription,
+  request: LaunchRequest,
+): Promise<VolumeCarriage | undefined> {
+  const { image, spec, findFormerImage } = request;
+  const [formerId, nextId] = [identityOf(before), identityOf(descriptionOf(request))];
+  if (formerId === nextId || spec.rootDisk !== "persistent" || !isContainerImage(image)) return undefined;
+  const kept = await listKeptRoots(directory);
+  const name = kept.find((each) => each.endsWith(formerId));
+  const formerDisk = name === undefined ? undefined : (await findFormerImage?.(before.imageDigest))?.disk;
+  if (name === undefined || formerDisk === undefined || image.disk === undefined) return undefined;
+  const overlayName = diskFileName(OVERLAY_NAME);
+  const ownBase = join(directory.previousRoots, name, basename(directory.base));
+  const base = (await exists(ownBase)) ? ({ path: ownBase, format: "raw" } as const) : formerDisk;
+  return {
+    former: { overlayPath: join(directory.previousRoots, name, overlayName), base },
+    next: { overlayPath: join(directory.guest, overlayName), base: image.disk },
+    returns: kept.some((each) => each.endsWith(nextId)),
+  };
 }
 
 /**

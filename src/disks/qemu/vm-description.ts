@@ -4,13 +4,14 @@
  */
 import { readdir, readFile, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
+import { unlessMissing } from "#base/system-error.ts";
 import type { KeptVm, VmDescription, VmSpec } from "#model/vm/vm.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { isOwn } from "../rules/vm-volumes.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import type { CopyRequest } from "#runtime/runtime.ts";
-import { isVmId, OLDER_SUFFIX, type VmDirectory } from "#runtime/qemu/host/vm-directory.ts";
+import { isVmId, OLDER_SUFFIX, type VmDirectory, vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
 
 const SCHEMA_VERSION = 1;
 
@@ -84,6 +85,16 @@ export async function listKeptVmIds(vmsDir: string): Promise<readonly string[]> 
   const entries = await readdir(vmsDir, { withFileTypes: true });
   const names = entries.filter((entry) => entry.isDirectory()).map(({ name }) => basename(name, OLDER_SUFFIX));
   return [...new Set(names.filter(isVmId))];
+}
+
+/** Lists the images that the persistent root disks on this node are made from. */
+export async function listRootImageDigests(vmsDir: string): Promise<ReadonlySet<string>> {
+  const digests = new Set<string>();
+  for (const vmId of (await unlessMissing(listKeptVmIds(vmsDir))) ?? []) {
+    const description = await readLastDescription(vmDirectoryOf(vmsDir, vmId));
+    if (description?.spec.rootDisk === "persistent") digests.add(description.imageDigest);
+  }
+  return digests;
 }
 
 function parseVmDescription(text: string): VmDescription | undefined {

@@ -1,6 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { declaresHealthCheck, declaresVolumes, healthCheckOf, volumesOfImage, withTraits } from "./container-traits.ts";
+import {
+  declaresHealthCheck,
+  declaresVolumes,
+  healthCheckOf,
+  mayDeclareVolumes,
+  volumesOfImage,
+  withTraits,
+} from "./container-traits.ts";
 
 test("a health check runs as in Docker: directly, or with the image's shell", () => {
   const check = (Test: string[], more = {}) => healthCheckOf({ config: { Healthcheck: { Test }, ...more } });
@@ -21,5 +28,10 @@ test("the command line says what an image declares, and keeps its end", () => {
   const commandLine = withTraits("quiet -- single", { config });
   assert.match(commandLine, / quiet -- single$/);
   assert.deepEqual([declaresVolumes({ commandLine }), declaresHealthCheck({ commandLine })], [true, true]);
-  assert.equal(withTraits("quiet", {}), "quiet");
+});
+
+test("only an image that says so has no volumes", () => {
+  const commandLine = "blixard.workload=container";
+  assert.equal(mayDeclareVolumes({ commandLine }), true);
+  assert.equal(mayDeclareVolumes({ commandLine: withTraits(commandLine, {}) }), false);
 });

@@ -3,10 +3,11 @@
  * them. The cluster only has to know that they exist, and finds that on the image's kernel command line, which digests,
  * backups and templates already cover. Pure. Source: the Dockerfile reference.
  */
-import type { ImageManifest } from "./image.ts";
+import { type ImageManifest, isContainerImage } from "./image.ts";
 import type { OciConfig } from "./oci-image.ts";
 
 const VOLUMES_WORD = "blixard.volumes=yes";
+const NO_VOLUMES_WORD = "blixard.volumes=no";
 const HEALTH_CHECK_WORD = "blixard.health_check=yes";
 /** This is Docker's default. */
 const CHECK_TIMEOUT_SECONDS = 30;
@@ -44,13 +45,17 @@ export function volumesOfImage({ config = {} }: OciConfig): readonly string[] {
 
 /** The words come first, because the end of a command line may be for the guest's init. */
 export function withTraits(commandLine: string, config: OciConfig): string {
-  const words = [volumesOfImage(config).length > 0 && VOLUMES_WORD, healthCheckOf(config) && HEALTH_CHECK_WORD];
-  return [...words, commandLine].filter(Boolean).join(" ");
+  const volumes = volumesOfImage(config).length > 0 ? VOLUMES_WORD : NO_VOLUMES_WORD;
+  return [volumes, healthCheckOf(config) && HEALTH_CHECK_WORD, commandLine].filter(Boolean).join(" ");
 }
 
-/** It is false for images of Blixard 0.1.0, whose disks may still declare some. */
 export function declaresVolumes({ commandLine }: Described): boolean {
   return commandLine.split(" ").includes(VOLUMES_WORD);
+}
+
+/** Of an image of Blixard 0.1.0, only its disk says that. */
+export function mayDeclareVolumes(image: Described): boolean {
+  return isContainerImage(image) && !image.commandLine.split(" ").includes(NO_VOLUMES_WORD);
 }
 
 export function declaresHealthCheck({ commandLine }: Described): boolean {

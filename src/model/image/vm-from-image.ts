@@ -21,6 +21,7 @@ import {
 } from "../vm/vm-spec.ts";
 import { checkVariables } from "../vm/vm-update.ts";
 import { requireMountableSize } from "../vm/vm-disk.ts";
+import { declaresVolumes } from "./container-traits.ts";
 import { type ImageManifest, isContainerImage, minimumMemoryBytesOf } from "./image.ts";
 import { checkFitsTemplate, fillFromTemplate } from "./template.ts";
 
@@ -90,6 +91,7 @@ export function fitToImage(values: VmSpecValues, image: ImageManifest | undefine
     imageDigest: image?.digest ?? "",
     isImageShared: image?.project === SHARED,
     imageDiskBytes,
+    ...(image !== undefined && declaresVolumes(image) && { hasImageVolumes: true }),
     isNodeLossDefault: values.onNodeLoss === undefined,
   };
 }

@@ -49,7 +49,8 @@ export function heldSettings<T extends Pick<VmIntent, "pending" | "release">>(vm
 /** Returns the settings alone. Absent ones are undefined, so that they replace those of another VM in a spread. */
 export function settingsOf(from: VmSettings): Required<VmSettings> {
   const { spec, imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs, secretVersions } = from;
-  return { spec, imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs, secretVersions };
+  const image = { imageDigest, isImageShared, imageDiskBytes, hasImageVolumes: from.hasImageVolumes };
+  return { spec, ...image, isNodeLossDefault, rootResetTimeMs, secretVersions };
 }
 
 /** Its guest is not fenced. If its node never got the restart, it would run twice. */
@@ -65,6 +66,7 @@ export function withPendingSettings(intent: VmIntent, before: VmIntent): VmInten
   return {
     ...intent,
     ...pending,
+    ...(intent.hasImageVolumes && { hasImageVolumes: pending.hasImageVolumes }),
     pending: undefined,
     restartGeneration: before.restartGeneration + 1,
   };
@@ -128,6 +130,7 @@ export function changeSettings(current: VmIntent, settings: UpdatedSettings, ope
   return {
     ...current,
     ...settings,
+    ...(current.hasImageVolumes && { hasImageVolumes: settings.hasImageVolumes }),
     ...(forgetsRelease && { release: undefined }),
     ...(canExpire(settings) && !canExpire(current) && { lifetimeSetTimeMs: Math.round(operation.timeMs) }),
     ...(current.release?.state === "waiting" && { release: withRoomOf(current.release, settings) }),

@@ -69,9 +69,9 @@ export function costOf(
   return change === "new-root-disk" && !hasRoot ? "next-start" : change;
 }
 
-/** As in a container, the data of a VM that mounts a volume is there, and not on its root disk. */
-export function hasDataOnRoot({ spec, imageDiskBytes }: VmSettings): boolean {
-  const mountsVolume = spec.volumes.some((text) => splitVolume(text).path !== undefined);
+/** As in a container, the data of a VM is in the volumes that it mounts or that its image declares, if there are any. */
+export function hasDataOnRoot({ spec, imageDiskBytes, hasImageVolumes = false }: VmSettings): boolean {
+  const mountsVolume = hasImageVolumes || spec.volumes.some((text) => splitVolume(text).path !== undefined);
   return imageDiskBytes > 0 && spec.rootDisk === "persistent" && !mountsVolume;
 }
 

@@ -73,6 +73,8 @@ export interface VmSettings {
   readonly isImageShared: boolean;
   /** Size of the VM's copy of the image's disk. 0 if there is none. */
   readonly imageDiskBytes: number;
+  /** The image declares folders with `VOLUME`, which move to the next root disk. */
+  readonly hasImageVolumes?: boolean | undefined;
   /** The user has not chosen `spec.onNodeLoss`, so it follows changes of the disks. */
   readonly isNodeLossDefault: boolean;
   /**

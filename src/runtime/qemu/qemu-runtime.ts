@@ -64,7 +64,7 @@ import { createReceiverPorts } from "#disks/qemu/receiver-files.ts";
 import { createSenderFiles } from "#disks/qemu/sender-files.ts";
 import { readCopyAtRest } from "#disks/protocol/sender-state.ts";
 
-export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir"> {
+export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir">, Pick<LaunchHost, "demoImageDir"> {
   /** Contains `vms/`, `vm-logs/` and `guardian/`. The caller must have locked it. */
   readonly dataDir: string;
   /**
@@ -236,6 +236,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     telemetry,
     egressGuard,
     ownPorts: options.ownPorts,
+    demoImageDir: options.demoImageDir,
     privateNetworks,
     renewals,
     sealedMemory: createSealedMemory({ tools, clock, tasks: telemetry.tasks }),

@@ -1,6 +1,6 @@
 /** Images that can be imported by name: the demo image, which is part of Blixard, and those in the site's catalog. */
 import { existsSync, readFileSync } from "node:fs";
-import { packagePath } from "#config/paths.ts";
+import { DEMO_IMAGE_DIR, packagePath } from "#config/paths.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
@@ -32,7 +32,7 @@ export function withContainerKernel(image: ImageToSend): ImageToSend {
 
 /** @throws BlixardError TOOL_MISSING in a checkout without setup */
 export function findDemoImage(): ImageToSend {
-  const folder = packagePath("images/demo/built");
+  const folder = packagePath(DEMO_IMAGE_DIR);
   const cmdline = `${folder}/cmdline`;
   if (!existsSync(cmdline)) {
     throw new BlixardError("TOOL_MISSING", "the demo image has not been built", {

@@ -22,7 +22,7 @@ export const vmUpdate = defineCommand({
     removeSecret: repeated("VARIABLE|PATH", "Remove the secret that the guest gets there.", anyText),
     unprotect: flag("Allow the deletion of the VM again."),
     replaceRootDisk: flag(
-      "Accept that the content of a persistent root disk is lost, if the VM needs a new one. A VM that mounts a volume does not need this.",
+      "Accept that the content of a persistent root disk is lost, if the VM needs a new one. A VM that mounts a volume, or whose image declares one, does not need this.",
     ),
     ...changeOptions,
   },

@@ -25,6 +25,7 @@ import {
   allowTemplateAgain,
   bootsFromFreshRoot,
   discardRootDisk,
+  findVolumeCarriage,
   onOwnBase,
   replaceRootDisk,
 } from "#disks/qemu/root-disk.ts";
@@ -41,6 +42,7 @@ import { findUefiFirmware } from "../host/uefi-firmware.ts";
 import { ensureDisks, ensureUefiVariables, OVERLAY_NAME, withStorageErrors } from "#disks/qemu/vm-disks.ts";
 import { ensureNetwork, removeTap, type VmNetworkPlan } from "../network/vm-network.ts";
 import { volumeDisksOf } from "#disks/rules/vm-volumes.ts";
+import { carryVolumes } from "#disks/qemu/carry-volumes.ts";
 import { prepareFileSystem } from "#disks/qemu/file-system.ts";
 import { adoptVolumes, requireVolume } from "#disks/qemu/volume-files.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
@@ -177,6 +179,8 @@ async function makeDisks(
       signal,
     });
     if (!isArriving) for (const disk of spec.disks) await prepareFileSystem({ vmId, directory, host }, disk, signal);
+    const carriage = hasNewRoot && before !== undefined && (await findVolumeCarriage(directory, before, request));
+    if (carriage) await carryVolumes(request, carriage, host, signal);
     if (needsUefi(image)) await ensureUefiVariables(place, findUefiFirmware(host.tools).variablesPath);
     await describeVm(directory, request);
     return made;

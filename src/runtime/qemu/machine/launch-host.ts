@@ -28,6 +28,8 @@ export interface LaunchHost extends Omit<MachineEnvironment, "host"> {
   /** Version of QEMU, which an upgrade may have replaced since the start. */
   readonly readVersion: () => Promise<string>;
   readonly qemuPath: string;
+  /** It has the kernel and the initrd for guests that work for the node. */
+  readonly demoImageDir: string;
   readonly tools: FindToolOptions;
   readonly isRoot: boolean;
   readonly confinement: Confinement;
