@@ -135,6 +135,11 @@ export function readInput(path: string): string {
   return textOrGzipOf(readDescriptor(descriptor, MAXIMUM_SUBSTITUTE_BYTES));
 }
 
+/** Reads a file or a pipe of at most 1 MiB. It blocks the process like `readInput`. @throws Error with the reason */
+export function readSmallText(path: string): string {
+  return decodeText(readDescriptor(openSync(path, constants.O_RDONLY), MAXIMUM_CONFIG_BYTES), "it", "a text file");
+}
+
 /** Opened again, because others may have made it non-blocking. */
 function openStandardInput(): number {
   try {

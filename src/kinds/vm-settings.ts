@@ -16,6 +16,7 @@ import { fitToImage, imageNameOf, parseNewVmSpec } from "#model/image/vm-from-im
 import { describe, invalid, InvalidFieldError, keyOfPair } from "#model/names.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
 import { qualifiedName, SHARED } from "#model/project.ts";
+import { NO_SECRETS, secretNamesOf } from "#model/secret/vm-secrets.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { textField } from "#model/vm/vm-field-kinds.ts";
 import {
@@ -210,7 +211,7 @@ export function usesOfVm(vm: VmSpecMessage | undefined): readonly Use[] {
   const networks = network?.case === "private" ? [network.value.network] : [];
   return [
     ...networks.map((name) => ({ kind: "network", name, field: "spec.vm.network" })),
-    ...Object.values(vm?.secrets ?? {}).map((name) => useOfSecret(name, "spec.vm.secrets")),
+    ...secretNamesOf(vm ?? NO_SECRETS).map((name) => useOfSecret(name, "spec.vm.secrets")),
   ];
 }
 

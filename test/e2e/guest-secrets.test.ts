@@ -18,6 +18,7 @@ const HIDDEN = "*".repeat(24);
 /** It leaves a child that holds a port, and prints what it has found at its start. */
 const PROGRAM = `trap exit QUIT; httpd -p 8080 || exit 1
 echo "password: $PASSWORD."
+echo "url: $URL, with $(echo "$URL" | cut -d : -f 3 | cut -d @ -f 1)."
 echo "sum: $({ printf %s "$PASSWORD$GREETING"; cat /outside/app/key; } | md5sum)"
 while :; do sleep 1; done`;
 
@@ -44,13 +45,14 @@ test("the program of a container image starts with its secrets, also from a temp
     await run(`secret ${command} --from-file`, path);
     await rm(path);
   }
-  const [first, second, inKey] = [newValue(), newValue(), newValue()];
+  const [first, second, inKey, inUrl] = [newValue(), newValue(), newValue(), newValue()];
   const greeting = `-n it's "$HOME" \`id\` %s \\n\n\tgrüße\n`;
   const key = Buffer.concat([Buffer.from(inKey), randomBytes(64 * 1024 - inKey.length)]);
   const sumWith = (password: string): string => hash("md5", Buffer.concat([Buffer.from(password + greeting), key]));
   await store("create password", first);
   await store("create greeting", greeting);
   await store("create key", key);
+  await store("create db", inUrl);
   await writeContainerImage(node.directory, ["-c", PROGRAM]);
   await run("image import app", join(node.directory, "layers"));
   // In the image, /outside is an absolute link, and GREETING has a value.
@@ -58,9 +60,12 @@ test("the program of a container image starts with its secrets, also from a temp
   const expectInLog = (vm: string, text: string) =>
     waitFor(`"${text}" in the log`, async () => (await run(`vm logs ${vm}`)).includes(text));
 
-  await run(`vm create app --image app ${secrets} --wait --ready-command`, '[ -n "$PASSWORD" ]');
+  const url = "--env URL=db://app:${secret:db}@db/${secret:password}";
+  await run(`vm create app --image app ${secrets} ${url} --wait --ready-command`, '[ -n "$PASSWORD" ]');
   await expectInLog("app", sumWith(first));
   await expectInLog("app", `password: ${HIDDEN}.`);
+  await expectInLog("app", `with ${HIDDEN}.`);
+  assert.match((await node.cli(["secret", "delete", "db"])).stderr, /VM app/i);
   const questions = 'stat -c "%u %a" /etc/app/key; stat -f -c %T /etc/app/key; printf %s "$GREETING"';
   assert.equal(await run("vm exec app -- sh -c", questions), `1000 600\ntmpfs\n${greeting}`);
 
@@ -79,7 +84,7 @@ test("the program of a container image starts with its secrets, also from a temp
   await run("vm restart app --wait");
   await expectInLog("app", sumWith(second));
   // The guardian records the last bytes of the agent's channel with the exit.
-  assert.equal(await run("vm exec app -- sh -c", "echo $PASSWORD"), `${second}\n`);
+  assert.equal(await run("vm exec app -- sh -c", "echo $PASSWORD $URL"), `${second} db://app:${inUrl}@db/${second}\n`);
   await run("vm stop app --wait");
 
   await run("template create warm --image app");
@@ -92,7 +97,7 @@ test("the program of a container image starts with its secrets, also from a temp
 
   const places = [node.directory, await node.runDirectory()];
   assert.notDeepEqual(await findTexts([sumWith(second)], places), [], "the search finds what a guest has printed");
-  const values = [first, second, inKey].flatMap((value) => [value, btoa(value)]);
+  const values = [first, second, inKey, inUrl].flatMap((value) => [value, btoa(value)]);
   assert.deepEqual(await findTexts(values, places), []);
   for (const value of values) assert.ok(!`${exported()}${node.output}`.includes(value));
 });

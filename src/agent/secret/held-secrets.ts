@@ -1,6 +1,6 @@
 /** Holds the values of one VM's secrets in memory, so that a guest that has crashed restarts without the control plane. */
 import { refuseLostSettings } from "#model/secret/lost-settings.ts";
-import { hasSecrets, type SecretValues } from "#model/secret/vm-secrets.ts";
+import { hasSecrets, secretSourcesOf, type SecretValues } from "#model/secret/vm-secrets.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { ControlPlane } from "../control-plane.ts";
 
@@ -17,7 +17,7 @@ export function createHeldSecrets(readVmSecrets: ControlPlane["readVmSecrets"]):
       refuseLostSettings(spec, vmName, owner);
       if (!hasSecrets(spec)) return undefined;
       // After a recovery, or in a new secret with the same name, a version may stand for another value.
-      const key = JSON.stringify([spec.secrets, secretVersions, restartGeneration, recoveryTimeMs]);
+      const key = JSON.stringify([secretSourcesOf({ spec, secretVersions }), restartGeneration, recoveryTimeMs]);
       if (held?.key !== key) held = { key, values: await readVmSecrets(vmId, generation) };
       return held.values;
     },

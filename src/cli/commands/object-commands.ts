@@ -114,7 +114,7 @@ function createCommand<T extends KindMessage>(kind: Kind<T>, sequel?: Sequel, so
       if (missing !== undefined)
         usageError(`--${optionName(propertyOf(missing))} is required`, `${missing.field.summary}.`);
       const { label, operationId = "" } = options;
-      const vm = kind.vm && (await vmFromOptions(given, context.io.environment));
+      const vm = kind.vm && (await vmFromOptions(given, context));
       const typed = await specOf(context, kind, given, vm);
       const spec = sources?.complete(typed, context.io.environment) ?? typed;
       const request = { name: words.name, labels: label, spec, operationId };
@@ -165,7 +165,7 @@ function updateCommand(kind: Kind, sequel?: Sequel): Command {
       resetFields.push(...removedVmItems(given));
       const readVm = async () =>
         resetFields.includes("vm.network") ? undefined : vmOf((await connect(context, kind).get({ name }, {})).spec);
-      const vm = kind.vm && (await vmFromOptions(given, context.io.environment, readVm));
+      const vm = kind.vm && (await vmFromOptions(given, context, readVm));
       const hasSetting =
         (vm !== undefined && !equals(VmSpecSchema, vm, create(VmSpecSchema))) ||
         settable.some((field) => (given[propertyOf(field)] ?? given[secretPropertyOf(field)]) !== undefined);

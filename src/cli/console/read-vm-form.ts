@@ -48,13 +48,16 @@ const titles: Readonly<Record<string, string>> = {
   macAddress: "MAC address",
 };
 
+/** The form never reads a file of this machine, so it lacks the other options that do. */
 const entries: readonly Entry[] = [
   entryOf("name", undefined, undefined),
   entryOf("template", undefined, undefined),
   ...vmFieldEntries.flatMap(([field]) =>
     field === "command"
       ? entryOf(field, undefined, field)
-      : optionsOfField(field).map(([name, definition]) => entryOf(name, definition, field)),
+      : optionsOfField(field)
+          .filter(([name, { complete }]) => complete !== "file" || name in ownDefinitions)
+          .map(([name, definition]) => entryOf(name, definition, field)),
   ),
   entryOf("stopped", undefined, undefined),
 ];
@@ -62,7 +65,6 @@ const entries: readonly Entry[] = [
 function entryOf(name: string, ofCommand: OptionDefinition | undefined, field: VmFieldName | undefined): Entry {
   const definition = ownDefinitions[name] ?? ofCommand;
   if (definition === undefined) throw new Error(`the form has no definition for ${name}`);
-  if (definition.complete === "file") throw new Error(`the form would read a file for ${name}`);
   const { description, placeholder = "", values = [] } = definition;
   const title = titles[name] ?? (field === undefined ? name : vmFields[field].title);
   // An empty input means the default, so that says more than the format. A word such as SIZE says nothing.

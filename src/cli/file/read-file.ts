@@ -3,7 +3,7 @@ import { readdir, stat } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
-import { toBlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Environment } from "#config/paths.ts";
 import { ConfigError, formatProblem, type Place, type Problem } from "#config/problem.ts";
 import { readTable } from "#config/read-section.ts";
@@ -15,6 +15,7 @@ import { keyOfPair } from "#model/names.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
+import { type EnvFileContext, withEnvFiles } from "./env-file.ts";
 import { fileKeys, type TableFormat, tableFormats, type TableValues } from "./file-format.ts";
 import type { FileKey } from "./file-keys.ts";
 import { writtenVariables } from "./file-variables.ts";
@@ -118,12 +119,14 @@ export function parseFile(file: string, text: string, environment: Environment):
       return [];
     }
     const known = problems.length;
-    const values = read(node, sections.get(format) ?? {}, `in [[${format.kind}]]`);
+    const own = read(node, sections.get(format) ?? {}, `in [[${format.kind}]]`);
     if (problems.length > known) return [];
     try {
+      const warn = (warning: string): void => void (warnings.includes(warning) || warnings.push(warning));
+      const values = withVariablesOfFiles(own, { directory: baseDirectory, environment, warn });
       const { name = "", project = defaultProject ?? "" } = values as Partial<Declaration>;
       const content = format.toContent(values, baseDirectory);
-      const variables = variablesOf(node, values);
+      const variables = variablesOf(node, own);
       const declaration = create(DeclarationSchema, {
         name,
         project,
@@ -153,6 +156,17 @@ export function parseFile(file: string, text: string, environment: Environment):
     return [];
   });
   return { set, defaultProject, tables, problems, warnings };
+}
+
+/** Their variables do not count as literal, so plans and exports hide them. @throws BlixardError USAGE */
+function withVariablesOfFiles(values: TableValues, context: EnvFileContext): TableValues {
+  const { environment = [], env_file: paths } = values as Partial<Record<string, readonly string[]>>;
+  try {
+    return paths === undefined ? values : { ...values, environment: withEnvFiles(environment, paths, context) };
+  } catch (error) {
+    const { code, message, hint } = toBlixardError(error);
+    throw new BlixardError(code, message, { hint, field: "environment.env_file" });
+  }
 }
 
 export function withHint(message: string, hint: string | undefined): string {

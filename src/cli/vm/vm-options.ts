@@ -7,6 +7,7 @@ import { describeField, type LimitField, limitRange, parseLimit } from "#model/v
 import { plainFieldName, type VmField, vmFieldEntries, type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import { isChangeable } from "#model/vm/vm-update.ts";
 import {
+  anyText,
   converted,
   flag,
   option,
@@ -17,6 +18,8 @@ import {
   repeatedByKey,
   textOption,
 } from "../command.ts";
+import type { CommandContext } from "../context.ts";
+import { ENV_FILE_SUMMARY, withEnvFiles } from "../file/env-file.ts";
 import { describeWithoutDefault, fieldOption, nonEmpty, requireWithin } from "../field-options.ts";
 import { usageError } from "../usage-error.ts";
 import { labelOption, pairsOption, variableOf } from "../values.ts";
@@ -74,6 +77,8 @@ function networkDraftOf(values: Partial<OptionValues<ReturnType<typeof networkOp
   };
 }
 
+const envFileOption = repeated("FILE", `${ENV_FILE_SUMMARY}. --env overrides them.`, anyText, { complete: "file" });
+
 /** Argument for the field `command`. */
 export const containerCommand = {
   description: "Command for a container image, after `--`. It replaces the image's own command.",
@@ -89,11 +94,13 @@ export const changeableSpecOptions: Options = Object.fromEntries(
   vmFieldEntries.flatMap(([name]) => (isChangeable(name) ? optionsOfField(name, describeWithoutDefault) : [])),
 );
 
-/** Most fields have one option. The network has several, and the command is an argument. */
+/** Most fields have one option. The network and the environment have several, and the command is an argument. */
 export function optionsOfField(name: VmFieldName, describe = describeField): [string, OptionDefinition][] {
   const field: VmField = vmFields[name];
   if (field.kind === "network") return Object.entries(networkOptions(describe));
-  return name === "command" ? [] : [[propertyOf(name), optionOf(name, field, describe(field))]];
+  if (name === "command") return [];
+  const own: [string, OptionDefinition] = [propertyOf(name), optionOf(name, field, describe(field))];
+  return name === "environment" ? [own, ["envFile", envFileOption]] : [own];
 }
 
 function propertyOf(name: VmFieldName): string {
@@ -114,6 +121,19 @@ export function vmDraftFromOptions(values: Readonly<Record<string, unknown>>, ow
   const draft: VmDraft = Object.fromEntries(given);
   const environment = draft.environment?.flatMap((variable) => withOwnValue(variable, own));
   return { ...draft, environment, network: networkDraftOf(values) };
+}
+
+/** Unlike `vmDraftFromOptions`, it also reads the files of variables. @throws BlixardError USAGE */
+export async function readVmDraft(
+  values: Readonly<Record<string, unknown>>,
+  { io, printer }: Pick<CommandContext, "io" | "printer">,
+): Promise<VmDraft> {
+  const draft = vmDraftFromOptions(values, io.environment);
+  const warnings: string[] = [];
+  const reading = { directory: ".", environment: io.environment, warn: (text: string) => void warnings.push(text) };
+  const environment = withEnvFiles(draft.environment ?? [], (values["envFile"] ?? []) as readonly string[], reading);
+  await printer.warn(...warnings);
+  return { ...draft, environment: nonEmpty(environment) };
 }
 
 /** As in `docker run`, a name alone stands for the caller's variable, if there is one. */

@@ -1,14 +1,14 @@
 /** The options for the settings of VMs in `create` and `update` of a kind that has them, such as a group. */
 import type { VmSpec } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { Environment } from "#config/paths.ts";
 import type { Kind } from "#kinds/kind.ts";
 import { readGivenVm } from "#kinds/vm-settings.ts";
 import { describeField } from "#model/vm/vm-field-kinds.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName } from "#model/vm/vm-fields.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { anyText, optionName, type Options, repeated } from "../command.ts";
+import type { CommandContext } from "../context.ts";
 import { mergeNetworks, withoutAbsent } from "./vm-draft.ts";
-import { optionsOfField, vmDraftFromOptions } from "./vm-options.ts";
+import { optionsOfField, readVmDraft } from "./vm-options.ts";
 
 type Given = Readonly<Record<string, unknown>>;
 
@@ -43,10 +43,10 @@ export function removedVmItems(given: Given): readonly string[] {
 /** @param readCurrent is called only if an option changes the network, because the API takes the whole network */
 export async function vmFromOptions(
   given: Given,
-  environment: Environment,
+  context: CommandContext,
   readCurrent?: () => Promise<VmSpec | undefined>,
 ): Promise<VmSpec> {
-  const { network = {}, ...others } = vmDraftFromOptions(given, environment);
+  const { network = {}, ...others } = await readVmDraft(given, context);
   const current = Object.keys(withoutAbsent(network)).length === 0 ? undefined : await readCurrent?.();
   const merged = mergeNetworks(network, readGivenVm(current).network ?? {});
   return vmSpecToMessage({ ...others, labels: undefined, network: merged });

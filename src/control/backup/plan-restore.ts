@@ -118,9 +118,9 @@ export function planSpec(job: RestoreJob, settings: Settings, image: string): Vm
       throw new BlixardError("BACKUP_DAMAGED", `backup ${job.backupId} lacks volume ${name} of its VM`);
     return `${job.restore.volumes[name] ?? name}${path === undefined ? "" : `:${path}`}`;
   });
-  const secrets = renameSecrets(stored.secrets, secretNamesOfVm(job.restore));
+  const renamed = renameSecrets(stored, secretNamesOfVm(job.restore));
   // Nobody restores data to have it deleted again without notice.
-  return parseNewVmSpec({ spec: { ...stored, ...changes, volumes, secrets, lifetimeMs: 0 } }, undefined);
+  return parseNewVmSpec({ spec: { ...renamed, ...changes, volumes, lifetimeMs: 0 } }, undefined);
 }
 
 /** The options of a restore that tests a backup of this VM. */
@@ -193,8 +193,8 @@ export function checkRestore(view: StoreView, job: RestoreJob, settings: Setting
   const spec = planSpec(job, settings, planImage(view, job, settings).name);
   requireHostAccess({ principal: principalOf(job), view }, spec);
   if (spec.network.kind === "private") checkNetwork(view, job, spec.network.network, spec.labels);
-  const fromProject = Object.entries(spec.secrets).filter(([, name]) => !Object.values(restore.secrets).includes(name));
-  pinSecrets(view, project, { secrets: Object.fromEntries(fromProject) });
+  // The restore creates the other secrets later, so their versions do not matter yet.
+  pinSecrets(view, project, spec, Object.fromEntries(Object.values(restore.secrets).map((name) => [name, 0])));
   checkAddress(view, project, spec);
   checkPorts(view, project, spec);
   const imageDiskBytes = Math.max(Number(settings.image.diskBytes), spec.diskSizeBytes);

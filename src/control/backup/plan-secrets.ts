@@ -14,7 +14,7 @@ import { chooseName } from "#kinds/free-name.ts";
 import { readSecretForVm, secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts";
 import { bytesOf, hasValue, isSameValue, valueOfBytes } from "#model/secret/secret-value.ts";
 import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
-import { secretNamesOf } from "#model/secret/vm-secrets.ts";
+import { NO_SECRETS, secretNamesOf } from "#model/secret/vm-secrets.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 type Job = Pick<BackupJob, "id" | "kind" | "project" | "targetId" | "vmId">;
@@ -68,7 +68,7 @@ export function planSecrets(
 ): Pick<BackupRestore, "secrets" | "replacedSecrets"> {
   const { project } = job;
   const carried = secretsInBackup(view, job, settings);
-  const taken = new Set([...carried.map(({ name }) => name), ...Object.values(settings.spec?.secrets ?? {})]);
+  const taken = new Set([...carried.map(({ name }) => name), ...secretNamesOf(settings.spec ?? NO_SECRETS)]);
   const replacedSecrets: string[] = [];
 
   function findName(secret: BackupSecret, index: number): string {
@@ -105,7 +105,7 @@ export function secretNamesOfVm({ secrets, replacedSecrets }: BackupRestore): Re
 
 export function describeSecrets({ secrets, replacedSecrets }: BackupRestore, { spec }: BackupSettings): string[] {
   const renamed = Object.entries(secrets).filter(([original, name]) => original !== name);
-  const lacking = secretNamesOf({ secrets: spec?.secrets ?? {} }).filter((name) => !Object.hasOwn(secrets, name));
+  const lacking = secretNamesOf(spec ?? NO_SECRETS).filter((name) => !Object.hasOwn(secrets, name));
   return [
     ...renamed.map(([original, name]) =>
       replacedSecrets.includes(original)

@@ -1,6 +1,7 @@
 /** The requests that only groups have. Each returns the changed group, or throws a BlixardError to refuse. Pure. */
 import { type Group, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
+import { NO_SECRETS } from "#model/secret/vm-secrets.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
@@ -105,7 +106,7 @@ function restoreSettings(group: Stored, view: KindView, wanted: GroupVersion, go
     });
   }
   requireVolumes(view, project, wanted);
-  const secretVersions = pinSecrets(view, project, { secrets: wanted.vm?.secrets ?? {} }, good.secretVersions) ?? {};
+  const secretVersions = pinSecrets(view, project, wanted.vm ?? NO_SECRETS, good.secretVersions) ?? {};
   const staying = vmFieldEntries.flatMap(([name]) => (needsRelease(name) ? [] : name));
   const settings = { ...withFields(wanted, staying, readGivenVm(good.vm)), secretVersions };
   if (changesBetween(settings, good).length > 0 || !changesBetween(wanted, good).includes("secrets")) return settings;

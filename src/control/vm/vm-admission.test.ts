@@ -372,11 +372,13 @@ test("a new VM with two values for one variable is refused, also through the API
   });
 });
 
-test("a variable cannot name a secret, because the guest would take that text for its password", async (t) => {
+test("a reference to a secret is refused wherever the guest would take its text for the password", async (t) => {
   const { admission } = await createBench(t);
-  const spec = { ...demo, environment: ["URL=postgres://shop:${secret:db-password}@db"] };
-  await assert.rejects(admission.createVm({ name: "web", spec }), {
-    message: 'spec.environment: "URL" names a secret, but the guest would get only that text',
-    hint: /secrets = \{ NAME = "db-password" \}/,
-  });
+  for (const [settings, message] of [
+    [{ environment: ["URL=postgres://shop:${secret:DB_PASSWORD}@db"] }, /URL does not name a secret/],
+    [{ environment: ["db.url=${secret:db}"] }, /cannot have a secret/],
+    [{ command: ["redis-server", "--requirepass", "${secret:db}"] }, /^spec.command: it names a secret/],
+  ] as const) {
+    await assert.rejects(admission.createVm({ name: "web", spec: { ...demo, ...settings } }), { message });
+  }
 });

@@ -8,7 +8,7 @@ import { isSameValue } from "#model/secret/secret-value.ts";
 import { continueVolumeFrom } from "../volumes/volume-changes.ts";
 import { dataOf, statusOfVolume, userOf, volumeKind, withData } from "#kinds/declared/volume.ts";
 import { expireWithOwner } from "../rules/disk-set.ts";
-import { renameSecrets, secretNamesOf, type VmSecrets } from "#model/secret/vm-secrets.ts";
+import { renameSecrets, secretNamesOf, type SecretUser } from "#model/secret/vm-secrets.ts";
 import type { WantedVolume } from "#model/vm/vm-disk.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -119,9 +119,6 @@ export function planSecretsOfVm(view: StoreView, vm: VmWithSecrets & Pick<VmInte
   }
 
   const names = new Map([...wanted].map((name) => [name, findName(name)]));
-  const withNames = <T extends { readonly secrets: VmSecrets }>(spec: T): T => ({
-    ...spec,
-    secrets: renameSecrets(spec.secrets, names),
-  });
+  const withNames = <T extends SecretUser>(spec: T): T => renameSecrets(spec, names);
   return { withNames, replaced, restored };
 }

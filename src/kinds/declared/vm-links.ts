@@ -24,7 +24,7 @@ interface LinkedVm
   extends
     Pick<VmIntent, "project" | "pending" | "release" | "networkAddress" | "pendingAddress">,
     Partial<Pick<VmIntent, "desiredState">> {
-  readonly spec: Pick<VmIntent["spec"], "network" | "volumes" | "secrets">;
+  readonly spec: Pick<VmIntent["spec"], "network" | "volumes" | "secrets" | "environment">;
 }
 
 export function claimOfVolume(project: string, name: string): Claim {

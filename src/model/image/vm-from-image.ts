@@ -10,6 +10,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 import { invalid, parseImageName } from "../names.ts";
 import { templateNotFound } from "../not-found.ts";
 import { SHARED } from "../project.ts";
+import { checkSecretReferences } from "../secret/vm-secrets.ts";
 import type { VmIntent, VmSettings } from "../vm/vm.ts";
 import type { VmSpecValues } from "../vm/vm-fields.ts";
 import {
@@ -70,6 +71,7 @@ export function parseNewVmSpec(
   refuseHoldWithCopies(spec, values.diskCopies);
   refuseRestartWithVolumes(values);
   checkVariables(values.environment);
+  checkSecretReferences(values);
   return values;
 }
 

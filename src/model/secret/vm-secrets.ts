@@ -1,6 +1,6 @@
 /** Which secrets a VM gets, and where. Its settings have only their names and the numbers of their values. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { describe, invalid, parseObjectName } from "../names.ts";
+import { describe, invalid, keyOfPair, parseObjectName } from "../names.ts";
 
 /** The name of a secret for each target. A target is the name of a variable, or the absolute path of a file. */
 export type VmSecrets = Readonly<Record<string, string>>;
@@ -8,8 +8,19 @@ export type VmSecrets = Readonly<Record<string, string>>;
 /** The number of a value for each name of a secret. */
 export type SecretVersions = Readonly<Record<string, number>>;
 
-/** The value for each target. Nodes keep it only in memory. */
+/** A variable can have secrets inside its value, as in `URL=postgres://app:${secret:db-password}@db/app`. */
+export interface SecretUser {
+  readonly secrets: VmSecrets;
+  readonly environment: readonly string[];
+}
+
+/**
+ * The value for each target, and for each variable with secrets inside. Nodes keep it only in memory. Those secrets are
+ * also there by themselves, with their references as keys, so that the guest's output hides them.
+ */
 export type SecretValues = Readonly<Record<string, Uint8Array>>;
+
+export const NO_SECRETS: SecretUser = { secrets: {}, environment: [] };
 
 export const MAXIMUM_VM_SECRETS = 32;
 /** The values of all targets of one VM have at most this size. */
@@ -27,17 +38,85 @@ export function isFileTarget(target: string): boolean {
   return target.startsWith("/");
 }
 
-export function secretNamesOf({ secrets }: { readonly secrets: VmSecrets }): readonly string[] {
-  return [...new Set(Object.values(secrets))].toSorted();
+const REFERENCE_START = "${secret:";
+const REFERENCE = /\$\{secret:([a-z0-9-]{1,63})\}/g;
+
+const referenceTo = (name: string): string => `${REFERENCE_START}${name}}`;
+
+/** Returns whether a text tries to name a secret. A key of `SecretValues` that does is not for the guest. */
+export function namesSecret(text: string): boolean {
+  return text.includes(REFERENCE_START);
+}
+
+function secretsInside(text: string): readonly string[] {
+  return Array.from(text.matchAll(REFERENCE), ([, name = ""]) => name);
+}
+
+export function secretNamesOf({ secrets, environment }: SecretUser): readonly string[] {
+  return [...new Set([...Object.values(secrets), ...environment.flatMap(secretsInside)])].toSorted();
 }
 
 /** @param names has the new name for each old one that changes */
-export function renameSecrets(secrets: VmSecrets, names: ReadonlyMap<string, string>): VmSecrets {
-  return Object.fromEntries(Object.entries(secrets).map(([target, name]) => [target, names.get(name) ?? name]));
+export function renameSecrets<T extends SecretUser>(spec: T, names: ReadonlyMap<string, string>): T {
+  const rename = (name: string): string => names.get(name) ?? name;
+  return {
+    ...spec,
+    secrets: Object.fromEntries(Object.entries(spec.secrets).map(([target, name]) => [target, rename(name)])),
+    environment: spec.environment.map((text) => text.replaceAll(REFERENCE, (_, name) => referenceTo(rename(name)))),
+  };
 }
 
-export function hasSecrets({ secrets }: { readonly secrets: VmSecrets }): boolean {
-  return Object.keys(secrets).length > 0;
+export function hasSecrets({ secrets, environment }: SecretUser): boolean {
+  return Object.keys(secrets).length > 0 || environment.some(namesSecret);
+}
+
+/** Returns all that decides the values which a guest gets. */
+export function secretSourcesOf(vm: {
+  readonly spec: SecretUser;
+  readonly secretVersions?: SecretVersions | undefined;
+}) {
+  return [vm.spec.secrets, vm.spec.environment.filter(namesSecret), vm.secretVersions] as const;
+}
+
+/** @param read returns the value of a secret. @throws errors of `read` */
+export function secretValuesOf({ secrets, environment }: SecretUser, read: (name: string) => Uint8Array): SecretValues {
+  const encoder = new TextEncoder();
+  const variables = environment.filter(namesSecret).map((variable) => {
+    // Texts and names of secrets alternate. A value that looks like a reference stays as it is.
+    const parts = variable.slice(variable.indexOf("=") + 1).split(REFERENCE);
+    const bytes = parts.flatMap((part, index) => [...(index % 2 === 0 ? encoder.encode(part) : read(part))]);
+    return [keyOfPair(variable), Uint8Array.from(bytes)] as const;
+  });
+  return Object.fromEntries([
+    ...environment.flatMap(secretsInside).map((name) => [referenceTo(name), read(name)] as const),
+    ...variables,
+    ...Object.entries(secrets).map(([target, name]) => [target, read(name)] as const),
+  ]);
+}
+
+/** Refuses references that would reach the program as text. @throws BlixardError INVALID_ARGUMENT */
+export function checkSecretReferences(
+  spec: Partial<Record<"environment" | "entrypoint" | "command", readonly string[] | undefined>>,
+): void {
+  const variables = spec.environment?.filter(namesSecret) ?? [];
+  for (const variable of variables) {
+    const name = keyOfPair(variable);
+    if (isFileTarget(name) || !secretTargetRule.pattern.test(name)) {
+      const hint = "Use letters, digits and '_' for the name of a variable with a secret.";
+      throw invalid("spec.environment", `${describe(name)} cannot have a secret`, hint);
+    }
+    if (namesSecret(variable.replaceAll(REFERENCE, ""))) {
+      const hint = "Write ${secret:NAME}, with the name that `blixard secret list` shows.";
+      throw invalid("spec.environment", `${name} does not name a secret`, hint);
+    }
+  }
+  if (variables.flatMap(secretsInside).length > MAXIMUM_VM_SECRETS) {
+    throw invalid("spec.environment", "it names too many secrets", `Name at most ${MAXIMUM_VM_SECRETS}.`);
+  }
+  const field = (["entrypoint", "command"] as const).find((name) => spec[name]?.some(namesSecret));
+  if (field === undefined) return;
+  const hint = `Give the secret as a variable, and let a shell insert that: sh -c 'exec PROGRAM "$PASSWORD"'.`;
+  throw invalid(`spec.${field}`, "it names a secret, but the guest would get only that text", hint);
 }
 
 export function cannotBeTemplate(vmName: string): BlixardError {

@@ -30,7 +30,7 @@ const mistakesOfNames: readonly (readonly [RegExp, string, string])[] = [
 
 export const SEVERAL_VARIABLES: Mistake = {
   message: "several lines of variables would become one variable",
-  hint: "Give each variable by itself. For one value like that, write `environment` as a table in a file, or export the variable and use `--env NAME`.",
+  hint: "Give each variable by itself, or their file as `env_file` or `--env-file`. For one value like that, write `environment` as a table in a file, or export the variable and use `--env NAME`.",
 };
 
 /** A value whose first line has another `=`, or is a comment, is a whole file on purpose. */

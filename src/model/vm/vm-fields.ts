@@ -153,7 +153,7 @@ export const vmFields = {
   environment: wordsField({
     title: "Environment",
     change: "next-start",
-    summary: "Environment variable for the program of a container image",
+    summary: "Environment variable for the program of a container image. Its value may contain `${secret:NAME}`",
     option: "env",
     short: "e",
     placeholder: "NAME[=VALUE]",

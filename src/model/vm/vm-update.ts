@@ -14,7 +14,7 @@ import {
   refuseRestartWithVolumes,
   type VmSpecInput,
 } from "./vm-spec.ts";
-import type { VmSecrets } from "../secret/vm-secrets.ts";
+import { checkSecretReferences, type VmSecrets } from "../secret/vm-secrets.ts";
 
 export interface VmChanges {
   /** Absent fields stay as they are. Labels, variables, secrets, disks and volumes are added to those of the VM. */
@@ -133,6 +133,7 @@ export function applyVmChanges({ spec: current, isNodeLossDefault }: VmSettings,
     volumes: mergeVolumes(current.volumes, changes),
   });
   refuseRestartWithVolumes(values);
+  checkSecretReferences({ ...spec, environment: values.environment });
   return values;
 }
 
@@ -194,14 +195,5 @@ export function mergeVariables(before: readonly string[] = [], after: readonly s
 export function checkVariables(variables: readonly string[]): void {
   const name = findRepeatedKey(variables);
   if (name !== undefined) throw invalid("spec.environment", `"${name}" has two values`, "Give one value for it.");
-  // Other fields name secrets in this way. Here, a database would take the text as its password.
-  for (const variable of variables) {
-    const secret = /\$\{secret:([a-z0-9-]{1,63})\}/.exec(variable)?.[1];
-    if (secret === undefined) continue;
-    throw invalid(
-      "spec.environment",
-      `${describe(keyOfPair(variable))} names a secret, but the guest would get only that text`,
-      `Put the whole value into the secret, and use --secret NAME=${secret}, or secrets = { NAME = "${secret}" } in a file.`,
-    );
-  }
+  checkSecretReferences({ environment: variables });
 }

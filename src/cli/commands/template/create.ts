@@ -17,7 +17,7 @@ import { changeOptions } from "../../node-options.ts";
 import { usageError } from "../../usage-error.ts";
 import { durationMs } from "../../values.ts";
 import { mergeVmDrafts, type VmDraft, withoutAbsent } from "../../vm/vm-draft.ts";
-import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm/vm-options.ts";
+import { containerCommand, readVmDraft, vmSpecOptions } from "../../vm/vm-options.ts";
 import { waitForVm } from "../../vm/wait-for-vm.ts";
 import { startLimit, waitForAnswer } from "../../wait.ts";
 import { hasImage } from "../image/has-image.ts";
@@ -38,6 +38,7 @@ const sourceOptions = pick(vmSpecOptions, [
   "egress",
   "egressRange",
   "env",
+  "envFile",
   "user",
   "shmSize",
   "constraint",
@@ -69,7 +70,7 @@ export const templateCreate = defineCommand({
   },
   run: async (context, { name, command }, { vm, after, timeout, ...options }) => {
     const { io, node, printer, trace } = context;
-    const draft = vmDraftFromOptions({ ...options, command }, io.environment);
+    const draft = await readVmDraft({ ...options, command }, context);
     const hasSettings =
       command.length > 0 || Object.entries(options).some(([key, value]) => key in sourceOptions && isGiven(value));
     if (vm === undefined && draft.image === undefined)

@@ -19,7 +19,7 @@ import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../usage-error.ts";
 import { wholeNumber } from "../../values.ts";
 import { mergeVmDrafts } from "../../vm/vm-draft.ts";
-import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm/vm-options.ts";
+import { containerCommand, readVmDraft, vmSpecOptions } from "../../vm/vm-options.ts";
 import type { WaitOptions } from "../../wait.ts";
 import { hasImage } from "../image/has-image.ts";
 import { changeSeveralVms, finishVmOperation, operationOptions } from "./vm-operation.ts";
@@ -74,7 +74,7 @@ export const vmCreate = defineCommand({
     trace.setAttribute("blixard.vm.name", chosenName);
     trace.setAttribute("blixard.operation.id", operationId);
     const stopped = options.stopped || file?.stopped === true;
-    const draft = vmDraftFromOptions({ ...options, command }, io.environment);
+    const draft = await readVmDraft({ ...options, command }, context);
     const templateOfFile = file?.template || undefined;
     const template = options.template ?? (draft.image === undefined ? templateOfFile : undefined);
     const { count } = options;

@@ -8,7 +8,7 @@ import type { CommandContext } from "../../context.ts";
 import { changeOptions, vmArgument } from "../../node-options.ts";
 import { usageError } from "../../usage-error.ts";
 import { mergeNetworks, type NetworkDraft } from "../../vm/vm-draft.ts";
-import { changeableSpecOptions, containerCommand, vmDraftFromOptions } from "../../vm/vm-options.ts";
+import { changeableSpecOptions, containerCommand, readVmDraft } from "../../vm/vm-options.ts";
 
 export const vmUpdate = defineCommand({
   summary: "Changes the settings of a VM.",
@@ -36,7 +36,7 @@ export const vmUpdate = defineCommand({
       "blixard vm update db --image postgres-18 --replace-root-disk && blixard vm restart db --wait",
   },
   run: async (context, { vm, command }, { unprotect, replaceRootDisk, operationId = "", ...options }) => {
-    const { network, ...others } = vmDraftFromOptions({ ...options, command }, context.io.environment);
+    const { network, ...others } = await readVmDraft({ ...options, command }, context);
     if (unprotect && others.protect === true)
       usageError("--protect and --unprotect contradict each other", "Give one of them.");
     const { merged, expectedNetwork } = await completeNetwork(context, vm, network);

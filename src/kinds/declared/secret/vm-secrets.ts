@@ -7,10 +7,13 @@ import {
   isFileTarget,
   MAXIMUM_VM_SECRET_BYTES,
   secretNamesOf,
+  secretSourcesOf,
+  type SecretUser,
+  secretValuesOf,
   type SecretVersions,
 } from "#model/secret/vm-secrets.ts";
 import { heldSettings, isBeingDeleted, settingsOf, wantedSettings } from "#model/vm/vm-intent.ts";
-import type { VmIntent, VmSettings, VmSpec } from "#model/vm/vm.ts";
+import type { VmIntent, VmSettings } from "#model/vm/vm.ts";
 import type { KindView } from "../../kind.ts";
 import { pinSecret, readSecretForVm, secretKind, versionOf } from "./secret.ts";
 
@@ -26,18 +29,23 @@ const FIELD = "spec.secrets";
 export function pinSecrets(
   view: SecretView,
   project: string,
-  spec: Pick<VmSpec, "secrets">,
+  spec: SecretUser,
   kept: SecretVersions = {},
 ): SecretVersions | undefined {
   if (!hasSecrets(spec)) return undefined;
   const known = new Map(Object.entries(kept));
   const pins = new Map<string, number>();
-  let totalBytes = 0;
-  for (const [target, name] of Object.entries(spec.secrets)) {
-    const version = known.get(name) ?? pinSecret(view, project, name, FIELD);
+  const isNamed = new Set(Object.values(spec.secrets));
+  const values = secretValuesOf(spec, (name) => {
+    const field = isNamed.has(name) ? FIELD : "spec.environment";
+    const version = pins.getOrInsertComputed(name, () => known.get(name) ?? pinSecret(view, project, name, field));
     // The VM's node reports a value that was lost.
-    const value = readSecretForVm(view, project, name, version) ?? new Uint8Array();
+    return readSecretForVm(view, project, name, version) ?? new Uint8Array();
+  });
+  let totalBytes = 0;
+  for (const [target, value] of Object.entries(values)) {
     if (!isFileTarget(target) && value.includes(0)) {
+      const name = spec.secrets[target] ?? secretNamesOf({ secrets: {}, environment: [target] })[0];
       throw invalid(
         FIELD,
         `secret ${name} has a zero byte, so it cannot be a variable`,
@@ -45,7 +53,6 @@ export function pinSecrets(
       );
     }
     totalBytes += value.length;
-    pins.set(name, version);
   }
   if (totalBytes <= MAXIMUM_VM_SECRET_BYTES) return Object.fromEntries(pins);
   throw invalid(
@@ -61,8 +68,7 @@ export function withPinnedSecrets(view: SecretView, before: VmIntent | undefined
   function pin<T extends VmSettings>(settings: T): T {
     const { spec, secretVersions: kept } = settings;
     // What was accepted once must not keep the VM from being stopped or deleted.
-    if (held.some((each) => hasSameContent([each.spec.secrets, each.secretVersions], [spec.secrets, kept])))
-      return settings;
+    if (held.some((each) => hasSameContent(secretSourcesOf(each), secretSourcesOf(settings)))) return settings;
     const secretVersions = pinSecrets(view, intent.project, spec, kept);
     return secretVersions === kept ? settings : { ...settings, secretVersions };
   }

@@ -1,6 +1,6 @@
 /** Gives a guest its secrets. The hook `receive-secrets` in `../seed/agent-hooks.ts` is the other end. */
 import { quoteForShell } from "#base/shell-words.ts";
-import { isFileTarget, type SecretValues } from "#model/secret/vm-secrets.ts";
+import { isFileTarget, namesSecret, type SecretValues } from "#model/secret/vm-secrets.ts";
 import type { AgentSession } from "./agent-port.ts";
 import { requireSuccess } from "./guest-commands.ts";
 
@@ -13,7 +13,8 @@ export async function sendSecrets(session: AgentSession, secrets: SecretValues):
 
 /** With the braces, a shell runs nothing of a script that was cut off. */
 function secretsScript(secrets: SecretValues): string {
-  const calls = Object.entries(secrets).map(([target, value]) => {
+  const targets = Object.entries(secrets).filter(([target]) => !namesSecret(target));
+  const calls = targets.map(([target, value]) => {
     const bytes = Buffer.from(value).toString("latin1");
     if (isFileTarget(target)) return `add_secret_file ${quoteForShell(target)} ${printfFormat(bytes)}`;
     // Shells and systemd read double quotes alike.

@@ -3,6 +3,7 @@
  * after the functions that the import has written (`src/image/convert/convert-oci.ts`), and describes them.
  */
 import { quoteForShell, quoteWordsForShell } from "#base/shell-words.ts";
+import { namesSecret } from "#model/secret/vm-secrets.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import { programOf } from "#model/vm/vm-spec.ts";
 
@@ -10,7 +11,9 @@ import { programOf } from "#model/vm/vm-spec.ts";
 export function containerSettings(
   spec: Pick<VmSpec, "environment" | "entrypoint" | "command" | "user" | "shmSizeBytes">,
 ): string | undefined {
-  const { environment, entrypoint, command, user, shmSizeBytes } = spec;
+  // The agent receives the others together with the secrets.
+  const environment = spec.environment.filter((variable) => !namesSecret(variable));
+  const { entrypoint, command, user, shmSizeBytes } = spec;
   const start = entrypoint.length === 0 ? "image_program" : "enter";
   const lines = [
     ...(user === "" ? [] : [`user=${quoteForShell(user)}`]),
