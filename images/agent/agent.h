@@ -13,7 +13,7 @@ extern struct settings {
   const char *port;
   // A directory in memory with the files `hooks`, `defaults` and `ready`.
   const char *state;
-  // The root of a container image.
+  // The root of the first program of a container image.
   const char *root;
   // Where control groups of version 2 are mounted.
   const char *groups;
@@ -71,6 +71,7 @@ void send_error(uint32_t stream, long error, const char *step);
 
 enum stream_kind {
   AWAITING_READINESS,
+  AWAITING_NOTICE,
   AWAITING_CONNECTION,
   CONNECTION,
   // If its stream is closed, it is killed with everything that it has started.
@@ -142,14 +143,16 @@ void power_off(const char *grace_seconds);
 
 // --- processes.c
 
-enum { REPORT_FILE = 3 };
+// Docker too reports a failure of its own with this exit code.
+enum { REPORT_FILE = 3, GUEST_FAILED = 125 };
 
 struct launch {
   enum stream_kind kind;
   enum { PIPES, SOCKET, TERMINAL } connection;
   // Only for a terminal.
   uint16_t columns, rows;
-  const char *root;
+  // It belongs to the chosen program, and will call `enter_guest`.
+  bool is_in_program;
   // It keeps running while all other programs are frozen.
   bool stays_with_agent;
   bool has_wide_input;
@@ -188,10 +191,53 @@ struct user become_user(const char *text);
 // Enters the root, the user and the directory of commands. Empty texts choose the defaults.
 void enter_guest(const char *user, const char *directory, bool is_outside);
 void run_command(uint32_t stream, char **words);
-// The words are variables, and then a program with its arguments. PATH and HOME have defaults, as in Docker. The
-// variables in the file with the secrets replace all others. It may be missing.
-_Noreturn void enter_image(const char *root, const char *directory, const char *user, const char *secrets_path,
-                           char **words);
+// Becomes the chosen program if this is process 1, and otherwise runs a command beside it. The words are variables, and
+// then a program with its arguments. PATH and HOME have defaults, as in Docker. Secrets replace all other variables.
+_Noreturn void enter_image(const char *directory, const char *user, char **words);
+// Stays in front of the program: it forwards signals, and reaps orphans.
+_Noreturn void become_init(char **arguments, char **variables);
+
+// --- namespaces.c
+
+// The program that the present request is about. A guest without a container image has one with an empty root.
+extern struct program {
+  char folder[PATH_MAX], root[PATH_MAX];
+  // It runs, and the last new process has started in its namespace of processes.
+  bool is_joined;
+} program;
+
+// An empty name chooses the first program. False: there is no such program.
+bool choose_program(const char *name);
+// New processes start beside the program from the first call to the second, if it runs.
+void join_processes(void);
+void leave_processes(void);
+// In such a process. If the program does not run, it only gets its root.
+void enter_root(void);
+void become_first_process(void);
+// After one of the last two functions.
+bool has_option(const char *name);
+// Returns in a new process. This one forwards signals to it, reaps all children, and exits with it as a shell would.
+void continue_in_child(void);
+// A change of the user undoes this.
+void end_with_parent(void);
+
+// --- supervisor.c
+
+// Returns when the command has ended, and whether the folder has its status. `group` is the path of its control group.
+bool supervise(const char *folder, const char *group, const char *stop_signal, char **command, char **environment);
+
+// --- output.c
+
+// Copies the standard input to the standard output, with the prefix before each line.
+void relay_output(const char *prefix);
+
+// --- notices.c
+
+// It is readable when there may be a notice. Negative: there are none.
+extern int kernel_log;
+void open_kernel_log(void);
+// Answers if there is a notice.
+bool answer_notice(uint32_t stream);
 
 // --- files.c
 

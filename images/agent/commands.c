@@ -5,6 +5,9 @@
 
 #include <sys/utsname.h>
 
+// A copy of the agent in the program's root.
+#define INIT "/run/blixard/agent"
+
 enum { CANNOT_RUN = 126, NOT_FOUND = 127, MAXIMUM_DEFAULTS_BYTES = 1024 * 1024 };
 
 // Only the process of a command fills it.
@@ -38,10 +41,10 @@ static void describe_user(const struct user *user) {
 }
 
 // Each variable in the file ends with a zero byte. Only root can read it, so this comes before the change of the user.
-static char *read_secret_variables(const char *path) {
-  char *variables = allocate(MAXIMUM_DEFAULTS_BYTES);
+static char *read_secret_variables(void) {
+  char path[PATH_MAX], *variables = allocate(MAXIMUM_DEFAULTS_BYTES);
   if (variables == NULL) fail(-ENOMEM, "process");
-  read_text(path, variables, MAXIMUM_DEFAULTS_BYTES - 1);
+  read_text(JOIN(path, program.folder, "/secret-variables"), variables, MAXIMUM_DEFAULTS_BYTES - 1);
   return variables;
 }
 
@@ -53,18 +56,18 @@ void enter_guest(const char *user_name, const char *directory, bool is_outside) 
   char path[PATH_MAX], *defaults = allocate(MAXIMUM_DEFAULTS_BYTES);
   if (defaults == NULL) fail(-ENOMEM, "process");
   // Two more zero bytes follow, so that a missing file has an empty user and directory.
-  size_t length = is_outside ? 0 : read_text(JOIN(path, settings.state, "/defaults"), defaults, MAXIMUM_DEFAULTS_BYTES - 2);
+  size_t length = is_outside ? 0 : read_text(JOIN(path, program.folder, "/defaults"), defaults, MAXIMUM_DEFAULTS_BYTES - 2);
   char *default_directory = defaults + length_of(defaults) + 1;
   char *variables = default_directory + length_of(default_directory) + 1;
-  char *secrets = is_outside ? "" : read_secret_variables(JOIN(path, settings.state, "/secret-variables"));
+  char *secrets = is_outside ? "" : read_secret_variables();
 
   set_variable(DEFAULT_PATH);
-  if (!is_outside && *settings.root != 0) {
+  if (!is_outside && *program.root != 0) {
     static char host[80];
     struct utsname system;
     sys(uname, &system);
     set_variable(JOIN(host, "HOSTNAME=", system.nodename));
-    or_fail(sys(chroot, settings.root), "root");
+    enter_root();
   }
   or_fail(sys(chdir, "/"), "root");
 
@@ -122,17 +125,35 @@ static bool is_assignment(const char *word) {
   return *word == '=';
 }
 
-void enter_image(const char *root, const char *directory, const char *user, const char *secrets_path, char **words) {
+void enter_image(const char *directory, const char *user, char **words) {
   char home[PATH_MAX];
   sys(close, REPORT_FILE);
-  char *secrets = read_secret_variables(secrets_path);
-  or_fail(sys(chroot, root), "root");
+  char *secrets = read_secret_variables();
+  bool is_first = sys(getpid) == 1;
+  if (is_first) {
+    become_first_process();
+  } else {
+    join_processes();
+    if (program.is_joined) continue_in_child();
+    enter_root();
+  }
   or_fail(sys(chdir, directory), "working directory");
   set_variable(DEFAULT_PATH);
   set_variable(JOIN(home, "HOME=", become_user(user).home));
+  if (program.is_joined) end_with_parent();
   for (; words[1] != NULL && is_assignment(*words); words++) set_variable(*words);
   set_variables(secrets);
+  if (is_first && has_option("init")) {
+    // The init is a program of its own, because scripts read the variables in /proc/1/environ.
+    *--words = "init";
+    *--words = INIT;
+  }
   become_program(words, environment, "");
+}
+
+void become_init(char **arguments, char **variables) {
+  continue_in_child();
+  become_program(arguments, variables, "");
 }
 
 // The account of a service has a shell that only refuses the login, so containers get the usual one.
@@ -152,13 +173,13 @@ void run_command(uint32_t stream, char **words) {
   if (!parse_number(words[3], UINT16_MAX, &columns) || !parse_number(words[4], UINT16_MAX, &rows) ||
       !parse_number(words[5], given, &count))
     return send_error(stream, -EINVAL, "request");
-  bool is_outside = equal(words[2], "outside"), is_in_container = !is_outside && *settings.root != 0;
+  bool is_outside = equal(words[2], "outside"), is_in_container = !is_outside && *program.root != 0;
   struct launch launch = {
       .kind = COMMAND,
       .connection = columns > 0 ? TERMINAL : PIPES,
       .columns = columns,
       .rows = rows,
-      .root = is_outside ? "" : settings.root,
+      .is_in_program = !is_outside,
   };
   if (!fork_for_stream(stream, &launch)) return;
 

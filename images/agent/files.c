@@ -239,7 +239,8 @@ void serve_file(uint32_t stream, char **words) {
   size_t index = 0;
   while (index < COUNT_OF(operations) && !equal(words[0], operations[index].name)) index++;
   if (index == COUNT_OF(operations)) return send_error(stream, -ENOSYS, "request");
-  if (!fork_for_stream(stream, &(struct launch){.kind = WORKER, .has_wide_input = equal(words[0], "write")})) return;
+  struct launch launch = {.kind = WORKER, .is_in_program = true, .has_wide_input = equal(words[0], "write")};
+  if (!fork_for_stream(stream, &launch)) return;
   enter_guest(words[1], "", false);
   operations[index].perform(words[2], words + 3);
   exit_with(0);

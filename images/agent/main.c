@@ -2,15 +2,17 @@
 //
 //   blixard-agent serve NAME=VALUE…       serves the node; agent.h describes the settings
 //
-// Guests need five more things that their shell cannot do:
+// Guests need more things that their shell cannot do:
 //
 //   blixard-agent grow DIRECTORY DEVICE   grows the ext4 file system that is mounted there to the size of its device
 //   blixard-agent attributes FROM TO [all]
 //                                         copies the extended attributes of a file, with `all` also of those below it
-//   blixard-agent run FILE PROGRAM ARG…   runs the program in a new session, and writes its wait status to the file. A
-//                                         shell would ignore SIGINT in it, and confuse `exit 137` with SIGKILL
-//   blixard-agent enter ROOT DIRECTORY USER SECRETS NAME=VALUE… PROGRAM ARG…
-//                                         becomes a program of a container image, with its user's groups
+//   blixard-agent supervise FOLDER GROUP STOP_SIGNAL COMMAND…
+//                                         runs the command as process 1 in new namespaces, and records how it has ended
+//   blixard-agent enter STATE NAME DIRECTORY USER NAME=VALUE… COMMAND…
+//                                         becomes the program with this name, or runs a command beside it
+//   blixard-agent init COMMAND…           stays in front of the command, as process 1
+//   blixard-agent relay PREFIX            copies the output of a program to the log
 //   blixard-agent name FILE NAME ADDRESS DOMAIN
 //                                         writes the guest's own line of /etc/hosts, as it does in a clone
 
@@ -19,7 +21,7 @@
 #include <signal.h>
 #include <sys/signalfd.h>
 
-enum { USAGE = 2, CANNOT_RUN = 126 };
+enum { USAGE = 2 };
 
 struct settings settings = {"", "", "", "", "", "", ""};
 
@@ -40,16 +42,10 @@ static bool parse_settings(char **words) {
   return *settings.state != 0;
 }
 
-// Programs inherit which signals are ignored.
-static void reset_signals(void) {
-  static const long default_action[4];
-  for (int signal = 1; signal < NSIG; signal++) sys(rt_sigaction, signal, default_action, NULL, sizeof(uint64_t));
-}
-
 // Returns a descriptor that is readable when a child has ended.
 static int watch_children(void) {
-  uint64_t child = 1 << (SIGCHLD - 1), blocked = child | 1 << (SIGPIPE - 1);
-  sys(rt_sigprocmask, SIG_SETMASK, &blocked, NULL, sizeof blocked);
+  uint64_t child = SIGNAL_BIT(SIGCHLD);
+  block_signals(child | SIGNAL_BIT(SIGPIPE));
   return sys(signalfd4, -1, &child, sizeof child, SFD_NONBLOCK | SFD_CLOEXEC);
 }
 
@@ -57,6 +53,7 @@ static int serve(void) {
   reset_signals();
   sys(umask, 022);
   listen_for_telemetry();
+  if (*settings.port == 0) open_kernel_log();
   int children = watch_children();
   if (children < 0) return 1;
   // A machine without the port needs no agent.
@@ -76,18 +73,10 @@ static int serve(void) {
   }
 }
 
-static int run_and_record(const char *status_file, char **command, char **environment) {
-  long child = sys(fork);
-  if (child == 0) {
-    reset_signals();
-    sys(setsid);
-    sys(execve, command[0], command, environment);
-    return CANNOT_RUN;
-  }
-  int status;
-  if (child < 0 || sys(wait4, child, &status) != child) return CANNOT_RUN;
-  struct digits digits = decimal(status);
-  return write_fully(open_file(status_file, O_WRONLY | O_CREAT | O_TRUNC), digits.text, length_of(digits.text)) != 0;
+static _Noreturn void enter(char **words) {
+  settings.state = words[0];
+  if (!choose_program(words[1])) exit_with(USAGE);
+  enter_image(words[2], words[3], words + 4);
 }
 
 int dispatch(long count, char **arguments, char **environment) {
@@ -96,9 +85,11 @@ int dispatch(long count, char **arguments, char **environment) {
   if (equal(verb, "grow") && count == 4) return !grow_file_system(arguments[2], arguments[3]);
   if (equal(verb, "attributes") && (count == 4 || count == 5))
     return !copy_attributes(arguments[2], arguments[3], count == 5);
-  if (equal(verb, "run") && count >= 4) return run_and_record(arguments[2], arguments + 3, environment);
-  if (equal(verb, "enter") && count >= 7)
-    enter_image(arguments[2], arguments[3], arguments[4], arguments[5], arguments + 6);
+  if (equal(verb, "supervise") && count >= 6)
+    return !supervise(arguments[2], arguments[3], arguments[4], arguments + 5, environment);
+  if (equal(verb, "enter") && count >= 7) enter(arguments + 2);
+  if (equal(verb, "init") && count >= 3) become_init(arguments + 2, environment);
+  if (equal(verb, "relay") && count == 3) return relay_output(arguments[2]), 0;
   if (equal(verb, "name") && count == 6)
     return !write_own_name(open_file(arguments[2], O_RDWR), arguments[3], arguments[4], arguments[5]);
   static const char usage[] = "This is the guest agent of Blixard. The guest starts it when it boots.\n";

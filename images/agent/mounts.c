@@ -3,7 +3,6 @@
 #include "agent.h"
 
 #include <linux/fs.h>
-#include <signal.h>
 #include <sys/statfs.h>
 #include <time.h>
 
@@ -79,8 +78,7 @@ void freeze_file_systems(uint32_t stream, char **words) {
   long timeout_ms;
   if (!parse_number(words[0], INT_MAX, &timeout_ms)) return send_error(stream, -EINVAL, "request");
   if (!fork_for_stream(stream, &(struct launch){.kind = WORKER, .stays_with_agent = true})) return;
-  uint64_t all = ~0UL;
-  sys(rt_sigprocmask, SIG_SETMASK, &all, NULL, sizeof all);
+  block_signals(~0UL);
 
   struct mount mounts[MAXIMUM_MOUNTS];
   int frozen[MAXIMUM_MOUNTS];

@@ -91,8 +91,7 @@ static void detach(int *files, int count) {
   if (sys(close_range, count, ~0U) != 0)
     for (int file = count; file < MAXIMUM_FILES; file++) sys(close, file);
   sys(setsid);
-  uint64_t none = 0;
-  sys(rt_sigprocmask, SIG_SETMASK, &none, NULL, sizeof none);
+  block_signals(0);
 }
 
 void fail(long error, const char *step) {
@@ -100,7 +99,7 @@ void fail(long error, const char *step) {
   JOIN(failure.step, step);
   if (sys(write, REPORT_FILE, &failure, sizeof failure) == -EBADF)
     complain(WORDS("the program's ", step, error == -ENOENT ? " does not exist\n" : " cannot be used\n"));
-  exit_with(1);
+  exit_with(GUEST_FAILED);
 }
 
 long or_fail(long result, const char *step) {
@@ -144,7 +143,7 @@ static int open_terminal(const char *root) {
 }
 
 static long connect_terminal(struct stream *stream, int *theirs, const struct launch *launch) {
-  int unlocked = 0, terminal = stream->outputs[0].file = open_terminal(launch->root);
+  int unlocked = 0, terminal = stream->outputs[0].file = open_terminal(launch->is_in_program ? program.root : "");
   if (terminal < 0) return terminal;
   sys(ioctl, terminal, TIOCSPTLCK, &unlocked);
   sys(ioctl, terminal, TIOCSWINSZ, &((struct winsize){launch->rows, launch->columns, 0, 0}));
@@ -171,12 +170,14 @@ bool fork_for_stream(uint32_t id, const struct launch *launch) {
   if (result == 0) {
     make_command_group();
     if (launch->kind == COMMAND) stream->process.group = make_own_group();
+    if (launch->is_in_program) join_processes();
     result = launch->stays_with_agent ? sys(fork) : fork_into_group(stream->process.group);
     if (result == 0) {
       detach(theirs, COUNT_OF(theirs));
       if (launch->connection == TERMINAL) sys(ioctl, 0, TIOCSCTTY, 0);
       return true;
     }
+    leave_processes();
   }
   for (size_t index = 0; index < COUNT_OF(theirs); index++) close_file(&theirs[index]);
   if (result < 0) {

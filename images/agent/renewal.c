@@ -86,12 +86,11 @@ static bool freeze_groups(void) {
 
 // The kernel never changes the boot ID, so a file is mounted over it. It begins with the same content.
 static int open_boot_id(void) {
-  char path[PATH_MAX], inside[PATH_MAX], id[64];
+  char path[PATH_MAX], id[64];
   int file = sys(open, JOIN(path, settings.state, "/boot_id"), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0444);
-  // The guest was saved before.
+  // The guest was saved before, or has a container image.
   if (file == -EEXIST) return open_file(path, O_WRONLY);
   size_t length = read_text(BOOT_ID, id, sizeof id);
-  if (*settings.root != 0) sys(mount, path, JOIN(inside, settings.root, BOOT_ID), NULL, MS_BIND);
   if (length > 0 && write_fully(file, id, length) == 0 && sys(mount, path, BOOT_ID, NULL, MS_BIND) == 0) return file;
   close_file(&file);
   sys(unlink, path);

@@ -42,6 +42,11 @@ static void await_readiness(uint32_t stream, char **) {
   if (!answer_readiness(stream)) add_stream(stream, AWAITING_READINESS);
 }
 
+// await-notice → LINE, as notices.c describes it
+static void await_notice(uint32_t stream, char **) {
+  add_stream(stream, AWAITING_NOTICE);
+}
+
 // accept: the stream becomes the next connection to a telemetry port.
 static void await_connection(uint32_t stream, char **) {
   add_stream(stream, AWAITING_CONNECTION);
@@ -73,6 +78,7 @@ static const struct {
     {"status", 0, report_status},
     {"step-clock", 1, step_clock},
     {"await-ready", 0, await_readiness},
+    {"await-notice", 0, await_notice},
     {"accept", 0, await_connection},
     {"hook", 1, serve_hook},
     {"power-off", 1, accept_power_off},
@@ -86,6 +92,14 @@ static const struct {
     {"renew", 11, renew_identity},
 };
 
+static void answer(uint32_t stream, char **words, size_t count) {
+  size_t index = 0;
+  while (index < COUNT_OF(requests) && !equal(words[0], requests[index].name)) index++;
+  if (index == COUNT_OF(requests)) send_error(stream, -ENOSYS, "request");
+  else if (count - 1 < requests[index].minimum_words) send_error(stream, -EINVAL, "request");
+  else requests[index].handle(stream, words + 1);
+}
+
 bool handle_request(uint32_t stream, char *payload, size_t length) {
   static char *words[MAXIMUM_WORDS + 1];
   if (length == 0 || payload[length - 1] != 0) return false;
@@ -96,10 +110,9 @@ bool handle_request(uint32_t stream, char *payload, size_t length) {
   }
   words[count] = NULL;
 
-  size_t index = 0;
-  while (index < COUNT_OF(requests) && !equal(words[0], requests[index].name)) index++;
-  if (index == COUNT_OF(requests)) send_error(stream, -ENOSYS, "request");
-  else if (count - 1 < requests[index].minimum_words) send_error(stream, -EINVAL, "request");
-  else requests[index].handle(stream, words + 1);
+  // program NAME REQUEST…: the request is about this program instead of the first one.
+  size_t skipped = count > 2 && equal(words[0], "program") ? 2 : 0;
+  if (choose_program(skipped == 0 ? "" : words[1])) answer(stream, words + skipped, count - skipped);
+  else send_error(stream, -ENOENT, "program");
   return true;
 }

@@ -10,7 +10,7 @@
 
 enum {
   // The node opens at most 128 processes and 64 connections, and a few streams that wait.
-  MAXIMUM_STREAMS = 208,
+  MAXIMUM_STREAMS = 209,
   MAXIMUM_LISTENERS = 2,
   MAXIMUM_OTHERS = 2,
   LAST_SIGNAL = 64,
@@ -274,7 +274,7 @@ static void finish(struct stream *stream) {
   remove_stream(stream);
 }
 
-enum duty { WRITE_INPUT, READ_OUTPUT_1, READ_OUTPUT_2, READ_REPORT, ACCEPT };
+enum duty { WRITE_INPUT, READ_OUTPUT_1, READ_OUTPUT_2, READ_REPORT, READ_NOTICE, ACCEPT };
 
 static struct pollfd watched[MAXIMUM_OTHERS + 4 * MAXIMUM_STREAMS];
 static struct {
@@ -297,6 +297,7 @@ static bool watch_stream(struct stream *stream) {
     for (size_t index = 0; index < listener_count; index++) watch(stream, ACCEPT, listeners[index], false);
     return false;
   }
+  if (stream->kind == AWAITING_NOTICE) watch(stream, READ_NOTICE, kernel_log, false);
   if (stream->process.report >= 0) watch(stream, READ_REPORT, stream->process.report, false);
   if (stream->input.length > 0) watch(stream, WRITE_INPUT, stream->input.file, false);
   for (int index = 0; index < 2; index++) {
@@ -320,6 +321,9 @@ static void perform(struct stream *stream, enum duty duty, const struct pollfd *
     return continue_output(stream, 2);
   case READ_REPORT:
     return read_report(stream);
+  case READ_NOTICE:
+    if (answer_notice(stream->id)) remove_stream(stream);
+    return;
   case ACCEPT:
     if (stream->kind == AWAITING_CONNECTION) accept_connection(stream, event->fd);
   }

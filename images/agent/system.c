@@ -1,6 +1,7 @@
 #include "system.h"
 
 #include <dirent.h>
+#include <signal.h>
 #include <sys/mman.h>
 #include <time.h>
 
@@ -18,6 +19,15 @@ long system_call(long number, long a, long b, long c, long d, long e, long f) {
 
 void exit_with(int code) {
   for (;;) sys(exit_group, code);
+}
+
+void reset_signals(void) {
+  static const long default_action[4];
+  for (int signal = 1; signal < NSIG; signal++) sys(rt_sigaction, signal, default_action, NULL, sizeof(uint64_t));
+}
+
+void block_signals(uint64_t signals) {
+  sys(rt_sigprocmask, SIG_SETMASK, &signals, NULL, sizeof signals);
 }
 
 void sleep_ms(long milliseconds) {
@@ -94,6 +104,17 @@ bool parse_number(const char *text, long maximum, long *number) {
 int hex_digit(char character) {
   if (character >= '0' && character <= '9') return character - '0';
   return character >= 'a' && character <= 'f' ? character - 'a' + 10 : -1;
+}
+
+uint64_t find_number(const char *text, const char *key, int base) {
+  const char *value = after(text, key);
+  for (; value == NULL && *text != 0; text++)
+    if (*text == '\n') value = after(text + 1, key);
+  if (value == NULL) return 0;
+  while (*value == ' ' || *value == '\t') value++;
+  uint64_t number = 0;
+  for (int digit; (digit = hex_digit(*value)) >= 0 && digit < base; value++) number = number * base + digit;
+  return number;
 }
 
 struct digits decimal(uint64_t number) {

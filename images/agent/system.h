@@ -12,6 +12,7 @@
 
 #define COUNT_OF(array) (sizeof(array) / sizeof *(array))
 #define MINIMUM(a, b) ((a) < (b) ? (a) : (b))
+#define SIGNAL_BIT(signal) (1UL << ((signal) - 1))
 
 // sys(open, path, flags) makes a system call. It returns the result, or the negative error number.
 #define sys(name, ...) WITH_SIX_ARGUMENTS(SYS_##name, ##__VA_ARGS__, 0, 0, 0, 0, 0, 0)
@@ -20,6 +21,10 @@
 long system_call(long number, long a, long b, long c, long d, long e, long f);
 
 _Noreturn void exit_with(int code);
+// Programs inherit which signals are ignored.
+void reset_signals(void);
+// Blocks exactly these.
+void block_signals(uint64_t signals);
 void sleep_ms(long milliseconds);
 long now_ms(int clock);
 // Sets the wall clock. Returns 0, or a negative error.
@@ -41,6 +46,8 @@ char *split(char **rest, char separator);
 bool parse_number(const char *text, long maximum, long *number);
 // -1: it is not a lower-case hexadecimal digit.
 int hex_digit(char character);
+// The number in the line that begins with the key, as in /proc/meminfo. 0: there is none.
+uint64_t find_number(const char *text, const char *key, int base);
 
 struct digits {
   char text[21];

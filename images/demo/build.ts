@@ -12,7 +12,7 @@ import { parseArgs, promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { findCacheDir, toolFolders } from "../../scripts/setup/cache-dir.mjs";
 import { findExecutable, splitPath } from "../../scripts/setup/host.mjs";
-import { MINIMUM_MEMORY } from "../../src/model/image/image.ts";
+import { MINIMUM_MEMORY, WITH_PROGRAMS } from "../../src/model/image/image.ts";
 import { agentHooksScript } from "../../src/runtime/qemu/seed/agent-hooks.ts";
 import { agentProgram } from "../../src/runtime/qemu/seed/agent-program.ts";
 import { type CpioEntry, createCpioArchive } from "./cpio.ts";
@@ -66,6 +66,8 @@ const GUEST_FILES = [
   { source: "enter-container", path: "bin/enter-container" },
   { source: "mounts", path: "bin/mounts" },
   { source: "own-name", path: "bin/own-name" },
+  { source: "programs", path: "bin/programs" },
+  { source: "roots", path: "bin/roots" },
   { source: "ssh-session", path: "bin/ssh-session" },
   { source: "telemetry", path: "bin/telemetry" },
   { source: "index.cgi", path: "www/cgi-bin/index.cgi" },
@@ -120,6 +122,7 @@ export async function buildDemoImage({ cacheDir, outDir }: DemoImageOptions): Pr
   const neededBytes = OTHER_MEMORY_BYTES + statSync(files.kernelPath).size + statSync(files.initrdPath).size;
   const commandLine = [
     DEMO_COMMAND_LINE,
+    WITH_PROGRAMS,
     ...(mayNeedTracing(cacheDir) ? [] : [`initcall_blacklist=${TRACING_SETUP.join()}`]),
     `${MINIMUM_MEMORY}=${Math.ceil(neededBytes / 2 ** 24) * 16}M`,
   ].join(" ");

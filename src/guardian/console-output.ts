@@ -17,9 +17,11 @@ export interface ConsoleOutput {
 const BLOCK_BYTES = 64 * 1024;
 /** The reads of all guests share it. Each block is copied from it. */
 const buffer = Buffer.allocUnsafeSlow(BLOCK_BYTES);
-// At most 50 reads and 3 MiB per second for each guest, ten times what QEMU's serial port can send. After a pause, the
-// first byte is read at once, so that consoles respond quickly.
+// At most 50 reads per second for a serial port. After a pause, the first byte is read at once, so that consoles respond
+// quickly.
 const READ_INTERVAL_MS = 20;
+/** Only the port for the output of a container image fills half of the pipe. It may send up to 32 MiB per second. */
+const BULK_READ_INTERVAL_MS = 2;
 
 /** @param descriptor the reading end of a pipe; closed at the end */
 export function openConsoleOutput(descriptor: number): ConsoleOutput {
@@ -50,7 +52,7 @@ export function openConsoleOutput(descriptor: number): ConsoleOutput {
       if (block === undefined) return;
       next = Promise.withResolvers();
       yield block;
-      await delay(READ_INTERVAL_MS);
+      await delay(block.length >= BLOCK_BYTES / 2 ? BULK_READ_INTERVAL_MS : READ_INTERVAL_MS);
     }
   }
 

@@ -130,7 +130,7 @@ test("a VM shows the exit code or the signal of its program, and its restart pol
   assert.match(page, /^blixard_vm_exits_total\{.*"program_failed".*exit_code="127".*\} 1/m);
 
   // It ends when its first client connects, and the daemon is down by then.
-  await create("late", ...once, "--publish", "0:80", "--wait", "--", "-c", "nc -l -p 80; kill -SEGV $$");
+  await create("late", ...once, "--publish", "0:80", "--wait", "--", "-c", "nc -l -p 80; ulimit -s 256; f() { f; }; f");
   const port = (await statusOf(node, "late")).publishedPorts?.[0]?.hostPort;
   assert.ok(port);
   await node.endDaemon("SIGKILL");

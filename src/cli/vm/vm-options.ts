@@ -164,7 +164,7 @@ function optionOf(name: VmFieldName, field: Exclude<VmField, { kind: "network" }
     case "disks":
       return repeated("SPEC", `${help} Write name=NAME,size=SIZE[,persistent][,path=PATH].`, diskOf);
     default:
-      if (name === "protect") return converted(flag(`${field.summary}.`), (isGiven) => isGiven || undefined);
+      if ("isSwitch" in field) return converted(flag(`${field.summary}.`), (isGiven) => isGiven || undefined);
       if (name === "environment") return repeatedByKey(placeholder ?? "", help, variableOf, hints);
       return { ...fieldOption(field, help), ...extras[name] };
   }

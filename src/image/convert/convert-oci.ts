@@ -8,7 +8,6 @@
  */
 import { createHash } from "node:crypto";
 import { mkdir, mkdtemp, readFile, realpath, rm, stat, writeFile } from "node:fs/promises";
-import { constants } from "node:os";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import {
@@ -21,6 +20,7 @@ import {
   requireOciPlatform,
 } from "#model/image/oci-image.ts";
 import { healthCheckOf, volumesOfImage } from "#model/image/container-traits.ts";
+import { signalNumberOf } from "#model/vm/signals.ts";
 import { quoteForShell, quoteWordsForShell } from "#base/shell-words.ts";
 import { type DiskUsage, measureDiskUsage } from "#process/disk-usage.ts";
 import { ForeignFolder, removeTree } from "#process/foreign-folder.ts";
@@ -40,9 +40,6 @@ const MEBIBYTE = 2 ** 20;
 const MINIMUM_DISK_BYTES = 1024 * MEBIBYTE;
 /** The same as mkfs.ext4 chooses for a disk of this size. */
 const DISK_BYTES_PER_INODE = 16_384;
-/** C libraries on Linux begin at this number. */
-const FIRST_REAL_TIME_SIGNAL = 34;
-const LAST_SIGNAL = 64;
 /** Unpacking needs these for owners, files of other owners (two), setgid bits, file capabilities, and device nodes. */
 const UNPACKING_CAPABILITIES = ["chown", "dac_override", "fowner", "fsetid", "setfcap", "mknod"];
 const UNKNOWN_USER = "Its USER is not in its /etc/passwd or /etc/group. Create the user in the image, or use a number.";
@@ -202,7 +199,7 @@ export function planProgram(image: OciConfig): string {
   const check = healthCheckOf(image);
   return [
     `user=${quoteForShell(user)} stop_signal=${parseStopSignal(config.StopSignal)}`,
-    `make_folders() { chroot /container /run/blixard/busybox mkdir -p ${quoteWordsForShell([cwd, ...volumes])}; }`,
+    `make_folders() { chroot "\${root:-/container}" /run/blixard/busybox mkdir -p ${quoteWordsForShell([cwd, ...volumes])}; }`,
     `enter_image() { enter_container ${quoteWordsForShell([cwd, ...Env])} "$@"; }`,
     `image_program() { [ $# -gt 0 ] || ${withoutCommand}; enter ${quoteWordsForShell(entrypoint)} "$@"; }`,
     ...(volumes.length === 0 ? [] : [`with_volumes() { "$@" ${quoteWordsForShell(volumes)}; }`]),
@@ -215,14 +212,9 @@ export function planProgram(image: OciConfig): string {
 
 /** Accepts what Docker accepts. @returns the number, because the guest's `kill` does not know all names */
 function parseStopSignal(value = ""): number {
-  const text = value.replace(/^SIG/i, "").toUpperCase() || "TERM";
-  const [, end, offset = 0] = /^RT(MIN|MAX)([+-]\d{1,2})?$/.exec(text) ?? [];
-  const realTime =
-    end === undefined ? undefined : (end === "MIN" ? FIRST_REAL_TIME_SIGNAL : LAST_SIGNAL) + Number(offset);
-  const named = Object.entries(constants.signals).find(([name]) => name === `SIG${text}`)?.[1];
-  const signal = realTime ?? named ?? Number(text);
-  if (Number.isInteger(signal) && signal >= 1 && signal <= LAST_SIGNAL) return signal;
-  throw new BlixardError("IMAGE_INVALID", `the container image has the unknown stop signal "${text.slice(0, 40)}"`, {
+  const signal = signalNumberOf(value || "TERM");
+  if (signal !== undefined) return signal;
+  throw new BlixardError("IMAGE_INVALID", `the container image has the unknown stop signal "${value.slice(0, 40)}"`, {
     hint: "Use a name such as SIGTERM.",
   });
 }

@@ -84,6 +84,8 @@ export interface GuestDevices {
   readonly networkQueues: number;
   /** The host's kernel serves these queues, with fewer features than QEMU. */
   readonly vhost: boolean;
+  /** The programs of its container image write their output to a port, which is much faster than the serial console. */
+  readonly outputPort?: boolean | undefined;
 }
 
 const MACHINE_LIFETIME_YEARS = 6;
@@ -128,6 +130,13 @@ export const CONTAINER_WORKLOAD = "blixard.workload=container";
 
 export function isContainerImage({ commandLine }: Pick<ImageManifest, "commandLine">): boolean {
   return commandLine.split(" ").includes(CONTAINER_WORKLOAD);
+}
+
+/** The first process of such an image runs its program as process 1, and knows all settings for it. That of 0.1 does not. */
+export const WITH_PROGRAMS = "blixard.programs=1";
+
+export function supportsPrograms(image: Pick<ImageManifest, "commandLine">): boolean {
+  return isContainerImage(image) && image.commandLine.split(" ").includes(WITH_PROGRAMS);
 }
 
 /** On an image's kernel command line, such as `blixard.minimum_memory=80M`. With less memory, its guests cannot boot. */

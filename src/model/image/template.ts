@@ -4,6 +4,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import type { ImageManifest, SavedGuest } from "./image.ts";
+import { containerFieldNames } from "../vm/container-fields.ts";
 import { requestFieldName, vmFields, type VmFieldName, type VmSpecValues } from "../vm/vm-fields.ts";
 import type { VmNetwork, VmNetworkInput } from "../vm/vm-network.ts";
 import { isAbsent, type VmSpecInput } from "../vm/vm-spec.ts";
@@ -12,6 +13,7 @@ const decidedFields = [
   ...(["vcpus", "cpu", "memoryBytes", "disks", "diskSizeBytes"] as const),
   ...(["commandLine", "sshKeys", "userData", "guestAgent", "machine", "readyCommand", "watchdog"] as const),
   ...(["environment", "entrypoint", "command", "user", "shmSizeBytes", "guestTelemetry"] as const),
+  ...containerFieldNames,
 ] satisfies readonly VmFieldName[];
 
 /** A VM gets these from its template, unless it has its own. */

@@ -23,7 +23,7 @@ import {
 import { checkVariables } from "../vm/vm-update.ts";
 import { requireMountableSize } from "../vm/vm-disk.ts";
 import { declaresVolumes } from "./container-traits.ts";
-import { type ImageManifest, isContainerImage, minimumMemoryBytesOf } from "./image.ts";
+import { type ImageManifest, isContainerImage, minimumMemoryBytesOf, supportsPrograms } from "./image.ts";
 import { checkFitsTemplate, fillFromTemplate } from "./template.ts";
 
 export interface NewVmSpecInput {
@@ -85,6 +85,7 @@ export function fitToImage(values: VmSpecValues, image: ImageManifest | undefine
     imageHasDisk: image === undefined ? needsRoot : imageDiskBytes > 0,
     imageHasKernel,
     isContainerImage: image === undefined || isContainerImage(image),
+    supportsPrograms: image === undefined || supportsPrograms(image),
     minimumMemoryBytes: image === undefined ? 0 : minimumMemoryBytesOf(image),
   });
   for (const disk of spec.disks) requireMountableSize("disk", disk);

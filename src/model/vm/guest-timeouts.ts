@@ -15,6 +15,9 @@ const SYNC_MS = 3_000;
 /** With KVM, cloud images boot within 30 seconds. Without it, they need minutes, as do small guests on a busy machine. */
 const SLOWDOWN_OF_EMULATION = 5;
 
+/** Unless the VM has a stop timeout, the program of a container image gets this time to end, as in Docker. */
+export const USUAL_GRACE_PERIOD_MS = 10_000;
+
 export function bootTimeoutOf({ spec }: Pick<Guest, "spec">, accelerator: Accelerator | undefined): number {
   return spec.bootTimeoutMs || BOOT_MS * slowdownOf(accelerator);
 }

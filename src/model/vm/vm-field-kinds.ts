@@ -297,6 +297,12 @@ export function flagField<const Value extends boolean | undefined>(
   };
 }
 
+/** It is on or absent, so its option takes no value. "No" is a choice in an update, but the same setting as none. */
+export function switchField(options: FieldWords): FlagField & { readonly isSwitch: true } {
+  const field = flagField({ ...options, otherwise: "no", default: undefined });
+  return { ...field, isSwitch: true, parse: (value, path) => field.parse(value, path) || undefined };
+}
+
 /** Description and default of the field, as one sentence. */
 export function describeField(field: DescribedField): string {
   const otherwise = defaultText(field);

@@ -3,6 +3,7 @@
  * `vm get`, messages and the reference are derived from this table. CONTRIBUTING.md has a checklist for new fields.
  */
 import { parseSshKeys, parseUserData } from "./cloud-init.ts";
+import { containerFields } from "./container-fields.ts";
 import { parseImageName, parseLabels } from "../names.ts";
 import { diskSizeLimits, parseVmDisks, parseVmVolumes } from "./vm-disk.ts";
 import {
@@ -13,6 +14,7 @@ import {
   integerField,
   limitField,
   sizeField,
+  switchField,
   termsField,
   textField,
   wordsField,
@@ -29,14 +31,6 @@ const shellCommand = {
   isScript: true,
   expectation: "text without control characters, except line feeds and tabs",
 } as const;
-
-const protectField = flagField({
-  title: "Protected",
-  change: "at-once",
-  summary: "Refuse to delete the VM",
-  otherwise: "no",
-  default: undefined,
-});
 
 export const vmFields = {
   image: {
@@ -206,6 +200,7 @@ export const vmFields = {
     isMemory: true,
     default: 0,
   }),
+  ...containerFields,
   network: {
     kind: "network",
     title: "Network",
@@ -234,11 +229,7 @@ export const vmFields = {
     }),
     parse: parseVmVolumes,
   },
-  protect: {
-    ...protectField,
-    // "No" is a choice in an update, but the same setting as none.
-    parse: (value: unknown, path: string): boolean | undefined => protectField.parse(value, path) || undefined,
-  },
+  protect: switchField({ title: "Protected", change: "at-once", summary: "Refuse to delete the VM" }),
   rootDisk: choiceField({
     title: "Root disk",
     change: "never",
@@ -346,7 +337,8 @@ export const vmFields = {
     title: "Stop timeout",
     change: "next-start",
     summary: "Maximum time for a graceful stop, before the guest is forced to stop",
-    otherwise: "15s; for an image with a disk 2m, or 10m on a node without KVM",
+    otherwise:
+      "15s; for an image with a disk 2m, or 10m on a node without KVM, of which the program of a container image gets 10s",
     minimum: 100,
     maximum: 3_600_000,
   }),

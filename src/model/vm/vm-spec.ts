@@ -9,6 +9,8 @@
 import { formatSize } from "#base/quantity.ts";
 import { checkLivenessSettings } from "../liveness/liveness.ts";
 import { describe, invalid } from "../names.ts";
+import { containerFieldNames } from "./container-fields.ts";
+import { parseSecretMode } from "./container-options.ts";
 import type { VmSpec } from "./vm.ts";
 import { MAXIMUM_DISKS, type VmDiskInput, splitVolume } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
@@ -70,6 +72,8 @@ interface SpecContext {
   readonly imageHasKernel?: boolean;
   /** Default: true. */
   readonly isContainerImage?: boolean;
+  /** Default: true. */
+  readonly supportsPrograms?: boolean;
   /** The image needs this much memory. Default: 0. */
   readonly minimumMemoryBytes?: number;
 }
@@ -103,6 +107,8 @@ export function completeVmSpec(values: VmSpecValues, context: SpecContext, field
     );
   }
   if (context.isContainerImage === false) refuseContainerSettings(values, field);
+  else if (context.supportsPrograms === false) refuseNewerSettings(values, field);
+  checkSecretModes(values, field);
   if (values.shmSizeBytes > values.memoryBytes) {
     throw invalid(
       `${field}.shmSizeBytes`,
@@ -212,15 +218,34 @@ export function refuseHoldWithCopies({ onNodeLoss }: VmSpecInput, diskCopies: nu
 }
 
 function refuseContainerSettings(values: VmSpecValues, field: string): void {
-  const given = (["environment", "entrypoint", "command", "user", "shmSizeBytes"] as const).find(
-    (name) => !isAbsent(values, name),
-  );
+  const given = (
+    ["environment", "entrypoint", "command", "user", "shmSizeBytes", ...containerFieldNames] as const
+  ).find((name) => !isAbsent(values, name));
   if (given === undefined) return;
   throw invalid(
     `${field}.${given}`,
     `"${values.image}" is not a container image, and only those have this setting`,
     "Configure the guest with --user-data, or run programs there with `blixard vm exec`.",
   );
+}
+
+/** An image keeps the first process of the Blixard that imported it, and that would ignore these settings. */
+function refuseNewerSettings(values: VmSpecValues, field: string): void {
+  const given = containerFieldNames.find((name) => !isAbsent(values, name));
+  if (given === undefined) return;
+  throw invalid(
+    `${field}.${given}`,
+    `image "${values.image}" was imported by Blixard 0.1, whose guests do not have this setting`,
+    "Import the image again with this version of the command.",
+  );
+}
+
+/** A template has the modes, but not yet the secrets. */
+function checkSecretModes(values: VmSpecValues, field: string): void {
+  const paths = hasSecrets(values) ? values.secretModes.flatMap((text) => parseSecretMode(text).path ?? []) : [];
+  const unknown = paths.find((path) => !Object.hasOwn(values.secrets, path));
+  if (unknown === undefined) return;
+  throw invalid(`${field}.secretModes`, `no secret is mounted at ${unknown}`, "Use a path that `secrets` has.");
 }
 
 /** The node knows a guest's address only in a private network. Elsewhere, it connects to the ready port as others do. */

@@ -140,9 +140,11 @@ export class AgentLink implements GuestChannel {
 
   /** Returns whether the guest has accepted the request. */
   async powerOff(timeoutMs: number): Promise<boolean> {
-    const { expectsAgent, machine } = this.#options.note;
+    const { expectsAgent, machine, gracePeriodMs = Infinity } = this.#options.note;
     if (!expectsAgent) return false;
-    const graceSeconds = (gracePeriodOf(timeoutMs, machine.saved.accelerator) / 1000).toFixed(1);
+    const graceSeconds = (Math.min(gracePeriodMs, gracePeriodOf(timeoutMs, machine.saved.accelerator)) / 1000).toFixed(
+      1,
+    );
     if (await succeeds(this.#agent.ask(["power-off", graceSeconds], Math.min(ANSWER_MS, timeoutMs)))) return true;
     // An agent that starts later reads it too.
     if (this.#agent.port?.session === undefined) this.#agent.port?.sendPowerOff();

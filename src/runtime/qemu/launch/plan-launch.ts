@@ -2,8 +2,8 @@
 import { encodeSecrets, type GuestCommand, type PowerOff } from "#guardian/protocol.ts";
 import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { MaterializedImage, SavedMachine } from "#model/image/image.ts";
-import { stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
+import { type MaterializedImage, type SavedMachine, supportsPrograms } from "#model/image/image.ts";
+import { stopTimeoutOf, USUAL_GRACE_PERIOD_MS } from "#model/vm/guest-timeouts.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import { POWER_OFF_LINE } from "../channel/frames.ts";
@@ -149,6 +149,7 @@ function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): In
     mayReport: hasSeed(request) && spec.guestAgent !== false,
     readyPort: spec.readyPort === 0 ? undefined : spec.readyPort,
     mustReport: spec.readyPort !== 0 || hasSecrets(spec) || (image.guestAgent && spec.guestAgent !== false),
+    gracePeriodMs: supportsPrograms(image) && spec.stopTimeoutMs === 0 ? USUAL_GRACE_PERIOD_MS : undefined,
     renewCommand: spec.renewCommand,
     publishedPorts: network.publishedPorts,
     disks: disks.map((disk) => disk.name),

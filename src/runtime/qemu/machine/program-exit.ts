@@ -1,7 +1,7 @@
 /** Reads how the program of a container image ended from the guest's last line on the agent's port. Pure. */
-import { constants } from "node:os";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
+import { signalNameOf } from "#model/vm/signals.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 
 /** `images/demo/container` writes it. */
@@ -30,13 +30,8 @@ export function findProgramExit(agentTail: string): Omit<VmExit, "timeMs"> | und
   const how =
     signal === 0
       ? { exitCode: code, signal: undefined, detail: `exit code ${code}${usualMeanings[code] ?? ""}` }
-      : { exitCode: undefined, signal: signalName(signal), detail: `killed by ${signalName(signal)}` };
+      : { exitCode: undefined, signal: signalNameOf(signal), detail: `killed by ${signalNameOf(signal)}` };
   if (stopped) return { ...how, cause: "shutdown" };
   if (outOfMemory) return { ...how, cause: "out_of_memory" };
   return { ...how, cause: how.exitCode === 0 ? "completed" : "program_failed" };
-}
-
-/** Signals have the same numbers on all Linux hosts that Blixard runs on. Real-time signals have no names. */
-function signalName(signal: number): string {
-  return Object.entries(constants.signals).find(([, number]) => number === signal)?.[0] ?? `SIG${signal}`;
 }

@@ -5,6 +5,7 @@ import { type DeviceInput, planDevices, tapOptions } from "./guest-devices.ts";
 const bridged = { kind: "bridge", bridge: "br0", macAddress: undefined } as const;
 const boot: DeviceInput = {
   spec: { vcpus: 4, network: bridged, watchdog: true },
+  image: { commandLine: "" },
   instanceId: "first",
   machineType: "q35",
   hasVhost: true,

@@ -1,10 +1,11 @@
 /** The devices that not every guest has. A guest that continues must find exactly those that it was saved with. Pure. */
 import { createHash } from "node:crypto";
-import type { GuestDevices, SavedMachine } from "#model/image/image.ts";
+import { type GuestDevices, type SavedMachine, supportsPrograms } from "#model/image/image.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 
 export interface DeviceInput {
   readonly spec: Pick<VmSpec, "vcpus" | "network" | "watchdog">;
+  readonly image: { readonly commandLine: string };
   readonly instanceId: string;
   readonly machineType: "q35" | "microvm";
   /** Guests may use the kernel's vhost-net. */
@@ -20,7 +21,7 @@ export const BALLOON_PATH = "/machine/peripheral/balloon";
 /** Each queue costs the host a thread and descriptors. */
 const MAXIMUM_NETWORK_QUEUES = 8;
 
-export function planDevices({ spec, instanceId, machineType, hasVhost, saved }: DeviceInput): GuestDevices {
+export function planDevices({ spec, image, instanceId, machineType, hasVhost, saved }: DeviceInput): GuestDevices {
   if (saved !== undefined) {
     const { devices } = saved.machine;
     const isClone = saved.memory === "private";
@@ -42,6 +43,7 @@ export function planDevices({ spec, instanceId, machineType, hasVhost, saved }: 
     watchdog: spec.watchdog === true,
     networkQueues: networkQueuesOf({ spec, saved }),
     vhost: hasTap(spec) && hasVhost,
+    ...(supportsPrograms(image) && { outputPort: true }),
   };
 }
 

@@ -23,6 +23,8 @@ export interface InstanceNote {
   readonly readyPort: number | undefined;
   /** If it is not ready in time, its boot has failed. */
   readonly mustReport: boolean;
+  /** The program of its container image gets at most this time to end. Undefined: only the stop timeout limits it. */
+  readonly gracePeriodMs?: number | undefined;
   /** Runs after the renewal of a guest from a template. Empty: none. */
   readonly renewCommand: string;
   readonly publishedPorts: readonly PublishedPort[];

@@ -42,7 +42,7 @@ export function planQemuArguments(plan: QemuPlan): string[] {
     ...uefiArguments(plan),
     ...option("-smp", String(plan.vcpus), "-m", `${plan.memoryBytes / MEBIBYTE}M`),
     ...memoryArguments(plan),
-    ...option("-chardev", "stdio,id=serial,signal=off", "-serial", "chardev:serial"),
+    ...consoleArguments(plan),
     ...option("-chardev", `socket,id=qmp,fd=${QMP_DESCRIPTOR}`, "-qmp", "chardev:qmp"),
     ...option("-device", "virtio-serial-pci,max_ports=8"),
     ...guestChannelArguments(plan),
@@ -171,11 +171,23 @@ function networkArguments(plan: QemuPlan): string[] {
 
 const tapOf = (name: string): string => `tap,id=net0,ifname=${name},script=no,downscript=no`;
 
+/** A byte cannot have this value, so no input is taken for a command to QEMU. */
+const NO_ESCAPE_CHARACTER = "256";
+
+/** The port for output shares QEMU's standard output with the console, so both reach the log in the same way. */
+function consoleArguments({ devices }: QemuPlan): readonly string[] {
+  const isShared = devices.outputPort === true;
+  const chardev = `stdio,id=serial,signal=off${isShared ? ",mux=on" : ""}`;
+  return ["-chardev", chardev, "-serial", "chardev:serial", ...(isShared ? ["-echr", NO_ESCAPE_CHARACTER] : [])];
+}
+
 function guestChannelArguments(plan: QemuPlan): string[] {
   const socket = (id: string): string => `socket,id=${id},fd=${FIRST_DESCRIPTOR + planChannels(plan).indexOf(id)}`;
   const port = (id: string, name: string): readonly string[] =>
     option("-chardev", socket(id), "-device", `virtserialport,chardev=${id},id=${id},name=${name}`);
   return [
+    // A guest that has found the agent's port knows that this one will not come any more.
+    ...(plan.devices.outputPort === true ? ["-device", "virtserialport,chardev=serial,name=org.blixard.output"] : []),
     ...port(AGENT_CHANNEL, "org.blixard.agent"),
     ...(plan.hasSeed ? port(QEMU_AGENT_CHANNEL, "org.qemu.guest_agent.0") : []),
   ];

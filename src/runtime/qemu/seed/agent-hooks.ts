@@ -9,7 +9,7 @@
  *   power_off SECONDS     programs have this time to end; it may be empty
  *   become_another        renews what the agent does not
  *   as_root COMMAND…      runs a tool as root, in the file system that programs see
- *   share_secret FILE     lets programs read a file that only root can read so far
+ *   share_secret FILE PATH  lets programs read a file that only root can read so far, and that they will see at PATH
  *   use_secrets           is called when all secrets are there
  *   await_ssh, describe_ssh, serve_ssh
  */
@@ -59,7 +59,7 @@ add_secret_file() {
 	secret=/run/blixard/secret-$count
 	place='umask 022; [ -e "$2" ] || { mkdir -p "$(dirname "$2")" && : >"$2"; }; [ "$1" -ef "$2" ] || mount --bind "$1" "$2"'
 	[ -d /run/blixard ] || mkdir -m 755 /run/blixard
-	printf "$2" >$secret && share_secret $secret && as_root sh -c "$place" sh $secret "$1" && return
+	printf "$2" >$secret && share_secret $secret "$1" && as_root sh -c "$place" sh $secret "$1" && return
 	echo "the secret cannot be mounted at $1"
 	return 1
 }

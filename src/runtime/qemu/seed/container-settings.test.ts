@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
+import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { containerSettings } from "./container-settings.ts";
 
 // As `images/demo/enter-container` combines the functions of the image with the settings of the VM.
@@ -12,11 +13,12 @@ enter() { enter_image "$@"; }
 program() { image_program; }
 `;
 
+const unchanged = parseVmSpec({ image: "app" });
+
 const started = (settings = ""): string =>
   execFileSync("sh", { input: `${IMAGE}${settings}program`, encoding: "utf8" });
 
 test("a container image runs its own program, or the one in the VM's settings", () => {
-  const unchanged = { environment: [], entrypoint: [], command: [], user: "", shmSizeBytes: 0 };
   assert.equal(containerSettings(unchanged), undefined);
   assert.equal(started(), "5:6\n<A=image></run.sh><serve>");
   assert.equal(
@@ -31,7 +33,7 @@ test("a container image runs its own program, or the one in the VM's settings", 
 
 test("--entrypoint replaces the image's entrypoint and its command, as in Docker", () => {
   const run = (entrypoint: string[], command: string[]): string =>
-    started(containerSettings({ environment: [], user: "", shmSizeBytes: 0, entrypoint, command }));
+    started(containerSettings({ ...unchanged, entrypoint, command }));
   assert.equal(run(["sh"], []), "5:6\n<A=image><sh>");
   assert.equal(run(["sh"], ["-c", "id"]), "5:6\n<A=image><sh><-c><id>");
   assert.equal(run([""], ["id"]), "5:6\n<A=image><id>");

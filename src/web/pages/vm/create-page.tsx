@@ -18,7 +18,10 @@ const groups: readonly (readonly [title: string, names: string])[] = [
   ["Basics", "name label image template vcpus memory network publish"],
   ["Disks", "volume diskSize disk root diskCopies protect"],
   ["Login and first boot", "sshKey userData hostname"],
-  ["Container", "env command entrypoint user shmSize"],
+  [
+    "Container",
+    "env command entrypoint user workdir init stopSignal readOnly tmpfs shmSize sysctl ulimit addHost secretMode",
+  ],
   ["Network", "egress egressRange address macAddress"],
   ["Placement", "placement constraint affinity antiAffinity onNodeLoss acceptDiskLoss"],
   ["Start and restart", "stopped restart lifetime readyPort readyCommand bootTimeout stopTimeout watchdog"],

@@ -1,0 +1,28 @@
+// What the node should tell the VM's users: that the kernel has killed a process for lack of memory, or that a program
+// was started again. The kernel's log keeps both until the node asks.
+
+#include "agent.h"
+
+#include <unistd.h>
+
+int kernel_log = -1;
+
+void open_kernel_log(void) {
+  kernel_log = open_file("/dev/kmsg", O_RDONLY | O_NONBLOCK);
+  sys(lseek, kernel_log, 0, SEEK_END);
+}
+
+bool answer_notice(uint32_t stream) {
+  char record[8192];
+  // EPIPE: the kernel has overwritten older records.
+  for (long length; (length = sys(read, kernel_log, record, sizeof record - 1)) > 0 || length == -EPIPE;) {
+    record[length < 0 ? 0 : length] = 0;
+    char *rest = record;
+    split(&rest, ';');
+    char *message = split(&rest, '\n');
+    if (after(message, "Out of memory: Killed process ") == NULL && after(message, "blixard: ") == NULL) continue;
+    send_result(stream, WORDS("done", message));
+    return true;
+  }
+  return false;
+}
