@@ -156,7 +156,7 @@ export const configSchema = {
     first_copy_port: withDefault(
       integer({ minimum: 1_024, maximum: 65_536 - COPY_PORT_COUNT }),
       17_000,
-      `First of ${COPY_PORT_COUNT} TCP ports on the address of \`node.bind\`. Each disk of which this node keeps a copy uses one, and other nodes must be able to reach it.`,
+      `First of ${COPY_PORT_COUNT} TCP ports on the address of \`node.bind\`. A copy on this node uses one for each disk, and one more. Other nodes must be able to reach them.`,
     ),
     scrub_interval: withDefault(
       duration({ minimumMs: 1_000, maximumMs: 365 * 24 * 3_600_000 }),

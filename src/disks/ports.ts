@@ -124,6 +124,18 @@ export interface RelayStatus {
   readonly problem: string;
   /** Long waits that have ended since the last status. */
   readonly waits: readonly { readonly startTimeMs: number; readonly timeMs: number }[];
+  /** Absent: no ticket has named a lease server. Release 0.1.0 has none. */
+  readonly lease?: LeaseStatus | undefined;
+}
+
+/** The relay knows this about the lease server of one copy (`protocol/relay-lease.ts`). */
+export interface LeaseStatus {
+  /** `open`: it has answered a probe. `stalled` and `closed` need a new ticket. */
+  readonly connection: "opening" | "open" | "stalled" | "closed";
+  /** The last probe that it has answered was sent this long ago. */
+  readonly silentMs: number;
+  /** Not even the kernel of its host answers. */
+  readonly isHostSilent: boolean;
 }
 
 /** Gives access to one server, for as long as that process lives. */
@@ -132,6 +144,8 @@ export interface Ticket {
   readonly port: number;
   /** Hexadecimal. */
   readonly key: string;
+  /** The lease server of the same copy. Absent: that host runs release 0.1.0. */
+  readonly lease?: ServerAddress | undefined;
 }
 
 /** A fingerprint changes when its disk is replaced or written to, also by hand. The keys are the names of the disks. */
@@ -223,7 +237,10 @@ export interface ReceiverFiles {
   writeSnapshotRecord(record: SnapshotRecord): Promise<void>;
 }
 
-/** Each server is a process that writes to one disk of a copy. It syncs each write, and outlives the daemon. */
+/**
+ * Each server is a process that writes to one disk of a copy. It syncs each write, and outlives the daemon. The one with the
+ * name `LEASE_SERVER` has no disk, and only answers probes.
+ */
 export interface DiskServers {
   /** Returns the disks that may have a server, also one of an earlier daemon. */
   list(): Promise<readonly string[]>;
@@ -236,4 +253,4 @@ export interface DiskServers {
   end(disk: string): Promise<void>;
 }
 
-export type ServerAddress = Omit<Ticket, "host">;
+export type ServerAddress = Pick<Ticket, "port" | "key">;

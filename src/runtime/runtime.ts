@@ -297,6 +297,9 @@ export interface CopyStart {
   readonly earlierEpoch?: number | undefined;
 }
 
+/** Resolves when the store answers. Until then a complete copy cannot end, and its host may return. */
+export type AwaitStore = (signal: AbortSignal) => Promise<unknown>;
+
 /** Copies the disks of a machine to another host while its guest runs. */
 export interface MachineDiskCopy {
   /**
@@ -328,8 +331,12 @@ export interface MachineDiskCopy {
   atRest(): Promise<CopyAtRest | undefined>;
   /** Returns whether `end` may have something to do. */
   wasBegun(): Promise<boolean>;
-  /** Rejects when the other host has not confirmed a write for too long, or when the signal is aborted. */
-  keep(signal: AbortSignal): Promise<never>;
+  /** Resolves with whether this copy has got all data, also from an earlier daemon. */
+  isFilled(epoch: number): Promise<boolean>;
+  /** Call this after `begin`. Returns whether the other host grants a lease (`disks/rules/copy-lease.ts`). */
+  grantsLease(): boolean;
+  /** Rejects when the other host is gone, when the guest has waited too long for it, or when the signal is aborted. */
+  keep(signal: AbortSignal, awaitStore?: AwaitStore): Promise<never>;
   /** The guest continues without the copy, which is incomplete from then on. */
   end(): Promise<void>;
 }

@@ -4,14 +4,15 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { clientOf } from "#test/support/open-calls.ts";
 import { type OtlpReceiver, type ReceivedSpan, startOtlpReceiver } from "#test/support/otlp-receiver.ts";
-import { pidsMentioning, runCli, TestNode } from "#test/support/test-node.ts";
+import { diskServerPids } from "#test/support/disk-servers.ts";
+import { runCli, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 interface VmReply {
@@ -97,10 +98,7 @@ before(async () => {
 after(() => resources.disposeAsync());
 
 test("a span whose write waits for the copy of its disk says so, with a link to that copy", async () => {
-  const servers: number[] = [];
-  for (const pid of await pidsMentioning(first.dataDirectory)) {
-    if ((await readFile(`/proc/${pid}/comm`, "utf8").catch(() => "")) === "qemu-nbd\n") servers.push(pid);
-  }
+  const servers = await diskServerPids(first.dataDirectory);
   assert.ok(servers.length > 0);
   await run(PROGRAM, "2", `${UNTIL_GO}; dd if=/dev/zero of=/dev/sda bs=4k count=1 conv=fsync`);
   for (const pid of servers) process.kill(pid, "SIGSTOP");

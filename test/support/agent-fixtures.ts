@@ -212,6 +212,8 @@ export function aMachine(script: MachineScript): Machine {
       scrub: async () => [],
       atRest: async () => undefined,
       wasBegun: async () => false,
+      isFilled: async () => false,
+      grantsLease: () => false,
       begin: () => Promise.reject(new Error("not asked for here")),
       beginNext: () => Promise.reject(new Error("not asked for here")),
       keepNext: () => Promise.reject(new Error("not asked for here")),

@@ -11,6 +11,7 @@ import {
   waitsForRetry,
 } from "../rules/disk-copy.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
+import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { olderDisksOf } from "../rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { PlacementRefusal, VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
@@ -78,7 +79,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
       if (current === undefined) return refuse(placement, decision.refusals, timeMs);
       // A failure of the next copy's node must not cost the complete copy.
       const tried = view.node(placement.nextDiskCopy?.toNodeId ?? "");
-      if (tried !== undefined && !tried.removed && !tried.cordoned && (!tried.alive || hasStopped(tried)))
+      if (tried !== undefined && !tried.removed && !tried.cordoned && (!isAnswering(tried) || hasStopped(tried)))
         return undefined;
       const reason = `${current.toNodeId} was drained, and no other node is suitable`;
       return { kind: "ended", placement: endDiskCopy(placement, { reason, timeMs }) };
@@ -99,13 +100,13 @@ function isStuck(view: StoreView, { status }: Vm, disk: VolumeDisk): boolean {
   const volume = view.objectById(volumeKind, disk.volume.id);
   if (disk.volume.state !== "waiting" || volume === undefined) return false;
   const data = dataOf(volume);
-  return data.hasData && !completeFilesOf(data).some(({ nodeId }) => view.node(nodeId)?.alive === true);
+  return data.hasData && !completeFilesOf(data).some(({ nodeId }) => isAnswering(view.node(nodeId)));
 }
 
 /** The complete copy is on a drained node, and nothing replaces it yet. */
 export function needsNextCopy(view: StoreView, placement: VmPlacement | undefined): boolean {
   const node = view.node(completeDiskCopy(placement)?.toNodeId ?? "");
-  return node?.draining === true && node.alive && nextDiskCopyOf(placement) === undefined;
+  return node?.draining === true && isAnswering(node) && nextDiskCopyOf(placement) === undefined;
 }
 
 /**
@@ -116,7 +117,7 @@ function preferredNodesOf(view: StoreView, placement: VmPlacement): readonly str
   const { failures = 0, toNodeId = "" } = placement.nextDiskCopy ?? placement.diskCopy ?? {};
   const isUsable = (nodeId: string): boolean => {
     const node = view.node(nodeId);
-    return nodeId !== placement.nodeId && node?.alive === true && !node.cordoned;
+    return nodeId !== placement.nodeId && isAnswering(node) && node?.cordoned === false;
   };
   const usableOf = (nodeIds: readonly string[]): readonly string[] => nodeIds.filter(isUsable);
   if (failures <= 1) return usableOf(olderDisksOf(placement).map(({ nodeId }) => nodeId)).slice(-1);
@@ -153,15 +154,15 @@ function findFault(view: StoreView, vmId: string, copy: VmDiskCopy) {
 function whyUseless(view: StoreView, { state, fromNodeId, toNodeId }: VmDiskCopy): string | undefined {
   const node = view.node(toNodeId);
   if (node === undefined || node.removed) return "was removed";
-  if (state === "copying") return node.draining ? "was drained" : node.alive ? undefined : "does not answer";
+  if (state === "copying") return node.draining ? "was drained" : isAnswering(node) ? undefined : "does not answer";
   // A complete copy is worth something while its node may return, and above all while the VM's node is lost.
-  const isSwitchedOff = node.draining && !node.alive && view.node(fromNodeId)?.alive === true;
+  const isSwitchedOff = node.draining && !node.alive && isAnswering(view.node(fromNodeId));
   return isSwitchedOff ? "was drained and switched off" : undefined;
 }
 
 function whyNotReplaced(view: StoreView, placement: VmPlacement, { toNodeId }: VmDiskCopy) {
   const node = view.node(toNodeId);
-  if (node?.alive !== true) return { reason: `${toNodeId} does not answer` };
+  if (node === undefined || !isAnswering(node)) return { reason: `${toNodeId} does not answer` };
   if (view.vm(placement.vmId)?.status.state === "stopped") return { reason: "the VM has stopped" };
   const isWanted = node.draining || currentMigration(placement) !== undefined;
   return isWanted ? undefined : { reason: `the drain of ${toNodeId} has ended` };

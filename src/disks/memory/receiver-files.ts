@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { Daemon } from "#runtime/simulated/daemon.ts";
 import { type DiskServer, type Host, requireUsable } from "#runtime/simulated/host-state.ts";
 import type { DiskServers, ReceiverFiles, ReceiverPorts } from "../ports.ts";
-import { incomingName } from "../protocol/copy-session.ts";
+import { incomingName, LEASE_SERVER } from "../protocol/copy-session.ts";
 import { descriptionOf } from "../qemu/vm-description.ts";
 import { noSnapshots } from "../rules/vm-snapshot.ts";
 import { copiedDisksOf, guestSpecOf } from "../rules/vm-volumes.ts";
@@ -120,7 +120,8 @@ function createDiskServers(daemon: Daemon, vmId: string): DiskServers {
     async start(disk) {
       await daemon.wait("call");
       if (servers().has(disk)) host.onEvent({ kind: "misused", message: `disk ${disk} of ${vmId} gets two servers` });
-      const server = createServer(host, requireUsable(host.files.vms.get(vmId)?.files.get(disk), disk));
+      const file = disk === LEASE_SERVER ? host.files.createFile(0) : host.files.vms.get(vmId)?.files.get(disk);
+      const server = createServer(host, requireUsable(file, disk));
       servers().set(disk, server);
       return { port: 0, key: server.key };
     },
@@ -164,6 +165,9 @@ function createServer(host: Host, file: DiskFile): DiskServer {
     hasEnded: false,
     get sizeBytes() {
       return file.sizeBytes;
+    },
+    get isStalled() {
+      return host.isStarved;
     },
     write(write) {
       if (host.happens("disk_is_full")) return false;

@@ -1,11 +1,14 @@
 /** Runs the real relay (`protocol/relay.ts`) beside a simulated guest. It needs no daemon, so it waits on the host's clock. */
+import { NOT_NEEDED } from "#base/waiting.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 import type { Host } from "#runtime/simulated/host-state.ts";
 import type { ServedFile } from "#runtime/simulated/simulated-host.ts";
 import type { RelaySettings, Ticket } from "../ports.ts";
 import { createRelay, type Relay, type RelayedDisk } from "../protocol/relay.ts";
 import type { GuestWrite, ServerListener } from "../protocol/relay-disk.ts";
+import { PROBE_INTERVAL_MS } from "../rules/copy-lease.ts";
 import type { BlockWrite } from "./disk-data.ts";
+import { createProbeLinks, type ProbeLinks } from "./probe-links.ts";
 
 export type MemoryWrite = GuestWrite & BlockWrite;
 
@@ -27,16 +30,33 @@ export class MemoryRelay {
   readonly #host: Host;
   readonly #relay: Relay<MemoryWrite>;
   readonly #connections = new Set<Connection>();
+  readonly #probes: ProbeLinks;
   readonly #power: AbortSignal;
+  readonly #life = new AbortController();
   #isResending = false;
-  isAlive = true;
   unlock: (() => readonly ByteRange[]) | undefined;
 
   constructor(host: Host, settings: RelaySettings) {
     this.#host = host;
     this.#power = host.power.signal;
-    this.#relay = createRelay({ clock: host.clock, dial: async (...parts) => this.#dial(...parts) });
+    this.#probes = createProbeLinks(host);
+    const { clock, readUptimeMs = () => clock.monotonicMs() } = host;
+    const lease = { ...this.#probes, readUptimeMs, renew: () => undefined };
+    this.#relay = createRelay({ clock, dial: async (...parts) => this.#dial(...parts), lease });
     this.#relay.configure(settings);
+    this.#probeRegularly();
+  }
+
+  #probeRegularly(): void {
+    const probe = (): void => {
+      this.use((relay) => relay.probe());
+      this.#probeRegularly();
+    };
+    this.#host.clock.delay(PROBE_INTERVAL_MS, this.#life.signal).then(probe, () => undefined);
+  }
+
+  get isAlive(): boolean {
+    return !this.#life.signal.aborted;
   }
 
   /** Calls the relay, and then lets its connections carry what it has sent. */
@@ -54,7 +74,7 @@ export class MemoryRelay {
   }
 
   kill(): void {
-    this.isAlive = false;
+    this.#life.abort(NOT_NEEDED);
     for (const connection of this.#connections) connection.closedAtMs ??= this.#host.clock.monotonicMs();
   }
 
@@ -73,8 +93,10 @@ export class MemoryRelay {
 
   #carry(): void {
     const { reach, clock } = this.#host;
+    if (this.isAlive) this.#probes.carry();
     for (const connection of this.#connections) {
-      if (reach?.(connection.hostName) !== undefined) this.#deliver(connection);
+      if (reach?.(connection.hostName) !== undefined && connection.server?.isStalled !== true)
+        this.#deliver(connection);
       const { closedAtMs, unsent } = connection;
       const isOver = closedAtMs !== undefined && (unsent.length === 0 || clock.monotonicMs() > closedAtMs + LINGER_MS);
       if (isOver) this.#connections.delete(connection);

@@ -6,7 +6,7 @@ import { pause, succeeds, withDeadline } from "#base/waiting.ts";
 import { continuedCopyOf, type DiskCopyChange } from "../rules/disk-copy.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
-import type { Machine } from "#runtime/runtime.ts";
+import type { AwaitStore, Machine } from "#runtime/runtime.ts";
 import type { CopiedMachine } from "./disk-scrubber.ts";
 import type { VmEnvironment } from "#agent/vm/vm-environment.ts";
 import { ownTrace } from "#agent/vm/vm-operation.ts";
@@ -89,7 +89,9 @@ export function createCopySending(environment: VmEnvironment) {
       earlierEpoch: continuedCopyOf(copy)?.epoch,
     };
     const sentBytes = await inSpan(current, signal, (route, until) => machine.diskCopy.begin(route, known, until));
-    await together(signal, (until) => [machine.diskCopy.keep(until), whenFilled(sentBytes, until)]);
+    // No copy has the epoch 0, so this request changes nothing.
+    const awaitStore: AwaitStore = (until) => ask(machine.vmId, { kind: "abandoned", epoch: 0, reason: "" }, until);
+    await together(signal, (until) => [machine.diskCopy.keep(until, awaitStore), whenFilled(sentBytes, until)]);
   }
 
   async function keepNext(next: CopiedMachine, signal: AbortSignal): Promise<void> {

@@ -1,7 +1,8 @@
 /**
  * Makes the files of copies whose guest runs on another host, and answers that host's requests (`copy-receiver.ts` puts
  * them in order). The guest's writes go to one server for each disk. Each connection of the other host's relay gets a new
- * server, and the previous one ends first, so no late write can follow a newer one.
+ * server, and the previous one ends first, so no late write can follow a newer one. The lease server lasts as long as the
+ * copy, so a guest keeps its lease while a disk has no server.
  */
 import { BlixardError } from "#base/errors.ts";
 import type { CopyRequest } from "#runtime/runtime.ts";
@@ -10,7 +11,13 @@ import { findDisputedDisks, noSnapshots, type SnapshotRecord, withDiskTags } fro
 import { copiedDisksOf, hasArrived, volumeDisksOf } from "../rules/vm-volumes.ts";
 import { answerComparison } from "./compare-disks.ts";
 import type { CopyFiles } from "./copy-receiver.ts";
-import { type CopiedDisk, incomingName, type SessionAnswer, type SessionRequest } from "./copy-session.ts";
+import {
+  type CopiedDisk,
+  incomingName,
+  LEASE_SERVER,
+  type SessionAnswer,
+  type SessionRequest,
+} from "./copy-session.ts";
 
 interface Writers extends ReceiverPorts {
   /** This daemon's connections to the servers, by disk, while there is a session. */
@@ -87,7 +94,10 @@ async function hasSameRoot(files: ReceiverFiles, setId: string, request: CopyReq
 async function dropOtherFiles(copy: KeptCopy): Promise<void> {
   const { files, servers, disks } = copy;
   const isUnknown = (name: string): boolean => !hasFile(copy, name);
-  await endServers(copy, (await servers.list()).filter(isUnknown));
+  await endServers(
+    copy,
+    (await servers.list()).filter((name) => name !== LEASE_SERVER && isUnknown(name)),
+  );
   await files.removeArrivals((volume) => isUnknown(incomingName(volume)));
   for (const name of await files.recordDisks(disks)) {
     const record = await files.readSnapshotRecord();
@@ -124,10 +134,12 @@ async function answer(copy: KeptCopy, request: SessionRequest, data: Buffer): Pr
     }
     case "record":
       return keepRecord(copy, JSON.parse(data.toString()) as SnapshotRecord);
-    case "ticket":
+    case "ticket": {
       requireFile(copy, request.disk);
       if ((await files.readSize(request.disk)) < request.sizeBytes) await resize(copy, request);
-      return { ticket: await replaceServer(copy, request.disk) };
+      const lease = await ensureServer(copy, LEASE_SERVER);
+      return { ticket: { ...(await replaceServer(copy, request.disk)), lease } };
+    }
     case "windows":
     case "hash":
     case "write":
@@ -176,10 +188,14 @@ function requireFile(copy: KeptCopy, name: string): void {
 
 async function clientOf(copy: KeptCopy, name: string): Promise<BlockDevice> {
   requireFile(copy, name);
-  const server = copy.servers.find(name) ?? (await replaceServer(copy, name));
+  const server = await ensureServer(copy, name);
   const client = copy.clients.get(name) ?? (await copy.servers.connect(server));
   copy.clients.set(name, client);
   return client;
+}
+
+async function ensureServer(copy: KeptCopy, name: string): Promise<ServerAddress> {
+  return copy.servers.find(name) ?? replaceServer(copy, name);
 }
 
 async function replaceServer(copy: KeptCopy, name: string): Promise<ServerAddress> {

@@ -16,8 +16,9 @@ import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { atMost, NOT_NEEDED, pause, succeeds } from "#base/waiting.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
-import type { CopyStart, MachineDiskCopy, MachineEvent } from "#runtime/runtime.ts";
+import type { AwaitStore, CopyStart, MachineDiskCopy, MachineEvent } from "#runtime/runtime.ts";
 import type { SenderPorts, SenderState } from "../ports.ts";
+import { COPY_LEASE_MS } from "../rules/copy-lease.ts";
 import { awaitCopy } from "./await-copy.ts";
 import { sendRecord, sendSnapshots } from "./catch-up.ts";
 import { awaitJobs, checkJobs } from "./check-jobs.ts";
@@ -26,7 +27,7 @@ import { type CopySession, openCopySession } from "./copy-session.ts";
 import type { RunningCopy } from "./copy-snapshots.ts";
 import { createGuestRelay, type GuestRelay } from "./guest-relay.ts";
 import { awaitConnections, awaitReturn, limitNextWaits, limitWaits, type NextWork } from "./limit-waits.ts";
-import { hasEveryWrite, openSenderState, readCopyAtRest, settleNext } from "./sender-state.ts";
+import { hasEveryWrite, isFilled, openSenderState, readCopyAtRest, settleNext } from "./sender-state.ts";
 import { type RelayWatch, watchRelay } from "./watch-relay.ts";
 import { type ChangeRecorder, createChangeRecorder } from "./change-record.ts";
 
@@ -132,6 +133,8 @@ export function createCopySender(options: CopySenderOptions): CopySender {
         state.change(() => (either.throwIfAborted(), { next: { epoch, isComplete } }));
       // No write waits for a host that cannot be reached at all.
       await awaitConnections(watch, options, either);
+      if (current?.watch.grantsLease === true && !watch.grantsLease)
+        throw new BlixardError("NODE_UNREACHABLE", "the other node has an older release, which grants no lease");
       await note(false);
       // Compared ranges stay equal only if the relay already knows this copy.
       await relay.openWithCopies(either);
@@ -210,7 +213,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
         await succeeds(relay.openWithCopies(signal));
       }
       const known = await state.read();
-      if (known?.epoch === route.epoch && known.phase !== "copying") {
+      if (known !== undefined && isFilled(known, route.epoch)) {
         await resume(route, known, signal);
         return 0;
       }
@@ -219,17 +222,10 @@ export function createCopySender(options: CopySenderOptions): CopySender {
       if (isComplete || isUnknown) throw new BlixardError("HYPERVISOR_FAILED", "the copy cannot be continued");
       return catchUp(route, start, signal);
     },
-    keep: async (signal) =>
-      limitWaits(requireCurrent().watch, options, signal, async (either) => {
-        for (;;) {
-          either.throwIfAborted();
-          await inTurn(() => checkJobs(jobs)).catch((error: unknown) => {
-            // The copy of a guest that has ended stays complete.
-            if (!lifetime.aborted) throw error;
-          });
-          await pause(clock, KEEP_POLL_MS, either);
-        }
-      }),
+    keep: async (signal, awaitStore) =>
+      keepCopy(options, { watch: requireCurrent().watch, awaitStore }, signal, () => inTurn(() => checkJobs(jobs))),
+    isFilled: async (epoch) => isFilled(await state.read(), epoch),
+    grantsLease: () => requireCurrent().watch.grantsLease,
     beginNext: (route, { isRepair = false }, signal) => fillNext(route, isRepair, signal),
     keepNext: (route, signal) => watchNext(route, signal, () => new Promise<never>(() => {})),
     scrub: async ({ isUrgent }, signal) => comparisons.scrub(requireCurrent().route, isUrgent, signal),
@@ -257,6 +253,25 @@ export function createCopySender(options: CopySenderOptions): CopySender {
       if ((await state.read())?.phase === "detached") await inTurn(attach);
     },
   };
+}
+
+/** Ends only with a failure or the signal. */
+function keepCopy(
+  { clock, lifetime }: CopySenderOptions,
+  { watch, awaitStore }: { readonly watch: RelayWatch; readonly awaitStore: AwaitStore | undefined },
+  signal: AbortSignal,
+  check: () => Promise<unknown>,
+): Promise<never> {
+  return limitWaits(watch, { clock, awaitStore }, signal, async (either) => {
+    for (;;) {
+      either.throwIfAborted();
+      await check().catch((error: unknown) => {
+        // The copy of a guest that has ended stays complete. The hypervisor of a frozen guest does not answer.
+        if (!lifetime.aborted && watch.silentMs < COPY_LEASE_MS) throw error;
+      });
+      await pause(clock, KEEP_POLL_MS, either);
+    }
+  });
 }
 
 /** @param completeEpoch names the copy if it has had every write until now */

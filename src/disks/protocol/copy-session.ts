@@ -41,13 +41,14 @@ const requestSchema = z.union([
 ]);
 export type SessionRequest = z.output<typeof requestSchema>;
 
+const serverSchema = z.object({ port: z.int(), key: z.string() });
 const answerSchema = z.partial(
   z.object({
     error: z.string(),
     disks: z.array(z.object({ name: z.string(), sizeBytes: bytes, tags: z.readonly(z.array(z.string())) })),
     /** These disks began as intact clones of the VM's last complete copy. */
     continued: z.array(z.string()),
-    ticket: z.object({ port: z.int(), key: z.string() }),
+    ticket: z.extend(serverSchema, { lease: z.optional(serverSchema) }),
   }),
 );
 export type SessionAnswer = z.output<typeof answerSchema> & { readonly data?: Buffer };
@@ -55,6 +56,8 @@ export type CopiedDisk = NonNullable<SessionAnswer["disks"]>[number];
 
 /** Requests name the file of a volume so until it is complete. No name of a disk contains a dot. */
 export const incomingName = (volume: string): string => `${volume}.incoming`;
+/** This server of a copy grants the guest's lease. */
+export const LEASE_SERVER = "copy.lease";
 
 export interface CopySession extends Disposable {
   /** One at a time. @throws BlixardError NODE_UNREACHABLE, also if that node refuses; the signal's reason */

@@ -2,16 +2,18 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { NOT_NEEDED, pause, unlessAborted } from "#base/waiting.ts";
+import type { AwaitStore } from "#runtime/runtime.ts";
 import type { RelayWatch } from "./watch-relay.ts";
 
 interface Waiting {
   readonly clock: Clock;
   /** A write may wait for this long. */
   readonly limitMs?: number;
+  readonly awaitStore?: AwaitStore | undefined;
 }
 
 const POLL_MS = 200;
-/** The other host needs a few seconds to restart a server. */
+/** A host that is only slow gets this long. It needs a few seconds to restart a server. */
 const MAXIMUM_WAIT_MS = 20_000;
 /** A next copy is given up before its waits can make anything else fail. */
 const NEXT_WAIT_MS = 10_000;
@@ -25,17 +27,17 @@ export async function awaitConnections(watch: RelayWatch, { clock }: Waiting, si
   }
 }
 
-/** A complete copy is worth keeping while its host is away, as long as no write waits for it. */
+/** Unlike `awaitConnections`, it counts the time for which the guest has waited before this daemon began. */
 export function awaitReturn(watch: RelayWatch, options: Waiting, signal: AbortSignal): Promise<void> {
   return limitWaits(watch, options, signal, async (either) => {
     while (!watch.isConnected) await options.clock.delay(POLL_MS, either);
   });
 }
 
-/** Rejects when a write has waited too long, whatever `work` waits for: the other host, or a monitor that is blocked. */
+/** Rejects when the guest should not wait any longer, whatever `work` waits for: the other host, or a monitor that is blocked. */
 export async function limitWaits<T>(
   watch: RelayWatch,
-  { clock, limitMs = MAXIMUM_WAIT_MS }: Waiting,
+  { clock, limitMs = MAXIMUM_WAIT_MS, awaitStore }: Waiting,
   signal: AbortSignal,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
@@ -43,8 +45,10 @@ export async function limitWaits<T>(
   const either = AbortSignal.any([signal, over.signal]);
   async function checkWaits(): Promise<void> {
     while (await pause(clock, POLL_MS, either)) {
-      if (watch.waitingMs < limitMs) continue;
-      over.abort(unreachable(`writes were not confirmed within ${limitMs / 1000} s`, watch));
+      if (whyToGiveUp(watch, limitMs) === undefined) continue;
+      await awaitStore?.(either);
+      const reason = whyToGiveUp(watch, limitMs);
+      if (reason !== undefined) over.abort(unreachable(reason, watch));
     }
   }
   checkWaits().catch((error: unknown) => over.abort(error));
@@ -53,6 +57,12 @@ export async function limitWaits<T>(
   } finally {
     over.abort(NOT_NEEDED);
   }
+}
+
+function whyToGiveUp({ isGone, waitingMs, silentMs }: RelayWatch, limitMs: number): string | undefined {
+  if (isGone) return "the other node does not answer";
+  if (waitingMs >= limitMs) return `writes were not confirmed within ${limitMs / 1000} s`;
+  return silentMs >= limitMs ? `the other node did not answer within ${limitMs / 1000} s` : undefined;
 }
 
 export type NextWork<T> = (signal: AbortSignal, watch: RelayWatch) => Promise<T>;

@@ -1,10 +1,12 @@
 /**
  * The relay of one guest carries its writes to the copies of all its disks, and needs no daemon for that. It loads no
- * packages, because it runs in a small process of its own. `relay-disk.ts` says when a write succeeds.
+ * packages, because it runs in a small process of its own. `relay-disk.ts` says when a write succeeds, and
+ * `relay-lease.ts` for how long the guest may run.
  */
 import type { Clock } from "#base/clock.ts";
 import type { DiskRanges, RelaySettings, RelayStatus, Ticket } from "../ports.ts";
 import { createRelayDisk, type GuestWrite, type RelayDisk, type RelayDiskOptions } from "./relay-disk.ts";
+import { createRelayLease, type LeaseOptions } from "./relay-lease.ts";
 
 export interface Relay<Write extends GuestWrite> {
   find(name: string): RelayedDisk<Write> | undefined;
@@ -15,6 +17,8 @@ export interface Relay<Write extends GuestWrite> {
   /** A failure becomes the problem in the status. */
   connect(epoch: number, name: string, ticket: Ticket): Promise<void>;
   status(epoch: number): RelayStatus;
+  /** Call this every `PROBE_INTERVAL_MS`. */
+  probe(): void;
   /** The guest's writes no longer wait for a copy. */
   release(): void;
   /** Returns the writes that have succeeded since then. It leaves out a disk that has had too many. */
@@ -30,6 +34,7 @@ export interface RelayOptions<Write extends GuestWrite> {
   readonly clock: Pick<Clock, "now" | "monotonicMs">;
   /** Opens a connection, and passes it to `RelayDisk.connect`. It must refuse a server whose disk has another size. */
   readonly dial: (ticket: Ticket, epoch: number, relayed: RelayedDisk<Write>) => Promise<void>;
+  readonly lease: LeaseOptions;
 }
 
 /** The relay reports this about one copy. */
@@ -42,7 +47,9 @@ interface CopyNews {
 const REPORTED_WAIT_MS = 100;
 const MAXIMUM_WAITS = 64;
 
-export function createRelay<Write extends GuestWrite>({ clock, dial }: RelayOptions<Write>): Relay<Write> {
+export function createRelay<Write extends GuestWrite>(options: RelayOptions<Write>): Relay<Write> {
+  const { clock, dial } = options;
+  const lease = createRelayLease(options.lease);
   const disks = new Map<string, RelayedDisk<Write>>();
   const news = new Map<number, CopyNews>();
   const newsOf = (epoch: number): CopyNews =>
@@ -79,35 +86,45 @@ export function createRelay<Write extends GuestWrite>({ clock, dial }: RelayOpti
     },
     setCopies(epochs) {
       for (const { disk } of disks.values()) disk.setCopies(epochs);
+      lease.setCopies(epochs);
     },
     async connect(epoch, name, ticket) {
       const relayed = disks.get(name);
       if (relayed === undefined) return;
       const copy = newsOf(epoch);
+      const use = (server: Ticket, connect: (server: Ticket) => Promise<void>): Promise<void> =>
+        connect(server).catch((error: unknown) => {
+          const reason = error instanceof Error ? error.message : "unknown error";
+          copy.problem = `its TCP port ${server.port} cannot be used: ${reason}`;
+        });
       copy.connecting.add(relayed);
-      try {
-        await dial(ticket, epoch, relayed);
-      } catch (error) {
-        const reason = error instanceof Error ? error.message : "unknown error";
-        copy.problem = `its TCP port ${ticket.port} cannot be used: ${reason}`;
-      } finally {
-        copy.connecting.delete(relayed);
-      }
+      await Promise.all([
+        ticket.lease && use({ ...ticket.lease, host: ticket.host }, (server) => lease.connect(epoch, server)),
+        use(ticket, (server) => dial(server, epoch, relayed)),
+      ]);
+      copy.connecting.delete(relayed);
     },
     status(epoch) {
       const { problem, waits, connecting } = newsOf(epoch);
-      const unconnected = [...disks].filter(([, { disk }]) => !disk.isConnected(epoch));
+      const granted = lease.status(epoch);
+      const { connection = "open" } = granted ?? {};
+      // Only the ticket of a disk names the lease server. And a path that has stalled the probes has stalled the writes.
+      const needsLease = connection === "closed" || connection === "stalled";
+      const unconnected = [...disks].filter(([, { disk }]) => needsLease || !disk.isConnected(epoch));
       return {
         waitingMs: Math.max(0, ...disks.values().map(({ disk }) => disk.waitingMs(epoch))),
-        isConnected: unconnected.length === 0,
+        isConnected: unconnected.length === 0 && connection === "open",
         needTickets: unconnected
           .filter(([, relayed]) => !connecting.has(relayed))
           .map(([name, { sizeBytes }]) => ({ name, sizeBytes })),
         problem,
         waits: waits.splice(0),
+        lease: granted,
       };
     },
+    probe: () => lease.probe(),
     release() {
+      lease.release();
       for (const { disk } of disks.values()) disk.release();
     },
     listUnconfirmed: () =>

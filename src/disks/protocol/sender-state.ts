@@ -44,6 +44,11 @@ export function hasEveryWrite(state: SenderState | undefined): state is SenderSt
   return state?.phase === "complete" && state.start !== "other_disks";
 }
 
+/** The store may have heard that this copy is complete. */
+export function isFilled(state: SenderState | undefined, epoch: number): boolean {
+  return state?.epoch === epoch && state.phase !== "copying";
+}
+
 /** Follows what the store has decided about the next copy. One that is incomplete begins again. */
 export function settleNext({ next }: SenderState, epoch: number, nextEpoch: number | undefined): Partial<SenderState> {
   if (next?.isComplete !== true) return { next: undefined };

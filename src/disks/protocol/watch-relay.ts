@@ -7,12 +7,19 @@ import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
 import type { MachineEvent } from "#runtime/runtime.ts";
 import type { RelayLink, RelayStatus } from "../ports.ts";
+import { COPY_LEASE_MS } from "../rules/copy-lease.ts";
 import { openCopySession } from "./copy-session.ts";
 import type { GuestRelay } from "./guest-relay.ts";
 
 export interface RelayWatch {
   /** Writes have been waiting, or the relay has been away, for this long. It is 0 if neither applies. */
   readonly waitingMs: number;
+  /** The other host has been silent for this long. A guest that has its lease from there may be frozen. */
+  readonly silentMs: number;
+  /** The other host is not merely slow: its kernel is silent, or its servers have ended and no daemon starts new ones. */
+  readonly isGone: boolean;
+  /** The other host grants leases. This is known once it is connected. */
+  readonly grantsLease: boolean;
   /** It has a connection for each disk. */
   readonly isConnected: boolean;
   /** Explains why a connection is missing. It may be empty. */
@@ -45,6 +52,9 @@ export function watchRelay(options: RelayWatchOptions, signal: AbortSignal): Rel
   let status: RelayStatus | undefined;
   /** The relay last answered at this time. */
   let statusAtMs = clock.monotonicMs();
+  let connectedAtMs = statusAtMs;
+  let grantsLease = false;
+  /** Explains why the last request for tickets has failed. */
   let problem = "";
   let attempts = 0;
   let retryAtMs = 0;
@@ -73,6 +83,8 @@ export function watchRelay(options: RelayWatchOptions, signal: AbortSignal): Rel
     const link = await relay.openWithCopies(signal);
     status = await link.status(route.epoch);
     statusAtMs = clock.monotonicMs();
+    if (status.isConnected) [connectedAtMs, problem] = [statusAtMs, ""];
+    grantsLease ||= status.lease !== undefined;
     for (const wait of status.waits) onWait(wait);
     // A program may give up, and send its span, before the write completes.
     if (status.waitingMs >= POLL_MS) onWait({ startTimeMs: clock.now() - status.waitingMs, timeMs: clock.now() });
@@ -95,6 +107,16 @@ export function watchRelay(options: RelayWatchOptions, signal: AbortSignal): Rel
     get waitingMs() {
       const silenceMs = clock.monotonicMs() - statusAtMs;
       return status === undefined ? silenceMs : status.waitingMs;
+    },
+    get silentMs() {
+      return status?.lease?.silentMs ?? statusAtMs - connectedAtMs;
+    },
+    get isGone() {
+      const { isHostSilent = false, connection, silentMs = 0 } = status?.lease ?? {};
+      return isHostSilent || (connection === "closed" && silentMs >= COPY_LEASE_MS && problem !== "");
+    },
+    get grantsLease() {
+      return grantsLease;
     },
     get isConnected() {
       return status?.isConnected === true;

@@ -23,6 +23,7 @@ import { diskFileName } from "./vm-disks.ts";
 import { baseNode } from "#runtime/qemu/plan/base-node.ts";
 import { diskTables } from "#runtime/qemu/plan/disk-arguments.ts";
 import { connectSecurely, KEY_IDENTITY } from "./secure-nbd.ts";
+import { LEASE_SERVER } from "../protocol/copy-session.ts";
 import type { DiskServers, ServerAddress } from "../ports.ts";
 
 export interface ServedDisk {
@@ -31,7 +32,7 @@ export interface ServedDisk {
   readonly base: DiskBase | undefined;
 }
 
-/** The servers of copies listen on these ports. Each disk has a port of its own. */
+/** The servers of copies listen on these ports. Each server has a port of its own. */
 export interface CopyPorts {
   readonly host: string;
   readonly first: number;
@@ -46,6 +47,7 @@ const ACTIVATE = 'LISTEN_FDS=1 LISTEN_PID=$$ exec "$@"';
 const RECORD_NAME = /^server-(.+)\.json$/;
 /** The relay, this node's daemon, and two that have not ended yet. */
 const MAXIMUM_CLIENTS = 4;
+const NO_DISK = { driver: "raw", file: { driver: "null-co" } };
 
 /** @param baseOf returns the image below a disk */
 export function createDiskServers(
@@ -134,8 +136,10 @@ function planServer(
   const backing = base ? baseNode(base, `/proc/self/fd/${BASE_DESCRIPTOR}`) : null;
   const node = { driver: "qcow2", file, backing, ...diskTables, ...more };
   const reads = [...(keyFolder === undefined ? [] : [keyFolder]), ...(base?.layerPaths ?? [])];
+  const isLease = name === LEASE_SERVER;
   const jailed = confinement.confine(vmId, findTool("sh", tools), {
-    folder: directory.guest,
+    // A late answer of the lease server freezes a guest, so it keeps the node's priority.
+    ...(isLease ? { niceness: undefined } : { folder: directory.guest }),
     reads,
     starts: [program],
   });
@@ -143,7 +147,7 @@ function planServer(
   const description = `--description=${directory.root}`;
   return {
     ...jailed,
-    args: ["-c", ACTIVATE, "sh", program, description, ...options, `json:${JSON.stringify(node)}`],
+    args: ["-c", ACTIVATE, "sh", program, description, ...options, `json:${JSON.stringify(isLease ? NO_DISK : node)}`],
     environment: toolEnvironment(program, tools),
     stderr: "ignore",
   };

@@ -34,6 +34,13 @@ const statusSchema = z.object({
   needTickets: disksSchema,
   problem: z.string(),
   waits: z.array(z.object({ startTimeMs: z.number(), timeMs: z.number() })),
+  lease: z.optional(
+    z.object({
+      connection: z.enum(["opening", "open", "stalled", "closed"]),
+      silentMs: z.number(),
+      isHostSilent: z.boolean(),
+    }),
+  ),
 });
 const rangesSchema = z.array(z.object({ offset: z.number(), length: z.number() }));
 export const diskRangesSchema = z.array(z.object({ disk: z.string(), ranges: rangesSchema }));
@@ -82,6 +89,7 @@ async function startRelay(
   await endKeptProcess(join(root, RECORD), { graceMs: 0 });
   await using stat = await open(`/proc/${hypervisor.pid}/stat`).catch(() => undefined);
   if (stat === undefined || !isAlive(hypervisor)) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
+  await using uptime = await open("/proc/uptime");
   // It carries the guest's writes, so it keeps the node's priority.
   const rules = { isRelay: true, network: "host", reads: filesOfEntry(ENTRY), niceness: undefined } as const;
   const jailed = confinement.confine(vmId, process.execPath, rules);
@@ -89,7 +97,7 @@ async function startRelay(
   const start = (...listeners: readonly number[]): Promise<ChildHandle> =>
     startKeptProcess(
       join(root, RECORD),
-      { ...jailed, args, extra: [...listeners, stat.fd], stdout: "pipe", stderr: "ignore" },
+      { ...jailed, args, extra: [...listeners, stat.fd, uptime.fd], stdout: "pipe", stderr: "ignore" },
       { hypervisor, settings },
     );
   const child = await listenAtPath(join(root, CONTROL_SOCKET), (control) =>

@@ -7,14 +7,15 @@
  * It runs in the jail, and sees no file of the VM. The directory only identifies it in `ps`.
  */
 import { readSync } from "node:fs";
-import { createServer, type Socket } from "node:net";
+import { connect, createServer, type Socket } from "node:net";
 import { systemCodeOf } from "#base/system-error.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 import { parseProcessStat } from "#process/identity.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import type { RelaySettings, Ticket } from "../ports.ts";
-import { createRelay, type RelayedDisk } from "../protocol/relay.ts";
-import { connectServer, type NbdWrite, serveQemu } from "./relay-nbd.ts";
+import { createRelay } from "../protocol/relay.ts";
+import { PROBE_INTERVAL_MS } from "../rules/copy-lease.ts";
+import { connectLeaseServer, connectServer, type NbdWrite, serveQemu } from "./relay-nbd.ts";
 import { DESCRIPTORS, type RelayCommand } from "./relay-protocol.ts";
 import { connectSecurely, NBD_GREETING, nbdOption, readExactly } from "./secure-nbd.ts";
 
@@ -25,11 +26,20 @@ const EXPORT_FLAGS = 0b110_0001;
 const MAXIMUM_OPTION_BYTES = 4096;
 /** A guest has at most nine disks, and QEMU may connect again before a connection has ended. */
 const MAXIMUM_CONNECTIONS = 24;
-const WATCH_INTERVAL_MS = 500;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
+const KNOCK_TIMEOUT_MS = 2_000;
 
 const [, settingsText = ""] = process.argv.slice(2);
-const relay = createRelay({ clock: { now: Date.now, monotonicMs: () => performance.now() }, dial });
+const relay = createRelay<NbdWrite>({
+  clock: { now: Date.now, monotonicMs: () => performance.now() },
+  dial: async (ticket, epoch, { disk, sizeBytes }) => connectServer(disk, epoch, await dial(ticket, sizeBytes)),
+  lease: {
+    readUptimeMs: () => Number.parseFloat(readText(DESCRIPTORS.uptime)) * 1000,
+    dial: async (ticket, listener) => connectLeaseServer(await dial(ticket), listener),
+    knock,
+    renew: () => undefined,
+  },
+});
 
 /** The relay answers the handshake itself, so QEMU's monitor never waits for the other node. */
 async function greetQemu(socket: Socket): Promise<void> {
@@ -63,17 +73,25 @@ function optionReply(option: number, type: number, data = Buffer.alloc(0)): Buff
   return Buffer.concat([header, data]);
 }
 
-async function dial(ticket: Ticket, epoch: number, { disk, sizeBytes }: RelayedDisk<NbdWrite>): Promise<void> {
+/** @param sizeBytes the server's disk must have this size */
+async function dial(ticket: Ticket, sizeBytes?: number): Promise<Socket> {
   const server = await connectSecurely(ticket);
   try {
     server.setTimeout(HANDSHAKE_TIMEOUT_MS, () => server.destroy()).write(nbdOption(OPTION.exportName));
     const servedBytes = Number((await readExactly(server, 10)).readBigUInt64BE());
-    if (servedBytes !== sizeBytes) throw new Error("its disk has another size");
-    connectServer(disk, epoch, server.setTimeout(0));
+    if (servedBytes !== (sizeBytes ?? servedBytes)) throw new Error("its disk has another size");
+    return server.setTimeout(0);
   } catch (error) {
     server.destroy();
     throw error;
   }
+}
+
+function knock({ host, port }: Ticket, onAnswer: () => void): void {
+  const socket = connect({ host, port, timeout: KNOCK_TIMEOUT_MS });
+  socket.once("timeout", () => socket.destroy());
+  socket.once("connect", () => (socket.resetAndDestroy(), onAnswer()));
+  socket.on("error", (error) => systemCodeOf(error) === "ECONNREFUSED" && onAnswer());
 }
 
 function serveDaemon(socket: Socket): void {
@@ -119,12 +137,15 @@ function listen(fd: number, onConnection: (socket: Socket) => void): void {
 /** The file cannot be read after its process was reaped. */
 function hasHypervisor(): boolean {
   try {
-    const text = Buffer.alloc(1024);
-    const length = readSync(DESCRIPTORS.hypervisorStat, text, { position: 0 });
-    return parseProcessStat(text.toString("utf8", 0, length))?.state !== "Z";
+    return parseProcessStat(readText(DESCRIPTORS.hypervisorStat))?.state !== "Z";
   } catch (error) {
     return systemCodeOf(error) !== "ESRCH";
   }
+}
+
+function readText(descriptor: number): string {
+  const text = Buffer.alloc(1024);
+  return text.toString("utf8", 0, readSync(descriptor, text, { position: 0 }));
 }
 
 relay.configure(JSON.parse(settingsText) as RelaySettings);
@@ -132,5 +153,5 @@ listen(DESCRIPTORS.control, serveDaemon);
 listen(DESCRIPTORS.qemu, (socket) => {
   greetQemu(socket).catch(() => socket.destroy());
 });
-setInterval(() => hasHypervisor() || process.exit(0), WATCH_INTERVAL_MS);
+setInterval(() => (hasHypervisor() ? relay.probe() : process.exit(0)), PROBE_INTERVAL_MS);
 process.stdout.on("error", () => undefined).write("ready\n");

@@ -4,6 +4,7 @@
  */
 import type { Duplex } from "node:stream";
 import type { GuestWrite, RelayDisk } from "../protocol/relay-disk.ts";
+import type { ProbeConnection, ProbeListener } from "../protocol/relay-lease.ts";
 
 export interface NbdWrite extends GuestWrite {
   /** The server gets QEMU's request as it is. */
@@ -13,6 +14,7 @@ export interface NbdWrite extends GuestWrite {
 const REQUEST = { magic: 0x25609513, bytes: 28 };
 const REPLY = { magic: 0x67446698, bytes: 16 };
 const COMMAND = { write: 1, trim: 4, writeZeros: 6 };
+const FLUSH = 3;
 const COMMANDS: ReadonlySet<number> = new Set(Object.values(COMMAND));
 const FORCE_UNIT_ACCESS = 1;
 const NO_SPACE = 28;
@@ -46,6 +48,17 @@ export function connectServer(disk: RelayDisk<NbdWrite>, epoch: number, server: 
     if (error === 0) listener.onConfirmed(reply.readBigUInt64BE(8));
     else listener.onFailed(error === NO_SPACE ? "its disk is full" : `it refuses writes with error ${error}`);
   });
+}
+
+/** A probe is a flush, which has nothing to do on a server without a disk. */
+export function connectLeaseServer(server: Duplex, listener: ProbeListener): ProbeConnection {
+  if (server.destroyed) throw new Error("the connection was closed");
+  const probe = Buffer.alloc(REQUEST.bytes);
+  probe.writeUInt32BE(REQUEST.magic);
+  probe.writeUInt16BE(FLUSH, 6);
+  server.once("close", () => listener.onClosed());
+  readMessages(server, REPLY.bytes, lengthOfReply, () => listener.onAnswer());
+  return { send: () => server.write(probe), close: () => server.destroy() };
 }
 
 function successOf(id: bigint): Buffer {

@@ -14,8 +14,11 @@ export type RelayCommand =
   | { readonly kind: "release" }
   | { readonly kind: "unconfirmed" };
 
-/** The relay inherits two listening sockets, and /proc/PID/stat of the QEMU with which it ends. */
-export const DESCRIPTORS = { control: 3, qemu: 4, hypervisorStat: 5 };
+/**
+ * The relay inherits two listening sockets, /proc/PID/stat of the QEMU with which it ends, and /proc/uptime. In a
+ * container, its own /proc may show another uptime than the guardian's does.
+ */
+export const DESCRIPTORS = { control: 3, qemu: 4, hypervisorStat: 5, uptime: 6 };
 
 /** The path is relative to QEMU's working directory. */
 export const QEMU_SOCKET = "copy.sock";

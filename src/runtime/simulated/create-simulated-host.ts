@@ -20,6 +20,7 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
     durationOf: options.durationOf ?? (() => 0),
     happens: (fault) => (fault === "disk_is_full" && host.isFull) || options.happens?.(fault) === true,
     isFull: false,
+    isStarved: false,
     onEvent: options.onEvent ?? (() => undefined),
     files: new HostFiles(clock),
     logFiles: createMemoryLogFiles(clock),
@@ -86,6 +87,7 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
       host.isFull = isFull;
       if (!isFull) for (const guest of host.guests.values()) guest.repairDisk();
     },
+    setStarved: (isStarved) => void (host.isStarved = isStarved),
     killCopyProcesses,
     findServer: (key) => listServers().find((server) => server.key === key),
   };

@@ -19,6 +19,7 @@ export interface Host<Guest = SimulatedGuest> extends SimulatedHostOptions {
   /** It is aborted and replaced when the host loses its power. */
   power: AbortController;
   isFull: boolean;
+  isStarved: boolean;
   /** Each VM has at most one reading or restore. */
   readonly uses: Map<string, DiskUse>;
   /** The keys are the `from` and `to` objects of the parts, which stay the same when a caller renames a part. */

@@ -102,6 +102,8 @@ export interface SimulatedGuest {
 export interface ServedFile {
   readonly sizeBytes: number;
   readonly hasEnded: boolean;
+  /** It gets no processor time. */
+  readonly isStalled: boolean;
   /** Writes and syncs a block. Returns false if the disk is full. */
   write(write: { readonly index: number; readonly block: Block }): boolean;
 }
@@ -145,6 +147,8 @@ export interface SimulatedHost {
   writePart(part: PartDestination, content: number): void;
   /** While the disk is full, no file can grow, copies refuse writes, and a guest that writes is halted. */
   setFull(isFull: boolean): void;
+  /** Meanwhile, the servers of copies get no processor time. The kernel still answers. */
+  setStarved(isStarved: boolean): void;
   /** The relays and the servers of copies crash. */
   killCopyProcesses(): void;
   /** The relays of other hosts call this with the key of a ticket. */

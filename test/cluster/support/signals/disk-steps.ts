@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { open, readFile } from "node:fs/promises";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import { pidsOf } from "#test/support/full-life.ts";
+import { diskServerPids } from "#test/support/disk-servers.ts";
 import { type SignalScene, type SignalStep, SMALL_DISK_BYTES } from "./signal-scene.ts";
 
 export const diskSteps: readonly SignalStep[] = [createVolume, repairCopy, fillDisk, migrate, backUp, loseCopy];
@@ -86,7 +86,7 @@ async function backUp({ watch, blixard }: SignalScene): Promise<void> {
 /** A write waits for a copy whose server hangs, until the node gives the copy up. */
 async function loseCopy(scene: SignalScene): Promise<void> {
   const { diskCopy } = await hasCopy(scene);
-  const findServers = () => pidsOf(/qemu-nbd$/, scene.cluster.machineOf(diskCopy?.nodeId ?? "").node.dataDirectory);
+  const findServers = () => diskServerPids(scene.cluster.machineOf(diskCopy?.nodeId ?? "").node.dataDirectory);
   for (const pid of await findServers()) process.kill(pid, "SIGSTOP");
   await scene.inDb("date >/data/file; sync");
   await scene.watch.expect(["span vm.copy", "event blixard.vm.disk_copy_ended"]);

@@ -1,0 +1,15 @@
+/**
+ * A guest with a complete copy holds a lease from the node of that copy, because only that node can take it over. Pure.
+ *
+ *   its own node   probe sent ───────────── lease ─────────────► the guardian freezes the guest
+ *   copy's node       answered … its servers end ───────────── hold ─────────────► the new guest gets its network
+ *
+ * The last answered probe was sent before the servers ended. So the old guest is frozen before the new one can be seen, if
+ * the two clocks run at a similar speed. The data does not depend on that: `disk-copy.ts` protects it without clocks.
+ */
+
+export const PROBE_INTERVAL_MS = 500;
+/** It counts from when the probe was sent. */
+export const COPY_LEASE_MS = 2_000;
+/** The margin is for a guardian that is late. */
+export const NETWORK_HOLD_MS = COPY_LEASE_MS + 500;
