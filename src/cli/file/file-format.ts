@@ -17,7 +17,7 @@ import { resolveSource } from "../registry/image-name.ts";
 import { mergeNetworks, type VmDraft } from "../vm/vm-draft.ts";
 import { excessOfPorts, formatPublishedPort, parsePublishedPorts } from "../vm/vm-input.ts";
 import { networkOf } from "../vm/vm-options.ts";
-import { ENV_FILE_SUMMARY } from "./env-file.ts";
+import { ENV_FILE_SUMMARY } from "../vm/env-file.ts";
 import * as keys from "./file-keys.ts";
 import { anyText, type FileKey, fileKey, flagValue } from "./file-keys.ts";
 import { MAXIMUM_EGRESS_RANGES } from "#model/vm/egress-ranges.ts";

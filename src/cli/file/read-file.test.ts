@@ -251,3 +251,14 @@ test("ports and disks in other forms are refused", () => {
     assert.equal(parseDisk(text), undefined, text);
   }
 });
+
+test("a TOML file finds its env files beside itself, and plans may show only its own variables", async () => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), "env-file-"));
+  await writeFile(join(folder.path, ".env"), "A=file\nB=file\n");
+  const parse = (name: string) =>
+    parseFile(join(folder.path, "a.toml"), `[[group]]\nenvironment = { A = 1 }\nenv_file = "${name}"\n`, {});
+  const { tables, warnings } = parse(".env");
+  assert.deepEqual(tables[0]?.values["environment"], ["A=1", "B=file"]);
+  assert.deepEqual([tables[0]?.declaration.literalVariables, warnings], [["A"], []]);
+  assert.partialDeepStrictEqual(parse("missing").problems, [{ place: { line: 3 } }]);
+});

@@ -15,7 +15,7 @@ import { keyOfPair } from "#model/names.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
-import { type EnvFileContext, withEnvFiles } from "./env-file.ts";
+import { type EnvFileContext, withEnvFiles } from "../vm/env-file.ts";
 import { fileKeys, type TableFormat, tableFormats, type TableValues } from "./file-format.ts";
 import type { FileKey } from "./file-keys.ts";
 import { writtenVariables } from "./file-variables.ts";

@@ -19,7 +19,7 @@ import {
   textOption,
 } from "../command.ts";
 import type { CommandContext } from "../context.ts";
-import { ENV_FILE_SUMMARY, withEnvFiles } from "../file/env-file.ts";
+import { ENV_FILE_SUMMARY, withEnvFiles } from "./env-file.ts";
 import { describeWithoutDefault, fieldOption, nonEmpty, requireWithin } from "../field-options.ts";
 import { usageError } from "../usage-error.ts";
 import { labelOption, pairsOption, variableOf } from "../values.ts";

@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { withEnvFiles } from "./env-file.ts";
-import { parseFile } from "./read-file.ts";
 
 const environment = { OUTER: "outer", EMPTY: "" };
 
@@ -65,15 +64,4 @@ test("a problem names its line, and never shows a value", () => {
       ({ message }: Error) => /^0\.env:\d+: /.test(message) && !message.includes("hunter2"),
     );
   }
-});
-
-test("a TOML file finds its env files beside itself, and plans may show only its own variables", () => {
-  using folder = mkdtempDisposableSync(join(tmpdir(), "env-file-"));
-  writeFileSync(join(folder.path, ".env"), "A=file\nB=file\n");
-  const parse = (name: string) =>
-    parseFile(join(folder.path, "a.toml"), `[[group]]\nenvironment = { A = 1 }\nenv_file = "${name}"\n`, {});
-  const { tables, warnings } = parse(".env");
-  assert.deepEqual(tables[0]?.values["environment"], ["A=1", "B=file"]);
-  assert.deepEqual([tables[0]?.declaration.literalVariables, warnings], [["A"], []]);
-  assert.partialDeepStrictEqual(parse("missing").problems, [{ place: { line: 3 } }]);
 });
