@@ -262,6 +262,8 @@ interface KindRules<T extends KindMessage> {
   /** Nodes get the object, without its status, if they need one of its groups. */
   readonly delivery?: {
     groups(object: ObjectOf<T>, view: KindView): readonly DeliveryGroup[];
+    /** Returns what nodes get of the object. Default: all of it. */
+    partOf?(object: ObjectOf<T>): T;
     /** If true, every node needs these groups. */
     isEverywhere?(object: ObjectOf<T>): boolean;
     /** A node does not need the object just because a VM uses it, and gets no facts about other nodes with it. */

@@ -120,6 +120,7 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   let bytes = BASE_BYTES + intent.operations.length * OPERATION_BYTES;
   for (const text of Object.entries(spec.secrets).flat()) bytes += 8 + text.length;
   for (const term of [...spec.constraints, ...spec.affinity, ...spec.antiAffinity]) bytes += 4 + 3 * term.length;
+  for (const alias of spec.aliases) bytes += 4 + alias.length;
   bytes += spec.cpu.length;
   bytes += spec.commandLine.length + spec.hostname.length + spec.disks.length * 40 + status.publishedPorts.length * 40;
   for (const { path = "", volume } of effectiveSpecOf({ intent, placement }).disks)

@@ -11,6 +11,8 @@ import type {
 } from "#gen/api/blixard/node/v1/network_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import { certificateKind, certificateOf } from "#kinds/declared/certificate/certificate.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { serviceOfGroup } from "#kinds/declared/group/group-address.ts";
 import { networkKind, networkOf } from "#kinds/declared/network/network.ts";
 import {
   clusterAddressesOf,
@@ -88,13 +90,18 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
     const self = objects.list(peerKind).get(nodeId);
     const ofVm = (publication: Publication) => self && serviceOfPublication(publication, self);
     const publications = changesOf(publicationKind, changes);
-    const services = new Map([...convert(changesOf(serviceKind, changes), serviceOf), ...convert(publications, ofVm)]);
+    const services = new Map([
+      ...convert(changesOf(serviceKind, changes), serviceOf),
+      ...convert(changesOf(groupKind, changes), serviceOfGroup),
+      ...convert(publications, ofVm),
+    ]);
     if (changesOf(peerKind, changes).some(({ id }) => id === nodeId))
       for (const [id, publication] of objects.list(publicationKind)) services.set(id, ofVm(publication));
     const earlier = servicesByNetwork;
     if (services.size > 0) {
       const ofVms = [...objects.list(publicationKind).values()].flatMap((publication) => ofVm(publication) ?? []);
-      const all = [...objects.list(serviceKind).values().map(serviceOf), ...ofVms];
+      const ofGroups = objects.list(groupKind).values().map(serviceOfGroup);
+      const all = [...objects.list(serviceKind).values().map(serviceOf), ...ofGroups, ...ofVms];
       servicesByNetwork = Map.groupBy(all, ({ networkId }) => networkId);
     }
     const byOwnHealth = (message: MemberMessage): NetworkMember => {
@@ -197,6 +204,7 @@ function toMember(
     name,
     labels,
     address,
+    ...(message.aliases.length > 0 && { aliases: message.aliases }),
     ...(message.owner && { owner: message.owner }),
     nodeId: message.nodeId || undefined,
     epoch: Number(message.epoch),

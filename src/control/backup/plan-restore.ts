@@ -134,6 +134,8 @@ function adapt(spec: VmSpecValues, restore: BackupRestore): VmSpecInput {
   const chosen = networkInputFromMessage(restore.network);
   return {
     ...(restore.anywhere && anywhere),
+    // Half of the original's clients would otherwise reach the old data.
+    ...(restore.besideOriginal && { aliases: [] }),
     network: chosen ?? (restore.besideOriginal ? withoutAddresses(spec) : spec.network),
     ...(chosen !== undefined && chosen.kind !== "private" && { readyPort: 0 }),
   };

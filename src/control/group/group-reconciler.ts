@@ -12,6 +12,7 @@ import { groupAdjust } from "#gen/telemetry/spans.ts";
 import { type Clock, isWithinLast } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
+import { followNetwork } from "#kinds/declared/group/group-address.ts";
 import { assignedOf, followSecrets, isInProgress } from "#kinds/declared/group/versions.ts";
 import { jobKind } from "#kinds/declared/job/job.ts";
 import { runForRelease } from "../job/release-run.ts";
@@ -70,7 +71,7 @@ export function createGroupReconciler(options: GroupReconcilerOptions): Reconcil
   function isDue(view: StoreView, id: string): boolean {
     const [watch, group] = [watches.get(id), view.objectById(groupKind, id)];
     if (watch === undefined || group === undefined) return true;
-    return needsLook(watch, view, group, clock.monotonicMs()) || planSecrets(view, group, clock) !== undefined;
+    return needsLook(watch, view, group, clock.monotonicMs()) || planFollowing(view, group, clock) !== undefined;
   }
 
   function scopeOf({ view, vmIds, objectIds }: ReconcilePass): ReadonlySet<string> {
@@ -133,7 +134,7 @@ function planWork(view: StoreView, watch: GroupWatch, round: Round | undefined, 
   const settled = [...refusals.keys()].filter((each) => !wanted.has(each));
   // A version needs its trace before anything happens for it.
   const first =
-    planSecrets(view, group, clock) ?? (assignedOf(group).versions.some(hasNews) ? group.assigned : undefined);
+    planFollowing(view, group, clock) ?? (assignedOf(group).versions.some(hasNews) ? group.assigned : undefined);
   const isEmpty =
     assigned === group.assigned && requests.length + settled.length === 0 && (first ?? run?.assigned) === undefined;
   return { first, run, assigned, requests, settled, isEmpty };
@@ -169,9 +170,10 @@ async function work(
   }
 }
 
-/** The release joins the trace of the request that has changed the secret. */
-function planSecrets(view: StoreView, group: ObjectOf<Group>, clock: Clock): GroupAssigned | undefined {
-  return followSecrets(group, view, create(ChangeSchema, { time: timeToMessage(clock.now()) }));
+/** Follows the group's network and its secrets. A release joins the trace of the request that has changed the secret. */
+function planFollowing(view: StoreView, group: ObjectOf<Group>, clock: Clock): GroupAssigned | undefined {
+  const change = create(ChangeSchema, { time: timeToMessage(clock.now()) });
+  return followNetwork(group, view) ?? followSecrets(group, view, change);
 }
 
 /** Undefined: the newest version needs no job now. */

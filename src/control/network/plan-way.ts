@@ -3,11 +3,13 @@
  *
  *   source ─► name ─► service and its members ─► target ─► rule
  */
+import type { Group } from "#gen/api/blixard/v1/group_pb.ts";
 import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
-import { addressScope, networkKind, networkOf, objectsIn, vmsIn } from "#kinds/declared/network/network.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { networkKind, networkOf, objectsIn, vmsIn } from "#kinds/declared/network/network.ts";
 import { peerKind } from "#kinds/declared/network/network-members.ts";
 import { ruleKind, ruleOf, ruleText } from "#kinds/declared/network/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
@@ -18,11 +20,12 @@ import { domainOf, type PortRange } from "#model/network/network.ts";
 import { OUTSIDE, portRangeText } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
 import { planConnection, selects } from "#model/network/plan-connection.ts";
-import { receiversOf, whyNotServing } from "#model/network/service-members.ts";
+import { healthOf, receiversOf, servesGroup, whyNotServing } from "#model/network/service-members.ts";
 import { projectOption } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { ANY_ADDRESS, egressRangesOf, fixedPortsOf, type PublishedPort } from "#model/vm/vm-network.ts";
+import { findGroup, resolveName } from "./resolve-name.ts";
 import { planWayOut } from "./way-out.ts";
 
 export interface WantedConnection {
@@ -70,8 +73,6 @@ export interface Target {
 }
 
 export type View = KindView & Pick<StoreView, "findVm">;
-type Named = { readonly service: ObjectOf<Service> } | { readonly vm: Vm };
-
 const MAXIMUM_NAMED = 3;
 
 export const passed = (stage: Step["stage"], message: string): Step => ({ stage, result: "passed", message });
@@ -104,31 +105,22 @@ export function planWay(view: View, wanted: WantedConnection): Way {
     `${name} has the address ${networkAddress?.address} in network ${network.metadata.name}`,
   );
   // A guest has its host name in its own /etc/hosts.
-  const named = host === (source.intent.spec.hostname || name) ? { vm: source } : resolve(view, network, host);
+  const named = host === (source.intent.spec.hostname || name) ? { vm: source } : resolveName(view, network, host);
   if (named === undefined) {
     const way = wayToEntrance(view, network, wanted) ?? end(wayToUnknown(view, network, wanted, source));
     return { ...way, steps: [first, ...way.steps] };
   }
   const rest =
-    "vm" in named ? wayToVm(view, network, wanted, named.vm) : wayToService(view, network, wanted, named.service);
+    "vm" in named
+      ? wayToVm(view, network, wanted, named.vm)
+      : "group" in named
+        ? wayToGroup(view, network, wanted, named.group)
+        : wayToService(view, network, wanted, named.service);
   return { ...rest, steps: [first, ...rest.steps] };
 }
 
 function end(...steps: readonly Step[]): Way {
   return { steps, targets: [] };
-}
-
-/** Resolves a name as the name server of the network does. */
-function resolve(view: View, network: ObjectOf<Network>, host: string): Named | undefined {
-  const { id, name, project } = network.metadata;
-  const holder = view.claims(addressScope(id)).get(host);
-  const suffix = `.${domainOf(name)}`;
-  const plain = host.toLowerCase().replace(/\.$/, "");
-  const short = holder?.name ?? (plain.endsWith(suffix) ? plain.slice(0, -suffix.length) : plain);
-  const service = holder?.kind === "vm" ? undefined : view.object(serviceKind, project, short);
-  if (service?.assigned?.networkId === id) return { service };
-  const vm = view.findVm(short, project);
-  return vm?.intent.name === short && vm.intent.networkAddress?.networkId === id ? { vm } : undefined;
 }
 
 /** Returns undefined unless a service of the network is published at the address and the port. */
@@ -180,10 +172,11 @@ function wayToUnknown(view: View, network: ObjectOf<Network>, wanted: WantedConn
   return { stage: "name", ...planWayOut(view, { nodeId: source.placement?.nodeId, ranges, commandWith }, wanted) };
 }
 
-/** Returns whether the host means a VM or a service of the project, in any network. */
+/** Returns whether the host means a VM, a group or a service of the project, in any network. */
 function namesObject(view: View, { host, project }: WantedConnection): boolean {
   const [short = ""] = host.split(".");
-  return isInternal(host) && (view.findVm(short, project) ?? view.object(serviceKind, project, short)) !== undefined;
+  const object = view.object(serviceKind, project, short) ?? view.object(groupKind, project, short);
+  return isInternal(host) && (view.findVm(short, project) ?? object) !== undefined;
 }
 
 function isInternal(host: string): boolean {
@@ -263,6 +256,8 @@ function wayToService(
     return end(step, passed("service", "the node answers a ping of a service, even if no VM takes connections"));
   const ports = isInside ? service.ports : entrancesOf(service);
   const port = ports.find((each) => each.protocol === wanted.protocol && each.port === wanted.port)?.targetPort;
+  const group = isInside && port === undefined ? findGroup(view, network, name) : undefined;
+  if (group !== undefined) return wayToGroup(view, network, wanted, group);
   if (port === undefined) {
     const own = ports.map(portText).join(" or ");
     const refusal = blocked(
@@ -274,6 +269,23 @@ function wayToService(
   }
   const rest = wayToMembers(view, network, { ...wanted, port }, object);
   return { ...rest, steps: [step, ...rest.steps] };
+}
+
+function wayToGroup(view: View, network: ObjectOf<Network>, wanted: WantedConnection, group: ObjectOf<Group>): Way {
+  const { id, name } = group.metadata;
+  const step = passed("name", `${wanted.host} is group ${name}, at ${group.assigned?.address}`);
+  if (wanted.protocol === "icmp")
+    return end(step, passed("service", "the node answers a ping of a group, even if no member takes connections"));
+  const serving = view
+    .vmsOwnedBy(id)
+    .filter((vm) => vm.intent.networkAddress?.networkId === network.metadata.id && servesGroup(healthOf(vm)));
+  if (serving.length === 0) {
+    const hint = `${command(wanted.project, `group get ${name}`)} shows all of its members.`;
+    return end(step, blocked("service", `no member of group ${name} takes connections`, hint));
+  }
+  const members = passed("service", `group ${name} sends it to ${listed(serving.map(({ intent }) => intent.name))}`);
+  const rules = rulesOf(view, network);
+  return { steps: [step, members], targets: serving.map((vm) => targetOf(rules, network, wanted, vm)) };
 }
 
 /** @param wanted has the port of the VMs */

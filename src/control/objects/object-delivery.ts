@@ -69,7 +69,8 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
     );
     const destination = delivery?.makesTelemetry === true ? [pathOf(useOfProject(project))] : [];
     const everywhere = delivery?.isEverywhere?.(object) === true ? [...groups, ...destination] : [];
-    queues.setItem(kind.name, id, { groups, everywhere, value: toBinary(kind.schema, object) });
+    const value = toBinary(kind.schema, delivery?.partOf?.(object) ?? object);
+    queues.setItem(kind.name, id, { groups, everywhere, value });
   }
 
   function refreshNode(nodeId: string): void {

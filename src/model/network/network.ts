@@ -35,6 +35,7 @@ export interface NetworkMember {
   readonly id: string;
   readonly networkId: string;
   readonly name: string;
+  readonly aliases?: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
   readonly owner?: OwnerIdentity;
   readonly address: string;
@@ -75,10 +76,13 @@ export interface NetworkService {
   readonly id: string;
   readonly networkId: string;
   readonly name: string;
+  /** It stands for a group, and forwards every port. A declared service with its name leaves it the other ports. */
+  readonly isGroup?: boolean;
+  readonly aliases?: readonly string[];
   /** The address is in the network's range. Undefined: it has no address and no name there, only published ports. */
   readonly address: string | undefined;
   readonly selector: Selector;
-  /** There is at least one. */
+  /** Only a group has none. */
   readonly ports: readonly ServicePort[];
   /**
    * An address of the LAN that one healthy node has at a time. Each port answers there at its published number, or else

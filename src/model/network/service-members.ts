@@ -7,6 +7,8 @@ import { selects } from "./plan-connection.ts";
 import { PUBLISHER_LABEL } from "./publication.ts";
 
 export const NOT_CHECKED_YET = "its check has not run yet";
+/** The service of a group selects its members by this label, whose value is the group's ID. No user can set it. */
+export const GROUP_LABEL = ":group";
 const NOT_READY = "it is ";
 
 export interface MemberHealth {
@@ -47,11 +49,17 @@ export function serves(
 ): boolean {
   // The VM's own ports answer while it boots. They may be the only way into a guest that never becomes ready.
   if (member.labels[PUBLISHER_LABEL] === id) return member.staysUp;
+  if (member.labels[GROUP_LABEL] === id) return servesGroup(member);
   if (!member.isReady || !selects(selector, member.labels)) return false;
   if (check === undefined || member.passingServiceIds.includes(id)) return true;
   if (member.failingServiceIds.includes(id)) return false;
   // Otherwise, a service that gets a check or another name would have no VM until the first results.
   return member.hasMoved || served.some((earlier) => earlier.id === id || hasSameContent(earlier.check, check));
+}
+
+/** Returns whether a member gets the connections to the name of its group. */
+export function servesGroup({ isReady, failingServiceIds, busyServiceIds }: MemberHealth): boolean {
+  return isReady && failingServiceIds.length === busyServiceIds.length;
 }
 
 /** Such a VM gets connections while no VM serves. A late answer is better than none, and overload must not become an outage. */
@@ -82,7 +90,8 @@ export function drainTimeoutOf(
   servedIds: readonly string[],
 ): number {
   const own = [...services].filter(({ id, selector }) => servedIds.includes(id) || selects(selector, labels));
-  return Math.max(0, ...own.map(({ drainTimeoutMs }) => drainTimeoutMs));
+  const declared = own.filter(({ isGroup }) => isGroup !== true);
+  return Math.max(0, ...(declared.length > 0 ? declared : own).map(({ drainTimeoutMs }) => drainTimeoutMs));
 }
 
 /** Returns whether the VM runs, and only its check keeps it out. @param problem as a service's status has it */

@@ -99,6 +99,7 @@ const MAXIMUM_WORDS_LENGTH = 65_536;
 
 interface WordsOptions extends FieldWords {
   readonly pattern: RegExp;
+  readonly maximumCount?: number;
   /** Description of a valid word, for the hint. */
   readonly expectation: string;
 }
@@ -112,8 +113,9 @@ export function wordsField(options: WordsOptions): WordsField {
     parse(value, path) {
       if (value === undefined) return [];
       if (!Array.isArray(value)) throw invalid(path, `${describe(value)} is not a list`, "Give a list of texts.");
-      if (value.length > MAXIMUM_WORDS) {
-        throw invalid(path, `${value.length} items are too many`, `Use at most ${MAXIMUM_WORDS}.`);
+      const { maximumCount = MAXIMUM_WORDS } = options;
+      if (value.length > maximumCount) {
+        throw invalid(path, `${value.length} items are too many`, `Use at most ${maximumCount}.`);
       }
       const words = value.map((word: unknown, index) => {
         if (typeof word === "string" && word.isWellFormed() && options.pattern.test(word)) return word;

@@ -208,6 +208,18 @@ export const vmFields = {
     summary: "Network connection of the guest",
     parse: parseVmNetwork,
   },
+  aliases: wordsField({
+    title: "Further names",
+    change: "at-once",
+    summary: "Further name in the private network, such as db_main or api.example.com",
+    option: "alias",
+    placeholder: "NAME",
+    mayBeSingle: true,
+    // With the network's domain, a name must stay within 253 characters. One that ends with a number is an address.
+    pattern: /^(?=.{1,160}$)(?!(?:.*\.)?\d+$)\w[\w-]{0,62}(?:\.\w[\w-]{0,62})*$/,
+    expectation: "a name with letters, digits, '_', '-' and '.', and at most 63 characters between two dots",
+    maximumCount: 16,
+  }),
   disks: {
     kind: "disks",
     title: "Disks",

@@ -13,6 +13,19 @@ test("a new VM has its name and its address before the end of its predecessor is
   assert.deepEqual(plan("old", "new"), plan("new"));
 });
 
+test("a service has a name before a VM, a VM before a group, and all of them before those that share a further name", () => {
+  const vms = [
+    { name: "db", address: "10.9.0.2", aliases: ["Data_1", "web"] },
+    { name: "cache", address: "10.9.0.3", aliases: ["data_1"] },
+  ];
+  const groups = ["db", "web"].map((name, index) => ({ name, address: `10.9.1.${index}`, isGroup: true }));
+  const lines = planNames(aNetwork(), vms, [{ name: "cache", address: "10.9.2.1" }, ...groups])["addn-hosts"];
+  assert.deepEqual(
+    lines?.map((line) => line.replace(/ .* /, " ")),
+    ["10.9.0.2 db", "10.9.1.1 web", "10.9.2.1 cache", "10.9.0.2 data_1", "10.9.0.3 data_1"],
+  );
+});
+
 test("the leases of deleted VMs are forgotten before they fill their file", () => {
   const mustForget = (length: number): boolean => {
     const lines = Array.from({ length }, (_, index) => `1 52:00:00:00:00:01 ${addressFromNumber(index)} * *\n`);

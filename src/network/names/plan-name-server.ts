@@ -7,8 +7,8 @@ import { dnsLimits, egressLink } from "../plan/plan-gateway.ts";
 import { type DnsmasqFiles, fileOption, planCommonArguments } from "./dnsmasq.ts";
 
 export type Guest = Pick<NetworkMember, "id" | "address">;
-/** A VM or a service. */
-export type Host = Pick<NetworkService, "name" | "address">;
+/** A VM, a group or a service. */
+export type Host = Pick<NetworkService, "name" | "address" | "aliases" | "isGroup">;
 
 /** The MAC address to which dnsmasq has given each address. */
 export type Leases = ReadonlyMap<string, string>;
@@ -64,11 +64,16 @@ export function planArguments(
 
 export function planNames(network: PrivateNetwork, members: Iterable<Host>, services: Iterable<Host>): DnsmasqFiles {
   const domain = domainOf(network.name);
-  const hosts = [...members, ...services].filter(({ address }) => address !== undefined);
-  // The last one wins: a service over a VM, and a new VM over a predecessor whose end is not known yet.
+  const { groups = [], others = [] } = Object.groupBy(services, ({ isGroup }) => (isGroup ? "groups" : "others"));
+  const hosts = [...groups, ...members, ...others].filter(({ address }) => address !== undefined);
+  // The last one wins: a service over a VM over a group, and a new VM over a predecessor whose end is not known yet.
   const addresses = new Map(hosts.map(({ name, address }) => [name.toLowerCase(), address]));
+  // As in Docker, several can share a further name. These come last, because a reverse look-up finds the first line.
+  const further = hosts
+    .flatMap(({ aliases = [], address }) => aliases.map((alias) => [alias.toLowerCase(), address] as const))
+    .filter(([alias]) => !addresses.has(alias));
   return {
-    "addn-hosts": [...addresses].map(([name, address]) => `${address} ${name}.${domain} ${name}`),
+    "addn-hosts": [...addresses, ...further].map(([name, address]) => `${address} ${name}.${domain} ${name}`),
     // Without any server, the answer would be REFUSED, which musl ignores. This way, other names do not exist.
     "servers-file": [network.egress ? `server=${egressLink.nameServer}` : "server=/#/"],
   };

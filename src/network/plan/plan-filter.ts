@@ -54,6 +54,7 @@ const FROM_GUEST = `iifgroup ${GUEST_GROUP}`;
 const FROM_TUNNEL = `iifname "${TUNNEL}"`;
 const FROM_EGRESS = `iifname "${egressLink.name}"`;
 const FROM_LINK = `iifgroup ${LINK_GROUP}`;
+const TCP_OR_UDP = "meta l4proto { tcp, udp }";
 /** The two ends of a connection, whichever way the packet goes. For a service, the target is the chosen VM. */
 const SOURCE = "ct original ip saddr";
 const TARGET = "ct reply ip saddr";
@@ -184,6 +185,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
           (one) => `ip daddr ${service.address} ${one.protocol} dport ${one.port} goto ${chainOf(service, one)}`,
         ),
       ),
+      ...linesOfGroups(inside),
       ...aliases.map((address) => `ip daddr ${address} dnat to ${gateway}`),
       `icmp type echo-request dnat to ${gateway}`,
     ],
@@ -408,10 +410,24 @@ function matchOfPorts({ protocol, first, last }: PortRange): string {
   return `meta l4proto ${protocol} ct reply proto-src ${first === last ? first : `${first}-${last}`}`;
 }
 
+/** They follow the ports of declared services, because such a service may have taken the name of a group. */
+function linesOfGroups(services: readonly (NetworkService & { address: string })[]): readonly string[] {
+  const byName = Map.groupBy(services, ({ name }) => name);
+  return services
+    .filter(({ isGroup }) => isGroup === true)
+    .flatMap((group) =>
+      (byName.get(group.name) ?? []).map(
+        ({ address }) => `ip daddr ${address} ${TCP_OR_UDP} goto ${chainOfGroup(group)}`,
+      ),
+    );
+}
+
 /** Each always has one rule, so that the number of rules shows whether the table is complete. */
 export function serviceChains(service: NetworkService, targets: readonly string[]): Chains {
   const slots = targets.map((address, index) => `${index} : ${address}`).join(", ");
   const target = `numgen inc mod ${targets.length} map { ${slots} }`;
+  if (service.isGroup === true)
+    return { [chainOfGroup(service)]: [targets.length === 0 ? "return" : `dnat to ${target}`] };
   return Object.fromEntries(
     service.ports.map((port) => [
       chainOf(service, port),
@@ -426,4 +442,5 @@ const digestOf = (text: string): string => createHash("sha256").update(text).dig
 const setOf = (selector: Selector): string => `selector_${digestOf(JSON.stringify(selector))}`;
 const chainOf = ({ id }: NetworkService, { protocol, targetPort }: TargetPort): string =>
   `service_${digestOf(id)}_${protocol}_${targetPort}`;
+const chainOfGroup = ({ id }: NetworkService): string => `group_${digestOf(id)}`;
 export const counterOf = ({ id }: Pick<NetworkRule, "id">): string => `rule_${digestOf(id)}`;

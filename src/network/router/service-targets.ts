@@ -49,16 +49,17 @@ export function createServiceTargets(offset: number): ServiceTargets {
       return serviceIds;
     },
     choose(service, blockedNodeIds) {
-      const { id, address, ports } = service;
+      const { id, address, ports, isGroup = false } = service;
       const before = chosen.get(id) ?? [];
       const addresses = planTargets(members.get(id)?.values() ?? [], blockedNodeIds, offset);
       chosen.set(id, addresses);
-      const gone = ports.some(isUdp) ? before.filter((target) => !addresses.includes(target)) : [];
+      const gone = isGroup || ports.some(isUdp) ? before.filter((target) => !addresses.includes(target)) : [];
       const entrances = entrancesOf(service).filter(
         (one) => isUdp(one) && (one.isOnNodes || one.floatingAddress !== undefined),
       );
       const called = [
-        ...(address === undefined ? [] : [`-d ${address}`]),
+        // Guests may also have called a group at the address of a service with its name.
+        ...(address === undefined ? [] : [isGroup ? "--dst-nat" : `-d ${address}`]),
         ...entrances.map(({ port }) => `--dport ${port} --dst-nat`),
       ];
       const endFlows = gone.flatMap((target) => called.map((filter) => `-D -p udp ${filter} -r ${target}`));

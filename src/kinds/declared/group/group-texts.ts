@@ -70,6 +70,7 @@ export function detailsOfGroup(group: Group): readonly Detail[] {
     // The message of a release that has succeeded has the count of that time.
     ["Why", newest === undefined || newest === goodOf(group) ? "" : releaseReason(newest)],
     ["Scaled", scaling === undefined ? "" : `from ${scaling.fromCount} to ${scaling.toCount}: ${scaling.message}`],
+    ["Address", assignedOf(group).address],
     ["Services", services.join(" ")],
     ...shown.map(({ name, node, problem }, index): Detail => {
       return [index === 0 ? "Members" : "", `${name}${node && ` on ${node}`}: ${problem || "it serves"}`, name];

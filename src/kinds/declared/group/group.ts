@@ -3,6 +3,7 @@ import { type Group, GroupSchema, GroupService } from "#gen/api/blixard/v1/group
 import { jobKind, refuseSecondRun } from "../job/job.ts";
 import { defineKind, type Kind, type Use } from "../../kind.ts";
 import { sharedFixed } from "../../vm-settings.ts";
+import { claimsOfGroup, deliveredPartOf, deliveryGroupsOf } from "./group-address.ts";
 import { groupFields, normalizeGroup } from "./group-spec.ts";
 import { statusOfGroup } from "./group-status.ts";
 import { detailsOfGroup, releaseStateName, servingMembersOf, versionText, warningsOfGroup } from "./group-texts.ts";
@@ -42,6 +43,8 @@ export const groupKind: Kind<Group> = defineKind({
   uses: (spec, assigned) => [spec, ...(assigned?.versions.filter(isInProgress) ?? [])].flatMap(usesOfJob),
   validate: ({ metadata, spec }, view) => refuseSecondRun(view.object(jobKind, metadata.project, spec.before)),
   assign: (group, view, request) => planAssigned(groupKind, group, view, request),
+  claims: claimsOfGroup,
+  delivery: { groups: deliveryGroupsOf, partOf: deliveredPartOf, ignoresUsers: true },
   status: (group, view, nowMs) => statusOfGroup(groupKind, group, view, nowMs),
   columns: [
     { title: "Count", text: (group) => String(assignedOf(group).count) },

@@ -8,7 +8,8 @@ import {
   type NodeAddresses,
   NodeAddressesSchema,
 } from "#gen/api/blixard/node/v1/network_pb.ts";
-import { healthOf } from "#model/network/service-members.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import { GROUP_LABEL, healthOf } from "#model/network/service-members.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { Route } from "#gen/api/blixard/v1/route_pb.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
@@ -35,11 +36,13 @@ export const memberKind: DerivedKind<NetworkMember> = {
     const message = create(NetworkMemberSchema, {
       vmId,
       name,
+      aliases: [...aliasesOfVm(intent)],
       owner: intent.owner,
       labels: {
         // Every node gets a VM's own network, in which nothing selects by the user's labels.
         ...(ownNetwork === undefined && spec.labels),
         ...(publishedPortsOf(spec.network).length > 0 && { [PUBLISHER_LABEL]: vmId }),
+        ...(intent.owner?.kind === "group" && ownNetwork === undefined && { [GROUP_LABEL]: intent.owner.id }),
       },
       networkId,
       address,
@@ -54,6 +57,11 @@ export const memberKind: DerivedKind<NetworkMember> = {
     return { group, message };
   },
 };
+
+/** The further names of a member belong to its group. */
+export function aliasesOfVm({ owner, spec }: VmIntent): readonly string[] {
+  return owner?.kind === "group" ? [] : spec.aliases;
+}
 
 export const peerKind: DerivedKind<NetworkPeer> = {
   name: "network-peer",

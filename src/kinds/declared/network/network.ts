@@ -249,14 +249,18 @@ export function reservationOf(project: string, networkName: string, address: str
 
 /** @param id of the VM or service @throws BlixardError NETWORK_FULL */
 export function planAddress(view: KindView, network: ObjectOf<Network>, id: string): string {
+  const address = findFreeAddress(view, network, id);
+  if (address !== undefined) return address;
+  throw noAddressLeft(network);
+}
+
+export function findFreeAddress(view: KindView, network: ObjectOf<Network>, id: string): string | undefined {
   const { id: networkId, project, name, range } = networkOf(network);
   const claims = view.claims(addressScope(networkId));
   // A VM may take the address of pending settings that it gives up.
   const has = (text: string): boolean =>
     (claims.get(text)?.id ?? id) !== id || view.reservedAddresses?.has(reservationOf(project, name, text)) === true;
-  const address = chooseAddress(range, { has }, id);
-  if (address !== undefined) return address;
-  throw noAddressLeft(network);
+  return chooseAddress(range, { has }, id);
 }
 
 export function noAddressLeft(network: ObjectOf<Network>): BlixardError {

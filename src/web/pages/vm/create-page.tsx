@@ -22,7 +22,7 @@ const groups: readonly (readonly [title: string, names: string])[] = [
     "Container",
     "env command entrypoint user workdir init stopSignal readOnly tmpfs shmSize sysctl ulimit addHost secretMode",
   ],
-  ["Network", "egress egressRange address macAddress"],
+  ["Network", "egress egressRange address alias macAddress"],
   ["Placement", "placement constraint affinity antiAffinity onNodeLoss acceptDiskLoss"],
   ["Start and restart", "stopped restart lifetime readyPort readyCommand bootTimeout stopTimeout watchdog"],
   ["Liveness check", "livePort livePath liveCommand liveTimeout"],
