@@ -28,6 +28,7 @@ import { readVmLog } from "./log/read-log.ts";
 import { createLogSearch } from "./log/search-logs.ts";
 import type { Guests, Machines, NodeLogs } from "./machines.ts";
 import { createLaunchGate, type LaunchGate } from "./node/launch-gate.ts";
+import type { NodeLeaseOptions } from "./node/node-lease.ts";
 import type { NodeServices } from "./node/node-networks.ts";
 import { createSlots } from "#base/slots.ts";
 import { createStatusReporter } from "./node/status-reporter.ts";
@@ -40,7 +41,7 @@ import { changeVmSnapshots } from "#disks/node/vm-snapshots.ts";
 import type { VmSupervisor } from "./vm/vm-supervisor.ts";
 import { createVmTelemetry } from "./vm/vm-telemetry.ts";
 
-export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint"> {
+export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint">, Pick<NodeLeaseOptions, "witnessBind"> {
   /** When its `server` or what it offers to guests changes, the node registers again. */
   readonly registration: () => AgentRegistration;
   /** The run of the daemon, under which the control plane stores its reports. */
@@ -166,7 +167,7 @@ export function createAgent(options: AgentOptions): Agent {
     clock,
   });
   usage.onReading(({ vm, guest }) => guest && vms.get(vm.vmId)?.guestSignals.reportSystem(guest));
-  const link = createControlLink(options, launches, stopped.signal, (event) => {
+  const link = createControlLink(options, launches, vms, stopped.signal, (event) => {
     vms.follow(event);
     logs.follow(event);
   });
@@ -207,6 +208,7 @@ export function createAgent(options: AgentOptions): Agent {
 function createControlLink(
   options: AgentOptions,
   launches: LaunchGate,
+  vms: Pick<AssignedVms, "list">,
   stopped: AbortSignal,
   onEvent: (event: AssignmentEvent) => void,
 ) {
@@ -216,18 +218,31 @@ function createControlLink(
   let registered = Promise.withResolvers<void>();
   registered.resolve();
   let hasFoundGuests = false;
+  let hasSnapshot = false;
+  const listThawable = (): readonly Machine[] => vms.list().flatMap(({ thawableMachine }) => thawableMachine ?? []);
   const heartbeats = createHeartbeats({
     controlPlane,
     registration: () => ({ ...registration(), ...(hasFoundGuests ? {} : { emptyInstanceId: options.instanceId }) }),
     runtime,
+    witnessBind: options.witnessBind,
     async onLeaseLost() {
       registered = Promise.withResolvers();
       watch.abort();
       await launches.close();
     },
+    async onRemoved() {
+      await launches.close();
+      // Their successors run elsewhere. A new snapshot opens the gate, if a server should accept the node after all.
+      await runtime.endFencedGuests();
+      watch.abort();
+    },
     onReturned: () => registered.resolve(),
     onGrant: options.onGrant ?? (() => undefined),
-    onConfirmed: () => launches.readmit(),
+    onConfirmed() {
+      launches.readmit();
+      // Only a snapshot from after this heartbeat shows that frozen guests have not moved.
+      if (hasSnapshot && listThawable().length > 0) watch.abort();
+    },
     clock,
     readUptimeMs: options.readUptimeMs,
     telemetry,
@@ -241,12 +256,17 @@ function createControlLink(
     await unlessAborted(registered.promise, stopping);
     watch = new AbortController();
     const { signal } = watch;
+    hasSnapshot = false;
+    const askedUptimeMs = options.readUptimeMs();
     try {
       for await (const event of controlPlane.watchAssignments(AbortSignal.any([stopping, signal]))) {
         if (signal.aborted) break;
         onEvent(event);
         onProgress();
         if (event.kind !== "snapshot") continue;
+        hasSnapshot = true;
+        for (const machine of listThawable())
+          telemetry.tasks.run({ name: "guardian", vmId: machine.vmId }, () => machine.thaw(askedUptimeMs));
         launches.open();
         firstSnapshot.resolve();
       }

@@ -21,6 +21,7 @@ export type TaskName =
   | "guardian"
   | "guest_agent"
   | "guest_journal"
+  | "guest_leases"
   | "guest_telemetry"
   | "guest_throttling"
   | "health_checks"

@@ -14,7 +14,7 @@ import { createPlacementRepository } from "#store/repositories/placement-reposit
 import { checkSnapshot, readSnapshot, restoreSnapshot, type SnapshotSummary } from "#store/snapshot-file.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { parseServerAddress } from "#trust/invitation.ts";
+import { parseServerAddress } from "#base/url-parts.ts";
 import { readIntactTrustMaterial } from "#trust/trust-material.ts";
 import { type Loss, noLoss } from "#store/secret/change-key.ts";
 import { ensureAppArmorProfile } from "./apparmor-profile.ts";

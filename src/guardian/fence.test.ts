@@ -1,83 +1,120 @@
 import assert from "node:assert/strict";
-import { describe, it, mock } from "node:test";
-import { createFence, type Fence } from "./fence.ts";
+import { describe, it } from "node:test";
+import { type GuestLease, isFrozen } from "#model/cluster/guest-lease.ts";
+import { createManualClock } from "#test/support/manual-clock.ts";
+import { createFence } from "./fence.ts";
 
-describe("the fencing deadline", () => {
-  interface Scene {
-    readonly fence: Fence;
-    readonly kills: number[];
-    /** Lets the host's uptime and the timers go on by this much. */
-    pass(seconds: number): void;
+function createScene(leases: Readonly<Record<string, GuestLease>> = { job: "node", web: "none" }) {
+  const clock = createManualClock();
+  const startMs = clock.monotonicMs();
+  let sleptMs = 0;
+  const readUptimeMs = (): number => clock.monotonicMs() - startMs + sleptMs;
+  const fence = createFence({ clock, readUptimeMs, pollMs: 200 });
+  const frozen = new Set<string>();
+  for (const [id, lease] of Object.entries(leases))
+    fence.add(id, lease, (freeze) => void (isFrozen(freeze) ? frozen.add(id) : frozen.delete(id)));
+  return {
+    fence,
+    frozen: () => [...frozen],
+    now: readUptimeMs,
+    pass: (ms: number) => clock.advance(ms),
     /** Only the uptime goes on, as when the host sleeps. */
-    sleep(seconds: number): void;
-  }
+    sleep: (ms: number) => void (sleptMs += ms),
+  };
+}
 
-  function createScene(test: { after(fn: () => void): void }): Scene {
-    mock.timers.enable({ apis: ["setTimeout"] });
-    test.after(() => mock.timers.reset());
-    let uptime = 1000;
-    const kills: number[] = [];
-    const fence = createFence({ readUptimeSeconds: () => uptime, onDeadline: () => kills.push(uptime) });
-    return {
-      fence,
-      kills,
-      pass(seconds) {
-        for (let step = 0; step < seconds * 10; step++) {
-          uptime += 0.1;
-          mock.timers.tick(100);
-        }
-      },
-      sleep: (seconds) => void (uptime += seconds),
-    };
-  }
-
-  it("kills the guests once when it is reached, and not before", (test) => {
-    const { fence, kills, pass } = createScene(test);
-    fence.arm(1010);
-    pass(9.5);
-    assert.deepEqual(kills, []);
-    assert.equal(fence.isPast, false);
-    pass(20);
-    assert.equal(kills.length, 1);
-    assert.ok((kills[0] ?? 0) < 1010.4);
-    assert.equal(fence.isPast, true);
+describe("the lease of a node", () => {
+  it("freezes the guests that depend on it at its deadline, and not before", async () => {
+    const { fence, frozen, pass } = createScene();
+    fence.setNodeLease({ deadlineMs: 12_000, witnesses: [] });
+    await pass(11_999);
+    assert.deepEqual([frozen(), fence.hasEnded()], [[], false]);
+    await pass(1);
+    assert.deepEqual([frozen(), fence.hasEnded()], [["job"], true]);
   });
 
-  it("can be extended, and applies again after it was reached", (test) => {
-    const { fence, kills, pass } = createScene(test);
-    fence.arm(1005);
-    pass(4);
-    fence.arm(1015);
-    pass(8);
-    assert.deepEqual(kills, []);
-    pass(10);
-    assert.equal(kills.length, 1);
-    fence.arm(1030);
-    assert.equal(fence.isPast, false);
-    pass(15);
-    assert.equal(kills.length, 2);
+  it("can be shortened, and removed", async () => {
+    const { fence, frozen, pass } = createScene();
+    fence.setNodeLease({ deadlineMs: 1000, witnesses: [] });
+    fence.setNodeLease({ deadlineMs: undefined, witnesses: [] });
+    await pass(5000);
+    fence.setNodeLease({ deadlineMs: 60_000, witnesses: [] });
+    assert.deepEqual(frozen(), []);
+    fence.setNodeLease({ deadlineMs: 6000, witnesses: [] });
+    await pass(1000);
+    assert.deepEqual(frozen(), ["job"]);
   });
 
-  it("does nothing when it is disarmed", (test) => {
-    const { fence, kills, pass } = createScene(test);
-    fence.arm(1005);
-    fence.disarm();
-    pass(60);
-    assert.deepEqual(kills, []);
+  it("ends while the host sleeps, and a renewal that comes before the timer does not hide that", async () => {
+    const asleep = createScene();
+    asleep.fence.setNodeLease({ deadlineMs: 12_000, witnesses: [] });
+    asleep.sleep(3_600_000);
+    await asleep.pass(200);
+    assert.deepEqual(asleep.frozen(), ["job"]);
+
+    const renewed = createScene();
+    renewed.fence.setNodeLease({ deadlineMs: 12_000, witnesses: [] });
+    renewed.sleep(20_000);
+    renewed.fence.setNodeLease({ deadlineMs: 32_000, witnesses: [] });
+    assert.deepEqual(renewed.frozen(), ["job"]);
   });
 
-  it("includes the time while the host was asleep", (test) => {
-    const { fence, kills, pass, sleep } = createScene(test);
-    fence.arm(1600);
-    pass(1);
-    sleep(600);
-    pass(0.3);
-    assert.equal(kills.length, 1);
+  it("lasts without heartbeats while all witnesses answer, counted from the questions", async () => {
+    const { fence, frozen, pass, now } = createScene();
+    fence.setNodeLease({ deadlineMs: 12_000, witnesses: ["a", "b"] });
+    while (now() < 60_000) {
+      await pass(5000);
+      for (const witness of ["a", "b"]) fence.confirm(witness, now() - 1000);
+    }
+    await pass(10_999);
+    fence.confirm("a", now());
+    fence.confirm("stranger", now());
+    assert.deepEqual(frozen(), []);
+    await pass(1);
+    assert.deepEqual(frozen(), ["job"]);
   });
 
-  it("kills the guests immediately if it is already over", (test) => {
-    const { fence, kills } = createScene(test);
-    fence.arm(999);
-    assert.equal(kills.length, 1);
+  it("is not renewed by witnesses after it has ended, because the guests may have moved", async () => {
+    const { fence, frozen, pass, now } = createScene();
+    fence.setNodeLease({ deadlineMs: 1000, witnesses: ["a"] });
+    await pass(2000);
+    fence.confirm("a", now());
+    fence.thaw("job", now() + 1);
+    assert.deepEqual([frozen(), fence.hasEnded()], [["job"], true]);
+  });
+
+  it("thaws a guest only on the word of a store that was asked after the last gap", async () => {
+    const { fence, frozen, pass, now } = createScene();
+    fence.setNodeLease({ deadlineMs: 1000, witnesses: [] });
+    const beforeGapMs = now();
+    await pass(2000);
+    fence.setNodeLease({ deadlineMs: 14_000, witnesses: [] });
+    await pass(10);
+    fence.thaw("job", beforeGapMs);
+    assert.deepEqual([frozen(), fence.hasEnded()], [["job"], false]);
+    fence.thaw("job", now());
+    assert.deepEqual(frozen(), []);
+    await pass(12_000);
+    assert.deepEqual(frozen(), ["job"], "the next end freezes it again");
+  });
+});
+
+describe("a guest with a deadline of its own", () => {
+  it("ignores the lease of the node, and thaws with a later deadline or with none", async () => {
+    const { fence, frozen, pass, now } = createScene({ db: { deadlineMs: 5000 } });
+    fence.setNodeLease({ deadlineMs: 1000, witnesses: [] });
+    await pass(4999);
+    assert.deepEqual(frozen(), []);
+    await pass(1);
+    fence.setNodeLease({ deadlineMs: 60_000, witnesses: [] });
+    fence.thaw("db", now() + 1);
+    fence.setLease("db", { deadlineMs: now() });
+    assert.deepEqual(frozen(), ["db"]);
+    fence.setLease("db", { deadlineMs: now() + 2000 });
+    assert.deepEqual(frozen(), []);
+    await pass(2000);
+    assert.deepEqual(frozen(), ["db"]);
+    fence.setLease("db", "none");
+    assert.deepEqual(frozen(), []);
   });
 });

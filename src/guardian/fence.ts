@@ -1,55 +1,149 @@
 /**
- * The fencing deadline, in seconds of the host's uptime, which (unlike timers) also advances during suspension. At the
- * deadline, `onDeadline` is called once, even if the daemon is not running. Setting a new deadline restarts it.
+ * Holds the leases of a host's guests, and says when each must be frozen or may thaw. It needs no daemon. Simulated
+ * hosts use it too. `model/cluster/guest-lease.ts` explains why this is safe.
  *
- *   disarmed ─arm─► armed ─deadline─► past ─arm (later)─► armed
+ *   runs ──its lease ends──► frozen ──a later deadline of its own, or `thaw`──► runs
+ *
+ * Deadlines are in the host's uptime, which (unlike timers) also advances during suspension.
  */
+import type { Clock } from "#base/clock.ts";
+import { NOT_NEEDED } from "#base/waiting.ts";
+import {
+  type GuestFreeze,
+  type GuestLease,
+  isFrozen,
+  type NodeLease,
+  planWitnessDeadline,
+} from "#model/cluster/guest-lease.ts";
+
 export interface Fence {
-  /** Sets the deadline, earlier or later than before. */
-  arm(deadlineUptimeSeconds: number): void;
-  disarm(): void;
-  /** Guests that may run on other nodes must not be started now. */
-  readonly isPast: boolean;
+  /** @param onChange must freeze or thaw the guest before it returns */
+  add(instanceId: string, lease: GuestLease, onChange: (freeze: GuestFreeze) => void): void;
+  remove(instanceId: string): void;
+  /** A frozen guest thaws if it gets no lease, or a deadline that is still to come. */
+  setLease(instanceId: string, lease: GuestLease): void;
+  setNodeLease(lease: Pick<NodeLease, "deadlineMs" | "witnesses">): void;
+  /** A witness has answered the question that was sent at this time. */
+  confirm(witness: string, askedMs: number): void;
+  /**
+   * Thaws a guest that has the lease of its node, unless that has ended since the daemon asked the store.
+   * @param askedMs after this time, the store has said that the VM is still here
+   */
+  thaw(instanceId: string, askedMs: number): void;
+  /** While this is true, no guest with the lease of the node may start. */
+  hasEnded(): boolean;
 }
 
 export interface FenceOptions {
-  readonly readUptimeSeconds: () => number;
-  readonly onDeadline: () => void;
+  readonly clock: Clock;
+  readonly readUptimeMs: () => number;
+  /** The uptime is read at least this often, because timers stop while the host is suspended. */
+  readonly pollMs: number;
 }
 
-// Timers stop while the host is suspended, so the uptime is checked often.
-const POLL_MS = 200;
+interface Held {
+  lease: GuestLease;
+  freeze?: GuestFreeze;
+  readonly onChange: (freeze: GuestFreeze) => void;
+}
 
-export function createFence(options: FenceOptions): Fence {
-  let deadline: number | undefined;
-  let isPast = false;
-  let timer: NodeJS.Timeout | undefined;
+export function createFence({ clock, readUptimeMs, pollMs }: FenceOptions): Fence {
+  const guests = new Map<string, Held>();
+  let storeDeadlineMs = Infinity;
+  let witnessDeadlines = new Map<string, number>();
+  /** The node has had its lease without a gap since then. Undefined: the lease has ended. */
+  let heldSinceMs: number | undefined = -Infinity;
+  let timer: { readonly dueMs: number; readonly cancel: AbortController } | undefined;
 
+  function deadlineOf(lease: GuestLease): number {
+    if (lease !== "node") return lease === "none" ? Infinity : lease.deadlineMs;
+    if (heldSinceMs === undefined) return -Infinity;
+    return witnessDeadlines.size === 0
+      ? storeDeadlineMs
+      : Math.max(storeDeadlineMs, Math.min(...witnessDeadlines.values()));
+  }
+
+  function report(guest: Held, freeze: Omit<GuestFreeze, "awaitsDaemon">): void {
+    guest.freeze = { ...freeze, awaitsDaemon: guest.lease === "node" };
+    guest.onChange(guest.freeze);
+  }
+
+  function thaw(guest: Held): void {
+    if (guest.freeze !== undefined && isFrozen(guest.freeze))
+      report(guest, { ...guest.freeze, endTimeMs: clock.now() });
+  }
+
+  /** Call this before each renewal too. If the timer is late, a renewal must not hide that the lease has ended. */
   function check(): void {
-    clearTimeout(timer);
-    if (deadline === undefined || isPast) return;
-    const leftMs = (deadline - options.readUptimeSeconds()) * 1000;
-    if (leftMs <= 0) {
-      isPast = true;
-      options.onDeadline();
-    } else {
-      timer = setTimeout(check, Math.min(leftMs, POLL_MS));
+    const nowMs = readUptimeMs();
+    if (deadlineOf("node") <= nowMs) heldSinceMs = undefined;
+    let nextMs = Infinity;
+    for (const guest of guests.values()) {
+      if (isFrozen(guest.freeze)) continue;
+      const deadlineMs = deadlineOf(guest.lease);
+      if (deadlineMs <= nowMs) report(guest, { startTimeMs: clock.now() });
+      else nextMs = Math.min(nextMs, deadlineMs);
     }
+    checkAt(nextMs === Infinity ? nextMs : Math.min(nextMs, nowMs + pollMs), nowMs);
+  }
+
+  /** One timer serves all later deadlines, because each heartbeat moves them. */
+  function checkAt(dueMs: number, nowMs: number): void {
+    if (timer !== undefined && timer.dueMs <= dueMs && dueMs !== Infinity) return;
+    timer?.cancel.abort(NOT_NEEDED);
+    timer = undefined;
+    if (dueMs === Infinity) return;
+    const own = { dueMs, cancel: new AbortController() };
+    timer = own;
+    function onDue(): void {
+      if (timer === own) timer = undefined;
+      check();
+    }
+    clock.delay(Math.max(1, dueMs - nowMs), own.cancel.signal).then(onDue, () => undefined);
   }
 
   return {
-    arm(deadlineUptimeSeconds) {
-      deadline = deadlineUptimeSeconds;
-      isPast = false;
+    add(instanceId, lease, onChange) {
+      guests.set(instanceId, { lease, onChange });
       check();
     },
-    disarm() {
-      clearTimeout(timer);
-      deadline = undefined;
-      isPast = false;
+    remove(instanceId) {
+      guests.delete(instanceId);
+      check();
     },
-    get isPast() {
-      return isPast;
+    setLease(instanceId, lease) {
+      const guest = guests.get(instanceId);
+      if (guest === undefined) return;
+      guest.lease = lease;
+      const { freeze } = guest;
+      if (lease !== "node" && deadlineOf(lease) > readUptimeMs()) thaw(guest);
+      else if (freeze !== undefined && isFrozen(freeze) && freeze.awaitsDaemon !== (lease === "node"))
+        report(guest, freeze);
+      check();
+    },
+    setNodeLease({ deadlineMs = Infinity, witnesses }) {
+      check();
+      storeDeadlineMs = deadlineMs;
+      witnessDeadlines = new Map(witnesses.map((each) => [each, witnessDeadlines.get(each) ?? -Infinity]));
+      const nowMs = readUptimeMs();
+      if (deadlineMs > nowMs) heldSinceMs ??= nowMs;
+      check();
+    },
+    confirm(witness, askedMs) {
+      const knownMs = witnessDeadlines.get(witness);
+      if (knownMs === undefined) return;
+      check();
+      witnessDeadlines.set(witness, Math.max(knownMs, planWitnessDeadline(askedMs)));
+    },
+    thaw(instanceId, askedMs) {
+      check();
+      const guest = guests.get(instanceId);
+      if (guest?.lease === "node" && heldSinceMs !== undefined && heldSinceMs < askedMs) thaw(guest);
+      check();
+    },
+    hasEnded() {
+      check();
+      return heldSinceMs === undefined;
     },
   };
 }

@@ -5,6 +5,7 @@
 import { connect, type Socket } from "node:net";
 import type { Readable } from "node:stream";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import type { GuestLease, NodeLease } from "#model/cluster/guest-lease.ts";
 import { isAlive } from "#process/identity.ts";
 import { readLines } from "#process/line-splitter.ts";
 import {
@@ -41,8 +42,14 @@ export interface GuardianClient {
   acknowledge(instanceId: string): Promise<void>;
   /** Returns the secrets with which a guest was started. A guest that has ended has none. */
   readSecrets(instanceId: string): Promise<SecretValues>;
-  /** @param deadlineUptimeSeconds in seconds of the host's uptime; undefined removes the deadline */
-  fence(deadlineUptimeSeconds: number | undefined): Promise<void>;
+  /** Resolves with the witnesses that do not answer. */
+  setNodeLease(lease: NodeLease): Promise<readonly string[]>;
+  endFenced(): Promise<void>;
+  /** These two work like those of `Fence`. False: the guardian is of release 0.1.0. */
+  setLease(instanceId: string, lease: GuestLease): Promise<boolean>;
+  thaw(instanceId: string, askedUptimeMs: number): Promise<void>;
+  /** Returns for how long the guardian of another node has had no answer from this one. */
+  readSilenceMs(nodeId: string): Promise<number>;
   /**
    * Opens a stream to one of the guest's channels and closes the previous one. @throws BlixardError
    * GUEST_CHANNEL_UNAVAILABLE
@@ -76,6 +83,8 @@ export interface GuardianClientOptions {
   readonly state: GuardianState;
   readonly onExited: (guest: GuestReport) => void;
   readonly onStderr?: ((guest: GuestReport) => void) | undefined;
+  /** The guest was frozen or thawed. */
+  readonly onFreeze?: ((guest: GuestReport) => void) | undefined;
   /** Timeout of one request. Default 10 s. */
   readonly requestTimeoutMs?: number;
 }
@@ -106,7 +115,22 @@ export async function connectGuardian(options: GuardianClientOptions): Promise<G
     limit: (instanceId, limits) => request({ op: "limit", instanceId, limits }),
     acknowledge: (instanceId) => request({ op: "acknowledge", instanceId }),
     readSecrets: async (instanceId) => decodeSecrets(await request({ op: "read-secrets", instanceId })),
-    fence: (deadline) => request({ op: "fence", deadlineUptimeSeconds: deadline ?? null }),
+    async setNodeLease(lease) {
+      if (hello.freezesGuests === true) return request({ op: "set-node-lease", lease });
+      const { deadlineMs } = lease;
+      await request({ op: "fence", deadlineUptimeSeconds: deadlineMs === undefined ? null : deadlineMs / 1000 });
+      return [];
+    },
+    // A guardian of release 0.1.0 ends them when the lease ends.
+    endFenced: async () => (hello.freezesGuests === true ? request({ op: "end-fenced" }) : undefined),
+    async setLease(instanceId, lease) {
+      if (hello.freezesGuests === true) await request({ op: "set-lease", instanceId, lease });
+      return hello.freezesGuests === true;
+    },
+    thaw: (instanceId, askedUptimeMs) => request({ op: "thaw", instanceId, askedUptimeMs }),
+    // A guardian of release 0.1.0 has never answered anybody.
+    readSilenceMs: async (nodeId) =>
+      hello.freezesGuests === true ? request({ op: "read-silence", nodeId }) : Infinity,
     async openChannel(instanceId, channel) {
       return (await openStream(options, { op: "open-channel", instanceId, channel })).socket;
     },
@@ -143,6 +167,7 @@ function createRequests(socket: Socket, options: GuardianClientOptions) {
       if (guest === undefined) waiting.get(id)?.resolve(reply);
       else if (event === "exited") options.onExited(guest);
       else if (event === "stderr") options.onStderr?.(guest);
+      else if (event === "freeze") options.onFreeze?.(guest);
     } catch (error) {
       // A guardian never sends this, so the connection is closed.
       socket.destroy(toBlixardError(error));

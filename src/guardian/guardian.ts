@@ -1,22 +1,23 @@
 /**
- * The guardian is the parent process of all guests of a node. Guests therefore outlive the daemon, but not the node's
- * lease.
+ * The guardian is the parent process of all guests of a node. Guests therefore outlive the daemon, but do not run
+ * beyond their lease.
  *
  * There is one small process per data directory. The daemon starts it in a separate session, or a service manager runs
  * it; its state file tells where it is. It starts QEMU in a control group, holds the connections to consoles, monitors
- * and agents, writes the limited serial logs, reports exits until they are acknowledged, and kills guests that may run
- * elsewhere at the fencing deadline. It decides nothing else, imports only Node.js modules, and must not crash, because
- * its guests end with it.
+ * and agents, writes the limited serial logs, reports exits until they are acknowledged, renews the node's lease
+ * with other guardians, and freezes guests whose lease has ended. It decides nothing else,
+ * imports only Node.js modules, and must not crash, because its guests end with it.
  *
  *   lock → sweep orphans → load records → listen → serve ⟶ end
  *
  * It exits when a daemon requests this and no guests run, by itself after `idleTimeoutMs` without guests and clients
  * (but not as a service), and on SIGTERM, which also ends its guests, because it means a shutdown or an explicit
- * request. As a service, it first asks them to shut down.
+ * request. As a service, it first asks them to shut down. Only SIGTERM ends it while other guardians ask it for leases.
  */
 import { mkdir, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
+import { isFrozen } from "#model/cluster/guest-lease.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import { acquireLock } from "#process/lock-file.ts";
 import { readOrEmpty } from "#process/read-file.ts";
@@ -33,6 +34,7 @@ import { createTasks } from "#base/tasks.ts";
 import { createSerialHubs } from "./serial-hub.ts";
 import { startGuardianServer } from "./server.ts";
 import { removeGuardianState, writeGuardianState } from "./state-file.ts";
+import { createWitness, createWitnessCaller } from "./witness.ts";
 
 export interface GuardianOptions {
   /** Directory for records, lock, state file and log. Must survive reboots. */
@@ -60,6 +62,7 @@ export interface Guardian {
 
 // QEMU reacts to SIGTERM at once and flushes its disks.
 const STOP_GRACE_MS = 5_000;
+const UPTIME_POLL_MS = 200;
 
 /** @throws BlixardError DATA_DIRECTORY_LOCKED if another guardian uses this folder; DATA_DIRECTORY_COPIED */
 export async function startGuardian(options: GuardianOptions): Promise<Guardian> {
@@ -84,8 +87,12 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
 
   const { promise: ended, resolve: resolveEnded } = Promise.withResolvers<void>();
   const shared = { ...options, tasks, log, ...createSerialHubs() };
+  const readUptimeMs = (): number => readUptimeSeconds() * 1000;
+  const fence = createFence({ clock: options.clock, readUptimeMs, pollMs: UPTIME_POLL_MS });
+  const witness = createWitness({ readUptimeMs, log });
   const guests = createGuests({
     ...shared,
+    fence,
     groups,
     records,
     onExited: (guest) => {
@@ -94,19 +101,22 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
       watchIdleness();
     },
     onStderr: (guest) => server.broadcast({ event: "stderr", guest }),
+    onFreeze(guest) {
+      log(isFrozen(guest.freeze) ? "guest frozen" : "guest thawed", { vmId: guest.vmId, instanceId: guest.instanceId });
+      server.broadcast({ event: "freeze", guest });
+    },
   });
-  const fence = createFence({
-    readUptimeSeconds,
-    onDeadline: () => log("fencing deadline: guests killed", { count: guests.endFenced() }),
-  });
+  const caller = createWitnessCaller({ readUptimeMs, log, fence, isWanted: guests.needLease });
   const server = await startGuardianServer({
     ...shared,
     guests,
     fence,
+    witness,
+    caller,
     onClientsChanged: watchIdleness,
     onShutdown: (force) => {
       // As a service, only the service manager stops it.
-      if (force || options.idleTimeoutMs !== undefined) stop("asked to");
+      if (force || (options.idleTimeoutMs !== undefined && !witness.isNeeded())) stop("asked to");
     },
   });
   await writeGuardianState(stateDir, { identity, socketPath });
@@ -120,7 +130,7 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
     clearTimeout(idleTimer);
     if (options.idleTimeoutMs === undefined || isStopping) return;
     if (guests.runningCount > 0 || server.clientCount > 0) return;
-    idleTimer = setTimeout(() => stop("nothing to do"), options.idleTimeoutMs);
+    idleTimer = setTimeout(() => (witness.isNeeded() ? watchIdleness() : stop("nothing to do")), options.idleTimeoutMs);
   }
 
   function stop(why: string): void {
@@ -133,7 +143,8 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
   async function end(): Promise<void> {
     clearTimeout(idleTimer);
     await guests.endAll("guardian_stopped", { powerOffMs: options.powerOffMs, graceMs: STOP_GRACE_MS });
-    fence.disarm();
+    caller.close();
+    witness.close();
     await removeGuardianState(stateDir);
     await server.close();
     await lock.release();

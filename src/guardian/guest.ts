@@ -8,7 +8,7 @@ import type { Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
 import { SecretMask } from "#model/secret/secret-mask.ts";
 import { isAlive, type ProcessIdentity } from "#process/identity.ts";
-import { endProcess } from "#process/kill-ladder.ts";
+import { endProcess, signalProcess } from "#process/kill-ladder.ts";
 import { makePipe } from "#process/make-pipe.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import { type ConsoleOutput, openConsoleOutput } from "./console-output.ts";
@@ -29,7 +29,9 @@ export interface Guest {
   readonly drained: Promise<void>;
   channel(name: string): GuestChannel | undefined;
   stderrTail(): string;
-  /** Ends the guest. The first reason is reported. */
+  /** Stops or continues the whole process, so no request to the hypervisor can undo it. */
+  setFrozen(isFrozen: boolean): void;
+  /** Ends the guest. The first reason is reported. A frozen guest is killed without a thaw. */
   end(reason: ExitReason, timeouts: StopTimeouts): void;
 }
 
@@ -123,10 +125,17 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
   const tailOf = (channel: GuestChannel): string => (mask ? maskChannelTail(channel.tail(), mask) : channel.tail());
   const serial = hub.attachGuest(command.instanceId, masked, child.stdin);
   let reason: ExitReason = "";
+  let isFrozen = false;
 
-  function end(why: ExitReason, { powerOffMs = 0, graceMs }: StopTimeouts): void {
+  function setFrozen(next: boolean): void {
+    isFrozen = next;
+    signalProcess(child.identity, next ? "SIGSTOP" : "SIGCONT");
+  }
+
+  function end(why: ExitReason, timeouts: StopTimeouts): void {
     if (!isAlive(child.identity)) return;
-    if (reason === "") reason = why;
+    if (reason === "") reason = isFrozen && why === "forced" ? "fenced" : why;
+    const { powerOffMs = 0, graceMs }: StopTimeouts = isFrozen ? { graceMs: 0 } : timeouts;
     options.tasks.run({ name: "hypervisor", vmId: command.vmId, warning: "could not end a guest" }, async () => {
       await powerOff(powerOffMs);
       await endProcess(child.identity, { graceMs, exited: child.ended });
@@ -168,6 +177,7 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
     drained: serial.drained,
     channel: (name) => channels.get(name),
     stderrTail: child.stderrTail,
+    setFrozen,
     end,
   };
 }

@@ -7,7 +7,9 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
+import { type GuestFreeze, type GuestLease, isFrozen } from "#model/cluster/guest-lease.ts";
 import type { ControlGroups } from "./control-groups.ts";
+import type { Fence } from "./fence.ts";
 import { type Guest, startGuest, type StartGuestOptions, type StopTimeouts } from "./guest.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import { type GuestRecord, removeRecord, writeRecord } from "./guest-records.ts";
@@ -25,8 +27,10 @@ export interface Guests {
   spawn(command: GuestCommand): Promise<GuestReport>;
   end(instanceId: string, reason: ExitReason, graceMs: number): void;
   limit(instanceId: string, limits: GroupLimits): Promise<void>;
-  /** Kills all guests that may start on other nodes. Returns their number. */
-  endFenced(): number;
+  /** Kills all guests that may start on other nodes. */
+  endFenced(): void;
+  /** Says whether a guest has started with the lease of the node. One that has ended counts, because it may restart. */
+  needLease(): boolean;
   /** Ends all guests and waits for their exit. Starts no others from then on. */
   endAll(reason: ExitReason, timeouts: StopTimeouts): Promise<void>;
   acknowledge(instanceId: string): Promise<void>;
@@ -44,11 +48,16 @@ export interface GuestsOptions extends Pick<StartGuestOptions, "stateDir" | "tas
   readonly readUptimeSeconds: () => number;
   readonly onExited: (report: GuestReport) => void;
   readonly onStderr: (report: GuestReport) => void;
+  readonly fence: Pick<Fence, "add" | "remove">;
+  /** The guest was frozen or thawed. */
+  readonly onFreeze: (report: GuestReport) => void;
 }
 
 interface Entry {
   record: GuestRecord;
   readonly fenced: boolean;
+  readonly firstLease: GuestLease;
+  freeze?: GuestFreeze;
   /** They are not part of the record, which is written to the disk. */
   secrets?: EncodedSecrets | undefined;
   guest?: Guest | undefined;
@@ -63,23 +72,30 @@ const RECORD_RETRY_MS = 5_000;
 const MAXIMUM_GUESTS = 4_096;
 
 export function createGuests(options: GuestsOptions): Guests {
-  const { stateDir, bootId, groups, clock, tasks, log } = options;
+  const { stateDir, bootId, groups, fence, clock, tasks, log } = options;
   const entries = new Map<string, Entry>();
   let isEnding = false;
-  for (const record of options.records) entries.set(record.instanceId, { record, fenced: false });
+  for (const record of options.records) entries.set(record.instanceId, { record, fenced: false, firstLease: "none" });
 
   async function start(command: GuestCommand, entry: Entry): Promise<void> {
     const lease = new DisposableStack();
     const release = (): void => lease.dispose();
+    fence.add(command.instanceId, entry.firstLease, (freeze) => {
+      entry.freeze = freeze;
+      entry.guest?.setFrozen(isFrozen(freeze));
+      options.onFreeze(toReport(entry));
+    });
     try {
       await writeRecord(stateDir, entry.record);
       const hub = await options.lendHub(command, lease);
       const group = command.limits && (await groups.create(command, command.limits));
       const onStderr = (): void => options.onStderr(toReport(entry));
       entry.guest = await startGuest({ ...options, command, group, hub, onStderr });
+      if (isFrozen(entry.freeze)) entry.guest.setFrozen(true);
       entry.guest.drained.then(release, release);
     } catch (error) {
       release();
+      fence.remove(command.instanceId);
       entries.delete(command.instanceId);
       await groups.remove(command);
       await succeeds(removeRecord(stateDir, command.instanceId));
@@ -93,6 +109,7 @@ export function createGuests(options: GuestsOptions): Guests {
 
   async function watch(entry: Entry, guest: Guest): Promise<void> {
     const exit = await guest.exited;
+    fence.remove(entry.record.instanceId);
     await groups.remove(entry.record);
     entry.guest = undefined;
     entry.secrets = undefined;
@@ -118,7 +135,7 @@ export function createGuests(options: GuestsOptions): Guests {
     groupSupport: options.groups.support,
     list: () => [...entries.values()].map(toReport),
     async spawn(command) {
-      const { vmId, instanceId, metadata, fenced, secrets } = command;
+      const { vmId, instanceId, metadata, fenced, lease: firstLease = "none", secrets } = command;
       let entry = entries.get(instanceId);
       if (entry === undefined) {
         if (isEnding) throw new BlixardError("GUARDIAN_UNAVAILABLE", "the guardian is stopping");
@@ -126,7 +143,8 @@ export function createGuests(options: GuestsOptions): Guests {
         // The guardian runs for a long time, so it must use the current wall clock, like the daemons.
         const startTimeMs = Date.now();
         const startUptimeSeconds = options.readUptimeSeconds();
-        entry = { record: { vmId, instanceId, metadata, bootId, startTimeMs, startUptimeSeconds }, fenced, secrets };
+        const record = { vmId, instanceId, metadata, bootId, startTimeMs, startUptimeSeconds };
+        entry = { record, fenced, firstLease, secrets };
         entries.set(instanceId, entry);
         entry.starting = start(command, entry);
       }
@@ -139,10 +157,9 @@ export function createGuests(options: GuestsOptions): Guests {
     },
     limit: async (instanceId, limits) => entries.get(instanceId)?.guest?.group?.setLimits(limits),
     endFenced() {
-      const fenced = running().filter((entry) => entry.fenced);
-      for (const entry of fenced) endEntry(entry, "fenced", { graceMs: 0 });
-      return fenced.length;
+      for (const entry of running()) if (entry.fenced) endEntry(entry, "fenced", { graceMs: 0 });
     },
+    needLease: () => entries.values().some(({ firstLease }) => firstLease !== "none"),
     async endAll(reason, timeouts) {
       isEnding = true;
       const all = running();
@@ -174,8 +191,9 @@ function endEntry(entry: Entry, reason: ExitReason, timeouts: StopTimeouts): voi
   else entry.guest.end(reason, timeouts);
 }
 
-function toReport({ record, guest }: Entry): GuestReport {
+function toReport({ record, guest, freeze }: Entry): GuestReport {
   const { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, exit } = record;
   const stderrTail = guest?.stderrTail() || undefined;
-  return { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, identity: guest?.identity, exit, stderrTail };
+  const { identity } = guest ?? {};
+  return { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, identity, exit, stderrTail, freeze };
 }

@@ -1,8 +1,9 @@
 /** Checks and limits every field of a request to the guardian. */
 import { BlixardError } from "#base/errors.ts";
+import type { GuestLease, NodeLease } from "#model/cluster/guest-lease.ts";
 import type { Jail } from "#process/spawn.ts";
 import { isObject, type JsonObject, matchObject } from "./json-object.ts";
-import { exitReasons, type GroupLimits, type GuardianRequest, type GuestCommand, type PowerOff } from "./protocol.ts";
+import { exitReasons, type GroupLimits, type CurrentRequest, type GuestCommand, type PowerOff } from "./protocol.ts";
 
 const ID = /^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/;
 const CHANNEL_NAME = /^[a-z][a-z0-9.-]{0,63}$/;
@@ -10,10 +11,11 @@ const MAXIMUM_ARGUMENTS = 512;
 const MAXIMUM_CHANNELS = 8;
 const MAXIMUM_RECORDS = 8_192;
 const MAXIMUM_FILES = 16;
+const MAXIMUM_WITNESSES = 64;
 const MAXIMUM_METADATA_BYTES = 32 * 1024;
 
 /** Parses a request and its ID. @throws BlixardError INVALID_ARGUMENT, UNIMPLEMENTED */
-export function parseRequest(line: string): { readonly id: number; readonly request: GuardianRequest } {
+export function parseRequest(line: string): { readonly id: number; readonly request: CurrentRequest } {
   const value = asObject(matchObject(line), "a request");
   const id = value["id"];
   if (typeof id !== "number" || !Number.isSafeInteger(id)) throw invalid("a request has no id");
@@ -26,11 +28,12 @@ export function parseRequestId(line: string): number {
   return typeof id === "number" && Number.isSafeInteger(id) ? id : 0;
 }
 
-function parseOperation(value: JsonObject): GuardianRequest {
+function parseOperation(value: JsonObject): CurrentRequest {
   switch (value["op"]) {
     case "hello":
       return { op: "hello", protocol: asNumber(value["protocol"], "protocol") };
     case "list":
+    case "end-fenced":
     case "take-lost-bytes":
       return { op: value["op"] };
     case "spawn":
@@ -49,10 +52,22 @@ function parseOperation(value: JsonObject): GuardianRequest {
       return { op: "acknowledge", instanceId: asId(value["instanceId"], "instanceId") };
     case "read-secrets":
       return { op: "read-secrets", instanceId: asId(value["instanceId"], "instanceId") };
-    case "fence": {
-      const deadline = value["deadlineUptimeSeconds"];
-      return { op: "fence", deadlineUptimeSeconds: deadline === null ? null : asNumber(deadline, "deadline") };
-    }
+    case "set-node-lease":
+      return { op: "set-node-lease", lease: parseNodeLease(asObject(value["lease"], "lease")) };
+    case "set-lease":
+      return {
+        op: "set-lease",
+        instanceId: asId(value["instanceId"], "instanceId"),
+        lease: parseLease(value["lease"]),
+      };
+    case "thaw":
+      return {
+        op: "thaw",
+        instanceId: asId(value["instanceId"], "instanceId"),
+        askedUptimeMs: asNumber(value["askedUptimeMs"], "askedUptimeMs"),
+      };
+    case "read-silence":
+      return { op: "read-silence", nodeId: asText(value["nodeId"], "nodeId") };
     case "write-records":
       return {
         op: "write-records",
@@ -96,9 +111,25 @@ function parseGuestCommand(value: JsonObject): GuestCommand {
     powerOff: value["powerOff"] === undefined ? undefined : parsePowerOff(asObject(value["powerOff"], "powerOff")),
     files: asList(value["files"], "files", MAXIMUM_FILES).map((path) => asAbsolutePath(path, "files")),
     fenced: value["fenced"] === true,
+    ...(value["lease"] !== undefined && { lease: parseLease(value["lease"]) }),
     limits: value["limits"] === undefined ? undefined : parseLimits(value["limits"]),
     ...(value["secrets"] !== undefined && { secrets: parseSecrets(asObject(value["secrets"], "secrets")) }),
     metadata,
+  };
+}
+
+function parseLease(lease: unknown): GuestLease {
+  if (lease === "none" || lease === "node") return lease;
+  return { deadlineMs: asNumber(asObject(lease, "lease")["deadlineMs"], "lease.deadlineMs") };
+}
+
+function parseNodeLease(value: JsonObject): NodeLease {
+  const bind = value["bind"] === undefined ? undefined : asObject(value["bind"], "bind");
+  return {
+    nodeId: asText(value["nodeId"], "nodeId"),
+    deadlineMs: value["deadlineMs"] === undefined ? undefined : asNumber(value["deadlineMs"], "deadlineMs"),
+    witnesses: asList(value["witnesses"], "witnesses", MAXIMUM_WITNESSES).map((each) => asText(each, "witnesses")),
+    bind: bind && { host: asText(bind["host"], "bind.host"), port: asNumber(bind["port"], "bind.port") },
   };
 }
 

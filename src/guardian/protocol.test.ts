@@ -34,13 +34,22 @@ describe("a request to the guardian", () => {
       [{ id: 1, op: "spawn", guest: { ...guest, argv: ["relative"] } }, "INVALID_ARGUMENT"],
       [{ id: 1, op: "spawn", guest: { ...guest, argv: [] } }, "INVALID_ARGUMENT"],
       [{ id: 1, op: "spawn", guest: { ...guest, metadata: "x".repeat(40_000) } }, "INVALID_ARGUMENT"],
-      [{ id: 1, op: "fence", deadlineUptimeSeconds: -1 }, "INVALID_ARGUMENT"],
+      [{ id: 1, op: "set-lease", instanceId: "a", lease: { deadlineMs: -1 } }, "INVALID_ARGUMENT"],
     ];
     for (const [value, code] of wrong) assert.throws(() => parseRequest(JSON.stringify(value)), { code });
   });
 
   it("only fails with known error codes", () => {
-    const operation = fc.constantFrom("hello", "list", "spawn", "kill", "fence", "open-serial", "open-channel", "x");
+    const operation = fc.constantFrom(
+      "hello",
+      "list",
+      "spawn",
+      "kill",
+      "set-node-lease",
+      "open-serial",
+      "open-channel",
+      "x",
+    );
     const request = fc.record({ id: fc.integer(), op: operation, guest: fc.object(), instanceId: fc.anything() });
     fc.assert(
       fc.property(

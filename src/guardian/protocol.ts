@@ -14,6 +14,7 @@ import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import type { Jail } from "#process/spawn.ts";
 import { matchObject } from "./json-object.ts";
+import type { GuestFreeze, GuestLease, NodeLease } from "#model/cluster/guest-lease.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 
 export const PROTOCOL_VERSION = 2;
@@ -57,8 +58,10 @@ export interface GuestCommand {
   readonly powerOff?: PowerOff | undefined;
   /** Absolute paths of files to open for reading. The guest itself may have no access to them. */
   readonly files: readonly string[];
-  /** The VM may start on another node if this one is lost, so the guest is killed at the fencing deadline. */
+  /** The VM may start on another node. A guardian of release 0.1.0 kills the guest when the node's lease ends. */
   readonly fenced: boolean;
+  /** Later guardians freeze the guest when this ends. Default: none. */
+  readonly lease?: GuestLease | undefined;
   /** Undefined: the guest gets no control group. */
   readonly limits?: GroupLimits | undefined;
   /** The guardian hides them in the guest's output, and keeps them in its memory for the next daemon. */
@@ -98,6 +101,9 @@ export interface GroupLimits {
   readonly reservedMemoryBytes: number;
 }
 
+/** A guardian of this release accepts these. */
+export type CurrentRequest = Exclude<GuardianRequest, { readonly op: "fence" }>;
+
 export type GuardianRequest =
   | { readonly op: "hello"; readonly protocol: number }
   | { readonly op: "list" }
@@ -107,8 +113,13 @@ export type GuardianRequest =
   | { readonly op: "limit"; readonly instanceId: string; readonly limits: GroupLimits }
   | { readonly op: "acknowledge"; readonly instanceId: string }
   | { readonly op: "read-secrets"; readonly instanceId: string }
-  /** Seconds of the host's uptime. Null removes the deadline. */
+  /** Only a guardian of release 0.1.0 knows it. Null removes the deadline. */
   | { readonly op: "fence"; readonly deadlineUptimeSeconds: number | null }
+  | { readonly op: "set-node-lease"; readonly lease: NodeLease }
+  | { readonly op: "set-lease"; readonly instanceId: string; readonly lease: GuestLease }
+  | { readonly op: "thaw"; readonly instanceId: string; readonly askedUptimeMs: number }
+  | { readonly op: "end-fenced" }
+  | { readonly op: "read-silence"; readonly nodeId: string }
   | ({ readonly op: "write-records" } & LogRecords)
   | { readonly op: "open-channel"; readonly instanceId: string; readonly channel: string }
   /** Follows the log. With `instanceId`, it is a console: it gets plain output, accepts input, and ends with the instance. */
@@ -167,6 +178,7 @@ export interface GuestReport {
   readonly exit: GuestExit | undefined;
   /** Holds at most the last 4 KiB that a running guest has written to stderr. */
   readonly stderrTail?: string | undefined;
+  readonly freeze?: GuestFreeze | undefined;
 }
 
 export interface HelloReply {
@@ -177,6 +189,8 @@ export interface HelloReply {
   readonly groups: GroupSupport;
   /** The guardian's sandbox lets guests use /dev/vhost-net. */
   readonly opensVhostNet: boolean;
+  /** Absent: it is of release 0.1.0, and knows only the request `fence`. */
+  readonly freezesGuests?: boolean;
 }
 
 /** A reply has the ID of its request. An event has a guest. */
@@ -184,7 +198,7 @@ export interface GuardianMessage {
   readonly id?: number;
   readonly result?: unknown;
   readonly error?: { readonly code: string; readonly message: string; readonly hint?: string | undefined };
-  readonly event?: "exited" | "stderr";
+  readonly event?: "exited" | "stderr" | "freeze";
   readonly guest?: GuestReport;
 }
 

@@ -15,12 +15,13 @@ import { parseRequest, parseRequestId } from "./parse-request.ts";
 import {
   encodeLine,
   type GuardianMessage,
-  type GuardianRequest,
+  type CurrentRequest,
   type HelloReply,
   MAXIMUM_LINE_BYTES,
   PROTOCOL_VERSION,
 } from "./protocol.ts";
 import type { SerialHubs } from "./serial-hub.ts";
+import type { Witness, WitnessCaller } from "./witness.ts";
 
 export interface GuardianServer {
   readonly clientCount: number;
@@ -33,6 +34,8 @@ export interface GuardianServerOptions extends SerialHubs, Pick<GuestsOptions, "
   readonly identity: ProcessIdentity;
   readonly guests: Guests;
   readonly fence: Fence;
+  readonly witness: Witness;
+  readonly caller: WitnessCaller;
   readonly onClientsChanged: () => void;
   readonly onShutdown: (force: boolean) => void;
 }
@@ -141,7 +144,7 @@ function serveClient(client: Client, options: GuardianServerOptions): void {
     }
   }
 
-  function openChannel(id: number, request: GuardianRequest & { op: "open-channel" }): void {
+  function openChannel(id: number, request: CurrentRequest & { op: "open-channel" }): void {
     const channel = options.guests.channel(request.instanceId, request.channel);
     if (channel === undefined)
       throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", `the guest has no ${request.channel} or has ended`);
@@ -150,7 +153,7 @@ function serveClient(client: Client, options: GuardianServerOptions): void {
   }
 
   /** The result is the offset from which frames continue. */
-  async function openSerial(id: number, request: GuardianRequest & { op: "open-serial" }): Promise<void> {
+  async function openSerial(id: number, request: CurrentRequest & { op: "open-serial" }): Promise<void> {
     using opening = new DisposableStack();
     const hub = await options.lendHub(request, opening);
     if (socket.destroyed) return;
@@ -167,8 +170,8 @@ function serveClient(client: Client, options: GuardianServerOptions): void {
   }
 }
 
-async function perform(request: Exclude<GuardianRequest, { op: `open-${string}` }>, options: GuardianServerOptions) {
-  const { guests, fence, identity } = options;
+async function perform(request: Exclude<CurrentRequest, { op: `open-${string}` }>, options: GuardianServerOptions) {
+  const { guests, fence, witness, caller, identity } = options;
   switch (request.op) {
     case "hello":
       return {
@@ -177,17 +180,22 @@ async function perform(request: Exclude<GuardianRequest, { op: `open-${string}` 
         networkNamespace: readNetworkNamespace(),
         groups: guests.groupSupport,
         opensVhostNet: await succeeds(openFile("/dev/vhost-net", "r+").then((device) => device.close())),
+        freezesGuests: true,
       } satisfies HelloReply;
     case "list":
       return guests.list();
-    case "spawn":
-      if (request.guest.fenced && fence.isPast) {
+    case "spawn": {
+      if (request.guest.lease === "node" && fence.hasEnded()) {
         const message = "the node has lost contact with the cluster, and the VM may run on another node";
         throw new BlixardError("LEASE_LOST", message, {
           hint: "It starts when the node can reach the cluster again.",
         });
       }
-      return guests.spawn(request.guest);
+      const report = guests.spawn(request.guest);
+      // Without such a guest, the witnesses were not asked, and the last heartbeat may be old.
+      if (request.guest.lease === "node") caller.ask();
+      return report;
+    }
     case "kill":
       return guests.end(request.instanceId, request.reason, request.graceMs);
     case "limit":
@@ -202,10 +210,19 @@ async function perform(request: Exclude<GuardianRequest, { op: `open-${string}` 
     }
     case "take-lost-bytes":
       return options.takeLostBytes();
-    case "fence":
-      if (request.deadlineUptimeSeconds === null) fence.disarm();
-      else fence.arm(request.deadlineUptimeSeconds);
-      return options.log("fence", { deadlineUptimeSeconds: request.deadlineUptimeSeconds });
+    case "set-node-lease":
+      fence.setNodeLease(request.lease);
+      caller.follow(request.lease);
+      if (request.lease.bind !== undefined) witness.listen(request.lease.bind);
+      return caller.listSilent();
+    case "set-lease":
+      return fence.setLease(request.instanceId, request.lease);
+    case "thaw":
+      return fence.thaw(request.instanceId, request.askedUptimeMs);
+    case "end-fenced":
+      return guests.endFenced();
+    case "read-silence":
+      return witness.silenceMsOf(request.nodeId);
     case "shutdown":
       if (!request.force && guests.runningCount > 0) {
         throw new BlixardError("VM_STATE_CONFLICT", `${guests.runningCount} guests of this guardian are running`);

@@ -108,6 +108,11 @@ export function usageOfVm(
     .reduce((most, each) => combine(most, each, Math.max));
 }
 
+/** A lost member leaves its share to the one that replaces it, because a quota must not prevent a failover. */
+export function holdsQuota({ status }: Vm): boolean {
+  return status.state !== "lost" || status.reason !== "replaced";
+}
+
 /** Counts its snapshots and its saved memory. */
 export function keptBytesOfVm(vm: Vm): number {
   const { intent, status } = vm;

@@ -8,7 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import { formatSocketAddress } from "#base/url-parts.ts";
 import { hasVouched } from "#trust/agent-proof.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
-import type { ServerAddress } from "#trust/invitation.ts";
+import type { ServerAddress } from "#base/url-parts.ts";
 import { checkServer, clientTlsOptions, type ExpectedServer, type PresentedAgent } from "#trust/tls-options.ts";
 
 const NONCE_BYTES = 16;

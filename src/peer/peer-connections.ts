@@ -17,7 +17,7 @@ import { BlixardError } from "#base/errors.ts";
 import { expireTimeOf } from "#trust/certificate-renewer.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
-import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
+import { parseServerAddress, type ServerAddress } from "#base/url-parts.ts";
 import { clientTlsOptions, type PresentedAgent, UnconfirmedAgentError } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import type { TrustedConnections } from "#trust/trusted-connections.ts";

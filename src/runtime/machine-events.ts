@@ -1,4 +1,5 @@
 /** Events of one machine, for one consumer. Ends with `exited`. */
+import { type GuestFreeze, isFrozen } from "#model/cluster/guest-lease.ts";
 import type { MachineEvent } from "./runtime.ts";
 
 export interface MachineEvents {
@@ -40,4 +41,16 @@ export function createMachineEvents(): MachineEvents {
       wake?.();
     },
   };
+}
+
+/** Returns the events that lead from one report of the guardian to the next. Those between them may have been lost. */
+export function eventsOfFreeze(before: GuestFreeze | undefined, after: GuestFreeze | undefined): MachineEvent[] {
+  if (after === undefined) return [];
+  const { startTimeMs, endTimeMs } = after;
+  const isNew = before?.startTimeMs !== startTimeMs || (isFrozen(after) && !isFrozen(before));
+  const events: MachineEvent[] = [];
+  if (isNew && isFrozen(before)) events.push({ kind: "thawed", timeMs: startTimeMs });
+  if (isNew) events.push({ kind: "frozen", timeMs: startTimeMs });
+  if (endTimeMs !== undefined && (isNew || isFrozen(before))) events.push({ kind: "thawed", timeMs: endTimeMs });
+  return events;
 }

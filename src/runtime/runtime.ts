@@ -10,6 +10,7 @@
  */
 import type { Duplex } from "node:stream";
 import type { ClusterAddressBits } from "#model/cluster/address-width.ts";
+import type { GuestFreeze, GuestLease, NodeLease } from "#model/cluster/guest-lease.ts";
 import type { Processor } from "#model/cluster/processor.ts";
 import type { ImageFileRole, MaterializedImage, SavedGuest, SavedMachine } from "#model/image/image.ts";
 import type { TraceContext } from "#base/trace-context.ts";
@@ -18,7 +19,15 @@ import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { SnapshotChange, VmSnapshot } from "#disks/rules/vm-snapshot.ts";
 import type { DiskDifference } from "#model/vm/vm-placement.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
-import type { Accelerator, DiskSetReport, KeptVm, ReadinessSource, RuntimeDriver, VmSpec } from "#model/vm/vm.ts";
+import type {
+  Accelerator,
+  DiskSetReport,
+  KeptVm,
+  ReadinessSource,
+  RuntimeDriver,
+  VmOwner,
+  VmSpec,
+} from "#model/vm/vm.ts";
 import type { DiskBackups } from "./disk-backups.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import type { LogFiles } from "./log-files.ts";
@@ -52,6 +61,8 @@ export interface LaunchRequest extends ClusterAddressBits {
   /** New for every launch. Identifies this run of the guest. */
   readonly instanceId: string;
   readonly spec: VmSpec;
+  /** It decides with the spec which lease the guest gets. */
+  readonly owner?: VmOwner | undefined;
   readonly image: MaterializedImage;
   /** The values of `spec.secrets`, if there are any. The guest gets them before it is ready. */
   readonly secrets?: SecretValues | undefined;
@@ -169,12 +180,17 @@ export interface Runtime {
   changeSnapshots(vmId: string, change: SnapshotChange, copy?: CopyRoute): Promise<VmSnapshot>;
   readonly logFiles: LogFiles;
   /**
-   * At the deadline, ends all machines whose VMs may start on another node, and starts none of them until there is a
-   * later deadline. This works without the daemon.
-   * @param uptimeMs uptime of the host; undefined: no deadline
-   * @throws BlixardError GUARDIAN_UNAVAILABLE: the deadline is unchanged
+   * When the lease ends, the guests that depend on it are frozen, and none of them starts until it is renewed. This
+   * works without the daemon. Resolves with the witnesses that do not answer.
+   * @throws BlixardError GUARDIAN_UNAVAILABLE: the lease is unchanged
    */
-  setDeadline(uptimeMs: number | undefined): Promise<void>;
+  setLease(lease: NodeLease): Promise<readonly string[]>;
+  /** Ends all guests whose VMs may start on other nodes, or be replaced there. */
+  endFencedGuests(): Promise<void>;
+  /** False: the guardian is of release 0.1.0. It ends all guests that may start elsewhere, and asks no witnesses. */
+  freezesGuests(): boolean;
+  /** Returns for how long the guardian of another node has had no answer from this one. */
+  readSilenceMs(nodeId: string): Promise<number>;
   /** Stops observing machines. Guests keep running. */
   stop(): Promise<void>;
 }
@@ -235,6 +251,15 @@ export interface Machine {
   readonly migration: MachineMigration;
   readonly diskCopy: MachineDiskCopy;
   readonly guest: GuestChannel;
+  /** The last time that its lease ended. A frozen guest neither runs nor answers, and is killed without a thaw. */
+  readonly freeze: GuestFreeze | undefined;
+  /** A frozen guest thaws if it gets no lease, or a deadline that is still to come. False: the guardian is too old. */
+  setLease(lease: GuestLease): Promise<boolean>;
+  /**
+   * Thaws a guest with the lease of its node, unless that lease has ended since the store was asked.
+   * @param askedUptimeMs after this time, the store has said that the VM is still here
+   */
+  thaw(askedUptimeMs: number): Promise<void>;
   pause(): Promise<void>;
   resume(): Promise<void>;
   /**
@@ -357,6 +382,7 @@ export type MachineEvent =
   /** If `fault` is set, the guest resumes automatically when the fault is over. */
   | { readonly kind: "paused"; readonly timeMs: number; readonly fault?: DiskFault }
   | { readonly kind: "resumed"; readonly timeMs: number }
+  | { readonly kind: "frozen" | "thawed"; readonly timeMs: number }
   /** Writes of the guest have waited until now for the copy of its disks on this node. */
   | {
       readonly kind: "copy_waited";

@@ -3,6 +3,7 @@ import { X509Certificate } from "node:crypto";
 import type { KeyAccess } from "#model/access/access.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { keyOfRemovedNode } from "#model/cluster/node-removal.ts";
 import type { Principal } from "#model/access/principal.ts";
 import { identifyPeer } from "./identify-peer.ts";
 import { fingerprintOf } from "./key-pair.ts";
@@ -62,12 +63,10 @@ export function principalOf(identity: PeerIdentity, role: KeyAccess | undefined)
   if (identity.kind === "node") {
     if (role === "node") return identity;
     if (role === "server") return { ...identity, isServer: true };
-    throw revoked(`node ${identity.nodeId} was removed from the cluster`, "blixard cluster token create");
+    throw keyOfRemovedNode(identity.nodeId);
   }
   if (typeof role === "object") return { ...identity, ...role };
-  throw revoked(`access of user ${identity.name} was revoked`, `blixard access create ${identity.name} --role ROLE`);
-}
-
-function revoked(message: string, command: string): BlixardError {
-  return new BlixardError("CERTIFICATE_INVALID", message, { hint: `An admin can give a new token: \`${command}\`.` });
+  throw new BlixardError("CERTIFICATE_INVALID", `access of user ${identity.name} was revoked`, {
+    hint: `An admin can give a new token: \`blixard access create ${identity.name} --role ROLE\`.`,
+  });
 }

@@ -1,11 +1,7 @@
 /** Parses `TOKEN@HOST:PORT`, which is used to join or log in. */
 import { BlixardError } from "#base/errors.ts";
+import { parseServerAddress, type ServerAddress } from "#base/url-parts.ts";
 import { type JoinToken, parseJoinToken } from "./join-token.ts";
-
-export interface ServerAddress {
-  readonly host: string;
-  readonly port: number;
-}
 
 export interface Invitation extends JoinToken {
   /** The token without the address. */
@@ -25,12 +21,4 @@ export function parseInvitation(text: string): Invitation {
   // The output of `cluster token create` already contains an address, but some users append another one.
   const token = text.slice(0, text.indexOf("@"));
   return { ...parseJoinToken(token), text: token, address };
-}
-
-/** `10.0.0.1:7001`, `[fd00::1]:7001` or `node-1:7001`. Undefined for anything else. */
-export function parseServerAddress(text: string): ServerAddress | undefined {
-  const [, bracketed, plain, port = ""] = /^(?:\[([0-9a-fA-F:.]+)\]|([A-Za-z0-9._-]+)):(\d{1,5})$/.exec(text) ?? [];
-  const host = bracketed ?? plain;
-  const number = Number(port);
-  return host === undefined || number < 1 || number > 65_535 ? undefined : { host, port: number };
 }

@@ -67,5 +67,6 @@ export const serverPartMapping = mapModel<ServerPart>().to(ServerPartRecordSchem
 export const leaseGrantMapping = mapModel<LeaseGrant>().to(LeaseGrantSchema, {
   serverPart: orUndefined(serverPartMapping),
   publicServers: omitEmpty(),
+  witnesses: omitEmpty(),
   accessRevision: unchanged<bigint>(),
 });

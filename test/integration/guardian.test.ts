@@ -6,9 +6,11 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { ensureGuardian } from "#guardian/ensure-guardian.ts";
+import type { GuestReport } from "#guardian/protocol.ts";
 import { readGuardianState } from "#guardian/state-file.ts";
 import { guestEnvironment } from "#guardian/orphan-sweep.ts";
-import { isAlive, readUptimeSeconds } from "#process/identity.ts";
+import type { NodeLease } from "#model/cluster/guest-lease.ts";
+import { isAlive, readProcessStat, readUptimeSeconds } from "#process/identity.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
 import { NODE_FLAGS } from "#process/node-flags.ts";
 import { spawnProcess } from "#process/spawn.ts";
@@ -310,27 +312,43 @@ describe("the life of a guardian", () => {
     assert.equal(await logText("vm-a"), "up\nstopping\nbye\n");
   });
 
-  it("kills exactly those guests at the deadline that may run elsewhere", async () => {
+  const leaseFor = (ms: number, more: Partial<NodeLease> = {}): NodeLease => ({
+    nodeId: "node-2",
+    deadlineMs: readUptimeSeconds() * 1000 + ms,
+    witnesses: [],
+    ...more,
+  });
+  const isStopped = (report: GuestReport): boolean => readProcessStat(identityOf(report).pid)?.state === "T";
+
+  it("freezes exactly the guests whose lease has ended, also without a daemon, and thaws them on its word", async () => {
+    const first = await ensure();
+    const exclusive = await first.client.spawn(await guest("vm-a", "exec sleep 600", { lease: "node" }));
+    const member = await first.client.spawn(await guest("vm-b", "exec sleep 600", { fenced: true }));
+    await first.client.setNodeLease(leaseFor(300));
+    first.client.close();
+    await waitFor("the freeze", () => isStopped(exclusive));
+    assert.equal(isStopped(member), false);
+
     const { client } = await ensure();
-    await client.spawn(await guest("vm-a", "exec sleep 600", { fenced: true }));
-    const held = await client.spawn(await guest("vm-b", "exec sleep 600"));
-    await client.fence(readUptimeSeconds() + 600);
-    await client.fence(readUptimeSeconds() + 0.3);
-    assert.equal((await exitOf("vm-a-1")).exit?.reason, "fenced");
-    assert.equal(isAlive(identityOf(held)), true);
-    const late = await guest("vm-c", "exec sleep 600", { fenced: true });
+    const late = await guest("vm-c", "exec sleep 600", { lease: "node" });
     await assert.rejects(client.spawn(late), { code: "LEASE_LOST" });
-    await client.fence(readUptimeSeconds() + 600);
+    await client.setNodeLease(leaseFor(600_000));
     await client.spawn(late);
-    await client.fence(undefined);
+    assert.equal(isStopped(exclusive), true, "a new lease does not show that its VM is still here");
+    await client.thaw(exclusive.instanceId, readUptimeSeconds() * 1000 + 1);
+    await waitFor("the thaw", () => !isStopped(exclusive));
+
+    await client.endFenced();
+    assert.equal((await exitOf("vm-b-1")).exit?.reason, "fenced");
   });
 
-  it("applies the deadline without a daemon", async () => {
+  it("kills a frozen guest without a thaw", async () => {
     const { client } = await ensure();
-    const report = await client.spawn(await guest("vm-a", "exec sleep 600", { fenced: true }));
-    await client.fence(readUptimeSeconds() + 0.3);
-    client.close();
-    await waitFor("the end of the guest", () => !isAlive(identityOf(report)));
+    const report = await client.spawn(await guest("vm-a", "trap 'exit 0' TERM; while :; do sleep 0.1; done"));
+    await client.setLease(report.instanceId, { deadlineMs: 0 });
+    await client.kill(report.instanceId, { reason: "forced", graceMs: 600_000 });
+    const { exit } = await exitOf("vm-a-1");
+    assert.deepEqual([exit?.reason, exit?.signal], ["fenced", "SIGKILL"]);
   });
 
   it("responds to invalid requests with errors and keeps working", async () => {

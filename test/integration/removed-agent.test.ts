@@ -24,7 +24,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { bundleAuthorities } from "#trust/authority-rotation.ts";
 import { hasMarkedAuthority } from "#trust/certificates.ts";
 import { createCheckedKeys } from "#trust/checked-keys.ts";
-import { parseServerAddress } from "#trust/invitation.ts";
+import { parseServerAddress } from "#base/url-parts.ts";
 import { clientTlsOptions, identityOptions } from "#trust/tls-options.ts";
 
 const RELEASES = ["this release", "0.1.0"] as const;

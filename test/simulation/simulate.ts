@@ -16,6 +16,7 @@ import { createSeededRandom, type SeededRandom } from "#test/support/seeded-rand
 import { auditCluster } from "./audit/audit.ts";
 import { checkData } from "./checker/data-checker.ts";
 import { checkJobs } from "./checker/job-checker.ts";
+import { checkLeases } from "./checker/lease-checker.ts";
 import { createLedger } from "./checker/ledger.ts";
 import { checkMoments } from "./checker/moment-checker.ts";
 import { checkRecords } from "./checker/record-checker.ts";
@@ -65,6 +66,7 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
     nodes: shape.pick(mix.nodes),
     servers: shape.pick(mix.servers),
     capacity: CAPACITY,
+    hasOldGuardian: planOldGuardians(seed),
     onLine,
   });
   const { history, scheduler } = cluster;
@@ -81,6 +83,7 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
   };
   checkStore(cluster);
   checkJobs(cluster);
+  checkLeases(cluster);
   checkReleases(cluster, { areGuestsSpared: mix.hasReleases === true });
   const crash = (error: unknown): void =>
     history.violate(`nothing has handled this error: ${error instanceof Error ? error.stack : String(error)}`);
@@ -98,6 +101,17 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
     failure: violation && { message: violation.message, history: history.explain() },
     simulatedMs: scheduler.nowMs,
     succeeded: [...scene.caller.successes],
+  };
+}
+
+/** In some runs, nodes follow the rule of release 0.1.0, until a new guardian upgrades them. */
+function planOldGuardians(seed: number): (nodeId: string) => boolean {
+  const random = randomFor(seed, "guardians");
+  const chance = random.pick([0, 0, 0.5]);
+  const upgraded = new Set<string>();
+  return (nodeId) => {
+    if (!random.chance(chance)) upgraded.add(nodeId);
+    return !upgraded.has(nodeId);
   };
 }
 

@@ -220,6 +220,9 @@ export function aMachine(script: MachineScript): Machine {
       keep: () => Promise.reject(new Error("not asked for here")),
       end: async () => {},
     },
+    freeze: undefined,
+    setLease: async () => true,
+    thaw: async () => {},
     pause: async () => {},
     resume: async () => {},
     async shutdown({ force }) {

@@ -11,7 +11,7 @@ import { runCli } from "#cli/run-cli.ts";
 import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { signCalls } from "#trust/call-proof.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
-import { parseServerAddress } from "#trust/invitation.ts";
+import { parseServerAddress } from "#base/url-parts.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import { FakeCliIo } from "./fake-cli-io.ts";
 import type { TestNode } from "./test-node.ts";

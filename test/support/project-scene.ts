@@ -21,7 +21,7 @@ import { signCalls } from "#trust/call-proof.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { createCheckedKeys } from "#trust/checked-keys.ts";
-import { parseServerAddress } from "#trust/invitation.ts";
+import { parseServerAddress } from "#base/url-parts.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import {
   type ApiFixture,

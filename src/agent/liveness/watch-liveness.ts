@@ -1,6 +1,6 @@
 /**
  * Repeats the liveness check of one machine while its VM is running. It only reports: the VM's plan ends a guest that is
- * `hung`. A pause, a move or a new daemon begins a new watch, so the guest then has its whole time again.
+ * `hung`. A pause, a freeze, a move or a new daemon begins a new watch, so the guest then has its whole time again.
  *
  *   starting ─► passing ⇄ failing ──its time is up──► waiting for its group ─► hung
  *                            ⇅

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
+import { keyOfRemovedNode } from "#model/cluster/node-removal.ts";
 import { createFailoverControlPlane } from "#peer/failover-control-plane.ts";
 import { ServerList } from "#peer/server-list.ts";
 import type { ControlPlane } from "../control-plane.ts";
@@ -8,7 +9,7 @@ import { createAgentBench } from "#test/support/agent-bench.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
 
 describe("an agent of a cluster with other nodes", () => {
-  test("ends guests that may start elsewhere before its lease does, and keeps the others", async (t) => {
+  test("freezes exclusive guests before its lease ends, keeps the others, and thaws what has not moved", async (t) => {
     const bench = createAgentBench(t);
     bench.controlPlane.growCluster();
     const held = anAssignment({ vmId: "vm-2", vmName: "db" }, { onNodeLoss: "hold" });
@@ -18,22 +19,33 @@ describe("an agent of a cluster with other nodes", () => {
     const outage = new BlixardError("STORE_UNAVAILABLE", "no store");
     for (const call of ["heartbeat", "register"] as const) bench.controlPlane.fail(call, outage);
     await bench.clock.advance(15_000);
-    const running = bench.agent.vms.filter(({ machine }) => machine !== undefined).map(({ vmName }) => vmName);
-    assert.deepEqual(running, ["db"]);
+    const frozen = (): boolean[] => ["vm-1", "vm-2"].map((vmId) => bench.guest(vmId).isFrozen);
+    assert.deepEqual(frozen(), [true, false]);
     await bench.clock.advance(600_000);
-    assert.deepEqual(
-      bench.agent.vms.filter(({ machine }) => machine !== undefined).map(({ vmName }) => vmName),
-      ["db"],
-      "ten minutes without the cluster",
-    );
     for (const call of ["heartbeat", "register"] as const) bench.controlPlane.fail(call, undefined);
     await bench.clock.advance(15_000);
-    const web = bench.agent.vms.find(({ vmName }) => vmName === "web");
-    assert.deepEqual([web?.status.state, web?.status.restarts], ["running", 1], "nobody else had taken it");
+    assert.deepEqual(frozen(), [true, false], "a heartbeat does not show that nobody has taken it");
+    bench.controlPlane.send({ kind: "snapshot", assignments: [anAssignment(), held], statuses: [] });
+    await bench.clock.advance(1000);
+    assert.deepEqual([frozen(), bench.launches.length], [[false, false], 2]);
+  });
+
+  test("ends the guests that others replace when it hears of its removal, but not for an expired certificate", async (t) => {
+    const bench = createAgentBench(t);
+    bench.controlPlane.growCluster();
+    const owner = { kind: "group", id: "g", name: "web", version: 1, mayOverlap: true };
+    await bench.start(anAssignment({ owner }), anAssignment({ vmId: "vm-2", vmName: "db" }, { onNodeLoss: "hold" }));
+    const running = () => bench.agent.vms.flatMap(({ vmName, machine }) => (machine === undefined ? [] : [vmName]));
+    bench.controlPlane.fail("heartbeat", new BlixardError("CERTIFICATE_INVALID", "the certificate has expired"));
+    await bench.clock.advance(60_000);
+    assert.deepEqual([running(), bench.guest("vm-1").isFrozen], [["web", "db"], false]);
+    bench.controlPlane.fail("heartbeat", keyOfRemovedNode("node-1"));
+    await bench.clock.advance(60_000);
+    assert.deepEqual([running(), bench.launches.length], [["db"], 2]);
   });
 
   test("keeps its guests while a slow store confirms heartbeats late, but counts from their sending", async (t) => {
-    const { agent, clock, controlPlane, start } = createAgentBench(t);
+    const { guest, clock, controlPlane, start } = createAgentBench(t);
     controlPlane.growCluster();
     await start(anAssignment());
     await clock.advance(4_000);
@@ -47,15 +59,15 @@ describe("an agent of a cluster with other nodes", () => {
     const failover = createFailoverControlPlane({ clock, servers, controlPlaneOf: () => slow });
     controlPlane.heartbeat = (leaseId, onLate) => failover.heartbeat(leaseId, onLate);
     await clock.advance(120_000);
-    assert.deepEqual([agent.vms[0]?.status.state, agent.vms[0]?.status.restarts], ["running", 0]);
+    assert.equal(guest("vm-1").freeze, undefined);
     answerMs = 13_000;
     await clock.advance(30_000);
-    assert.equal(agent.vms[0]?.machine, undefined);
+    assert.equal(guest("vm-1").isFrozen, true);
     controlPlane.heartbeat = punctual.heartbeat;
   });
 
   test("keeps its guests if a registration takes nearly until their deadline", async (t) => {
-    const { agent, clock, controlPlane, start } = createAgentBench(t);
+    const { guest, clock, controlPlane, start } = createAgentBench(t);
     controlPlane.growCluster();
     controlPlane.changeLease(60_000);
     await start(anAssignment());
@@ -66,15 +78,15 @@ describe("an agent of a cluster with other nodes", () => {
     controlPlane.changeLease(15_000);
     await clock.advance(60_000);
     controlPlane.register = punctual.register;
-    assert.deepEqual([agent.vms[0]?.status.state, agent.vms[0]?.status.restarts], ["running", 0]);
+    assert.equal(guest("vm-1").freeze, undefined);
   });
 
-  test("keeps its guests for longer with a longer lease, and ends them in time if the answer to a shorter one is lost", async (t) => {
+  test("keeps its guests for longer with a longer lease, and freezes them in time if the answer to a shorter one is lost", async (t) => {
     const bench = createAgentBench(t);
     const { clock, controlPlane } = bench;
     controlPlane.growCluster();
     await bench.start(anAssignment());
-    const isRunning = (): boolean => bench.agent.vms.some(({ machine }) => machine !== undefined);
+    const isRunning = (): boolean => !bench.guest("vm-1").isFrozen;
     const outage = new BlixardError("STORE_UNAVAILABLE", "no store");
     const setOutage = (error: BlixardError | undefined): void => {
       for (const call of ["heartbeat", "register"] as const) controlPlane.fail(call, error);
@@ -97,7 +109,7 @@ describe("an agent of a cluster with other nodes", () => {
   });
 
   test("learns within seconds that the usual lease is enough again", async (t) => {
-    const { agent, clock, controlPlane, start } = createAgentBench(t);
+    const { guest, clock, controlPlane, start } = createAgentBench(t);
     controlPlane.growCluster();
     await start(anAssignment());
     controlPlane.changeLease(60_000);
@@ -107,7 +119,7 @@ describe("an agent of a cluster with other nodes", () => {
     const outage = new BlixardError("STORE_UNAVAILABLE", "no store");
     for (const call of ["heartbeat", "register"] as const) controlPlane.fail(call, outage);
     await clock.advance(13_000);
-    assert.equal(agent.vms[0]?.machine, undefined, "its guest may start elsewhere");
+    assert.equal(guest("vm-1").isFrozen, true, "its guest may start elsewhere");
     for (const call of ["heartbeat", "register"] as const) controlPlane.fail(call, undefined);
   });
 
@@ -117,11 +129,11 @@ describe("an agent of a cluster with other nodes", () => {
     await bench.start();
     bench.controlPlane.fail("heartbeat", new BlixardError("LEASE_LOST", "gone"));
     const noGuardian = new BlixardError("GUARDIAN_UNAVAILABLE", "no guardian");
-    const setDeadline = t.mock.method(bench.runtime, "setDeadline", () => Promise.reject(noGuardian));
+    const setLease = t.mock.method(bench.runtime, "setLease", () => Promise.reject(noGuardian));
     await bench.clock.advance(10_000);
     bench.controlPlane.fail("heartbeat", undefined);
-    assert.ok(setDeadline.mock.callCount() > 1, "it has lost several leases in a row");
-    setDeadline.mock.restore();
+    assert.ok(setLease.mock.callCount() > 1, "it has lost several leases in a row");
+    setLease.mock.restore();
     await bench.clock.advance(10_000);
     bench.controlPlane.send({ kind: "snapshot", assignments: [anAssignment()], statuses: [] });
     await bench.clock.advance(10_000);

@@ -7,25 +7,28 @@
 import { nodeHeartbeatMissed } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import { toBlixardError } from "#base/errors.ts";
-import { planFenceDeadline, PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
+import { hasSameContent } from "#base/same-content.ts";
+import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
+import { isFencing } from "#model/cluster/node.ts";
+import { isRemoval } from "#model/cluster/node-removal.ts";
 import { atMost, retryWhile, untilNextIntervalMs } from "#base/waiting.ts";
-import type { Runtime } from "#runtime/runtime.ts";
 import type { Logger, Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, ControlPlane, Heartbeat } from "../control-plane.ts";
+import { createNodeLeaseKeeper, type FenceRule, NO_FENCE, type NodeLeaseOptions } from "./node-lease.ts";
 
-export interface HeartbeatOptions {
+export interface HeartbeatOptions extends Pick<NodeLeaseOptions, "runtime" | "witnessBind"> {
   readonly controlPlane: Pick<ControlPlane, "register" | "heartbeat">;
   /** When its `server` or what it offers to guests changes, the node registers again. */
   readonly registration: () => AgentRegistration;
-  /** At the deadline, the guardian ends the guests that may start on another node, even if this process is dead. */
-  readonly runtime: Pick<Runtime, "setDeadline">;
   /**
    * The lease was lost, and VMs may have moved to other nodes. The node registers again when this has resolved. It is
    * not called again before `onReturned`, even if the node loses further leases.
    */
   readonly onLeaseLost: () => Promise<void>;
+  /** The cluster has removed the node, so it gets no assignments any more. This is called after each refusal. */
+  readonly onRemoved: () => Promise<void>;
   readonly onGrant: (grant: LeaseGrant) => void;
   /** A heartbeat was confirmed, and the deadline of guests was extended. */
   readonly onConfirmed: () => void;
@@ -59,18 +62,14 @@ const LEASE_ENDS_WITHIN_RETRIES = 30;
 const FAREWELL_TIMEOUT_MS = 2_000;
 
 export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
-  const { controlPlane, registration, runtime, clock, readUptimeMs, telemetry } = options;
+  const { controlPlane, registration, clock, readUptimeMs, telemetry } = options;
   let last: Heartbeat | undefined;
   let leaseId: string | undefined;
   /** The lease was lost, and the steps after a registration are not complete yet. */
   let isAway = false;
-  /**
-   * True if the cluster has recorded the node as fenced. VMs of a fenced node move automatically, so the deadline is
-   * set before the cluster knows, and removed after.
-   */
-  let isKnownAsFenced = false;
-  /** An earlier daemon may have set a deadline. */
-  let mayHaveDeadline = true;
+  const nodeLease = createNodeLeaseKeeper(options);
+  /** The cluster has recorded this rule. */
+  let knownRule = NO_FENCE;
   let knownAs = "";
   let startMs = 0;
   let misses = 0;
@@ -81,26 +80,28 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     leaseId = grant.leaseId;
     last = { ...sent, ttlMs: grant.ttlMs };
     options.onGrant(grant);
-    const mustFence = grant.mustFence || isKnownAsFenced;
-    if (mustFence || mayHaveDeadline) await runtime.setDeadline(mustFence ? planFenceDeadline(last) : undefined);
-    mayHaveDeadline = mustFence;
+    await nodeLease.renew(grant, last, knownRule);
     options.onConfirmed();
     return grant;
   }
 
-  async function register(fenced: boolean, absenceMs?: number): Promise<LeaseGrant> {
+  async function register(rule: FenceRule, absenceMs?: number): Promise<LeaseGrant> {
+    const { fenced, ...promised } = rule;
     // After a planned stop, the machine may reboot or get another data directory.
-    const sent = absenceMs === undefined ? registration() : { ...registration(), location: undefined };
-    const grant = await confirm(sendingNow(), await controlPlane.register(sent, fenced, absenceMs));
+    const sent = { ...registration(), ...promised, ...(absenceMs !== undefined && { location: undefined }) };
+    const sending = sendingNow();
+    const grant = await controlPlane.register(sent, fenced, absenceMs);
+    knownRule = rule;
+    await confirm(sending, grant);
     knownAs = changingPartOf(sent);
-    isKnownAsFenced = fenced;
     return grant;
   }
 
   /** The guests already have the deadline of a shorter lease, because the answer to the registration can be lost. */
-  async function agree({ mustFence, registerAgain }: LeaseGrant): Promise<void> {
-    if (registerAgain || mustFence !== isKnownAsFenced || changingPartOf(registration()) !== knownAs)
-      await register(mustFence);
+  async function agree(grant: LeaseGrant): Promise<void> {
+    const rule = nodeLease.ruleFor(grant);
+    if (grant.registerAgain || !hasSameContent(rule, knownRule) || changingPartOf(registration()) !== knownAs)
+      await register(rule);
   }
 
   /** If only punctual answers counted, a store that is slow for 12 s would end guests whose lease it keeps renewing. */
@@ -115,7 +116,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   }
 
   async function beat(stopped: AbortSignal): Promise<void> {
-    await agree(await (leaseId === undefined ? register(isKnownAsFenced) : renew(leaseId, stopped)));
+    await agree(await (leaseId === undefined ? register(knownRule) : renew(leaseId, stopped)));
     if (!isAway) return;
     isAway = false;
     options.onReturned();
@@ -132,6 +133,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
       const failure = toBlixardError(error);
       telemetry.metrics.bind(nodeHeartbeatMissed, { "error.type": failure.code }).add(1);
       misses++;
+      if (isRemoval(failure)) await options.onRemoved();
       if (failure.code !== "LEASE_LOST" || leaseId === undefined) throw failure;
       if (misses === 1) telemetry.logger.warn(warning, {}, failure);
       leaseId = undefined;
@@ -149,7 +151,12 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   return {
     async start(signal = new AbortController().signal) {
       const retrying = { clock, backoff: START_RETRY, signal };
-      await retryWhile(retrying, judgeFirstFailures(telemetry.logger), async () => agree(await register(false)));
+      try {
+        await retryWhile(retrying, judgeFirstFailures(telemetry.logger), async () => agree(await register(NO_FENCE)));
+      } catch (error) {
+        if (isRemoval(error)) await options.onRemoved();
+        throw error;
+      }
       startMs = clock.monotonicMs();
       loop.start(intervalMsAfter(last));
     },
@@ -158,8 +165,8 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     },
     async stop() {
       await loop.stop();
-      if (!isKnownAsFenced || leaseId === undefined) return;
-      const farewell = register(true, PLANNED_ABSENCE_MS);
+      if (!isFencing(knownRule) || leaseId === undefined) return;
+      const farewell = register(knownRule, PLANNED_ABSENCE_MS);
       // Without this request, the lease ends as if the node had crashed.
       await atMost(clock, FAREWELL_TIMEOUT_MS, farewell).catch(() => undefined);
     },

@@ -87,11 +87,21 @@ export function machineReported(
         : machineBlocked(observed, event.fault, now.timeMs);
     case "resumed":
       return machineResumed(observed, now);
+    case "frozen":
+    case "thawed":
+      return machineFroze(observed, event.kind === "frozen", now);
     case "warned":
       return machineWarned(observed, event.message);
     case "copy_waited":
       return observed;
   }
+}
+
+/** A guest that boots gets its whole time again. */
+function machineFroze(observed: VmObservation, isFrozen: boolean, now: Moment): VmObservation {
+  const { machine } = observed;
+  if (machine === undefined) return observed;
+  return { ...observed, machine: { ...machine, isFrozen, bootUntilMs: now.monotonicMs + machine.bootTimeoutMs } };
 }
 
 /** A guest may be able to cause warnings, and each one is written to the store. */

@@ -104,6 +104,11 @@ export function supersedes(goal: VmGoal, underWay: VmAction): boolean {
   return underWay.kind === "stop" && force;
 }
 
+/** An orphan stays frozen, because the store may have forgotten that it has moved. */
+export function mayThaw(goal: VmGoal): boolean {
+  return goal.kind === "assigned" && (goal.assignment.role === "primary" || goal.assignment.role === "receiver");
+}
+
 function wantsGuest({ role, desiredState }: VmAssignment): boolean {
   return role === "primary" && (desiredState === "running" || desiredState === "paused");
 }
@@ -201,7 +206,10 @@ function planReceiver(assignment: VmAssignment, observed: VmObservation, nowMs: 
 }
 
 function planLeaving(assignment: VmAssignment, observed: VmObservation): VmStep {
-  if (observed.machine !== undefined) return { kind: "stop", purpose: "delete", force: assignment.force };
+  const { machine } = observed;
+  // A frozen guest may have a successor already, so it must not run to shut down.
+  if (machine !== undefined)
+    return { kind: "stop", purpose: "delete", force: assignment.force || machine.isFrozen === true };
   if (observed.removed) return { kind: "none", reason: "removed, waits for the control plane to forget it" };
   return { kind: "remove" };
 }
@@ -225,6 +233,7 @@ function planMachine(
   if (observed.state === "stopping") {
     return observed.hasSavedMemory ? { kind: "suspend" } : { kind: "stop", purpose: "restart", force: false };
   }
+  if (machine.isFrozen === true) return { kind: "none", reason: "frozen until it has a lease again" };
   if (machine.phase === "booting") {
     return nowMs >= machine.bootUntilMs
       ? { kind: "give_up" }

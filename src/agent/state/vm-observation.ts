@@ -44,6 +44,8 @@ export interface MachineObservation {
   readonly readyAtMs: number | undefined;
   readonly bootTimeoutMs: number;
   readonly bootUntilMs: number;
+  /** Its lease has ended. It keeps its phase. */
+  readonly isFrozen?: boolean;
   /** Undefined: this daemon has not applied them yet. */
   readonly limits?: VmLimits | undefined;
   /** The root disks that the VM had before are deleted. */

@@ -21,7 +21,8 @@ export function createLivenessFollower(environment: VmEnvironment, vm: Supervise
   let current: { readonly machine: Machine; readonly ended: AbortController } | undefined;
   return () => {
     const { goal, observed } = vm.life;
-    const assignment = goal.kind === "assigned" && observed.state === "running" ? goal.assignment : undefined;
+    const isRunning = observed.state === "running" && observed.machine?.isFrozen !== true;
+    const assignment = goal.kind === "assigned" && isRunning ? goal.assignment : undefined;
     const machine = assignment !== undefined && hasLivenessCheck(assignment.spec) ? vm.machine : undefined;
     if (machine === current?.machine) return;
     current?.ended.abort(NOT_NEEDED);

@@ -10,6 +10,7 @@ import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import type { DiskFault, Machine, MachineEvent } from "#runtime/runtime.ts";
 import type { ManualSpan } from "#telemetry/port.ts";
 import { createGuestSignals, type GuestSignals } from "../guest/guest-signals.ts";
+import { type EndFreeze, reportFreeze } from "./freeze-signals.ts";
 import { type BootAttempt, type BootAttemptOptions, beginBootAttempt } from "./vm-boot.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { endBeforeLaunch } from "../state/guest-end.ts";
@@ -48,6 +49,8 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
   let endBoot: ((timeMs: number) => void) | undefined;
   /** Lasts while the host cannot write to the guest's disks. */
   let faultSpan: ManualSpan | undefined;
+  /** Reports the end of the guest's freeze. */
+  let endFreeze: EndFreeze | undefined;
   let currentMachine: Machine | undefined;
   let { goal: currentGoal } = first;
   const guest = createGuestSignals(environment, () => currentGoal.assignment, vmTelemetry.telemetry);
@@ -67,6 +70,7 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
     currentMachine = machine;
     if (machine !== undefined) return tracing.run(undefined, () => guest.attach(machine));
     guest.exited();
+    finishFreeze("ended", clock.now());
     endFault();
   }
 
@@ -77,6 +81,19 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
     const { assignment } = life.goal;
     const place = parent === undefined && assignment !== undefined ? ownTrace(assignment) : { parent: parent ?? null };
     faultSpan = vmTelemetry.diskFault(identityOf(life), fault, { ...place, startTimeMs });
+  }
+
+  function beginFreeze(life: VmLife, startTimeMs: number): void {
+    const { assignment } = life.goal;
+    const { links } = assignment === undefined ? { links: [] } : ownTrace(assignment);
+    const { end, context } = reportFreeze(vmTelemetry, identityOf(life), { parent: null, links, startTimeMs });
+    endFreeze = end;
+    guest.halted("its node had lost contact, so it was frozen", context, startTimeMs);
+  }
+
+  function finishFreeze(...outcome: Parameters<EndFreeze>): void {
+    endFreeze?.(...outcome);
+    endFreeze = undefined;
   }
 
   function endFault(): void {
@@ -160,6 +177,9 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
     machineReported(life, event) {
       if (event.kind === "paused" && event.fault !== undefined) beginFault(life, event.fault, event.timeMs);
       if (event.kind === "resumed") endFault();
+      if (event.kind === "frozen") beginFreeze(life, event.timeMs);
+      if (event.kind === "thawed") finishFreeze("thawed", event.timeMs);
+      if (event.kind === "thawed" && life.observed.state !== "paused") guest.continued(event.timeMs);
       guest.follow(event, faultSpan?.context);
       if (event.kind !== "ready") return;
       endBoot?.(event.timeMs);
@@ -171,6 +191,7 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
     },
     end(life) {
       guest.detach();
+      finishFreeze(undefined, clock.now());
       endFault();
       operation.abandon(clock.now());
       if (isCounted(life)) vmTelemetry.disappeared(life.vmId, life.observed);

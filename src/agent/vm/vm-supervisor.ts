@@ -12,6 +12,7 @@ import { type Moment, momentOf } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { isBug, type Tasks } from "#base/tasks.ts";
+import { isFrozen } from "#model/cluster/guest-lease.ts";
 import { asFormer } from "#model/vm/vm-assignments.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmCheck, VmStatus } from "#model/vm/vm.ts";
@@ -27,7 +28,7 @@ import { executeStep } from "./execute-step.ts";
 import { createGuestOffers, type GuestOffers } from "./guest-offer.ts";
 import type { GuestSignals } from "../guest/guest-signals.ts";
 import { arrivalFailed, hasGuestLeft } from "../state/migration-observation.ts";
-import { supersedes, planVmStep, type VmAction, type VmGoal } from "../state/plan-vm-step.ts";
+import { mayThaw, supersedes, planVmStep, type VmAction, type VmGoal } from "../state/plan-vm-step.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { guestEnded } from "../state/guest-end.ts";
 import { machineReported, machineStopped } from "../state/machine-observation.ts";
@@ -56,6 +57,8 @@ export interface VmSupervisor {
   readonly project: string;
   readonly status: VmStatus;
   readonly machine: Machine | undefined;
+  /** Its guest was frozen with the lease of the node, and the last assignment still gives it to this node. */
+  readonly thawableMachine: Machine | undefined;
   /** Assignment whose resources the VM uses on this node. Undefined if it uses none. */
   readonly assignment: VmAssignment | undefined;
   /** Its idle disk sets take this space, as the cluster counts it. */
@@ -123,6 +126,10 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     },
     get machine() {
       return vm.machine;
+    },
+    get thawableMachine() {
+      const { freeze } = vm.machine ?? {};
+      return isFrozen(freeze) && freeze?.awaitsDaemon === true && mayThaw(vm.life.goal) ? vm.machine : undefined;
     },
     get assignment() {
       return vm.life.observed.removed ? undefined : vm.life.goal.assignment;

@@ -5,6 +5,8 @@ import {
   vmDowntime,
   vmExits,
   vmFailed,
+  vmFreezes,
+  vmFreezeTime,
   vmLivenessFailures,
   vmPanics,
   vmPhaseDuration,
@@ -62,6 +64,10 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
     metrics.bind(vmDowntime, { "blixard.vm.exit_cause": cause, "blixard.vm.readiness": "guest" }).add(0);
   }
   metrics.bind(vmPanics, {}).add(0);
+  metrics.bind(vmFreezes, {}).add(0);
+  for (const outcome of vmFreezeTime.attributes["blixard.vm.freeze_outcome"].values) {
+    metrics.bind(vmFreezeTime, { "blixard.vm.freeze_outcome": outcome }).add(0);
+  }
   for (const state of vmLivenessFailures.attributes["blixard.vm.liveness"].values) {
     metrics.bind(vmLivenessFailures, { "blixard.vm.liveness": state }).add(0);
   }

@@ -21,7 +21,7 @@ import { isAboutVm } from "#disks/rules/vm-volumes.ts";
 import { createTurnQueue } from "#base/turns.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import { createNodeShare, type NodeShare } from "#store/writes/node-share.ts";
-import { parseServerAddress } from "#trust/invitation.ts";
+import { parseServerAddress } from "#base/url-parts.ts";
 import { diskCopyChangeMapping, migrationEndMapping, volumeChangeMapping } from "#wire/report-codec.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
 import { requireValidTunnel } from "#model/network/tunnel-endpoint.ts";

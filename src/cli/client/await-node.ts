@@ -5,7 +5,7 @@ import { connect, type NetConnectOpts } from "node:net";
 import { dirname } from "node:path";
 import { pause, succeeds } from "#base/waiting.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { parseServerAddress } from "#trust/invitation.ts";
+import { parseServerAddress } from "#base/url-parts.ts";
 import type { CliIo } from "../io.ts";
 import { createProgress, type Progress } from "../output/progress.ts";
 import { type NodeAddress, StoppedNodeError } from "./find-node.ts";

@@ -10,7 +10,7 @@ import { afterSilence } from "#peer/silence.ts";
 import { signCalls } from "#trust/call-proof.ts";
 import { COMMON_SERVER_NAME, hasMark, hasMarkedAuthority } from "#trust/certificates.ts";
 import { describeExpiry, isIssuedBy, splitCertificates } from "#trust/identify-peer.ts";
-import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
+import { parseServerAddress, type ServerAddress } from "#base/url-parts.ts";
 import { readSpiffeId } from "#trust/spiffe-id.ts";
 import { clientTlsOptions, type ExpectedServer, UnconfirmedAgentError } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";

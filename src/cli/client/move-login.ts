@@ -9,7 +9,7 @@ import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { expectAgentAt } from "#peer/expect-agent.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { splitCertificates } from "#trust/identify-peer.ts";
-import type { ServerAddress } from "#trust/invitation.ts";
+import type { ServerAddress } from "#base/url-parts.ts";
 import { readServerCertificates } from "#trust/recognise-cluster.ts";
 import { readSpiffeId } from "#trust/spiffe-id.ts";
 import { isSuccessor, proveKey } from "#trust/succession.ts";

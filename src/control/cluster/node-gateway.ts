@@ -73,6 +73,18 @@ function isIndispensable(view: StoreView, nodeId: string): boolean {
   return servers.length > 2 && servers.includes(nodeId) && toleratedLosses(servers.length, alive) <= 0;
 }
 
+/** A leader of release 0.1.0 could not use their word, so nodes follow its rule until all servers are upgraded. */
+function witnessesOf(view: StoreView, members: readonly string[]): readonly string[] | undefined {
+  if (view.registrations.size <= 1) return undefined;
+  // An external store has no members on the nodes.
+  const servers =
+    members.length > 0
+      ? members.flatMap((id) => view.node(id) ?? [])
+      : view.nodes().filter(({ server, removed }) => server && !removed);
+  if (servers.some(({ marksCertificates }) => marksCertificates !== true)) return undefined;
+  return servers.flatMap(({ apiAddress }) => apiAddress ?? []).toSorted();
+}
+
 /** If the second node lost its disks before it has reported them, it would create empty ones. */
 function requireReportedDisks(view: StoreView, vmId: string, epoch: number): void {
   const placement = view.placements.get(vmId)?.value;
@@ -112,6 +124,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       leaseId,
       ttlMs,
       mustFence: registrations.size > 1 && !isOnlyServer,
+      witnesses: witnessesOf(view, members),
       servers: view.serverAddresses(),
       publicServers: view.publicServerAddresses(),
       serverPart: serverParts.get(nodeId)?.value,

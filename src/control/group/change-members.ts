@@ -3,6 +3,7 @@ import type { Group, GroupVersion } from "#gen/api/blixard/v1/group_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
+import { mayOverlap } from "#kinds/declared/group/group-spec.ts";
 import { assignedOf } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { newVmOf } from "#kinds/vm-settings.ts";
@@ -44,7 +45,8 @@ export function requestsOf(group: ObjectOf<Group>, plan: GroupPlan): Map<Work, r
   const create =
     (version: GroupVersion): MemberRequest =>
     async ({ vms, newId, signal }) => {
-      const owner = { kind: groupKind.name, id, name, version: version.number };
+      const overlap = mayOverlap(group.spec, version) && { mayOverlap: true };
+      const owner = { kind: groupKind.name, id, name, version: version.number, ...overlap };
       const vmName = `${name}-v${version.number}-${newId().slice(-SUFFIX_LENGTH)}`;
       try {
         await vms.createVm({ ...request, ...newVmOf(version), name: vmName, owner }, signal);

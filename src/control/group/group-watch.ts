@@ -7,6 +7,7 @@ import { backoffMs } from "#base/waiting.ts";
 import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { membersWithServices } from "#kinds/declared/network/vm-services.ts";
+import { ruleOfVm } from "#model/cluster/node-loss.ts";
 import { standingOf } from "#model/network/serving.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { awaitsSuccessor } from "../moves/successor.ts";
@@ -52,10 +53,15 @@ export function watchGroup(
 ): GroupWatch {
   const elapsedMs = Math.min(nowMs - (earlier?.seenAtMs ?? nowMs), MAXIMUM_STEP_MS);
   const known = new Map(earlier?.members.map((member) => [member.vm.intent.id, member]));
-  const members = membersWithServices(view, group.metadata.id).map(({ vm, services }) => ({
-    ...followMember(known.get(vm.intent.id), vm, standingOf(vm, services), elapsedMs),
-    awaitsSuccessor: awaitsSuccessor(view, vm),
-  }));
+  const members = membersWithServices(view, group.metadata.id).map(({ vm, services }) => {
+    const node = view.node(vm.placement?.nodeId ?? "");
+    const isAbandoned = node?.verdict === "abandoned" && ruleOfVm(vm) === "may_overlap";
+    return {
+      ...followMember(known.get(vm.intent.id), vm, standingOf(vm, services), elapsedMs),
+      awaitsSuccessor: isAbandoned || awaitsSuccessor(view, vm),
+      mayBeStarting: node?.seenAlive === false && !node.removed,
+    };
+  });
   const { versions, goodVersion } = assignedOf(group);
   const [newest] = versions;
   const before = earlier && assignedOf(earlier.group).versions[0];

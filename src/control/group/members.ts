@@ -4,11 +4,13 @@
  * The leader measures these times itself, because stored ones come from other clocks, which can jump. A new leader
  * begins at zero. That delays a release a little, and never fails one.
  */
+import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
+import { mayHaveGuest } from "#model/cluster/node-loss.ts";
 import { hasServedOf, PROVING_MS, type Standing, STEADY_MS } from "#model/network/serving.ts";
 import type { Vm } from "#model/vm/vm.ts";
 
-/** When a whole cluster starts, its nodes are lost for a moment, and their guests may still run. */
-const LOST_GRACE_MS = 15_000;
+/** When a whole cluster starts, some nodes start later than the leader. */
+const START_GRACE_MS = PLANNED_ABSENCE_MS;
 
 export interface Member extends Standing {
   readonly vm: Vm;
@@ -19,8 +21,10 @@ export interface Member extends Standing {
   readonly waitedMs: number;
   /** Its present guest has served, so a check that fails does not mean that its program still starts. */
   readonly hasServed: boolean;
-  /** A drain waits until another member serves in its place. */
+  /** It stays until another member serves in its place, because its node is drained, or has no daemon. */
   readonly awaitsSuccessor?: boolean;
+  /** This server has not seen its node alive yet. */
+  readonly mayBeStarting?: boolean;
 }
 
 /** @param elapsedMs the time since `earlier` was seen */
@@ -62,9 +66,10 @@ export function isStaying({ phase }: Member): boolean {
 }
 
 /** Nobody knows when its node returns, so another member takes its place. None could take its volume. */
-export function isWrittenOff({ vm, phase, phaseMs }: Member): boolean {
+export function isWrittenOff({ vm, phase, phaseMs, mayBeStarting }: Member): boolean {
   if (vm.status.state !== "lost" || vm.intent.spec.volumes.length > 0) return false;
-  return phase === "leaving" || (phase === "lost" && phaseMs >= LOST_GRACE_MS);
+  if (vm.status.reason !== "replaced") return phase === "leaving" && !mayHaveGuest(vm);
+  return phase === "leaving" || mayBeStarting !== true || phaseMs >= START_GRACE_MS;
 }
 
 /** Such members make up the group's count. */

@@ -12,7 +12,7 @@ const spec = parseNewVmSpec({ spec: { image: "web" } }, undefined);
 const vm = joinVm(newIntent("1", { ...request, spec, desiredState: "running" }, undefined), undefined, undefined);
 
 function memberOf(version: number, phase: Member["phase"] = "serving", phaseMs = 60_000): Member {
-  const status = { ...vm.status, state: phase === "lost" ? "lost" : "running" } as const;
+  const status = { ...vm.status, state: phase === "lost" ? "lost" : "running", reason: "replaced" } as const;
   return { vm: { ...vm, status }, version, phase, phaseMs, problem: "", waitedMs: 0, hasServed: false };
 }
 

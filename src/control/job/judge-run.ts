@@ -1,7 +1,7 @@
 /** Decides from a run's VM whether the run has ended, and how. Pure. */
 import { constants } from "node:os";
 import { type JobRun, JobRunState } from "#gen/api/blixard/v1/job_pb.ts";
-import { mayHaveGuest } from "#kinds/declared/job/runs.ts";
+import { hasLostGuest } from "#model/cluster/node-loss.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { describeExit, exitMeanings, isCleanExit, type VmExit, type VmExitCause } from "#model/vm/vm-exit.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";
@@ -31,7 +31,7 @@ export function judgeRun(run: JobRun, vm: Vm | undefined): RunResult | undefined
   const { desiredState } = vm.intent;
   if (desiredState === "stopped" || desiredState === "deleted")
     return cancelled(`${newestOperation(vm.intent).caller} ${desiredState} its VM`);
-  const isGone = vm.status.completion !== undefined || vm.status.state === "pending" || !mayHaveGuest(vm);
+  const isGone = vm.status.completion !== undefined || vm.status.state === "pending" || hasLostGuest(vm);
   return run.state === JobRunState.RUNNING && isGone ? { state: JobRunState.UNKNOWN, message: whyGone(vm) } : undefined;
 }
 

@@ -6,16 +6,9 @@ import { groupKind } from "#kinds/declared/group/group.ts";
 import { isInProgress } from "#kinds/declared/group/versions.ts";
 import { nextScheduledMs, timeLimitMsOf } from "#kinds/declared/job/job.ts";
 import { progressOf } from "#kinds/declared/job/job-texts.ts";
-import {
-  activeRunOf,
-  addRun,
-  assignedOf,
-  changeActiveRun,
-  delayMsOf,
-  mayHaveGuest,
-  vmOfRun,
-} from "#kinds/declared/job/runs.ts";
+import { activeRunOf, addRun, assignedOf, changeActiveRun, delayMsOf, vmOfRun } from "#kinds/declared/job/runs.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
+import { mayHaveGuest } from "#model/cluster/node-loss.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";

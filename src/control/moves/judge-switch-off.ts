@@ -11,7 +11,7 @@ import { jobKind, timeLimitMsOf } from "#kinds/declared/job/job.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { CLOCK_TOLERANCE_MS, isInFuture } from "#base/clock.ts";
 import { quorumOf } from "#model/cluster/consensus.ts";
-import { hasStopped, type Node } from "#model/cluster/node.ts";
+import { isFencing, hasStopped, type Node } from "#model/cluster/node.ts";
 import { listFirst } from "#model/names.ts";
 import type { AddressDrain } from "#model/network/network.ts";
 import { currentDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
@@ -172,7 +172,7 @@ function judgeVm(view: StoreView, vm: Vm, left: RemainingVm, node: Node): Obstac
     return temporary("migration_failed", `${name} could not move while it ran (${attempt}): ${failure}. ${next}`);
   }
   if (isAtRest(vm)) {
-    if (!status.hasSavedMemory || effectiveSpecOf(vm).onNodeLoss === "hold" || !node.fenced) return undefined;
+    if (!status.hasSavedMemory || effectiveSpecOf(vm).onNodeLoss === "hold" || !isFencing(node)) return undefined;
     const message = `${name} is suspended, and would lose its saved memory when the cluster moves it off the lost node`;
     const hint = `Let it move with \`blixard vm resume ${name}\`, or give up its memory with \`blixard vm restart ${name}\`.`;
     return lasting("saved_memory", message, hint);

@@ -321,7 +321,7 @@ function planWrite(
     timeMs,
     placement: moveVm(before, destination, status),
     request: { ...request, cause: trace, placedTimeMs: timeMs },
-    lostNodeId: move?.reason === "node_lost" ? move.fromNodeId : undefined,
+    lostNode: move?.lostNode,
   };
 }
 

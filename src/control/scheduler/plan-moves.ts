@@ -2,16 +2,19 @@
 import type { Node } from "#model/cluster/node.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
+import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { COPY_DAMAGED } from "#disks/rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmDiskCopy, VmMoveReason } from "#model/vm/vm-placement.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { PlacementWrite } from "#store/writes/placement-write.ts";
 
 export interface PlannedMove {
   readonly fromNodeId: string;
   readonly reason: VmMoveReason;
   /** The VM must start where this copy of its disks is. Undefined: on any node. */
   readonly diskCopy: VmDiskCopy | undefined;
+  readonly lostNode?: PlacementWrite["lostNode"];
 }
 
 /**
@@ -27,7 +30,7 @@ export function planMoves(
   mayBeStarting: boolean,
   vmIds?: ReadonlySet<string>,
 ): readonly (readonly [string, PlannedMove])[] {
-  if (node.alive ? !node.draining : mayBeStarting && !node.seenAlive) return [];
+  if (isAnswering(node) ? !node.draining : mayBeStarting && !node.seenAlive) return [];
   const onNode = view.vmIdsOnNode(node.id);
   return [...(vmIds === undefined ? onNode : onNode.intersection(vmIds))].flatMap((vmId) => {
     const reason = reasonToMove(view, node, vmId);
@@ -36,14 +39,15 @@ export function planMoves(
     // Nothing is lost while the second node is away, too.
     if (diskCopy !== undefined && view.node(diskCopy.toNodeId)?.alive !== true) return [];
     if (diskCopy !== undefined && damageOf(view, vmId, diskCopy) !== undefined) return [];
-    return [[vmId, { fromNodeId: node.id, reason, diskCopy }] as const];
+    const lost = reason === "node_lost" && { lostNode: view.registrations.get(node.id) };
+    return [[vmId, { fromNodeId: node.id, reason, diskCopy, ...lost }] as const];
   });
 }
 
 function reasonToMove(view: StoreView, node: Node, vmId: string): VmMoveReason | undefined {
   const vm = view.vm(vmId);
   if (vm === undefined || isEnding(vm)) return undefined;
-  if (node.alive) return view.hasRemoved(node.id, vmId) ? "drained" : undefined;
+  if (isAnswering(node)) return view.hasRemoved(node.id, vmId) ? "drained" : undefined;
   return judgeLostVm(node, vm).mayMove ? "node_lost" : undefined;
 }
 

@@ -15,6 +15,7 @@ export function planOwnPorts(config: Config): readonly OwnPorts[] {
   const one = (port: number, purpose: string) => ({ protocol: "tcp", first: port, last: port, purpose }) as const;
   const all: readonly OwnPorts[] = [
     one(config.node.bind.port, "the API"),
+    { ...one(config.node.bind.port, "the leases of guardians"), protocol: "udp" },
     one(peerBindOf(config)?.port ?? 0, "the store"),
     one(enabled && metrics.httpServer.enabled ? metrics.httpServer.bind.port : 0, "the metrics page"),
     { protocol: "tcp", first: copies.first, last: copies.first + copies.count - 1, purpose: "copies of disks" },

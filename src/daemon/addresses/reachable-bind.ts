@@ -5,7 +5,8 @@
 import { createSocket } from "node:dgram";
 import { lookup } from "node:dns/promises";
 import type { Config } from "#config/config.ts";
-import { parseInvitation, parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
+import { parseServerAddress, type ServerAddress } from "#base/url-parts.ts";
+import { parseInvitation } from "#trust/invitation.ts";
 import { readJoinAddress, readServers } from "../files/cluster-place.ts";
 
 /** Undefined: the server is unreachable. */

@@ -13,6 +13,7 @@ import type { MeasuredResources } from "#agent/node/node-resources.ts";
 import { observeVmUsage } from "#agent/usage/vm-usage-metrics.ts";
 import type { Archive } from "#backup/archive.ts";
 import { withCluster } from "#backup/with-cluster.ts";
+import { endGuestLeases } from "#control/cluster/end-guest-leases.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { NodeObjects } from "#agent/node/node-objects.ts";
 import { nodeAddressesKind } from "#kinds/declared/network/network-members.ts";
@@ -80,6 +81,7 @@ export async function startAgent(
     images,
     controlPlane: link.controlPlane,
     onGrant: parts.onGrant,
+    witnessBind: environment.config.node.bind,
     services,
     openGuestEndpoint: receiveGuestTelemetry(environment, objects, lifecycle),
     earlierUsage: host.earlierUsage,
@@ -91,6 +93,10 @@ export async function startAgent(
   });
   lifecycle.started("agent", () => agent.stop({ timeoutMs: AGENT_STOP_TIMEOUT_MS }), AGENT_STOP_TIMEOUT_MS + 1_000);
   await agent.start(signal);
+  const witness = { server: () => link.server, ownAddress: host.apiAddress, readSilenceMs: runtime.readSilenceMs };
+  telemetry.tracing.run(undefined, () =>
+    lifecycle.start("guest leases", endGuestLeases({ ...environment, ...witness })),
+  );
   telemetry.tracing.run(undefined, () => observe(environment, parts, agent, lifecycle));
   // Finding leftovers of a crash takes a while, so nothing waits for it.
   telemetry.tasks.run({ name: "image_cleanup" }, () => images.collectGarbage());

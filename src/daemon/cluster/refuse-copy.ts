@@ -11,7 +11,7 @@ import { connect } from "node:tls";
 import type { Clock } from "#base/clock.ts";
 import { succeeds, withDeadline } from "#base/waiting.ts";
 import { nodeRunsElsewhere } from "#store/repositories/node-repository.ts";
-import type { ServerAddress } from "#trust/invitation.ts";
+import type { ServerAddress } from "#base/url-parts.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import { readIntactTrustMaterial, type TrustMaterial } from "#trust/trust-material.ts";
 import type { NodeIdentity } from "../files/data-directory.ts";

@@ -19,14 +19,15 @@ import type { NodeConnections } from "#peer/node-connections.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
 import { ServerList } from "#peer/server-list.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { NodeRepository } from "#store/repositories/node-repository.ts";
 import type { Doctor } from "#telemetry/doctor/doctor.ts";
 import type { CertificateRenewerOptions } from "#trust/certificate-renewer.ts";
-import { parseServerAddress } from "#trust/invitation.ts";
+import { parseServerAddress } from "#base/url-parts.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import type { TrustFollowerOptions } from "./follow-trust.ts";
 
 /** The other parts of a node use its server parts through this. */
-export interface OwnServer {
+export interface OwnServer extends Pick<NodeRepository, "endGuestLease"> {
   readonly controlPlane: ControlPlane;
   readonly view: () => StoreView;
   /** Returns the time since which the view no longer follows the store. Undefined: it does. */

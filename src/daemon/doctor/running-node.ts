@@ -11,7 +11,7 @@ import { defaultDataDirectory, ENDPOINTS_FILE, resolveRunDirectory } from "#conf
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import type { DiagnoseTelemetryResponse } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { readIdentity } from "#process/identity.ts";
-import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
+import { parseServerAddress, type ServerAddress } from "#base/url-parts.ts";
 import { checksToMessages } from "../telemetry/diagnosis-message.ts";
 
 export interface OwnNode {

@@ -18,7 +18,7 @@ import { BlixardError } from "#base/errors.ts";
 import { unlessMissing } from "#base/system-error.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { readMembership, retireMember } from "#store/etcd/member/membership.ts";
-import { parseServerAddress } from "#trust/invitation.ts";
+import { parseServerAddress } from "#base/url-parts.ts";
 
 export interface ClusterPlace {
   readonly kind: "server" | "joining" | "agent";

@@ -151,6 +151,7 @@ export async function startServer(
   return {
     controlPlane: controlPlaneFor(nodeId, instanceId),
     view,
+    endGuestLease: createNodeRepository(store).endGuestLease,
     outdatedSinceMs: cache.outdatedSinceMs,
     renewCertificate: trust.renewCertificate,
     reportTrust: trust.reportTrust,

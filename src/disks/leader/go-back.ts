@@ -3,6 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import { releaseAgain } from "../volumes/volume-changes.ts";
 import { dataOf, remainingFilesOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { DiskSet } from "../rules/disk-set.ts";
+import { hasLeaseEnded, ruleOfVm } from "#model/cluster/node-loss.ts";
 import { mayStartElsewhere } from "../rules/disk-copy.ts";
 import { moveVm } from "#model/vm/move-vm.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
@@ -33,7 +34,7 @@ export function planGoingBack(
     placement,
     timeMs,
     request: { ...freshRequest(view, records.vm.value, placement, trace), completion: undefined },
-    lostNodeId: view.node(fromNodeId)?.alive === true ? undefined : before.nodeId,
+    lostNode: view.node(fromNodeId)?.alive === true ? undefined : view.registrations.get(fromNodeId),
   };
 }
 
@@ -76,20 +77,17 @@ function whyNoRoom(view: StoreView, { intent, placement }: Vm, { nodeId }: DiskS
   return hasRoom ? undefined : `${nodeId} has too little free memory`;
 }
 
-/**
- * @param graceLeftMs for this long, guests may run on nodes whose daemons were stopped before this server started
- * @throws BlixardError VM_STATE_CONFLICT
- */
-export function checkGoingBack(view: StoreView, vm: Vm, older: DiskSet, graceLeftMs: number): void {
+/** @throws BlixardError VM_STATE_CONFLICT */
+export function checkGoingBack(view: StoreView, vm: Vm, older: DiskSet): void {
   const refusal = whyNoRoom(view, vm, older);
   if (refusal !== undefined)
     throw conflict(vm, refusal, "`blixard node list` shows the nodes and what they have left.");
-  requireNoGuest(view, vm, graceLeftMs);
+  requireNoGuest(view, vm);
   checkVolumes(view, vm, older);
 }
 
 /** The VM must not run twice. */
-function requireNoGuest(view: StoreView, vm: Vm, graceLeftMs: number): void {
+function requireNoGuest(view: StoreView, vm: Vm): void {
   const { intent, placement, status } = vm;
   const { name } = intent;
   const node = view.node(placement?.nodeId ?? "");
@@ -102,14 +100,9 @@ function requireNoGuest(view: StoreView, vm: Vm, graceLeftMs: number): void {
     throw conflict(vm, `it is ${status.state} on ${node.id}`, `Stop it first: \`blixard vm stop ${name} --wait\`.`);
   }
   if (node === undefined || node.removed) return;
-  if (node.fenced && mayStartElsewhere(effectiveSpecOf(vm))) {
-    if (node.seenAlive || graceLeftMs <= 0) return;
-    throw conflict(
-      vm,
-      `this server has just started and has not heard from ${node.id} yet, so the guest may still run there`,
-      `Start ${node.id}, or try again in ${Math.ceil(graceLeftMs / 1000)} s.`,
-    );
-  }
+  // A guest with two copies runs on without a lease once its copy has ended.
+  const hasLease = node.fenced ? mayStartElsewhere(effectiveSpecOf(vm)) : ruleOfVm(vm) === "exclusive";
+  if (hasLease && hasLeaseEnded(node)) return;
   throw conflict(
     vm,
     `${node.id} does not answer, and the guest may still run there`,

@@ -47,8 +47,6 @@ export interface TrashRestore extends AdmittedOperation, Destination {
   readonly principal: Principal | undefined;
   readonly newName: string | undefined;
   readonly acceptsMissingVolumes: boolean;
-  /** For this long, guests may run on nodes whose daemons were stopped before this server started. */
-  readonly graceLeftMs: number;
 }
 
 const OTHER_NAME = "Restore it under another name, with --as NAME.";
@@ -75,7 +73,7 @@ export function planTrashRestore(view: StoreView, entry: TrashEntry, restore: Tr
     return { kind: "object", answer, change: { kind: volumeKind, before: entry.volume, after } };
   }
   const vm = findVm(view, entry.intent.id, entry.intent.project);
-  checkGoingBack(view, vm, set, restore.graceLeftMs);
+  checkGoingBack(view, vm, set);
   requireDisksOn(view, set, answer.name);
   const { placement, volumes } = renewReleasedFiles(view, entry.placement, restore.timeMs);
   return { kind: "vm", answer, write: { ...planGoingBack(view, placement, set, restore), volumes } };

@@ -6,7 +6,6 @@ import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { objectAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { hasRole, type Principal, type ProjectSelection, selectProjects } from "#model/access/principal.ts";
-import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import { isDiskSetId } from "../rules/disk-set.ts";
 import { parseVmReference } from "#model/names.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
@@ -42,7 +41,6 @@ const ALL_PROJECTS: ProjectSelection = { project: DEFAULT_PROJECT, allProjects: 
 
 export function createTrash(options: AdmissionOptions & { readonly repository: TrashRepository }): Trash {
   const { cache, clock, repository } = options;
-  const startMs = clock.monotonicMs();
 
   function select(
     entries: Iterable<TrashEntry>,
@@ -77,14 +75,12 @@ export function createTrash(options: AdmissionOptions & { readonly repository: T
         : [];
       const entry = findEntry([...entries, ...unowned], reference);
       if (verb === "purge") return planPurge(view, entry, operation);
-      const graceLeftMs = startMs + PLANNED_ABSENCE_MS - clock.monotonicMs();
       return planTrashRestore(view, entry, {
         ...operation,
         principal,
         newName: request.newName || undefined,
         acceptsMissingVolumes: request.acceptMissingVolumes === true,
         entries,
-        graceLeftMs,
       });
     }
     return admit(options, request, signal, {

@@ -144,6 +144,7 @@ export const attributes = {
   "blixard.vm.phase": { type: "string", brief: "Phase of starting a VM.", values: ["placement","image","disks","network","vmm_spawn","kernel_boot","guest_init","guest_ready"] },
   "blixard.vm.exit_cause": { type: "string", brief: "Why a guest ended.", values: ["shutdown","completed","program_failed","out_of_memory","reboot","reboot_loop","panic","boot_panic","no_bootable_device","crash","killed","host_out_of_memory","watchdog","boot_timeout","liveness_failed","guardian_lost","guardian_stopped","host_shutdown","host_rebooted","fenced","start_failed"] },
   "blixard.vm.liveness": { type: "string", brief: "What follows from a failed probe of a liveness check.", values: ["starting","failing","excused","waiting","hung"] },
+  "blixard.vm.freeze_outcome": { type: "string", brief: "How the freeze of a guest was over.", values: ["thawed","ended"] },
   "blixard.vm.disk_fault": { type: "string", brief: "Why the host could not write to a disk of the guest.", values: ["disk_full","disk_error"] },
   "blixard.vm.exit_code": { type: "int", brief: "Exit code of the program of a container image." },
   "blixard.vm.exit_signal": { type: "string", brief: "Signal that ended the program of a container image." },

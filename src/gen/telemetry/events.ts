@@ -241,6 +241,32 @@ export const vmExited = {
   },
 } as const;
 
+/** The lease of a guest has ended, so it is frozen. It may start on another node. */
+export const vmFrozen = {
+  name: "blixard.vm.frozen",
+  severity: "warn",
+  brief: "The lease of a guest has ended, so it is frozen. It may start on another node.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+  },
+} as const;
+
+/** A frozen guest has not moved, and continues without a boot. */
+export const vmThawed = {
+  name: "blixard.vm.thawed",
+  severity: "info",
+  brief: "A frozen guest has not moved, and continues without a boot.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+  },
+} as const;
+
 /** The host could not write to a disk of the guest. The guest is paused until it can. */
 export const vmDiskFault = {
   name: "blixard.vm.disk_fault",

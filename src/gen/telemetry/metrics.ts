@@ -2127,6 +2127,30 @@ export const vmPanics = {
   attributes: {},
 } as const;
 
+/** Guests that were frozen because their lease had ended. */
+export const vmFreezes = {
+  name: "blixard.vm.freezes",
+  prometheusName: "blixard_vm_freezes_total",
+  instrument: "counter",
+  unit: "{freeze}",
+  valueType: "int",
+  brief: "Guests that were frozen because their lease had ended.",
+  attributes: {},
+} as const;
+
+/** Time for which guests were frozen. It is counted when a freeze is over. */
+export const vmFreezeTime = {
+  name: "blixard.vm.freeze.time",
+  prometheusName: "blixard_vm_freeze_time_seconds_total",
+  instrument: "counter",
+  unit: "s",
+  valueType: "double",
+  brief: "Time for which guests were frozen. It is counted when a freeze is over.",
+  attributes: {
+    "blixard.vm.freeze_outcome": { type: "string", requirement: "required", values: attributes["blixard.vm.freeze_outcome"].values },
+  },
+} as const;
+
 /** Time since the running guest was started. */
 export const vmUptime = {
   name: "blixard.vm.uptime",

@@ -802,6 +802,20 @@ export const vmCopy = {
   },
 } as const;
 
+/** A guest is frozen because its lease has ended, until it thaws or is ended. */
+export const vmFreeze = {
+  name: "vm.freeze",
+  kind: "internal",
+  brief: "A guest is frozen because its lease has ended, until it thaws or is ended.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.freeze_outcome": { type: "string", requirement: "recommended", values: attributes["blixard.vm.freeze_outcome"].values },
+  },
+} as const;
+
 /** A guest is halted until the host can write to its disk again. */
 export const vmAwaitDisk = {
   name: "vm.await_disk",

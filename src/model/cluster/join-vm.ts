@@ -1,6 +1,6 @@
 /** Combines intent, placement and status to one VM. Pure. */
 import type { Node } from "./node.ts";
-import { judgeLostVm } from "./node-loss.ts";
+import { isLost, judgeLostVm, ruleOfVm } from "./node-loss.ts";
 import { summarizeRefusals } from "../vm/refusal-groups.ts";
 import type { PlacementRefusal, VmPlacement } from "../vm/vm-placement.ts";
 import type { Vm, VmIntent, VmStatus } from "../vm/vm.ts";
@@ -27,8 +27,10 @@ export function joinVm(
   node?: Node,
 ): Vm {
   const reported = status === undefined ? statusWithoutReport(intent, placement) : withFailure(status, placement);
-  const isLost = node !== undefined && !node.alive && reported.state !== "stopped";
-  if (isLost) return { intent, placement, status: lostStatus(reported, intent, placement, node) };
+  const vm = { intent, placement };
+  // A member that may overlap is never moved, so it must be replaced even if it was waiting for its restart.
+  if (node !== undefined && isLost(node, vm) && (reported.state !== "stopped" || ruleOfVm(vm) === "may_overlap"))
+    return { intent, placement, status: lostStatus(reported, intent, placement, node) };
   const isRestoring = intent.restoreJobId !== undefined && intent.desiredState === "stopped";
   if (isRestoring && reported.state === "stopped") return { intent, placement, status: { ...reported, ...restoring } };
   const isFromEarlierRun = node?.emptyInstanceId !== undefined && status?.order?.instanceId !== node.emptyInstanceId;

@@ -7,10 +7,15 @@ export interface LeaseGrant {
   /** Counted from when the request was sent. */
   readonly ttlMs: number;
   /**
-   * VMs of this node may start on other nodes when its lease expires, so its guests must have ended by then. False in a
+   * VMs of this node may start on other nodes when its lease expires, so its guests must have stopped by then. False in a
    * cluster with a single node.
    */
   readonly mustFence: boolean;
+  /**
+   * The API addresses of the servers whose guardians renew the leases of other guardians (`guest-lease.ts`). Absent:
+   * the cluster has one node, or a server of release 0.1.0.
+   */
+  readonly witnesses?: readonly string[] | undefined;
   /** `host:port` of all servers' APIs. The node can use any of them. */
   readonly servers: readonly string[];
   /** The public addresses of the servers that have one. The node names them to users. */

@@ -1,28 +1,66 @@
 /**
  * Decides what happens to a VM whose node is lost. Pure.
  *
- * It may start on another node if its user allows this or its data is complete there, and if no guest of it can still
- * run: either the node had set its fencing deadline, or an operator has declared that the machine will not return.
+ * It may start on another node if its rule allows this (`guest-rule.ts`), and if no guest of it can still run: either
+ * the node's lease has surely ended, or an operator has declared that the machine will not return.
  */
 import { completeDiskCopy, currentDiskCopy } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
-import type { Node } from "./node.ts";
+import { guestRuleOf } from "./guest-rule.ts";
+import { isFencing, isGone, type Node } from "./node.ts";
+import { isGivenUp } from "./node-verdict.ts";
+import { isBeingDeleted } from "../vm/vm-intent.ts";
 import type { VmPlacement } from "../vm/vm-placement.ts";
 import type { Vm } from "../vm/vm.ts";
 import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 
 export interface LostVmVerdict {
   readonly mayMove: boolean;
-  readonly reason: "node_lost" | "waits_for_node" | "node_not_fenced" | "disks_lost" | "copy_incomplete";
+  readonly reason: "node_lost" | "replaced" | "waits_for_node" | "node_not_fenced" | "disks_lost" | "copy_incomplete";
   readonly message: string;
 }
 
-type LostNode = Pick<Node, "id" | "fenced" | "removed">;
+type LostNode = Pick<Node, "id" | "alive" | "fenced" | "guestLease" | "removed">;
+type PlacedVm = Pick<Vm, "intent" | "placement">;
 
-export function judgeLostVm({ id, fenced, removed }: LostNode, vm: Pick<Vm, "intent" | "placement">): LostVmVerdict {
+export function ruleOfVm(vm: PlacedVm): ReturnType<typeof guestRuleOf> {
+  return guestRuleOf(effectiveSpecOf(vm), vm.intent.owner);
+}
+
+/**
+ * The guests that depend on the node's lease have ended, or are frozen. A frozen one thaws if its node returns first,
+ * so only a change of its placement that requires the node to be away makes this final.
+ */
+export function hasLeaseEnded({ alive, fenced, guestLease }: LostNode): boolean {
+  return !alive && (fenced || guestLease?.hasEnded === true);
+}
+
+/** The last report of a VM stays valid while only the daemon is silent, so that its guest keeps getting requests. */
+export function isLost(node: Node, vm: PlacedVm): boolean {
+  if (node.verdict === "dead" || isGone(node)) return true;
+  if (node.alive) return false;
+  if (node.fenced) return ruleOfVm(vm) !== "one_copy" || isGivenUp(node);
+  return judgeLostVm(node, vm).mayMove || (isGivenUp(node) && isBeingDeleted(vm.intent));
+}
+
+/** Its guest has ended or is frozen, because its node is lost. */
+export function hasLostGuest({ status: { state, reason } }: Pick<Vm, "status">): boolean {
+  return state === "lost" && (reason === "node_lost" || reason === "disks_lost");
+}
+
+/** A frozen guest counts until its node's assignment says that the VM leaves. */
+export function mayHaveGuest(vm: Vm): boolean {
+  return vm.intent.isDeletionComplete !== true && !(hasLostGuest(vm) && vm.placement?.isLeaving === true);
+}
+
+export function judgeLostVm(node: LostNode, vm: PlacedVm): LostVmVerdict {
+  const { id, removed } = node;
   const { intent, placement } = vm;
   const spec = effectiveSpecOf(vm);
   const copy = completeDiskCopy(placement);
+  if (ruleOfVm(vm) === "may_overlap") {
+    return { mayMove: false, reason: "replaced", message: `${id} is lost. A new member replaces this one` };
+  }
   // It serves nobody, so nothing would be gained for the loss of its memory.
   if (copy !== undefined && intent.suspension === "requested" && !removed) {
     const message = `${id} does not answer. The VM waits for it: its saved memory is there. \`blixard vm start ${intent.name}\` boots it on ${copy.toNodeId} instead`;
@@ -45,14 +83,15 @@ export function judgeLostVm({ id, fenced, removed }: LostNode, vm: Pick<Vm, "int
     const message = `${id} does not answer. The VM waits for it: its disks are there, and ${why}${older}`;
     return { mayMove: false, reason: "copy_incomplete", message };
   }
-  if (fenced || removed) {
+  if (hasLeaseEnded(node) || removed) {
     const where = copy === undefined ? "another node" : `${copy.toNodeId}, which has a complete copy of its disks`;
     return { mayMove: true, reason: "node_lost", message: `${id} is lost. The VM starts on ${where}` };
   }
+  const next = isFencing(node) ? "The VM starts elsewhere when the node's lease has surely ended. " : "";
   return {
     mayMove: false,
     reason: "node_not_fenced",
-    message: `${id} does not answer, and the guest may still run there. If the machine is off: blixard node remove --force ${id}`,
+    message: `${id} does not answer, and the guest may still run there. ${next}If the machine is off: blixard node remove --force ${id}`,
   };
 }
 

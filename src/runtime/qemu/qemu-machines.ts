@@ -5,6 +5,7 @@
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestExit, GuestReport } from "#guardian/protocol.ts";
 import { BlixardError } from "#base/errors.ts";
+import { isFrozen } from "#model/cluster/guest-lease.ts";
 import { readIdentity } from "#process/identity.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { LaunchRequest, RecoveredMachine } from "../runtime.ts";
@@ -39,6 +40,7 @@ export interface QemuMachines {
   ): Promise<readonly RecoveredMachine[]>;
   onExited(report: GuestReport): void;
   onStderr(report: GuestReport): void;
+  onFreeze(report: GuestReport): void;
   /** Connected again, perhaps to another guardian, which also reports guests of the previous one. */
   onReconnected(client: GuardianClient, reports: readonly GuestReport[]): void;
   /** @throws BlixardError HYPERVISOR_FAILED if the VM has a machine; errors of `launch` */
@@ -69,6 +71,8 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
     const machine = createQemuMachine({ ...options, report, note, secrets, directory, beforeRunning, session });
     machines.set(report.instanceId, machine);
     onStderr(report);
+    // An earlier daemon has reported the freezes that are over.
+    if (isFrozen(report.freeze)) machine.followFreeze(report.freeze);
     const hidden = note.machine.plan.network?.kind === "user" ? describeHiddenRange(note.egressRanges) : undefined;
     if (hidden !== undefined) machine.warn(hidden);
     const early = earlyEnds.get(report.vmId);
@@ -96,6 +100,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       const report = known.get(machine.instanceId);
       if (report === undefined) endMachine(machine.instanceId, lostExit(clock.now()));
       else if (report.exit !== undefined) endMachine(machine.instanceId, report.exit);
+      else if (isFrozen(report.freeze) || isFrozen(machine.freeze)) machine.followFreeze(report.freeze);
     }
     for (const report of reports) {
       if (machines.has(report.instanceId)) continue;
@@ -151,6 +156,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       ended.addReplaced(report);
     },
     onStderr,
+    onFreeze: ({ instanceId, freeze }) => machines.get(instanceId)?.followFreeze(freeze),
     onReconnected,
     async whileLaunching({ vmId, vmName }, launch) {
       if (launching.has(vmId) || find(vmId) !== undefined) {

@@ -191,7 +191,10 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       client: () => parts().link.client(),
       clock,
     }),
-    setDeadline: async (uptimeMs) => parts().link.setDeadline(uptimeMs === undefined ? undefined : uptimeMs / 1000),
+    setLease: async (lease) => parts().link.setLease(lease),
+    endFencedGuests: async () => (await parts().link.client()).endFenced(),
+    freezesGuests: () => parts().link.freezesGuests(),
+    readSilenceMs: async (nodeId) => (await parts().link.client()).readSilenceMs(nodeId),
     async stop() {
       if (started === undefined) return;
       const { machines, host, copies, bridges, offers, link } = started;
@@ -216,7 +219,13 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
   const probes = createGuardianProbes({ runDir, client, clock, tasks: telemetry.tasks });
   const link = createGuardianLink({
     ensure: (onExited) =>
-      ensureGuardian({ ...guardian, program: options.guardianProgram, onExited, onStderr: machines.onStderr }),
+      ensureGuardian({
+        ...guardian,
+        program: options.guardianProgram,
+        onExited,
+        onStderr: machines.onStderr,
+        onFreeze: machines.onFreeze,
+      }),
     onExited: (report) => (isProbe(report) ? probes : machines).onExited(report),
     onReconnected: (next, reports) => machines.onReconnected(next, probes.takeOut(reports)),
     clock,

@@ -22,6 +22,7 @@ import { launchGuest } from "./launch.ts";
 import { createMachine, type SimulatedMachine } from "./machine.ts";
 import { simulatedState } from "./migration.ts";
 import { openSnapshotDisks } from "#disks/memory/snapshots.ts";
+import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import { createVolumes } from "#disks/memory/volumes.ts";
 import { succeeds } from "#base/waiting.ts";
 
@@ -85,11 +86,21 @@ export function createRuntime(daemon: Daemon): Runtime {
     changeSnapshots: (vmId, change, copy) =>
       withDisks(vmId, "a snapshot", () => changeAllSnapshots(parts, vmId, change, copy)),
     logFiles: host.logFiles,
-    setDeadline: (uptimeMs) => daemon.callGuardian().then(() => host.deadline.set(uptimeMs)),
+    async setLease(lease) {
+      await daemon.callGuardian();
+      host.guardian.setLease((host.lease = lease));
+      return [];
+    },
+    async endFencedGuests() {
+      await daemon.callGuardian();
+      for (const guest of host.guests.values()) if (mayStartElsewhere(guest.request.spec)) guest.end("fenced");
+    },
+    freezesGuests: () => !host.guardian.isOld,
+    readSilenceMs: (nodeId) => daemon.callGuardian().then(() => host.guardian.silenceMsOf(nodeId)),
     async stop() {
       for (const vmId of host.uses.keys()) endUse(host, vmId, "the end of the node");
       for (const machine of parts.machines.values()) machine.letGo();
-      if (host.endsWithDaemon === true) host.deadline.set(undefined);
+      if (host.endsWithDaemon === true) host.guardian.stop();
     },
   };
 }

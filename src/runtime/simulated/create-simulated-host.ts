@@ -1,7 +1,5 @@
 /** Creates a host without real guests. `simulated-host.ts` says what it promises. */
-import type { Clock } from "#base/clock.ts";
 import { NOT_NEEDED } from "#base/waiting.ts";
-import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import { createMemoryLogFiles } from "../log-files.ts";
 import { fileOfPart } from "./backups.ts";
 import { createRuntime } from "./create-runtime.ts";
@@ -9,11 +7,12 @@ import type { Guest } from "./guest.ts";
 import { HostFiles, JOURNAL_MS, overwriteFile } from "#disks/memory/host-files.ts";
 import { Daemon } from "./daemon.ts";
 import { endUse, type Host } from "./host-state.ts";
+import { startSimulatedGuardian } from "./simulated-guardian.ts";
 import { EMPTY, type SimulatedHost, type SimulatedHostOptions } from "./simulated-host.ts";
 import { dataWith } from "#disks/memory/disk-data.ts";
 
 export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHost {
-  const { clock, readUptimeMs = () => clock.monotonicMs() } = options;
+  const { clock } = options;
   let count = 0;
   const host: Host<Guest> = {
     ...options,
@@ -30,11 +29,21 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
     power: new AbortController(),
     uses: new Map(),
     parts: new WeakMap(),
-    deadline: createDeadline(clock, readUptimeMs, () => {
-      for (const guest of host.guests.values()) if (mayStartElsewhere(guest.request.spec)) guest.end("fenced");
-    }),
+    guardian: startSimulatedGuardian(options, needsLease),
     nextNumber: () => count++,
   };
+
+  /** A guest that has ended counts, because it may restart. */
+  function needsLease(): boolean {
+    const guests = host.guests.values();
+    return guests.some(({ firstLease }) => firstLease !== "none") || host.exits.values().some((each) => each.hadLease);
+  }
+
+  function replaceGuardian(): void {
+    host.guardian.stop();
+    host.guardian = startSimulatedGuardian(options, needsLease);
+    if (host.lease !== undefined) host.guardian.setLease(host.lease);
+  }
 
   /** Readings and restores end with their daemon. */
   function endUses(): void {
@@ -71,12 +80,18 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
       killCopyProcesses();
       host.power.abort(NOT_NEEDED);
       host.power = new AbortController();
-      host.deadline.set(undefined);
+      host.lease = undefined;
+      replaceGuardian();
       host.files.losePower();
     },
     loseGuardian() {
       for (const guest of host.guests.values()) guest.end("guardian_lost");
+      replaceGuardian();
     },
+    get hasOldGuardian() {
+      return host.guardian.isOld;
+    },
+    answerGuardian: (nodeId) => host.guardian.answer(nodeId),
     // The other parts of a backup are the files of its image.
     readPart: ({ kind, from }) => (kind === "disk" ? fileOfPart(host, from).data.content : EMPTY),
     writePart({ to }, content) {
@@ -90,36 +105,5 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
     setStarved: (isStarved) => void (host.isStarved = isStarved),
     killCopyProcesses,
     findServer: (key) => listServers().find((server) => server.key === key),
-  };
-}
-
-/** Each heartbeat moves the deadline. One timer serves all later deadlines, because that is much cheaper. */
-function createDeadline(clock: Clock, readUptimeMs: () => number, onDeadline: () => void): Host["deadline"] {
-  let deadlineMs = Infinity;
-  let timer: AbortController | undefined;
-  const isPast = (): boolean => readUptimeMs() >= deadlineMs;
-
-  function watch(own: AbortController): void {
-    if (timer !== own) return;
-    if (isPast()) {
-      timer = undefined;
-      return onDeadline();
-    }
-    clock.delay(Math.max(1, deadlineMs - readUptimeMs()), own.signal).then(
-      () => watch(own),
-      () => undefined,
-    );
-  }
-
-  return {
-    isPast,
-    set(uptimeMs = Infinity) {
-      if (uptimeMs < deadlineMs || uptimeMs === Infinity) {
-        timer?.abort(NOT_NEEDED);
-        timer = undefined;
-      }
-      deadlineMs = uptimeMs;
-      if (timer === undefined && uptimeMs !== Infinity) watch((timer = new AbortController()));
-    },
   };
 }

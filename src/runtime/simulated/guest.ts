@@ -1,8 +1,10 @@
 /** A simulated guest with its hypervisor. It needs no daemon, so it waits on the host's clock. */
 import type { Duplex } from "node:stream";
 import { BlixardError } from "#base/errors.ts";
+import { type GuestFreeze, isFrozen } from "#model/cluster/guest-lease.ts";
 import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
+import { eventsOfFreeze } from "../machine-events.ts";
 import type { DiskFault, GuestBoot, LaunchRequest, MachineEvent } from "../runtime.ts";
 import { type DiskFile, syncFile, writeFile } from "#disks/memory/host-files.ts";
 import { endUse, type Host } from "./host-state.ts";
@@ -33,6 +35,8 @@ export class Guest implements SimulatedGuest {
   readonly startTimeMs: number;
   readonly number: number;
   readonly isSilent: boolean;
+  readonly firstLease: "none" | "node";
+  freeze: GuestFreeze | undefined;
   readonly openDisks = new Map<string, OpenDisk>();
   readonly #host: Host;
   readonly #origin: "boot" | "resume" | "arrival";
@@ -51,7 +55,7 @@ export class Guest implements SimulatedGuest {
   #fault: DiskFault | undefined;
   #ready: MachineEvent | undefined;
   #observer: Observer | undefined;
-  #waiting: { readonly sinceMs: number; readonly sync: boolean } | undefined;
+  #waiting: { readonly sinceMs: number; readonly sync: boolean; isConfirmed?: boolean } | undefined;
   /** The guest does this as soon as it can run. */
   #postponed: (() => void)[] = [];
 
@@ -62,11 +66,13 @@ export class Guest implements SimulatedGuest {
     this.vmId = request.vmId;
     this.startTimeMs = host.clock.now();
     this.jobs = new GuestJobs(host, () => this.#finishWrite());
+    this.firstLease = host.guardian.firstLeaseOf(request);
     this.number = host.nextNumber();
     this.isSilent = host.isSilent?.(request.vmId) === true;
   }
 
   get state(): SimulatedGuest["state"] {
+    if (this.isFrozen) return "halted";
     if (!this.hasBegun) return this.#origin === "arrival" ? "arriving" : "booting";
     if (this.#isHalted || this.#fault !== undefined || this.hasEnded) return "halted";
     return this.#ready === undefined ? "booting" : "ready";
@@ -88,6 +94,10 @@ export class Guest implements SimulatedGuest {
     return this.#lifetime.signal.aborted;
   }
 
+  get isFrozen(): boolean {
+    return isFrozen(this.freeze);
+  }
+
   get isPaused(): boolean {
     return this.#isPaused;
   }
@@ -100,14 +110,20 @@ export class Guest implements SimulatedGuest {
     return this.#waiting?.sinceMs;
   }
 
+  /** A frozen hypervisor does not answer either. */
   refuseWhenGone(): void {
-    if (this.hasEnded) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the simulated machine has ended");
+    if (!this.hasEnded && !this.isFrozen) return;
+    throw new BlixardError(
+      "HYPERVISOR_UNRESPONSIVE",
+      `the simulated machine ${this.hasEnded ? "has ended" : "is frozen"}`,
+    );
   }
 
   /** A new daemon cannot know why the guest is halted, so it counts as paused. */
   observe(observer: Observer): void {
     this.#observer = observer;
     if (this.#ready !== undefined) observer.report(this.#ready);
+    if (this.isFrozen) for (const event of eventsOfFreeze(undefined, this.freeze)) observer.report(event);
     this.#isPaused = this.#isHalted;
     if (this.#isPaused) observer.report({ kind: "paused", timeMs: this.#host.clock.now() });
     else if (this.#fault !== undefined) this.failDisk(this.#fault);
@@ -186,6 +202,16 @@ export class Guest implements SimulatedGuest {
     this.#proceed();
   }
 
+  followFreeze(freeze: GuestFreeze): void {
+    if (this.#host.guardian.isOld) return this.end("fenced");
+    const events = eventsOfFreeze(this.freeze, freeze);
+    this.freeze = freeze;
+    for (const event of events) this.#observer?.report(event);
+    if (events.length > 0) this.#host.onEvent({ kind: this.isFrozen ? "frozen" : "thawed", vmId: this.vmId });
+    if (this.#waiting?.isConfirmed === true) this.#finishWrite();
+    this.#proceed();
+  }
+
   failDisk(fault: DiskFault): void {
     this.#fault = fault;
     if (!this.#isPaused) this.#observer?.report({ kind: "paused", timeMs: this.#host.clock.now(), fault });
@@ -229,6 +255,9 @@ export class Guest implements SimulatedGuest {
   #finishWrite(): void {
     const waiting = this.#waiting;
     if (waiting === undefined) return;
+    // A frozen guest hears of it only when it thaws.
+    waiting.isConfirmed = true;
+    if (this.isFrozen) return;
     this.#waiting = undefined;
     if (waiting.sync) this.sync();
     this.#proceed();
@@ -252,10 +281,12 @@ export class Guest implements SimulatedGuest {
     this.jobs.relay?.kill();
     this.#lifetime.abort(new BlixardError("CANCELLED", "the guest has ended"));
     host.guests.delete(vmId);
-    host.exits.set(vmId, { instanceId: this.request.instanceId, exit });
+    host.exits.set(vmId, { instanceId: this.request.instanceId, exit, hadLease: this.firstLease !== "none" });
+    host.guardian.fence.remove(this.request.instanceId);
     endUse(host, vmId, "the end of the guest");
     this.hasEndedCleanly = isClean;
     if (isClean) this.sync();
+    host.onEvent({ kind: "ended", vmId, cause, wasFrozen: this.isFrozen });
     this.#observer?.report({ kind: "exited", exit });
     this.#exit.resolve(exit);
   }

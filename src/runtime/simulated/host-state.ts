@@ -1,8 +1,10 @@
 /** The parts of a simulated host share this state, which outlives daemons. */
 import { BlixardError } from "#base/errors.ts";
+import type { NodeLease } from "#model/cluster/guest-lease.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { MemoryLogFiles } from "../log-files.ts";
 import type { DiskFile, HostFiles } from "#disks/memory/host-files.ts";
+import type { SimulatedGuardian } from "./simulated-guardian.ts";
 import type { HostEvent, ServedFile, SimulatedGuest, SimulatedHostOptions } from "./simulated-host.ts";
 
 export interface Host<Guest = SimulatedGuest> extends SimulatedHostOptions {
@@ -13,7 +15,7 @@ export interface Host<Guest = SimulatedGuest> extends SimulatedHostOptions {
   readonly logFiles: MemoryLogFiles;
   readonly guests: Map<string, Guest>;
   /** The guardian keeps the last exit of each VM until that VM is launched again or removed. */
-  readonly exits: Map<string, { readonly instanceId: string; readonly exit: VmExit }>;
+  readonly exits: Map<string, { readonly instanceId: string; readonly exit: VmExit; readonly hadLease: boolean }>;
   /** The keys are the IDs of VMs, and then the names of disks. */
   readonly diskServers: Map<string, Map<string, DiskServer>>;
   /** It is aborted and replaced when the host loses its power. */
@@ -24,7 +26,9 @@ export interface Host<Guest = SimulatedGuest> extends SimulatedHostOptions {
   readonly uses: Map<string, DiskUse>;
   /** The keys are the `from` and `to` objects of the parts, which stay the same when a caller renames a part. */
   readonly parts: WeakMap<object, { readonly use: DiskUse; readonly file: DiskFile }>;
-  readonly deadline: { readonly isPast: () => boolean; readonly set: (uptimeMs: number | undefined) => void };
+  guardian: SimulatedGuardian;
+  /** A daemon gives a new guardian its last lease. */
+  lease?: NodeLease | undefined;
   readonly nextNumber: () => number;
 }
 

@@ -1,6 +1,5 @@
 /** Launches a simulated guest, as in `qemu/launch/launch.ts`. */
 import { BlixardError } from "#base/errors.ts";
-import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import type { LaunchRequest } from "../runtime.ts";
 import { Guest } from "./guest.ts";
 import type { Daemon } from "./daemon.ts";
@@ -47,13 +46,13 @@ export async function launchGuest(
 }
 
 function spawn(host: Host, request: LaunchRequest): Guest {
-  const { vmId, vmName, spec, arriving } = request;
+  const { vmId, vmName, arriving } = request;
   const directory = host.files.directoryOf(vmId);
   const isResumed = arriving === undefined && directory.isSuspended === true;
   if (isResumed && host.refusesMemory?.(vmId) === true) {
     throw new BlixardError("SAVED_STATE_UNUSABLE", `VM ${vmName} was suspended on another machine`);
   }
-  if (mayStartElsewhere(spec) && host.deadline.isPast()) {
+  if (host.guardian.firstLeaseOf(request) === "node" && host.guardian.fence.hasEnded()) {
     throw new BlixardError("LEASE_LOST", `${vmName} may run on another node: this one has lost its lease`, {
       hint: "It starts when the node can reach the cluster again.",
     });
@@ -65,5 +64,7 @@ function spawn(host: Host, request: LaunchRequest): Guest {
     guest.openDisks.set(disk.name, { ...disk, file, content: file.data.content });
   }
   host.guests.set(vmId, guest);
+  host.guardian.fence.add(request.instanceId, guest.firstLease, (freeze) => guest.followFreeze(freeze));
+  host.guardian.askWitnesses();
   return guest;
 }

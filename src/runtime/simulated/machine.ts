@@ -114,7 +114,7 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
 
   async function kill(cause: VmExitCause): Promise<VmExit> {
     if (!guest.hasEnded) await daemon.callGuardian();
-    guest.end(cause);
+    guest.end(guest.isFrozen && cause === "killed" ? "fenced" : cause);
     return guest.exit;
   }
 
@@ -135,10 +135,20 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
     diskCopy,
     async begin() {
       await beforeRunning();
+      if (guest.isFrozen) guest.refuseWhenGone();
       if (!guest.hasEnded) guest.begin();
     },
     suspend,
     guest: channel,
+    get freeze() {
+      return guest.freeze;
+    },
+    async setLease(lease) {
+      await daemon.callGuardian();
+      if (!host.guardian.isOld) host.guardian.fence.setLease(instanceId, lease);
+      return !host.guardian.isOld;
+    },
+    thaw: (askedMs) => daemon.callGuardian().then(() => host.guardian.fence.thaw(instanceId, askedMs)),
     async pause() {
       await idle();
       await daemon.betweenWrites(guest, () => guest.pause());

@@ -7,6 +7,7 @@
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import type { PartDestination, PartSource } from "#model/backup/archive.ts";
+import type { GuestFreeze } from "#model/cluster/guest-lease.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import type { MemoryLogFiles } from "../log-files.ts";
 import type { DiskFault, LaunchRequest, Runtime } from "../runtime.ts";
@@ -20,8 +21,10 @@ export const GARBAGE = -1;
 export interface SimulatedHostOptions {
   /** The host's own clock. It keeps running when a daemon is killed. */
   readonly clock: Clock;
-  /** The clock of `Runtime.setDeadline`. Default: the monotonic clock. */
+  /** The clock of leases. Default: the monotonic clock. */
   readonly readUptimeMs?: () => number;
+  /** The host asks this when a guardian starts. Such a one is of release 0.1.0. */
+  readonly hasOldGuardian?: () => boolean;
   /** Default: nothing takes time. */
   readonly durationOf?: (work: SimulatedWork) => number;
   /** The host asks this at each chance for the fault. Default: nothing fails. */
@@ -35,7 +38,7 @@ export interface SimulatedHostOptions {
   readonly onEvent?: (event: HostEvent) => void;
   /**
    * The host exists only in the memory of one daemon. It has lost the disks of earlier daemons, so it creates empty ones
-   * instead of reporting that they are missing. Its deadline ends with `Runtime.stop`.
+   * instead of reporting that they are missing. Its lease ends with `Runtime.stop`.
    */
   readonly endsWithDaemon?: boolean;
   /** The guests of this VM never become ready, and their image is not known to report. */
@@ -57,10 +60,14 @@ export type HostEvent =
       readonly how: "boot" | "resume" | "arrival" | "plug";
       readonly disks: readonly GuestDisk[];
     }
+  /** The guest has ended, for whatever reason. */
+  | { readonly kind: "ended"; readonly vmId: string; readonly cause: VmExitCause; readonly wasFrozen: boolean }
   /** The guest has begun a write, which these disks now contain. */
   | { readonly kind: "written"; readonly vmId: string; readonly disks: readonly GuestDisk[] }
   /** The guest was told that this content is durable: after its own sync, a clean shutdown, or an unmount. */
   | { readonly kind: "synced"; readonly vmId: string; readonly disks: readonly GuestDisk[] }
+  /** The lease of the guest has ended, or it runs again. */
+  | { readonly kind: "frozen" | "thawed"; readonly vmId: string }
   /** Something other than a guest's write or a fault has deleted or overwritten a disk or the file of a volume. */
   | { readonly kind: "erased"; readonly what: string }
   /** A caller has broken a rule of the Runtime port. For example, it has removed the disks of a running guest. */
@@ -85,6 +92,9 @@ export interface SimulatedGuest {
    * A write without a sync can be lost when the host loses its power.
    */
   write(contentOf: (disk: GuestDisk) => number, options: { readonly sync: boolean }): void;
+  /** Its lease has ended, so it is halted. */
+  readonly isFrozen: boolean;
+  readonly freeze: GuestFreeze | undefined;
   /** Its ports and its shell do not answer. Otherwise, every port answers with the status 200. */
   isHung: boolean;
   /** The guest ends by itself. */
@@ -142,6 +152,10 @@ export interface SimulatedHost {
   losePower(): void;
   /** The guardian ends with all guests. The disks lose nothing. */
   loseGuardian(): void;
+  /** Its present guardian is of release 0.1.0. */
+  readonly hasOldGuardian: boolean;
+  /** The guardian of another host asks for its lease. Returns whether it gets an answer. */
+  answerGuardian(nodeId: string): boolean;
   /** Reads this part as a backup does. @throws BlixardError BACKUP_INTERRUPTED if the reading has given way */
   readPart(part: PartSource): number;
   writePart(part: PartDestination, content: number): void;

@@ -15,6 +15,7 @@ import {
   quotaExceeded,
   type Quotas,
   usageOfImage,
+  holdsQuota,
   usageOfVm,
 } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
@@ -118,7 +119,9 @@ function specOf(view: StoreView, project: string): ProjectSpec | undefined {
 }
 
 export function* holdersOf(view: StoreView, project: string): Generator<Holder> {
-  for (const { intent, placement } of view.vmsByName(project)) {
+  for (const vm of view.vmsByName(project)) {
+    if (!holdsQuota(vm)) continue;
+    const { intent, placement } = vm;
     const title = `VM ${intent.name}${intent.desiredState === "deleted" ? " until its deletion ends" : ""}`;
     yield { title, usage: usageOfVm(intent, placement) };
   }

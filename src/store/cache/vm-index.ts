@@ -15,7 +15,7 @@ import { createNeighbourIndex, type Neighbour } from "./neighbour-index.ts";
 import { compareStrings, createSortedSet } from "./sorted-set.ts";
 import type { StoreView } from "./store-view.ts";
 import { DEFAULT_PROJECT, qualifiedName } from "#model/project.ts";
-import { keptBytesOfVm, noUsage, usageOfVm } from "#model/quota.ts";
+import { holdsQuota, keptBytesOfVm, noUsage, usageOfVm } from "#model/quota.ts";
 
 const startingStates: ReadonlySet<VmState> = new Set(["scheduled", "preparing", "starting"]);
 const noVms: ReadonlySet<string> = new Set();
@@ -191,7 +191,9 @@ function createTotals() {
     }
   }
 
-  function countUsage({ intent, placement }: Vm, sign: 1 | -1): void {
+  function countUsage(vm: Vm, sign: 1 | -1): void {
+    if (!holdsQuota(vm)) return;
+    const { intent, placement } = vm;
     const after = addShare(usage.get(intent.project) ?? noUsage, usageOfVm(intent, placement), sign);
     if (after.vmCount === 0) usage.delete(intent.project);
     else usage.set(intent.project, after);
@@ -217,7 +219,8 @@ function createTotals() {
     replace(before: Vm | undefined, after: Vm | undefined): void {
       if (before !== undefined) count(before, -1);
       if (after !== undefined) count(after, 1);
-      if (before?.intent === after?.intent && before?.placement === after?.placement) return;
+      const isSame = before?.intent === after?.intent && before?.placement === after?.placement;
+      if (isSame && (before && holdsQuota(before)) === (after && holdsQuota(after))) return;
       if (before !== undefined) countUsage(before, -1);
       if (after !== undefined) countUsage(after, 1);
     },

@@ -2,6 +2,7 @@
  * Nodes: their own registration (`nodes`), operators' settings (`node-policies`), and whether they are alive (`live`,
  * with one lease per node).
  */
+import type { Versioned } from "../records/record-codec.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isFencing, joiningNode, type NodeRegistration } from "#model/cluster/node.ts";
 import { addPolicyEvent, type NodeHistory, type NodePolicyChange } from "#model/cluster/node-history.ts";
@@ -93,6 +94,8 @@ export interface NodeRepository {
    * Marks the node as lost, so that it must register again. False if it has sent a heartbeat since, or is already lost.
    */
   giveUp(silent: SilentNode, options?: CallOptions): Promise<boolean>;
+  /** Records that the node's guests are frozen, unless it has registered since this record was read. */
+  readonly endGuestLease: (node: Versioned<NodeRegistration>, options?: CallOptions) => Promise<void>;
   /** @throws BlixardError NODE_NOT_FOUND, OPERATION_ID_REUSED, STORE_*; errors of `check` */
   changePolicy(request: ChangeNodePolicy, options?: CallOptions): Promise<Answered<NodeAnswer>>;
   /** Stores what the leader has seen, for `blixard explain`. @throws BlixardError NOT_LEADER, STORE_* */
@@ -132,6 +135,12 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
         success.push(deleteKey(leadershipKey(CONTROL_ROLE)));
       }
       return (await store.transact({ compare, success }, options)).succeeded;
+    },
+    async endGuestLease(node, options) {
+      const { id, guestLease } = node.value;
+      const ended = { ...node.value, guestLease: guestLease && { ...guestLease, hasEnded: true } };
+      const compare = [unchanged(nodeKey(id), node), absent(livenessKey(id))];
+      await store.transact({ compare, success: [putRecord(nodeKey(id), nodeCodec, ended)] }, options);
     },
     changePolicy(request, options) {
       const what = `${request.change} node ${request.nodeId}`;

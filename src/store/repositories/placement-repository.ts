@@ -21,7 +21,14 @@ import {
   vmKey,
 } from "../kv/keys.ts";
 import type { LeaderTerm } from "../kv/leader-term.ts";
-import { assignmentCodec, backupJobCodec, objectCodec, placementCodec, vmIntentCodec } from "../records/codecs.ts";
+import {
+  assignmentCodec,
+  backupJobCodec,
+  nodeCodec,
+  objectCodec,
+  placementCodec,
+  vmIntentCodec,
+} from "../records/codecs.ts";
 import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../writes/control-batch.ts";
 import type { Answered, Operation } from "../writes/operations.ts";
 import { type PlacementWrite, toPlacementWrite, toVolumeWrite, type VmRecords } from "../writes/placement-write.ts";
@@ -105,6 +112,7 @@ export function createPlacementRepository(
     async distrustAll(cause) {
       await keepDeletedVolumes(store);
       await distrustRestores(store);
+      await distrustNodes(store);
       await distrustJobs(store, cause.timeMs);
       const { timeMs } = cause;
       for (const entry of (await store.range(kindPrefix("vms"))).entries) {
@@ -130,6 +138,17 @@ async function keepDeletedVolumes(store: KeyValueStore): Promise<void> {
     const after = withData(before.value, { diskSets: expireWithOwner(dataOf(before.value).diskSets, undefined) });
     const { compare, operations } = toVolumeWrite({ before, after });
     await store.transact({ compare, success: operations });
+  }
+}
+
+/**
+ * A node may have changed its rule or its witnesses since the snapshot, and its guests outlive the recovery. So its VMs
+ * start nowhere else until it has registered again, or is removed.
+ */
+async function distrustNodes(store: KeyValueStore): Promise<void> {
+  for (const entry of (await store.range(kindPrefix("nodes"))).entries) {
+    const node = { ...nodeCodec.decode(entry).value, fenced: false, guestLease: undefined };
+    await store.transact({ compare: [], success: [putRecord(entry.key, nodeCodec, node)] });
   }
 }
 

@@ -6,6 +6,7 @@ import { hasSameContent } from "#base/same-content.ts";
 import { nameOf } from "#kinds/kind.ts";
 import { linksOfVm } from "#kinds/declared/vm-links.ts";
 import { volumeKind, type VolumeObject } from "#kinds/declared/volume.ts";
+import type { NodeRegistration } from "#model/cluster/node.ts";
 import { imagesOf } from "#model/image/image.ts";
 import { vmNotFound } from "#model/not-found.ts";
 import { qualifiedName } from "#model/project.ts";
@@ -19,7 +20,7 @@ import type { StoreOperation } from "../kv/key-value-store.ts";
 import {
   assignmentKey,
   imageUserKey,
-  livenessKey,
+  nodeKey,
   objectKey,
   placementKey,
   statusKey,
@@ -51,8 +52,8 @@ export interface PlacementWrite {
   readonly timeMs: number;
   /** The VM's node gets this request. Default: it keeps the one that it has. */
   readonly request?: VmRequest | undefined;
-  /** The VM moves because this node is lost. The node must still be lost when this is written. */
-  readonly lostNodeId?: string | undefined;
+  /** The VM moves because this node is lost. It must not have registered since, because its guest may then have thawed. */
+  readonly lostNode?: Versioned<NodeRegistration> | undefined;
   readonly volumes?: readonly VolumeWrite[];
   /** These nodes have the VM as an orphan, and must give it up. */
   readonly recalledNodeIds?: readonly string[];
@@ -81,7 +82,7 @@ export function newRecords(value: VmIntent): VmRecords {
 
 /** The result has no operations if nothing changes. Pure. */
 export function toPlacementWrite(write: PlacementWrite): ControlWrite {
-  const { records, lostNodeId, recalledNodeIds = [], finishedNodeIds = [] } = write;
+  const { records, lostNode, recalledNodeIds = [], finishedNodeIds = [] } = write;
   const intent = records.vm.value;
   const { id } = intent;
   const isFirst = (records.placement?.value.epoch ?? 0) === 0 && write.placement.nodeId !== undefined;
@@ -101,7 +102,7 @@ export function toPlacementWrite(write: PlacementWrite): ControlWrite {
     unchanged(vmKey(id), records.vm),
     unchanged(placementKey(id), records.placement),
     ...replaced.map(([nodeId, stored]) => unchanged(assignmentKey(nodeId, id), stored)),
-    ...(lostNodeId === undefined ? [] : [absent(livenessKey(lostNodeId))]),
+    ...(lostNode === undefined ? [] : [unchanged(nodeKey(lostNode.value.id), lostNode)]),
     ...volumes.flatMap((volume) => volume.compare),
   ];
   const operations = volumes.flatMap((volume) => volume.operations);

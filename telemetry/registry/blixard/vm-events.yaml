@@ -52,6 +52,32 @@ groups:
       - ref: blixard.vm.exit_code
       - ref: blixard.vm.exit_signal
 
+  - id: event.blixard.vm.frozen
+    type: event
+    name: blixard.vm.frozen
+    stability: development
+    brief: The lease of a guest has ended, so it is frozen. It may start on another node.
+    annotations:
+      blixard: { severity: warn }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.node.id
+
+  - id: event.blixard.vm.thawed
+    type: event
+    name: blixard.vm.thawed
+    stability: development
+    brief: A frozen guest has not moved, and continues without a boot.
+    annotations:
+      blixard: { severity: info }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.node.id
+
   - id: event.blixard.vm.disk_fault
     type: event
     name: blixard.vm.disk_fault

@@ -142,6 +142,24 @@ groups:
     instrument: counter
     unit: "{panic}"
 
+  - id: metric.blixard.vm.freezes
+    type: metric
+    metric_name: blixard.vm.freezes
+    stability: development
+    brief: Guests that were frozen because their lease had ended.
+    instrument: counter
+    unit: "{freeze}"
+
+  - id: metric.blixard.vm.freeze.time
+    type: metric
+    metric_name: blixard.vm.freeze.time
+    stability: development
+    brief: Time for which guests were frozen. It is counted when a freeze is over.
+    instrument: counter
+    unit: s
+    attributes:
+      - { ref: blixard.vm.freeze_outcome, requirement_level: required }
+
   - id: metric.blixard.vm.uptime
     type: metric
     metric_name: blixard.vm.uptime

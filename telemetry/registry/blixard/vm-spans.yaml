@@ -261,6 +261,20 @@ groups:
       - ref: blixard.vm.target_node
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
 
+  - id: span.blixard.vm.freeze
+    type: span
+    span_kind: internal
+    stability: development
+    brief: A guest is frozen because its lease has ended, until it thaws or is ended.
+    annotations:
+      blixard: { span_name: vm.freeze }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.node.id
+      - ref: blixard.vm.freeze_outcome
+
   - id: span.blixard.vm.await_disk
     type: span
     span_kind: internal

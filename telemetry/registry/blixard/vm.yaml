@@ -167,6 +167,13 @@ groups:
             - { id: excused, value: excused, brief: The host is to blame., stability: development }
             - { id: waiting, value: waiting, brief: The VM's group holds its restart back., stability: development }
             - { id: hung, value: hung, brief: The node ends the guest., stability: development }
+      - id: blixard.vm.freeze_outcome
+        stability: development
+        brief: How the freeze of a guest was over.
+        type:
+          members:
+            - { id: thawed, value: thawed, brief: The guest continued., stability: development }
+            - { id: ended, value: ended, brief: The guest was ended without a thaw., stability: development }
       - id: blixard.vm.disk_fault
         stability: development
         brief: Why the host could not write to a disk of the guest.

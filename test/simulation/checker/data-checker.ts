@@ -66,6 +66,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
   function onHostEvent(machine: SimulatedMachine, event: HostEvent): void {
     if (event.kind === "misused") return history.violate(`${machine.id}: ${event.message}`, machine.id);
     if (event.kind === "erased") return checkErasure(machine, event.what);
+    if (!("disks" in event)) return;
     const disks = event.disks.filter(({ isPersistent }) => isPersistent);
     const contents = disks.map(({ name, content }) => `${name}=${content}`).join(" ");
     const what = event.kind === "disks_opened" ? `opens (${event.how})` : event.kind;
@@ -179,14 +180,14 @@ function checkOpening(
   }
 }
 
-function checkGuests({ machines, history, wasRecovered }: SimulatedCluster): void {
-  // The store has forgotten where guests run, until their nodes report. The audit checks that none is left over.
-  if (wasRecovered) return;
+export function checkGuests({ machines, history, wasRecovered, hasForgottenMove }: SimulatedCluster): void {
   const users = new Map<string, string>();
   for (const { id, host } of machines) {
     for (const { vmId, state, disks } of host.guests.values()) {
       if (state === "halted" || state === "arriving") continue;
-      for (const used of [vmId, ...disks.flatMap(({ volumeId }) => volumeId ?? [])]) {
+      // A recovered store may not know where a guest or a volume is. The audit checks that none is left over.
+      if (hasForgottenMove(vmId)) continue;
+      for (const used of [vmId, ...(wasRecovered ? [] : disks.flatMap(({ volumeId }) => volumeId ?? []))]) {
         const other = users.get(used);
         const what = used === vmId ? `VM ${vmId} runs` : `volume ${used} has a writer`;
         if (other !== undefined) history.violate(`${what} on ${other} and on ${id}`, used, vmId);

@@ -71,7 +71,7 @@ scenario("the members of a lost node serve elsewhere, and an outage of the store
   web.leader.powerOff();
   await scene.pass(60_000);
   await web.untilOnly(1);
-  assert.equal(web.reachOf(1), 3);
+  assert.equal(web.reachOf(1), 4);
 });
 
 scenario("a group says that a quota holds it back, and grows when the quota does", async (scene) => {

@@ -289,7 +289,7 @@ scenario("a VM with a port at one machine's address runs only there, and says wh
 
   const why = /each of node-1 and node-2 does not have the address 10\.0\.0\.3, at which the VM publishes a port/;
   await assertRefused(scene, "web", "", why);
-  scene.machine("node-3").killDaemon();
+  scene.machine("node-3").powerOff();
   await scene.pass(90_000);
   await expectBoth("lost");
   assert.match((await scene.vm("web")).message, why);

@@ -18,6 +18,10 @@ import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const TWO = { nodes: 2 };
 
+/** Their guardians end every guest with two copies, so a user can go back without removing the lost node. */
+const TWO_OLD = { ...TWO, hasOldGuardian: () => true };
+const remove = (scene: Scene, { id }: SimulatedMachine) =>
+  scene.settle(scene.nodes.removeNode({ node: id, force: true }));
 const nodesWithOlderDisks = async (scene: Scene) => (await listOlderDisks(scene, "db")).map(({ nodeId }) => nodeId);
 const allocatedOn = async (scene: Scene, { id }: SimulatedMachine) =>
   (await scene.nodes.getNode({ node: id })).node?.allocated;
@@ -107,7 +111,7 @@ describe("the last good disks", () => {
 
   scenario(
     "can be restored by a user, and the newer ones then stay until there is a complete copy",
-    TWO,
+    TWO_OLD,
     async (scene) => {
       const { first, second, older, newer } = await loseBoth(scene);
       await restoreOlderDisks(scene, "db");
@@ -124,7 +128,7 @@ describe("the last good disks", () => {
     },
   );
 
-  scenario("are restored, not the empty copy that was begun beside them", TWO, async (scene) => {
+  scenario("are restored, not the empty copy that was begun beside them", TWO_OLD, async (scene) => {
     const { first, second } = await scene.createCopiedVm();
     const older = powerOff(first);
     await scene.pass(40_000);
@@ -246,7 +250,9 @@ describe("restored older disks", () => {
     "bring back no end of the guest that their node noticed only after the VM had left it",
     TWO,
     async (scene) => {
-      await loseBoth(scene);
+      const { second } = await loseBoth(scene);
+      await assert.rejects(restoreOlderDisks(scene, "db"), /the guest may still run there/);
+      await remove(scene, second);
       await restoreOlderDisks(scene, "db");
       const { state, lastExit } = await scene.vm("db");
       // After the next migration, it would count as a new end, and `vm migrate --wait` would fail.
@@ -329,6 +335,7 @@ describe("disks that a restored store does not know", () => {
       await scene.pass(100_000);
       assert.deepEqual(contentsOn(second), [last]);
       assert.match((await listOlderDisks(scene, "db"))[0]?.reason ?? "", /no record of this copy/);
+      await remove(scene, first);
       await restoreOlderDisks(scene, "db");
       await scene.expectVm("db", { state: "running" });
       assert.equal(scene.foundOn("own"), last);
@@ -350,7 +357,7 @@ describe("disks that a restored store does not know", () => {
       await scene.pass(10_000);
       assert.deepEqual(contentsOn(second), [last]);
       assert.match((await listOlderDisks(scene, "db")).at(-1)?.reason ?? "", /may be incomplete/);
-      await scene.pass(60_000);
+      await remove(scene, first);
       await restoreOlderDisks(scene, "db", -1);
       await scene.expectVm("db", { state: "running" });
       assert.equal(scene.foundOn("own"), last);
@@ -358,17 +365,17 @@ describe("disks that a restored store does not know", () => {
   );
 
   scenario(
-    "are not restored while the guest may still run on a node that the server has not seen yet",
-    TWO,
+    "are not restored while the guest may still run on a node that the recovered store has not heard from",
+    TWO_OLD,
     async (scene) => {
       const { first, second } = await scene.createCopiedVm();
       const restoreStore = await saveStore(scene);
       for (const machine of scene.machines) machine.powerOff();
       await restoreStore();
       second.start();
-      await scene.pass(10_000);
-      await assert.rejects(restoreOlderDisks(scene, "db"), new RegExp(`has not heard from ${first.id} yet`));
-      await scene.pass(60_000);
+      await scene.pass(90_000);
+      await assert.rejects(restoreOlderDisks(scene, "db"), /the guest may still run there/);
+      await remove(scene, first);
       await restoreOlderDisks(scene, "db");
       await scene.expectVm("db", { state: "running" });
     },

@@ -40,7 +40,7 @@ scenario(
   async (scene) => {
     const { id, nodeId } = await scene.createVm("web");
     const first = scene.machine(nodeId);
-    await first.stopDaemon();
+    first.powerOff();
     await scene.pass(120_000);
     await scene.expectVm("web", { state: "running", nodeId: scene.otherThan(first).id });
     await scene.change("delete", "web");
@@ -119,21 +119,6 @@ describe("a store without records of the VMs on its node", () => {
     await assert.rejects(adoptOrphan(scene, id), { code: "IMAGE_NOT_FOUND" });
   });
 });
-
-scenario(
-  "after the store was restored, a VM starts elsewhere only when its guest must have ended",
-  TWO,
-  async (scene) => {
-    await scene.createVm("web");
-    const other = scene.otherThan(await scene.machineOf("web"));
-    const restoreStore = await saveStore(scene);
-    await restoreStore();
-    assert.equal(guestsOf(scene).length, 1, "the guest runs on for a minute, because a daemon usually returns");
-    other.start();
-    await scene.until("its start", () => other.host.guests.size > 0, { limitMs: 140_000 });
-    assert.equal(guestsOf(scene).length, 1);
-  },
-);
 
 describe("a store that was restored from before a VM moved", () => {
   /** Resolves with the machine to which the VM has moved. */

@@ -76,8 +76,10 @@ class Web {
     return this.#scene.machine(this.#scene.cluster.view().leader(CONTROL_ROLE)?.nodeId);
   }
 
+  /** Leaves out the deleted members whose records wait for a lost node. */
   members(version?: number): readonly Vm[] {
-    const all = [...this.#scene.cluster.view().vms()].filter(({ intent }) => intent.owner?.name === name);
+    const isGone = ({ intent, status }: Vm): boolean => intent.desiredState === "deleted" && status.state === "lost";
+    const all = [...this.#scene.cluster.view().vms()].filter((vm) => vm.intent.owner?.name === name && !isGone(vm));
     return all.filter(({ intent }) => version === undefined || intent.owner?.version === version);
   }
 

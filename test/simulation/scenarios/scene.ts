@@ -22,6 +22,7 @@ import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import { translateRpcErrors } from "#wire/rpc-error.ts";
 import { checkData, type DataChecker } from "../checker/data-checker.ts";
 import { checkJobs } from "../checker/job-checker.ts";
+import { checkLeases } from "../checker/lease-checker.ts";
 import { createLedger } from "../checker/ledger.ts";
 import { checkMoments } from "../checker/moment-checker.ts";
 import { checkReleases } from "../checker/release-checker.ts";
@@ -37,7 +38,7 @@ import type { SimulatedMachine } from "../world/machine.ts";
 import { STORE } from "../world/remote-store.ts";
 import { type Hypervisor, withHardware } from "./hardware.ts";
 
-interface SceneOptions extends Pick<ClusterOptions, "servers" | "scheduler" | "store"> {
+interface SceneOptions extends Pick<ClusterOptions, "servers" | "hasOldGuardian" | "scheduler" | "store"> {
   /** Default: 3. */
   readonly nodes?: number;
   /** Each node gets one of these. */
@@ -148,6 +149,7 @@ export class Scene {
     checkMoments(cluster, this.ledger);
     checkStore(cluster);
     checkJobs(cluster);
+    checkLeases(cluster);
     checkReleases(cluster);
     cluster.observers.add({
       onHostEvent: (_machine, event) => void (event.kind === "disks_opened" && this.#openings.push(event)),
@@ -329,6 +331,9 @@ function withQuirks(runtime: Runtime, quirks: Quirks): Runtime {
       const machine = await runtime.launch(...request);
       return {
         ...machine,
+        get freeze() {
+          return machine.freeze;
+        },
         async shutdown(options) {
           await quirks.beforeShutdown;
           return machine.shutdown(options);

@@ -59,6 +59,8 @@ export interface ClusterOptions {
   /** Each node has this much. */
   readonly capacity?: NodeResources;
   readonly hosts?: Pick<SimulatedHostOptions, "durationOf" | "isSilent" | "refusesMemory">;
+  /** Says whether the guardian that starts on this node is of release 0.1.0. */
+  readonly hasOldGuardian?: (nodeId: string) => boolean;
   readonly wrapRuntime?: (runtime: Runtime, nodeId: string) => Runtime;
   readonly onLine?: ((line: string) => void) | undefined;
 }
@@ -74,6 +76,8 @@ export interface SimulatedCluster {
   readonly store: ClusterStore;
   /** The store has gone back to a snapshot, so it has forgotten requests that it had confirmed. */
   readonly wasRecovered: boolean;
+  /** The store has gone back to a snapshot in which this VM had another node, or none. */
+  readonly hasForgottenMove: (vmId: string) => boolean;
   /** The users' clock, which is always right. */
   readonly clock: Clock;
   /** The probability of each fault of hosts. */
@@ -129,6 +133,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
     for (const file of keyFiles.values()) yield file.read();
   });
   let wasRecovered = false;
+  const forgottenMoves = new Set<string>();
   let store = options.store ?? createMemoryKeyValueStore({ clock });
   let cache = await scheduler.run(watchStore(createSealingStore(store, keyring), clock, observers));
   const surroundings: Surroundings = {
@@ -172,6 +177,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
         durationOf: (work) => random.between(1, LONGEST_MS[work]),
         happens: (fault) => random.chance(hostFaults[fault] ?? 0),
         reach: (nodeId) => (network.isLinked(id, nodeId) ? machines[ids.indexOf(nodeId)]?.host : undefined),
+        hasOldGuardian: () => options.hasOldGuardian?.(id) === true,
         onEvent(event) {
           for (const observer of observers) observer.onHostEvent?.(machine, event);
         },
@@ -195,6 +201,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
     get wasRecovered() {
       return wasRecovered;
     },
+    hasForgottenMove: (vmId) => forgottenMoves.has(vmId),
     clock,
     hostFaults,
     observers,
@@ -215,9 +222,13 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
         reason: "the cluster was recovered",
         timeMs: clock.now(),
       });
+      const before = new Map(cache.snapshot().placements);
       await cache.stop();
       store = recovered;
       cache = await watchStore(createSealingStore(store, keyring), clock, observers);
+      const after = cache.snapshot().placements;
+      for (const vmId of new Set([...before.keys(), ...after.keys()]))
+        if (before.get(vmId)?.value.epoch !== after.get(vmId)?.value.epoch) forgottenMoves.add(vmId);
     },
   };
 }

@@ -17,7 +17,7 @@ export interface SimulatedMachine {
   readonly power: "on" | "off" | "destroyed";
   /** Starts the machine if it is off, and its daemon unless that runs. */
   start(): void;
-  /** Its guests continue to run until their deadline. */
+  /** Its guests and its guardian continue to run. */
   killDaemon(): void;
   /** The daemon ends in order, as after SIGTERM. */
   stopDaemon(): Promise<void>;

@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { durationMs, type Timestamp } from "@bufbuild/protobuf/wkt";
 import { type GroupAssigned, type GroupSpec, type GroupVersion, ScalingSchema } from "#gen/api/blixard/v1/group_pb.ts";
 import { invalid } from "#model/names.ts";
-import { durationField, integerField, textField } from "#model/vm/vm-field-kinds.ts";
+import { durationField, flagField, integerField, textField } from "#model/vm/vm-field-kinds.ts";
 import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
 import { refuseSingleValues, templateField } from "../../vm-settings.ts";
 
@@ -57,10 +57,17 @@ export const groupFields = {
   surge: integerField({
     title: "Surge",
     summary: "Additional members during a release. With 0, a member stops before its successor starts",
-    otherwise: "1, or 0 with a volume",
+    otherwise: "1, or 0 with a volume or without overlap",
     minimum: 0,
     maximum: MAXIMUM_COUNT,
     default: 0,
+  }),
+  overlap: flagField({
+    title: "Overlap",
+    summary:
+      "Whether a member may still run when its replacement starts. If not, it is frozen when its node is cut off, and starts elsewhere after 15 s",
+    otherwise: "yes, or no with a volume or a surge of 0",
+    default: undefined,
   }),
   canary: durationField({
     title: "Canary",
@@ -103,6 +110,10 @@ export function normalizeGroup(spec: GroupSpec): GroupSpec {
     const hint = "Leave it out. The member stops before its successor starts.";
     throw invalid("spec.surge", "only one member at a time can have the volume", hint);
   }
+  if (hasVolume(spec) && spec.overlap === true)
+    throw invalid("spec.overlap", "only one member at a time can have the volume", "Leave it out.");
+  if (spec.overlap === false && (spec.surge ?? 0) > 0)
+    throw invalid("spec.surge", "a surge would let members overlap", "Leave it out, or allow `overlap`.");
   return max > 0 && min === 0 ? { ...spec, min: 1 } : spec;
 }
 
@@ -114,8 +125,13 @@ export function scalesItself({ max }: GroupSpec): boolean {
   return max > 0;
 }
 
-export function surgeOf({ surge = 1 }: GroupSpec, version: GroupVersion): number {
-  return hasVolume(version) ? 0 : surge;
+export function surgeOf({ surge = 1, overlap }: GroupSpec, version: GroupVersion): number {
+  return hasVolume(version) || overlap === false ? 0 : surge;
+}
+
+/** A member keeps what this says at its creation, because its guest starts with a lease or without. */
+export function mayOverlap(spec: GroupSpec, version: GroupVersion): boolean {
+  return !hasVolume(version) && (spec.overlap ?? surgeOf(spec, version) > 0);
 }
 
 export function canaryMsOf({ canary }: GroupSpec): number {

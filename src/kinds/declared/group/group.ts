@@ -30,6 +30,7 @@ export const groupKind: Kind<Group> = defineKind({
     "cpuTarget",
     "requestTarget",
     "surge",
+    "overlap",
     "canary",
     "deadline",
     "before",

@@ -12,7 +12,7 @@ import { objectNotFound } from "../../object-errors.ts";
 import { servicesOfPinned } from "../network/vm-services.ts";
 import { changedVmFields, type GivenVm, labelsOfVms, pinVm, readGivenVm } from "../../vm-settings.ts";
 import { volumeKind } from "../volume.ts";
-import { hasVolume, planCount, scalesItself, withCount } from "./group-spec.ts";
+import { hasVolume, mayOverlap, planCount, scalesItself, withCount } from "./group-spec.ts";
 import {
   addVersion,
   assignedOf,
@@ -36,10 +36,11 @@ export function planAssigned(
   const changed = [...changedVmFields(before?.spec, spec)];
   if (!hasSameContent(before?.metadata.labels, metadata.labels)) changed.push("labels");
   // After a failed release or an undo, the spec differs from what runs. A new count or label must not release it again.
-  const versioned =
+  const amended =
     restatesVm || changed.some(needsRelease)
       ? release(group, view, pinVm(kind, group, view), change)
       : amend(group, changed, { ...readGivenVm(spec.vm), labels: labelsOfVms(kind, group) });
+  const versioned = followOverlap({ ...group, assigned: amended }, before, view, change);
   const count = planCount(spec, before?.assigned?.count);
   const why = `${change.caller} changed the ${scalesItself(spec) ? "limits" : "count"}`;
   const assigned = before === undefined ? { ...versioned, count } : withCount(versioned, count, change.time, why);
@@ -63,6 +64,18 @@ function release(group: ObjectOf<Group>, view: KindView, settings: PinnedVm, cre
   const message = `${created.caller} has returned to the settings of version ${same.number}`;
   const assigned = same === target ? group.assigned : cancelRelease(group, created, "undone", message);
   return amend({ ...group, assigned }, changesBetween(same, settings), readGivenVm(settings.vm));
+}
+
+/** Only new members follow another `overlap`, so it starts a release unless the request has started one already. */
+function followOverlap(group: ObjectOf<Group>, before: Group | undefined, view: KindView, created: Change) {
+  const assigned = assignedOf(group);
+  const settings = targetOf(group) ?? assigned.versions[0];
+  if (before?.spec === undefined || settings === undefined || before.spec.overlap === group.spec.overlap)
+    return assigned;
+  const isNew = assigned.versions[0]?.number !== assignedOf(before).versions[0]?.number;
+  if (isNew || mayOverlap(before.spec, settings) === mayOverlap(group.spec, settings)) return assigned;
+  const origin = settings === goodOf(group) ? { restores: settings.number } : { before: group.spec.before };
+  return addVersion(group, view, { ...origin, settings, created, cause: "restart" });
 }
 
 /** New labels come with the new members. But if the services have turned to them already, the old members need them now. */

@@ -4,7 +4,8 @@ import { formatDuration } from "#base/quantity.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { minuteText, timeFromMessage } from "#wire/common-codec.ts";
 import type { ObjectOf } from "../../kind.ts";
-import { activeRunOf, assignedOf, delayMsOf, failedRunOf, isActive, mayHaveGuest, vmOfRun } from "./runs.ts";
+import { mayHaveGuest } from "#model/cluster/node-loss.ts";
+import { activeRunOf, assignedOf, delayMsOf, failedRunOf, isActive, vmOfRun } from "./runs.ts";
 
 const UNKNOWN = { word: "unknown", verb: "has an unknown result" } as const;
 const states = new Map<JobRunState, { readonly word: string; readonly verb: string }>([

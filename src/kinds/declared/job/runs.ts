@@ -48,13 +48,6 @@ export function vmOfRun({ number }: JobRun, vms: readonly Vm[]): Vm | undefined 
   return vms.find(({ intent }) => intent.owner?.version === number);
 }
 
-/** The guest on a lost node has surely ended only if the node was fenced or removed. */
-export function mayHaveGuest({ intent, status: { state, reason } }: Vm): boolean {
-  return (
-    intent.isDeletionComplete !== true && !(state === "lost" && (reason === "node_lost" || reason === "disks_lost"))
-  );
-}
-
 /** A run is due this long after its creation. */
 export function delayMsOf({ retry }: JobRun): number {
   return retry === 0 ? 0 : FIRST_RETRY_DELAY_MS * 2 ** (retry - 1);

@@ -35,6 +35,8 @@ import type { ResumeSource } from "../saved/resume-source.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { hasOwnNetwork, type VmNetworkPlan } from "../network/vm-network.ts";
+import { firstLeaseOf } from "#model/cluster/guest-lease.ts";
+import { guestRuleOf } from "#model/cluster/guest-rule.ts";
 import { hideNesting } from "#model/cluster/processor.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
 import { hasSecrets } from "#model/secret/vm-secrets.ts";
@@ -206,6 +208,7 @@ function planCommand(input: LaunchInput, plan: QemuPlan, note: InstanceNote): Gu
     powerOff: { ...planPowerOff(note), timeoutMs: stopTimeoutOf(guest, plan.accelerator) },
     files: planOpenedFiles(plan).flatMap((file) => paths[file] ?? []),
     fenced: mayStartElsewhere(spec),
+    lease: firstLeaseOf(guestRuleOf(spec, request.owner)),
     limits: note.groupLimits,
     secrets: request.secrets && encodeSecrets(request.secrets),
     metadata: note,

@@ -6,8 +6,10 @@
  *      └──────────────────────────────┴────────────────────────────┴──exited, or let go──► no more effects
  */
 import type { ExitReason } from "#guardian/protocol.ts";
+import type { GuestFreeze } from "#model/cluster/guest-lease.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { ReadinessSource } from "#model/vm/vm.ts";
+import { eventsOfFreeze } from "../../machine-events.ts";
 import type { GuestBoot, MachineEvent } from "../../runtime.ts";
 import { decideReadiness, type Readiness } from "../guest/guest-readiness.ts";
 import type { GuestActivity } from "../monitor/run-state.ts";
@@ -26,6 +28,7 @@ export interface MachineState {
   /** The boot as the guest's agent reported it. */
   readonly boot: GuestBoot | undefined;
   readonly ready: Readiness | undefined;
+  readonly freeze?: GuestFreeze | undefined;
 }
 
 export type MachineInput =
@@ -41,6 +44,8 @@ export type MachineInput =
   | { readonly kind: "continued" }
   /** It was paused for long enough that users saw it. */
   | { readonly kind: "resumed" }
+  /** The guardian has frozen or thawed the guest. */
+  | { readonly kind: "freeze"; readonly freeze: GuestFreeze | undefined }
   /** The guest must not go on: there is nothing to boot, it has the identity of its template, or it has crashed. */
   | { readonly kind: "failed"; readonly reason: ExitReason }
   | { readonly kind: "exited"; readonly exit: VmExit }
@@ -92,6 +97,12 @@ export function stepMachine(state: MachineState, input: MachineInput, timeMs: nu
       return stepTo(state, { kind: "correct_clock" });
     case "resumed":
       return stepTo(state, warnOfClock(state, timeMs));
+    case "freeze": {
+      const events = eventsOfFreeze(state.freeze, input.freeze);
+      const reports = events.map((event) => ({ kind: "report", event }) as const);
+      const hasThawed = events.at(-1)?.kind === "thawed";
+      return stepTo({ ...state, freeze: input.freeze }, ...reports, hasThawed && { kind: "correct_clock" });
+    }
     case "failed":
       return stepTo(state, { kind: "kill", reason: input.reason });
     case "exited":

@@ -10,6 +10,7 @@ import type { Duplex } from "node:stream";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { ExitReason, GuestExit, GuestReport } from "#guardian/protocol.ts";
 import { BlixardError } from "#base/errors.ts";
+import { type GuestFreeze, isFrozen } from "#model/cluster/guest-lease.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
 import { vmChannelFaults } from "#gen/telemetry/metrics.ts";
@@ -88,6 +89,8 @@ export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
   adopt(): Promise<void>;
   /** Reports something that does not work, although the guest runs. */
   warn(message: string): void;
+  /** The guardian reported that the guest is frozen or has thawed. */
+  followFreeze(freeze: GuestFreeze | undefined): void;
   /** The guardian reported the exit. */
   end(exit: GuestExit): void;
   /** Resolves after the exit. */
@@ -140,6 +143,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     lifetime,
 
     async connect(guardian) {
+      if (isFrozen(state.freeze)) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the guest is frozen");
       const wasConnected = await link.connect(guardian);
       if (wasConnected) await findOpenChannels(parts);
     },
@@ -173,6 +177,12 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
       dispatch({ kind: "exited", exit: planVmExit(exit, note.readyPort) });
     },
     letGo: () => dispatch({ kind: "let_go" }),
+    get freeze() {
+      return state.freeze;
+    },
+    followFreeze: (freeze) => dispatch({ kind: "freeze", freeze }),
+    setLease: async (lease) => (await client()).setLease(instanceId, lease),
+    thaw: async (askedUptimeMs) => (await client()).thaw(instanceId, askedUptimeMs),
 
     volumes,
     snapshots,
@@ -191,7 +201,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
       return { ...(await readMachineUsage({ vmId, pid, note, execute })), uptimeSeconds: ageSecondsOf(report) };
     },
     async hindrance() {
-      if (pause.isHalted) return "halted";
+      if (pause.isHalted || isFrozen(state.freeze)) return "halted";
       return snapshots.isFreezing() ? "frozen" : readHindrance(report.identity?.pid);
     },
     throttledSeconds: () => readThrottledSeconds(report.identity?.pid),
@@ -306,7 +316,7 @@ function createParts(
     ageSeconds: () => ageSecondsOf(report),
     readiness: readinessOf(state),
     beginTimeMs: () => state().beginTimeMs,
-    isHalted: () => pause.isHalted || hasEnded(),
+    isHalted: () => pause.isHalted || isFrozen(state().freeze) || hasEnded(),
     onReport: (boot) => dispatch({ kind: "agent_reported", boot }),
     onSsh: () => dispatch({ kind: "sign", source: "ssh" }),
     onSecrets: (areAccepted) =>

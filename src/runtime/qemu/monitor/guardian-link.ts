@@ -10,6 +10,7 @@ import { nodeGuardianConnected, nodeGuardianExits } from "#gen/telemetry/metrics
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause, withDeadline } from "#base/waiting.ts";
+import type { NodeLease } from "#model/cluster/guest-lease.ts";
 import { isAlive, isSameProcess } from "#process/identity.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 
@@ -18,8 +19,10 @@ export interface GuardianLink {
   start(): Promise<EnsuredGuardian>;
   /** The current client, or the next one while reconnecting. @throws BlixardError GUARDIAN_UNAVAILABLE */
   client(): Promise<GuardianClient>;
-  /** Sets the deadline, also for later guardians. @throws BlixardError GUARDIAN_UNAVAILABLE */
-  setDeadline(uptimeSeconds: number | undefined): Promise<void>;
+  /** Works like `Runtime.setLease`, also for later guardians. */
+  setLease(lease: NodeLease): Promise<readonly string[]>;
+  /** Describes the last guardian that was reached. */
+  freezesGuests(): boolean;
   /** Disconnects. A guardian without guests is asked to exit. */
   stop(): Promise<void>;
 }
@@ -44,7 +47,8 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
   const stopped = new AbortController();
   let current: GuardianClient | undefined;
   let reconnecting: Promise<void> = Promise.resolve();
-  let deadline: { readonly uptimeSeconds: number | undefined } | undefined;
+  let lease: NodeLease | undefined;
+  let freezesGuests = false;
 
   async function connect(): Promise<EnsuredGuardian> {
     const ensured = await options.ensure(options.onExited);
@@ -52,8 +56,9 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
       ensured.client.close();
       throw unavailable();
     }
-    // The deadline is set before anyone can start a guest.
-    if (deadline !== undefined) await ensured.client.fence(deadline.uptimeSeconds);
+    // The lease is set before anyone can start a guest.
+    if (lease !== undefined) await ensured.client.setNodeLease(lease);
+    freezesGuests = ensured.client.hello.freezesGuests === true;
     current = ensured.client;
     connected.set(1);
     reconnecting = telemetry.tasks.run({ name: "guardian", signal: stopped.signal }, () =>
@@ -110,10 +115,11 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
   return {
     start: connect,
     client: async () => current ?? waitForClient(),
-    async setDeadline(uptimeSeconds) {
-      deadline = { uptimeSeconds };
-      await (current ?? (await waitForClient())).fence(uptimeSeconds);
+    async setLease(next) {
+      lease = next;
+      return (current ?? (await waitForClient())).setNodeLease(next);
     },
+    freezesGuests: () => freezesGuests,
     async stop() {
       stopped.abort();
       const client = current;

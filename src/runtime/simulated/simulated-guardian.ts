@@ -1,0 +1,79 @@
+/** The leases of a simulated host. They use the real fence, and only the packets between guardians are simulated. */
+import type { Clock } from "#base/clock.ts";
+import { NOT_NEEDED } from "#base/waiting.ts";
+import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
+import { createFence, type Fence } from "#guardian/fence.ts";
+import { firstLeaseOf, type NodeLease, WITNESS_INTERVAL_MS } from "#model/cluster/guest-lease.ts";
+import { guestRuleOf } from "#model/cluster/guest-rule.ts";
+import { parseServerAddress } from "#base/url-parts.ts";
+import type { LaunchRequest } from "../runtime.ts";
+import type { SimulatedHostOptions } from "./simulated-host.ts";
+
+export interface SimulatedGuardian {
+  readonly fence: Fence;
+  /** It is of release 0.1.0: it ends all guests that may start elsewhere, and neither asks nor answers. */
+  readonly isOld: boolean;
+  firstLeaseOf(request: LaunchRequest): "none" | "node";
+  setLease(lease: NodeLease): void;
+  askWitnesses(): void;
+  /** Returns whether the other guardian gets an answer. */
+  answer(nodeId: string): boolean;
+  silenceMsOf(nodeId: string): number;
+  stop(): void;
+}
+
+/** @param isWanted says whether a guest depends on the lease */
+export function startSimulatedGuardian(options: SimulatedHostOptions, isWanted: () => boolean): SimulatedGuardian {
+  const { clock, readUptimeMs = () => clock.monotonicMs() } = options;
+  const isOld = options.hasOldGuardian?.() === true;
+  const fence = createFence({ clock, readUptimeMs, pollMs: Infinity });
+  const answered = new Map<string, number>();
+  let listensSinceMs: number | undefined;
+  let lease: NodeLease | undefined;
+  let asking: AbortController | undefined;
+
+  function askAll(): void {
+    if (lease === undefined || !isWanted()) return;
+    for (const witness of lease.witnesses) {
+      const host = options.reach?.(parseServerAddress(witness)?.host ?? "");
+      if (host?.answerGuardian(lease.nodeId) === true) fence.confirm(witness, readUptimeMs());
+    }
+  }
+
+  return {
+    fence,
+    isOld,
+    firstLeaseOf({ spec, owner }) {
+      if (isOld) return mayStartElsewhere(spec) ? "node" : "none";
+      return firstLeaseOf(guestRuleOf(spec, owner));
+    },
+    setLease(next) {
+      lease = isOld ? { ...next, witnesses: [], bind: undefined } : next;
+      fence.setNodeLease(lease);
+      if (lease.bind !== undefined) listensSinceMs ??= readUptimeMs();
+      if (lease.witnesses.length > 0 && asking === undefined && options.reach !== undefined)
+        repeat(clock, (asking = new AbortController()).signal, askAll);
+    },
+    askWitnesses: askAll,
+    answer(nodeId) {
+      if (listensSinceMs !== undefined) answered.set(nodeId, readUptimeMs());
+      return listensSinceMs !== undefined;
+    },
+    silenceMsOf(nodeId) {
+      if (isOld) return Infinity;
+      return listensSinceMs === undefined ? 0 : readUptimeMs() - (answered.get(nodeId) ?? listensSinceMs);
+    },
+    stop() {
+      asking?.abort(NOT_NEEDED);
+      fence.setNodeLease({ deadlineMs: undefined, witnesses: [] });
+    },
+  };
+}
+
+function repeat(clock: Clock, signal: AbortSignal, work: () => void): void {
+  function next(): void {
+    work();
+    repeat(clock, signal, work);
+  }
+  clock.delay(WITNESS_INTERVAL_MS, signal).then(next, () => undefined);
+}
