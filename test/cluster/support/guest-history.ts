@@ -62,7 +62,8 @@ export function readGuestRuns({ nodeId, log, deaths, standstills }: NodeHistory)
     const { "blixard.vm.name": vm, "blixard.vm.state": state, "blixard.vm.state_reason": reason = "" } = entry;
     // A guest that arrives runs on its old node, until it is halted there.
     if (vm === undefined || reason === "guest_arriving") continue;
-    if (reason === "guest_sent") end(vm, timeMs);
+    if (entry.event_name === "blixard.vm.thawed") starts.set(vm, timeMs);
+    else if (reason === "guest_sent" || entry.event_name === "blixard.vm.frozen") end(vm, timeMs);
     else if (entry.event_name === "blixard.vm.exited" || (state !== undefined && !mayHaveMachine(state)))
       end(vm, timeMs);
     // The hypervisor that has sent its guest is stopped afterwards, but does not run it again.

@@ -1,4 +1,4 @@
-/** Guests that may start elsewhere, so their nodes end them if heartbeats are not confirmed in time. */
+/** Guests that may start elsewhere, so their nodes freeze them if heartbeats are not confirmed in time. */
 import assert from "node:assert/strict";
 import { NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -26,16 +26,16 @@ export async function isLost(
   }
 }
 
-/** Runs `work`, and checks that none of these machines has ended a guest at its deadline meanwhile. */
+/** Runs `work`, and checks that none of these machines has frozen a guest at its deadline meanwhile. */
 export async function keepsGuests(machines: readonly ClusterMachine[], work: () => Promise<void>): Promise<void> {
   const before = machines.map(({ node }) => node.output.length);
   await work();
   for (const [index, { id, node }] of machines.entries()) {
     const lines = node.output.slice(before[index]).split("\n");
     assert.deepEqual(
-      lines.filter((line) => line.includes('"fenced"')),
+      lines.filter((line) => line.includes('"blixard.vm.frozen"')),
       [],
-      `${id} has ended guests`,
+      `${id} has frozen guests`,
     );
   }
 }

@@ -1,6 +1,7 @@
 /** Finds hypervisors by the processes of this machine, independently of what the nodes report. */
 import { readdir, readFile, readlink } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
+import { readProcessStat } from "#process/identity.ts";
 
 export interface Hypervisor {
   readonly pid: number;
@@ -29,8 +30,12 @@ export async function hypervisorsOf(vmId: string): Promise<readonly number[]> {
   return (await listHypervisors()).filter((one) => one.vmId === vmId).map(({ pid }) => pid);
 }
 
+export function isFrozen(pid: number): boolean {
+  return readProcessStat(pid)?.state === "T";
+}
+
 export interface HypervisorWatch extends AsyncDisposable {
-  /** Maximum number of hypervisors that each VM had at the same time, by its ID. */
+  /** Maximum number of hypervisors that ran for each VM at the same time, by its ID. A frozen one does not run. */
   end(): Promise<ReadonlyMap<string, number>>;
 }
 
@@ -43,7 +48,8 @@ export function watchHypervisors(dataDirectories: readonly string[]): Hypervisor
       const own = (await listHypervisors()).filter(({ directory }) =>
         dataDirectories.some((dataDirectory) => directory.startsWith(dataDirectory)),
       );
-      const byVm = Map.groupBy(own, ({ vmId }) => vmId);
+      const running = own.filter(({ pid }) => !["T", "Z", undefined].includes(readProcessStat(pid)?.state));
+      const byVm = Map.groupBy(running, ({ vmId }) => vmId);
       for (const [vmId, { length }] of byVm) most.set(vmId, Math.max(length, most.get(vmId) ?? 0));
       await delay(LOOK_MS);
     }

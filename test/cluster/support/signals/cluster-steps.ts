@@ -1,11 +1,26 @@
 /** The last steps break a guest, a node, and then the quorum. */
+import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { connectGuardian } from "#guardian/guardian-client.ts";
+import { readGuardianState } from "#guardian/state-file.ts";
 import { aRawDisk } from "#test/support/image-files.ts";
 import type { SignalScene, SignalStep } from "./signal-scene.ts";
 
-export const clusterSteps: readonly SignalStep[] = [breakAgent, loseNode, importWithoutNode, loseQuorum];
+export const clusterSteps: readonly SignalStep[] = [freezeGuest, breakAgent, loseNode, importWithoutNode, loseQuorum];
+
+/** A cut would move the node's VMs, which later steps need. So the test itself ends the lease of one guest. */
+async function freezeGuest({ cluster, watch, vmWhen }: SignalScene): Promise<void> {
+  const { id, status } = await vmWhen("web", "to run", (vm) => vm.status?.state === VmState.RUNNING);
+  const state = await readGuardianState(join(cluster.machineOf(status?.nodeId ?? "").node.dataDirectory, "guardian"));
+  const guardian = await connectGuardian({ state: state ?? assert.fail("no guardian"), onExited: () => undefined });
+  const { instanceId = "" } = (await guardian.list()).find(({ vmId, exit }) => vmId === id && !exit) ?? {};
+  for (const lease of [{ deadlineMs: 0 }, "none", "node"] as const) await guardian.setLease(instanceId, lease);
+  guardian.close();
+  await watch.expect(["event blixard.vm.frozen", "event blixard.vm.thawed", "span vm.freeze"]);
+}
 
 async function breakAgent({ cluster, watch }: SignalScene): Promise<void> {
   const port = "$(grep -lx org.blixard.agent /sys/class/virtio-ports/*/name | cut -d/ -f5)";
