@@ -1,6 +1,6 @@
 /**
- * Guardians ask the guardians of the servers for their lease, with one UDP packet a second to the number of the API's
- * port. No daemon takes part. `model/cluster/guest-lease.ts` has the rule.
+ * Guardians ask the guardians of the servers for their lease, with one UDP packet a second. No daemon takes part.
+ * `model/cluster/guest-lease.ts` has the rule.
  *
  *   "lease? NODE NONCE" ──► the witness records the time ──► "lease! NONCE"
  *
@@ -12,12 +12,12 @@ import { createSocket, type RemoteInfo, type Socket } from "node:dgram";
 import { lookup } from "node:dns";
 import { isIPv6 } from "node:net";
 import { formatSocketAddress, parseServerAddress } from "#base/url-parts.ts";
-import { type NodeLease, WITNESS_INTERVAL_MS, WITNESS_SILENCE_MS } from "#model/cluster/guest-lease.ts";
+import { type NodeLease, WITNESS_INTERVAL_MS, WITNESS_SILENCE_MS, witnessPortOf } from "#model/cluster/guest-lease.ts";
 import type { Fence } from "./fence.ts";
 import type { OwnLog } from "./own-log.ts";
 
 export interface Witness {
-  /** Answers at this address from now on. Repeating it tries again after a failure. */
+  /** Answers beside the API with this address from now on. Repeating it tries again after a failure. */
   listen(bind: NonNullable<NodeLease["bind"]>): void;
   /** Returns for how long the node has had no answer from this address. */
   silenceMsOf(nodeId: string): number;
@@ -88,7 +88,7 @@ export function createWitness({ readUptimeMs, log }: Options): Witness {
         failedAddress = address;
         if (current?.socket === socket) close();
       });
-      socket.bind(bind.port, bind.host, () => (listensSinceMs = readUptimeMs()));
+      socket.bind(witnessPortOf(bind.port), bind.host, () => (listensSinceMs = readUptimeMs()));
     },
     silenceMsOf(nodeId) {
       if (listensSinceMs === undefined) return 0;
@@ -139,7 +139,7 @@ export function createWitnessCaller(
     const nonce = randomUUID();
     questions.set(nonce, { witness, askedMs });
     const socket = sockets.getOrInsertComputed(isIPv6(target.address) ? "udp6" : "udp4", open);
-    socket.send(`lease? ${ownId} ${nonce}`, server.port, target.address, () => undefined);
+    socket.send(`lease? ${ownId} ${nonce}`, witnessPortOf(server.port), target.address, () => undefined);
   }
 
   /** The last address stays in use meanwhile, because the name server may be away with the store. */

@@ -3,8 +3,9 @@
  * guardian gets a deadline before the cluster knows of it, and loses it afterwards. While the witnesses change,
  * it needs the answers of both lists.
  */
+import { parseServerAddress } from "#base/url-parts.ts";
 import { type ConfirmedHeartbeat, planFenceDeadline } from "#model/cluster/fencing.ts";
-import type { NodeLease } from "#model/cluster/guest-lease.ts";
+import { type NodeLease, witnessPortOf } from "#model/cluster/guest-lease.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { isFencing, type NodeRegistration } from "#model/cluster/node.ts";
 import type { Runtime } from "#runtime/runtime.ts";
@@ -62,7 +63,7 @@ export function createNodeLeaseKeeper(options: NodeLeaseOptions): NodeLeaseKeepe
       mayHaveDeadline = hasDeadline;
       for (const address of silent.filter((each) => !before.includes(each))) {
         telemetry.logger.warn(
-          `the guardian of the server at ${address} does not answer, so exclusive guests would be frozen without the store; check that the server runs, and that firewalls let UDP pass to this address`,
+          `the guardian of the server at ${address} does not answer, so exclusive guests would be frozen without the store; check that the server runs, and that firewalls let UDP pass to its port ${witnessPortOf(parseServerAddress(address)?.port ?? 0)}`,
         );
       }
     },

@@ -1,6 +1,7 @@
 /** The ports that this node needs, whatever its role is now. */
 import type { Config } from "#config/config.ts";
 import { copyPortsOf, tunnelPortsOf } from "#config/schema.ts";
+import { witnessPortOf } from "#model/cluster/guest-lease.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { RouteListener } from "#model/network/network.ts";
 import { FORWARDER_PORT } from "#network/egress/plan-egress-rules.ts";
@@ -15,7 +16,10 @@ export function planOwnPorts(config: Config): readonly OwnPorts[] {
   const one = (port: number, purpose: string) => ({ protocol: "tcp", first: port, last: port, purpose }) as const;
   const all: readonly OwnPorts[] = [
     one(config.node.bind.port, "the API"),
-    { ...one(config.node.bind.port, "the leases of guardians"), protocol: "udp" },
+    {
+      ...one(config.node.bind.port && witnessPortOf(config.node.bind.port), "the leases of guardians"),
+      protocol: "udp",
+    },
     one(peerBindOf(config)?.port ?? 0, "the store"),
     one(enabled && metrics.httpServer.enabled ? metrics.httpServer.bind.port : 0, "the metrics page"),
     { protocol: "tcp", first: copies.first, last: copies.first + copies.count - 1, purpose: "copies of disks" },

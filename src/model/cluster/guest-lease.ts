@@ -28,7 +28,7 @@ export interface NodeLease {
   readonly witnesses: readonly string[];
   /** The witnesses know the node by this name. */
   readonly nodeId: string;
-  /** The guardian is itself a witness, and answers at this address. */
+  /** The guardian is itself a witness, and its node's API listens here. */
   readonly bind?: { readonly host: string; readonly port: number } | undefined;
 }
 
@@ -43,6 +43,14 @@ export interface GuestFreeze {
 
 export const WITNESS_INTERVAL_MS = 1_000;
 export const WITNESS_SILENCE_MS = LEASE_TTL_MS;
+
+const PORT_DISTANCE = 2;
+const LAST_PORT = 65_535;
+
+/** Returns the UDP port of a witness. The tunnels of private networks have the API's own number, and the next one. */
+export function witnessPortOf(apiPort: number): number {
+  return apiPort + PORT_DISTANCE > LAST_PORT ? apiPort - PORT_DISTANCE : apiPort + PORT_DISTANCE;
+}
 
 /** Returns the time until which the answer to a question renews the lease. */
 export function planWitnessDeadline(askedUptimeMs: number): number {
