@@ -53,6 +53,15 @@ export interface BlockJobs {
   /** Tracks which ranges of the present disks change from now on. What was tracked before is forgotten. */
   trackChanges(): Promise<void>;
   forgetChanges(): Promise<void>;
+  /**
+   * From now on, the first write to each region waits until the relay has logged it. The disks must have jobs. Earlier
+   * writes have reached the copies when this resolves with true. False: the guest does not run, or it is being sent away.
+   */
+  announceAnew(): Promise<boolean>;
+  /** Call this before `end`, with the same options. */
+  endAnnouncing(options?: { readonly force?: boolean }): Promise<void>;
+  /** Makes the writes durable that the guest has finished. */
+  syncDisks(): Promise<void>;
   /** Only one disk can be read at a time. */
   read(disk: string, signal: AbortSignal): Promise<DiskReading>;
   /** Also ends the reads of an earlier daemon, which keep their disk open. */
@@ -108,6 +117,16 @@ export interface RelayLink extends Disposable {
   release(): Promise<void>;
   /** Undefined: the relay is of release 0.1.0. */
   listUnconfirmed(): Promise<readonly DiskRanges[] | undefined>;
+  /** Undefined: the relay is of release 0.1.0. */
+  inspectLog(): Promise<LogStatus | undefined>;
+  ageLog(): Promise<void>;
+  trimLog(): Promise<boolean>;
+}
+
+export interface LogStatus {
+  readonly loggedBytes: number;
+  /** The guest has written so often since the relay began. A large write counts as several. */
+  readonly writes: number;
 }
 
 export interface DiskRanges {
@@ -168,19 +187,36 @@ export interface Rest {
   readonly fingerprints: Fingerprints;
 }
 
-/** The copy with this epoch lacks these writes of the guest, and those that its hypervisor has tracked. */
-export interface ChangeRecord {
-  readonly instanceId: string;
+/** Disks have the data that the copy with this epoch had while it was complete. One that is not listed may have anything. */
+export interface Divergence {
   readonly epoch: number;
-  readonly unconfirmed: readonly DiskRanges[];
+  /** They may differ in these ranges. */
+  readonly suspects: readonly DiskRanges[];
 }
 
-/** The records beside a VM's disks. A power cut may undo each write. */
+/** The guest's disks may also differ in the ranges that its hypervisor has tracked. */
+export interface ChangeRecord extends Divergence {
+  readonly instanceId: string;
+}
+
+/** This lasting record lies beside the disks of a copy, and beside those of a guest whose copy is complete. */
+export interface Baseline extends Divergence {
+  /** The suspects are the activity log of this guest. Absent: the disks are that copy. */
+  readonly instanceId?: string | undefined;
+}
+
+export type NewBaseline = Omit<Baseline, "suspects"> & RelaySettings;
+
+/** The records beside a VM's disks. A power cut may undo each write, unless it is called durable. */
 export interface SenderFiles {
   readState(): Promise<(SenderState & { readonly instanceId: string }) | undefined>;
   writeState(state: (SenderState & { readonly instanceId: string }) | undefined): Promise<void>;
   readChanges(): Promise<ChangeRecord | undefined>;
   writeChanges(record: ChangeRecord | undefined): Promise<void>;
+  readBaseline(): Promise<Baseline | undefined>;
+  /** This and the removal are durable. */
+  writeBaseline(baseline: NewBaseline): Promise<void>;
+  removeBaseline(): Promise<void>;
   readRest(): Promise<Rest | undefined>;
   /** This and `takeFingerprints` are synchronous, so that nothing can come between the end of a guest and its record. */
   writeRest(rest: Rest): void;
@@ -199,7 +235,7 @@ export interface ReceiverPorts {
 }
 
 /** The files of one VM's copy. Each change is durable. A disk with a server can only be read through that server. */
-export interface ReceiverFiles {
+export interface ReceiverFiles extends Pick<SenderFiles, "writeBaseline" | "removeBaseline"> {
   /** Makes the VM's directory, and records that it is a copy and no VM. */
   describeAsCopy(request: CopyRequest): Promise<void>;
   /** Makes the staged file of a volume a disk, if there is one. */
@@ -207,6 +243,9 @@ export interface ReceiverFiles {
   readIdleDescription(setId: string): Promise<VmDescription | undefined>;
   /** Works like `findDamage`, for an idle set that has been a copy. */
   findIdleDamage(setId: string): Promise<string | undefined>;
+  readIdleBaseline(setId: string): Promise<Baseline | undefined>;
+  /** Works like `clone` without reading the data. It refuses in more cases. */
+  share(setId: string, disk: string): Promise<boolean>;
   /** Resolves with false if the copy has this disk already, or if the idle set has no usable one. */
   clone(setId: string, disk: string, signal: AbortSignal): Promise<boolean>;
   /** Creates the disks that are missing, unless the copy has had them. @throws BlixardError DISK_MISSING, DISK_FULL */

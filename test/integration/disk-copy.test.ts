@@ -376,6 +376,8 @@ test(`no acknowledged write is lost in ${FAULTS} faults while copies catch up (s
   const writer = new Writer(createSeededRandom(SEED + 1), SIZE_BYTES / BLOCK_BYTES);
   let [owner, keeper] = scene.hosts;
   let epoch = 1;
+  /** This copy was the last complete one. */
+  let earlierEpoch: number | undefined;
   /** What the store says. */
   let state: "copying" | "complete" | "ended" = "ended";
   let copying = Promise.resolve();
@@ -388,10 +390,13 @@ test(`no acknowledged write is lost in ${FAULTS} faults while copies catch up (s
     const signal = AbortSignal.any([over.signal, owner.lifetime]);
     const { mirror } = owner;
     copying = (async () => {
-      const isComplete = await succeeds(mirror.begin(keeper.route, { isComplete: state === "complete" }, signal));
+      const isComplete = await succeeds(
+        mirror.begin(keeper.route, { isComplete: state === "complete", earlierEpoch }, signal),
+      );
       if (signal.aborted) return;
       state = isComplete ? "complete" : "ended";
-      if (!isComplete) await succeeds(mirror.end());
+      if (isComplete) earlierEpoch = epoch;
+      else await succeeds(mirror.end());
     })();
   }
 
@@ -410,7 +415,8 @@ test(`no acknowledged write is lost in ${FAULTS} faults while copies catch up (s
 
   async function newCopy(): Promise<void> {
     await interrupt();
-    await keeper.keep(++epoch);
+    const isContinued = earlierEpoch === epoch;
+    await keeper.keep(++epoch, { isContinued });
     for (const set of (await keeper.diskSets.listIdle(keeper.files.vmId)).slice(0, -1)) {
       await keeper.diskSets.remove(keeper.files.vmId, set.id);
     }

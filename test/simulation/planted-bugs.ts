@@ -80,17 +80,31 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
   "unrecorded-writes": {
     file: "disks/protocol/comparisons.ts",
-    right: "await sendRanges(disk, unconfirmed);",
+    right: "await sendDifferences(disk, suspects);",
     wrong: "",
     mix: "copies",
     seed: 3,
+  },
+  "ignored-log": {
+    file: "disks/protocol/change-record.ts",
+    right: "[...ranges, ...there.ranges]",
+    wrong: "ranges",
+    mix: "copies",
+    seed: 1,
+  },
+  "unsynced-renewal": {
+    file: "disks/protocol/renew-log.ts",
+    right: "await jobs.syncDisks();",
+    wrong: "",
+    mix: "copies",
+    seed: 1,
   },
   "early-stop": {
     file: "control/group/plan-members.ts",
     right: "if (serving <= minimum && !isUnwanted(member)) return false;",
     wrong: "",
     mix: "releases",
-    seed: 6,
+    seed: 12,
   },
   "blamed-restart": {
     file: "model/vm/vm-exit.ts",

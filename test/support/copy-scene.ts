@@ -4,12 +4,11 @@
  */
 import assert from "node:assert/strict";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
-import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
-import { connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
+import type { NbdClient } from "#nbd/nbd-client.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
@@ -21,7 +20,6 @@ import type { VmFiles } from "#disks/qemu/confined-qemu-img.ts";
 import { createDiskSets } from "#disks/qemu/disk-sets.ts";
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";
 import { vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
-import { ensureNbdServer } from "#runtime/qemu/monitor/nbd-server.ts";
 import { connectQmp, type Execute } from "#runtime/qemu/monitor/qmp-client.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
 import type { CopyAtRest, CopyRequest, MachineEvent } from "#runtime/runtime.ts";
@@ -33,8 +31,10 @@ import { type CopySender, createCopySender } from "#disks/protocol/copy-sender.t
 import { createBlockJobs } from "#disks/qemu/block-jobs.ts";
 import { createReceiverPorts } from "#disks/qemu/receiver-files.ts";
 import { createSenderFiles } from "#disks/qemu/sender-files.ts";
+import { withSharedDisks } from "#disks/qemu/shared-disks.ts";
+import { openSceneDevice, type SceneDevice } from "./scene-device.ts";
 
-interface CopyScene extends AsyncDisposable {
+export interface CopyScene extends AsyncDisposable {
   readonly hosts: readonly [CopyHost, CopyHost, CopyHost];
 }
 
@@ -82,7 +82,7 @@ export class CopyHost {
   #lastAnswer: Promise<unknown> = Promise.resolve();
   #epoch = 0;
   #lifetime = new AbortController();
-  #qemu: { readonly process: ChildHandle; readonly execute: Execute; readonly guest: NbdClient } | undefined;
+  #qemu: { readonly process: ChildHandle; readonly execute: Execute; readonly guest: SceneDevice } | undefined;
   #mirror: CopySender | undefined;
 
   constructor(vmsDir: string, request: Omit<CopyRequest, "epoch">) {
@@ -126,14 +126,15 @@ export class CopyHost {
   }
 
   get diskSets() {
-    return createDiskSets(this.#vmsDir, (vmId) => this.#server.end(vmId));
+    const sets = createDiskSets(this.#vmsDir, (vmId) => this.#server.end(vmId));
+    return withSharedDisks(sets, { filesOf: () => this.files, whileUnserved: this.#server.whileUnserved });
   }
 
-  /** Sets its disks aside, and keeps a new copy. */
-  async keep(epoch: number): Promise<void> {
+  /** Sets its disks aside, and keeps a new copy. @param isContinued says that the leader calls them the earlier copy */
+  async keep(epoch: number, { isContinued = false } = {}): Promise<void> {
     const { vmId } = this.files;
     if (await this.diskSets.hasDisks(vmId)) await this.diskSets.deactivate(vmId, diskSetId(this.#epoch));
-    const earlierSetId = diskSetId(this.#epoch);
+    const earlierSetId = isContinued ? diskSetId(this.#epoch) : undefined;
     this.#epoch = epoch;
     const seedSetIds = (await this.diskSets.listIdle(vmId)).map(({ id }) => id).toReversed();
     await this.#server.keep({ ...this.#request, epoch, seedSetIds, earlierSetId }, never);
@@ -155,15 +156,7 @@ export class CopyHost {
       parentDeathSignal: "KILL",
     });
     const { execute } = await connectQmp({ stream: process.extra[0] ?? assert.fail(), session: "test", onEvent() {} });
-    await using server = await ensureNbdServer(execute, { directory: directory.guest, user: undefined });
-    await execute("block-export-add", {
-      type: "nbd",
-      id: "guest",
-      name: "guest",
-      "node-name": DISK.node,
-      writable: true,
-    });
-    this.#qemu = { process, execute, guest: await connectNbd(connect(server.socketPath), "guest") };
+    this.#qemu = { process, execute, guest: await openSceneDevice(execute, directory.guest, DISK.node) };
     if (copy !== undefined) await startWithCopy(createSenderFiles(directory), String(process.pid), copy, [DISK]);
     await this.startDaemon();
     await this.mirror.beforeRunning();
@@ -198,17 +191,18 @@ export class CopyHost {
     this.#server = this.#createServer();
     if (this.#qemu === undefined)
       return this.#server.keep({ ...this.#request, epoch: this.#epoch, hasDisks: true }, never);
-    const { process, execute } = this.#qemu;
+    const { process, execute, guest } = this.#qemu;
     this.#lifetime = new AbortController();
     const { lifetime } = this;
+    const admit = (command: string, args?: Readonly<Record<string, unknown>>): void => {
+      if (!lifetime.aborted) this.onCommand(command, args);
+      if (lifetime.aborted) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the daemon has ended");
+    };
     const jobs = createBlockJobs({
       files: this.files,
       place: { directory: this.files.directory.guest, user: undefined },
-      execute: async (command, args) => {
-        if (!lifetime.aborted) this.onCommand(command, args);
-        if (lifetime.aborted) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the daemon has ended");
-        return execute(command, args);
-      },
+      execute: async (command, args) => (admit(command, args), execute(command, args)),
+      redirect: async (_node, top) => (admit("qom-set"), guest.redirect(top)),
       disks: () => [DISK],
       clock,
       lifetime,

@@ -3,6 +3,7 @@ import type { Host } from "#runtime/simulated/host-state.ts";
 import type { RelaySettings } from "../ports.ts";
 import { type BlockWrite, rangeOfBlock } from "./disk-data.ts";
 import { MemoryRelay, type MemoryWrite } from "./relay-process.ts";
+import type { VmDirectory } from "./host-files.ts";
 
 export class GuestJobs {
   readonly #host: Host;
@@ -11,6 +12,8 @@ export class GuestJobs {
   readonly #open = new Map<string, BlockWrite>();
   /** The keys are the names of the disks that have a job, and the values the epochs for which they were started. */
   readonly epochs = new Map<string, number>();
+  /** The keys are the names of the disks whose writes are announced, and the values the blocks that have been. */
+  readonly announced = new Map<string, Set<number>>();
   relay: MemoryRelay | undefined;
   /** They outlive a relay that crashes. */
   settings: RelaySettings | undefined;
@@ -21,6 +24,23 @@ export class GuestJobs {
     this.#onFinished = onFinished;
   }
 
+  /** Call this before the disks get the writes. False: they cannot begin, because no relay logs them. */
+  announce(writes: ReadonlyMap<string, BlockWrite>): boolean {
+    const { relay } = this;
+    for (const [name, { index }] of writes) {
+      const blocks = this.announced.get(name);
+      if (blocks === undefined || blocks.has(index)) continue;
+      if (relay?.isAlive !== true) return false;
+      // The log has it before the clock goes on, so no crash comes in between.
+      relay
+        .use((running) => running.findLog(name))
+        ?.announce(rangeOfBlock(index))
+        .catch(() => relay.kill());
+      blocks.add(index);
+    }
+    return true;
+  }
+
   /** The keys are the names of the disks. */
   forward(writes: ReadonlyMap<string, BlockWrite>): void {
     for (const [name, write] of writes) if (this.epochs.has(name)) this.#open.set(name, write);
@@ -29,10 +49,10 @@ export class GuestJobs {
   }
 
   /** The jobs connect to it, and repeat their writes. */
-  startRelay(settings: RelaySettings): MemoryRelay {
+  startRelay(settings: RelaySettings, directory: VmDirectory): MemoryRelay {
     this.relay?.kill();
     this.settings = settings;
-    this.relay = new MemoryRelay(this.#host, settings);
+    this.relay = new MemoryRelay(this.#host, settings, directory);
     this.#submit();
     return this.relay;
   }

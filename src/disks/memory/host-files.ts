@@ -5,7 +5,7 @@ import { noSnapshots, type SnapshotRecord } from "../rules/vm-snapshot.ts";
 import type { VolumeOwner } from "../rules/vm-volumes.ts";
 import type { DiskLabel } from "#runtime/runtime.ts";
 import type { StoredDisk } from "#runtime/simulated/simulated-host.ts";
-import type { ChangeRecord, Rest, SenderFiles } from "../ports.ts";
+import type { ChangeRecord, NewBaseline, Rest, SenderFiles } from "../ports.ts";
 import { type BlockWrite, type DiskData, EMPTY_DATA, rotted, withWrite } from "./disk-data.ts";
 
 export interface DiskState {
@@ -36,9 +36,16 @@ export interface VmDirectory {
   copyFiles?: ReadonlyMap<string, DiskFile> | undefined;
   senderState?: Awaited<ReturnType<SenderFiles["readState"]>>;
   changes?: ChangeRecord | undefined;
+  baseline?: StoredBaseline | undefined;
+  /** Has the regions of each disk, by its place in the relay's settings. */
+  activityLog?: Map<number, Set<number>>;
   rest?: Rest | undefined;
   isSuspended?: boolean;
   isRestoring?: boolean;
+}
+
+interface StoredBaseline extends Omit<NewBaseline, "disks"> {
+  readonly disks: readonly { readonly name: string; readonly file: DiskFile | undefined }[];
 }
 
 export const ROOT = "root";

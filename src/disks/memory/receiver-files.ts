@@ -12,6 +12,7 @@ import { type DiskFile, lastDescriptionOf, ROOT, syncFile, type VmDirectory, wri
 import { changeFiles } from "./snapshots.ts";
 import { ensureDisks } from "./vm-disks.ts";
 import { adoptStaged } from "./volumes.ts";
+import { createBaselineFiles, readBaseline } from "./baseline.ts";
 
 export function createReceiverPorts(daemon: Daemon, vmId: string): ReceiverPorts {
   return { files: createReceiverFiles(daemon, vmId), servers: createDiskServers(daemon, vmId) };
@@ -48,6 +49,10 @@ function createReceiverFiles(daemon: Daemon, vmId: string): ReceiverFiles {
     adoptStaged: (disk) => adoptStaged(daemon, vmId, disk),
     readIdleDescription: async (setId) => lastDescriptionOf(idle(setId)),
     findIdleDamage: async (setId) => findDamage(host, `${vmId}.older/${setId}`, idle(setId)),
+    readIdleBaseline: async (setId) => readBaseline(idle(setId)),
+    ...createBaselineFiles(daemon, vmId),
+    // A clone costs nothing here.
+    share: async () => false,
     async clone(setId, disk, signal) {
       const file = idle(setId)?.files.get(disk);
       if (file === undefined || file.isCorrupt === true || files.directoryOf(vmId).files.has(disk)) return false;

@@ -7,8 +7,10 @@ import type { RelaySettings, Ticket } from "../ports.ts";
 import { createRelay, type Relay, type RelayedDisk } from "../protocol/relay.ts";
 import type { GuestWrite, ServerListener } from "../protocol/relay-disk.ts";
 import { PROBE_INTERVAL_MS } from "../rules/copy-lease.ts";
-import type { BlockWrite } from "./disk-data.ts";
+import { BLOCK_BYTES, type BlockWrite } from "./disk-data.ts";
 import { createProbeLinks, type ProbeLinks } from "./probe-links.ts";
+import type { LogStorage } from "../protocol/activity-log.ts";
+import type { VmDirectory } from "./host-files.ts";
 
 export type MemoryWrite = GuestWrite & BlockWrite;
 
@@ -36,13 +38,18 @@ export class MemoryRelay {
   #isResending = false;
   unlock: (() => readonly ByteRange[]) | undefined;
 
-  constructor(host: Host, settings: RelaySettings) {
+  constructor(host: Host, settings: RelaySettings, directory: VmDirectory) {
     this.#host = host;
     this.#power = host.power.signal;
     this.#probes = createProbeLinks(host);
     const { clock, readUptimeMs = () => clock.monotonicMs() } = host;
     const lease = { ...this.#probes, readUptimeMs, renew: () => undefined };
-    this.#relay = createRelay({ clock, dial: async (...parts) => this.#dial(...parts), lease });
+    this.#relay = createRelay({
+      clock,
+      dial: async (...parts) => this.#dial(...parts),
+      lease,
+      openLog: (index) => openLogStorage(directory, index),
+    });
     this.#relay.configure(settings);
     this.#probeRegularly();
   }
@@ -120,4 +127,14 @@ export class MemoryRelay {
     }
     if (this.isAlive && server?.hasEnded === true) listener.onFailed();
   }
+}
+
+function openLogStorage(directory: VmDirectory, index: number): LogStorage {
+  return {
+    regionBytes: BLOCK_BYTES,
+    async add(regions) {
+      for (const region of regions) directory.activityLog?.get(index)?.add(region);
+    },
+    replace: async (regions) => void (directory.activityLog ??= new Map()).set(index, new Set(regions)),
+  };
 }

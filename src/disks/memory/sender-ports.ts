@@ -8,6 +8,11 @@ import { noSnapshots } from "../rules/vm-snapshot.ts";
 import { deviceOf, sourceOf } from "./block-device.ts";
 import type { MemoryRelay, MemoryWrite } from "./relay-process.ts";
 import { rangeOfBlock } from "./disk-data.ts";
+import { createBaselineFiles, readBaseline } from "./baseline.ts";
+import { syncFile } from "./host-files.ts";
+
+/** A log of more than four blocks is renewed. */
+const LOG_SCALE = 2048;
 
 export function createSenderPorts(daemon: Daemon, guest: Guest): SenderPorts {
   return {
@@ -35,10 +40,32 @@ function createBlockJobs(daemon: Daemon, guest: Guest): BlockJobs {
     },
     async end({ force = false } = {}) {
       await call();
+      if (jobs.announced.size > 0) throw new BlixardError("HYPERVISOR_FAILED", "writes are still being announced");
       if (!force) await daemon.awaitWrites(guest);
       jobs.end();
     },
     activateDisks: call,
+    async announceAnew() {
+      if (!guest.hasBegun || guest.state === "halted") return false;
+      for (const name of [...openDisks.keys()]) {
+        await daemon.betweenWrites(guest, () => {
+          if (!jobs.epochs.has(name)) throw new BlixardError("HYPERVISOR_FAILED", `disk ${name} has no job`);
+          jobs.announced.set(name, new Set());
+        });
+      }
+      return true;
+    },
+    async endAnnouncing({ force = false } = {}) {
+      if (jobs.announced.size === 0) return;
+      await call();
+      if (!force) await daemon.awaitWrites(guest);
+      jobs.announced.clear();
+    },
+    async syncDisks() {
+      await daemon.wait("file");
+      guest.refuseWhenGone();
+      for (const { file } of openDisks.values()) syncFile(file);
+    },
     async read(name, signal) {
       await daemon.wait("transfer", signal);
       const { file, changedBlocks } = openDisks.get(name) ?? {};
@@ -69,7 +96,7 @@ function createRelayProcess(daemon: Daemon, guest: Guest): RelayProcess {
     async start(settings) {
       await daemon.wait("launch");
       if (guest.hasEnded) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
-      return openLink(jobs.startRelay(settings));
+      return openLink(jobs.startRelay(settings, daemon.host.files.directoryOf(guest.vmId)));
     },
     readSettings: () => jobs.settings,
     wasStarted: async () => jobs.settings !== undefined,
@@ -101,6 +128,11 @@ function createRelayProcess(daemon: Daemon, guest: Guest): RelayProcess {
       unlock: () => ask(() => process.endLock()),
       release: () => ask((relay) => relay.release()),
       listUnconfirmed: () => ask((relay) => relay.listUnconfirmed()),
+      // The few blocks of a simulated disk would never make the log long.
+      inspectLog: () =>
+        look((relay) => ({ ...relay.inspectLog(), loggedBytes: relay.inspectLog().loggedBytes * LOG_SCALE })),
+      ageLog: () => ask((relay) => relay.ageLog()),
+      trimLog: async () => ask((relay) => relay.trimLog()),
       [Symbol.dispose]() {},
     };
   }
@@ -118,6 +150,8 @@ export function createSenderFiles(daemon: Daemon, vmId: string): SenderFiles {
     readChanges: async () => files.vms.get(vmId)?.changes,
     writeChanges: (record) =>
       daemon.wait("call").then(() => files.changeRecord(files.vms.get(vmId), "changes", record)),
+    readBaseline: async () => readBaseline(files.vms.get(vmId)),
+    ...createBaselineFiles(daemon, vmId),
     readRest: async () => files.vms.get(vmId)?.rest,
     writeRest: (rest) => files.changeRecord(files.vms.get(vmId), "rest", rest),
     async removeRest() {

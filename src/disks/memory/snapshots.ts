@@ -7,6 +7,7 @@ import type { AroundSnapshot } from "../protocol/copy-snapshots.ts";
 import { type DiskFile, diskNamesOf, overwriteFile, type VmDirectory } from "./host-files.ts";
 import type { Daemon } from "#runtime/simulated/daemon.ts";
 import { requireUsable } from "#runtime/simulated/host-state.ts";
+import { createBaselineFiles } from "./baseline.ts";
 
 type Action = "take" | "restore" | "discard";
 
@@ -46,7 +47,10 @@ export function openSnapshotDisks(daemon: Daemon, vmId: string, around?: AroundS
       const file = files.vms.get(vmId)?.files.get(disk);
       return file?.snapshots.has(tag) === true && file.isCorrupt !== true;
     },
-    restore: (tag, disks) => changeFiles(daemon, vmId, disks, "restore", tag),
+    async restore(tag, disks) {
+      await createBaselineFiles(daemon, vmId).removeBaseline();
+      await changeFiles(daemon, vmId, disks, "restore", tag);
+    },
     discard: (tag) => succeeds(change("discard", tag)),
   };
 }

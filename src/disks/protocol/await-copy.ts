@@ -26,7 +26,7 @@ export async function awaitCopy(route: CopyRoute, { vmId, clock, tasks }: Sender
   async function reset() {
     // A request that fails closes its session.
     const session = openCopySession(route, clock, signal);
-    const { disks = [], continued = [] } = await session.ask({ kind: "reset" });
+    const { disks = [], continued } = await session.ask({ kind: "reset" });
     return { session, copied: disks, continued };
   }
 

@@ -1,6 +1,6 @@
 /**
  * Compares a disk with its copy by hashes, and sends what differs. That needs no record of changes, so it is right after
- * every kind of crash. Where there is such a record, only its ranges are read and sent.
+ * every kind of crash. Where there is such a record, only its ranges are read.
  *
  *   windows that have data on either side ─► hashes of large blocks ─► where they differ: hashes of small blocks ─► data
  *
@@ -43,9 +43,10 @@ const ZEROS = Buffer.alloc(LARGE_BLOCK_BYTES);
 /** A source to which nobody writes needs no lock. */
 export const withoutLock: ComparedDisk["whileLocked"] = async (_range, work) => (await work(), []);
 
-/** Makes the copy equal to the source. */
-export async function sendDifferences(disk: ComparedDisk): Promise<void> {
-  for await (const suspect of findSuspects(disk, async () => {})) {
+/** Makes the copy equal to the source. @param within limits it to these ranges, which may reach beyond the disk's end */
+export async function sendDifferences(disk: ComparedDisk, within?: readonly ByteRange[]): Promise<void> {
+  const windows = within?.flatMap((range) => splitIntoWindows(range, disk.source.sizeBytes));
+  for await (const suspect of findSuspects(disk, windows ?? (await findUsedWindows(disk)), async () => {})) {
     await disk.whileLocked(suspect, async () => {
       const { differing, dataOf } = await compare(disk, suspect, SMALL_BLOCK_BYTES);
       await sendBlocks(
@@ -110,7 +111,7 @@ export async function countDifferences(
 ): Promise<number> {
   const found: { readonly suspect: ByteRange; readonly offsets: ReadonlySet<number> }[] = [];
   let blocks = 0;
-  for await (const suspect of findSuspects(disk, rest)) {
+  for await (const suspect of findSuspects(disk, await findUsedWindows(disk), rest)) {
     const offsets = await findQuietDifferences(disk, suspect);
     if (found.length === MAXIMUM_SUSPECTS) blocks += offsets.size;
     else if (offsets.size > 0) found.push({ suspect, offsets });
@@ -134,16 +135,30 @@ async function findQuietDifferences(disk: ComparedDisk, suspect: ByteRange): Pro
 }
 
 /** Ranges that differed when they were read. That may be due to a write that was under way. */
-async function* findSuspects(disk: ComparedDisk, rest: () => Promise<void>): AsyncGenerator<ByteRange> {
-  const { name, source, session } = disk;
-  const [own, other] = await Promise.all([markWindows(source), session.ask({ kind: "windows", disk: name })]);
-  for (const [index, isUsed] of own.entries()) {
-    if (isUsed === 0 && other.data[index] === 0) continue;
-    const offset = index * WINDOW_BYTES;
-    const window = { offset, length: Math.min(WINDOW_BYTES, source.sizeBytes - offset) };
+async function* findSuspects(
+  disk: ComparedDisk,
+  windows: readonly ByteRange[],
+  rest: () => Promise<void>,
+): AsyncGenerator<ByteRange> {
+  for (const window of windows) {
     yield* joinRanges((await compare(disk, window, LARGE_BLOCK_BYTES)).differing, MAXIMUM_LOCK_BYTES);
     await rest();
   }
+}
+
+async function findUsedWindows({ name, source, session }: ComparedDisk): Promise<readonly ByteRange[]> {
+  const { sizeBytes } = source;
+  const [own, other] = await Promise.all([markWindows(source), session.ask({ kind: "windows", disk: name })]);
+  const all = splitIntoWindows({ offset: 0, length: sizeBytes }, sizeBytes);
+  return all.filter((_, index) => own[index] !== 0 || other.data[index] !== 0);
+}
+
+function splitIntoWindows({ offset: start, length }: ByteRange, sizeBytes: number): ByteRange[] {
+  const end = Math.min(start + length, sizeBytes);
+  const windows: ByteRange[] = [];
+  for (let offset = start; offset < end; offset += WINDOW_BYTES)
+    windows.push({ offset, length: Math.min(WINDOW_BYTES, end - offset) });
+  return windows;
 }
 
 async function compare({ name, source, session }: ComparedDisk, range: ByteRange, blockBytes: number) {

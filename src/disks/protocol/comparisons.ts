@@ -9,19 +9,11 @@ import type { BlockJobs, DiskReading } from "../ports.ts";
 import { type ComparedDisk, countDifferences, sendDifferences, sendRanges } from "./compare-disks.ts";
 import { type CopySession, openCopySession } from "./copy-session.ts";
 import type { GuestRelay } from "./guest-relay.ts";
-import type { UnconfirmedWrites } from "./change-record.ts";
+import type { Suspects } from "./change-record.ts";
 
 export interface Comparisons {
-  /**
-   * Each write of the guest must already go to this copy.
-   * @param recorded names the disks whose copy lacks only these writes and the tracked ones
-   */
-  sendDifferences(
-    route: CopyRoute,
-    session: CopySession,
-    signal: AbortSignal,
-    recorded?: UnconfirmedWrites,
-  ): Promise<void>;
+  /** Each write of the guest must already go to this copy. */
+  sendDifferences(route: CopyRoute, session: CopySession, signal: AbortSignal, recorded?: Suspects): Promise<void>;
   scrub(route: CopyRoute, isUrgent: boolean, signal: AbortSignal): Promise<readonly DiskDifference[]>;
   /** Does `work` while nothing reads the disks. A scrub begins again afterwards. */
   withoutScrub(work: () => Promise<void>): Promise<void>;
@@ -84,10 +76,10 @@ export function createComparisons({ jobs, relay, clock, lifetime }: ComparisonsO
   return {
     sendDifferences: (route, session, signal, recorded) =>
       forEachDisk(route, session, signal, async (disk, changes) => {
-        const unconfirmed = recorded?.get(disk.name);
-        if (unconfirmed === undefined || changes === undefined) return sendDifferences(disk);
-        await sendRanges(disk, unconfirmed);
+        const suspects = recorded?.get(disk.name);
+        if (suspects === undefined || changes === undefined) return sendDifferences(disk);
         await sendRanges(disk, changes());
+        await sendDifferences(disk, suspects);
       }),
     async scrub(route, isUrgent, signal) {
       for (;;) {

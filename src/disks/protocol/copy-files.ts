@@ -6,7 +6,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import type { CopyRequest } from "#runtime/runtime.ts";
-import type { BlockDevice, ReceiverFiles, ReceiverPorts, ServerAddress } from "../ports.ts";
+import type { BlockDevice, DiskRanges, ReceiverFiles, ReceiverPorts, ServerAddress } from "../ports.ts";
 import { findDisputedDisks, noSnapshots, type SnapshotRecord, withDiskTags } from "../rules/vm-snapshot.ts";
 import { copiedDisksOf, hasArrived, volumeDisksOf } from "../rules/vm-volumes.ts";
 import { answerComparison } from "./compare-disks.ts";
@@ -22,8 +22,8 @@ import {
 interface Writers extends ReceiverPorts {
   /** This daemon's connections to the servers, by disk, while there is a session. */
   readonly clients: Map<string, BlockDevice & Disposable>;
-  /** These disks began as intact clones of the VM's last complete copy. If this is forgotten, all data is compared. */
-  readonly continued: Set<string>;
+  /** These disks began with the data of an idle set that had this baseline. If this is forgotten, all data is compared. */
+  readonly continued: { epoch: number; suspects: readonly DiskRanges[] };
 }
 
 interface KeptCopy extends Writers {
@@ -37,7 +37,7 @@ const ROOT = "root";
 export function createCopyFiles(portsOf: (vmId: string) => ReceiverPorts): CopyFiles {
   const known = new Map<string, Writers>();
   const writersOf = (vmId: string): Writers =>
-    known.get(vmId) ?? { ...portsOf(vmId), clients: new Map(), continued: new Set() };
+    known.get(vmId) ?? { ...portsOf(vmId), clients: new Map(), continued: { epoch: 0, suspects: [] } };
   return {
     async prepare(request, signal) {
       const { vmId, spec, image } = request;
@@ -50,6 +50,9 @@ export function createCopyFiles(portsOf: (vmId: string) => ReceiverPorts): CopyF
       if (!request.hasDisks) await seedCopy(copy, request, signal);
       await copy.files.ensureDisks(request, signal);
       await dropOtherFiles(copy);
+      // The copy of a move has no successor that could need it. The sizes matter only for a guest's log.
+      const baseline = { epoch: request.epoch, disks: disks.map((name) => ({ name, sizeBytes: 0 })) };
+      await (spec.diskCopies > 1 ? copy.files.writeBaseline(baseline) : copy.files.removeBaseline());
       return (...asked) => answer(copy, ...asked);
     },
     findDamage: (vmId, onlyDisks) => writersOf(vmId).files.findDamage(onlyDisks),
@@ -58,6 +61,7 @@ export function createCopyFiles(portsOf: (vmId: string) => ReceiverPorts): CopyF
       const writers = known.get(vmId);
       if (writers !== undefined) closeClients(writers);
     },
+    endServers: (vmId) => endServers(writersOf(vmId)),
     async endWrites(vmId) {
       await endServers(writersOf(vmId));
       known.delete(vmId);
@@ -67,8 +71,8 @@ export function createCopyFiles(portsOf: (vmId: string) => ReceiverPorts): CopyF
 }
 
 /**
- * Begins a new copy from the VM's older disks on this node, so that only differences have to be sent. They are cloned, never
- * changed: until the new copy is complete, they may be the only good ones. Whatever a clone contains, the comparison makes
+ * Begins a new copy from the VM's older disks on this node, so that only differences have to be sent. They keep their
+ * content: until the new copy is complete, they may be the only good ones. Whatever a clone contains, the comparison makes
  * it right. A disk for which this fails stays missing, and is created empty.
  */
 async function seedCopy(copy: KeptCopy, request: CopyRequest, signal: AbortSignal): Promise<void> {
@@ -76,12 +80,19 @@ async function seedCopy(copy: KeptCopy, request: CopyRequest, signal: AbortSigna
   const { seedSetIds = [], earlierSetId } = request;
   for (const setId of new Set(earlierSetId === undefined ? seedSetIds : [earlierSetId, ...seedSetIds])) {
     const isIntact = setId === earlierSetId && (await files.findIdleDamage(setId)) === undefined;
+    const baseline = isIntact ? await files.readIdleBaseline(setId) : undefined;
     for (const disk of disks) {
-      if (disk === ROOT && !(await hasSameRoot(files, setId, request))) continue;
-      if ((await files.clone(setId, disk, signal).catch(() => false)) && isIntact) continued.add(disk);
       signal.throwIfAborted();
+      if (disk === ROOT && !(await hasSameRoot(files, setId, request))) continue;
+      const known = baseline?.suspects.find((each) => each.disk === disk);
+      const isShared = known !== undefined && (await files.share(setId, disk).catch(() => false));
+      const isSeeded = isShared || (await files.clone(setId, disk, signal).catch(() => false));
+      if (!isSeeded || baseline === undefined || known === undefined) continue;
+      continued.epoch = baseline.epoch;
+      continued.suspects = [...continued.suspects, known];
     }
   }
+  signal.throwIfAborted();
 }
 
 /** Over another image, the snapshots in the disk would have other content. */
@@ -102,7 +113,7 @@ async function dropOtherFiles(copy: KeptCopy): Promise<void> {
   for (const name of await files.recordDisks(disks)) {
     const record = await files.readSnapshotRecord();
     if (record.snapshots.length > 0) await files.writeSnapshotRecord(withDiskTags(record, name, []));
-    copy.continued.delete(name);
+    copy.continued.suspects = copy.continued.suspects.filter(({ disk }) => disk !== name);
     await files.remove(name);
   }
 }
@@ -113,7 +124,7 @@ async function answer(copy: KeptCopy, request: SessionRequest, data: Buffer): Pr
   switch (request.kind) {
     case "reset":
       await endServers(copy);
-      return { disks: await Promise.all(copy.disks.map(inspect)), continued: [...copy.continued] };
+      return { disks: await Promise.all(copy.disks.map(inspect)), continued: copy.continued };
     case "expect": {
       const name = incomingName(request.disk);
       await endServers(copy, [name]);

@@ -17,7 +17,7 @@ import type { Tasks } from "#base/tasks.ts";
 import { atMost, NOT_NEEDED, pause, succeeds } from "#base/waiting.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
 import type { AwaitStore, CopyStart, MachineDiskCopy, MachineEvent } from "#runtime/runtime.ts";
-import type { SenderPorts, SenderState } from "../ports.ts";
+import type { Divergence, SenderPorts, SenderState } from "../ports.ts";
 import { COPY_LEASE_MS } from "../rules/copy-lease.ts";
 import { awaitCopy } from "./await-copy.ts";
 import { sendRecord, sendSnapshots } from "./catch-up.ts";
@@ -27,9 +27,10 @@ import { type CopySession, openCopySession } from "./copy-session.ts";
 import type { RunningCopy } from "./copy-snapshots.ts";
 import { createGuestRelay, type GuestRelay } from "./guest-relay.ts";
 import { awaitConnections, awaitReturn, limitNextWaits, limitWaits, type NextWork } from "./limit-waits.ts";
-import { hasEveryWrite, isFilled, openSenderState, readCopyAtRest, settleNext } from "./sender-state.ts";
+import { hasEveryWrite, isFilled, openSenderState, readCopyAtRest, recordRest, settleNext } from "./sender-state.ts";
 import { type RelayWatch, watchRelay } from "./watch-relay.ts";
 import { type ChangeRecorder, createChangeRecorder } from "./change-record.ts";
+import { createLogRenewal, type LogRenewal } from "./renew-log.ts";
 
 export interface CopySender extends MachineDiskCopy, RunningCopy {
   /** Does `work`, which adds, grows or removes a disk. With a copy, which must be complete, the guest is halted meanwhile. */
@@ -40,6 +41,8 @@ export interface CopySender extends MachineDiskCopy, RunningCopy {
   onAtRest(): void;
   /** @throws BlixardError HYPERVISOR_FAILED unless the copy has had every write until now */
   requireComplete(): Promise<void>;
+  /** Does `work`, which saves the guest or sends it away. A crash meanwhile leads to a full comparison. */
+  readonly withoutLog: LogRenewal["without"];
 }
 
 export interface CopySenderOptions {
@@ -69,6 +72,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
   const relay = createGuestRelay(ports, state, lifetime);
   const comparisons = createComparisons({ jobs, relay, clock, lifetime });
   const changes = createChangeRecorder(ports, relay, instanceId);
+  const log = createLogRenewal({ ...options, relay, state });
   /** Changes of the jobs, and checks of them. */
   const turns = createSlots(1);
   const inTurn = <T>(work: () => Promise<T>): Promise<T> => turns.run(lifetime, work);
@@ -103,7 +107,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     await end();
     const prepared = await prepareCopy(options, route, isRepair, signal);
     using session = prepared.session;
-    const recorded = isRepair ? undefined : await changes.read(earlierEpoch, prepared.continued);
+    const recorded = isRepair ? undefined : await changes.join(earlierEpoch, prepared.continued);
     await inTurn(async () => (signal.throwIfAborted(), state.write({ epoch, phase: "copying" })));
     const watch = startWatch(route);
     await awaitConnections(watch, options, signal);
@@ -119,6 +123,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
         await changes.forget();
         await state.write({ epoch, phase: "complete" });
       });
+      await succeeds(log.tend());
     });
     return session.transferredBytes;
   }
@@ -168,7 +173,11 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     using session = openCopySession(route, clock, signal);
     await sendRecord(session, await files.readSnapshotRecord(), START_WAIT_MS);
     await awaitConnections(startWatch(route), options, signal);
-    await inTurn(async () => (signal.throwIfAborted(), state.write({ epoch: route.epoch, phase: "complete" })));
+    await inTurn(async () => {
+      signal.throwIfAborted();
+      await state.write({ epoch: route.epoch, phase: "complete" });
+      await succeeds(changes.forget());
+    });
   }
 
   async function requireComplete(): Promise<void> {
@@ -188,7 +197,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
         await attach();
       }
     };
-    await options.exclusively(() => options.whileHalted(() => inTurn(detached)));
+    await options.exclusively(() => options.whileHalted(() => log.without(() => inTurn(detached))));
   }
 
   async function end(): Promise<void> {
@@ -200,7 +209,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     await relay.release();
     await inTurn(async () => {
       await state.write(undefined);
-      await endJobsAndRelay(options, { relay, changes }, hasEveryWrite(known) ? known.epoch : undefined);
+      await endJobsAndRelay(options, { relay, changes, log }, hasEveryWrite(known) ? known.epoch : undefined);
     });
   }
 
@@ -223,7 +232,9 @@ export function createCopySender(options: CopySenderOptions): CopySender {
       return catchUp(route, start, signal);
     },
     keep: async (signal, awaitStore) =>
-      keepCopy(options, { watch: requireCurrent().watch, awaitStore }, signal, () => inTurn(() => checkJobs(jobs))),
+      keepCopy(options, { watch: requireCurrent().watch, awaitStore, log }, signal, () =>
+        inTurn(() => checkJobs(jobs)),
+      ),
     isFilled: async (epoch) => isFilled(await state.read(), epoch),
     grantsLease: () => requireCurrent().watch.grantsLease,
     beginNext: (route, { isRepair = false }, signal) => fillNext(route, isRepair, signal),
@@ -242,14 +253,13 @@ export function createCopySender(options: CopySenderOptions): CopySender {
     changeDisks: async (work) =>
       (await state.read()) === undefined ? work() : comparisons.withoutScrub(() => whileDetached(work)),
     requireComplete,
-    onAtRest() {
-      const fingerprints = files.takeFingerprints(jobs.diskNames());
-      if (fingerprints !== undefined) files.writeRest({ instanceId, fingerprints });
-    },
+    withoutLog: (work) => log.without(work),
+    onAtRest: () => recordRest(files, instanceId, jobs.diskNames()),
     atRest: async () => ((await state.read()) === undefined ? undefined : readCopyAtRest(files)),
     async beforeRunning() {
       // A power cut can keep a write, and lose the change of the fingerprint that it has caused.
       await files.removeRest();
+      await changes.inherit();
       if ((await state.read())?.phase === "detached") await inTurn(attach);
     },
   };
@@ -258,11 +268,17 @@ export function createCopySender(options: CopySenderOptions): CopySender {
 /** Ends only with a failure or the signal. */
 function keepCopy(
   { clock, lifetime }: CopySenderOptions,
-  { watch, awaitStore }: { readonly watch: RelayWatch; readonly awaitStore: AwaitStore | undefined },
+  {
+    watch,
+    awaitStore,
+    log,
+  }: { readonly watch: RelayWatch; readonly log: LogRenewal; readonly awaitStore: AwaitStore | undefined },
   signal: AbortSignal,
   check: () => Promise<unknown>,
 ): Promise<never> {
   return limitWaits(watch, { clock, awaitStore }, signal, async (either) => {
+    await using renewals = log.repeat(either);
+    renewals.start();
     for (;;) {
       either.throwIfAborted();
       await check().catch((error: unknown) => {
@@ -277,13 +293,14 @@ function keepCopy(
 /** @param completeEpoch names the copy if it has had every write until now */
 async function endJobsAndRelay(
   { ports, clock, lifetime }: CopySenderOptions,
-  { relay, changes }: { readonly relay: GuestRelay; readonly changes: ChangeRecorder },
+  { relay, changes, log }: { readonly relay: GuestRelay; readonly changes: ChangeRecorder; readonly log: LogRenewal },
   completeEpoch: number | undefined,
 ): Promise<void> {
   const isReleased = await relay.release();
   // A daemon that stops leaves the jobs to the next one.
   lifetime.throwIfAborted();
   async function endJobs(): Promise<void> {
+    await log.close({ force: !isReleased });
     const isRecorded = completeEpoch !== undefined && isReleased && (await succeeds(changes.begin()));
     await ports.jobs.end({ force: !isReleased });
     if (isRecorded) await succeeds(changes.finish(completeEpoch));
@@ -302,7 +319,7 @@ async function prepareCopy(
   route: CopyRoute,
   isRepair: boolean,
   signal: AbortSignal,
-): Promise<{ readonly session: CopySession; readonly continued: readonly string[] }> {
+): Promise<{ readonly session: CopySession; readonly continued: Divergence | undefined }> {
   const { files, jobs } = options.ports;
   const { session, copied, continued } = await awaitCopy(route, options, signal);
   try {

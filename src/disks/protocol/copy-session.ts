@@ -42,12 +42,18 @@ const requestSchema = z.union([
 export type SessionRequest = z.output<typeof requestSchema>;
 
 const serverSchema = z.object({ port: z.int(), key: z.string() });
+const rangesSchema = z.readonly(z.array(z.object({ offset: bytes, length: bytes })));
+export const divergenceSchema = z.object({
+  epoch: z.int(),
+  suspects: z.readonly(z.array(z.object({ disk, ranges: rangesSchema }))),
+});
+
 const answerSchema = z.partial(
   z.object({
     error: z.string(),
     disks: z.array(z.object({ name: z.string(), sizeBytes: bytes, tags: z.readonly(z.array(z.string())) })),
-    /** These disks began as intact clones of the VM's last complete copy. */
-    continued: z.array(z.string()),
+    /** The disks began with the data of an idle set that had this baseline. */
+    continued: divergenceSchema,
     ticket: z.extend(serverSchema, { lease: z.optional(serverSchema) }),
   }),
 );

@@ -47,6 +47,8 @@ export interface RelayDisk<Write extends GuestWrite> {
   release(): void;
   /** Returns the writes that have succeeded in that way. Undefined: there were too many. */
   unconfirmed(): readonly ByteRange[] | undefined;
+  /** A large write counts as several. */
+  countWrites(): number;
 }
 
 export interface RelayDiskOptions {
@@ -67,6 +69,7 @@ const MAXIMUM_WRITES = 16;
 const MAXIMUM_TOUCHED = 1024;
 /** The jobs end a moment after the release, and a guest has at most about a thousand writes under way for each queue. */
 const MAXIMUM_UNCONFIRMED = 8192;
+const COUNTED_WRITE_BYTES = 2 ** 16;
 
 export function createRelayDisk<Write extends GuestWrite>(options: RelayDiskOptions): RelayDisk<Write> {
   const { clock, onConfirmed, onProblem } = options;
@@ -76,6 +79,7 @@ export function createRelayDisk<Write extends GuestWrite>(options: RelayDiskOpti
   const servers = new Map<number, ServerConnection<Write>>();
   let lock: { readonly epoch: number; readonly range: ByteRange; touched: ByteRange[] } | undefined;
   let isReleased = false;
+  let writeCount = 0;
   const unconfirmed: ByteRange[] = [];
 
   function send({ write, open }: OpenWrite<Write>, epoch: number): void {
@@ -118,6 +122,7 @@ export function createRelayDisk<Write extends GuestWrite>(options: RelayDiskOpti
   return {
     submit(write) {
       if (writes.size >= MAXIMUM_WRITES || writes.has(write.id)) return false;
+      writeCount += Math.ceil(write.length / COUNTED_WRITE_BYTES);
       if (isReleased) return (succeedAlone(write), true);
       const waiting: OpenWrite<Write> = { write, sinceMs: clock.monotonicMs(), open: new Map() };
       writes.set(write.id, waiting);
@@ -175,5 +180,6 @@ export function createRelayDisk<Write extends GuestWrite>(options: RelayDiskOpti
       for (const { write } of writes.values()) succeedAlone(write);
     },
     unconfirmed: () => (unconfirmed.length > MAXIMUM_UNCONFIRMED ? undefined : unconfirmed),
+    countWrites: () => writeCount,
   };
 }

@@ -4,9 +4,10 @@
  * `relay-lease.ts` for how long the guest may run.
  */
 import type { Clock } from "#base/clock.ts";
-import type { DiskRanges, RelaySettings, RelayStatus, Ticket } from "../ports.ts";
+import type { DiskRanges, LogStatus, RelaySettings, RelayStatus, Ticket } from "../ports.ts";
 import { createRelayDisk, type GuestWrite, type RelayDisk, type RelayDiskOptions } from "./relay-disk.ts";
 import { createRelayLease, type LeaseOptions } from "./relay-lease.ts";
+import { type ActivityLog, createActivityLog, type LogStorage } from "./activity-log.ts";
 
 export interface Relay<Write extends GuestWrite> {
   find(name: string): RelayedDisk<Write> | undefined;
@@ -23,6 +24,11 @@ export interface Relay<Write extends GuestWrite> {
   release(): void;
   /** Returns the writes that have succeeded since then. It leaves out a disk that has had too many. */
   listUnconfirmed(): readonly DiskRanges[];
+  findLog(name: string): ActivityLog | undefined;
+  /** These three concern the logs of all disks. */
+  inspectLog(): LogStatus;
+  ageLog(): void;
+  trimLog(): Promise<boolean>;
 }
 
 export interface RelayedDisk<Write extends GuestWrite> {
@@ -35,6 +41,8 @@ export interface RelayOptions<Write extends GuestWrite> {
   /** Opens a connection, and passes it to `RelayDisk.connect`. It must refuse a server whose disk has another size. */
   readonly dial: (ticket: Ticket, epoch: number, relayed: RelayedDisk<Write>) => Promise<void>;
   readonly lease: LeaseOptions;
+  /** @param index is the place of the disk in the settings */
+  readonly openLog: (index: number, sizeBytes: number) => LogStorage;
 }
 
 /** The relay reports this about one copy. */
@@ -48,9 +56,10 @@ const REPORTED_WAIT_MS = 100;
 const MAXIMUM_WAITS = 64;
 
 export function createRelay<Write extends GuestWrite>(options: RelayOptions<Write>): Relay<Write> {
-  const { clock, dial } = options;
+  const { clock, dial, openLog } = options;
   const lease = createRelayLease(options.lease);
   const disks = new Map<string, RelayedDisk<Write>>();
+  let logs = new Map<string, ActivityLog>();
   const news = new Map<number, CopyNews>();
   const newsOf = (epoch: number): CopyNews =>
     news.getOrInsertComputed(epoch, () => ({ problem: "", waits: [], connecting: new Set() }));
@@ -74,6 +83,9 @@ export function createRelay<Write extends GuestWrite>(options: RelayOptions<Writ
   return {
     find: (name) => disks.get(name),
     configure(settings) {
+      logs = new Map(
+        settings.disks.map(({ name, sizeBytes }, index) => [name, createActivityLog(openLog(index, sizeBytes))]),
+      );
       const sizes = new Map(settings.disks.map(({ name, sizeBytes }) => [name, sizeBytes]));
       for (const [name, { disk, sizeBytes }] of disks) {
         if (sizes.get(name) === sizeBytes) continue;
@@ -127,6 +139,15 @@ export function createRelay<Write extends GuestWrite>(options: RelayOptions<Writ
       lease.release();
       for (const { disk } of disks.values()) disk.release();
     },
+    findLog: (name) => logs.get(name),
+    inspectLog: () => ({
+      loggedBytes: logs.values().reduce((sum, log) => sum + log.loggedBytes(), 0),
+      writes: disks.values().reduce((sum, { disk }) => sum + disk.countWrites(), 0),
+    }),
+    ageLog() {
+      for (const log of logs.values()) log.age();
+    },
+    trimLog: async () => (await Promise.all(logs.values().map((log) => log.trim()))).every(Boolean),
     listUnconfirmed: () =>
       [...disks].flatMap(([name, { disk }]) => {
         const ranges = disk.unconfirmed();

@@ -56,6 +56,11 @@ export function settleNext({ next }: SenderState, epoch: number, nextEpoch: numb
   return next.epoch === nextEpoch ? {} : { next: undefined };
 }
 
+export function recordRest(files: SenderFiles, instanceId: string, disks: readonly string[]): void {
+  const fingerprints = files.takeFingerprints(disks);
+  if (fingerprints !== undefined) files.writeRest({ instanceId, fingerprints });
+}
+
 /** Undefined: the copy may differ from what the VM's last guest has left, as after a crash. */
 export async function readCopyAtRest(files: SenderFiles): Promise<CopyAtRest | undefined> {
   const rest = await files.readRest();

@@ -4,20 +4,20 @@ import { connect } from "node:net";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
-import { ALLOCATION, bitmapContext, connectNbd, isDirty } from "#nbd/nbd-client.ts";
+import { ALLOCATION, bitmapContext, connectNbd, isDirty, type NbdClient } from "#nbd/nbd-client.ts";
 import { ensureNbdServer } from "#runtime/qemu/monitor/nbd-server.ts";
 import type { QemuDirectory } from "#runtime/qemu/monitor/qemu-socket.ts";
-import type { Execute } from "#runtime/qemu/monitor/qmp-client.ts";
 import { type QmpReply, query } from "#runtime/qemu/monitor/qmp-query.ts";
-import { QEMU_SOCKET } from "./relay-protocol.ts";
+import { relayNode } from "./relay-protocol.ts";
 import type { BlockJob, BlockJobs, DiskReading, SourceDisk } from "../ports.ts";
 import type { VmFiles } from "./confined-qemu-img.ts";
 import { openUnchanging, type ServedDisk } from "./disk-server.ts";
 import { forgetChanges, settleChanges, trackChanges } from "./change-bitmaps.ts";
+import { copyFilterNode } from "#runtime/qemu/plan/disk-arguments.ts";
+import { announceAnew, type AnnouncingHost, endAnnouncing } from "./announce-writes.ts";
 
-export interface JobsHost {
+export interface JobsHost extends AnnouncingHost {
   readonly files: VmFiles;
-  readonly execute: Execute;
   readonly place: QemuDirectory;
   readonly clock: Clock;
   /** Aborted when the guest has ended, or when the daemon stops. */
@@ -32,12 +32,11 @@ interface GuestDisk extends ServedDisk {
 
 const JOB = /^copy\d+-(\d+)$/;
 const BEFORE_READY: ReadonlySet<string> = new Set(["created", "running", "paused"]);
-const EXPORT_PREFIX = "copy-";
+const READ_PREFIX = "copy-";
+const SYNC_PREFIX = "sync-";
 const MONITOR_POLL_MS = 200;
 const JOB_POLL_MS = 5;
 const MAXIMUM_WAIT_MS = 20_000;
-/** Never: after that, QEMU would continue without the copy although others rely on it. */
-const RECONNECT_SECONDS = 2 ** 31 - 1;
 
 /** Job and block node of one disk. They keep their name when another copy replaces this one. */
 const jobOf = (index: number, epoch: number): string => `copy${index}-${epoch}`;
@@ -59,10 +58,24 @@ export function createBlockJobs(host: JobsHost): BlockJobs {
       const disk = host.disks().find((each) => each.name === name);
       if (disk === undefined) throw lacksDisk(name);
       await removeExports(host);
-      return readNode(host, disk.node, await settleChanges(host.execute, disk.node));
+      return readNode(host, disk.node, { bitmap: await settleChanges(host.execute, disk.node) });
     },
     trackChanges: () => trackChanges(host.execute, nodes()),
     forgetChanges: () => forgetChanges(host.execute, nodes()),
+    announceAnew: () => announceAnew(host),
+    async endAnnouncing(options) {
+      // That of an earlier daemon would keep its disk open.
+      await removeExports(host, SYNC_PREFIX);
+      await endAnnouncing(host, options);
+    },
+    async syncDisks() {
+      // QEMU has no command for this that leaves its monitor free.
+      await removeExports(host, SYNC_PREFIX);
+      for (const node of nodes()) {
+        await using reading = await readNode(host, node, { prefix: SYNC_PREFIX });
+        await reading.source.flush();
+      }
+    },
     endReads: () => removeExports(host),
   };
 }
@@ -110,20 +123,13 @@ async function startJobs(host: JobsHost, epoch: number): Promise<void> {
     if (known.includes(target)) continue;
     // An earlier daemon may have stopped between the two commands.
     await succeeds(execute("blockdev-del", { "node-name": target }));
-    await execute("blockdev-add", {
-      driver: "nbd",
-      "node-name": target,
-      server: { type: "unix", path: QEMU_SOCKET },
-      export: name,
-      "reconnect-delay": RECONNECT_SECONDS,
-      discard: "unmap",
-    });
+    await execute("blockdev-add", { "node-name": target, ...relayNode(name) });
     await execute("blockdev-mirror", {
       "job-id": target,
       device: node,
       target,
       sync: "none",
-      "filter-node-name": `${node}-copied`,
+      "filter-node-name": copyFilterNode(node),
       "copy-mode": "write-blocking",
       "on-target-error": "report",
       "auto-dismiss": false,
@@ -156,10 +162,14 @@ async function awaitSetup(host: JobsHost): Promise<void> {
   }
 }
 
-/** @param bitmap has the changes of the disk */
-async function readNode(host: JobsHost, node: string, bitmap?: string): Promise<DiskReading> {
+/** @param options.bitmap has the changes of the disk */
+async function readNode(
+  host: JobsHost,
+  node: string,
+  { bitmap, prefix = READ_PREFIX }: { readonly bitmap?: string | undefined; readonly prefix?: string } = {},
+): Promise<DiskReading & { readonly source: NbdClient }> {
   const { execute, place } = host;
-  const id = `${EXPORT_PREFIX}${node}`;
+  const id = `${prefix}${node}`;
   const bitmaps = bitmap === undefined ? [] : [bitmap];
   await using server = await ensureNbdServer(execute, place);
   await execute("block-export-add", { type: "nbd", id, name: id, "node-name": node, bitmaps });
@@ -171,15 +181,15 @@ async function readNode(host: JobsHost, node: string, bitmap?: string): Promise<
     changes: bitmap === undefined ? undefined : () => source.ranges(bitmapContext(bitmap), isDirty),
     async [Symbol.asyncDispose]() {
       source[Symbol.dispose]();
-      await succeeds(removeExports(host));
+      await succeeds(removeExports(host, prefix));
     },
   };
 }
 
-async function removeExports({ execute, clock }: JobsHost): Promise<void> {
+async function removeExports({ execute, clock }: JobsHost, prefix = READ_PREFIX): Promise<void> {
   const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
   while (clock.monotonicMs() < untilMs) {
-    const own = (await query(execute, "query-block-exports")).filter(({ id }) => id.startsWith(EXPORT_PREFIX));
+    const own = (await query(execute, "query-block-exports")).filter(({ id }) => id.startsWith(prefix));
     if (own.length === 0) return;
     for (const { id } of own) await succeeds(execute("block-export-del", { id, mode: "hard" }));
     await pause(clock, JOB_POLL_MS);

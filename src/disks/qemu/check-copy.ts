@@ -13,11 +13,14 @@ import type { VmDirectory } from "#runtime/qemu/host/vm-directory.ts";
 import { runQemuImg, type VmFiles } from "./confined-qemu-img.ts";
 import { diskFileName, QCOW2_MAGIC } from "./vm-disks.ts";
 
-interface CopyFile {
-  readonly name: string;
+export interface FileIdentity {
   readonly inode: string;
   /** A new file often gets the inode of a deleted one. Empty: the file system does not tell. */
   readonly birthNs: string;
+}
+
+interface CopyFile extends FileIdentity {
+  readonly name: string;
   readonly sizeBytes: number;
   readonly uid: number;
   readonly isUsable: boolean;
@@ -92,9 +95,18 @@ async function writeRecord({ guest, copyFiles }: VmDirectory, files: readonly Co
   await replaceDurableFile(copyFiles, JSON.stringify(files));
 }
 
-function findDamage(known: CopyFile, file: CopyFile): string | undefined {
+export function isSameFile(known: FileIdentity, file: FileIdentity): boolean {
   const isYounger = known.birthNs !== "" && file.birthNs !== "" && known.birthNs !== file.birthNs;
-  if (file.inode !== known.inode || isYounger) return "was replaced";
+  return file.inode === known.inode && !isYounger;
+}
+
+export async function identifyFile(directory: VmDirectory, name: string): Promise<FileIdentity> {
+  const { inode, birthNs } = await inspect(directory, name);
+  return { inode, birthNs };
+}
+
+function findDamage(known: CopyFile, file: CopyFile): string | undefined {
+  if (!isSameFile(known, file)) return "was replaced";
   if (file.sizeBytes < known.sizeBytes) return "was truncated";
   if (!file.isQcow2) return "was overwritten";
   return file.isUsable && file.uid === known.uid ? undefined : "has another owner or other permissions";

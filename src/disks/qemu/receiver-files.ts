@@ -9,7 +9,7 @@ import { incomingName } from "../protocol/copy-session.ts";
 import { copiedDisksOf, guestSpecOf } from "../rules/vm-volumes.ts";
 import { checkCopy, checkTables, forgetSizes, recordCopy } from "./check-copy.ts";
 import { cloneDisk } from "./clone-disk.ts";
-import { inspectDisk, qemuImgOnDisk, type VmFiles } from "./confined-qemu-img.ts";
+import { qemuImgOnDisk, type VmFiles } from "./confined-qemu-img.ts";
 import { type CopyPorts, createDiskServers, type ServedDisk } from "./disk-server.ts";
 import { readSnapshotRecord } from "./snapshot-record.ts";
 import { descriptionOf, readLastDescription, writeVmDescription } from "./vm-description.ts";
@@ -23,6 +23,8 @@ import {
   withStorageErrors,
 } from "./vm-disks.ts";
 import { adoptStaged, ensureEmptyDisk, pathOfDisk, removeArrivals, stagedName } from "./volume-files.ts";
+import { readBaseline, removeBaseline, writeBaseline } from "./baseline-file.ts";
+import { idleFilesOf, inspectOwnPart, shareDisk } from "./shared-disks.ts";
 
 const SNAPSHOT_OPTIONS = { take: "-c", restore: "-a", discard: "-d" } as const;
 
@@ -34,6 +36,10 @@ export function createReceiverPorts(files: VmFiles, ports: CopyPorts): ReceiverP
     adoptStaged: (disk) => withStorageErrors(() => adoptStaged(files, disk)),
     readIdleDescription: (setId) => readLastDescription(vmDirectoryOf(directory.older, setId)),
     findIdleDamage: (setId) => checkCopy(vmDirectoryOf(directory.older, setId)),
+    readIdleBaseline: (setId) => readBaseline(vmDirectoryOf(directory.older, setId)).catch(() => undefined),
+    writeBaseline: (baseline) => withStorageErrors(() => writeBaseline(directory, baseline)),
+    removeBaseline: () => removeBaseline(directory),
+    share: (setId, disk) => shareDisk(files, idleFilesOf(files, setId), disk),
     clone: (setId, disk, signal) => cloneDisk(files, vmDirectoryOf(directory.older, setId), disk, signal),
     ensureDisks: async (request, signal) => void (rootBase = await ensureCopiedDisks(files, request, signal)),
     async recordDisks(disks) {
@@ -44,7 +50,7 @@ export function createReceiverPorts(files: VmFiles, ports: CopyPorts): ReceiverP
     forgetSizes: () => forgetSizes(directory),
     findDamage: (onlyDisks) => checkCopy(directory, onlyDisks),
     checkTables: (onlyDisks) => checkTables(files, onlyDisks),
-    inspect: (disk) => inspectDisk(files, disk),
+    inspect: (disk) => inspectOwnPart(files, disk),
     readSize: (disk) => readVirtualSize(pathOfDisk(files, disk), "qcow2"),
     async resize(disk, sizeBytes) {
       await qemuImgOnDisk(files, ["resize", "-q", "--shrink"], disk, [String(sizeBytes)]);

@@ -1,5 +1,5 @@
 /** The daemon's side of a guest's relay (`relay-main.ts`): starts it, finds that of an earlier daemon, and ends it. */
-import { open } from "node:fs/promises";
+import { constants, open } from "node:fs/promises";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
@@ -43,7 +43,8 @@ const statusSchema = z.object({
   ),
 });
 const rangesSchema = z.array(z.object({ offset: z.number(), length: z.number() }));
-export const diskRangesSchema = z.array(z.object({ disk: z.string(), ranges: rangesSchema }));
+const logStatusSchema = z.object({ loggedBytes: z.number(), writes: z.number() });
+const diskRangesSchema = z.array(z.object({ disk: z.string(), ranges: rangesSchema }));
 const noteSchema = z.object({ hypervisor: identitySchema, settings: z.object({ disks: disksSchema }) });
 
 /** When run from source, it is in this folder; in a bundle, it is beside the entry point. */
@@ -80,7 +81,7 @@ export function createRelayProcess(
 }
 
 async function startRelay(
-  { vmId, directory: { root, guest }, host: { confinement } }: VmFiles,
+  { vmId, directory: { root, guest, activityLog }, host: { confinement } }: VmFiles,
   hypervisor: ProcessIdentity,
   settings: RelaySettings,
   clock: Clock,
@@ -90,6 +91,8 @@ async function startRelay(
   await using stat = await open(`/proc/${hypervisor.pid}/stat`).catch(() => undefined);
   if (stat === undefined || !isAlive(hypervisor)) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
   await using uptime = await open("/proc/uptime");
+  // The log of a relay that has crashed still counts.
+  await using log = await open(activityLog, constants.O_RDWR | constants.O_CREAT, 0o600);
   // It carries the guest's writes, so it keeps the node's priority.
   const rules = { isRelay: true, network: "host", reads: filesOfEntry(ENTRY), niceness: undefined } as const;
   const jailed = confinement.confine(vmId, process.execPath, rules);
@@ -97,7 +100,7 @@ async function startRelay(
   const start = (...listeners: readonly number[]): Promise<ChildHandle> =>
     startKeptProcess(
       join(root, RECORD),
-      { ...jailed, args, extra: [...listeners, stat.fd, uptime.fd], stdout: "pipe", stderr: "ignore" },
+      { ...jailed, args, extra: [...listeners, stat.fd, uptime.fd, log.fd], stdout: "pipe", stderr: "ignore" },
       { hypervisor, settings },
     );
   const child = await listenAtPath(join(root, CONTROL_SOCKET), (control) =>
@@ -153,6 +156,9 @@ async function openLink(root: string, clock: Clock): Promise<RelayLink> {
     unlock: () => ask({ kind: "unlock" }, rangesSchema),
     release: async () => void (await ask({ kind: "release" }, z.null())),
     listUnconfirmed: async () => (await ask({ kind: "unconfirmed" }, z.nullable(diskRangesSchema))) ?? undefined,
+    inspectLog: async () => (await ask({ kind: "inspect_log" }, z.nullable(logStatusSchema))) ?? undefined,
+    ageLog: async () => void (await ask({ kind: "age_log" }, z.null())),
+    trimLog: () => ask({ kind: "trim_log" }, z.boolean()),
     [Symbol.dispose]: () => void socket.destroy(),
   };
 }

@@ -4,10 +4,11 @@
  *
  *   QEMU ─► socket ─► relay ═══ TLS ═══► qemu-nbd on the other node ─► the copy
  *
- * It runs in the jail, and sees no file of the VM. The directory only identifies it in `ps`.
+ * It runs in the jail, and has no file of the VM but its activity log. The directory only identifies it in `ps`.
  */
 import { readSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
+import { basename } from "node:path";
 import { systemCodeOf } from "#base/system-error.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 import { parseProcessStat } from "#process/identity.ts";
@@ -15,17 +16,18 @@ import { createLineSplitter } from "#process/line-splitter.ts";
 import type { RelaySettings, Ticket } from "../ports.ts";
 import { createRelay } from "../protocol/relay.ts";
 import { PROBE_INTERVAL_MS } from "../rules/copy-lease.ts";
-import { connectLeaseServer, connectServer, type NbdWrite, serveQemu } from "./relay-nbd.ts";
-import { DESCRIPTORS, type RelayCommand } from "./relay-protocol.ts";
+import { connectLeaseServer, connectServer, type NbdWrite, serveLog, serveQemu } from "./relay-nbd.ts";
+import { DESCRIPTORS, LOG_EXPORT_SUFFIX, type RelayCommand } from "./relay-protocol.ts";
 import { connectSecurely, NBD_GREETING, nbdOption, readExactly } from "./secure-nbd.ts";
+import { openLogStorage } from "./log-file.ts";
 
 const OPTION = { exportName: 1, go: 7 };
 const OPTION_REPLY = { magic: 0x3e889045565a9n, ack: 1, info: 3, unsupported: 2 ** 31 + 1 };
 /** It has flags, and accepts trim and zeros. It needs no flush, because the server syncs each request. */
 const EXPORT_FLAGS = 0b110_0001;
 const MAXIMUM_OPTION_BYTES = 4096;
-/** A guest has at most nine disks, and QEMU may connect again before a connection has ended. */
-const MAXIMUM_CONNECTIONS = 24;
+/** Each of at most nine disks has two, and QEMU may connect again before a connection has ended. */
+const MAXIMUM_CONNECTIONS = 48;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 const KNOCK_TIMEOUT_MS = 2_000;
 
@@ -33,6 +35,7 @@ const [, settingsText = ""] = process.argv.slice(2);
 const relay = createRelay<NbdWrite>({
   clock: { now: Date.now, monotonicMs: () => performance.now() },
   dial: async (ticket, epoch, { disk, sizeBytes }) => connectServer(disk, epoch, await dial(ticket, sizeBytes)),
+  openLog: (...part) => openLogStorage(DESCRIPTORS.activityLog, ...part),
   lease: {
     readUptimeMs: () => Number.parseFloat(readText(DESCRIPTORS.uptime)) * 1000,
     dial: async (ticket, listener) => connectLeaseServer(await dial(ticket), listener),
@@ -51,7 +54,9 @@ async function greetQemu(socket: Socket): Promise<void> {
     const length = header.readUInt32BE(12);
     if (length > MAXIMUM_OPTION_BYTES) throw new Error("an option is too long");
     const data = await readExactly(socket, length);
-    const relayed = option === OPTION.go ? relay.find(data.toString("utf8", 4, 4 + data.readUInt32BE())) : undefined;
+    const exported = option === OPTION.go ? data.toString("utf8", 4, 4 + data.readUInt32BE()) : "";
+    const name = basename(exported, LOG_EXPORT_SUFFIX);
+    const relayed = relay.find(name);
     if (relayed === undefined) {
       socket.write(optionReply(option, OPTION_REPLY.unsupported));
       continue;
@@ -60,7 +65,8 @@ async function greetQemu(socket: Socket): Promise<void> {
     info.writeBigUInt64BE(BigInt(relayed.sizeBytes), 2);
     info.writeUInt16BE(EXPORT_FLAGS, 10);
     socket.write(Buffer.concat([optionReply(option, OPTION_REPLY.info, info), optionReply(option, OPTION_REPLY.ack)]));
-    return serveQemu(relayed.disk, socket);
+    const log = exported === name ? undefined : relay.findLog(name);
+    return log === undefined ? serveQemu(relayed.disk, socket) : serveLog(log, relayed.sizeBytes, socket);
   }
 }
 
@@ -118,12 +124,22 @@ function serveDaemon(socket: Socket): void {
         return relay.release();
       case "unconfirmed":
         return relay.listUnconfirmed();
+      case "inspect_log":
+        return relay.inspectLog();
+      case "age_log":
+        return relay.ageLog();
+      case "trim_log":
+        return relay.trimLog();
     }
   }
 
+  let answered = Promise.resolve();
   const lines = createLineSplitter({
     maximumBytes: MAXIMUM_OPTION_BYTES,
-    onLine: (line) => void socket.write(`${JSON.stringify(answer(JSON.parse(line) as RelayCommand) ?? null)}\n`),
+    onLine(line) {
+      const answering = answer(JSON.parse(line) as RelayCommand);
+      answered = answered.then(async () => void socket.write(`${JSON.stringify((await answering) ?? null)}\n`));
+    },
   });
   socket.on("data", (chunk: Buffer) => lines.push(chunk)).once("close", () => unlock?.());
 }

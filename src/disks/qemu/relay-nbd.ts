@@ -3,6 +3,7 @@
  * fails. Source of the format: `doc/proto.md` of the NBD project.
  */
 import type { Duplex } from "node:stream";
+import type { ActivityLog } from "../protocol/activity-log.ts";
 import type { GuestWrite, RelayDisk } from "../protocol/relay-disk.ts";
 import type { ProbeConnection, ProbeListener } from "../protocol/relay-lease.ts";
 
@@ -20,6 +21,8 @@ const FORCE_UNIT_ACCESS = 1;
 const NO_SPACE = 28;
 /** This is QEMU's own limit. A guest may have taken it over. */
 const MAXIMUM_WRITE_BYTES = 2 ** 25;
+/** This one, too. */
+const MAXIMUM_ANNOUNCEMENTS = 16;
 
 const qemuConnections = new WeakMap<RelayDisk<NbdWrite>, Duplex>();
 
@@ -36,6 +39,18 @@ export function serveQemu(disk: RelayDisk<NbdWrite>, qemu: Duplex): void {
     const offset = Number(message.readBigUInt64BE(16));
     const length = message.readUInt32BE(24);
     if (!disk.submit({ id, offset, length, message, succeed: () => qemu.write(successOf(id)) })) qemu.destroy();
+  });
+}
+
+/** QEMU announces a write by sending the old content of its regions. */
+export function serveLog(log: ActivityLog, sizeBytes: number, qemu: Duplex): void {
+  let open = 0;
+  readMessages(qemu, REQUEST.bytes, lengthOfRequest, (message) => {
+    const id = message.readBigUInt64BE(8);
+    const range = { offset: Number(message.readBigUInt64BE(16)), length: message.readUInt32BE(24) };
+    if (++open > MAXIMUM_ANNOUNCEMENTS || range.offset + range.length > sizeBytes) return void qemu.destroy();
+    const confirm = (): boolean => (open--, qemu.write(successOf(id)));
+    log.announce(range).then(confirm, () => qemu.destroy());
   });
 }
 

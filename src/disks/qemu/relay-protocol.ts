@@ -12,15 +12,27 @@ export type RelayCommand =
   | { readonly kind: "lock"; readonly epoch: number; readonly disk: string; readonly range: ByteRange }
   | { readonly kind: "unlock" }
   | { readonly kind: "release" }
-  | { readonly kind: "unconfirmed" };
+  | { readonly kind: "unconfirmed" }
+  | { readonly kind: "inspect_log" | "age_log" | "trim_log" };
 
 /**
- * The relay inherits two listening sockets, /proc/PID/stat of the QEMU with which it ends, and /proc/uptime. In a
- * container, its own /proc may show another uptime than the guardian's does.
+ * The relay inherits two listening sockets, its activity log, /proc/PID/stat of the QEMU with which it ends, and
+ * /proc/uptime. In a container, its own /proc may show another uptime than the guardian's does.
  */
-export const DESCRIPTORS = { control: 3, qemu: 4, hypervisorStat: 5, uptime: 6 };
+export const DESCRIPTORS = { control: 3, qemu: 4, hypervisorStat: 5, uptime: 6, activityLog: 7 };
 
 /** The path is relative to QEMU's working directory. */
 export const QEMU_SOCKET = "copy.sock";
+/** QEMU announces the writes to a disk through the export with this ending. No name of a disk contains a dot. */
+export const LOG_EXPORT_SUFFIX = ".log";
 /** The path is relative to the VM's directory. */
 export const CONTROL_SOCKET = "relay.sock";
+
+/** Never: after that, QEMU would continue without the copy although others rely on it. */
+const RECONNECT_SECONDS = 2 ** 31 - 1;
+
+/** Returns the options of QEMU's block node for an export of the relay. */
+export function relayNode(exportName: string): object {
+  const server = { type: "unix", path: QEMU_SOCKET };
+  return { driver: "nbd", server, export: exportName, "reconnect-delay": RECONNECT_SECONDS, discard: "unmap" };
+}

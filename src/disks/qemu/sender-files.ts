@@ -9,7 +9,8 @@ import type { VmDirectory } from "#runtime/qemu/host/vm-directory.ts";
 import type { Fingerprints, SenderFiles } from "../ports.ts";
 import { readSnapshotRecord } from "./snapshot-record.ts";
 import { pathOfDisk } from "./volume-files.ts";
-import { diskRangesSchema } from "./relay-link.ts";
+import { divergenceSchema } from "../protocol/copy-session.ts";
+import { readBaseline, removeBaseline, writeBaseline } from "./baseline-file.ts";
 
 const stateSchema = z.object({
   instanceId: z.string(),
@@ -18,7 +19,7 @@ const stateSchema = z.object({
   start: z.optional(z.enum(["same_disks", "other_disks"])),
   next: z.optional(z.object({ epoch: z.int(), isComplete: z.boolean() })),
 });
-const changesSchema = z.object({ instanceId: z.string(), epoch: z.int(), unconfirmed: diskRangesSchema });
+const changesSchema = z.extend(divergenceSchema, { instanceId: z.string() });
 const restSchema = z.object({ instanceId: z.string(), fingerprints: z.array(z.tuple([z.string(), z.string()])) });
 
 export function createSenderFiles(directory: VmDirectory): SenderFiles {
@@ -29,6 +30,9 @@ export function createSenderFiles(directory: VmDirectory): SenderFiles {
     writeState: (state) => writeOrRemove(senderState, state),
     readChanges: async () => matchJson(changesSchema, await readText(changes)),
     writeChanges: (record) => writeOrRemove(changes, record),
+    readBaseline: () => readBaseline(directory),
+    writeBaseline: (baseline) => writeBaseline(directory, baseline),
+    removeBaseline: () => removeBaseline(directory),
     async readRest() {
       const found = matchJson(restSchema, await readText(rest));
       return found && { ...found, fingerprints: new Map(found.fingerprints) };

@@ -16,6 +16,7 @@ import type { QemuMachine } from "#runtime/qemu/machine/qemu-machine.ts";
 import { isSuspended } from "#runtime/qemu/saved/suspended-guest.ts";
 import type { VmDirectory } from "#runtime/qemu/host/vm-directory.ts";
 import { diskNameOf, withStorageErrors } from "./vm-disks.ts";
+import { removeBaseline } from "./baseline-file.ts";
 
 export interface SnapshotDisksOptions {
   readonly vmId: string;
@@ -77,6 +78,7 @@ export function openSnapshotDisks({ vmId, directory, machine, host, around }: Sn
       }
     },
     async restore(tag, disks) {
+      await removeBaseline(directory);
       // The files may shrink. If they are a copy on which no guest has run yet, the start would call them truncated.
       if ((await checkCopy(directory, await listDisks())) === undefined) await forgetSizes(directory);
       for (const disk of disks) await qemuImg(["snapshot", "-a", tag], disk);

@@ -38,6 +38,7 @@ import {
   replaceFile,
   withStorageErrors,
 } from "./vm-disks.ts";
+import { removeBaseline } from "./baseline-file.ts";
 
 const REPLACED = ".replaced";
 const OWNER = ".owner";
@@ -178,6 +179,8 @@ export async function adoptStaged(files: VmFiles, disk: VolumeDisk): Promise<voi
   const staged = pathOfDisk(files, stagedName(disk.name));
   const path = pathOfDisk(files, disk.name);
   if (!(await exists(staged))) return;
+  // This file may have been the VM's disk before, and another VM may have changed it since.
+  await removeBaseline(files.directory);
   const { id: volumeId, sourceSetId: diskSetId } = disk.volume;
   if (diskSetId !== "") {
     await adoptSnapshots(files, disk.name, stagedName(disk.name));

@@ -8,7 +8,7 @@
  * A copy that the store calls complete is always complete. So before a guest may write without it (after a crash, and
  * when the second node does not answer), its node must know that the store no longer calls it complete. Each copy has
  * its own epoch, and an ended one never continues, so late requests have no effect on others. A complete copy that ends is
- * kept until the next one is complete (`disk-set.ts`), which begins as a clone of it. When the guest moves to its copy,
+ * kept until the next one is complete (`disk-set.ts`), which begins with its data. When the guest moves to its copy,
  * the disks that it leaves are the complete copy at once (`vm-migration.ts`).
  *
  * A complete copy is replaced without a gap. A next copy on a third node is filled while both get every write, and the
@@ -142,18 +142,28 @@ function endCopy(placement: VmPlacement, which: "diskCopy" | "nextDiskCopy", end
   const { timeMs, hasFailed = false } = end;
   const reason = end.reason.slice(0, MAXIMUM_REASON_LENGTH);
   const failures = countFailures(copy, hasFailed, timeMs);
-  const earlier = copy.state === "complete" ? asEarlierCopy(placement, copy, end) : copy.earlier;
+  const asEarlier = end.isDamaged === true ? undefined : asEarlierCopy(placement, copy, copy.toNodeId);
+  const earlier = copy.state === "complete" ? asEarlier : copy.earlier;
   return {
     ...retireDisksOn(placement, copy.toNodeId, { reason: `the copy ended: ${reason}`, timeMs }),
     [which]: { ...copy, ...failures, state: "ended", timeMs, reason, scrubRequestTimeMs: undefined, earlier },
   };
 }
 
-/** A copy that is known to differ in other places than the guest's later writes needs a full comparison. */
-function asEarlierCopy({ diskSets }: VmPlacement, copy: VmDiskCopy, { isDamaged }: CopyEnd): EarlierCopy | undefined {
-  const { epoch, toNodeId: nodeId, scrub, timeMs } = copy;
+/** The VM starts from its complete copy. The disks on its lost node need only what has changed, if that node returns. */
+export function copyAfterFailover(placement: VmPlacement, { reason, timeMs }: Cause): VmDiskCopy | undefined {
+  const copy = completeDiskCopy(placement);
+  const earlier = copy && asEarlierCopy(placement, copy, copy.fromNodeId);
+  if (copy === undefined || earlier === undefined) return undefined;
+  const route = { fromNodeId: copy.toNodeId, toNodeId: copy.fromNodeId, toAddress: "" };
+  return { ...route, epoch: copy.epoch, state: "ended", timeMs, reason, earlier };
+}
+
+/** Disks that are known to differ in other places than the guest's later writes need a full comparison. */
+function asEarlierCopy({ diskSets }: VmPlacement, copy: VmDiskCopy, nodeId: string): EarlierCopy | undefined {
+  const { epoch, scrub, timeMs } = copy;
   const set = diskSets.find((each) => each.nodeId === nodeId && isLive(each));
-  if (set === undefined || isDamaged === true || hasDifferences(copy)) return undefined;
+  if (set === undefined || hasDifferences(copy)) return undefined;
   return { epoch, nodeId, setId: set.id, comparedTimeMs: scrub?.timeMs ?? timeMs };
 }
 

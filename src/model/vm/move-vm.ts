@@ -1,6 +1,6 @@
 /** Gives a VM a node. Every first placement, failover, migration and restore ends here. Pure. */
 import { changeDiskSets, type DiskSet, isLive } from "#disks/rules/disk-set.ts";
-import { currentDiskCopy, endNextDiskCopy } from "#disks/rules/disk-copy.ts";
+import { copyAfterFailover, currentDiskCopy, endNextDiskCopy } from "#disks/rules/disk-copy.ts";
 import { retireDisksOn, useDiskSet } from "#disks/rules/vm-disk-sets.ts";
 import { addCounts, addExits, addPlacement, exitsOf } from "./vm-history.ts";
 import { nextEpoch, type PlacementEvent, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
@@ -57,7 +57,7 @@ export function moveVm(placement: VmPlacement, to: Destination, status: VmStatus
     refusals: [],
     isLeaving: false,
     migration: undefined,
-    diskCopy,
+    diskCopy: move?.reason === "node_lost" ? copyAfterFailover(placement, cause) : diskCopy,
     nextDiskCopy: endNextDiskCopy(placement, cause).nextDiskCopy,
     diskSets: changeDiskSets(diskSets, follow),
     history: addPlacement(placement.history, { timeMs, nodeId, epoch, choiceCount, refusals, move }),

@@ -63,7 +63,7 @@ export interface VmDiskCopy {
   readonly retryTimeMs?: number | undefined;
   /** It begins from older disks that differed, so their snapshots are not trusted. */
   readonly isRepair?: boolean | undefined;
-  /** The last copy that was complete, until another one is. Its node needs only what has changed since. */
+  /** These older disks were one of two complete copies, and no other one has been since. They need only the changes. */
   readonly earlier?: EarlierCopy | undefined;
   /** The last comparison of both copies. */
   readonly scrub?: DiskScrub | undefined;

@@ -63,6 +63,7 @@ import { createQemuVolumes } from "#disks/qemu/qemu-volumes.ts";
 import { createReceiverPorts } from "#disks/qemu/receiver-files.ts";
 import { createSenderFiles } from "#disks/qemu/sender-files.ts";
 import { readCopyAtRest } from "#disks/protocol/sender-state.ts";
+import { withSharedDisks } from "#disks/qemu/shared-disks.ts";
 
 export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir">, Pick<LaunchHost, "demoImageDir"> {
   /** Contains `vms/`, `vm-logs/` and `guardian/`. The caller must have locked it. */
@@ -134,6 +135,11 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     return inOrder(vmId, () => parts().backups.interrupt(vmId, reason).then(work), signal);
   }
 
+  async function endWrites(vmId: string): Promise<void> {
+    await parts().backups.interrupt(vmId, "a move");
+    await parts().copies.end(vmId);
+  }
+
   return {
     driver: "qemu",
     vmsDir,
@@ -161,9 +167,9 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     closeCopy: async (vmId) => parts().copies.close(vmId),
     checkCopy: async (vmId, when, onlyDisks) => parts().copies.check(vmId, when, onlyDisks),
     readCopyAtRest: (vmId) => readCopyAtRest(createSenderFiles(directoryOf(vmId))),
-    diskSets: createDiskSets(vmsDir, async (vmId) => {
-      await parts().backups.interrupt(vmId, "a move");
-      await parts().copies.end(vmId);
+    diskSets: withSharedDisks(createDiskSets(vmsDir, endWrites), {
+      filesOf: (vmId) => ({ vmId, directory: directoryOf(vmId), host: parts().host }),
+      whileUnserved: (vmId, work) => inOrder(vmId, () => parts().copies.whileUnserved(vmId, work)),
     }),
     backups: {
       read: async (request, signal) => parts().backups.read(request, signal),

@@ -9,7 +9,7 @@ import type { DiskFault, GuestBoot, LaunchRequest, MachineEvent } from "../runti
 import { type DiskFile, syncFile, writeFile } from "#disks/memory/host-files.ts";
 import { endUse, type Host } from "./host-state.ts";
 import { GARBAGE, type GuestDisk, type SimulatedGuest } from "./simulated-host.ts";
-import { type BlockWrite, planWrite } from "#disks/memory/disk-data.ts";
+import { planWrite } from "#disks/memory/disk-data.ts";
 import { GuestJobs } from "#disks/memory/guest-jobs.ts";
 
 /** `content` is what the guest has last read or written. The file may have changed by itself since. */
@@ -238,14 +238,17 @@ export class Guest implements SimulatedGuest {
     const [firstDisk] = this.openDisks.keys();
     if (this.#host.isFull && firstDisk !== undefined)
       return this.failDisk({ reason: "disk_full", disk: firstDisk, message: "No space left on device" });
-    const writes = new Map<string, BlockWrite>();
-    for (const disk of this.openDisks.values()) {
-      const { file, changedBlocks, ...seen } = disk;
-      disk.content = contentOf(seen);
-      const write = planWrite(file.data, disk.content);
-      writeFile(file, write);
-      changedBlocks?.add(write.index);
-      writes.set(disk.name, write);
+    const planned = [...this.openDisks.values()].map((disk) => {
+      const { file, changedBlocks: _changed, ...seen } = disk;
+      const content = contentOf(seen);
+      return { disk, content, write: planWrite(file.data, content) };
+    });
+    const writes = new Map(planned.map(({ disk, write }) => [disk.name, write]));
+    if (!this.jobs.announce(writes)) return;
+    for (const { disk, content, write } of planned) {
+      disk.content = content;
+      writeFile(disk.file, write);
+      disk.changedBlocks?.add(write.index);
     }
     this.#waiting = { sinceMs: this.#host.clock.monotonicMs(), sync };
     this.#host.onEvent({ kind: "written", vmId: this.vmId, disks: this.disks });

@@ -105,7 +105,7 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
     const directory = host.files.directoryOf(vmId);
     if (directory.isSuspended === true) return;
     await whileHalted(async () => {
-      await daemon.beforeGrowth();
+      await diskCopy.withoutLog(() => daemon.beforeGrowth());
       guest.refuseWhenGone();
       directory.isSuspended = true;
       if (!guest.hasDiskFault) diskCopy.onAtRest();
@@ -131,7 +131,7 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
     mustReport: guest.request.image.guestAgent && !guest.isSilent,
     readinessSoFar: "hypervisor",
     events: readEvents(),
-    migration: createMigration(daemon, guest, { beforeRunning, requireComplete: diskCopy.requireComplete }),
+    migration: createMigration(daemon, guest, { ...diskCopy, beforeRunning }),
     diskCopy,
     async begin() {
       await beforeRunning();

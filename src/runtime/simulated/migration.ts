@@ -30,7 +30,7 @@ const memoryOf = (guest: Guest): string => [...guest.openDisks.keys()].toSorted(
 export function createMigration(
   daemon: Daemon,
   guest: Guest,
-  { beforeRunning, requireComplete }: Pick<CopySender, "beforeRunning" | "requireComplete">,
+  { beforeRunning, requireComplete, withoutLog }: Pick<CopySender, "beforeRunning" | "requireComplete" | "withoutLog">,
 ): MachineMigration {
   const { vmId } = guest;
 
@@ -43,7 +43,7 @@ export function createMigration(
     state: simulatedState,
     hasDisks: () => guest.openDisks.size > 0,
     async send(connect, signal) {
-      const send = (): Promise<number> => sendGuest(daemon, guest, connect, signal);
+      const send = (): Promise<number> => withoutLog(() => sendGuest(daemon, guest, connect, signal));
       const haltTimeMs = await daemon.withoutReading(vmId, "a move", send);
       // The store may not have heard yet that the copy has failed.
       if (guest.openDisks.size > 0) await requireComplete();

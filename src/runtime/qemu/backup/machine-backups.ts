@@ -18,7 +18,15 @@ import type { QemuDirectory } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
 import { gaveWayTo, type HeldDisks } from "./held-disks.ts";
-import { exportDisk, findDisks, holdDisks, prepareDisks, releaseDisks, type RunningDisk } from "./hold-disks.ts";
+import {
+  exportDisk,
+  findDisks,
+  holdDisks,
+  prepareDisks,
+  redirectDisk,
+  releaseDisks,
+  type RunningDisk,
+} from "./hold-disks.ts";
 import {
   copyFirmwareVariables,
   makeScratchFolder,
@@ -36,6 +44,8 @@ export interface MachineBackups {
   hold(tracking: ReadRequest["tracking"]): Promise<HeldDisks>;
   /** Ends a reading, and refuses new ones until `work` is done. @param reason for example "a snapshot" */
   without<T>(reason: string, work: () => Promise<T>): Promise<T>;
+  /** Puts another filter above a disk, or takes it away. A backup that holds the disk goes on. */
+  redirect(node: string, top: string): Promise<void>;
   /** Removes what an earlier daemon left, and tries until that works. */
   recover(): Promise<void>;
 }
@@ -128,6 +138,12 @@ export function createMachineBackups(options: MachineBackupsOptions): MachineBac
         reasons.splice(reasons.indexOf(reason), 1);
       }
     },
+    redirect: (node, top) =>
+      inOrder(async () => {
+        // What an earlier daemon has left would keep the old filter in use.
+        if (current === undefined) await release();
+        await redirectDisk(execute, node, top);
+      }),
     async recover() {
       if (!(await exists(join(place.directory, SCRATCH_FOLDER)).catch(() => true))) return;
       await Promise.all([succeeds(options.thaw()), keepReleasing().ended]);

@@ -57,6 +57,11 @@ export function vmDirectoryOf(vmsDir: string, vmId: string) {
     senderState: join(root, "mirror.json"),
     /** Says what that guest has changed since its copy ended. */
     changes: join(root, "changes.json"),
+    /** Says to which copy the disks are equal, except for the regions in the activity log. */
+    baseline: join(root, "baseline.json"),
+    activityLog: join(root, "activity-log"),
+    /** Lists the disks of an idle set whose files a later copy has taken over. */
+    sharedDisks: join(root, "shared-disks"),
     /** Exists while the last guest has finished all its writes, and no other one has run. */
     rest: join(root, "rest.json"),
     /** It is beside `root`, and has a directory for each idle disk set of the VM. */

@@ -165,7 +165,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     },
     halt: (work) =>
       pause.halt(async (halted) => {
-        await withQuietPort(work)(halted);
+        await diskCopy.withoutLog(() => withQuietPort(work)(halted));
         // After a fault of a disk, a write may have failed halfway.
         if (!hasDiskFault(await query(execute, "query-block"))) diskCopy.onAtRest();
       }),
@@ -238,7 +238,7 @@ function createTransfers(parts: MachineParts): Pick<QemuMachine, "snapshots" | "
   const diskCopy = createCopySender({
     ...shared,
     ports: {
-      jobs: createBlockJobs(shared),
+      jobs: createBlockJobs({ ...shared, redirect: (node, top) => backups.redirect(node, top) }),
       relay: createRelayProcess(shared.files, parts.report.identity, parts.clock),
       files: createSenderFiles(directory),
     },
@@ -255,7 +255,9 @@ function createTransfers(parts: MachineParts): Pick<QemuMachine, "snapshots" | "
         return migration.state;
       },
       async send(connect, signal) {
-        const haltTimeMs = await backups.without("a move", () => migration.send(connect, signal));
+        const haltTimeMs = await backups.without("a move", () =>
+          diskCopy.withoutLog(() => migration.send(connect, signal)),
+        );
         // The store may not have heard yet that the copy has failed.
         if (migration.hasDisks()) await diskCopy.requireComplete();
         return haltTimeMs;

@@ -89,8 +89,18 @@ export function backupFilterNode(node: string): string {
   return `${node}-backup`;
 }
 
+/** Node directly above a disk's own while it has a copy. */
+export function copyFilterNode(node: string): string {
+  return `${node}-copied`;
+}
+
+/** One of these nodes is above that of the copy while the guest's writes are logged. */
+export function logFilterNodes(node: string): readonly [string, string] {
+  return [`${node}-logged0`, `${node}-logged1`];
+}
+
 /** Says whether QEMU reports this disk, or a filter above it. */
 export function isDiskNode(node: unknown, name: string): boolean {
   const own = nodeOfDisk(name);
-  return node === own || node === `${own}-copied` || node === backupFilterNode(own);
+  return [own, copyFilterNode(own), ...logFilterNodes(own), backupFilterNode(own)].some((each) => each === node);
 }

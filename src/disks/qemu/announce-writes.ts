@@ -1,0 +1,66 @@
+/**
+ * Lets QEMU announce writes to the relay's activity log. Its only way to call another process before a write is the filter
+ * `copy-before-write`: it passes the old content of each region on, once, and the relay keeps only the address.
+ *
+ *   device ─► filter ─► passage ─► the job's filter ─► the disk
+ *               └─► the relay
+ *
+ * A new filter knows no region, so two names take turns. All state is in QEMU, and is found by these names.
+ */
+import { succeeds } from "#base/waiting.ts";
+import type { Execute } from "#runtime/qemu/monitor/qmp-client.ts";
+import { query } from "#runtime/qemu/monitor/qmp-query.ts";
+import { copyFilterNode, logFilterNodes } from "#runtime/qemu/plan/disk-arguments.ts";
+import { LOG_EXPORT_SUFFIX, relayNode } from "./relay-protocol.ts";
+
+export interface AnnouncingHost {
+  readonly execute: Execute;
+  readonly disks: () => readonly { readonly name: string; readonly node: string }[];
+  /** The guest's requests for the disk with this node enter at `top` from now on. Those that are under way end first. */
+  readonly redirect: (node: string, top: string) => Promise<void>;
+}
+
+const targetNode = (node: string): string => `${node}-log`;
+/** Passes everything on. QEMU needs the node directly below a filter to stay, and a job may end at any time. */
+const passageNode = (node: string): string => `${node}-passage`;
+/** No migration is under way in these states. */
+const SETTLED: ReadonlySet<string | undefined> = new Set([undefined, "none", "completed", "failed", "cancelled"]);
+
+/** Implements `BlockJobs.announceAnew`. */
+export async function announceAnew({ execute, disks, redirect }: AnnouncingHost): Promise<boolean> {
+  if ((await query(execute, "query-status")).status !== "running") return false;
+  // An earlier daemon may have begun it, and QEMU would fail at its end.
+  if (!SETTLED.has((await query(execute, "query-migrate")).status)) return false;
+  for (const { name, node } of disks()) {
+    const [one, other] = logFilterNodes(node);
+    // QEMU refuses to delete the one that the guest uses.
+    for (const filter of [one, other]) await succeeds(execute("blockdev-del", { "node-name": filter }));
+    const present = await listNodes(execute);
+    const add = async (nodeName: string, options: object): Promise<unknown> =>
+      present.has(nodeName) || execute("blockdev-add", { "node-name": nodeName, discard: "unmap", ...options });
+    await add(targetNode(node), relayNode(name + LOG_EXPORT_SUFFIX));
+    await add(passageNode(node), { driver: "raw", file: copyFilterNode(node) });
+    const [old, fresh] = present.has(one) ? [one, other] : [other, one];
+    const filter = { driver: "copy-before-write", file: passageNode(node), target: targetNode(node), discard: "unmap" };
+    await execute("blockdev-add", { "node-name": fresh, ...filter });
+    await redirect(node, fresh);
+    if (present.has(old)) await execute("blockdev-del", { "node-name": old });
+  }
+  return true;
+}
+
+/** Implements `BlockJobs.endAnnouncing`. */
+export async function endAnnouncing(host: AnnouncingHost, { force = false } = {}): Promise<void> {
+  const { execute, disks, redirect } = host;
+  const present = await listNodes(execute);
+  for (const { node } of disks().filter((disk) => present.has(targetNode(disk.node)))) {
+    if (force) await succeeds(execute("yank", { instances: [{ type: "block-node", "node-name": targetNode(node) }] }));
+    await redirect(node, present.has(copyFilterNode(node)) ? copyFilterNode(node) : node);
+    for (const name of [...logFilterNodes(node), passageNode(node), targetNode(node)])
+      if (present.has(name)) await execute("blockdev-del", { "node-name": name });
+  }
+}
+
+async function listNodes(execute: Execute): Promise<ReadonlySet<string>> {
+  return new Set((await query(execute, "query-named-block-nodes", { flat: true })).map((each) => each["node-name"]));
+}
