@@ -25,6 +25,7 @@ export const BENCHMARKS: Readonly<Record<string, () => Promise<BenchmarkRow[]>>>
   failover: async () => (await import("./failover.ts")).benchFailover(),
   "disk-copies": async () => (await import("./disk-copies.ts")).benchDiskCopies(),
   "disk-copy-cpu": async () => (await import("./disk-copy-cpu.ts")).benchDiskCopyCpu(),
+  "disk-catch-up": async () => (await import("./disk-catch-up.ts")).benchDiskCatchUp(),
   "create-vms": async () => (await import("./create-vms.ts")).benchCreateVms(),
   "large-cluster": async () => (await import("./large-cluster.ts")).benchLargeCluster(),
   "private-networks": async () => (await import("./private-networks.ts")).benchPrivateNetworks(),

@@ -11,11 +11,16 @@ import { never } from "#test/support/qemu-scene.ts";
 import { speedBudget } from "./budget.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
+import { succeeds } from "#base/waiting.ts";
+import { readBaseline } from "#disks/qemu/baseline-file.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 
 const BLOCK_BYTES = 4096;
-const BLOCK_COUNT = 4096;
+const REGION_BLOCKS = 16;
 const ROUNDS = 7;
 const WRITES_PER_ROUND = 1_600;
+const BLOCK_COUNT = WRITES_PER_ROUND * REGION_BLOCKS;
+const HOT_BLOCKS = 4096;
 const TICK_US = 10_000;
 
 interface Pattern {
@@ -23,12 +28,15 @@ interface Pattern {
   readonly depth: number;
   /** Each write follows the one before it, and is synced, as in the log of a database. */
   readonly isLog: boolean;
+  /** Each write is the first to its region since the activity log was renewed, as with random writes to a huge disk. */
+  readonly isFirst?: boolean;
 }
 
 const PATTERNS: Readonly<Record<string, Pattern>> = {
   "1 at a time": { depth: 1, isLog: false },
   "16 at a time": { depth: 16, isLog: false },
   "appended and synced": { depth: 1, isLog: true },
+  "each to a new region": { depth: 1, isLog: false, isFirst: true },
 };
 const clock = createSystemClock({ keepsAlive: true });
 
@@ -37,7 +45,9 @@ export async function benchDiskCopyCpu(): Promise<BenchmarkRow[]> {
   await using ours = await createCopyScene(BLOCK_COUNT * BLOCK_BYTES);
   await using direct = await createCopyScene(BLOCK_COUNT * BLOCK_BYTES);
   for (const { hosts } of [ours, direct]) {
-    await (await hosts[0].startGuest()).write(0, randomBytes(BLOCK_COUNT * BLOCK_BYTES));
+    const guest = await hosts[0].startGuest();
+    const piece = randomBytes(WRITES_PER_ROUND * BLOCK_BYTES);
+    for (let index = 0; index < REGION_BLOCKS; index++) await guest.write(index * piece.length, piece);
     await hosts[1].keep(2);
   }
   await ours.hosts[0].mirror.begin(ours.hosts[1].route, {}, never);
@@ -47,6 +57,8 @@ export async function benchDiskCopyCpu(): Promise<BenchmarkRow[]> {
   for (const [name, pattern] of Object.entries(PATTERNS)) {
     const rounds: { readonly relayed: number; readonly plain: number }[] = [];
     for (let round = 0; round <= ROUNDS; round++) {
+      // The log of a database keeps reaching new regions, too.
+      if (pattern.isFirst === true || pattern.isLog) await renewLog(ours.hosts[0]);
       rounds.push({
         relayed: await cpuPerWriteUs(ours.hosts, pattern),
         plain: await cpuPerWriteUs(direct.hosts, pattern),
@@ -68,20 +80,30 @@ export async function benchDiskCopyCpu(): Promise<BenchmarkRow[]> {
 
 async function cpuPerWriteUs(
   [owner, keeper]: readonly [CopyHost, CopyHost, CopyHost],
-  { depth, isLog }: Pattern,
+  { depth, isLog, isFirst = false }: Pattern,
 ): Promise<number> {
   const helpers = await Promise.all([owner.helperProcess(), keeper.helperProcess()]);
   const pids = [owner.qemu.process.pid, ...helpers.flatMap((identity) => identity?.pid ?? [])];
   const readTicks = (): number => pids.reduce((sum, pid) => sum + cpuTicksOf(pid), 0);
   async function write(): Promise<void> {
     for (let done = 0; done < WRITES_PER_ROUND / depth; done++) {
-      await owner.qemu.guest.write((isLog ? done : randomInt(BLOCK_COUNT)) * BLOCK_BYTES, randomBytes(BLOCK_BYTES));
+      const block = isFirst ? done * REGION_BLOCKS : isLog ? done : randomInt(HOT_BLOCKS);
+      await owner.qemu.guest.write(block * BLOCK_BYTES, randomBytes(BLOCK_BYTES));
       if (isLog) await owner.qemu.guest.flush();
     }
   }
   const before = readTicks();
   await Promise.all(Array.from({ length: depth }, write));
   return ((readTicks() - before) * TICK_US) / WRITES_PER_ROUND;
+}
+
+async function renewLog({ mirror, files }: CopyHost): Promise<void> {
+  await mirror.withoutLog(async () => {});
+  const over = new AbortController();
+  const keeping = succeeds(mirror.keep(over.signal));
+  await waitFor("a new log", async () => (await readBaseline(files.directory)) !== undefined);
+  over.abort();
+  await keeping;
 }
 
 /** It includes threads that have ended. */

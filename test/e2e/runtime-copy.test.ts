@@ -22,6 +22,9 @@ import {
   testTools,
 } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { succeeds } from "#base/waiting.ts";
+import { readBaseline } from "#disks/qemu/baseline-file.ts";
+import { vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
 
 const MEBIBYTE = 1024 * 1024;
 /** Each number is printed when it is on the disk. */
@@ -194,6 +197,7 @@ describe("a copy of a VM's disks", () => {
     await second.shutdown({ timeoutMs: 0, force: true });
     await here.stop();
     const { runtime: next } = await scenes[0].startRuntime();
+    hosts = [next, there];
     await next.recover();
     const resumed = await boot(next, true, await next.readCopyAtRest(vmId));
     assert.equal(await resumed.diskCopy.begin(route, { isComplete: true }, never), 0);
@@ -202,5 +206,42 @@ describe("a copy of a VM's disks", () => {
     assert.deepEqual(await resumed.diskCopy.scrub({ isUrgent: true }, never), []);
     await resumed.shutdown({ timeoutMs: 0, force: true });
     assert.equal(await next.readCopyAtRest(vmId), undefined);
+  });
+
+  it("logs where the guest writes, and renews and ends that log while a backup holds the disks", async () => {
+    const disks = [{ name: "data", sizeBytes: 48 * MEBIBYTE, kind: "persistent" } as const];
+    request = { ...request, vmId: "logged", spec: { ...request.spec, disks } };
+    const { vmId, image } = request;
+    const [there, here] = hosts;
+    async function loggedRanges() {
+      const baseline = await readBaseline(vmDirectoryOf(scenes[1].vmsDir, vmId));
+      return baseline?.suspects.find(({ disk }) => disk === "data")?.ranges;
+    }
+    async function fillAndRenew(): Promise<void> {
+      await runInGuest(here, machine, "dd if=/dev/zero of=/dev/sda bs=1M count=48; sync");
+      const isShort = async () => (await loggedRanges())?.every(({ length }) => length <= 16 * MEBIBYTE);
+      await waitFor("a short log", isShort);
+      await runInGuest(here, machine, "echo mark | dd of=/dev/sda bs=1M seek=1 conv=fsync");
+      assert.deepEqual((await loggedRanges())?.[0], { offset: MEBIBYTE, length: 2 ** 16 });
+    }
+    const machine = await boot(here, false);
+    await there.keepCopy({ ...request, hasDisks: false, epoch: 2 }, never);
+    await machine.diskCopy.begin(routeTo(there, 2), {}, never);
+    const over = new AbortController();
+    const keeping = succeeds(machine.diskCopy.keep(over.signal));
+    await fillAndRenew();
+    {
+      await using backup = await here.backups.read({ vmId, image }, never);
+      await fillAndRenew();
+      assert.deepEqual(await machine.diskCopy.scrub({ isUrgent: true }, never), []);
+      over.abort();
+      await keeping;
+      await machine.diskCopy.end();
+      assert.equal(await loggedRanges(), undefined);
+      await runInGuest(here, machine, "echo alone >/dev/sda; sync");
+      await backup.commit();
+    }
+    assert.match(await runInGuest(here, machine, "echo later >/dev/sda; sync; echo; head -n 1 /dev/sda"), /^later/m);
+    await machine.shutdown({ timeoutMs: 0, force: true });
   });
 });

@@ -15,7 +15,7 @@ import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { olderDisksOf } from "../rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { PlacementRefusal, VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
-import type { Vm } from "#model/vm/vm.ts";
+import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { pendingOf, placementSnapshot } from "#control/scheduler/placement-snapshot.ts";
@@ -51,12 +51,31 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     });
   }
 
+  /** Filling a node can take hours. So that gives way when the node with the earlier disks is suitable again. */
+  function planReturn(
+    view: StoreView,
+    intent: VmIntent,
+    placement: VmPlacement,
+    timeMs: number,
+  ): VmPlacement | undefined {
+    const { state, earlier, fromNodeId = "", toNodeId } = currentDiskCopy(placement) ?? {};
+    if (state !== "copying" || earlier === undefined || earlier.nodeId === toNodeId) return undefined;
+    const { nodeId } = earlier;
+    const from = view.node(fromNodeId);
+    const preferredNodeIds = preferredNodesOf(view, placement);
+    if (from === undefined || currentMigration(placement) !== undefined || preferredNodeIds[0] !== nodeId)
+      return undefined;
+    if (plannerFor(view, from).place({ ...pendingOf(view, intent), preferredNodeIds }).nodeId !== nodeId)
+      return undefined;
+    return endDiskCopy(placement, { reason: `${nodeId} has returned, and needs only the changes`, timeMs });
+  }
+
   return (view, vmId, timeMs) => {
     const vm = view.vm(vmId);
     if (vm?.placement === undefined || !wantsDiskCopy(vm)) return undefined;
     const { intent, placement, status } = vm;
     const current = currentDiskCopy(placement);
-    const ended = planEnd(view, placement, timeMs);
+    const ended = planEnd(view, placement, timeMs) ?? planReturn(view, intent, placement, timeMs);
     if (ended !== undefined) return { kind: "ended", placement: ended };
     if (current !== undefined && !needsNextCopy(view, placement)) return undefined;
     const from = view.node(placement.nodeId ?? "");

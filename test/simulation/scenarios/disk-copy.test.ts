@@ -32,6 +32,29 @@ describe("a VM with two disk copies", () => {
     assert.deepEqual(scene.holders(), [second.id, third.id].toSorted());
   });
 
+  for (const [whose, lost] of [
+    ["its own", "first"],
+    ["the copy's", "second"],
+  ] as const) {
+    scenario(`gives up a slow new copy if ${whose} node returns, and sends that only the changes`, async (scene) => {
+      const places = await scene.createCopiedVm();
+      const stays = lost === "first" ? places.second : places.first;
+      const third = scene.otherThan(places.first, places.second);
+      scene.quirks.slowCopiesOn = third.id;
+      places[lost].powerOff();
+      await scene.pass(60_000);
+      await scene.expectVm("db", { nodeId: stays.id, diskCopy: { state: "copying", nodeId: third.id } });
+      const requests: Buffer[] = [];
+      scene.quirks.onCopyRequest = (bytes) => void requests.push(bytes);
+      places[lost].start();
+      await scene.pass(60_000);
+      await expectPlaces(scene, stays, places[lost]);
+      assert.deepEqual(contentsOn(places[lost]), contentsOn(stays));
+      const asked = (kind: string) => requests.some((bytes) => bytes.includes(`"kind":"${kind}"`));
+      assert.deepEqual([asked("write"), asked("windows")], [true, false], "only a full comparison asks for windows");
+    });
+  }
+
   scenario("counts as a VM only on its own node, and the second node says that it keeps room", async (scene) => {
     const { first, second } = await scene.createCopiedVm();
     async function shownFor({ id }: SimulatedMachine) {

@@ -53,6 +53,10 @@ interface Quirks {
   unusableMemory?: boolean;
   /** Hosts cannot make the files of a copy, so no guest can move. */
   refusedCopies?: boolean;
+  /** This node never finishes the files of a copy. */
+  slowCopiesOn?: string;
+  /** Gets the bytes that senders pass to the hosts of their copies. */
+  onCopyRequest?: (bytes: Buffer) => void;
   /** Programs in guests use their volumes, so these cannot be unmounted. */
   busyVolumes?: boolean;
   /** Running guests cannot get another disk. */
@@ -308,17 +312,25 @@ async function createScene({
     },
     wrapRuntime(runtime, nodeId) {
       const hypervisor = hypervisors?.[cluster.machines.findIndex(({ id }) => id === nodeId)];
-      return withQuirks(hypervisor === undefined ? runtime : withHardware(runtime, hypervisor), quirks);
+      return withQuirks(hypervisor === undefined ? runtime : withHardware(runtime, hypervisor), quirks, nodeId);
     },
   });
   return new Scene(cluster, telemetry, quirks);
 }
 
-function withQuirks(runtime: Runtime, quirks: Quirks): Runtime {
+function withQuirks(runtime: Runtime, quirks: Quirks, nodeId: string): Runtime {
   const refuse = () => Promise.reject(new BlixardError("DISK_FULL", "its disk is full"));
   return {
     ...runtime,
-    keepCopy: (...request) => (quirks.refusedCopies === true ? refuse() : runtime.keepCopy(...request)),
+    keepCopy(...request) {
+      if (quirks.slowCopiesOn === nodeId) return new Promise(() => {});
+      return quirks.refusedCopies === true ? refuse() : runtime.keepCopy(...request);
+    },
+    async openCopy(vmId) {
+      const stream = await runtime.openCopy(vmId);
+      const write = stream.write.bind(stream);
+      return Object.assign(stream, { write: (bytes: Buffer) => (quirks.onCopyRequest?.(bytes), write(bytes)) });
+    },
     async changeSnapshots(...request) {
       await quirks.beforeSnapshot;
       return runtime.changeSnapshots(...request);
