@@ -84,6 +84,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   api: [
     "model",
     "kinds",
+    "view",
     "trace",
     "wire",
     "store",

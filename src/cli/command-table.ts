@@ -79,6 +79,7 @@ export const commandTable: CommandTable = {
 
   "explain vm": async () => (await import("./commands/explain.ts")).explainVm,
   "explain node": async () => (await import("./commands/explain.ts")).explainNode,
+  "explain service": async () => (await import("./commands/explain.ts")).explainService,
   "explain connection": async () => (await import("./commands/explain.ts")).explainConnection,
 
   "image import": async () => (await import("./commands/image/import.ts")).imageImport,

@@ -8,6 +8,7 @@ import { createAssignmentReconciler } from "./vm/assignment-reconciler.ts";
 import { createDiskCopyReconciler } from "#disks/leader/disk-copy-reconciler.ts";
 import { createDrainReconciler } from "./moves/drain-reconciler.ts";
 import { createNodeHistoryReconciler } from "./cluster/node-history-reconciler.ts";
+import { createHistoryReconciler } from "./explain/history-reconciler.ts";
 import type { Timekeeper } from "./loop/expiry.ts";
 import { createOperationReconciler } from "./loop/operation-reconciler.ts";
 import { createPlacementReconciler } from "./scheduler/placement-reconciler.ts";
@@ -33,6 +34,7 @@ export function createReconcilers(
     createSecretReconciler(store, clock, expiry),
     createRouteReconciler(store),
     createNodeHistoryReconciler(nodes, clock),
+    createHistoryReconciler(store, clock),
     createOperationReconciler({
       clock,
       present,

@@ -126,6 +126,8 @@ const table = new Map<string, Requests | typeof DENIED>([
     ],
   ],
   ["ExplainService/ExplainVm", aboutVm()],
+  ["ExplainService/ExplainGroup", ({ objects }) => [{ name: objects.get("group") }]],
+  ["ExplainService/ExplainService", ({ objects }) => [{ name: objects.get("service") }]],
   [
     "TelemetryService/GetTrace",
     ({ vm }) => [{ subject: { case: "vm", value: vm } }, { subject: { case: "traceId", value: TRACE_ID } }],

@@ -1,12 +1,26 @@
-/** ExplainService: the timelines of VMs and nodes. */
+/** ExplainService: the timelines of VMs, nodes, groups and services. */
 import type { ServiceImpl } from "@connectrpc/connect";
-import { type ExplainService, TimelineEntrySchema } from "#gen/api/blixard/v1/explain_pb.ts";
+import {
+  type ExplainService,
+  type TimelineEntry as EntryMessage,
+  TimelineEntrySchema,
+} from "#gen/api/blixard/v1/explain_pb.ts";
 import { backupEntries } from "#control/backup/explain-backups.ts";
+import { explainMembers } from "#control/explain/explain-members.ts";
 import { explainNode } from "#control/explain/explain-node.ts";
 import { explainVm } from "#control/explain/explain-vm.ts";
 import { inOrder, markIfInFuture, type TimelineEntry } from "#control/explain/timeline.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { explainGroup, warningsOfGroup } from "#kinds/declared/group/group-texts.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
+import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
+import { findObject, withStatus } from "#kinds/plan-object.ts";
+import { NO_HISTORY } from "#model/group/serving-history.ts";
 import { withCommandsIn } from "#model/project.ts";
 import { findNode, findVm } from "#store/cache/find.ts";
+import { groupTimeline } from "#view/group/release-texts.ts";
+import { changeEntry, explainObject } from "#view/object-timeline.ts";
+import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { mapModel } from "#wire/mapping.ts";
 import type { ServerPorts } from "../ports.ts";
 import { readDrain } from "./read-drain.ts";
@@ -14,7 +28,40 @@ import { readDrain } from "./read-drain.ts";
 export function createExplainHandler(ports: ServerPorts): ServiceImpl<typeof ExplainService> {
   const { cache, clock } = ports;
   const present = (entry: TimelineEntry) => toMessage(markIfInFuture(entry, clock.now()));
+
+  /** Adds what happened to its members to what its own record says. */
+  function withMembers({ metadata }: ObjectOf, sentences: readonly string[], entries: readonly EntryMessage[]) {
+    const history = cache.snapshot().servingHistories.get(metadata.id)?.value ?? NO_HISTORY;
+    const members = explainMembers(history, clock.now());
+    const own = entries.map((message) => ({ timeMs: timeFromMessage(message.time), message }));
+    const ofMembers = members.entries.map((entry) => ({ timeMs: entry.timeMs, message: present(entry) }));
+    return {
+      summary: [...sentences, members.summary].join(" ").trim(),
+      entries: [...own, ...ofMembers].toSorted((one, other) => one.timeMs - other.timeMs).map(({ message }) => message),
+      outages: history.outages.toReversed().map(({ startTimeMs, endTimeMs, reason, mayBeLonger }) => ({
+        startTime: timeToMessage(startTimeMs),
+        ...(endTimeMs !== undefined && { endTime: timeToMessage(endTimeMs) }),
+        reason,
+        mayBeLonger,
+      })),
+    };
+  }
+
+  function find<T extends KindMessage>(kind: Kind<T>, target: { readonly name: string; readonly project: string }) {
+    return withStatus(cache.snapshot(), kind, findObject(cache.snapshot(), kind, target), clock.now());
+  }
+
   return {
+    explainGroup(request) {
+      const group = find(groupKind, request);
+      const entries = [...changeEntry(group.metadata.created, "created it"), ...groupTimeline(group)];
+      return withMembers(group, [explainGroup(group), ...warningsOfGroup(group)], entries);
+    },
+    explainService(request) {
+      const service = find(serviceKind, request);
+      const { summary, entries } = explainObject(serviceKind, service);
+      return withMembers(service, [summary, ...(serviceKind.warnings?.(service) ?? [])], entries);
+    },
     explainVm({ vm: reference, project }) {
       const view = cache.snapshot();
       const vm = findVm(view, reference, project);

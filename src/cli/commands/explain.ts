@@ -1,11 +1,17 @@
-/** `blixard explain vm`, `node` and `connection` */
+/** `blixard explain vm`, `node`, `service` and `connection` */
 import { lookup } from "node:dns/promises";
 import {
   ConnectionService,
   type ConnectionStep,
   ExplainConnectionResponseSchema,
 } from "#gen/api/blixard/v1/connection_pb.ts";
-import { ExplainNodeResponseSchema, ExplainService, ExplainVmResponseSchema } from "#gen/api/blixard/v1/explain_pb.ts";
+import {
+  ExplainNodeResponseSchema,
+  ExplainService,
+  ExplainServiceResponseSchema,
+  ExplainVmResponseSchema,
+} from "#gen/api/blixard/v1/explain_pb.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
 import { OUTSIDE, readPortRange } from "#model/network/network-texts.ts";
 import { changeText } from "#view/time.ts";
 import { anyText, defineCommand, repeated } from "../command.ts";
@@ -16,6 +22,7 @@ import { fit, printable } from "../output/text.ts";
 import { timelineLines } from "../output/timeline.ts";
 import { usageError } from "../usage-error.ts";
 import { switchOffLines } from "./node/show.ts";
+import { nameArgument } from "./object-commands.ts";
 
 export const explainVm = defineCommand({
   summary: "Explains why a VM is on its node, and why it was restarted or moved.",
@@ -45,6 +52,18 @@ export const explainNode = defineCommand({
       ...timelineLines(response, layout),
       ...(response.switchOff === undefined ? [] : ["", ...switchOffLines(response.nodeId, response.switchOff)]),
     ]);
+  },
+});
+
+export const explainService = defineCommand({
+  summary: "Shows what happened to a service and its VMs, and for how long none of them served.",
+  arguments: { name: nameArgument(serviceKind) },
+  options: nodeOptions,
+  examples: { "Was it down last night?": "blixard explain service web" },
+  readOnly: true,
+  run: async ({ node, printer }, { name }) => {
+    const response = await node.client(ExplainService).explainService({ name });
+    await printer.message(ExplainServiceResponseSchema, response, (layout) => timelineLines(response, layout));
   },
 });
 

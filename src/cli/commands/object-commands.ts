@@ -1,7 +1,6 @@
 /** `blixard KIND create`, `list`, `get`, `update` and `delete`, and `blixard explain KIND`, for every kind. */
 import { create, equals } from "@bufbuild/protobuf";
 import { ExplainVmResponseSchema } from "#gen/api/blixard/v1/explain_pb.ts";
-import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import { type VmSpec, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import {
@@ -21,6 +20,7 @@ import { MAXIMUM_OWNER_NAME_LENGTH, vmOf } from "#kinds/vm-settings.ts";
 import { describeField } from "#model/vm/vm-field-kinds.ts";
 import { labelsText } from "#view/labels-text.ts";
 import { objectProperties } from "#view/object-texts.ts";
+import { explainObject } from "#view/object-timeline.ts";
 import { ageText } from "#view/time.ts";
 import { referenceText } from "#kinds/secret-references.ts";
 import { pagesOf } from "../client/node-connection.ts";
@@ -265,21 +265,7 @@ export function explainCommand(kind: Kind): Command {
     readOnly: true,
     async run(context, { name }) {
       const object = await connect(context, kind).get({ name }, {});
-      const { generation, created, updated, appliedFrom } = object.metadata;
-      const entryOf = (change: Change | undefined, message: string) =>
-        change?.time === undefined
-          ? []
-          : [{ time: change.time, actor: change.caller, message, traceId: change.trace?.traceId ?? "" }];
-      const file = appliedFrom === "" ? "" : `, and was applied from ${appliedFrom}`;
-      const warnings = (kind.warnings?.(object) ?? []).map((warning) => ` Warning: ${warning}`).join("");
-      const now = kind.explain === undefined ? "" : ` ${kind.explain(object)}${warnings}`;
-      const timeline = create(ExplainVmResponseSchema, {
-        summary: `The ${describeObject(nameOf(kind, object))} has generation ${generation}${file}.${now}`,
-        entries: [
-          ...entryOf(created, "created it"),
-          ...(generation > 1 ? entryOf(updated, "made the last change") : []),
-        ],
-      });
+      const timeline = create(ExplainVmResponseSchema, explainObject(kind, object));
       await context.printer.message(ExplainVmResponseSchema, timeline, (layout) => timelineLines(timeline, layout));
     },
   });

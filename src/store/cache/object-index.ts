@@ -7,10 +7,11 @@ import { projectKind } from "#kinds/declared/project.ts";
 import { type Kind, type KindMessage, type ObjectOf, pathOf } from "#kinds/kind.ts";
 import { useOfProject } from "#kinds/links.ts";
 import { parseSpec } from "#kinds/spec.ts";
+import type { ServingHistory } from "#model/group/serving-history.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import { holderCodec, objectCodec } from "../records/codecs.ts";
+import { holderCodec, objectCodec, servingHistoryCodec } from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
-import { type SomeTables, valueOf } from "./record-table.ts";
+import { recordsIn, type SomeTables, valueOf } from "./record-table.ts";
 import { compareStrings, createSortedSet } from "./sorted-set.ts";
 import type { StoreView } from "./store-view.ts";
 
@@ -27,6 +28,7 @@ export function createObjectIndex() {
   const usedPaths = new Map<string, Set<string>>();
   const claims = new Map<string, Map<string, ObjectReference>>();
   const claimRevisions = new Map<string, bigint>();
+  const servingHistories = new Map<string, Versioned<ServingHistory>>();
   const holderOf = valueOf(holderCodec);
   let changeCount = 0;
 
@@ -64,6 +66,7 @@ export function createObjectIndex() {
           if (path !== after) yield byPath.get(path)?.value as ObjectOf<T>;
         }
       },
+      servingHistories,
       objectRevision: (object) => byPath.get(pathOf(object))?.modRevision,
       usersOf: (used) => users.get(pathOf(used)) ?? noHolders,
       pathsUsedBy: (id) => usedPaths.get(id) ?? noPaths,
@@ -80,6 +83,7 @@ export function createObjectIndex() {
         changeCount++;
         return { kind: "object", of, ids: replace(kind, `${of}/${rest}`, entry && objectCodec(kind).decode(entry)) };
       },
+      "serving-history": recordsIn(servingHistories, servingHistoryCodec.decode),
       uses(kind, rest, entry) {
         const [project = "", name = "", userId = ""] = rest.split("/");
         const path = pathOf({ kind, project, name });

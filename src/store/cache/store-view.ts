@@ -6,6 +6,7 @@ import type { MemberReport, ServerPart } from "#model/cluster/consensus.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import type { Node, NodeAllocation, NodeRegistration, VmShare } from "#model/cluster/node.ts";
 import type { NodeHistory } from "#model/cluster/node-history.ts";
+import type { ServingHistory } from "#model/group/serving-history.ts";
 import type { SeenHeartbeat } from "#model/cluster/silence.ts";
 import type { Holdings } from "#model/quota.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
@@ -16,6 +17,7 @@ import type { Cluster, LeaseHolder, NodePolicy } from "../records/codecs.ts";
 import type { NeighbourIndex } from "./neighbour-index.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import type { SortedItems } from "./sorted-set.ts";
+import type { SpareImage } from "./spare-images.ts";
 
 export interface NodeHeartbeat {
   /** Revision of the record. It changes with every written heartbeat. */
@@ -51,6 +53,8 @@ export interface StoreView extends KindView {
   claimRevision(scope: string): bigint;
   /** Paths (`pathOf`) of what the VM or object with this ID uses. */
   pathsUsedBy(id: string): ReadonlySet<string>;
+  /** The keys are the IDs of groups and services. */
+  readonly servingHistories: ReadonlyMap<string, Versioned<ServingHistory>>;
 
   readonly intents: ReadonlyMap<string, Versioned<VmIntent>>;
   readonly placements: ReadonlyMap<string, Versioned<VmPlacement>>;
@@ -118,6 +122,8 @@ export interface StoreView extends KindView {
 
   /** The key is the qualified name. */
   readonly images: ReadonlyMap<string, Versioned<ImageManifest>>;
+  /** The images of the VMs that may start on any node that meets their constraints. */
+  spareImages(): Iterable<SpareImage>;
   /** IDs of VMs and objects that use the image. */
   imageUsers(qualifiedName: string): ReadonlySet<string>;
 

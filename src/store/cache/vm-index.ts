@@ -13,6 +13,7 @@ import { joinVm } from "#model/cluster/join-vm.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { createNeighbourIndex, type Neighbour } from "./neighbour-index.ts";
 import { compareStrings, createSortedSet } from "./sorted-set.ts";
+import { createSpareImageIndex } from "./spare-images.ts";
 import type { StoreView } from "./store-view.ts";
 import { DEFAULT_PROJECT, qualifiedName } from "#model/project.ts";
 import { holdsQuota, keptBytesOfVm, noUsage, usageOfVm } from "#model/quota.ts";
@@ -29,6 +30,7 @@ export function createVmIndex() {
   const joined = new Map<string, Vm>();
   const names = createNameIndex(joined);
   const owners = createOwnerIndex(joined);
+  const spareImages = createSpareImageIndex();
   const places = createPlaceIndex();
   const totals = createTotals();
   const neighbours = createNeighbourIndex();
@@ -48,6 +50,7 @@ export function createVmIndex() {
     if (before?.intent !== after?.intent) {
       names.replace(before?.intent, after?.intent);
       owners.replace(before?.intent, after?.intent);
+      spareImages.replace(before?.intent, after?.intent);
     }
     totals.replace(before, after);
     followMove(before, after);
@@ -75,6 +78,7 @@ export function createVmIndex() {
       trashedVms,
       expiringVmIds: expiring,
       unprovedVmIds: unproved,
+      spareImages: spareImages.list,
       neighbours,
       get roomRevision() {
         return roomRevision;

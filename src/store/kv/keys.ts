@@ -20,6 +20,7 @@ const partCounts = {
   nodes: 1,
   "node-policies": 1,
   "node-history": 1,
+  "serving-history": 1,
   live: 1,
   images: 1,
   "image-users": 2,
@@ -67,6 +68,7 @@ export const statusKey = (nodeId: string, vmId: string): string => `${statusPref
 export const nodeKey = (nodeId: string): string => `${STORE_PREFIX}nodes/${nodeId}`;
 export const nodePolicyKey = (nodeId: string): string => `${STORE_PREFIX}node-policies/${nodeId}`;
 export const nodeHistoryKey = (nodeId: string): string => `${STORE_PREFIX}node-history/${nodeId}`;
+export const servingHistoryKey = (objectId: string): string => `${STORE_PREFIX}serving-history/${objectId}`;
 export const livenessKey = (nodeId: string): string => `${STORE_PREFIX}live/${nodeId}`;
 export const serverPartKey = (nodeId: string): string => `${STORE_PREFIX}servers/${nodeId}`;
 export const memberReportKey = (nodeId: string): string => `${STORE_PREFIX}members/${nodeId}`;

@@ -22,6 +22,13 @@ import {
   nodePolicyChanges,
   type NodePolicyEvent,
 } from "#model/cluster/node-history.ts";
+import {
+  type KnownMember,
+  type MemberEvent,
+  memberEventKinds,
+  type Outage,
+  type ServingHistory,
+} from "#model/group/serving-history.ts";
 import type { MeasuredTime } from "#model/cluster/measured-time.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
@@ -115,6 +122,18 @@ export const nodeAnswerCodec = createRecordCodec(
 /** Omits events of newer versions, which this one could not explain. */
 export const nodeHistoryCodec = createRecordCodec(
   mapModel<NodeHistory>().to(records.NodeHistoryRecordSchema, { events: ifKnown(lifeEventMapping) }),
+);
+
+const memberEventMapping = mapModel<MemberEvent>().to(records.MemberEventRecordSchema, {
+  kind: orFail(oneOf(memberEventKinds), "kind of event"),
+});
+
+export const servingHistoryCodec = createRecordCodec(
+  mapModel<ServingHistory>().to(records.ServingHistoryRecordSchema, {
+    members: mapModel<KnownMember>().to(records.KnownMemberRecordSchema),
+    events: ifKnown(memberEventMapping),
+    outages: mapModel<Outage>().to(records.OutageRecordSchema),
+  }),
 );
 
 export const serverPartCodec = createRecordCodec(serverPartMapping);

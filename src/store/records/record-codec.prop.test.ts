@@ -19,6 +19,7 @@ import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { nodeLifeEventKinds, nodePolicyChanges } from "#model/cluster/node-history.ts";
+import { memberEventKinds } from "#model/group/serving-history.ts";
 import { placementRefusalReasons, vmMoveReasons } from "#model/vm/vm-placement.ts";
 import { vmExitCauses } from "#model/vm/vm-exit.ts";
 import { vmOperationKinds } from "#model/vm/vm.ts";
@@ -42,6 +43,7 @@ import {
   memberReportCodec,
   nodeCodec,
   nodeHistoryCodec,
+  servingHistoryCodec,
   nodeKeysCodec,
   nodePolicyCodec,
   operationCodec,
@@ -89,6 +91,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "EffectiveSpecRecord.spec": encodedSpec,
   "MigrationRecord.reason": fc.constantFrom(...vmMoveReasons),
   "NodeLifeEventRecord.kind": fc.constantFrom(...nodeLifeEventKinds),
+  "MemberEventRecord.kind": fc.constantFrom(...memberEventKinds),
   "PlacementRefusal.reason": fc.constantFrom(...placementRefusalReasons),
   "ReplacementRecord.step": fc.constantFrom(...replacementSteps),
   "UserRecord.projects": fc.dictionary(word, role, { maxKeys: 3 }),
@@ -191,6 +194,7 @@ testRecord(schemas.LivenessRecordSchema, leaseHolderCodec);
 testRecord(schemas.MeasuredTimeRecordSchema, measuredTimeCodec);
 testRecord(schemas.MemberReportRecordSchema, memberReportCodec);
 testRecord(schemas.NodeHistoryRecordSchema, nodeHistoryCodec);
+testRecord(schemas.ServingHistoryRecordSchema, servingHistoryCodec);
 testRecord(schemas.NodeKeysRecordSchema, nodeKeysCodec);
 testRecord(schemas.NodePolicyRecordSchema, nodePolicyCodec);
 testRecord(schemas.NodeRecordSchema, nodeCodec);

@@ -92,6 +92,8 @@ const unaryMethods: readonly DescMethodUnary[] = [
   ClusterService.method.getClusterStatus,
   ExplainService.method.explainVm,
   ExplainService.method.explainNode,
+  ExplainService.method.explainGroup,
+  ExplainService.method.explainService,
   TelemetryService.method.getTrace,
   TelemetryService.method.searchTraces,
   ...allKinds.flatMap(({ methods }) => [methods.get, methods.list, methods.delete] as DescMethodUnary[]),

@@ -1,8 +1,12 @@
 /** `blixard explain` answers why a VM is on its node, and why it was restarted. */
 import assert from "node:assert/strict";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { ExplainService, type TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
+import { serves } from "../checker/release-checker.ts";
 import { OPERATOR } from "../world/cluster.ts";
+import { startWeb } from "./release-steps.ts";
 import { scenario } from "./scene.ts";
 
 const linesOf = ({ entries }: { entries: readonly TimelineEntry[] }): readonly string[] =>
@@ -78,3 +82,52 @@ scenario("explain shows how a VM's guest ended and what restarted it, even after
   expected.push(/^user admin: drained node-1$/, /^scheduler: moved web from node-1 to node-[23]; node-1 was drained/);
   await check();
 });
+
+scenario(
+  "explain of a group or a service shows members that are gone, and for how long nothing served",
+  async (scene) => {
+    const web = await startWeb(scene, { count: 1 });
+    const { explainGroup, explainService } = scene.client(ExplainService);
+    const both = () => Promise.all([explainGroup({ name: "web" }), explainService({ name: "web" })]);
+    const servingNames = () =>
+      web
+        .members()
+        .filter(serves)
+        .map(({ intent }) => intent.name);
+    const [first = ""] = servingNames();
+    for (const { outages, summary } of await both()) assert.deepEqual([outages, /Nothing/.test(summary)], [[], false]);
+
+    await scene.settle(scene.endGuest(first, "panic"));
+    await scene.until("the member to serve again", () => servingNames().length === 1);
+    const machine = await scene.machineOf(first);
+    const deathMs = scene.cluster.clock.now();
+    machine.powerOff();
+    await scene.until("the loss", () => servingNames().length === 0, { stepMs: 50 });
+    const lossMs = scene.cluster.clock.now();
+    await scene.until("a member on another node", () => servingNames().length === 1, { stepMs: 50 });
+    const returnMs = scene.cluster.clock.now();
+    await scene.pass();
+
+    for (const { outages, summary, entries } of await both()) {
+      const story = linesOf({ entries }).join("\n");
+      assert.match(story, new RegExp(`${first} stopped serving on ${machine.id}; the guest's kernel panicked`));
+      assert.match(story, new RegExp(`nothing served for \\w+; ${first}: .*${machine.id}`));
+      assert.match(summary, /Nothing served for \w+, until \w+ ago\.$/);
+      assert.equal(outages.length, 2, story);
+      const { startTime = assert.fail(), endTime = assert.fail() } = outages[1] ?? {};
+      assert.ok(timestampMs(startTime) >= deathMs - 500 && timestampMs(startTime) <= lossMs, story);
+      assert.ok(Math.abs(timestampMs(endTime) - returnMs) < 1_000, story);
+    }
+
+    await web.update({ count: 0 });
+    await scene.pass();
+    const [ofGroup, ofService] = await both();
+    assert.equal(ofGroup.outages.length, 2, "a count of 0 is no outage");
+    assert.match(linesOf(ofGroup).join("\n"), new RegExp(`${first} is no longer a member`));
+    assert.match(ofService.summary, /Nothing has served for \w+\.$/);
+
+    await web.groups.deleteGroup({ name: "web" });
+    await scene.settle(scene.client(ServiceService).deleteService({ name: "web" }));
+    assert.deepEqual(await scene.storeKeysWith("serving-history"), []);
+  },
+);

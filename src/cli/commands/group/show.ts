@@ -1,7 +1,6 @@
 /** `blixard group history`, `group trace` and `explain group` */
-import { create } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
-import { ExplainVmResponseSchema } from "#gen/api/blixard/v1/explain_pb.ts";
+import { ExplainGroupResponseSchema, ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import {
   type Group,
   GroupAssignedSchema,
@@ -12,14 +11,12 @@ import {
 import { GetTraceResponseSchema, type Span, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
-import { explainGroup as explainState, releaseText } from "#kinds/declared/group/group-texts.ts";
+import { releaseText } from "#kinds/declared/group/group-texts.ts";
 import { assignedOf, MAXIMUM_VERSIONS, versionOf } from "#kinds/declared/group/versions.ts";
-import type { ObjectOf } from "#kinds/kind.ts";
 import {
   changeTexts,
   evidenceFigures,
   evidenceRows,
-  groupTimeline,
   releaseProperties,
   releaseTimeline,
   traceIdOfRelease,
@@ -156,18 +153,13 @@ function chooseTrace(version: GroupVersion, isOfRequest: boolean): string {
 }
 
 export const explainGroup = defineCommand({
-  summary: "Shows why a group has its version and its count.",
+  summary: "Shows what happened to a group and its members, and for how long none of them served.",
   arguments: { name: nameArgument(groupKind) },
   options: nodeOptions,
   examples: { "What has happened to it?": "blixard explain group web" },
   readOnly: true,
   async run({ node, printer }, { name }) {
-    const group = (await node.client(GroupService).getGroup({ name })) as ObjectOf<Group>;
-    const { time, caller: actor = "", trace } = group.metadata.created ?? {};
-    const timeline = create(ExplainVmResponseSchema, {
-      summary: [explainState(group), ...(groupKind.warnings?.(group) ?? [])].join(" "),
-      entries: [{ time, actor, message: "created it", traceId: trace?.traceId ?? "" }, ...groupTimeline(group)],
-    });
-    await printer.message(ExplainVmResponseSchema, timeline, (layout) => timelineLines(timeline, layout));
+    const response = await node.client(ExplainService).explainGroup({ name });
+    await printer.message(ExplainGroupResponseSchema, response, (layout) => timelineLines(response, layout));
   },
 });

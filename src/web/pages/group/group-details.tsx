@@ -13,11 +13,13 @@ import type { ObjectOf } from "#kinds/kind.ts";
 import { changeTexts, groupTimeline } from "#view/group/release-texts.ts";
 import { releasePath, vmPath } from "#view/paths.ts";
 import { timestampText } from "#view/time.ts";
+import { usePolled } from "../data/live-data.ts";
 import { TrafficCharts } from "../network/service-details.tsx";
 import { Link } from "../parts/link.tsx";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, Paragraph, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
+import { EXPLAIN_INTERVAL_MS, Timeline } from "../parts/timeline.tsx";
 import { useHistory } from "../usage/usage-section.tsx";
 
 /** Each service costs a call to every node. The others have their own pages. */
@@ -29,6 +31,11 @@ interface GroupProps {
 
 export function GroupDetails({ group }: GroupProps) {
   const { members = [], services = [] } = group.status ?? {};
+  const id = group.metadata.id;
+  const explained = usePolled(({ explain }, call) => explain.explainGroup({ name: id }, call), {
+    key: id,
+    intervalMs: EXPLAIN_INTERVAL_MS,
+  });
   return (
     <>
       <Section title="Members">
@@ -40,6 +47,7 @@ export function GroupDetails({ group }: GroupProps) {
         <Traffic key={service} group={group} service={service} />
       ))}
       <Scalings scalings={assignedOf(group).scalings} />
+      <Timeline explained={explained} />
     </>
   );
 }

@@ -7,10 +7,12 @@ import { countText } from "#view/counts.ts";
 import { vmPath } from "#view/paths.ts";
 import { checkText, memberFigures, planTrafficCharts, RECENT_TEXT, trafficProperties } from "#view/service-traffic.ts";
 import { useEventsOfService } from "../data/group-events.ts";
+import { usePolled } from "../data/live-data.ts";
 import { Link } from "../parts/link.tsx";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, Properties, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
+import { EXPLAIN_INTERVAL_MS, Timeline } from "../parts/timeline.tsx";
 import { ChartGrid, useHistory } from "../usage/usage-section.tsx";
 
 export function ServiceDetails({ service }: { readonly service: Service }) {
@@ -18,12 +20,18 @@ export function ServiceDetails({ service }: { readonly service: Service }) {
     usage.getServiceTraffic({ service: service.metadata?.name ?? "", history }, call),
   );
   const events = useEventsOfService(service.metadata?.name ?? "");
+  const id = service.metadata?.id ?? "";
+  const explained = usePolled(({ explain }, call) => explain.explainService({ name: id }, call), {
+    key: id,
+    intervalMs: EXPLAIN_INTERVAL_MS,
+  });
   return (
     <>
       <Section title="Traffic" aside={choices}>
         <Loaded of={loading}>{(traffic) => <TrafficCharts traffic={traffic} events={events} />}</Loaded>
       </Section>
       <Members service={service} traffic={loading.value?.members ?? []} />
+      <Timeline explained={explained} />
     </>
   );
 }

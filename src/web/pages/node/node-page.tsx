@@ -19,13 +19,11 @@ import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import { Link } from "../parts/link.tsx";
 import { Empty, Failure, Loaded, PageHeader, Paragraph, Properties, Section, Sentence, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
-import { Timeline } from "../parts/timeline.tsx";
+import { EXPLAIN_INTERVAL_MS, Timeline } from "../parts/timeline.tsx";
 import { BytesUsed, CpuUsed, Titled } from "../usage/usage-bars.tsx";
 import { UsageSection } from "../usage/usage-section.tsx";
 import { useVmList, VmTable } from "../vm/vm-table.tsx";
 import { NodeMark, Reserved } from "./node-table.tsx";
-
-const EXPLAIN_INTERVAL_MS = 15_000;
 
 export function NodePage({ id, search }: { readonly id: string; readonly search: string }) {
   const found = usePolled(({ nodes }, call) => nodes.getNode({ node: id }, call));

@@ -5,6 +5,8 @@ import type { Loading } from "../data/live-data.ts";
 import { Link } from "./link.tsx";
 import { Loaded, Paragraph, Section, Time } from "./parts.tsx";
 
+export const EXPLAIN_INTERVAL_MS = 15_000;
+
 interface TimelineProps {
   readonly explained: Loading<{ readonly entries: readonly TimelineEntry[] }>;
 }

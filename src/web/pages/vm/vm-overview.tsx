@@ -15,13 +15,12 @@ import { useEventsOfOwner } from "../data/group-events.ts";
 import { usePolled } from "../data/live-data.ts";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Paragraph, Properties, Section, Sentence } from "../parts/parts.tsx";
-import { Timeline } from "../parts/timeline.tsx";
+import { EXPLAIN_INTERVAL_MS, Timeline } from "../parts/timeline.tsx";
 import { BytesUsed, CpuUsed, Titled, VmMemoryUsed } from "../usage/usage-bars.tsx";
 import { UsageSection } from "../usage/usage-section.tsx";
 import { VmLog } from "./vm-log.tsx";
 import { useProtection } from "./vm-storage.tsx";
 
-const EXPLAIN_INTERVAL_MS = 15_000;
 const BACKUPS_INTERVAL_MS = 30_000;
 
 export function VmOverview({ vm, revision }: { readonly vm: Vm; readonly revision: string }) {

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/explain.proto.
  */
 export const file_blixard_v1_explain: GenFile = /*@__PURE__*/
-  fileDesc("ChhibGl4YXJkL3YxL2V4cGxhaW4ucHJvdG8SCmJsaXhhcmQudjEiigEKDVRpbWVsaW5lRW50cnkSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEa2luZBgCIAEoCRINCgVhY3RvchgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEg8KB3JlYXNvbnMYBSADKAkSEAoIdHJhY2VfaWQYBiABKAkiLwoQRXhwbGFpblZtUmVxdWVzdBIKCgJ2bRgBIAEoCRIPCgdwcm9qZWN0GA8gASgJIm0KEUV4cGxhaW5WbVJlc3BvbnNlEg0KBXZtX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHc3VtbWFyeRgDIAEoCRIqCgdlbnRyaWVzGAQgAygLMhkuYmxpeGFyZC52MS5UaW1lbGluZUVudHJ5IiIKEkV4cGxhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJIo4BChNFeHBsYWluTm9kZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSDwoHc3VtbWFyeRgCIAEoCRIqCgdlbnRyaWVzGAMgAygLMhkuYmxpeGFyZC52MS5UaW1lbGluZUVudHJ5EikKCnN3aXRjaF9vZmYYBCABKAsyFS5ibGl4YXJkLnYxLlN3aXRjaE9mZjK6AQoORXhwbGFpblNlcnZpY2USUAoJRXhwbGFpblZtEhwuYmxpeGFyZC52MS5FeHBsYWluVm1SZXF1ZXN0Gh0uYmxpeGFyZC52MS5FeHBsYWluVm1SZXNwb25zZSIG+soYAggCElYKC0V4cGxhaW5Ob2RlEh4uYmxpeGFyZC52MS5FeHBsYWluTm9kZVJlcXVlc3QaHy5ibGl4YXJkLnYxLkV4cGxhaW5Ob2RlUmVzcG9uc2UiBvrKGAIIAmIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_node, file_google_protobuf_timestamp]);
+  fileDesc("ChhibGl4YXJkL3YxL2V4cGxhaW4ucHJvdG8SCmJsaXhhcmQudjEiigEKDVRpbWVsaW5lRW50cnkSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEa2luZBgCIAEoCRINCgVhY3RvchgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEg8KB3JlYXNvbnMYBSADKAkSEAoIdHJhY2VfaWQYBiABKAkiLwoQRXhwbGFpblZtUmVxdWVzdBIKCgJ2bRgBIAEoCRIPCgdwcm9qZWN0GA8gASgJIm0KEUV4cGxhaW5WbVJlc3BvbnNlEg0KBXZtX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHc3VtbWFyeRgDIAEoCRIqCgdlbnRyaWVzGAQgAygLMhkuYmxpeGFyZC52MS5UaW1lbGluZUVudHJ5IiIKEkV4cGxhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJIo4BChNFeHBsYWluTm9kZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSDwoHc3VtbWFyeRgCIAEoCRIqCgdlbnRyaWVzGAMgAygLMhkuYmxpeGFyZC52MS5UaW1lbGluZUVudHJ5EikKCnN3aXRjaF9vZmYYBCABKAsyFS5ibGl4YXJkLnYxLlN3aXRjaE9mZiI0ChNFeHBsYWluR3JvdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgPIAEoCSJ4ChRFeHBsYWluR3JvdXBSZXNwb25zZRIPCgdzdW1tYXJ5GAEgASgJEioKB2VudHJpZXMYAiADKAsyGS5ibGl4YXJkLnYxLlRpbWVsaW5lRW50cnkSIwoHb3V0YWdlcxgDIAMoCzISLmJsaXhhcmQudjEuT3V0YWdlIjYKFUV4cGxhaW5TZXJ2aWNlUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYDyABKAkiegoWRXhwbGFpblNlcnZpY2VSZXNwb25zZRIPCgdzdW1tYXJ5GAEgASgJEioKB2VudHJpZXMYAiADKAsyGS5ibGl4YXJkLnYxLlRpbWVsaW5lRW50cnkSIwoHb3V0YWdlcxgDIAMoCzISLmJsaXhhcmQudjEuT3V0YWdlIo0BCgZPdXRhZ2USLgoKc3RhcnRfdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgDIAEoCRIVCg1tYXlfYmVfbG9uZ2VyGAQgASgIMvYCCg5FeHBsYWluU2VydmljZRJQCglFeHBsYWluVm0SHC5ibGl4YXJkLnYxLkV4cGxhaW5WbVJlcXVlc3QaHS5ibGl4YXJkLnYxLkV4cGxhaW5WbVJlc3BvbnNlIgb6yhgCCAISVgoLRXhwbGFpbk5vZGUSHi5ibGl4YXJkLnYxLkV4cGxhaW5Ob2RlUmVxdWVzdBofLmJsaXhhcmQudjEuRXhwbGFpbk5vZGVSZXNwb25zZSIG+soYAggCElkKDEV4cGxhaW5Hcm91cBIfLmJsaXhhcmQudjEuRXhwbGFpbkdyb3VwUmVxdWVzdBogLmJsaXhhcmQudjEuRXhwbGFpbkdyb3VwUmVzcG9uc2UiBvrKGAIIAhJfCg5FeHBsYWluU2VydmljZRIhLmJsaXhhcmQudjEuRXhwbGFpblNlcnZpY2VSZXF1ZXN0GiIuYmxpeGFyZC52MS5FeHBsYWluU2VydmljZVJlc3BvbnNlIgb6yhgCCAJiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_node, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.TimelineEntry
@@ -185,6 +185,156 @@ export const ExplainNodeResponseSchema: GenMessage<ExplainNodeResponse> = /*@__P
   messageDesc(file_blixard_v1_explain, 4);
 
 /**
+ * @generated from message blixard.v1.ExplainGroupRequest
+ */
+export type ExplainGroupRequest = Message<"blixard.v1.ExplainGroupRequest"> & {
+  /**
+   * Name or ID.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
+};
+
+/**
+ * Describes the message blixard.v1.ExplainGroupRequest.
+ * Use `create(ExplainGroupRequestSchema)` to create a new message.
+ */
+export const ExplainGroupRequestSchema: GenMessage<ExplainGroupRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_explain, 5);
+
+/**
+ * @generated from message blixard.v1.ExplainGroupResponse
+ */
+export type ExplainGroupResponse = Message<"blixard.v1.ExplainGroupResponse"> & {
+  /**
+   * @generated from field: string summary = 1;
+   */
+  summary: string;
+
+  /**
+   * The oldest entry comes first in both lists. The cluster keeps the newest.
+   *
+   * @generated from field: repeated blixard.v1.TimelineEntry entries = 2;
+   */
+  entries: TimelineEntry[];
+
+  /**
+   * @generated from field: repeated blixard.v1.Outage outages = 3;
+   */
+  outages: Outage[];
+};
+
+/**
+ * Describes the message blixard.v1.ExplainGroupResponse.
+ * Use `create(ExplainGroupResponseSchema)` to create a new message.
+ */
+export const ExplainGroupResponseSchema: GenMessage<ExplainGroupResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_explain, 6);
+
+/**
+ * @generated from message blixard.v1.ExplainServiceRequest
+ */
+export type ExplainServiceRequest = Message<"blixard.v1.ExplainServiceRequest"> & {
+  /**
+   * Name or ID.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
+};
+
+/**
+ * Describes the message blixard.v1.ExplainServiceRequest.
+ * Use `create(ExplainServiceRequestSchema)` to create a new message.
+ */
+export const ExplainServiceRequestSchema: GenMessage<ExplainServiceRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_explain, 7);
+
+/**
+ * @generated from message blixard.v1.ExplainServiceResponse
+ */
+export type ExplainServiceResponse = Message<"blixard.v1.ExplainServiceResponse"> & {
+  /**
+   * @generated from field: string summary = 1;
+   */
+  summary: string;
+
+  /**
+   * The oldest entry comes first in both lists. The cluster keeps the newest.
+   *
+   * @generated from field: repeated blixard.v1.TimelineEntry entries = 2;
+   */
+  entries: TimelineEntry[];
+
+  /**
+   * @generated from field: repeated blixard.v1.Outage outages = 3;
+   */
+  outages: Outage[];
+};
+
+/**
+ * Describes the message blixard.v1.ExplainServiceResponse.
+ * Use `create(ExplainServiceResponseSchema)` to create a new message.
+ */
+export const ExplainServiceResponseSchema: GenMessage<ExplainServiceResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_explain, 8);
+
+/**
+ * A time in which no member of a group or a service has served.
+ *
+ * @generated from message blixard.v1.Outage
+ */
+export type Outage = Message<"blixard.v1.Outage"> & {
+  /**
+   * @generated from field: google.protobuf.Timestamp start_time = 1;
+   */
+  startTime?: Timestamp | undefined;
+
+  /**
+   * Absent: it goes on.
+   *
+   * @generated from field: google.protobuf.Timestamp end_time = 2;
+   */
+  endTime?: Timestamp | undefined;
+
+  /**
+   * Says what happened to the last member that served.
+   *
+   * @generated from field: string reason = 3;
+   */
+  reason: string;
+
+  /**
+   * It may have begun earlier, while no leader could see it.
+   *
+   * @generated from field: bool may_be_longer = 4;
+   */
+  mayBeLonger: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.Outage.
+ * Use `create(OutageSchema)` to create a new message.
+ */
+export const OutageSchema: GenMessage<Outage> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_explain, 9);
+
+/**
  * Explains who decided what, when and why.
  *
  * @generated from service blixard.v1.ExplainService
@@ -205,6 +355,22 @@ export const ExplainService: GenService<{
     methodKind: "unary";
     input: typeof ExplainNodeRequestSchema;
     output: typeof ExplainNodeResponseSchema;
+  },
+  /**
+   * @generated from rpc blixard.v1.ExplainService.ExplainGroup
+   */
+  explainGroup: {
+    methodKind: "unary";
+    input: typeof ExplainGroupRequestSchema;
+    output: typeof ExplainGroupResponseSchema;
+  },
+  /**
+   * @generated from rpc blixard.v1.ExplainService.ExplainService
+   */
+  explainService: {
+    methodKind: "unary";
+    input: typeof ExplainServiceRequestSchema;
+    output: typeof ExplainServiceResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_v1_explain, 0);

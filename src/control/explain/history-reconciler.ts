@@ -1,0 +1,89 @@
+/** Records what happens to the members of groups and services. Their own records are deleted with them. */
+import type { Clock } from "#base/clock.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { assignedOf } from "#kinds/declared/group/versions.ts";
+import { findNetwork, objectsIn, vmsIn } from "#kinds/declared/network/network.ts";
+import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
+import { membersWithServices } from "#kinds/declared/network/vm-services.ts";
+import { NO_HISTORY, type Observation, type ObservedMember, observeMembers } from "#model/group/serving-history.ts";
+import { selects } from "#model/network/plan-connection.ts";
+import { whyNotServing } from "#model/network/service-members.ts";
+import { type Standing, standingOf } from "#model/network/serving.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import { recordServingHistories } from "#store/repositories/history-repository.ts";
+import { outcomeOfBatch, planEach, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
+
+/** A node is declared dead when it has been silent for this long. */
+const SILENCE_MS = 2_000;
+
+export function createHistoryReconciler(store: KeyValueStore, clock: Clock): Reconciler {
+  return {
+    name: "serving_history",
+    kinds: [groupKind.name, serviceKind.name],
+    async reconcile(pass) {
+      const changes = await planEach(pass, scopeOf(pass.view(), pass), (objectId) => {
+        const previous = pass.view().servingHistories.get(objectId);
+        const known = previous?.value ?? NO_HISTORY;
+        const observation = observe(pass.view(), objectId, Math.round(clock.now()));
+        if (observation === undefined) return previous === undefined ? [] : { objectId, previous, next: undefined };
+        const next = observeMembers(known, observation);
+        return next === known ? [] : { objectId, previous, next };
+      });
+      return outcomeOfBatch("recorded", await recordServingHistories(store, pass.term, changes));
+    },
+  };
+}
+
+function scopeOf(view: StoreView, { vmIds, objectIds }: ReconcilePass): ReadonlySet<string> {
+  if (vmIds === undefined || objectIds === undefined) {
+    const objects = [...view.objects(groupKind), ...view.objects(serviceKind)];
+    return new Set([...view.servingHistories.keys(), ...objects.map(({ metadata }) => metadata.id)]);
+  }
+  const ids = new Set(objectIds);
+  const networks = new Map<string, { readonly project: string; readonly name: string }>();
+  for (const { owner, project, spec } of [...vmIds].flatMap((id) => view.intents.get(id)?.value ?? [])) {
+    if (owner !== undefined) ids.add(owner.id);
+    if (spec.network.kind === "private")
+      networks.set(`${project}/${spec.network.network}`, { project, name: spec.network.network });
+  }
+  for (const network of networks.values())
+    for (const { metadata } of objectsIn(view, serviceKind, network)) ids.add(metadata.id);
+  // A VM that is gone no longer says where it belonged.
+  const goneIds = new Set(vmIds.values().filter((id) => !view.intents.has(id)));
+  for (const [id, { value }] of goneIds.size > 0 ? view.servingHistories : [])
+    if (value.members.some(({ vmId }) => goneIds.has(vmId))) ids.add(id);
+  return ids;
+}
+
+/** Undefined: there is no such group or service. */
+function observe(view: StoreView, objectId: string, nowMs: number): Observation | undefined {
+  function memberOf(vm: Vm, standing: Standing): ObservedMember {
+    const { nodeId = "", move } = vm.placement ?? {};
+    const dead = [nodeId, move?.reason === "node_lost" ? move.fromNodeId : ""].map((id) => view.node(id));
+    return {
+      vm,
+      ...standing,
+      deathTimeMs: dead.some((node) => node?.verdict === "dead") ? nowMs - SILENCE_MS : undefined,
+    };
+  }
+
+  const group = view.objectById(groupKind, objectId);
+  if (group !== undefined) {
+    const members = membersWithServices(view, objectId).map(({ vm, services }) =>
+      memberOf(vm, standingOf(vm, services)),
+    );
+    return { members, isWanted: assignedOf(group).count > 0, nowMs };
+  }
+  const stored = view.objectById(serviceKind, objectId);
+  if (stored === undefined) return undefined;
+  const service = serviceOf(stored);
+  const members = vmsIn(view, findNetwork(view, stored.metadata.project, stored.spec.network))
+    .filter(({ intent }) => selects(service.selector, intent.spec.labels))
+    // A service does not ask for the liveness check.
+    .map((vm) =>
+      memberOf(vm, whyNotServing(service, vm) === "" ? { phase: "serving", problem: "" } : standingOf(vm, [service])),
+    );
+  return { members: [...members], isWanted: true, nowMs };
+}
