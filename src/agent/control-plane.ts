@@ -83,6 +83,8 @@ export interface ControlPlane {
   /** @throws BlixardError IMAGE_NOT_FOUND */
   resolveImage(qualifiedName: string): Promise<ImageManifest>;
   listImages(): Promise<readonly ImageManifest[]>;
+  /** The images of the VMs that this node may have to take over, by qualified name. The most used one comes first. */
+  listSpareImages(): Promise<readonly { readonly name: string; readonly digest: string }[]>;
   /** Images that were deleted, so that the node can delete its files. */
   listImageDeletions(): Promise<readonly ImageReference[]>;
   /** The objects that this node needs: a snapshot, then every change. */

@@ -47,7 +47,7 @@ import { inspectHost } from "./agent/inspect-host.ts";
 import { keepUsage } from "./agent/keep-usage.ts";
 import { type AgentParts, startAgent, type StartedAgent } from "./agent/start-agent.ts";
 import { startObservability, type Observability } from "./telemetry/start-observability.ts";
-import { startImages } from "./agent/start-images.ts";
+import { keepSpareImages, startImages } from "./agent/start-images.ts";
 import { type ClusterLink, linkToCluster } from "./cluster/cluster-link.ts";
 import { learnClusterId } from "./server/start-store.ts";
 import { keepRole } from "./role/keep-role.ts";
@@ -246,6 +246,7 @@ async function startGuests(
   const host = await inspectHost(environment, lifecycle);
   const archive = createNodeArchive(environment);
   const started = await startAgent(environment, { ...parts, host, archive }, lifecycle, signal);
+  keepSpareImages(environment, parts, lifecycle);
   keepUsage(environment, started.agent.usage.histories, lifecycle);
   return started;
 }

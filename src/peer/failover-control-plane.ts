@@ -127,6 +127,7 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     listImageDeletions: () => read((controlPlane) => controlPlane.listImageDeletions()),
     listImages: () => read((controlPlane) => controlPlane.listImages()),
     // These follow the current server. Their callers retry, and the calls above notice a server that has failed.
+    listSpareImages: () => controlPlaneOf(servers.current).listSpareImages(),
     askRestartTurn: (vmId, failedMs) => controlPlaneOf(servers.current).askRestartTurn(vmId, failedMs),
     findLogDestination: (vmId, senderId) => controlPlaneOf(servers.current).findLogDestination(vmId, senderId),
     watchObjects: (signal) =>

@@ -80,6 +80,7 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
     readVmSecrets: async (vmId, generation) =>
       (await client.readVmSecrets({ vmId, generation: BigInt(generation) })).values,
     resolveImage: async (name) => readPart(imageMapping, (await client.resolveImage({ name })).image),
+    listSpareImages: async () => (await client.listSpareImages({})).images,
     listImageDeletions: async () => (await client.listImageDeletions({})).images.map(deletedImageMapping.fromWire),
     listImages: () => Array.fromAsync(client.listImages({}), ({ image }) => readPart(imageMapping, image)),
     watchObjects: (signal) => toUpdates(watch(client.watchObjects, signal)),

@@ -53,11 +53,12 @@ const OPEN_METHODS = {
     "FindLogDestination",
     "ReadVmSecrets",
     "ResolveImage",
+    "ListSpareImages",
     "ListImageDeletions",
     "ListImages",
     "WatchObjects",
   ],
-  NodeNetworkService: ["ReadMemberUses"],
+  NodeNetworkService: ["ReadMemberUses", "ReadMemberHealth"],
   MachineService: ["Ping", "AppendLog", "ReceiveGuest", "ReadChunk"],
 };
 
@@ -278,6 +279,24 @@ test("it gets the images of its own VMs, and of others only the names", async (c
     "the server has looked for it",
   );
   assert.match(await outcomeOf(readChunk({ sha256: chunkOf("foreign") })), /^PERMISSION_DENIED/);
+});
+
+test("it gets in advance only the images of VMs that could fail over to it", async (context) => {
+  const { owner, addImage, controlPlane } = await stealAgent(context);
+  await controlPlane.register(aRegistration({ id: "stolen" }), false);
+  const settings = { moves: "", held: " --on-node-loss hold", far: " --constraint zone=far" };
+  for (const [name, more] of Object.entries(settings)) {
+    await addImage("default", name);
+    await owner.run(`vm create ${name} --image ${name}${more}`);
+  }
+  assert.deepEqual(
+    (await controlPlane.listSpareImages()).map(({ name }) => name),
+    ["moves"],
+  );
+  assert.equal((await controlPlane.resolveImage("moves")).name, "moves");
+  await assert.rejects(controlPlane.resolveImage("far"), { code: "IMAGE_NOT_FOUND" });
+  await owner.run("node cordon stolen");
+  await assert.rejects(controlPlane.resolveImage("moves"), { code: "IMAGE_NOT_FOUND" });
 });
 
 test("it gets only the secrets of guests that it has to run", async (context) => {

@@ -125,6 +125,7 @@ export function createFakeControlPlane(image: ImageManifest = anImage()): FakeCo
     },
     askRestartTurn: async () => ({}),
     findLogDestination: async () => ({ kind: "discard" }),
+    listSpareImages: async () => [],
     listImageDeletions: async () => [],
     listImages: async () => [image],
     async *watchObjects() {},

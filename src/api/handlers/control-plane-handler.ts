@@ -127,6 +127,7 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
     async resolveImage({ name }, context) {
       return { image: imageMapping.toWire(await portOf(context).resolveImage(name)) };
     },
+    listSpareImages: async (_request, context) => ({ images: [...(await portOf(context).listSpareImages())] }),
     async listImageDeletions(_request, context) {
       return { images: (await portOf(context).listImageDeletions()).map(deletedImageMapping.toWire) };
     },

@@ -2,7 +2,9 @@
 import { FORMER_SERVER_MS } from "#model/cluster/consensus.ts";
 import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
+import type { SpareImage } from "#store/cache/spare-images.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { matches } from "../scheduler/neighbours.ts";
 
 /**
  * The leader's decision counts. Without one, as with an external store, the registration does: only a node with access to
@@ -22,14 +24,29 @@ export function hasHadVm(view: Pick<StoreView, "assignment" | "placements">, nod
   );
 }
 
-/** Qualified names of the images of the VMs that the node has, receives, or keeps a copy of. */
-export function imagesOfNode(view: Pick<StoreView, "assignmentsOf">, nodeId: string): ReadonlySet<string> {
-  return new Set(
-    view
-      .assignmentsOf(nodeId)
-      .values()
-      .flatMap(({ value }) => imagesOfAssignment(value)),
-  );
+type ImageView = Pick<StoreView, "assignmentsOf" | "node" | "spareImages">;
+
+/** The list of a node has at most so many, which is more than most disks take. */
+const MAXIMUM_SPARE_IMAGES = 256;
+
+/** Qualified names of the images of the VMs that the node has, receives, keeps a copy of, or may have to take over. */
+export function imagesOfNode(view: ImageView, nodeId: string): ReadonlySet<string> {
+  const own = view
+    .assignmentsOf(nodeId)
+    .values()
+    .flatMap(({ value }) => imagesOfAssignment(value));
+  return new Set([...own, ...spareImagesOf(view, nodeId).map(({ name }) => name)]);
+}
+
+/** The image with the most VMs comes first. A node that has no room for them now may have it when they need it. */
+export function spareImagesOf(view: ImageView, nodeId: string): readonly Pick<SpareImage, "name" | "digest">[] {
+  const node = view.node(nodeId);
+  if (node === undefined || node.cordoned || node.removed) return [];
+  return [...view.spareImages()]
+    .filter(({ constraints }) => constraints.every((term) => matches(term, node.labels)))
+    .toSorted((one, other) => other.vmCount - one.vmCount)
+    .slice(0, MAXIMUM_SPARE_IMAGES)
+    .map(({ name, digest }) => ({ name, digest }));
 }
 
 /** A node that gives a VM up needs no image for that. */
@@ -39,7 +56,7 @@ export function imagesOfAssignment(assignment: VmAssignment): readonly string[] 
 
 const chunksOfImages = new WeakMap<ImageManifest, ReadonlySet<string>>();
 
-export function needsChunk(view: Pick<StoreView, "assignmentsOf" | "images">, nodeId: string, sha256: string): boolean {
+export function needsChunk(view: ImageView & Pick<StoreView, "images">, nodeId: string, sha256: string): boolean {
   return imagesOfNode(view, nodeId)
     .values()
     .some((name) => {

@@ -29,7 +29,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { wantedTrust } from "#trust/authority-replacement.ts";
 import { awaitsTrustReport } from "../access/replacement-progress.ts";
-import { hasHadVm, imagesOfAssignment, imagesOfNode, isServer } from "../access/node-rights.ts";
+import { hasHadVm, imagesOfAssignment, imagesOfNode, isServer, spareImagesOf } from "../access/node-rights.ts";
 import { planRestartTurn } from "../liveness/plan-restart-turn.ts";
 import { planLogDestination } from "./plan-log-destination.ts";
 import type { ObjectDelivery } from "../objects/object-delivery.ts";
@@ -222,6 +222,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       if (image === undefined) throw imageNotFound(name);
       return image.value;
     },
+    listSpareImages: async () => spareImagesOf(cache.snapshot(), nodeId),
     listImageDeletions: () => images.deletions(),
     async listImages() {
       const all = (await images.list()).map(({ value }) => value);

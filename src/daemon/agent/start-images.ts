@@ -1,4 +1,5 @@
 /** The images on this node, and where it gets those that it lacks. */
+import { statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { listRootImageDigests } from "#disks/qemu/vm-description.ts";
 import { createImageStore, type ImageStore } from "#image/image-store.ts";
@@ -7,6 +8,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { ServerLink } from "../cluster/server-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
+import { createSpareImageFetcher } from "./fetch-spare-images.ts";
 
 export async function startImages(
   environment: StartEnvironment,
@@ -31,6 +33,31 @@ export async function startImages(
   await images.start();
   lifecycle.started("images", () => images.stop(), 5_000);
   return images;
+}
+
+const SPARE_IMAGES_INTERVAL_MS = 5_000;
+
+/** Call it when the node has registered. */
+export function keepSpareImages(
+  { config, clock, tasks }: StartEnvironment,
+  { link, images }: { readonly link: ServerLink; readonly images: ImageStore },
+  lifecycle: Lifecycle,
+): void {
+  const fetchMissing = createSpareImageFetcher({
+    controlPlane: link.controlPlane,
+    images,
+    async readDisk() {
+      const { bavail, blocks, bsize } = await statfs(config.node.dataDir);
+      return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+    },
+  });
+  const warning = "cannot fetch the image of a VM that this node may have to take over";
+  const backoff = { initialMs: SPARE_IMAGES_INTERVAL_MS, maximumMs: 60_000 };
+  const task = { name: "spare_images", warning, toleratedFailures: 2, clock, backoff } as const;
+  lifecycle.start(
+    "spare images",
+    tasks.repeat(task, (signal) => fetchMissing(signal).then(() => SPARE_IMAGES_INTERVAL_MS)),
+  );
 }
 
 /** An image may have been imported there just before the node became an agent, or even while it did. */

@@ -1,0 +1,57 @@
+/** Fetches the images of the VMs that this node may have to take over, so that a failover waits for no download. */
+import type { ControlPlane } from "#agent/control-plane.ts";
+import { sizeOf } from "#image/image-importer.ts";
+import type { ImageStore } from "#image/image-store.ts";
+
+export interface SpareImagesOptions {
+  readonly controlPlane: Pick<ControlPlane, "listSpareImages" | "resolveImage">;
+  readonly images: Pick<ImageStore, "materialize" | "collectGarbage">;
+  readonly readDisk: () => Promise<{ readonly freeBytes: number; readonly totalBytes: number }>;
+}
+
+/** These images take at most this share of the room that would be free without them. */
+const SHARE_OF_ROOM = 0.25;
+/** None is fetched if less than this share of the file system would stay free. */
+const MINIMUM_FREE_SHARE = 0.1;
+/** A node has an image as chunks, and as whole files. */
+const COPIES = 2;
+
+/** Returns a function that fetches what is missing. It throws the first error, after it has tried all images. */
+export function createSpareImageFetcher({ controlPlane, images, readDisk }: SpareImagesOptions) {
+  /** By name and digest. */
+  const known = new Map<string, { readonly bytes: number; isHere: boolean }>();
+
+  return async (signal: AbortSignal): Promise<void> => {
+    // Heartbeats report that no server answers.
+    const listed = await controlPlane.listSpareImages().catch(() => undefined);
+    if (listed === undefined) return;
+    const wanted = new Map(listed.map((image) => [`${image.name}@${image.digest}`, image]));
+    const unwanted = known
+      .keys()
+      .filter((key) => !wanted.has(key))
+      .toArray();
+    for (const key of unwanted) known.delete(key);
+    // That removes only the images that were deleted, so it also frees those that were unwanted earlier.
+    if (unwanted.length > 0) await images.collectGarbage();
+
+    async function fetch(key: string, name: string): Promise<void> {
+      const resolve = () => controlPlane.resolveImage(name);
+      const image = known.get(key) ?? { bytes: COPIES * sizeOf(await resolve()), isHere: false };
+      known.set(key, image);
+      if (image.isHere) return;
+      const { freeBytes, totalBytes } = await readDisk();
+      const heldBytes = known.values().reduce((sum, { bytes, isHere }) => sum + (isHere ? bytes : 0), 0);
+      const isWithinShare = heldBytes + image.bytes <= SHARE_OF_ROOM * (freeBytes + heldBytes);
+      if (!isWithinShare || freeBytes - image.bytes < MINIMUM_FREE_SHARE * totalBytes) return;
+      await images.materialize(await resolve(), signal);
+      image.isHere = true;
+    }
+
+    const failures: unknown[] = [];
+    for (const [key, { name }] of wanted) {
+      signal.throwIfAborted();
+      await fetch(key, name).catch((error: unknown) => failures.push(error));
+    }
+    if (failures.length > 0) throw failures[0];
+  };
+}
