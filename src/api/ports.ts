@@ -35,6 +35,7 @@ import type { TraceQuery, TraceSummary } from "#model/telemetry/trace-search.ts"
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import type { LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { GuestState } from "#runtime/runtime.ts";
+import type { ReportedHealth } from "#model/network/service-members.ts";
 import type { NetworkPlane, NodePlanes } from "#network/network-plane.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
@@ -53,6 +54,7 @@ export interface NodePorts extends MachinePorts {
     NetworkPlane,
     "inspect" | "probePath" | "probePort" | "probeChallenges" | "readTraffic" | "usesOf" | "readAddressDrains"
   >;
+  readonly readMemberHealth: (vmIds: readonly string[]) => readonly ReportedHealth[];
   readonly localBackups: NodeBackups;
   readonly isDiskFull: () => boolean;
   readonly logLevel: { logLevel(): LogLevel; setLogLevel(level: LogLevel): void };

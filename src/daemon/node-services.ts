@@ -1,4 +1,5 @@
 /** Creates the API's services for the node's present role. `start-api.ts` puts the listeners in front of it. */
+import { reportHealth } from "#agent/node/member-health.ts";
 import { createAgentServices } from "#api/api-services.ts";
 import type { ClusterNews } from "#api/call/call-interceptor.ts";
 import type { NodePorts } from "#api/ports.ts";
@@ -30,6 +31,7 @@ export function createNodeServices(
     usage: agent.usage,
     memberCounts: telemetry.guests.members,
     localPlane: node.networks,
+    readMemberHealth: (vmIds) => reportHealth(agent.vms, vmIds),
     localBackups: node.backups,
     peerRights: node.peerRights,
     images,

@@ -105,6 +105,7 @@ export class KeptNetwork {
 
   /** Returns at once. @param vmIds the members that have changed */
   want(view: NetworkView, vmIds: ReadonlySet<string> | "all"): void {
+    this.#pending.hasNewPaths ||= view.lostNodeIds.symmetricDifference(this.view.lostNodeIds).size > 0;
     this.view = view;
     if (vmIds === "all") this.#pending.isAll = true;
     else for (const id of vmIds) this.#pending.vmIds.add(id);
@@ -270,7 +271,7 @@ export class KeptNetwork {
     this.#stopping.abort(new BlixardError("NETWORK_UNAVAILABLE", this.#say("this node no longer has it")));
     await this.#loop?.stop();
     for (const resolve of this.#waiting.splice(0)) resolve();
-    await this.#inOrder(async () => this.open?.paths.stop());
+    await this.#inOrder(async () => Promise.all([this.open?.paths.stop(), this.open?.router.resets.settled()]));
   }
 }
 

@@ -8,7 +8,7 @@ import { createPathProbes, describePath, judgePath, ROUNDS_FOR_VERDICT } from ".
 export interface PathWatch {
   /** Idempotent. */
   start(): void;
-  /** The keys are the IDs of nodes. */
+  /** The keys are the IDs of the nodes that have VMs. */
   readonly reports: ReadonlyMap<string, PathReport>;
   blockedNodeIds(): ReadonlySet<string>;
   /** @throws BlixardError NETWORK_UNAVAILABLE, TOOL_FAILED; the signal's reason */
@@ -24,6 +24,11 @@ export interface PathWatchOptions extends NetworkHost {
 }
 
 const ROUND_MS = 1_000;
+/**
+ * A regular round waits this long, and the next one follows at once if an answer is missing. So a dead node is known
+ * before TCP repeats a SYN for the second time, after 3 s.
+ */
+const REGULAR_WAIT_MS = 500;
 /** A round is this short while a caller waits. Later rounds also see late answers. */
 const QUICK_ROUND_MS = 300;
 const RETRY_MS = 30_000;
@@ -32,13 +37,16 @@ export function watchPaths({ namespacePath, view, tools, clock, tasks, onChange 
   const probes = createPathProbes(namespacePath, view, tools, clock);
   const stopped = new AbortController();
   let reports = new Map<string, PathReport>();
+  let homeIds: ReadonlySet<string | undefined> = new Set();
   let history = new Map<string, readonly PathReport["state"][]>();
 
-  async function pass(signal: AbortSignal): Promise<void> {
-    const { members, neighbors, nodeId } = view();
-    const nodeIds = new Set(members.values().map((member) => member.nodeId));
+  async function pass(signal: AbortSignal): Promise<number> {
+    const { members, neighbors, nodeId, lostNodeIds } = view();
+    homeIds = new Set(members.values().map((member) => member.nodeId));
+    // A lost node without VMs may have had connections of its proxy.
+    const nodeIds = homeIds.union(lostNodeIds);
     const targets = [...neighbors.values()].filter(({ id }) => id !== nodeId && nodeIds.has(id));
-    const answers = await probes.round(targets, ROUND_MS, signal);
+    const answers = await probes.round(targets, REGULAR_WAIT_MS, signal);
     const before = reports;
     const earlier = history;
     reports = new Map();
@@ -50,17 +58,19 @@ export function watchPaths({ namespacePath, view, tools, clock, tasks, onChange 
       if (state !== undefined) reports.set(target.id, describePath({ target, state }, view()));
     }
     for (const [id, report] of reports) if (report.state !== (before.get(id)?.state ?? "good")) onChange(report);
+    const hasDoubt = answers.some(({ state }) => state !== "good");
+    return hasDoubt ? 0 : ROUND_MS - REGULAR_WAIT_MS;
   }
 
   const subject = `network ${view().network.name}`;
   const warning = `${subject}: cannot probe the paths to other nodes`;
   const task = { name: "network_paths", subject, warning, clock, backoff: RETRY_MS } as const;
-  const repetition = tasks.repeat(task, (signal) => pass(signal).then(() => 0));
+  const repetition = tasks.repeat(task, pass);
 
   return {
     start: () => repetition.start(),
     get reports() {
-      return reports;
+      return new Map(reports.entries().filter(([id]) => homeIds.has(id)));
     },
     blockedNodeIds: () =>
       new Set(reports.values().flatMap(({ nodeId, state }) => (state === "blocked" ? [nodeId] : []))),

@@ -1,6 +1,7 @@
 /** The data planes of all nodes: this node's own, or a call to another node. */
 import type { Client } from "@connectrpc/connect";
 import { NodeNetworkService, type ProbePathResponse } from "#gen/api/blixard/node/v1/network_pb.ts";
+import type { ReportedHealth } from "#model/network/service-members.ts";
 import type { MemberUses, NetworkFlow, NetworkPlane, NodePlanes, PathReport } from "#network/network-plane.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
@@ -40,6 +41,14 @@ export function createClusterNetworks(
 export function createUsesReader(peers: PeerConnections) {
   return (address: string, vmId: string, signal: AbortSignal): Promise<MemberUses> =>
     peers.client(NodeNetworkService, address).readMemberUses({ vmId }, { signal, timeoutMs });
+}
+
+/** Asks another node which of its VMs can serve. */
+export function createHealthReader(peers: PeerConnections) {
+  return async (address: string, vmIds: readonly string[], signal: AbortSignal): Promise<readonly ReportedHealth[]> => {
+    const client = peers.client(NodeNetworkService, address);
+    return (await client.readMemberHealth({ vmIds: [...vmIds] }, { signal, timeoutMs })).members;
+  };
 }
 
 function pathFromMessage({ nodeId, state, message }: ProbePathResponse): PathReport {

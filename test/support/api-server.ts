@@ -403,6 +403,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     nodeClient: options.nodeClient ?? noNodes,
     planes: options.planes ?? noPlane,
     localPlane: noPlane,
+    readMemberHealth: () => [],
     peerRights: {
       ...noPeerRights,
       needsChunk: (nodeId, sha256) => needsChunk(cache.snapshot(), nodeId, sha256),

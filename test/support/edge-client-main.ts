@@ -18,11 +18,13 @@ export interface EdgeClientOptions {
   readonly requestsPerSecond?: number;
   /** Each request orders another item from `examples/shop`. The answer to a confirmed one is `ordered ITEM`. */
   readonly placesOrders?: boolean;
+  /** An answer also names the guests that the first one has asked. */
+  readonly listsAllVms?: boolean;
 }
 
 /** An emulated guest needs a good part of a second for its page. */
 const PACE_MS = 200;
-const { urls, host, authorityPem, requestsPerSecond, placesOrders } = JSON.parse(
+const { urls, host, authorityPem, requestsPerSecond, placesOrders, listsAllVms } = JSON.parse(
   process.argv[2] ?? "",
 ) as EdgeClientOptions;
 
@@ -33,10 +35,13 @@ async function ask(url: string): Promise<string> {
   const order = { method: "POST", headers: { host, "content-type": "application/x-www-form-urlencoded" } };
   const request =
     placesOrders === true ? send(`${url}/orders`, { ...options, ...order }).end(`item=${item}`) : get(url, options);
+  // After the answer has begun, the error also ends its body.
+  request.on("error", () => undefined);
   const [response] = (await once(request, "response")) as [http.IncomingMessage];
   const body = await text(response);
   if (response.statusCode === 201) return `ordered ${item}`;
-  return /<h1>(.+?)</.exec(body)?.[1] ?? `status ${response.statusCode}`;
+  const names = body.match(/(?<=<h1>).+?(?=<)/g)?.slice(0, listsAllVms === true ? undefined : 1);
+  return names?.join(" ") ?? `status ${response.statusCode}`;
 }
 
 process.stdin.resume().on("end", () => process.exit());

@@ -265,6 +265,19 @@ const actions = {
     return nextOf(stream.socket, "data", timeoutMs);
   },
 
+  /** Sends nothing, and resolves when the connection fails. */
+  async failure({
+    name,
+    timeoutMs = CLOSE_TIMEOUT_MS,
+  }: {
+    readonly name: string;
+    readonly timeoutMs?: number;
+  }): Answer {
+    const stream = streams.get(name);
+    if (stream === undefined || stream.socket.destroyed) return stream?.failure ?? "closed";
+    return (await nextOf(stream.socket, "close", timeoutMs)) === "silent" ? "silent" : (stream.failure ?? "closed");
+  },
+
   async udp(request: Target & { readonly ownPort?: number; readonly text?: string }): Answer {
     const { address, port, from, timeoutMs, ownPort = 0, text = "hello" } = request;
     await using socket = createSocket("udp4");

@@ -74,7 +74,7 @@ export interface NetworkScene extends AsyncDisposable {
   /** For what needs working networks. @throws with the problems that nodes report, if these last */
   waitFor<T>(what: string, condition: () => T | Promise<T>): Promise<Exclude<T, false | undefined>>;
   changeMember(id: string, values: Partial<NetworkMember>): Promise<void>;
-  setHealthy(node: SceneNode, isHealthy: boolean): Promise<void>;
+  setHealthy(node: SceneNode, isHealthy: boolean | "lost"): Promise<void>;
   /** The others forget it. It hears nothing of that, and goes on. */
   removeNode(node: SceneNode): Promise<void>;
   /** A running guest, which serves TCP and UDP at port 80. Its ID is its name. */
@@ -267,8 +267,9 @@ export async function createNetworkScene(
     ...{ lab, nodes, change, changeMember, plug, move },
     endpoints: () => state.peers.values(),
     waitFor: (what, condition) => waitUnlessBroken(what, condition, () => readProblems(nodes, state.networks)),
-    async setHealthy({ id }, isHealthy) {
-      state.peers.set(id, { ...(state.peers.get(id) ?? assert.fail()), isHealthy });
+    async setHealthy({ id }, health) {
+      const verdict = { isHealthy: health === true, isLost: health === "lost" };
+      state.peers.set(id, { ...(state.peers.get(id) ?? assert.fail()), ...verdict });
       await Promise.all(nodes.filter(({ isCutOff }) => !isCutOff).map((node) => node.reconnect()));
     },
     async removeNode(node) {

@@ -178,6 +178,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
           usage: noUsage,
           memberCounts: noMemberCounts,
           localPlane: noPlane,
+          readMemberHealth: () => [],
           peerRights: noPeerRights,
           localBackups: noBackups,
           images: api.images,

@@ -10,6 +10,8 @@ import type {
   Publication,
 } from "#gen/api/blixard/node/v1/network_pb.ts";
 import type { Clock } from "#base/clock.ts";
+import { hasSameContent } from "#base/same-content.ts";
+import { setOrDelete } from "#base/maps.ts";
 import { certificateKind, certificateOf } from "#kinds/declared/certificate/certificate.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { serviceOfGroup } from "#kinds/declared/group/group-address.ts";
@@ -27,7 +29,7 @@ import { ruleKind, ruleOf } from "#kinds/declared/network/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
 import type { ClusterAddresses } from "#model/network/egress.ts";
 import type { NetworkMember, NetworkPeer, NetworkRoute, NetworkService } from "#model/network/network.ts";
-import { isLastResort, serves } from "#model/network/service-members.ts";
+import { isLastResort, type ReportedHealth, serves } from "#model/network/service-members.ts";
 import { qualifiedName } from "#model/project.ts";
 import type { VmCheck } from "#model/vm/vm.ts";
 import type { Changed, MemberUses, NetworkChange, NetworkPlane } from "#network/network-plane.ts";
@@ -44,6 +46,8 @@ export interface NodeServices extends Pick<MemberDrains, "drainOf"> {
 export interface NodeNetworks extends NodeServices {
   /** Ends when the signal is aborted. */
   follow(signal: AbortSignal): Promise<void>;
+  /** Replaces what the servers have delivered about the VM's health. Undefined: that counts again. */
+  setHealth(vmId: string, health: ReportedHealth | undefined): void;
 }
 
 export interface NodeNetworksOptions {
@@ -61,6 +65,7 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
   const servedIds = new Map<string, string>();
   /** The members that fail a check only by a timeout. */
   const busyIds = new Set<string>();
+  const reported = new Map<string, ReportedHealth>();
   const checks = new Map<string, readonly VmCheck[]>();
   const listeners = new Set<Parameters<NodeServices["onChecks"]>[0]>();
   const updated = Promise.withResolvers<void>();
@@ -86,6 +91,19 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
     for (const listener of listeners) listener(vmId, named);
   });
 
+  function withReport(message: MemberMessage): MemberMessage {
+    const health = reported.get(message.vmId);
+    if (health === undefined) return message;
+    return {
+      ...message,
+      isReady: health.isReady && message.staysUp,
+      hasEnded: health.hasEnded,
+      passingServiceIds: [...health.passingServiceIds],
+      failingServiceIds: [...health.failingServiceIds],
+      busyServiceIds: [...health.busyServiceIds],
+    };
+  }
+
   function translate(changes: readonly ObjectChange[], isComplete: boolean): NetworkChange {
     const self = objects.list(peerKind).get(nodeId);
     const ofVm = (publication: Publication) => self && serviceOfPublication(publication, self);
@@ -107,18 +125,20 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
     const byOwnHealth = (message: MemberMessage): NetworkMember => {
       const ids = servedIds.get(message.vmId)?.split(",") ?? [];
       const served = earlier.get(message.networkId)?.filter(({ id }) => ids.includes(id));
-      return toMember(message, servicesByNetwork.get(message.networkId), served);
+      return toMember(withReport(message), servicesByNetwork.get(message.networkId), served);
     };
     const [all, changed] = [objects.list(memberKind), changesOf(memberKind, changes)];
     for (const { id, after } of changed) {
-      if (after?.busyServiceIds.length) busyIds.add(id);
+      if (after !== undefined && withReport(after).busyServiceIds.length > 0) busyIds.add(id);
       else busyIds.delete(id);
     }
     const withMembers = new Set(busyIds.size > 0 ? all.values().flatMap((each) => byOwnHealth(each).serviceIds) : []);
     const memberOf = (message: MemberMessage): NetworkMember => {
       const member = byOwnHealth(message);
       const candidates = busyIds.has(member.id) ? (servicesByNetwork.get(member.networkId) ?? []) : [];
-      const inNeed = candidates.filter((service) => !withMembers.has(service.id) && isLastResort(service, message));
+      const inNeed = candidates.filter(
+        (service) => !withMembers.has(service.id) && isLastResort(service, withReport(message)),
+      );
       return { ...member, serviceIds: [...member.serviceIds, ...inNeed.map(({ id }) => id)] };
     };
     const members = new Map(convert(changed, memberOf));
@@ -157,6 +177,13 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
         updated.resolve();
         isComplete = false;
       }
+    },
+    setHealth(vmId, health) {
+      if (hasSameContent(reported.get(vmId), health)) return;
+      setOrDelete(reported, vmId, health);
+      const member = objects.list(memberKind).get(vmId);
+      if (member !== undefined)
+        plane.update(translate([{ kind: memberKind.name, id: vmId, before: member, after: member }], false));
     },
     checksOf: (vmId) => checks.get(vmId),
     onChecks: (listener) => void listeners.add(listener),
@@ -197,7 +224,7 @@ function toMember(
   services: readonly NetworkService[] = [],
   served: readonly NetworkService[] = [],
 ): NetworkMember {
-  const { vmId: id, networkId, name, labels, address } = message;
+  const { vmId: id, networkId, name, labels, address, isReady, hasEnded, hasFailedOver } = message;
   return {
     id,
     networkId,
@@ -205,6 +232,9 @@ function toMember(
     labels,
     address,
     ...(message.aliases.length > 0 && { aliases: message.aliases }),
+    isReady,
+    hasEnded,
+    hasFailedOver,
     ...(message.owner && { owner: message.owner }),
     nodeId: message.nodeId || undefined,
     epoch: Number(message.epoch),
@@ -220,6 +250,7 @@ function toPeer(message: PeerMessage): NetworkPeer {
     address,
     port,
     isHealthy,
+    isLost: !isHealthy && message.apiAddress === "",
     hostAddresses,
     mtuBytes: message.mtuBytes,
     wireGuard: publicKey === "" ? undefined : { publicKey, port: wireGuardPort },

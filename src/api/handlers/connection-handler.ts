@@ -20,6 +20,8 @@ import { findVm } from "#store/cache/find.ts";
 import { mapModel } from "#wire/mapping.ts";
 import { callingNode } from "../call/call.ts";
 import type { NodePorts, ServerPorts } from "../ports.ts";
+import { MemberHealthSchema } from "#gen/api/blixard/node/v1/network_pb.ts";
+import type { ReportedHealth } from "#model/network/service-members.ts";
 
 type Inspection = Awaited<ReturnType<typeof inspectNetwork>>;
 
@@ -83,7 +85,12 @@ function parsePort(port: number): number {
   throw invalid("port", `${port} is not a port`, "Use 1 to 65535.");
 }
 
-export function createNodeNetworkHandler({ localPlane }: NodePorts): ServiceImpl<typeof NodeNetworkService> {
+const healthToMessage = mapModel<ReportedHealth>().oneWayTo(MemberHealthSchema);
+
+export function createNodeNetworkHandler({
+  localPlane,
+  readMemberHealth,
+}: NodePorts): ServiceImpl<typeof NodeNetworkService> {
   return {
     async readNetwork({ networkId }) {
       const report = await localPlane.inspect(networkId);
@@ -95,6 +102,7 @@ export function createNodeNetworkHandler({ localPlane }: NodePorts): ServiceImpl
     }),
     listAddressDrains: async () => ({ drains: [...(await localPlane.readAddressDrains())] }),
     readMemberUses: ({ vmId }, { values }) => localPlane.usesOf(vmId, callingNode(values)),
+    readMemberHealth: ({ vmIds }) => ({ members: readMemberHealth(vmIds).map(healthToMessage) }),
     probePort: async ({ vmId, port }, { signal }) => ({
       state: await localPlane.probePort(vmId, parsePort(port), signal),
     }),

@@ -1,4 +1,5 @@
 /** Gives private networks, the egress guard and volumes what the servers deliver to this node. */
+import { followMemberHealth, type MemberHealthOptions } from "#agent/node/member-health.ts";
 import { createNodeNetworks, followClusterAddresses } from "#agent/node/node-networks.ts";
 import { followObjects } from "#agent/node/node-objects.ts";
 import type { ServerLink } from "../cluster/server-link.ts";
@@ -11,7 +12,7 @@ import {
   reportFoundFiles,
 } from "#disks/node/node-volumes.ts";
 import type { Task } from "#base/tasks.ts";
-import { createUsesReader } from "#peer/cluster-networks.ts";
+import { createHealthReader, createUsesReader } from "#peer/cluster-networks.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
 
@@ -20,12 +21,20 @@ export function followDelivered(
   { nodeId, clock, random, tasks }: StartEnvironment,
   { controlPlane, peers }: Pick<ServerLink, "controlPlane" | "peers">,
   { networks: plane, runtime, egressGuard }: Pick<NodeRuntime, "networks" | "runtime" | "egressGuard">,
-  mayMakeFile: NodeVolumesOptions["mayMakeFile"],
+  agent: Pick<NodeVolumesOptions, "mayMakeFile"> & Pick<MemberHealthOptions, "ownVms" | "heartbeatAgeMs">,
   lifecycle: Lifecycle,
 ) {
   const objects = followObjects({ controlPlane, clock, random, tasks });
   const networks = createNodeNetworks({ nodeId, plane, objects, clock, askPeer: createUsesReader(peers) });
-  const volumes = { nodeId, objects, files: runtime.volumes, mayMakeFile, controlPlane, clock, tasks };
+  const volumes = {
+    nodeId,
+    objects,
+    files: runtime.volumes,
+    mayMakeFile: agent.mayMakeFile,
+    controlPlane,
+    clock,
+    tasks,
+  };
 
   function follow(task: Task, work: (signal: AbortSignal) => Promise<void>): void {
     const following = tasks.repeat({ ...task, clock, stableAfterMs: 5_000 }, (signal) =>
@@ -36,6 +45,15 @@ export function followDelivered(
 
   lifecycle.start("delivered objects", objects);
   follow({ name: "networks" }, (signal) => networks.follow(signal));
+  const health = {
+    ...agent,
+    nodeId,
+    objects,
+    clock,
+    askPeer: createHealthReader(peers),
+    setHealth: networks.setHealth,
+  };
+  follow({ name: "member_health" }, (signal) => followMemberHealth(health, signal));
   follow({ name: "volume_files" }, (signal) =>
     followVolumeFiles({ ...volumes, peerNodes: createPeerNodes(peers) }, signal),
   );

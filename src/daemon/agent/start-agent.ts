@@ -70,8 +70,12 @@ export async function startAgent(
   const { clock, telemetry } = environment;
   const startTimeMs = clock.now();
   const { runtime, capabilities, networks, link, host, images } = parts;
-  const mayMakeFile = (file: VolumeFile): boolean => agent.mayMakeFile(file);
-  const { services, objects, openVolume } = followDelivered(environment, link, parts, mayMakeFile, lifecycle);
+  const ofAgent = {
+    mayMakeFile: (file: VolumeFile): boolean => agent.mayMakeFile(file),
+    ownVms: () => agent.vms,
+    heartbeatAgeMs: (): number => host.readUptimeMs() - (agent.lastHeartbeat?.sentUptimeMs ?? -Infinity),
+  };
+  const { services, objects, openVolume } = followDelivered(environment, link, parts, ofAgent, lifecycle);
   const agent = createAgent({
     ...environment,
     registration: () => ({ ...registrationOf(environment, parts, objects), startTimeMs }),

@@ -47,6 +47,11 @@ export interface NetworkMember {
   readonly nextNodeId: string | undefined;
   /** The services that send it new connections: they select it, it is ready, and it passes their checks or is their last resort. */
   readonly serviceIds: readonly string[];
+  readonly isReady?: boolean;
+  /** Its guest has ended, and no new one has started yet. */
+  readonly hasEnded?: boolean;
+  /** It has come to its node because the previous one was lost. */
+  readonly hasFailedOver?: boolean;
 }
 
 /** A VM must match all terms. Without terms, every VM matches. */
@@ -203,8 +208,10 @@ export interface TunnelEndpoint {
 export interface NetworkPeer extends TunnelEndpoint {
   /** The ID of the node. */
   readonly id: string;
-  /** It is alive, and is not being drained. */
+  /** The cluster has not given it up, and it is not being drained. */
   readonly isHealthy: boolean;
+  /** The cluster has given it up. Its machine may still work. */
+  readonly isLost?: boolean;
   /** It publishes services at these addresses. Absent: they are not known. */
   readonly hostAddresses?: readonly string[];
 }

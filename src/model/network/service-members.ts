@@ -1,7 +1,8 @@
 /** Decides which VMs get the new connections of a service. Servers and nodes use the same rule. Pure. */
 import { hasSameContent } from "#base/same-content.ts";
 import { DRAINING, type Vm } from "../vm/vm.ts";
-import { GUEST_ARRIVED, GUEST_SENT } from "../vm/vm-migration.ts";
+import { currentMigration, GUEST_ARRIVED, GUEST_SENT } from "../vm/vm-migration.ts";
+import type { VmPlacement } from "../vm/vm-placement.ts";
 import type { NetworkMember, NetworkService } from "./network.ts";
 import { selects } from "./plan-connection.ts";
 import { PUBLISHER_LABEL } from "./publication.ts";
@@ -21,16 +22,33 @@ export interface MemberHealth {
   readonly busyServiceIds: readonly string[];
   /** It passed its checks on its previous node, or it will fail them here in a moment. */
   readonly hasMoved: boolean;
+  /** Its guest has ended, and no new one has started yet. */
+  readonly hasEnded: boolean;
+}
+
+/** What the node of a VM tells other nodes directly. */
+export type ReportedHealth = Pick<
+  MemberHealth,
+  "isReady" | "hasEnded" | "passingServiceIds" | "failingServiceIds" | "busyServiceIds"
+> & {
+  readonly vmId: string;
+};
+
+/** The node of a VM knows these parts, too. */
+interface JudgedVm extends Pick<Vm, "status"> {
+  readonly intent: Pick<Vm["intent"], "desiredState" | "restartGeneration">;
+  readonly placement: Pick<VmPlacement, "nodeId" | "epoch" | "isLeaving" | "migration"> | undefined;
 }
 
 /** A VM is not ready from the moment at which someone asks it to stop, or its host shuts down. So it leaves its services before it stops. */
-export function healthOf({ intent, placement, status }: Vm): MemberHealth {
+export function healthOf({ intent, placement, status }: JudgedVm): MemberHealth {
   const { checks = [] } = status;
   const isEnding = placement?.isLeaving === true || status.state === "stopping" || status.reason === DRAINING;
   const staysUp =
     !isEnding && intent.desiredState === "running" && status.observedRestartGeneration >= intent.restartGeneration;
   // Between two nodes, the guest is halted for a moment. Connections wait for it, and need not be refused.
   const isMoving = status.state === "migrating" || status.reason === GUEST_SENT;
+  const isDown = (status.state === "stopped" || status.state === "failed") && status.epoch === placement?.epoch;
   return {
     isReady: staysUp && placement?.nodeId !== undefined && (status.state === "running" || isMoving),
     staysUp,
@@ -38,6 +56,8 @@ export function healthOf({ intent, placement, status }: Vm): MemberHealth {
     failingServiceIds: checks.filter(({ isPassing }) => !isPassing).map(({ serviceId }) => serviceId),
     busyServiceIds: checks.filter(({ timedOut }) => timedOut).map(({ serviceId }) => serviceId),
     hasMoved: isMoving || status.reason === GUEST_ARRIVED,
+    // The connections of a guest that was sent or suspended go on.
+    hasEnded: isDown && !isMoving && !status.hasSavedMemory && currentMigration(placement) === undefined,
   };
 }
 

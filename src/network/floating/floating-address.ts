@@ -2,6 +2,7 @@
 import { messageWithHint } from "#base/errors.ts";
 import type { Repetition, Tasks } from "#base/tasks.ts";
 import { pause, succeeds } from "#base/waiting.ts";
+import type { ClientList } from "./client-list.ts";
 import type { Carrier, FloatingPeer, HolderSettings, HolderStatus, WantedAddress } from "./holder-protocol.ts";
 import { announce, findOwner, type Lan } from "./lan.ts";
 import { type Notice, sendNotice } from "./notices.ts";
@@ -12,6 +13,7 @@ export type CarrierState = "serving" | "unreachable" | "dead";
 
 export interface Holder extends Kernel {
   readonly tasks: Tasks;
+  readonly clients: ClientList;
   settings: HolderSettings;
   /** @throws BlixardError if this node cannot have the address */
   findLan(address: string): Promise<Lan>;
@@ -45,6 +47,7 @@ export class FloatingAddress {
   #handOvers = 0;
   #isAwaitingTurn = false;
   #isRelieving = false;
+  #isResetting = false;
   #lastOwner: string | undefined;
   #conflicts = 0;
   #failures = 0;
@@ -167,7 +170,22 @@ export class FloatingAddress {
     this.#announcementsLeft = ANNOUNCEMENTS;
     this.#problem = undefined;
     await Promise.all([this.#notify("taken"), this.#presence.take(lan)]);
-    if (this.isHeld) await announce(this.#address, lan, settings.tools);
+    await this.#announce(lan);
+  }
+
+  async #announce(lan: Lan): Promise<void> {
+    if (this.isHeld) await announce(this.#address, lan, this.#holder.settings.tools);
+    if (this.#presence.predecessor === undefined) this.#resetClients();
+  }
+
+  /** It takes a while if they are many, and the rounds must go on. */
+  #resetClients(): void {
+    if (!this.isHeld || this.#isResetting) return;
+    this.#isResetting = true;
+    this.#holder.tasks.run({ name: "floating_address" }, async () => {
+      await this.#holder.clients.resetClients(this.#wanted);
+      this.#isResetting = false;
+    });
   }
 
   async #runRound(): Promise<void> {
@@ -201,7 +219,10 @@ export class FloatingAddress {
     await this.#presence.take(lan);
     if (step === "claim") this.#announcementsLeft = ANNOUNCEMENTS;
     if (!isHolding) await this.#notify("taken");
-    if (this.#announcementsLeft-- > 0 && this.isHeld) await announce(address, lan, settings.tools);
+    if (this.#announcementsLeft-- > 0) return this.#announce(lan);
+    // A node that is cut off from the others may still reach clients, and claim the address. Its VMs are being replaced.
+    const hasLostPeer = settings.peers.some(({ isLost }) => isLost === true);
+    if (hasLostPeer && isHealthy && this.isHeld) await announce(address, lan, settings.tools);
   }
 
   /** Another machine has the address. Only a node that takes it from an unhealthy one passes connections on. */
@@ -217,6 +238,7 @@ export class FloatingAddress {
     const macAddress = await findOwner(predecessor.address, lan, 2, this.#holder.settings.tools);
     const hasReturned = this.#presence.isFinishing && macAddress === owner;
     if (macAddress === undefined || hasReturned) await this.#presence.follow(undefined);
+    if (macAddress === undefined) this.#resetClients();
   }
 
   async #findObstacle(): Promise<string | undefined> {

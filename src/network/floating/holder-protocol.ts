@@ -7,7 +7,7 @@ import type { FindToolOptions } from "#process/find-tool.ts";
 export const NOTICE_PORT = 1021;
 
 export type Carrier = "proxy" | "relay";
-export type FloatingPeer = Pick<NetworkPeer, "id" | "address" | "isHealthy">;
+export type FloatingPeer = Pick<NetworkPeer, "id" | "address" | "isHealthy" | "isLost">;
 
 export interface WantedAddress {
   readonly address: string;

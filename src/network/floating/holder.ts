@@ -5,6 +5,7 @@ import { pause, succeeds, withDeadline } from "#base/waiting.ts";
 import { askProgram, SERVING_NAME } from "../programs/questions.ts";
 import type { Role, RoleHost } from "../programs/role.ts";
 import { askProxyStatus } from "../proxy/proxy-status.ts";
+import { createClientList } from "./client-list.ts";
 import { type CarrierState, FloatingAddress, type Holder } from "./floating-address.ts";
 import type { Carrier, HolderSettings, HolderStatus } from "./holder-protocol.ts";
 import { findLan, type Interfaces, readInterfaces } from "./lan.ts";
@@ -27,6 +28,7 @@ export async function startHolder(first: HolderSettings, host: RoleHost): Promis
 
   function apply(settings: HolderSettings): void {
     holder.settings = settings;
+    tasks.run(task, () => holder.clients.follow(settings));
     const unwanted = new Map(addresses);
     for (const wanted of settings.addresses) {
       const floating = addresses.getOrInsertComputed(wanted.address, () => new FloatingAddress(wanted, holder));
@@ -69,6 +71,7 @@ export async function startHolder(first: HolderSettings, host: RoleHost): Promis
     answer: (question) => (question === "status" ? readStatus() : undefined),
     async remove() {
       await Promise.all(addresses.values().map((each) => each.remove()));
+      await holder.clients.follow({ ...holder.settings, addresses: [] });
       // An earlier removal may still wait for its turn.
       await holder.leases.renew();
     },
@@ -88,6 +91,7 @@ function createHolder(settings: HolderSettings, { clock, tasks }: RoleHost): Hol
     tasks,
     settings,
     leases: createLeases(clock, tools),
+    clients: createClientList(settings),
     setRules: createPacketRules(settings),
     async findLan(address) {
       const readMs = clock.monotonicMs();

@@ -53,7 +53,12 @@ export function keepHolder(options: KeepHolderOptions): KeptHolder {
     const wanted = readWanted?.();
     if (wanted === undefined) return program.readSettings();
     uses = wanted.uses;
-    const peers = Array.from(wanted.peers.values(), ({ id, address, isHealthy }) => ({ id, address, isHealthy }));
+    const peers = Array.from(wanted.peers.values(), ({ id, address, isHealthy, isLost = false }) => ({
+      id,
+      address,
+      isHealthy,
+      isLost,
+    }));
     return { nodeId, addresses: planWantedAddresses(uses, isRefused), peers, proxyStatusDir, relayDir, tools };
   }
 

@@ -49,10 +49,17 @@ export function isHealthyNode({ nodeId, peers }: Pick<HolderSettings, "nodeId" |
   return peers.some(({ id, isHealthy }) => id === nodeId && isHealthy);
 }
 
-/** The place of a node in the line for an address, from 0. Healthy nodes come first, in another order for each address. */
+/** The order in which nodes take an address. Healthy nodes come first, in another order for each address. */
+export function lineFor(address: string, peers: readonly FloatingPeer[]): readonly FloatingPeer[] {
+  const keyed = peers.map((peer) => ({
+    peer,
+    key: `${peer.isHealthy ? 0 : 1}${hash("sha256", `${address} ${peer.id}`)}`,
+  }));
+  return keyed.toSorted((one, other) => (one.key < other.key ? -1 : 1)).map(({ peer }) => peer);
+}
+
+/** The place of a node in the line for an address, from 0. */
 export function rankOf(address: string, nodeId: string, peers: readonly FloatingPeer[]): number {
-  const orderOf = ({ id, isHealthy }: FloatingPeer): string =>
-    `${isHealthy ? 0 : 1}${hash("sha256", `${address} ${id}`)}`;
-  const own = peers.find(({ id }) => id === nodeId);
-  return own === undefined ? peers.length : peers.map(orderOf).toSorted().indexOf(orderOf(own));
+  const rank = lineFor(address, peers).findIndex(({ id }) => id === nodeId);
+  return rank < 0 ? peers.length : rank;
 }

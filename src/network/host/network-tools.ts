@@ -10,6 +10,8 @@ import type { Telemetry } from "#telemetry/port.ts";
 export interface NetworkTools {
   /** Returns the program's output. */
   run(tool: string, args: readonly string[], input?: string): Promise<string>;
+  /** Runs a script with this process's Node.js. */
+  runNode(script: string, input: string): Promise<string>;
   /** Stops at the first command that fails. */
   ip(lines: readonly string[]): Promise<void>;
   bridge(lines: readonly string[]): Promise<void>;
@@ -68,6 +70,7 @@ export function createNetworkTools(search: FindToolOptions): ToolsIn {
     };
     return {
       run,
+      runNode: (script, input) => start(process.execPath, [process.execPath, "--eval", script], input),
       ip: batch("ip", "-batch"),
       bridge: batch("bridge", "-batch"),
       nft: batch("nft", "-f"),

@@ -22,6 +22,8 @@ export interface NetworkView {
   readonly services: ReadonlyMap<string, NetworkService>;
   readonly routes: ReadonlyMap<string, NetworkRoute>;
   readonly neighbors: Neighbors;
+  /** The cluster has lost these nodes. */
+  readonly lostNodeIds: ReadonlySet<string>;
   /** The services that each member has served at any time. */
   readonly servedIds: ReadonlyMap<string, readonly string[]>;
 }
@@ -47,6 +49,7 @@ export function createNetworkState(nodeId: string): NetworkState {
   const services = createNetworkTable<NetworkService>();
   const routes = createNetworkTable<NetworkRoute>();
   let neighbors: Neighbors = new Map();
+  let lostNodeIds: ReadonlySet<string> = new Set();
   const servedIds = new Map<string, readonly string[]>();
 
   function noteServices(vmId: string, recorded: readonly string[]): void {
@@ -77,6 +80,9 @@ export function createNetworkState(nodeId: string): NetworkState {
       const next = planNeighbors(peers.values());
       // A node gets no peers once it needs no network, but its tunnels need them until the last network is removed.
       if (next.size > 0 && !isDeepStrictEqual(next, before)) neighbors = next;
+      const lost = new Set(peers.values().flatMap(({ id, isLost }) => (isLost === true ? [id] : [])));
+      if (!isDeepStrictEqual(lost, lostNodeIds)) for (const id of networks.keys()) touched.getOrInsert(id, new Set());
+      lostNodeIds = lost;
     }
     if (isComplete || neighbors !== before) for (const id of networks.keys()) touched.set(id, "all");
     return touched;
@@ -95,6 +101,7 @@ export function createNetworkState(nodeId: string): NetworkState {
         services: services.of(id),
         routes: routes.of(id),
         neighbors,
+        lostNodeIds,
         servedIds,
       };
     },

@@ -105,7 +105,16 @@ function asServerSees(connection: Connection): Connection {
   return { ...connection, client: connection.peer, service: connection.server };
 }
 
-function addCommand({ protocol, client, service, peer, server, timeoutSeconds, flags, state }: Connection): string {
+export function addCommand({
+  protocol,
+  client,
+  service,
+  peer,
+  server,
+  timeoutSeconds,
+  flags,
+  state,
+}: Connection): string {
   const textOf = ({ address, port }: Connection["client"]): string => `${address}:${port}`;
   return [
     `-A -p ${protocol} -s ${client.address} -d ${service.address} --sport ${client.port} --dport ${service.port}`,

@@ -21,6 +21,10 @@ export const CLIENT_SOURCES = "250.0.0.0/8";
 export const CHECK_SOURCES = "251.0.0.0/8";
 /** No interface has this address. With it, the kernel keeps one neighbor for each link instead of one for each VM. */
 const NEXT_HOP = "252.0.0.1";
+/** A router resets dead connections from this address, which it always translates: see plan-resets.ts. */
+export const RESET_SOURCE = "252.0.0.2";
+/** No packet that a router has passed on can have this TTL (RFC 5082). */
+export const OWN_TTL = 255;
 /** Interface group of the links in a router. */
 export const LINK_GROUP = 2;
 
@@ -101,7 +105,11 @@ export function planUnlink(link: number, { interfaces, ruled }: EdgeReading): re
  */
 export function planEdgeRules(checkerUserId: number): Readonly<Record<string, readonly string[]>> {
   return {
-    input: ['iifname "lo" accept', "fib daddr . iif type != local drop", "tcp flags & (syn | ack) == syn drop"],
+    input: [
+      'iifname "lo" accept',
+      "fib daddr . iif type != local drop",
+      `tcp flags & (syn | ack) == syn ip ttl != ${OWN_TTL} drop`,
+    ],
     output: [`ip saddr ${CHECK_SOURCES} meta skuid != ${checkerUserId} drop`],
   };
 }

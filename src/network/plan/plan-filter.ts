@@ -20,7 +20,7 @@ import type {
   ServicePort,
 } from "#model/network/network.ts";
 import { EGRESS_IDS } from "../egress-users.ts";
-import { CHECK_SOURCES, CLIENT_SOURCES, LINK_GROUP } from "./plan-edge-links.ts";
+import { CHECK_SOURCES, CLIENT_SOURCES, LINK_GROUP, OWN_TTL, RESET_SOURCE } from "./plan-edge-links.ts";
 import type { NetworkView } from "./network-state.ts";
 import { INNER_RANGE, type Neighbor } from "./neighbors.ts";
 import { dnsLimits, egressLink, gatewayTable } from "./plan-gateway.ts";
@@ -349,6 +349,7 @@ function hookChains(gateway: string, network: PrivateNetwork, { innerAddress }: 
     input: [
       'iifname "lo" accept',
       "ct state related accept",
+      `ip daddr ${RESET_SOURCE} ct direction reply goto nobody`,
       // A request of DHCP may look like the reply to an earlier answer, and must be limited too.
       "ct direction reply th dport != 67 goto connection",
       `iifgroup != ${GUEST_GROUP} drop`,
@@ -363,6 +364,7 @@ function hookChains(gateway: string, network: PrivateNetwork, { innerAddress }: 
       // The guests' hypervisors run in this namespace. They must not use it except through their taps.
       // The other users are those of the network's own programs, such as its name server.
       `meta skuid != { 0, ${EGRESS_IDS} } drop`,
+      `ip saddr ${RESET_SOURCE} ip ttl set ${OWN_TTL} accept`,
       `ip saddr ${gateway} ip daddr != @services accept`,
       "goto connection",
     ],

@@ -4,6 +4,7 @@ import { fitMtu } from "#model/network/mtu.ts";
 import type { PrivateNetwork } from "#model/network/network.ts";
 import type { Neighbor, Neighbors } from "./neighbors.ts";
 import type { NetworkView } from "./network-state.ts";
+import { RESET_SOURCE } from "./plan-edge-links.ts";
 import { TUNNEL } from "./plan-filter.ts";
 
 /** Inside WireGuard, no other program can have it. */
@@ -32,6 +33,7 @@ export function planLinks({ network, neighbors }: NetworkView, self: Neighbor) {
     ip: [
       "link set dev lo up",
       `address replace ${gatewayOf(network.range)}/32 dev lo`,
+      `address replace ${RESET_SOURCE}/32 dev lo scope host`,
       `address replace ${self.innerAddress}/32 dev ${TUNNEL}`,
       ...others.map((to) => `neighbor replace ${to.innerAddress} lladdr ${to.macAddress} dev ${TUNNEL} nud permanent`),
     ],

@@ -6,6 +6,7 @@
  */
 import { createHash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { NetworkMember } from "#model/network/network.ts";
 import { TAP_PREFIX, tapNameOf } from "../guest-interface.ts";
@@ -39,7 +40,8 @@ import {
 import { planLinks, planVxlan, routerSettings } from "../plan/plan-tunnels.ts";
 import { changeConnections, listConnections } from "./move-connections.ts";
 import { readLinks, readRouter, type RouterReading } from "./read-router.ts";
-import { createServiceTargets, type ServiceTargets } from "./service-targets.ts";
+import { type ConnectionResets, createConnectionResets } from "./reset-connections.ts";
+import { createServiceTargets, type ServiceTargets, type TargetChoice } from "./service-targets.ts";
 
 export interface RouterOptions {
   readonly namespace: KeptNamespace;
@@ -50,6 +52,7 @@ export interface RouterOptions {
   readonly blockedNodeIds: () => ReadonlySet<string>;
   /** Returns a number between 0 (inclusive) and 1. */
   readonly random: () => number;
+  readonly tasks: Tasks;
   readonly warn: (message: string, error: unknown) => void;
 }
 
@@ -63,6 +66,7 @@ export interface Router extends RouterOptions {
   /** Interfaces that somebody has deleted under a running guest. */
   readonly lostTaps: Set<string>;
   readonly targets: ServiceTargets;
+  readonly resets: ConnectionResets;
   /** Undefined until the first `sync`. */
   filter: Filter | undefined;
   generation: number;
@@ -82,6 +86,7 @@ export async function openRouter(options: RouterOptions, isAdopted: boolean): Pr
     taps: new Map(taps.map(([name, { isUp }]) => [name, isUp ? "connected" : "waiting"])),
     lostTaps: new Set(),
     targets: createServiceTargets(Math.floor(options.random() * GENERATIONS)),
+    resets: createConnectionResets(options),
     filter: undefined,
     generation: Math.floor(options.random() * GENERATIONS),
   };
@@ -126,6 +131,7 @@ export async function syncRouter(router: Router): Promise<void> {
     await namespace.nft([...planTable(filter, elements, undefined), ...aftermath]);
   }
   router.filter = filter;
+  await endConnections(router, [...choices.values()], changes);
 
   const vxlan = planVxlan(view, self);
   const alias = createHash("sha256").update(`${carrier.id} ${self.innerAddress} ${vxlan}`).digest("hex");
@@ -149,7 +155,6 @@ export async function syncRouter(router: Router): Promise<void> {
     ...routes.entries().flatMap(([address, route]) => (isKept(address, route) ? [] : [setRoute(route)])),
   ]);
   await namespace.bridge(links.bridge);
-  await changeConnections(namespace, [...choices.values().flatMap(({ endFlows }) => endFlows)]);
 }
 
 /** Call it only after `sync`. @param serviceIds their targets are chosen again, too */
@@ -173,13 +178,17 @@ export async function updateRouter(
     ...(nft.length > 0 ? planGeneration(nextGeneration(router)) : []),
     ...choices.flatMap(({ service, addresses }) => planServiceTargets(service, addresses)),
   ]);
+  await endConnections(router, choices, changes);
   const again = changes.flatMap(({ after }) => (after && departed.has(after.member.address) ? [after.route] : []));
   await namespace.ip([...ip, ...again.map(setRoute)]);
-  await changeConnections(
-    namespace,
-    choices.flatMap(({ endFlows }) => endFlows),
-  );
   return changes;
+}
+
+/** Call it before the routes change. Until then, no connection can have reached the next guest of a VM. */
+async function endConnections(router: Router, choices: readonly TargetChoice[], changes: readonly MemberChange[]) {
+  const endFlows = router.taps.size === 0 ? [] : choices.flatMap((choice) => choice.endFlows);
+  await changeConnections(router.namespace, endFlows);
+  await router.resets.follow(changes, isHere(router));
 }
 
 /** Names the part of the router that differs from what the kernel was told, or returns undefined. */

@@ -20,7 +20,7 @@ export interface TargetChoice {
   readonly isChanged: boolean;
   /**
    * The input for `conntrack --load-file`. UDP has no end, so a busy client would stay with a VM that has left for
-   * ever.
+   * ever. And TCP would repeat its SYN to a VM that is dead.
    */
   readonly endFlows: readonly string[];
 }
@@ -53,7 +53,7 @@ export function createServiceTargets(offset: number): ServiceTargets {
       const before = chosen.get(id) ?? [];
       const addresses = planTargets(members.get(id)?.values() ?? [], blockedNodeIds, offset);
       chosen.set(id, addresses);
-      const gone = isGroup || ports.some(isUdp) ? before.filter((target) => !addresses.includes(target)) : [];
+      const gone = before.filter((target) => !addresses.includes(target));
       const entrances = entrancesOf(service).filter(
         (one) => isUdp(one) && (one.isOnNodes || one.floatingAddress !== undefined),
       );
@@ -62,7 +62,11 @@ export function createServiceTargets(offset: number): ServiceTargets {
         ...(address === undefined ? [] : [isGroup ? "--dst-nat" : `-d ${address}`]),
         ...entrances.map(({ port }) => `--dport ${port} --dst-nat`),
       ];
-      const endFlows = gone.flatMap((target) => called.map((filter) => `-D -p udp ${filter} -r ${target}`));
+      const filters = [
+        ...(isGroup || ports.some(isUdp) ? called.map((filter) => `-p udp ${filter}`) : []),
+        ...(addresses.length === 0 ? [] : ["-p tcp --state SYN_SENT --dst-nat"]),
+      ];
+      const endFlows = gone.flatMap((target) => filters.map((filter) => `-D ${filter} -r ${target}`));
       return { service, addresses, isChanged: addresses.join() !== before.join(), endFlows };
     },
     keepOnly(services) {

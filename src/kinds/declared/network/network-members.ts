@@ -14,6 +14,7 @@ import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { Route } from "#gen/api/blixard/v1/route_pb.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import { addressToNumber } from "#model/address-range.ts";
+import { isAnswering, isGivenUp } from "#model/cluster/node-verdict.ts";
 import { type ClusterAddresses, floatingPortsOf, hostAddressesOf, type ServedPort } from "#model/network/egress.ts";
 import { PUBLISHER_LABEL } from "#model/network/publication.ts";
 import { ANY_ADDRESS, publishedPortsOf } from "#model/vm/vm-network.ts";
@@ -50,6 +51,7 @@ export const memberKind: DerivedKind<NetworkMember> = {
       epoch: BigInt(placement?.epoch ?? 0),
       nextNodeId: currentMigration(placement)?.toNodeId ?? "",
       ...health,
+      hasFailedOver: placement?.move?.reason === "node_lost",
       passingServiceIds: [...passingServiceIds],
       failingServiceIds: [...failingServiceIds],
       busyServiceIds: [...busyServiceIds],
@@ -66,7 +68,8 @@ export function aliasesOfVm({ owner, spec }: VmIntent): readonly string[] {
 export const peerKind: DerivedKind<NetworkPeer> = {
   name: "network-peer",
   schema: NetworkPeerSchema,
-  deriveFromNode({ id: nodeId, addresses, apiAddress, tunnel, alive, draining, removed }) {
+  deriveFromNode(node) {
+    const { id: nodeId, addresses, apiAddress, tunnel, draining, removed } = node;
     if (tunnel === undefined || removed) return undefined;
     const { address, port, wireGuard, mtuBytes } = tunnel;
     return create(NetworkPeerSchema, {
@@ -76,8 +79,9 @@ export const peerKind: DerivedKind<NetworkPeer> = {
       wireGuardPublicKey: wireGuard?.publicKey ?? "",
       wireGuardPort: wireGuard?.port ?? 0,
       ...(mtuBytes !== undefined && { mtuBytes }),
-      apiAddress: alive ? (apiAddress ?? "") : "",
-      isHealthy: alive && !draining,
+      apiAddress: isAnswering(node) ? (apiAddress ?? "") : "",
+      // A floating address stays where only the daemon is away, because a move can end connections.
+      isHealthy: !isGivenUp(node) && !draining,
       hostAddresses: hostAddressesOf(addresses),
     });
   },

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/network.proto.
  */
 export const file_blixard_node_v1_network: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIrIDCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRIPCgdhbGlhc2VzGB4gAygJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQubm9kZS52MS5OZXR3b3JrTWVtYmVyLkxhYmVsc0VudHJ5Eg8KB2FkZHJlc3MYBSABKAkSDwoHbm9kZV9pZBgGIAEoCRINCgVlcG9jaBgHIAEoBBIUCgxuZXh0X25vZGVfaWQYCCABKAkSEAoIaXNfcmVhZHkYCSABKAgSGwoTcGFzc2luZ19zZXJ2aWNlX2lkcxgKIAMoCRIbChNmYWlsaW5nX3NlcnZpY2VfaWRzGAsgAygJEhEKCWhhc19tb3ZlZBgMIAEoCBIQCghzdGF5c191cBgNIAEoCBIiCgVvd25lchgOIAEoCzITLmJsaXhhcmQudjEuVm1Pd25lchIYChBidXN5X3NlcnZpY2VfaWRzGA8gAygJGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEi1QEKC1B1YmxpY2F0aW9uEg0KBXZtX2lkGAEgASgJEg8KB3ZtX25hbWUYAiABKAkSDwoHcHJvamVjdBgDIAEoCRISCgpuZXR3b3JrX2lkGAQgASgJEg8KB25vZGVfaWQYBSABKAkSFAoMbm9kZV9hZGRyZXNzGAYgASgJEigKBXBvcnRzGAcgAygLMhkuYmxpeGFyZC52MS5QdWJsaXNoZWRQb3J0EjAKC293bl9uZXR3b3JrGAggASgLMhsuYmxpeGFyZC5ub2RlLnYxLk93bk5ldHdvcmsiXAoKT3duTmV0d29yaxIRCgl0dW5uZWxfaWQYASABKA0SDgoGZWdyZXNzGAIgASgIEhUKDWVncmVzc19yYW5nZXMYAyADKAkSFAoMaXNfZW5jcnlwdGVkGAQgASgIItwBCgtOZXR3b3JrUGVlchIPCgdub2RlX2lkGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDAoEcG9ydBgDIAEoDRIdChV3aXJlX2d1YXJkX3B1YmxpY19rZXkYBCABKAkSFwoPd2lyZV9ndWFyZF9wb3J0GAUgASgNEhIKCmlzX2hlYWx0aHkYBiABKAgSFgoOaG9zdF9hZGRyZXNzZXMYByADKAkSEwoLYXBpX2FkZHJlc3MYCCABKAkSFgoJbXR1X2J5dGVzGAkgASgNSACIAQFCDAoKX210dV9ieXRlcyJxCg1Ob2RlQWRkcmVzc2VzEhEKCWFkZHJlc3NlcxgBIAMoCRIUCgx0dW5uZWxfcG9ydHMYAiADKA0SNwoPcm91dGVfbGlzdGVuZXJzGAMgAygLMh4uYmxpeGFyZC5ub2RlLnYxLlJvdXRlTGlzdGVuZXIiPgoNUm91dGVMaXN0ZW5lchIOCgZzY2hlbWUYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgRwb3J0GAMgASgNIigKElJlYWROZXR3b3JrUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJIscBChNSZWFkTmV0d29ya1Jlc3BvbnNlEg8KB3ByZXNlbnQYASABKAgSEAoIcHJvYmxlbXMYAiADKAkSKAoFZmxvd3MYAyADKAsyGS5ibGl4YXJkLm5vZGUudjEuU2VlbkZsb3cSFAoMaXNfdHJ1bmNhdGVkGAQgASgIEjEKBXBhdGhzGAUgAygLMiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlc3BvbnNlEhoKEmZsb2F0aW5nX2FkZHJlc3NlcxgGIAMoCSKLAQoIU2VlbkZsb3cSFgoOc291cmNlX2FkZHJlc3MYASABKAkSFgoOdGFyZ2V0X2FkZHJlc3MYAiABKAkSEAoIcHJvdG9jb2wYAyABKAkSDAoEcG9ydBgEIAEoDRIPCgd2ZXJkaWN0GAUgASgJEg8KB3BhY2tldHMYBiABKAESDQoFYnl0ZXMYByABKAEiNwoQUHJvYmVQYXRoUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkiRAoRUHJvYmVQYXRoUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRINCgVzdGF0ZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIjsKFlByb2JlQ2hhbGxlbmdlc1JlcXVlc3QSDQoFaG9zdHMYASADKAkSEgoKdGh1bWJwcmludBgCIAEoCSI7ChdQcm9iZUNoYWxsZW5nZXNSZXNwb25zZRIUCgdwcm9ibGVtGAEgASgJSACIAQFCCgoIX3Byb2JsZW0iGgoYTGlzdEFkZHJlc3NEcmFpbnNSZXF1ZXN0IkoKGUxpc3RBZGRyZXNzRHJhaW5zUmVzcG9uc2USLQoGZHJhaW5zGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkFkZHJlc3NEcmFpbiJMCgxBZGRyZXNzRHJhaW4SDwoHYWRkcmVzcxgBIAEoCRIRCgloYXNfbW92ZWQYAiABKAgSGAoQY29ubmVjdGlvbl9jb3VudBgDIAEoDSImChVSZWFkTWVtYmVyVXNlc1JlcXVlc3QSDQoFdm1faWQYASABKAkiQAoWUmVhZE1lbWJlclVzZXNSZXNwb25zZRIRCglpc19tZW1iZXIYASABKAgSEwoLaW5fcHJvZ3Jlc3MYAiABKA0iLwoQUHJvYmVQb3J0UmVxdWVzdBINCgV2bV9pZBgBIAEoCRIMCgRwb3J0GAIgASgNIiIKEVByb2JlUG9ydFJlc3BvbnNlEg0KBXN0YXRlGAEgASgJMv8EChJOb2RlTmV0d29ya1NlcnZpY2USYAoLUmVhZE5ldHdvcmsSIy5ibGl4YXJkLm5vZGUudjEuUmVhZE5ldHdvcmtSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVzcG9uc2UiBvrKGAIIBhJaCglQcm9iZVBhdGgSIS5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZSIG+soYAggGEmwKD1Byb2JlQ2hhbGxlbmdlcxInLmJsaXhhcmQubm9kZS52MS5Qcm9iZUNoYWxsZW5nZXNSZXF1ZXN0GiguYmxpeGFyZC5ub2RlLnYxLlByb2JlQ2hhbGxlbmdlc1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQb3J0EiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQb3J0UmVzcG9uc2UiBvrKGAIIBhJ0ChFMaXN0QWRkcmVzc0RyYWlucxIpLmJsaXhhcmQubm9kZS52MS5MaXN0QWRkcmVzc0RyYWluc1JlcXVlc3QaKi5ibGl4YXJkLm5vZGUudjEuTGlzdEFkZHJlc3NEcmFpbnNSZXNwb25zZSII+soYBAgGGAESawoOUmVhZE1lbWJlclVzZXMSJi5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlclVzZXNSZXF1ZXN0GicuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJVc2VzUmVzcG9uc2UiCPrKGAQIBRgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIt4DCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRIPCgdhbGlhc2VzGB4gAygJEjoKBmxhYmVscxgEIAMoCzIqLmJsaXhhcmQubm9kZS52MS5OZXR3b3JrTWVtYmVyLkxhYmVsc0VudHJ5Eg8KB2FkZHJlc3MYBSABKAkSDwoHbm9kZV9pZBgGIAEoCRINCgVlcG9jaBgHIAEoBBIUCgxuZXh0X25vZGVfaWQYCCABKAkSEAoIaXNfcmVhZHkYCSABKAgSGwoTcGFzc2luZ19zZXJ2aWNlX2lkcxgKIAMoCRIbChNmYWlsaW5nX3NlcnZpY2VfaWRzGAsgAygJEhEKCWhhc19tb3ZlZBgMIAEoCBIQCghzdGF5c191cBgNIAEoCBIiCgVvd25lchgOIAEoCzITLmJsaXhhcmQudjEuVm1Pd25lchIYChBidXN5X3NlcnZpY2VfaWRzGA8gAygJEhEKCWhhc19lbmRlZBgQIAEoCBIXCg9oYXNfZmFpbGVkX292ZXIYESABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLVAQoLUHVibGljYXRpb24SDQoFdm1faWQYASABKAkSDwoHdm1fbmFtZRgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEhIKCm5ldHdvcmtfaWQYBCABKAkSDwoHbm9kZV9pZBgFIAEoCRIUCgxub2RlX2FkZHJlc3MYBiABKAkSKAoFcG9ydHMYByADKAsyGS5ibGl4YXJkLnYxLlB1Ymxpc2hlZFBvcnQSMAoLb3duX25ldHdvcmsYCCABKAsyGy5ibGl4YXJkLm5vZGUudjEuT3duTmV0d29yayJcCgpPd25OZXR3b3JrEhEKCXR1bm5lbF9pZBgBIAEoDRIOCgZlZ3Jlc3MYAiABKAgSFQoNZWdyZXNzX3JhbmdlcxgDIAMoCRIUCgxpc19lbmNyeXB0ZWQYBCABKAgi3AEKC05ldHdvcmtQZWVyEg8KB25vZGVfaWQYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgRwb3J0GAMgASgNEh0KFXdpcmVfZ3VhcmRfcHVibGljX2tleRgEIAEoCRIXCg93aXJlX2d1YXJkX3BvcnQYBSABKA0SEgoKaXNfaGVhbHRoeRgGIAEoCBIWCg5ob3N0X2FkZHJlc3NlcxgHIAMoCRITCgthcGlfYWRkcmVzcxgIIAEoCRIWCgltdHVfYnl0ZXMYCSABKA1IAIgBAUIMCgpfbXR1X2J5dGVzInEKDU5vZGVBZGRyZXNzZXMSEQoJYWRkcmVzc2VzGAEgAygJEhQKDHR1bm5lbF9wb3J0cxgCIAMoDRI3Cg9yb3V0ZV9saXN0ZW5lcnMYAyADKAsyHi5ibGl4YXJkLm5vZGUudjEuUm91dGVMaXN0ZW5lciI+Cg1Sb3V0ZUxpc3RlbmVyEg4KBnNjaGVtZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0iKAoSUmVhZE5ldHdvcmtSZXF1ZXN0EhIKCm5ldHdvcmtfaWQYASABKAkixwEKE1JlYWROZXR3b3JrUmVzcG9uc2USDwoHcHJlc2VudBgBIAEoCBIQCghwcm9ibGVtcxgCIAMoCRIoCgVmbG93cxgDIAMoCzIZLmJsaXhhcmQubm9kZS52MS5TZWVuRmxvdxIUCgxpc190cnVuY2F0ZWQYBCABKAgSMQoFcGF0aHMYBSADKAsyIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVzcG9uc2USGgoSZmxvYXRpbmdfYWRkcmVzc2VzGAYgAygJIosBCghTZWVuRmxvdxIWCg5zb3VyY2VfYWRkcmVzcxgBIAEoCRIWCg50YXJnZXRfYWRkcmVzcxgCIAEoCRIQCghwcm90b2NvbBgDIAEoCRIMCgRwb3J0GAQgASgNEg8KB3ZlcmRpY3QYBSABKAkSDwoHcGFja2V0cxgGIAEoARINCgVieXRlcxgHIAEoASI3ChBQcm9iZVBhdGhSZXF1ZXN0EhIKCm5ldHdvcmtfaWQYASABKAkSDwoHbm9kZV9pZBgCIAEoCSJEChFQcm9iZVBhdGhSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEg0KBXN0YXRlGAIgASgJEg8KB21lc3NhZ2UYAyABKAkiOwoWUHJvYmVDaGFsbGVuZ2VzUmVxdWVzdBINCgVob3N0cxgBIAMoCRISCgp0aHVtYnByaW50GAIgASgJIjsKF1Byb2JlQ2hhbGxlbmdlc1Jlc3BvbnNlEhQKB3Byb2JsZW0YASABKAlIAIgBAUIKCghfcHJvYmxlbSIaChhMaXN0QWRkcmVzc0RyYWluc1JlcXVlc3QiSgoZTGlzdEFkZHJlc3NEcmFpbnNSZXNwb25zZRItCgZkcmFpbnMYASADKAsyHS5ibGl4YXJkLm5vZGUudjEuQWRkcmVzc0RyYWluIkwKDEFkZHJlc3NEcmFpbhIPCgdhZGRyZXNzGAEgASgJEhEKCWhhc19tb3ZlZBgCIAEoCBIYChBjb25uZWN0aW9uX2NvdW50GAMgASgNIiYKFVJlYWRNZW1iZXJVc2VzUmVxdWVzdBINCgV2bV9pZBgBIAEoCSJAChZSZWFkTWVtYmVyVXNlc1Jlc3BvbnNlEhEKCWlzX21lbWJlchgBIAEoCBITCgtpbl9wcm9ncmVzcxgCIAEoDSIpChdSZWFkTWVtYmVySGVhbHRoUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkiSgoYUmVhZE1lbWJlckhlYWx0aFJlc3BvbnNlEi4KB21lbWJlcnMYASADKAsyHS5ibGl4YXJkLm5vZGUudjEuTWVtYmVySGVhbHRoIpYBCgxNZW1iZXJIZWFsdGgSDQoFdm1faWQYASABKAkSEAoIaXNfcmVhZHkYAiABKAgSGwoTcGFzc2luZ19zZXJ2aWNlX2lkcxgDIAMoCRIbChNmYWlsaW5nX3NlcnZpY2VfaWRzGAQgAygJEhgKEGJ1c3lfc2VydmljZV9pZHMYBSADKAkSEQoJaGFzX2VuZGVkGAYgASgIIi8KEFByb2JlUG9ydFJlcXVlc3QSDQoFdm1faWQYASABKAkSDAoEcG9ydBgCIAEoDSIiChFQcm9iZVBvcnRSZXNwb25zZRINCgVzdGF0ZRgBIAEoCTLyBQoSTm9kZU5ldHdvcmtTZXJ2aWNlEmAKC1JlYWROZXR3b3JrEiMuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5SZWFkTmV0d29ya1Jlc3BvbnNlIgb6yhgCCAYSWgoJUHJvYmVQYXRoEiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVzcG9uc2UiBvrKGAIIBhJsCg9Qcm9iZUNoYWxsZW5nZXMSJy5ibGl4YXJkLm5vZGUudjEuUHJvYmVDaGFsbGVuZ2VzUmVxdWVzdBooLmJsaXhhcmQubm9kZS52MS5Qcm9iZUNoYWxsZW5nZXNSZXNwb25zZSIG+soYAggGEloKCVByb2JlUG9ydBIhLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBvcnRSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlc3BvbnNlIgb6yhgCCAYSdAoRTGlzdEFkZHJlc3NEcmFpbnMSKS5ibGl4YXJkLm5vZGUudjEuTGlzdEFkZHJlc3NEcmFpbnNSZXF1ZXN0GiouYmxpeGFyZC5ub2RlLnYxLkxpc3RBZGRyZXNzRHJhaW5zUmVzcG9uc2UiCPrKGAQIBhgBEmsKDlJlYWRNZW1iZXJVc2VzEiYuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJVc2VzUmVxdWVzdBonLmJsaXhhcmQubm9kZS52MS5SZWFkTWVtYmVyVXNlc1Jlc3BvbnNlIgj6yhgECAUYARJxChBSZWFkTWVtYmVySGVhbHRoEiguYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJIZWFsdGhSZXF1ZXN0GikuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJIZWFsdGhSZXNwb25zZSII+soYBAgFGAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
 
 /**
  * A VM in a network. Nodes get it with the network.
@@ -114,6 +114,20 @@ export type NetworkMember = Message<"blixard.node.v1.NetworkMember"> & {
    * @generated from field: repeated string busy_service_ids = 15;
    */
   busyServiceIds: string[];
+
+  /**
+   * Its guest has ended, and no new one has started yet.
+   *
+   * @generated from field: bool has_ended = 16;
+   */
+  hasEnded: boolean;
+
+  /**
+   * It has come to its node because the previous one was lost.
+   *
+   * @generated from field: bool has_failed_over = 17;
+   */
+  hasFailedOver: boolean;
 };
 
 /**
@@ -641,6 +655,84 @@ export const ReadMemberUsesResponseSchema: GenMessage<ReadMemberUsesResponse> = 
   messageDesc(file_blixard_node_v1_network, 17);
 
 /**
+ * @generated from message blixard.node.v1.ReadMemberHealthRequest
+ */
+export type ReadMemberHealthRequest = Message<"blixard.node.v1.ReadMemberHealthRequest"> & {
+  /**
+   * @generated from field: repeated string vm_ids = 1;
+   */
+  vmIds: string[];
+};
+
+/**
+ * Describes the message blixard.node.v1.ReadMemberHealthRequest.
+ * Use `create(ReadMemberHealthRequestSchema)` to create a new message.
+ */
+export const ReadMemberHealthRequestSchema: GenMessage<ReadMemberHealthRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 18);
+
+/**
+ * @generated from message blixard.node.v1.ReadMemberHealthResponse
+ */
+export type ReadMemberHealthResponse = Message<"blixard.node.v1.ReadMemberHealthResponse"> & {
+  /**
+   * @generated from field: repeated blixard.node.v1.MemberHealth members = 1;
+   */
+  members: MemberHealth[];
+};
+
+/**
+ * Describes the message blixard.node.v1.ReadMemberHealthResponse.
+ * Use `create(ReadMemberHealthResponseSchema)` to create a new message.
+ */
+export const ReadMemberHealthResponseSchema: GenMessage<ReadMemberHealthResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 19);
+
+/**
+ * NetworkMember explains the fields.
+ *
+ * @generated from message blixard.node.v1.MemberHealth
+ */
+export type MemberHealth = Message<"blixard.node.v1.MemberHealth"> & {
+  /**
+   * @generated from field: string vm_id = 1;
+   */
+  vmId: string;
+
+  /**
+   * @generated from field: bool is_ready = 2;
+   */
+  isReady: boolean;
+
+  /**
+   * @generated from field: repeated string passing_service_ids = 3;
+   */
+  passingServiceIds: string[];
+
+  /**
+   * @generated from field: repeated string failing_service_ids = 4;
+   */
+  failingServiceIds: string[];
+
+  /**
+   * @generated from field: repeated string busy_service_ids = 5;
+   */
+  busyServiceIds: string[];
+
+  /**
+   * @generated from field: bool has_ended = 6;
+   */
+  hasEnded: boolean;
+};
+
+/**
+ * Describes the message blixard.node.v1.MemberHealth.
+ * Use `create(MemberHealthSchema)` to create a new message.
+ */
+export const MemberHealthSchema: GenMessage<MemberHealth> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 20);
+
+/**
  * @generated from message blixard.node.v1.ProbePortRequest
  */
 export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
@@ -660,7 +752,7 @@ export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
  * Use `create(ProbePortRequestSchema)` to create a new message.
  */
 export const ProbePortRequestSchema: GenMessage<ProbePortRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 18);
+  messageDesc(file_blixard_node_v1_network, 21);
 
 /**
  * @generated from message blixard.node.v1.ProbePortResponse
@@ -677,7 +769,7 @@ export type ProbePortResponse = Message<"blixard.node.v1.ProbePortResponse"> & {
  * Use `create(ProbePortResponseSchema)` to create a new message.
  */
 export const ProbePortResponseSchema: GenMessage<ProbePortResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 19);
+  messageDesc(file_blixard_node_v1_network, 22);
 
 /**
  * The private networks of the node that is called. src/network/network-plane.ts describes the values.
@@ -736,6 +828,16 @@ export const NodeNetworkService: GenService<{
     methodKind: "unary";
     input: typeof ReadMemberUsesRequestSchema;
     output: typeof ReadMemberUsesResponseSchema;
+  },
+  /**
+   * Tells which of these VMs of the node can serve. Nodes repeat this while the store is away.
+   *
+   * @generated from rpc blixard.node.v1.NodeNetworkService.ReadMemberHealth
+   */
+  readMemberHealth: {
+    methodKind: "unary";
+    input: typeof ReadMemberHealthRequestSchema;
+    output: typeof ReadMemberHealthResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_node_v1_network, 0);
