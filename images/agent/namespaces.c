@@ -2,7 +2,7 @@
 // in a program's folder.
 //
 // The guest prepares each root in its own mount namespace, as a shared mount. So what it mounts there later, such as a
-// volume, also appears in the program's namespace.
+// volume, also appears in the program's namespace. And it sees what a user mounts there, before it takes a disk away.
 
 #include "agent.h"
 
@@ -93,9 +93,10 @@ void become_first_process(void) {
   sys(readlink, "/proc/self", process + length_of(process), sizeof process - sizeof "/proc/");
   int folder = or_fail(open_file(program.folder, O_PATH), "root");
 
-  or_fail(sys(mount, NULL, "/", NULL, MS_REC | MS_SLAVE), "root");
   or_fail(sys(chdir, program.root), "root");
-  sys(umount2, "proc", MNT_DETACH);
+  // What is mounted there belongs to this namespace alone.
+  or_fail(sys(mount, NULL, "proc", NULL, MS_PRIVATE), "/proc");
+  sys(mount, NULL, "sys", NULL, MS_PRIVATE);
   or_fail(sys(mount, "proc", "proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC), "/proc");
   // A guest from a template gets another boot ID through this file.
   sys(mount, JOIN(path, settings.state, "/boot_id"), "." BOOT_ID, NULL, MS_BIND);

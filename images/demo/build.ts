@@ -55,6 +55,8 @@ const MODULES = [
   // For volumes; see disks.
   "sd_mod",
   "virtio_scsi",
+  // For the roots of further programs; see roots.
+  "overlay",
 ];
 
 const GUEST_FILES = [
@@ -69,6 +71,7 @@ const GUEST_FILES = [
   { source: "programs", path: "bin/programs" },
   { source: "roots", path: "bin/roots" },
   { source: "ssh-session", path: "bin/ssh-session" },
+  { source: "supervision", path: "bin/supervision" },
   { source: "telemetry", path: "bin/telemetry" },
   { source: "index.cgi", path: "www/cgi-bin/index.cgi" },
   { source: "udhcpc-script", path: "bin/udhcpc-script" },

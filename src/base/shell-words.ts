@@ -15,3 +15,14 @@ export function quoteForShell(word: string): string {
 export function programOfCommand([first = ""]: readonly string[]): string {
   return /^[^\s=]*/.exec(first.trimStart())?.[0] ?? "";
 }
+
+const QUOTED = /'([^']*)'|"((?:[^"\\]|\\.)*)"|\\(.)/gs;
+const WORD = /(?:'[^']*'|"(?:[^"\\]|\\.)*"|\\.|[^\s'"\\])+/gs;
+
+/** Splits a line as a POSIX shell does, but expands nothing. Undefined: a quote is not closed. */
+export function splitShellWords(line: string): readonly string[] | undefined {
+  if (line.replaceAll(WORD, "").trim() !== "") return undefined;
+  const unquote = (_: string, single?: string, double?: string, escaped = ""): string =>
+    single ?? double?.replaceAll(/\\([$`"\\])/g, "$1") ?? escaped;
+  return (line.match(WORD) ?? []).map((word) => word.replaceAll(QUOTED, unquote));
+}

@@ -34,6 +34,18 @@ export function tableList<const Keys extends RowKeys & SectionKeys>(
   };
 }
 
+/** One table with the given keys. */
+export function tableOf(keys: RowKeys, noun: string): ValueKind<Readonly<Record<string, unknown>>> {
+  return {
+    type: "table",
+    unit: "",
+    secret: false,
+    fromToml: (node, context) => readRow(node, keys, noun, context),
+    fromText: (_text, context) => context.fail("can only be given in a file"),
+    show: (row) => JSON.stringify(row),
+  };
+}
+
 function readRow(
   node: TomlNode,
   keys: RowKeys,

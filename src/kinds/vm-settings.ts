@@ -33,6 +33,7 @@ import { vmSpecFromMessage, vmSpecInputFromMessage, vmSpecToMessage } from "#wir
 import type { FixedVmFields, Kind, KindView, ObjectOf, PinnedVm, Use } from "./kind.ts";
 import { useOfSecret } from "./declared/secret/secret.ts";
 import { pinSecrets } from "./declared/secret/vm-secrets.ts";
+import { withoutItemsOfRemoved } from "#model/vm/vm-programs.ts";
 
 /** An object keeps several copies of its settings, and must fit into one transaction together with its answer. */
 const MAXIMUM_SETTINGS_BYTES = 96 * 1024;
@@ -131,6 +132,7 @@ const itemsOfField: Partial<Record<VmFieldName, (vm: GivenVm) => readonly (reado
   environment: ({ environment = [] }) => environment.map((text) => [keyOfPair(text), text]),
   secrets: ({ secrets = {} }) => Object.entries(secrets),
   volumes: ({ volumes = [] }) => volumes.map((text) => [splitVolume(text).name, text]),
+  programs: ({ programs = [] }) => programs.map((program) => [program.name, program]),
   disks: ({ disks = [] }) => disks.map((disk) => [disk.name, disk]),
 };
 
@@ -152,7 +154,8 @@ export function mergeVmSettings(current: Message, changes: Message | undefined, 
     return [name, name === "secrets" ? Object.fromEntries(items) : [...items.values()]];
   });
   const [unknown] = unused;
-  if (unknown === undefined) return vmSpecToMessage(Object.fromEntries(merged) as GivenVm);
+  if (unknown === undefined)
+    return vmSpecToMessage(withoutItemsOfRemoved(before, Object.fromEntries(merged) as GivenVm));
   throw invalid("resetFields", `there is no setting ${describe(unknown)}`, "Remove only what the object has.");
 }
 

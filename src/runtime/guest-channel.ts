@@ -71,6 +71,8 @@ export interface GuestCommand {
   readonly environment?: Readonly<Record<string, string>> | undefined;
   /** Default: the working directory of a container image, or else the user's home. */
   readonly directory?: string | undefined;
+  /** The command runs beside this program of a container image. Default: the main one. */
+  readonly program?: string | undefined;
   /** With a terminal, all output arrives on `stdout`. */
   readonly terminal?: TerminalSize | undefined;
   /** Blixard's own work runs as root beside a container image, with busybox. The image's files are in /container. */

@@ -64,6 +64,8 @@ export interface LaunchRequest extends ClusterAddressBits {
   /** It decides with the spec which lease the guest gets. */
   readonly owner?: VmOwner | undefined;
   readonly image: MaterializedImage;
+  /** The images of the further programs that have one of their own, by their digests. */
+  readonly programImages?: ReadonlyMap<string, MaterializedImage> | undefined;
   /** The values of `spec.secrets`, if there are any. The guest gets them before it is ready. */
   readonly secrets?: SecretValues | undefined;
   /** A guest boots with this processor if its spec names none. Default: the best of this host. */
@@ -392,6 +394,8 @@ export type MachineEvent =
     }
   /** Something does not work as it should, although the guest runs. */
   | { readonly kind: "warned"; readonly message: string; readonly timeMs: number }
+  /** The guest has killed a process for lack of memory, or starts one of several programs again. */
+  | { readonly kind: "noticed"; readonly message: string; readonly timeMs: number }
   | { readonly kind: "exited"; readonly exit: VmExit };
 
 /** A write to a disk that failed on the host. */

@@ -27,6 +27,7 @@ import { objectPath } from "./paths.ts";
 import type { Property } from "./property.ts";
 import { ageText, changeText, secondText, shortDuration, timestampMs, timestampText } from "./time.ts";
 import { keptDataText } from "./trash-texts.ts";
+import { programFieldNames, programFields, type VmProgram } from "#model/vm/vm-programs.ts";
 
 /** `running` */
 export function stateName(state: VmState | undefined): string {
@@ -272,9 +273,19 @@ export function vmFieldText(name: VmFieldName, spec: VmSpec): string {
       return "";
     case "disks":
       return spec.disks.map(diskText).join(", ");
+    case "programs":
+      return spec.programs.map((program) => programText(program, spec)).join("; ");
     case "network":
       return networkText(spec.network);
   }
+}
+
+function programText(program: VmProgram, spec: VmSpec): string {
+  const settings = programFieldNames.flatMap((name) => {
+    const text = program[name] === programFields[name].default ? "" : vmFieldText(name, { ...spec, ...program });
+    return text === "" ? [] : `${programFields[name].title.toLowerCase()} ${text}`;
+  });
+  return settings.length === 0 ? program.name : `${program.name} (${settings.join(", ")})`;
 }
 
 const volumeStateTexts: Readonly<Record<string, string>> = {

@@ -8,6 +8,8 @@ import {
   type Disk as DiskMessage,
   DiskSchema,
   type VmSpec as VmSpecMessage,
+  type VmProgram as ProgramMessage,
+  VmProgramSchema,
   VmSpecSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { VmDisk, VmDiskInput } from "#model/vm/vm-disk.ts";
@@ -23,17 +25,24 @@ import { decideVmSpec, type VmSpecInput, withoutSecrets } from "#model/vm/vm-spe
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { networkFromMessage, networkInputFromMessage, networkToMessage } from "./vm-network-codec.ts";
 import type { Codec } from "./field-rules.ts";
+import { programFields, type VmProgram } from "#model/vm/vm-programs.ts";
 
 /** Encodes a spec for the API and the store. Absent fields have their defaults. */
 export function vmSpecToMessage(spec: { readonly [Name in VmFieldName]?: VmSpec[Name] | undefined }): VmSpecMessage {
   const message = create(VmSpecSchema);
-  // The table determines both the name and the type of each field.
-  const fields = message as Record<string, unknown>;
-  for (const { name, property, toMessage } of wireFields) {
-    const value = spec[name];
-    if (value !== undefined) fields[property] = toMessage(value);
-  }
+  writeFields(message, wireFields, spec);
   return restoreUnknown(spec, message);
+}
+
+/** The table determines both the name and the type of each field. */
+function writeFields(
+  message: object,
+  fields: readonly WireField[],
+  values: Partial<Record<VmFieldName, unknown>>,
+): void {
+  for (const { name, property, toMessage } of fields) {
+    if (values[name] !== undefined) (message as Record<string, unknown>)[property] = toMessage(values[name]);
+  }
 }
 
 /** Omits what may contain secrets, because viewers can read responses. */
@@ -129,6 +138,13 @@ function conversionOf(property: string, field: VmField): Conversion {
         fromMessage: (disks: readonly DiskMessage[]) => disks.map(diskFromMessage),
         toInput: (disks: readonly DiskMessage[]) => disks.map(diskInputFromMessage),
       };
+    case "programs":
+      return {
+        toMessage: (programs: readonly VmProgram[]) => programs.map(programToMessage),
+        fromMessage: (programs: readonly ProgramMessage[]) =>
+          programs.map((program) => keepUnknown(readProgram(program, "fromMessage"), program)),
+        toInput: (programs: readonly ProgramMessage[]) => programs.map((program) => readProgram(program, "toInput")),
+      };
     case "network":
       return { toMessage: networkToMessage, fromMessage: networkFromMessage, toInput: networkInputFromMessage };
   }
@@ -149,6 +165,24 @@ function numbersOfWords(property: string): ReadonlyMap<string, number> {
 
 function toWord(localName: string): string {
   return localName.toLowerCase().replaceAll("_", "-");
+}
+
+// --- Converts further programs, whose settings have the names and the kinds of those of a VM.
+
+const programWireFields = wireFields.filter(({ name }) => Object.hasOwn(programFields, name));
+
+function programToMessage(program: VmProgram): ProgramMessage {
+  const { name, imageDigest, isImageShared } = program;
+  const message = create(VmProgramSchema, { name, imageDigest, isImageShared });
+  writeFields(message, programWireFields, program);
+  return restoreUnknown(program, message);
+}
+
+function readProgram(message: ProgramMessage, direction: "fromMessage" | "toInput"): object {
+  const { name, imageDigest, isImageShared } = message;
+  const fields: Readonly<Record<string, unknown>> = { ...message };
+  const settings = programWireFields.map((field) => [field.name, field[direction](fields[field.property])] as const);
+  return { name, ...Object.fromEntries(settings), imageDigest, isImageShared };
 }
 
 // --- Converts a VM's disks between model and messages.

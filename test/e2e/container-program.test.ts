@@ -31,6 +31,9 @@ const promises: Readonly<Record<string, (node: TestNode) => Promise<void>>> = {
 
     assert.equal((await node.cli(["vm", "exec", "plain", "--", "sh", "-c", HOG])).exitCode, 137);
     assert.match(await vm.shell("cat /proc/1/cmdline"), /next step/);
+    const report = /killed "\w+"\. To give it more, write memory = "256MiB"/;
+    await waitFor("the kill is reported", async () => report.test((await node.cli(["logs", "plain"])).stdout));
+    await waitFor("the VM has a warning", async () => report.test((await vm.status()).warnings?.join() ?? ""));
 
     assert.partialDeepStrictEqual(await vm.stop(), { cause: "shutdown", signal: "SIGTERM" });
     assert.match(await vm.output(), /worker has finished/);

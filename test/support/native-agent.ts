@@ -94,6 +94,7 @@ export function linkTo(stream: Duplex, options: Partial<AgentLinkOptions> = {}):
     onSsh: () => reports.push("ssh"),
     onRenewalFailed: () => reports.push("renewal failed"),
     onFault: (fault) => reports.push(fault),
+    onNotice: () => undefined,
     onWarning: (message) => reports.push(message),
     warn: () => undefined,
     ...options,

@@ -2,6 +2,7 @@
 import fc from "fast-check";
 import type { VmSpec } from "#model/vm/vm.ts";
 import { type VmField, vmFieldEntries, vmFields } from "#model/vm/vm-fields.ts";
+import { programFieldNames } from "#model/vm/vm-programs.ts";
 
 const PUBLIC_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIKKvQfcPD3QyNmDpTo5WX0lVrXbVvXnZmtO1Lk0vC5nT";
 
@@ -49,6 +50,11 @@ function valueOf(field: VmField): fc.Arbitrary<unknown> {
       return fc.array(fc.record({ name: text, sizeBytes: size, kind: fc.constantFrom("ephemeral", "persistent") }), {
         maxLength: 3,
       });
+    case "programs": {
+      const settings = Object.fromEntries(programFieldNames.map((name) => [name, valueOf(vmFields[name])]));
+      const program = { name: text, ...settings, imageDigest: text, isImageShared: fc.boolean() };
+      return fc.array(fc.record(program, { noNullPrototype: true }), { maxLength: 2 });
+    }
     case "network":
       return fc.oneof(
         fc.constant({ kind: "none" }),
@@ -100,6 +106,10 @@ function inputOf(field: VmField): fc.Arbitrary<unknown> {
       return fc.array(fc.constantFrom("zone=a", "!gpu", "a!=b"), { maxLength: 2 });
     case "disks":
       return fc.array(inputDisk, { maxLength: 3 });
+    case "programs": {
+      const program = { name: mostly(fc.constantFrom("worker", "cron", "main")), command: mostly(fc.constant(["a"])) };
+      return fc.array(mostly(fc.record(program)), { maxLength: 2 });
+    }
     case "network":
       return inputNetwork;
   }

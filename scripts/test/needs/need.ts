@@ -5,6 +5,7 @@ export type Need =
   | ProgramName
   | "browser"
   | "compiler"
+  | "crun"
   | "disk-tools"
   | "etcd-versions"
   | "go"

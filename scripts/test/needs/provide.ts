@@ -16,6 +16,7 @@ type Provider = (cleanup: AsyncDisposableStack) => Promise<Provision>;
 const PROVIDERS: Readonly<Record<Need, Provider>> = {
   browser: fromDebian("chromium"),
   compiler: fromDebian("gcc", "libc6-dev", "binutils"),
+  crun: fromDebian("crun"),
   "disk-tools": fromDebian(
     "grub-pc-bin",
     "grub-efi-amd64-bin",

@@ -132,6 +132,20 @@ export function createGuestSignals(
     // A suspended guest continues in a new machine.
     if (event.kind === "resumed" || event.kind === "ready") history.continued(event.timeMs);
     if (event.kind === "ready" && attached?.wantsJournal === true) startJournal(attached, clock, telemetry);
+    // The status has only the first few warnings, so the log gets each notice.
+    if (event.kind === "noticed" && current !== undefined) {
+      const record = {
+        timeMs: event.timeMs,
+        severity: "warn",
+        text: event.message,
+        traceId: "",
+        spanId: "",
+        attributes: {},
+      };
+      telemetry.tasks.run({ name: "vm_log", vmId: current.vmId }, () =>
+        environment.keepRecords(current.vmId, [record], 0),
+      );
+    }
     if (event.kind !== "copy_waited") return;
     const { startTimeMs, timeMs: endTimeMs, copy } = event;
     const reason = `the copy of the disks on ${copy.nodeId} was slow`;

@@ -91,6 +91,7 @@ export function machineReported(
     case "thawed":
       return machineFroze(observed, event.kind === "frozen", now);
     case "warned":
+    case "noticed":
       return machineWarned(observed, event.message);
     case "copy_waited":
       return observed;

@@ -41,6 +41,7 @@ export const logs = defineCommand({
     trace: textOption("ID", "Print only the lines of this trace."),
     version: option("NUMBER", "Print only the lines of this version of a group.", wholeNumber),
     run: option("NUMBER", "Print only the lines of this run of a job.", wholeNumber),
+    program: textOption("NAME", "Print only the lines of this program of VMs with several. The first one is main."),
     only: choiceOption(logOrigins, "Print only the programs' output, their OTLP records, or the kernel's lines."),
     kernel: flag("Also print the lines of the kernel and of the boot. By default, only their errors are printed."),
     ...nodeOptions,
@@ -63,6 +64,7 @@ export const logs = defineCommand({
       usageError("--until is before --since", "Durations count back from now, as in --since 1h --until 30m.");
     const readPage = createPageReader(context, run === undefined ? name : nameOfJob(name), follow, {
       ...{ search, severity, traceId },
+      ...(options.program !== undefined && { program: options.program }),
       since: optionalTimeToMessage(sinceMs),
       until: optionalTimeToMessage(untilMs),
       version: version ?? run ?? 0,

@@ -17,9 +17,9 @@ import { resolveSource } from "../registry/image-name.ts";
 import { mergeNetworks, type VmDraft } from "../vm/vm-draft.ts";
 import { excessOfPorts, formatPublishedPort, parsePublishedPorts } from "../vm/vm-input.ts";
 import { networkOf } from "../vm/vm-options.ts";
-import { ENV_FILE_SUMMARY } from "../vm/env-file.ts";
 import * as keys from "./file-keys.ts";
 import { anyText, type FileKey, fileKey, flagValue } from "./file-keys.ts";
+import { programsKey } from "./file-programs.ts";
 import { MAXIMUM_EGRESS_RANGES } from "#model/vm/egress-ranges.ts";
 import { vmOf } from "#kinds/vm-settings.ts";
 
@@ -87,22 +87,17 @@ const networkKeys = [
   fileKey("mac_address", anyText, "MAC address on the bridge (default: derived from the VM's ID).", "network"),
 ];
 
-const envFileKey = fileKey(
-  "env_file",
-  keys.oneOrMore(anyText),
-  `${ENV_FILE_SUMMARY}: a path from this file's folder. \`environment\` and later files override it.`,
-  "environment",
-);
-
 const keysOfFields = vmFieldEntries.map(([name, field]) => ({
   name,
   own:
     field.kind === "network"
       ? networkKeys
-      : [
-          keys.keyOfField(requestFieldName(name), field, secretFields.includes(name)),
-          ...(name === "environment" ? [envFileKey] : []),
-        ],
+      : field.kind === "programs"
+        ? [programsKey]
+        : [
+            keys.keyOfField(requestFieldName(name), field, secretFields.includes(name)),
+            ...(name === "environment" ? [keys.envFileKey] : []),
+          ],
 }));
 
 interface NetworkValues {

@@ -24,6 +24,7 @@ import type { VmField } from "#model/vm/vm-fields.ts";
 import { secretTargetRule } from "#model/secret/vm-secrets.ts";
 import { escapeReferences } from "#model/applied.ts";
 import { variablesKind, writeVariables } from "./file-variables.ts";
+import { ENV_FILE_SUMMARY } from "../vm/env-file.ts";
 
 /** A type of value in a file. */
 export interface FileValue {
@@ -174,7 +175,14 @@ const variablesValue: FileValue = {
   write: writeVariables,
 };
 
-type PlainField = Field | Exclude<VmField, { readonly kind: "network" }>;
+export const envFileKey = fileKey(
+  "env_file",
+  oneOrMore(anyText),
+  `${ENV_FILE_SUMMARY}: a path from this file's folder. \`environment\` and later files override it.`,
+  "environment",
+);
+
+type PlainField = Field | Exclude<VmField, { readonly kind: "network" | "programs" }>;
 
 function valueOf(field: PlainField): FileValue {
   switch (field.kind) {

@@ -19,6 +19,9 @@ import { type EnvFileContext, withEnvFiles } from "../vm/env-file.ts";
 import { fileKeys, type TableFormat, tableFormats, type TableValues } from "./file-format.ts";
 import type { FileKey } from "./file-keys.ts";
 import { writtenVariables } from "./file-variables.ts";
+import type { ProgramValues } from "./file-programs.ts";
+import { withPrograms } from "../vm/vm-draft.ts";
+import { forProgram } from "#model/program-names.ts";
 
 /** One `[[table]]`. */
 export interface Table {
@@ -123,10 +126,10 @@ export function parseFile(file: string, text: string, environment: Environment):
     if (problems.length > known) return [];
     try {
       const warn = (warning: string): void => void (warnings.includes(warning) || warnings.push(warning));
-      const values = withVariablesOfFiles(own, { directory: baseDirectory, environment, warn });
+      const values = withAllVariables(own, { directory: baseDirectory, environment, warn });
       const { name = "", project = defaultProject ?? "" } = values as Partial<Declaration>;
       const content = format.toContent(values, baseDirectory);
-      const variables = variablesOf(node, own);
+      const variables = [...variablesOf(node, own), ...variablesOfPrograms(node, own)];
       const declaration = create(DeclarationSchema, {
         name,
         project,
@@ -156,6 +159,19 @@ export function parseFile(file: string, text: string, environment: Environment):
     return [];
   });
   return { set, defaultProject, tables, problems, warnings };
+}
+
+function programsOf(values: TableValues): readonly (readonly [string, ProgramValues])[] {
+  return Object.entries((values["programs"] ?? {}) as Record<string, ProgramValues>);
+}
+
+/** Adds those of env files and of further programs. @throws BlixardError USAGE, INVALID_ARGUMENT */
+function withAllVariables(values: TableValues, context: EnvFileContext): TableValues {
+  const programs = programsOf(values).map(([name, program]) => ({
+    ...withVariablesOfFiles({ ...program, env_file: program.envFile }, context),
+    name,
+  }));
+  return withPrograms({ ...withVariablesOfFiles(values, context), programs: undefined }, programs);
 }
 
 /** Their variables do not count as literal, so plans and exports hide them. @throws BlixardError USAGE */
@@ -213,6 +229,18 @@ function variablesOf({ entries }: TomlTable, values: TableValues): readonly Vari
   return ((values["environment"] ?? []) as readonly string[]).map((variable, index) => {
     const text = texts[index] ?? "";
     return { name: keyOfPair(variable), text, isLiteral: text === escapeReferences(variable) };
+  });
+}
+
+function variablesOfPrograms({ entries }: TomlTable, values: TableValues): readonly Variable[] {
+  const tables = entries.get("programs")?.node;
+  return programsOf(values).flatMap(([program, own]) => {
+    const table = tables?.kind === "table" ? tables.entries.get(program)?.node : undefined;
+    return (table?.kind === "table" ? variablesOf(table, own) : []).map(({ name, text, isLiteral }) => ({
+      name: forProgram(program, name),
+      text: forProgram(program, text),
+      isLiteral,
+    }));
   });
 }
 

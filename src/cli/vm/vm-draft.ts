@@ -4,6 +4,8 @@ import { vmFieldEntries, type VmFieldName } from "#model/vm/vm-fields.ts";
 import { mergeVariables } from "#model/vm/vm-update.ts";
 import type { PublishedPort, VmNetwork } from "#model/vm/vm-network.ts";
 import { usageError } from "../usage-error.ts";
+import { forProgram } from "#model/program-names.ts";
+import { parseVmPrograms } from "#model/vm/vm-programs.ts";
 
 export interface NetworkDraft {
   readonly kind?: VmNetwork["kind"] | undefined;
@@ -22,6 +24,21 @@ export interface NetworkDraft {
 export type VmDraft = {
   readonly [Name in VmFieldName]?: (Name extends "network" ? NetworkDraft : VmSpec[Name]) | undefined;
 };
+
+/** Moves the variables and secrets of the programs into the lists of the VM. @throws BlixardError INVALID_ARGUMENT */
+export function withPrograms(draft: VmDraft, programs: readonly (VmDraft & { readonly name: string })[]): VmDraft {
+  if (programs.length === 0) return draft;
+  const variables = programs.flatMap(({ name, environment = [] }) => environment.map((text) => forProgram(name, text)));
+  const secrets = programs.flatMap(({ name, secrets: own = {} }) =>
+    Object.entries(own).map(([target, secret]) => [forProgram(name, target), secret] as const),
+  );
+  return {
+    ...draft,
+    programs: parseVmPrograms(programs, "spec.programs"),
+    environment: [...(draft.environment ?? []), ...variables],
+    secrets: { ...draft.secrets, ...Object.fromEntries(secrets) },
+  };
+}
 
 /**
  * Options override the file, and a template its image. Labels, variables and secrets are merged; disks and ports are

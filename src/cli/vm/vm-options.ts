@@ -12,6 +12,7 @@ import {
   flag,
   option,
   type OptionDefinition,
+  optionName,
   type Options,
   type OptionValues,
   repeated,
@@ -23,8 +24,10 @@ import { ENV_FILE_SUMMARY, withEnvFiles } from "./env-file.ts";
 import { describeWithoutDefault, fieldOption, nonEmpty, requireWithin } from "../field-options.ts";
 import { usageError } from "../usage-error.ts";
 import { labelOption, pairsOption, variableOf } from "../values.ts";
-import type { NetworkDraft, VmDraft } from "./vm-draft.ts";
+import { PROGRAM_SYNTAX, type ProgramWords, readProgram } from "./program-option.ts";
+import { type NetworkDraft, type VmDraft, withPrograms } from "./vm-draft.ts";
 import { excessOfPorts, parseDisk, parsePublishedPorts, readInputFile, readSshKeys } from "./vm-input.ts";
+import { programFieldNames } from "#model/vm/vm-programs.ts";
 
 const extras: Partial<Record<VmFieldName, Pick<OptionDefinition, "complete" | "mayBeEmpty">>> = {
   image: { complete: "image" },
@@ -120,7 +123,9 @@ export function vmDraftFromOptions(values: Readonly<Record<string, unknown>>, ow
   });
   const draft: VmDraft = Object.fromEntries(given);
   const environment = draft.environment?.flatMap((variable) => withOwnValue(variable, own));
-  return { ...draft, environment, network: networkDraftOf(values) };
+  const words = (values["program"] ?? []) as readonly ProgramWords[];
+  const programs = words.map((program) => ({ ...vmDraftFromOptions(program.values, own), name: program.name }));
+  return withPrograms({ ...draft, environment, network: networkDraftOf(values) }, programs);
 }
 
 /** Unlike `vmDraftFromOptions`, it also reads the files of variables. @throws BlixardError USAGE */
@@ -161,6 +166,8 @@ function optionOf(name: VmFieldName, field: Exclude<VmField, { kind: "network" }
       return repeated("FILE|KEY", help, readSshKeys, { complete: "file" });
     case "document":
       return option(placeholder ?? "FILE", help, readInputFile, { complete: "file" });
+    case "programs":
+      return programOption(help);
     case "disks":
       return repeated("SPEC", `${help} Write name=NAME,size=SIZE[,persistent][,path=PATH].`, diskOf);
     default:
@@ -168,6 +175,17 @@ function optionOf(name: VmFieldName, field: Exclude<VmField, { kind: "network" }
       if (name === "environment") return repeatedByKey(placeholder ?? "", help, variableOf, hints);
       return { ...fieldOption(field, help), ...extras[name] };
   }
+}
+
+function programOption(help: string): OptionDefinition {
+  const names = [...programFieldNames, "environment", "secrets"] as const;
+  const options = Object.fromEntries(
+    names.flatMap((name) => optionsOfField(name)).filter(([key]) => key !== "envFile"),
+  );
+  const listed = Object.keys(options).map((key) => `--${optionName(key)}`);
+  return repeated(PROGRAM_SYNTAX, `${help} Its options are ${listed.join(", ")}.`, (text) =>
+    readProgram(text, options),
+  );
 }
 
 function limitOf(field: LimitField, text: string): number {

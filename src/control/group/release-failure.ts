@@ -85,7 +85,8 @@ function findExit({ version, base, fresh }: ReleaseFacts): Reason | undefined {
   return undefined;
 }
 
-function describeExit({ cause, exitCode, signal }: VmExit): string {
+function describeExit({ cause, exitCode, signal, detail }: VmExit): string {
+  if (cause === "out_of_memory") return `${exitMeanings[cause].message} (${detail.split("\n", 1)[0]})`;
   const how = exitCode ? ` with exit code ${exitCode}` : signal ? ` by ${signal}` : "";
   return exitMeanings[cause].message + (cause === "program_failed" ? how : "");
 }

@@ -224,7 +224,13 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
   };
   const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);
   // The expected network is left out, because a repeated command reads the result of its first attempt.
-  const content = { spec, removedLabels, removedVolumes, removedSecrets: input.removedSecrets };
+  const content = {
+    spec,
+    removedLabels,
+    removedVolumes,
+    removedSecrets: input.removedSecrets,
+    removedPrograms: input.removedPrograms,
+  };
   return operate(options, "update", input, content, signal, (reference, operation, known, requestDigest) =>
     vms.updateSettings(reference, { operation, requestDigest, plan, placementOf, imageOf }, known),
   );

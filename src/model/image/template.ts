@@ -14,6 +14,7 @@ const decidedFields = [
   ...(["commandLine", "sshKeys", "userData", "guestAgent", "machine", "readyCommand", "watchdog"] as const),
   ...(["environment", "entrypoint", "command", "user", "shmSizeBytes", "guestTelemetry"] as const),
   ...containerFieldNames,
+  "programs",
 ] satisfies readonly VmFieldName[];
 
 /** A VM gets these from its template, unless it has its own. */
@@ -23,8 +24,20 @@ const inheritedFields = [...decidedFields, "renewCommand"] satisfies readonly Vm
 export const templateFields: readonly VmFieldName[] = [
   "image",
   "network",
-  ...inheritedFields.filter((name) => name !== "disks" && name !== "guestAgent"),
+  ...inheritedFields.filter((name) => !["disks", "guestAgent", "programs"].includes(name)),
 ];
+
+/** The disk of a template replaces that of its image, on which the root of a further program may lie. */
+export function refuseTemplateOfPrograms(vmName: string, { programs }: Pick<VmSpecValues, "programs">): void {
+  if (programs.length === 0) return;
+  throw new BlixardError(
+    "TEMPLATE_UNSUPPORTED",
+    `VM ${vmName} has several programs, and a template can have only one`,
+    {
+      hint: "Create such VMs from their images.",
+    },
+  );
+}
 
 /** The settings that all VMs of a template share. */
 export function sharedSettings(spec: VmSpecValues): readonly unknown[] {

@@ -33,7 +33,7 @@ export function hasLivenessCheck({ livePort, liveCommand }: LivenessSettings): b
   return livePort !== 0 || (liveCommand !== "" && liveCommand !== LOST_VALUE);
 }
 
-export function liveTimeoutOf({ liveTimeoutMs }: LivenessSettings): number {
+export function liveTimeoutOf({ liveTimeoutMs }: Pick<LivenessSettings, "liveTimeoutMs">): number {
   return liveTimeoutMs || 30_000;
 }
 

@@ -5,6 +5,7 @@ import { severityOfLine } from "./line-severity.ts";
 import { contentOf, type LogFrame, MAXIMUM_CONTENT_BYTES } from "./log-frames.ts";
 import { type LogEntry, type LogFilter, type LogRecord, logSeverities, NOTICE, type PresentVm } from "./log-query.ts";
 import { withoutControls } from "./terminal-filter.ts";
+import { MAIN_PROGRAM } from "../program-names.ts";
 
 const hexId = z.string().check(z.regex(/^[\da-f]{0,32}$/));
 const storedRecord = z.tuple([
@@ -24,6 +25,10 @@ const BOOT_STATUS = /^(?:\[ {2}OK {2}\] | {9}(?:Starting|Stopping|Mounting|Unmou
 const KERNEL_ERROR = /Kernel panic|[Oo]ut of memory|segfault|traps: |BUG: |I\/O error|-fs error/;
 const TRACE_ID = /trace[_.-]?id"?[=:] ?"?(?!0{32})([\da-f]{32})\b/i;
 
+/** A guest with several programs begins each line like this: see `images/demo/container`. Terminals do not show the mark. */
+const PROGRAM_MARK = "\u001C";
+const PROGRAM_PREFIX = new RegExp(`^${PROGRAM_MARK}([a-z0-9-]{1,32}) \\| `);
+
 /** A page must have room for a line. */
 const LONGEST_LINE_BYTES = 256 * 1024;
 
@@ -42,10 +47,16 @@ export function encodeRecord({ timeMs, severity, text, traceId, spanId, attribut
 export function entriesOfFrame(frame: LogFrame, vm: PresentVm): readonly LogEntry[] {
   const content = contentOf(frame).toString();
   if (frame.kind === "record") return entriesOfRecord(content, vm);
-  return withoutControls(content)
-    .split(/[\r\n]+/)
-    .filter((line) => line.trim() !== "")
-    .map((line) => entryOfLine(line, frame.timeMs, vm));
+  const entriesOf = (output: string): readonly LogEntry[] =>
+    withoutControls(output)
+      .split(/[\r\n]+/)
+      .filter((line) => line.trim() !== "")
+      .map((line) => entryOfLine(line, frame.timeMs, vm));
+  if (!content.includes(PROGRAM_MARK)) return entriesOf(content);
+  return content.split("\n").flatMap((line) => {
+    const [prefix = "", program] = PROGRAM_PREFIX.exec(line) ?? [];
+    return entriesOf(line.slice(prefix.length)).map((entry) => ({ ...entry, program }));
+  });
 }
 
 /** Returns both frames as one if the later one continues a line that was long or slow. An empty frame ends a line. */
@@ -91,9 +102,13 @@ function entriesOfRecord(content: string, { id, name, version }: PresentVm): rea
   return [{ timeMs, vmId: id, vmName: name, version, origin: "otlp", severity, text, traceId, spanId, attributes }];
 }
 
+function programOf({ origin, program, attributes }: LogEntry): string | undefined {
+  return origin === "output" ? (program ?? MAIN_PROGRAM) : attributes["service.name"];
+}
+
 /** The search is for plain text, because a user's regular expression could take any time. */
 export function matcherOf(filter: LogFilter): (entry: LogEntry) => boolean {
-  const { sinceMs, untilMs, search, severity, traceId, origins } = filter;
+  const { sinceMs, untilMs, search, severity, traceId, origins, program } = filter;
   const wanted = search.toLowerCase();
   const isFoundIn = (text: string): boolean => wanted === "" || text.toLowerCase().includes(wanted);
   const rankOf = (word: string): number => logSeverities.findIndex((each) => each === word);
@@ -102,6 +117,7 @@ export function matcherOf(filter: LogFilter): (entry: LogEntry) => boolean {
     entry.timeMs >= sinceMs &&
     (untilMs === 0 || entry.timeMs <= untilMs) &&
     (origins.length > 0 ? origins.includes(entry.origin) : entry.origin !== "kernel" || entry.severity !== "") &&
+    (program === undefined || program === programOf(entry)) &&
     rankOf(entry.severity || "info") >= leastRank &&
     (traceId === "" || entry.traceId === traceId || entry.text.includes(traceId)) &&
     (isFoundIn(entry.text) || Object.entries(entry.attributes).some((pair) => isFoundIn(pair.join("="))));

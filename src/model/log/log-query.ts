@@ -36,6 +36,8 @@ export interface LogEntry extends LogRecord {
   readonly vmName: string;
   readonly version: number;
   readonly origin: string;
+  /** Only output of a VM with several programs has it. */
+  readonly program?: string | undefined;
 }
 
 /** `LogFilter` of the API explains the fields. */
@@ -49,6 +51,7 @@ export interface LogFilter {
   readonly severity: string;
   readonly traceId: string;
   readonly origins: readonly string[];
+  readonly program?: string | undefined;
 }
 
 export interface LogQuery {

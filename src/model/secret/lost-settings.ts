@@ -24,26 +24,31 @@ export const placeholders = {
 } as const;
 
 type EncryptedSettings = Readonly<Record<keyof typeof placeholders, string | readonly string[]>>;
+type SettingsWithPrograms = EncryptedSettings & {
+  readonly programs?: readonly (Partial<EncryptedSettings> & { readonly name: string })[];
+};
 const names = Object.keys(placeholders) as readonly (keyof EncryptedSettings)[];
 const MAXIMUM_NAMED = 10;
 
-export function isLost(spec: EncryptedSettings, name: keyof EncryptedSettings): boolean {
-  return [spec[name]].flat().some((value) => value === placeholders[name](value));
+export function isLost(spec: Partial<EncryptedSettings>, name: keyof EncryptedSettings): boolean {
+  return [spec[name] ?? []].flat().some((value) => value === placeholders[name](value));
 }
 
 /** Names them for people: `the variable DB_URL`, `the user data`. */
-export function lostSettingsOf(spec: EncryptedSettings): readonly string[] {
+export function lostSettingsOf(spec: SettingsWithPrograms): readonly string[] {
   const variables = [spec.environment].flat().filter((variable) => variable === placeholders.environment(variable));
   const others = names.filter((name) => name !== "environment" && isLost(spec, name));
+  const programs = (spec.programs ?? []).filter((program) => names.some((name) => isLost(program, name)));
   return [
     ...variables.map((variable) => `the variable ${variable.slice(0, variable.indexOf("="))}`),
     ...others.map((name) => `the ${name.replace(/[A-Z]/, (letter) => ` ${letter.toLowerCase()}`)}`),
+    ...programs.map(({ name }) => `the commands of program ${name}`),
   ];
 }
 
 /** @throws BlixardError SECRET_UNAVAILABLE */
 export function refuseLostSettings(
-  spec: EncryptedSettings,
+  spec: SettingsWithPrograms,
   vmName: string,
   owner: { readonly kind: string; readonly name: string } | undefined,
 ): void {

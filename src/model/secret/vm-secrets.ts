@@ -1,6 +1,7 @@
 /** Which secrets a VM gets, and where. Its settings have only their names and the numbers of their values. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { describe, invalid, keyOfPair, parseObjectName } from "../names.ts";
+import { splitTarget } from "../program-names.ts";
 
 /** The name of a secret for each target. A target is the name of a variable, or the absolute path of a file. */
 export type VmSecrets = Readonly<Record<string, string>>;
@@ -28,14 +29,14 @@ export const MAXIMUM_VM_SECRET_BYTES = 512 * 1024;
 
 export const secretTargetRule = {
   // Messages cannot have the key `__proto__`.
-  pattern: /^(?=.{1,255}$)(?:(?!__proto__$)[A-Za-z_]\w*|(?:\/(?!\.\.?(?:\/|$))[\w.@+-]+)+)$/,
+  pattern: /^(?=.{1,255}$)(?:[a-z][a-z0-9-]*:)?(?:(?!__proto__$)[A-Za-z_]\w*|(?:\/(?!\.\.?(?:\/|$))[\w.@+-]+)+)$/,
   text: "the name of a variable, such as DB_PASSWORD, or the absolute path of a file, such as /run/secrets/key",
 };
 
 const RESERVED_PATH = /^\/(?:(?:proc|sys|\.blixard|run\/blixard[^/]*|run\/agent)(?:\/|$)|dev(?!\/shm\/)(?:\/|$))/;
 
 export function isFileTarget(target: string): boolean {
-  return target.startsWith("/");
+  return splitTarget(target).target.startsWith("/");
 }
 
 const REFERENCE_START = "${secret:";
@@ -152,7 +153,7 @@ function checkTarget(target: string, all: readonly string[], field: string): voi
   if (!secretTargetRule.pattern.test(target)) {
     throw invalid(field, `${describe(target)} is neither a variable nor a file`, `Use ${secretTargetRule.text}.`);
   }
-  if (RESERVED_PATH.test(target)) {
+  if (RESERVED_PATH.test(splitTarget(target).target)) {
     throw invalid(field, `${target} belongs to the guest's system`, "Use another path, such as /run/secrets/key.");
   }
   if (all.some((other) => other.startsWith(`${target}/`))) {

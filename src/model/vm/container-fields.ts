@@ -1,4 +1,4 @@
-/** The part of the table in `vm-fields.ts` that images of Blixard 0.1 do not know: how the program of a container runs. */
+/** The parts of the table in `vm-fields.ts` that say how a program runs. `vm-programs.ts` uses them too. */
 import { describe, invalid } from "../names.ts";
 import {
   type OptionParser,
@@ -9,7 +9,97 @@ import {
   parseUlimit,
 } from "./container-options.ts";
 import { signalNumberOf } from "./signals.ts";
-import { type FieldWords, switchField, textField, type WordsField, wordsField } from "./vm-field-kinds.ts";
+import {
+  choiceField,
+  durationField,
+  type FieldWords,
+  sizeField,
+  switchField,
+  textField,
+  type WordsField,
+  wordsField,
+} from "./vm-field-kinds.ts";
+
+const MEBIBYTE = 1024 ** 2;
+const TEBIBYTE = 1024 ** 4;
+
+export const shellCommand = {
+  placeholder: "COMMAND",
+  maximumLength: 1024,
+  isScript: true,
+  expectation: "text without control characters, except line feeds and tabs",
+} as const;
+
+export const startFields = {
+  entrypoint: wordsField({
+    title: "Entrypoint",
+    change: "next-start",
+    summary: 'Program for a container image, in place of its entrypoint and its command. "" only removes these',
+    placeholder: "PROGRAM",
+    pattern: /^[^\0]*$/,
+    expectation: "text without zero bytes",
+  }),
+  command: wordsField({
+    title: "Command",
+    change: "next-start",
+    summary: "Command for a container image, in place of its own. It follows the image's entrypoint, if there is one",
+    pattern: /^[^\0]*$/,
+    expectation: "text without zero bytes",
+  }),
+  user: textField({
+    title: "User",
+    change: "next-start",
+    summary: "User that runs the program of a container image: a name or a number, and maybe a group",
+    otherwise: "the image's user",
+    short: "u",
+    placeholder: "USER[:GROUP]",
+    maximumLength: 65,
+    pattern: /^[A-Za-z0-9_][A-Za-z0-9_.-]*(?::[A-Za-z0-9_][A-Za-z0-9_.-]*)?$/,
+    expectation: "USER or USER:GROUP",
+  }),
+  shmSizeBytes: sizeField({
+    title: "Shared memory",
+    change: "next-start",
+    summary: "Size of /dev/shm in a container image. Its files use the VM's memory",
+    otherwise: "half of the guest's memory",
+    minimum: MEBIBYTE,
+    maximum: 4 * TEBIBYTE,
+    multipleOf: MEBIBYTE,
+    isMemory: true,
+    default: 0,
+  }),
+  restartPolicy: choiceField({
+    title: "Restart",
+    change: "next-start",
+    summary: "When to restart the guest after it has ended",
+    option: "restart",
+    fileKey: "restart",
+    placeholder: "POLICY",
+    choices: ["never", "on-failure", "always"],
+    default: "on-failure",
+  }),
+  readyCommand: textField({
+    title: "Ready command",
+    change: "next-start",
+    summary: "Shell command of the guest that must succeed before the VM is running. Blixard's guest agent runs it",
+    otherwise: "the guest reports that it is ready",
+    ...shellCommand,
+  }),
+  liveCommand: textField({
+    title: "Live command",
+    change: "next-start",
+    summary: "Shell command of the guest that must succeed as its liveness check, instead of a port",
+    ...shellCommand,
+  }),
+  liveTimeoutMs: durationField({
+    title: "Live timeout",
+    change: "next-start",
+    summary: "Time for which the liveness check may fail. Until it has passed once, the boot timeout applies",
+    otherwise: "30s",
+    minimum: 3000,
+    maximum: 3_600_000,
+  }),
+} as const;
 
 function optionsField<const Words extends FieldWords>(
   words: Words,
@@ -37,6 +127,7 @@ const stopSignal = textField({
   expectation: "a signal such as SIGQUIT",
 });
 
+/** Images that Blixard 0.1 has imported do not know these. */
 export const containerFields = {
   init: switchField({
     title: "Init",

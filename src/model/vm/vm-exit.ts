@@ -1,5 +1,6 @@
 /** Meaning of each cause of a guest's exit, as a table. Pure. */
 import type { ErrorCode } from "#base/errors.ts";
+import { formatSize } from "#base/quantity.ts";
 
 export const vmExitCauses = [
   "shutdown",
@@ -149,10 +150,17 @@ export function isFaultOfGuest({ cause, requested }: VmExit): boolean {
   return requested !== true && !blamelessCauses.has(cause);
 }
 
+/** Returns a sentence without its final period. */
+export function adviceOnMemory(memoryBytes: number): string {
+  const size = formatSize(2 * memoryBytes);
+  return `To give it more, write memory = "${size}" in its file, or update it with --memory ${size}`;
+}
+
 /** Number of characters that a message quotes from the last output of a guest or its hypervisor. */
 const MAXIMUM_QUOTE_LENGTH = 500;
 const CAUSES_WITH_DETAILS = new Set([
   "program_failed",
+  "out_of_memory",
   "panic",
   "boot_panic",
   "no_bootable_device",

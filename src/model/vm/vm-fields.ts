@@ -3,7 +3,7 @@
  * `vm get`, messages and the reference are derived from this table. CONTRIBUTING.md has a checklist for new fields.
  */
 import { parseSshKeys, parseUserData } from "./cloud-init.ts";
-import { containerFields } from "./container-fields.ts";
+import { containerFields, shellCommand, startFields } from "./container-fields.ts";
 import { parseImageName, parseLabels } from "../names.ts";
 import { diskSizeLimits, parseVmDisks, parseVmVolumes } from "./vm-disk.ts";
 import {
@@ -20,17 +20,11 @@ import {
   wordsField,
 } from "./vm-field-kinds.ts";
 import { parseVmNetwork } from "./vm-network.ts";
+import { parseVmPrograms } from "./vm-programs.ts";
 import { parseVmSecrets } from "../secret/vm-secrets.ts";
 
 const MEBIBYTE = 1024 ** 2;
 const TEBIBYTE = 1024 ** 4;
-
-const shellCommand = {
-  placeholder: "COMMAND",
-  maximumLength: 1024,
-  isScript: true,
-  expectation: "text without control characters, except line feeds and tabs",
-} as const;
 
 export const vmFields = {
   image: {
@@ -163,44 +157,20 @@ export const vmFields = {
     option: "secret",
     parse: parseVmSecrets,
   },
-  entrypoint: wordsField({
-    title: "Entrypoint",
-    change: "next-start",
-    summary: 'Program for a container image, in place of its entrypoint and its command. "" only removes these',
-    placeholder: "PROGRAM",
-    pattern: /^[^\0]*$/,
-    expectation: "text without zero bytes",
-  }),
-  command: wordsField({
-    title: "Command",
-    change: "next-start",
-    summary: "Command for a container image, in place of its own. It follows the image's entrypoint, if there is one",
-    pattern: /^[^\0]*$/,
-    expectation: "text without zero bytes",
-  }),
-  user: textField({
-    title: "User",
-    change: "next-start",
-    summary: "User that runs the program of a container image: a name or a number, and maybe a group",
-    otherwise: "the image's user",
-    short: "u",
-    placeholder: "USER[:GROUP]",
-    maximumLength: 65,
-    pattern: /^[A-Za-z0-9_][A-Za-z0-9_.-]*(?::[A-Za-z0-9_][A-Za-z0-9_.-]*)?$/,
-    expectation: "USER or USER:GROUP",
-  }),
-  shmSizeBytes: sizeField({
-    title: "Shared memory",
-    change: "next-start",
-    summary: "Size of /dev/shm in a container image. Its files use the VM's memory",
-    otherwise: "half of the guest's memory",
-    minimum: MEBIBYTE,
-    maximum: 4 * TEBIBYTE,
-    multipleOf: MEBIBYTE,
-    isMemory: true,
-    default: 0,
-  }),
+  entrypoint: startFields.entrypoint,
+  command: startFields.command,
+  user: startFields.user,
+  shmSizeBytes: startFields.shmSizeBytes,
   ...containerFields,
+  programs: {
+    kind: "programs",
+    title: "Programs",
+    change: "next-start",
+    summary:
+      "Further program that runs beside that of a container image, in a root of its own and with the VM's volumes",
+    option: "program",
+    parse: parseVmPrograms,
+  },
   network: {
     kind: "network",
     title: "Network",
@@ -278,16 +248,7 @@ export const vmFields = {
     short: "l",
     parse: parseLabels,
   },
-  restartPolicy: choiceField({
-    title: "Restart",
-    change: "next-start",
-    summary: "When to restart the guest after it has ended",
-    option: "restart",
-    fileKey: "restart",
-    placeholder: "POLICY",
-    choices: ["never", "on-failure", "always"],
-    default: "on-failure",
-  }),
+  restartPolicy: startFields.restartPolicy,
   onNodeLoss: choiceField({
     title: "On node loss",
     change: "next-start",
@@ -365,13 +326,7 @@ export const vmFields = {
     maximum: 65_535,
     default: 0,
   }),
-  readyCommand: textField({
-    title: "Ready command",
-    change: "next-start",
-    summary: "Shell command of the guest that must succeed before the VM is running. Blixard's guest agent runs it",
-    otherwise: "the guest reports that it is ready",
-    ...shellCommand,
-  }),
+  readyCommand: startFields.readyCommand,
   livePort: integerField({
     title: "Live port",
     change: "next-start",
@@ -393,20 +348,8 @@ export const vmFields = {
     pattern: /^\/[!-~]*$/,
     expectation: "a path such as /health",
   }),
-  liveCommand: textField({
-    title: "Live command",
-    change: "next-start",
-    summary: "Shell command of the guest that must succeed as its liveness check, instead of a port",
-    ...shellCommand,
-  }),
-  liveTimeoutMs: durationField({
-    title: "Live timeout",
-    change: "next-start",
-    summary: "Time for which the liveness check may fail. Until it has passed once, the boot timeout applies",
-    otherwise: "30s",
-    minimum: 3000,
-    maximum: 3_600_000,
-  }),
+  liveCommand: startFields.liveCommand,
+  liveTimeoutMs: startFields.liveTimeoutMs,
   renewCommand: textField({
     title: "Renew command",
     change: "next-start",

@@ -8,14 +8,16 @@
  */
 import { formatSize } from "#base/quantity.ts";
 import { checkLivenessSettings } from "../liveness/liveness.ts";
-import { describe, invalid } from "../names.ts";
+import { describe, invalid, keyOfPair } from "../names.ts";
 import { containerFieldNames } from "./container-fields.ts";
 import { parseSecretMode } from "./container-options.ts";
 import type { VmSpec } from "./vm.ts";
 import { MAXIMUM_DISKS, type VmDiskInput, splitVolume } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
 import { publishedPortOf, type VmNetworkInput } from "./vm-network.ts";
-import { hasSecrets } from "../secret/vm-secrets.ts";
+import { splitProgram } from "../program-names.ts";
+import { checkProgramMounts } from "./vm-programs.ts";
+import { checkSecretReferences, hasSecrets, namesSecret } from "../secret/vm-secrets.ts";
 
 /** One command creates at most this many equal VMs with numbered names. */
 export const MAXIMUM_COUNT = 1000;
@@ -23,6 +25,7 @@ export const MAXIMUM_COUNT = 1000;
 interface PartInputs {
   readonly network: VmNetworkInput;
   readonly disks: readonly VmDiskInput[];
+  readonly programs: readonly object[];
 }
 
 export type VmSpecInput = {
@@ -117,9 +120,7 @@ export function completeVmSpec(values: VmSpecValues, context: SpecContext, field
     );
   }
   checkDisksAndVolumes(values, context, field);
-  if (values.entrypoint.length > 0 && programOf(values).length === 0) {
-    throw invalid(`${field}.entrypoint`, "it is empty, and there is no command", "Give the command after `--`.");
-  }
+  checkPrograms(values, field);
   const spec = decideVmSpec({ ...values, guestAgent: guestAgentOf(values) }, context);
   if (spec.diskCopies > 1) requireCopyableDisks(values, spec, context, field);
   const kept = keptDisk(spec, context);
@@ -129,6 +130,22 @@ export function completeVmSpec(values: VmSpecValues, context: SpecContext, field
     `restarting elsewhere would lose the content of disk "${kept}"`,
     `Use "hold"${kept === ROOT ? ", choose an ephemeral root disk," : ""} or set accept_disk_loss to say that the loss is accepted.`,
   );
+}
+
+function checkPrograms(values: VmSpecValues, field: string): void {
+  const { programs, disks, volumes } = values;
+  for (const [index, program] of [values, ...programs].entries()) {
+    if (program.entrypoint.length === 0 || programOf(program).length > 0) continue;
+    const path = index === 0 ? field : `${field}.programs[${index - 1}]`;
+    throw invalid(`${path}.entrypoint`, "it is empty, and there is no command", "Give the command after `--`.");
+  }
+  for (const program of programs) checkSecretReferences(program);
+  checkProgramMounts(programs, [...disks, ...volumes.map(splitVolume)], field);
+  const targets = [...Object.keys(values.secrets), ...values.environment.filter(namesSecret).map(keyOfPair)];
+  const stray = targets.find((text) => splitProgram(values, text).item.includes(":"));
+  if (stray === undefined) return;
+  const hint = "Add the program, or leave out its name and the colon.";
+  throw invalid(`${field}.secrets`, `${describe(stray)} is for a program that the VM does not have`, hint);
 }
 
 function checkDisksAndVolumes(values: VmSpecValues, { isContainerImage }: SpecContext, field: string): void {
@@ -217,10 +234,12 @@ export function refuseHoldWithCopies({ onNodeLoss }: VmSpecInput, diskCopies: nu
   );
 }
 
+const newerFieldNames = [...containerFieldNames, "programs"] as const;
+
 function refuseContainerSettings(values: VmSpecValues, field: string): void {
-  const given = (
-    ["environment", "entrypoint", "command", "user", "shmSizeBytes", ...containerFieldNames] as const
-  ).find((name) => !isAbsent(values, name));
+  const given = (["environment", "entrypoint", "command", "user", "shmSizeBytes", ...newerFieldNames] as const).find(
+    (name) => !isAbsent(values, name),
+  );
   if (given === undefined) return;
   throw invalid(
     `${field}.${given}`,
@@ -231,7 +250,7 @@ function refuseContainerSettings(values: VmSpecValues, field: string): void {
 
 /** An image keeps the first process of the Blixard that imported it, and that would ignore these settings. */
 function refuseNewerSettings(values: VmSpecValues, field: string): void {
-  const given = containerFieldNames.find((name) => !isAbsent(values, name));
+  const given = newerFieldNames.find((name) => !isAbsent(values, name));
   if (given === undefined) return;
   throw invalid(
     `${field}.${given}`,
@@ -243,7 +262,9 @@ function refuseNewerSettings(values: VmSpecValues, field: string): void {
 /** A template has the modes, but not yet the secrets. */
 function checkSecretModes(values: VmSpecValues, field: string): void {
   const paths = hasSecrets(values) ? values.secretModes.flatMap((text) => parseSecretMode(text).path ?? []) : [];
-  const unknown = paths.find((path) => !Object.hasOwn(values.secrets, path));
+  const unknown = paths.find(
+    (path) => !Object.keys(values.secrets).some((text) => splitProgram(values, text).item === path),
+  );
   if (unknown === undefined) return;
   throw invalid(`${field}.secretModes`, `no secret is mounted at ${unknown}`, "Use a path that `secrets` has.");
 }

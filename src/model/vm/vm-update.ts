@@ -15,6 +15,7 @@ import {
   type VmSpecInput,
 } from "./vm-spec.ts";
 import { checkSecretReferences, type VmSecrets } from "../secret/vm-secrets.ts";
+import { parseVmPrograms, type VmProgram, withoutItemsOfRemoved } from "./vm-programs.ts";
 
 export interface VmChanges {
   /** Absent fields stay as they are. Labels, variables, secrets, disks and volumes are added to those of the VM. */
@@ -25,6 +26,8 @@ export interface VmChanges {
   readonly removedVolumes?: readonly string[] | undefined;
   /** These are the variables and files of the secrets. */
   readonly removedSecrets?: readonly string[] | undefined;
+  /** These are the names of the programs. */
+  readonly removedPrograms?: readonly string[] | undefined;
   /** The network that the caller has read, and from which it made the new one. */
   readonly expectedNetwork?: VmNetworkInput | undefined;
 }
@@ -86,10 +89,11 @@ function changedFields({
   removedLabels,
   removedVolumes = [],
   removedSecrets = [],
+  removedPrograms = [],
 }: VmChanges): ReadonlySet<VmFieldName> {
   const given = vmFieldEntries.flatMap(([name]) => (isAbsent(spec, name) ? [] : name));
   refuseFixedFields(given);
-  if (given.length + removedLabels.length + removedVolumes.length + removedSecrets.length === 0) {
+  if ([given, removedLabels, removedVolumes, removedSecrets, removedPrograms].flat().length === 0) {
     throw invalid("spec", "there is nothing to change", "Give at least one setting.");
   }
   return new Set(removedLabels.length === 0 ? given : [...given, "labels"]);
@@ -129,12 +133,13 @@ export function applyVmChanges({ spec: current, isNodeLossDefault }: VmSettings,
       (variable) => !Object.hasOwn(spec.secrets ?? {}, keyOfPair(variable)),
     ),
     secrets: mergeSecrets(current.secrets, changes),
+    programs: mergePrograms(current.programs, changes),
     disks: mergeDisks(current.disks, spec.disks),
     volumes: mergeVolumes(current.volumes, changes),
   });
   refuseRestartWithVolumes(values);
   checkSecretReferences({ ...spec, environment: values.environment });
-  return values;
+  return withoutItemsOfRemoved(current, values);
 }
 
 function mergeSecrets(before: VmSecrets, { spec, removedSecrets = [] }: VmChanges): VmSecrets {
@@ -144,6 +149,16 @@ function mergeSecrets(before: VmSecrets, { spec, removedSecrets = [] }: VmChange
     if (!kept.delete(target)) throw invalid("removedSecrets", `the VM gets no secret as ${describe(target)}`, hint);
   }
   return { ...Object.fromEntries(kept), ...spec.secrets };
+}
+
+function mergePrograms(before: readonly VmProgram[], { spec, removedPrograms = [] }: VmChanges): readonly VmProgram[] {
+  const merged = new Map(before.map((program) => [program.name, program]));
+  for (const name of new Set(removedPrograms)) {
+    const hint = `It has ${before.map((program) => program.name).join(", ") || "none"}.`;
+    if (!merged.delete(name)) throw invalid("removedPrograms", `the VM has no further program ${describe(name)}`, hint);
+  }
+  for (const program of parseVmPrograms(spec.programs, "spec.programs")) merged.set(program.name, program);
+  return [...merged.values()];
 }
 
 function mergeVolumes(before: readonly string[], { spec, removedVolumes = [] }: VmChanges): readonly string[] {

@@ -133,7 +133,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
   function recoverEnd(report: GuestReport, exit: GuestExit): RecoveredMachine {
     const { vmId, instanceId } = report;
     ended.add(report, noteOf(report));
-    return { kind: "exited", vmId, instanceId, exit: planVmExit(exit, noteOf(report).readyPort) };
+    return { kind: "exited", vmId, instanceId, exit: planVmExit(exit, noteOf(report)) };
   }
 
   return {

@@ -6,7 +6,7 @@
 import { type DescField, type DescMessage, getOption } from "@bufbuild/protobuf";
 import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { secret } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import { VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { VmProgramSchema, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import * as records from "#gen/store/blixard/store/v1/records_pb.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { placeholders } from "#model/secret/lost-settings.ts";
@@ -54,7 +54,10 @@ function rulesOf(schema: DescMessage): Rules {
 
 function ruleOf(field: DescField): Rule | undefined {
   if (getOption(field, secret)) return () => undefined;
-  if (field.parent === VmSpecSchema && Object.hasOwn(placeholders, field.localName)) {
+  if (
+    (field.parent === VmSpecSchema || field.parent === VmProgramSchema) &&
+    Object.hasOwn(placeholders, field.localName)
+  ) {
     const placeholderOf = placeholders[field.localName as keyof typeof placeholders];
     return (value) => (value.length === 0 ? value : Buffer.from(placeholderOf(Buffer.from(value).toString())));
   }

@@ -17,8 +17,9 @@ export function isError({ severity }: LogEntry): boolean {
 }
 
 /** A line of output names its severity itself. */
-export function entryText({ origin, severity, text }: LogEntry): string {
+export function entryText({ origin, severity, text, program }: LogEntry): string {
   if (origin === NOTICE) return `… ${text} …`;
+  if (program !== undefined) return `${program} | ${text}`;
   return origin === "otlp" && severity !== "" ? `${severity.toUpperCase()} ${text}` : text;
 }
 

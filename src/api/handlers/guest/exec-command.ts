@@ -29,6 +29,7 @@ import type { GuestCommand, GuestProcess } from "#runtime/guest-channel.ts";
 import { CALL_ENDED } from "../../call/call.ts";
 import { statusNameOf, toConnectError } from "../../call/errors.ts";
 import { limitData, outOfOrder, readStart } from "../streamed-requests.ts";
+import { parseProgramName } from "#model/program-names.ts";
 
 /** Hosts and guests run Linux, so their numbers are the same. */
 const signalNumbers: ReadonlyMap<string, number> = new Map(Object.entries(constants.signals));
@@ -84,6 +85,7 @@ function parseCommand({ command = create(CommandSchema), terminal }: ExecStart):
     environment: { ...(terminal && { TERM: "xterm-256color" }), ...command.environment },
     user: parseGuestUser(command.user, "command.user"),
     directory: command.directory === "" ? undefined : parseGuestPath(command.directory, "command.directory"),
+    program: parseProgramName(command.program, "command.program"),
     terminal: terminal && parseTerminalSize(terminal, "terminal"),
   };
 }

@@ -25,6 +25,7 @@ import { invalid } from "#model/names.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { required } from "#wire/field-rules.ts";
 import { mapModel } from "#wire/mapping.ts";
+import { parseProgramName } from "#model/program-names.ts";
 
 const filterMapping = mapModel<LogFilter>().to(LogFilterSchema);
 const cursorMapping = mapModel<LogCursor>().to(LogCursorSchema);
@@ -54,7 +55,8 @@ export function parseFilter(request: ReadLogsRequest): LogFilter {
   }
   const severity = parseChoice(words.severity || undefined, logSeverities, "filter.severity") ?? "";
   const origins = [...new Set(words.origins)].flatMap((word) => parseChoice(word, logOrigins, "filter.origins") ?? []);
-  return { sinceMs, untilMs, search, version, severity, origins, traceId: words.traceId.toLowerCase() };
+  const program = parseProgramName(words.program, "filter.program");
+  return { sinceMs, untilMs, search, version, severity, origins, program, traceId: words.traceId.toLowerCase() };
 }
 
 /** A cursor grants nothing: its offsets apply only to the logs that the request selects. @throws BlixardError INVALID_ARGUMENT */

@@ -27,6 +27,7 @@ export const vmExec = defineCommand({
     workdir: textOption("DIRECTORY", "Working directory (default: that of a container image, or the user's home).", {
       short: "w",
     }),
+    program: textOption("NAME", "Program of a VM with several, in whose root the command runs (default: main)."),
     timeout: option("DURATION", "Kill the command after this time (default: no limit).", durationMs),
     ...agentOrSshOptions,
   },
@@ -35,7 +36,7 @@ export const vmExec = defineCommand({
     "Pass standard input to a command": "blixard vm exec web -- tee notes.txt <notes.txt",
     "Open a shell as root": "blixard vm exec web -t -u root -- sh",
   },
-  run: async (context, { vm, command }, { tty, env, workdir, timeout, ssh, ...options }) => {
+  run: async (context, { vm, command }, { tty, env, workdir, program, timeout, ssh, ...options }) => {
     if (command.length === 0) usageError("there is no command to run", "Write it after `--`.");
     if (!ssh && options.identity === undefined) {
       const wanted = {
@@ -43,6 +44,7 @@ export const vmExec = defineCommand({
         environment: env,
         user: options.user ?? "",
         directory: workdir ?? "",
+        program: program ?? "",
         ...(timeout ? { timeout: durationFromMs(timeout) } : {}),
       };
       const outcome = await execInGuest(context, vm, wanted, tty);
@@ -52,6 +54,8 @@ export const vmExec = defineCommand({
         return reportFailure(outcome.error, "table", context.io, exitCode);
       }
     }
+    if (program !== undefined)
+      usageError("only Blixard's guest agent can choose a program", "Leave out --ssh and --identity.");
     const pairs = Object.entries(env).map(([name, value]) => `${name}=${value}`);
     const variables = pairs.length === 0 ? [] : ["env", ...pairs];
     const line = [...(workdir === undefined ? [] : [["cd", "--", workdir]]), [...variables, ...command]]

@@ -35,7 +35,7 @@ import {
 } from "./port-connection.ts";
 
 /** This many streams of each kind may be open. The guest has room for their sum. */
-export const streamLimits = { process: 128, connection: 64, request: 16 } as const;
+export const streamLimits = { process: 128, connection: 64, request: 16, notice: 1 } as const;
 
 export interface StreamRequest {
   readonly kind: keyof typeof streamLimits;
@@ -195,7 +195,7 @@ class Session implements AgentSession {
   readonly #ended = new AbortController();
   readonly signal = this.#ended.signal;
   readonly #streams = new Map<number, AgentStream>();
-  readonly #counts = { process: 0, connection: 0, request: 0 };
+  readonly #counts = { process: 0, connection: 0, request: 0, notice: 0 };
   #lastId = 0;
   #wasHeard = false;
   #isWatched = false;

@@ -42,6 +42,11 @@ export function refusal([number = "", step = ""]: readonly string[], subjects: S
       hint: `Use a number, or a name in the guest's ${step === "user" ? "/etc/passwd" : "/etc/group"}.`,
     });
   }
+  if (isMissing && step === "program") {
+    return new BlixardError("GUEST_REQUEST_FAILED", `the guest has no program named ${subject}`, {
+      hint: "`blixard vm get NAME` lists its programs. One that was added later runs after the next restart.",
+    });
+  }
   if (isMissing && step === "link") {
     return new BlixardError("GUEST_REQUEST_FAILED", `${subjects["file"]}: it is a link to a file that does not exist`, {
       hint: "Write to the link's target, or remove the link.",

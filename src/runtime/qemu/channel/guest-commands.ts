@@ -5,6 +5,7 @@ import type { GuestCommand, GuestProcess, GuestProcessExit, TerminalSize } from 
 import type { StreamRequest } from "./agent-port.ts";
 import type { AgentStream } from "./agent-stream.ts";
 import { interrupted } from "./channel-errors.ts";
+import { MAIN_PROGRAM } from "#model/program-names.ts";
 
 /** Opens a stream as soon as there is a session. The signal closes it. */
 export type OpenStream = (request: StreamRequest, signal: AbortSignal) => Promise<AgentStream>;
@@ -12,15 +13,19 @@ export type OpenStream = (request: StreamRequest, signal: AbortSignal) => Promis
 const LAST_SIGNAL = 64;
 
 export async function runCommand(open: OpenStream, command: GuestCommand, signal: AbortSignal): Promise<GuestProcess> {
-  const { argv, user = "", directory = "", environment = {}, terminal, isOutsideContainer = false } = command;
+  const { argv, user = "", directory = "", environment = {}, terminal, isOutsideContainer = false, program } = command;
   const variables = Object.entries(environment).map(([name, value]) => {
     if (name !== "" && !name.includes("=")) return `${name}=${value}`;
     throw new BlixardError("INVALID_ARGUMENT", `"${name}" is not a valid name of a variable`);
   });
   const { columns, rows } = terminal === undefined ? { columns: 0, rows: 0 } : limitSize(terminal);
   const settings = [user, directory, isOutsideContainer ? "outside" : "", columns, rows, variables.length].map(String);
-  const subjects = { directory, ...(user === "" ? {} : { user, group: user }) };
-  const stream = await open({ kind: "process", words: ["run", ...settings, ...variables, ...argv], subjects }, signal);
+  const subjects = { directory, ...(user === "" ? {} : { user, group: user }), ...(program && { program }) };
+  const request = program === undefined || program === MAIN_PROGRAM ? ["run"] : ["program", program, "run"];
+  const stream = await open(
+    { kind: "process", words: [...request, ...settings, ...variables, ...argv], subjects },
+    signal,
+  );
   await stream.started;
   const exit = stream.result.then(parseWaitStatus);
   exit.catch(() => {});

@@ -3,6 +3,7 @@ import { quoteForShell } from "#base/shell-words.ts";
 import { isFileTarget, namesSecret, type SecretValues } from "#model/secret/vm-secrets.ts";
 import type { AgentSession } from "./agent-port.ts";
 import { requireSuccess } from "./guest-commands.ts";
+import { splitTarget } from "#model/program-names.ts";
 
 /** Repeating it has no further effect. @throws BlixardError GUEST_REQUEST_FAILED, and the errors of the stream */
 export async function sendSecrets(session: AgentSession, secrets: SecretValues): Promise<void> {
@@ -14,14 +15,19 @@ export async function sendSecrets(session: AgentSession, secrets: SecretValues):
 /** With the braces, a shell runs nothing of a script that was cut off. */
 function secretsScript(secrets: SecretValues): string {
   const targets = Object.entries(secrets).filter(([target]) => !namesSecret(target));
-  const calls = targets.map(([target, value]) => {
-    const bytes = Buffer.from(value).toString("latin1");
-    if (isFileTarget(target)) return `add_secret_file ${quoteForShell(target)} ${printfFormat(bytes)}`;
-    // Shells and systemd read double quotes alike.
-    const assignment = `${target}="${bytes.replaceAll(/["$\\`]/g, "\\$&")}"\n`;
-    return `add_secret_variable ${printfFormat(`${target}=${bytes}\0`)} ${printfFormat(assignment)}`;
+  const calls = targets.map(([text, value]) => {
+    const { program, target } = splitTarget(text);
+    return `${program === undefined ? "" : `in_program ${quoteForShell(program)} `}${callOf(target, value)}`;
   });
   return `{ ${calls.join(" &&\n")}; }`;
+}
+
+function callOf(target: string, value: Uint8Array): string {
+  const bytes = Buffer.from(value).toString("latin1");
+  if (isFileTarget(target)) return `add_secret_file ${quoteForShell(target)} ${printfFormat(bytes)}`;
+  // Shells and systemd read double quotes alike.
+  const assignment = `${target}="${bytes.replaceAll(/["$\\`]/g, "\\$&")}"\n`;
+  return `add_secret_variable ${printfFormat(`${target}=${bytes}\0`)} ${printfFormat(assignment)}`;
 }
 
 /** `printf` is part of the shell, so it writes any bytes without a process that has them as arguments. */

@@ -22,6 +22,7 @@ import { unavailable, withoutAgent } from "../channel/channel-errors.ts";
 import { type OpenStream, requireSuccess, runCommand } from "../channel/guest-commands.ts";
 import { acceptConnections } from "../channel/guest-connections.ts";
 import { createGuestFiles } from "../channel/guest-files.ts";
+import { followNotices } from "../channel/guest-notices.ts";
 import { probePort } from "../channel/guest-probe.ts";
 import { parseFigures, parseReady, parseStatus } from "../channel/guest-reports.ts";
 import { sendSecrets } from "../channel/guest-secrets.ts";
@@ -55,6 +56,8 @@ export interface AgentLinkOptions {
   readonly onFault: (fault: ChannelFault) => void;
   /** The users of the VM see this warning. */
   readonly onWarning: (message: string) => void;
+  /** Something has happened in the guest that its users should know, such as a kill for lack of memory. */
+  readonly onNotice: (message: string) => void;
   /** This warning goes to the log of the node. */
   readonly warn: (message: string, error: unknown) => void;
 }
@@ -325,6 +328,8 @@ export class AgentLink implements GuestChannel {
   #setIdentity(session: AgentSession, bootId: string): void {
     this.bootId = bootId;
     this.#identified = session;
+    const { clock, note, onNotice } = this.#options;
+    this.#inBackground(() => followNotices(session, { clock, memoryBytes: note.memoryBytes }, onNotice));
     this.#accept();
   }
 

@@ -2,7 +2,7 @@
 import { encodeSecrets, type GuestCommand, type PowerOff } from "#guardian/protocol.ts";
 import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
-import { type MaterializedImage, type SavedMachine, supportsPrograms } from "#model/image/image.ts";
+import { type DiskBase, type MaterializedImage, type SavedMachine, supportsPrograms } from "#model/image/image.ts";
 import { stopTimeoutOf, USUAL_GRACE_PERIOD_MS } from "#model/vm/guest-timeouts.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import type { LaunchRequest } from "../../runtime.ts";
@@ -40,6 +40,7 @@ import { guestRuleOf } from "#model/cluster/guest-rule.ts";
 import { hideNesting } from "#model/cluster/processor.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
 import { hasSecrets } from "#model/secret/vm-secrets.ts";
+import { imagesOfPrograms } from "#model/vm/vm-programs.ts";
 
 /** Every step of a launch gets this. */
 export interface Launch {
@@ -110,6 +111,7 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     kernel: hasKernel ? { hasInitrd: image.initrdPath !== undefined } : undefined,
     firmware: image.disk?.firmware ?? "bios",
     disks: disks.map((disk) => atSavedSlot(disk, saved?.machine)),
+    ...(spec.programs.length > 0 && { programDisks: planProgramDisks(request) }),
     diskAccess,
     network: network.network,
     devices: planDevices({ ...request, machineType: hardware.machineType, hasVhost, saved }),
@@ -124,6 +126,15 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     hasFrequentMetrics: request.hasFrequentMetrics,
     memory: saved === undefined ? undefined : { kind: saved.memory },
   };
+}
+
+/** @throws BlixardError IMAGE_INVALID */
+function planProgramDisks({ spec, image, programImages }: LaunchRequest): readonly DiskBase[] {
+  return imagesOfPrograms(spec).map((digest) => {
+    const disk = (digest === "" ? image : programImages?.get(digest))?.disk;
+    if (disk !== undefined) return disk;
+    throw new BlixardError("IMAGE_INVALID", `the image of a program has no disk: ${digest || spec.image}`);
+  });
 }
 
 function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): InstanceNote {
@@ -186,7 +197,12 @@ function planCommand(input: LaunchInput, plan: QemuPlan, note: InstanceNote): Gu
   const hasLowPorts = note.isEgressGuarded && publishedPorts.some(({ hostPort }) => hostPort < 1024);
   const qemu = host.confinement.confine(vmId, host.qemuPath, {
     folder: directory.guest,
-    reads: plan.disks.flatMap(({ base }) => base?.layerPaths ?? []),
+    reads: [
+      ...new Set([
+        ...plan.disks.flatMap(({ base }) => base?.layerPaths ?? []),
+        ...(plan.programDisks ?? []).flatMap(({ path, layerPaths = [] }) => [path, ...layerPaths]),
+      ]),
+    ],
     network: namespacePath === undefined ? (needsHostNetwork ? "host" : "none") : { namespacePath },
     devices: planHostDevices(plan),
     capabilities: hasLowPorts ? ["net_bind_service"] : [],

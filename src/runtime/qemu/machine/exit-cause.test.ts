@@ -72,7 +72,10 @@ describe("the cause of a guest's end", () => {
     assert.match(detail("No bootable device.  Retrying"), /no bootable device/);
     const late = { ...resetAfter(...noRoot), reason: "boot_timeout" } as const;
     assert.match(planVmExit(exitWith(late)).detail, /its agent did not report; .*Unable to mount root fs/);
-    assert.match(planVmExit(exitWith(late), 80).detail, /port 80 accepted no connection; .*Unable to mount root fs/);
+    assert.match(
+      planVmExit(exitWith(late), { readyPort: 80 }).detail,
+      /port 80 accepted no connection; .*Unable to mount root fs/,
+    );
   });
 
   it("contains the last 4 KiB of QEMU's output", () => {

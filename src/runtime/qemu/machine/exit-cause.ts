@@ -5,7 +5,8 @@
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
 import type { ExitReason, GuestExit, MemoryKill } from "#guardian/protocol.ts";
-import { type VmExit, MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
+import { adviceOnMemory, type VmExit, MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
 import { findProgramExit } from "./program-exit.ts";
 
 type Verdict = Pick<VmExit, "cause" | "detail"> & Partial<Pick<VmExit, "exitCode" | "signal">>;
@@ -15,14 +16,17 @@ const qmpEvent = z.object({ event: z.string(), data: z.optional(z.object({ reaso
 const MAXIMUM_QUOTE_LENGTH = 200;
 const MAXIMUM_REASON_LENGTH = 400;
 
-/** @param readyPort the port that the guest had to open, if there is one */
-export function planVmExit(exit: GuestExit, readyPort?: number): VmExit {
+export function planVmExit(
+  exit: GuestExit,
+  { readyPort, memoryBytes }: Partial<Pick<InstanceNote, "readyPort" | "memoryBytes">> = {},
+): VmExit {
   const { cause, detail, exitCode, signal } =
     exit.reason === "" ? judgeOwnEnd(exit) : judgeGivenReason(exit.reason, exit, readyPort);
   const output = exit.stderrTail.trim();
   // Most readers only get the first line.
   const reason = cause === "crash" || cause === "start_failed" ? findQemuReason(output) : "";
-  const first = [detail, reason].filter((part) => part !== "").join(": ");
+  const advice = cause === "out_of_memory" && memoryBytes !== undefined ? `. ${adviceOnMemory(memoryBytes)}` : "";
+  const first = [detail, reason].filter((part) => part !== "").join(": ") + advice;
   const rest = output === reason ? "" : output.slice(first.length + 1 - MAXIMUM_EXIT_DETAIL_LENGTH);
   return { cause, exitCode, signal, timeMs: exit.timeMs, detail: `${first}\n${rest}`.trim() };
 }

@@ -13,6 +13,8 @@ const exitReport = z.object({
   outOfMemory: z.boolean(),
   /** The host has asked for the end. */
   stopped: z.boolean(),
+  /** It is empty if the VM has only one. */
+  program: z.optional(z.string().check(z.regex(/^[a-z0-9-]{0,63}$/))),
 });
 
 /** The codes of shells and of Docker. */
@@ -26,11 +28,12 @@ export function findProgramExit(agentTail: string): Omit<VmExit, "timeMs"> | und
   // Earlier lines may be the output of a command.
   const report = matchJson(exitReport, /\n([^\n]*)\n$/.exec(`\n${agentTail}`)?.[1] ?? "");
   if (report === undefined) return undefined;
-  const { code, signal, outOfMemory, stopped } = report;
+  const { code, signal, outOfMemory, stopped, program = "" } = report;
+  const subject = program === "" ? "" : `program ${program}: `;
   const how =
     signal === 0
-      ? { exitCode: code, signal: undefined, detail: `exit code ${code}${usualMeanings[code] ?? ""}` }
-      : { exitCode: undefined, signal: signalNameOf(signal), detail: `killed by ${signalNameOf(signal)}` };
+      ? { exitCode: code, signal: undefined, detail: `${subject}exit code ${code}${usualMeanings[code] ?? ""}` }
+      : { exitCode: undefined, signal: signalNameOf(signal), detail: `${subject}killed by ${signalNameOf(signal)}` };
   if (stopped) return { ...how, cause: "shutdown" };
   if (outOfMemory) return { ...how, cause: "out_of_memory" };
   return { ...how, cause: how.exitCode === 0 ? "completed" : "program_failed" };

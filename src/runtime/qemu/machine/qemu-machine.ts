@@ -174,7 +174,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     end(exit) {
       // A guest that is halted may have a write that has failed halfway.
       if (exit.code === 0 && exit.reason === "" && !pause.isHalted) diskCopy.onAtRest();
-      dispatch({ kind: "exited", exit: planVmExit(exit, note.readyPort) });
+      dispatch({ kind: "exited", exit: planVmExit(exit, note) });
     },
     letGo: () => dispatch({ kind: "let_go" }),
     get freeze() {
@@ -325,6 +325,7 @@ function createParts(
       dispatch(areAccepted ? { kind: "got_secrets" } : { kind: "failed", reason: "secrets_refused" }),
     onFault: createFaultCounter(options.telemetry, attributes),
     onWarning: (message) => events.push({ kind: "warned", message, timeMs: clock.now() }),
+    onNotice: (message) => events.push({ kind: "noticed", message, timeMs: clock.now() }),
     onRenewalFailed(cause) {
       logger.error("a guest could not get an identity of its own, and is stopped", attributes, cause);
       dispatch({ kind: "failed", reason: "start_failed" });

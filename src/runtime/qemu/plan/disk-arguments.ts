@@ -1,5 +1,5 @@
 /** QEMU's block nodes and devices for the disks of a VM, and their names. Pure. */
-import type { SavedMachine } from "#model/image/image.ts";
+import type { DiskBase, SavedMachine } from "#model/image/image.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { baseNode } from "./base-node.ts";
 import { SCSI_CONTROLLER } from "./guest-devices.ts";
@@ -72,6 +72,17 @@ export function rootDiskArguments(plan: QemuPlan, disk: QemuDisk): string[] {
     // After a failed write, the guest is halted until the write can be repeated; see disk-fault.ts.
     `virtio-blk-pci,drive=${ROOT_NODE},id=${ROOT_NODE},serial=${disk.name},werror=stop${boot}`,
   ];
+}
+
+/** The serial number of the disk that has the image of further programs. */
+export function programDiskName(index: number): string {
+  return `image.${index}`;
+}
+
+export function programDiskArguments(disk: DiskBase, index: number): string[] {
+  const name = programDiskName(index);
+  const node = { ...baseNode(disk, disk.path), "node-name": name };
+  return ["-blockdev", JSON.stringify(node), "-device", `virtio-blk-pci,drive=${name},id=${name},serial=${name}`];
 }
 
 /** Volumes come and go, so their nodes have their names. */

@@ -8,7 +8,7 @@
  * command line on its monitor (`-preconfig`) before it creates the machine, and reads baggage from a file.
  */
 import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
-import { rootDiskArguments, volumeArguments } from "./disk-arguments.ts";
+import { programDiskArguments, rootDiskArguments, volumeArguments } from "./disk-arguments.ts";
 import { deviceArguments, tapOptions } from "./guest-devices.ts";
 import {
   AGENT_CHANNEL,
@@ -51,6 +51,7 @@ export function planQemuArguments(plan: QemuPlan): string[] {
     ...networkArguments(plan),
     ...plan.disks.flatMap((disk) => (disk.slot === undefined ? rootDiskArguments(plan, disk) : [])),
     ...seedArguments(plan),
+    ...(plan.programDisks ?? []).flatMap(programDiskArguments),
     ...deviceArguments(plan.devices),
     ...plan.disks.flatMap((disk) => (disk.slot === undefined ? [] : volumeArguments(plan, disk))),
     ...kernelArguments(plan),

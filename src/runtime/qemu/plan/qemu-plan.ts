@@ -36,6 +36,8 @@ export interface QemuPlan {
   /** Firmware that boots the first disk if there is no kernel. */
   readonly firmware: DiskFirmware;
   readonly disks: readonly QemuDisk[];
+  /** The roots of further programs lie on these disks, which nobody writes to. Their order is that of `imagesOfPrograms`. */
+  readonly programDisks?: readonly DiskBase[];
   /** Undefined: as QEMU does by default. */
   readonly diskAccess?: DiskAccess | undefined;
   readonly network: QemuNetwork | undefined;

@@ -43,5 +43,5 @@ function canBeSaved(image: MaterializedImage, spec: VmSpec): boolean {
   const hasUefi = image.kernelPath === undefined && image.disk?.firmware === "uefi";
   // A guest that belongs to no VM has no address in a private network.
   if (spec.network.kind === "private") return false;
-  return (spec.guestAgent ?? image.guestAgent) && spec.disks.length === 0 && !hasUefi;
+  return (spec.guestAgent ?? image.guestAgent) && spec.disks.length + spec.programs.length === 0 && !hasUefi;
 }

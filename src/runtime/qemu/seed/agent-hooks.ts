@@ -59,7 +59,7 @@ add_secret_file() {
 	secret=/run/blixard/secret-$count
 	place='umask 022; [ -e "$2" ] || { mkdir -p "$(dirname "$2")" && : >"$2"; }; [ "$1" -ef "$2" ] || mount --bind "$1" "$2"'
 	[ -d /run/blixard ] || mkdir -m 755 /run/blixard
-	printf "$2" >$secret && share_secret $secret "$1" && as_root sh -c "$place" sh $secret "$1" && return
+	printf "$2" >$root$secret && share_secret $root$secret "$1" && as_root sh -c "$place" sh $secret "$1" && return
 	echo "the secret cannot be mounted at $1"
 	return 1
 }

@@ -4,7 +4,6 @@
  */
 import { quoteForShell, quoteWordsForShell } from "#base/shell-words.ts";
 import { namesSecret } from "#model/secret/vm-secrets.ts";
-import type { containerFields } from "#model/vm/container-fields.ts";
 import {
   parseExtraHost,
   parseSecretMode,
@@ -16,27 +15,77 @@ import {
 import { signalNumberOf } from "#model/vm/signals.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import { programOf } from "#model/vm/vm-spec.ts";
+import { liveTimeoutOf } from "#model/liveness/liveness.ts";
+import { USUAL_GRACE_PERIOD_MS } from "#model/vm/guest-timeouts.ts";
+import { MAIN_PROGRAM, programNamesOf, splitProgram } from "#model/program-names.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
+import { imagesOfPrograms, ownMountsOf, type ProgramSettings, type VmProgram } from "#model/vm/vm-programs.ts";
+import { programDiskName } from "../plan/disk-arguments.ts";
 
-type Settings = Pick<
-  VmSpec,
-  "environment" | "entrypoint" | "command" | "user" | "shmSizeBytes" | "disks" | keyof typeof containerFields
->;
+/** What the main program and further ones have in common. */
+interface Settings extends Omit<ProgramSettings, "image" | "volumes"> {
+  readonly name: string;
+  /** The disks that it mounts. */
+  readonly disks: readonly Pick<VmDisk, "path">[];
+}
 
 /** Undefined: the image decides everything. */
-export function containerSettings(spec: Settings): string | undefined {
+export function containerSettings(spec: VmSpec): string | undefined {
+  const main = programLines(spec, { ...spec, name: MAIN_PROGRAM });
   const lines = [
-    ...startLines(spec),
-    ...optionLines(spec),
-    ...tmpfsLines(spec),
+    ...(spec.programs.length === 0 ? main : linesOfSeveral(spec, main)),
     ...hostLines(spec),
     ...modeLines(spec),
   ];
   return lines.length === 0 ? undefined : `${lines.join("\n")}\n`;
 }
 
-function startLines(spec: Settings): readonly string[] {
+/** The node starts the only program of a VM again, together with its guest. With several, the guest does that. */
+function linesOfSeveral(spec: VmSpec, main: readonly string[]): readonly string[] {
+  return [
+    `program_names=${quoteForShell(programNamesOf(spec).join(" "))}`,
+    `stop_seconds=${((spec.stopTimeoutMs || USUAL_GRACE_PERIOD_MS) / 1000).toFixed(1)}`,
+    "case $program in",
+    ...[`${MAIN_PROGRAM})`, `restart=${spec.restartPolicy}`, ...main, ";;"],
+    ...spec.programs.flatMap((program) => [`${program.name})`, ...furtherLines(spec, program), ";;"]),
+    "esac",
+  ];
+}
+
+function furtherLines(spec: VmSpec, program: VmProgram): readonly string[] {
+  const { imageDigest, restartPolicy, readyCommand, liveCommand, volumes } = program;
+  const mounts = ownMountsOf(program, spec.disks);
+  const paths = mounts.map(({ name, path = "" }) => `${name}) path=${quoteForShell(path)} ;;`);
+  return [
+    `image_disk=${programDiskName(imagesOfPrograms(spec).indexOf(imageDigest))}`,
+    `image_id=${imageDigest.replace("sha256:", "") || "own"}`,
+    `restart=${restartPolicy}`,
+    `ready_command=${quoteForShell(readyCommand)}`,
+    `live_command=${quoteForShell(liveCommand)}`,
+    `live_seconds=${Math.ceil(liveTimeoutOf(program) / 1000)}`,
+    ...(volumes.length === 0
+      ? []
+      : ["has_own_mounts=true", `find_mount_path() { case $1 in ${paths.join(" ")} *) path= ;; esac; }`]),
+    ...programLines(spec, { ...program, disks: volumes.length === 0 ? spec.disks : mounts }),
+  ];
+}
+
+function programLines(spec: VmSpec, program: Settings): readonly string[] {
+  return [...startLines(program, variablesOf(spec, program)), ...optionLines(program), ...tmpfsLines(program)];
+}
+
+function variablesOf(spec: VmSpec, { name }: Settings): readonly string[] {
+  const own = spec.environment.map((text) => splitProgram(spec, text)).filter(({ program }) => program === name);
+  const variables = own.map(({ item }) => item);
+  // The main program has the name of its VM or its group, unless it says another.
+  const hasService = name === MAIN_PROGRAM || variables.some((text) => NAMES_SERVICE.test(text));
   // The agent receives the others together with the secrets.
-  const environment = spec.environment.filter((variable) => !namesSecret(variable));
+  return [...(hasService ? [] : [`OTEL_SERVICE_NAME=${name}`]), ...variables.filter((text) => !namesSecret(text))];
+}
+
+const NAMES_SERVICE = /^OTEL_RESOURCE_ATTRIBUTES=(?:.*,)?\s*service\.name\s*=/;
+
+function startLines(spec: Settings, environment: readonly string[]): readonly string[] {
   const { entrypoint, command, user, shmSizeBytes, workingDir, stopSignal } = spec;
   const start = entrypoint.length === 0 ? "image_program" : "enter";
   return [
@@ -81,7 +130,7 @@ function tmpfsLines({ tmpfs, disks }: Settings): readonly string[] {
   ];
 }
 
-function hostLines({ extraHosts }: Settings): readonly string[] {
+function hostLines({ extraHosts }: VmSpec): readonly string[] {
   const hosts = extraHosts.map((text) => parseExtraHost(text));
   return define(
     "list_extra_hosts",
@@ -89,7 +138,7 @@ function hostLines({ extraHosts }: Settings): readonly string[] {
   );
 }
 
-function modeLines({ secretModes }: Settings): readonly string[] {
+function modeLines({ secretModes }: VmSpec): readonly string[] {
   const modes = secretModes.map((text) => parseSecretMode(text));
   const commands = [
     ...modes.flatMap(({ path, mode }) => (path === undefined ? `mode=${mode}` : [])),

@@ -1,0 +1,135 @@
+/** The further programs of a VM with a container image. They run beside the main one, each in a root of its own. Pure. */
+import { describe, invalid, parseImageName } from "../names.ts";
+import { containerFields, startFields } from "./container-fields.ts";
+import { MAIN_PROGRAM, parseProgramName, splitProgram } from "../program-names.ts";
+import { parseVmVolumes, splitVolume, type VmDisk } from "./vm-disk.ts";
+import { textField, wordsField } from "./vm-field-kinds.ts";
+
+/** Each one with another image needs a device of the machine. */
+export const MAXIMUM_PROGRAMS = 7;
+
+const { init, workingDir, stopSignal, readOnly, tmpfs, sysctls, ulimits } = containerFields;
+
+/** Each has the name and the kind of a field of the VM, so it is read, shown and stored in the same way. */
+export const programFields = {
+  image: {
+    ...textField({
+      title: "Image",
+      summary: "Name of an imported container image",
+      otherwise: "the VM's image",
+      placeholder: "IMAGE",
+      maximumLength: 63,
+      expectation: "the name of an image",
+    }),
+    parse: (value: unknown, path: string): string =>
+      value === undefined || value === "" ? "" : parseImageName(value, path),
+  },
+  ...startFields,
+  ...{ init, workingDir, stopSignal, readOnly, tmpfs, sysctls, ulimits },
+  volumes: {
+    ...wordsField({
+      title: "Volumes",
+      summary: "Volume or disk of the VM that the program mounts, maybe at another path",
+      otherwise: "all that have a path",
+      mayBeSingle: true,
+      pattern: /^/,
+      expectation: "NAME or NAME:/path",
+    }),
+    parse: parseVmVolumes,
+  },
+} as const;
+
+export type ProgramFieldName = keyof typeof programFields;
+export const programFieldNames = Object.keys(programFields) as readonly ProgramFieldName[];
+
+export type ProgramSettings = {
+  readonly [Name in ProgramFieldName]: ReturnType<(typeof programFields)[Name]["parse"]>;
+};
+
+export interface VmProgram extends ProgramSettings {
+  readonly name: string;
+  /** Admission fills in these two, if the program has an image of its own. */
+  readonly imageDigest: string;
+  readonly isImageShared: boolean;
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function parseVmPrograms(value: unknown, field: string): readonly VmProgram[] {
+  if (value === undefined) return [];
+  if (!Array.isArray(value)) throw invalid(field, `${describe(value)} is not a list`, "Give a list of programs.");
+  if (value.length > MAXIMUM_PROGRAMS) {
+    throw invalid(field, `${value.length} further programs are too many`, `Use at most ${MAXIMUM_PROGRAMS}.`);
+  }
+  const programs = value.map((program: unknown, index) => parseProgram(program, `${field}[${index}]`));
+  const twice = programs.find(({ name }, index) => programs.findIndex((other) => other.name === name) < index);
+  if (twice !== undefined) throw invalid(field, `two programs are named "${twice.name}"`, "Give each its own name.");
+  // Another order must not restart anything.
+  return programs.toSorted((left, right) => (left.name < right.name ? -1 : 1));
+}
+
+function parseProgram(value: unknown, field: string): VmProgram {
+  if (typeof value !== "object" || value === null || Array.isArray(value)) {
+    throw invalid(field, `${describe(value)} is not a program`, "Give its name and its settings.");
+  }
+  const given: { readonly [Name in keyof VmProgram]?: unknown } = value;
+  const { imageDigest } = given;
+  const name = parseProgramName(given.name, `${field}.name`) ?? MAIN_PROGRAM;
+  if (name === MAIN_PROGRAM) {
+    const hint = `Give it one such as "worker". The VM's own program is "${MAIN_PROGRAM}".`;
+    throw invalid(`${field}.name`, "a further program needs a name of its own", hint);
+  }
+  const entries = programFieldNames.map((key) => [key, programFields[key].parse(given[key], `${field}.${key}`)]);
+  // The table determines both the type and the properties.
+  const settings = Object.fromEntries(entries) as ProgramSettings;
+  const isPinned = settings.image !== "" && typeof imageDigest === "string" && /^sha256:[\da-f]{64}$/.test(imageDigest);
+  const pin = { imageDigest: isPinned ? imageDigest : "", isImageShared: isPinned && given.isImageShared === true };
+  return { name, ...settings, ...pin };
+}
+
+interface ProgramsSpec {
+  readonly programs: readonly VmProgram[];
+  readonly environment: readonly string[];
+  readonly secrets: Readonly<Record<string, string>>;
+}
+
+/** Its variables and secrets leave with a program. Otherwise, the main program would get them. */
+export function withoutItemsOfRemoved<T extends Partial<ProgramsSpec>>(before: Partial<ProgramsSpec>, after: T): T {
+  const programs = (before.programs ?? []).filter(({ name }) => !after.programs?.some((kept) => kept.name === name));
+  if (programs.length === 0) return after;
+  const stays = (text: string): boolean => splitProgram({ programs }, text).program === MAIN_PROGRAM;
+  const secrets = Object.entries(after.secrets ?? {}).filter(([target]) => stays(target));
+  return { ...after, environment: after.environment?.filter(stays) ?? [], secrets: Object.fromEntries(secrets) };
+}
+
+/** Returns each digest once. An empty one stands for the VM's own image. */
+export function imagesOfPrograms({ programs }: Pick<ProgramsSpec, "programs">): readonly string[] {
+  return [...new Set(programs.map(({ imageDigest }) => imageDigest))];
+}
+
+type Mountable = Pick<VmDisk, "name" | "path">;
+
+/** Returns what the program mounts, if it does not mount everything. A volume that was detached is left out. */
+export function ownMountsOf(
+  { volumes }: Pick<VmProgram, "volumes">,
+  disks: readonly Mountable[],
+): readonly Mountable[] {
+  return volumes.map(splitVolume).flatMap(({ name, path }) => {
+    const disk = disks.find((each) => each.name === name && each.path !== undefined);
+    return disk === undefined ? [] : { name, path: path ?? disk.path };
+  });
+}
+
+/** @param disks the VM's own, and its volumes. @throws BlixardError INVALID_ARGUMENT */
+export function checkProgramMounts(programs: readonly VmProgram[], disks: readonly Mountable[], field: string): void {
+  for (const [index, program] of programs.entries()) {
+    const mounts = ownMountsOf(program, disks);
+    const path = `${field}.programs[${index}].volumes`;
+    const missing = program.volumes.map(splitVolume).find(({ name }) => !mounts.some((mount) => mount.name === name));
+    if (missing !== undefined) {
+      const hint = `Give the VM the volume with a path, such as ${missing.name}:/data, or take it from the program.`;
+      throw invalid(path, `program ${program.name} mounts ${missing.name}, which the VM does not mount`, hint);
+    }
+    if (new Set(mounts.map((mount) => mount.path)).size < mounts.length)
+      throw invalid(path, `program ${program.name} mounts two volumes at one path`, "Give each its own path.");
+  }
+}

@@ -1,0 +1,42 @@
+/** Follows what the guest has to tell its users. images/agent/notices.c is the other end. */
+import type { Clock } from "#base/clock.ts";
+import { pause } from "#base/waiting.ts";
+import { signalNameOf } from "#model/vm/signals.ts";
+import { adviceOnMemory } from "#model/vm/vm-exit.ts";
+import type { AgentSession } from "./agent-port.ts";
+import { parseWaitStatus } from "./guest-commands.ts";
+
+/** Limits what a guest costs that never stops. Its kernel keeps the notices meanwhile. */
+const NOTICE_INTERVAL_MS = 500;
+
+const MEMORY_KILL = /^Out of memory: Killed process \d+ \(([ -~]{1,64}?)\) total-vm/;
+/** `images/demo/container` writes it. */
+const RESTART = /^blixard: restart ([a-z0-9-]{1,63}) (\d{1,5})$/;
+
+/** Resolves when the session has ended, or at once if the agent is too old to have notices. */
+export async function followNotices(
+  session: AgentSession,
+  { clock, memoryBytes }: { readonly clock: Clock; readonly memoryBytes: number },
+  onNotice: (message: string) => void,
+): Promise<void> {
+  const ask = async (): Promise<readonly string[]> => session.open({ kind: "notice", words: ["await-notice"] }).result;
+  do {
+    const words = await ask().catch(() => undefined);
+    if (words === undefined) return;
+    const message = describeNotice(words[0] ?? "", memoryBytes);
+    if (message !== undefined) onNotice(message);
+  } while (await pause(clock, NOTICE_INTERVAL_MS, session.signal));
+}
+
+/** @param line of the guest's kernel log. Undefined: it has no known form */
+export function describeNotice(line: string, memoryBytes: number): string | undefined {
+  const victim = MEMORY_KILL.exec(line)?.[1];
+  if (victim !== undefined)
+    return `The guest ran out of memory, and its kernel killed "${victim}". ${adviceOnMemory(memoryBytes)}.`;
+  const [, program, status = ""] = RESTART.exec(line) ?? [];
+  if (program === undefined) return undefined;
+  const exit = parseWaitStatus([status]);
+  const how =
+    exit.kind === "exited" ? `ended with exit code ${exit.code}` : `was killed by ${signalNameOf(exit.signal)}`;
+  return `Program ${program} ${how}, and the guest starts it again.`;
+}
