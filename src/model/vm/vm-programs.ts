@@ -106,6 +106,11 @@ export function imagesOfPrograms({ programs }: Pick<ProgramsSpec, "programs">): 
   return [...new Set(programs.map(({ imageDigest }) => imageDigest))];
 }
 
+/** The serial number of the disk that has the image of further programs. */
+export function programDiskName(index: number): string {
+  return `image.${index}`;
+}
+
 type Mountable = Pick<VmDisk, "name" | "path">;
 
 /** Returns what the program mounts, if it does not mount everything. A volume that was detached is left out. */

@@ -1,6 +1,7 @@
 /** QEMU's block nodes and devices for the disks of a VM, and their names. Pure. */
 import type { DiskBase, SavedMachine } from "#model/image/image.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
+import { programDiskName } from "#model/vm/vm-programs.ts";
 import { baseNode } from "./base-node.ts";
 import { SCSI_CONTROLLER } from "./guest-devices.ts";
 import { openedFile, type QemuDisk, type QemuPlan } from "./qemu-plan.ts";
@@ -72,11 +73,6 @@ export function rootDiskArguments(plan: QemuPlan, disk: QemuDisk): string[] {
     // After a failed write, the guest is halted until the write can be repeated; see disk-fault.ts.
     `virtio-blk-pci,drive=${ROOT_NODE},id=${ROOT_NODE},serial=${disk.name},werror=stop${boot}`,
   ];
-}
-
-/** The serial number of the disk that has the image of further programs. */
-export function programDiskName(index: number): string {
-  return `image.${index}`;
 }
 
 export function programDiskArguments(disk: DiskBase, index: number): string[] {

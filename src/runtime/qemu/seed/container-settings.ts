@@ -19,8 +19,13 @@ import { liveTimeoutOf } from "#model/liveness/liveness.ts";
 import { USUAL_GRACE_PERIOD_MS } from "#model/vm/guest-timeouts.ts";
 import { MAIN_PROGRAM, programNamesOf, splitProgram } from "#model/program-names.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
-import { imagesOfPrograms, ownMountsOf, type ProgramSettings, type VmProgram } from "#model/vm/vm-programs.ts";
-import { programDiskName } from "../plan/disk-arguments.ts";
+import {
+  imagesOfPrograms,
+  ownMountsOf,
+  programDiskName,
+  type ProgramSettings,
+  type VmProgram,
+} from "#model/vm/vm-programs.ts";
 
 /** What the main program and further ones have in common. */
 interface Settings extends Omit<ProgramSettings, "image" | "volumes"> {
