@@ -115,6 +115,11 @@ export const SUITES: readonly Suite[] = [
   { ...CLUSTERS, files: filesIn("test/cluster", "forming", "guests"), level: "ci" },
   // It runs four nodes with real guests, which export all their telemetry.
   { ...CLUSTERS, files: filesIn("test/cluster", "live-check"), slots: Infinity },
+  {
+    ...CLUSTERS,
+    files: filesIn("test/cluster", "calm"),
+    limitMinutes: 20 + Number(process.env["BLIXARD_TEST_CALM_MINUTES"] ?? 0),
+  },
   { ...CLUSTERS, files: filesIn("test/cluster", "vm-ssh"), needs: ["ssh-guest"] },
   { ...LONG, files: filesIn("test/cluster", "etcd-versions"), needs: ["etcd-versions"] },
   { ...CLUSTERS, files: filesIn("test/cluster", "releases"), limitMinutes: 60, needs: SHOP },

@@ -28,6 +28,8 @@ import type {
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { MemberReport } from "#model/cluster/consensus.ts";
+import type { Testimony } from "#model/cluster/judge-silence.ts";
+import type { KernelProbe } from "#peer/kernel-probe.ts";
 import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import type { NodeLink } from "#model/cluster/node-link.ts";
 import type { CatalogImage } from "#model/image/image.ts";
@@ -69,6 +71,7 @@ export interface MachinePorts {
   readonly clock: Clock;
   readonly tasks: Tasks;
   readonly localMachines: Machines & GuestReceiver & NodeLogs;
+  readonly examine: (probe: KernelProbe & { readonly nodeId: string }) => Promise<Testimony>;
   readonly traces: TraceReader;
   readonly images: Pick<ImageStore, "readChunk" | "keptManifests">;
   readonly peerRights: PeerRights;

@@ -34,6 +34,7 @@ export function createNodeServices(
     readMemberHealth: (vmIds) => reportHealth(agent.vms, vmIds),
     localBackups: node.backups,
     peerRights: node.peerRights,
+    examine: link.examine,
     images,
     diagnose: node.diagnose,
     isDiskFull,

@@ -7,19 +7,21 @@ import { createManualClock } from "#test/support/manual-clock.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { ServerList } from "./server-list.ts";
 
-function aCluster(troubled: readonly string[], refusing: readonly string[] = []) {
+function aCluster(troubled: readonly string[], refusing: readonly string[] = [], dead: readonly string[] = []) {
   const asked: string[] = [];
   const clock = createManualClock();
   const servers = new ServerList(["a:1", "b:1", "c:1"]);
   const controlPlane = createFailoverControlPlane({
     servers,
     clock,
+    isMachineSilent: async (server) => dead.includes(server),
     controlPlaneOf(server) {
       asked.push(server);
       const answering = createFakeControlPlane();
       const trouble = new BlixardError("NODE_UNREACHABLE", `${server} does not answer`);
       if (troubled.includes(server)) {
         answering.fail("resolveImage", trouble);
+        answering.listImages = () => new Promise(() => undefined);
         answering.heartbeat = () => new Promise(() => undefined);
       }
       const expired = new BlixardError("CERTIFICATE_INVALID", "the certificate expired");
@@ -61,6 +63,18 @@ test("a heartbeat is confirmed within a second while any server works, and a sil
   await clock.advance(1_000);
   assert.deepEqual(confirmed, ["lease"]);
   await clock.advance(3_000);
+  assert.equal(servers.current, "c:1");
+});
+
+test("calls do not wait for a server whose machine is silent", async () => {
+  const { clock, servers, controlPlane } = aCluster(["a:1"], [], ["a:1"]);
+  await Promise.all([controlPlane.listImages(), controlPlane.heartbeat("lease"), clock.advance(1_000)]);
+  assert.equal(servers.current, "b:1");
+});
+
+test("a node that leaves a failing server does not stay with a dead one", async () => {
+  const { servers, controlPlane } = aCluster([], ["a:1"], ["b:1"]);
+  await controlPlane.heartbeat("lease");
   assert.equal(servers.current, "c:1");
 });
 

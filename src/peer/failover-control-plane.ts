@@ -6,7 +6,7 @@
 import type { ControlPlane } from "#agent/control-plane.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import { atMost } from "#base/waiting.ts";
+import { atMost, unlessAborted } from "#base/waiting.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
 import type { ServerList } from "./server-list.ts";
@@ -17,6 +17,8 @@ export interface FailoverControlPlaneOptions {
   readonly clock: Clock;
   /** Called when a server says that it does not serve. It may know those that do. Must not throw. */
   readonly askForServers?: (formerServer: string) => Promise<void>;
+  /** Probes the kernel of a server that is slow to answer. Default: no machine counts as silent. */
+  readonly isMachineSilent?: (server: string) => Promise<boolean>;
 }
 
 type OnLate = Parameters<ControlPlane["heartbeat"]>[1];
@@ -28,13 +30,34 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
   const { servers, controlPlaneOf, clock } = options;
   /** This server has just confirmed a heartbeat that the current one has left unanswered. */
   let standIn: string | undefined;
+  /** It is aborted when the server's machine is silent. Its connection would need seconds more to notice that. */
+  const silences = new Map<string, AbortController>();
+
+  function leave(server: string): void {
+    const failure = new BlixardError("NODE_UNREACHABLE", `the machine of the server at ${server} does not answer`);
+    servers.judge(server, failure);
+    silences.get(server)?.abort(failure);
+    silences.delete(server);
+  }
+
+  function probe(server: string): void {
+    options.isMachineSilent?.(server).then(
+      (isSilent) => isSilent && leave(server),
+      () => undefined,
+    );
+  }
 
   /** Makes one attempt, because the agent decides when to retry. */
   async function call<T>(work: (controlPlane: ControlPlane) => Promise<T>, server = servers.current): Promise<T> {
     try {
-      return await work(controlPlaneOf(server));
+      const { signal } = silences.getOrInsertComputed(server, () => new AbortController());
+      return await unlessAborted(work(controlPlaneOf(server)), signal);
     } catch (error) {
-      throw servers.judge(server, toBlixardError(error), true);
+      const wasCurrent = server === servers.current;
+      const failure = servers.judge(server, toBlixardError(error), true);
+      // After an election, the next server may be the one whose death has caused it.
+      if (wasCurrent && server !== servers.current) probe(servers.current);
+      throw failure;
     }
   }
 
@@ -85,6 +108,7 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     const early = await atMost(clock, heartbeatTiming.askOthersAfterMs, first).catch(rethrowLostLease);
     if (early !== undefined) return early;
     const asked = all.filter((server) => server !== current).slice(0, MAXIMUM_OTHER_SERVERS);
+    if (asked.length > 0) probe(current);
     const others = asked.map((server) => heartbeatAt(server, leaseId, onLate));
     try {
       const answers = [first, ...others].map(async (grant, index) => [await grant, asked[index - 1]] as const);

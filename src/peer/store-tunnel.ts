@@ -34,6 +34,7 @@ export interface StoreRelayOptions {
 export interface StoreRelay {
   /** The server that connections lead to. Undefined: there is no other server. */
   readonly server: OtherServer | undefined;
+  readonly hasConnections: boolean;
   /** Uses the next server. Open connections end. */
   turn(): void;
   stop(): Promise<void>;
@@ -76,6 +77,9 @@ export async function startStoreRelay({ socketPath, peers, servers }: StoreRelay
   return {
     get server() {
       return currentServer();
+    },
+    get hasConnections() {
+      return open.size > 0;
     },
     turn() {
       turns++;

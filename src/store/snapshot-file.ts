@@ -36,7 +36,7 @@ const MAXIMUM_ENCODED_PART_BYTES = 4 * 1024 * 1024;
 const LIST_TIMEOUT_MS = 5 * 60_000;
 
 /** Kinds that describe current members and leaders. */
-const transientKinds: ReadonlySet<RecordKind> = new Set(["live", "leadership", "servers", "members"]);
+const transientKinds: ReadonlySet<RecordKind> = new Set(["live", "verdicts", "leadership", "servers", "members"]);
 const savedPrefixes = recordKinds.filter((kind) => !transientKinds.has(kind)).map(kindPrefix);
 
 /** Yields the file in chunks. @throws BlixardError STORE_COMPACTED if it took too long; start again */

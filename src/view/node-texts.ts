@@ -35,6 +35,8 @@ export function whyInState(node: Node): string {
     return [disk, etcd, node.acceleratorReason, node.missingLimits].filter((text) => text !== "").join("; ");
   if (node.state === NodeState.STOPPED) return "its daemon was stopped, and is expected back within a minute";
   if (node.state === NodeState.JOINING) return "it has used its token, but its daemon has never registered";
+  if (node.isDaemonSilent && !node.removed)
+    return "its machine answers, so its guests probably run; check `systemctl status blixard` there";
   return node.removed ? "" : `it does not respond; see \`blixard explain node ${node.id}\``;
 }
 
@@ -43,7 +45,8 @@ export function runsUnder({ driver, accelerator, lacksKvm }: Node): string {
 }
 
 export function nodeState(node: Node): string {
-  const state = `${enumText(NodeState, node.state) || "unknown"}${node.hasFullDisk ? ", disk full" : ""}`;
+  const word = node.isDaemonSilent ? "daemon down" : enumText(NodeState, node.state) || "unknown";
+  const state = `${word}${node.hasFullDisk ? ", disk full" : ""}`;
   if (node.removed) return `${state}, removed`;
   if (node.draining) return `${state}, draining`;
   return node.schedulable || node.state === NodeState.JOINING ? state : `${state}, cordoned`;

@@ -93,6 +93,10 @@ function clusterProblems(cluster: GetClusterStatusResponse): readonly Problem[] 
 function nodeProblems(nodes: readonly Node[]): readonly Problem[] {
   return nodes.flatMap((node): readonly Problem[] => {
     const path = nodePath(node.id);
+    if (node.isDaemonSilent && !node.removed)
+      return [
+        { id: path, severity: "failure", title: `The daemon of ${node.id} is down`, reason: whyInState(node), path },
+      ];
     if (healthOf(node) === "lost" && !node.removed) {
       const vms = node.vmCount === 0 ? "" : `; ${node.vmCount === 1 ? "1 VM is" : `${node.vmCount} VMs are`} on it`;
       const reason = `it does not respond${vms}`;

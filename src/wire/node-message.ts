@@ -4,6 +4,7 @@ import { FailingTaskSchema, type Node as NodeMessage, NodeSchema, NodeState } fr
 import type { TaskFailure } from "#base/tasks.ts";
 import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import { hasStopped, type Node, type NodeAllocation, type NodeResources } from "#model/cluster/node.ts";
+import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { ControlLoopSchema } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { mapModel } from "./mapping.ts";
 import { resourcesMapping } from "./node-codec.ts";
@@ -18,7 +19,7 @@ interface ShownNode
   extends
     Node,
     MeasuredNode,
-    Pick<NodeMessage, "state" | "schedulable" | "vmCount" | "reservedVmCount" | "stoppedVmCount"> {
+    Pick<NodeMessage, "state" | "isDaemonSilent" | "schedulable" | "vmCount" | "reservedVmCount" | "stoppedVmCount"> {
   readonly allocated: NodeResources;
   readonly allocatedToStopped: NodeResources;
   readonly neverServer?: boolean;
@@ -44,7 +45,8 @@ export function nodeToMessage(
     ...measured,
     // The processor would make a list much larger, so only the response about one node has it.
     processor: undefined,
-    state: node.alive ? (hasStopped(node) ? NodeState.STOPPED : NodeState.READY) : NodeState.DOWN,
+    state: isAnswering(node) ? (hasStopped(node) ? NodeState.STOPPED : NodeState.READY) : NodeState.DOWN,
+    isDaemonSilent: node.verdict === "daemon_silent" || node.verdict === "abandoned",
     schedulable: !node.cordoned,
     allocated: allocation,
     vmCount,

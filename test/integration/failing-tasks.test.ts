@@ -4,7 +4,7 @@ import { test, type TestContext } from "node:test";
 import { createClient, createRouterTransport } from "@connectrpc/connect";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { createMachineHandler } from "#api/handlers/machine-handler.ts";
-import { noDiagnosis, noMachines, noPeerRights, traceReaderOf } from "#test/support/api-server.ts";
+import { noDiagnosis, noWitness, noMachines, noPeerRights, traceReaderOf } from "#test/support/api-server.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { type ProjectScene, startProjects } from "#test/support/project-scene.ts";
@@ -16,7 +16,12 @@ async function startCluster(context: TestContext): Promise<ProjectScene> {
   const { tasks } = createMemoryTelemetry();
   const scene: ProjectScene = await startProjects(context, {
     nodeClient(service, nodeId) {
-      const unused = { localMachines: noMachines, traces: traceReaderOf(new Map()), diagnose: noDiagnosis };
+      const unused = {
+        localMachines: noMachines,
+        traces: traceReaderOf(new Map()),
+        diagnose: noDiagnosis,
+        examine: noWitness,
+      };
       const handler = createMachineHandler({
         ...unused,
         images: scene.api.images,

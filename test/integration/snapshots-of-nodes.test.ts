@@ -15,6 +15,7 @@ test("the snapshots of a VM are changed and listed on its node", async () => {
   const clock = createSystemClock();
   const there = await createRuntimeWithDisks(clock, "vm-1");
   const handler = createMachineHandler({
+    examine: () => assert.fail("no witness is needed"),
     diagnose: () => assert.fail("no doctor is needed"),
     localMachines: { ...noMachines, listSnapshots: there.listSnapshots, changeSnapshots: there.changeSnapshots },
     traces: traceReaderOf(new Map()),

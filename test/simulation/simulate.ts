@@ -23,6 +23,7 @@ import { checkRecords } from "./checker/record-checker.ts";
 import { checkReleases } from "./checker/release-checker.ts";
 import { checkCopiedSnapshots } from "./checker/snapshot-checker.ts";
 import { checkStore } from "./checker/store-checker.ts";
+import { checkVerdicts } from "./checker/verdict-checker.ts";
 import { type Fault, faults } from "./faults.ts";
 import { type Mix, mixes, type MixName } from "./mixes.ts";
 import { operationGroups } from "./workload/all-operations.ts";
@@ -84,6 +85,7 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
   checkStore(cluster);
   checkJobs(cluster);
   checkLeases(cluster);
+  checkVerdicts(cluster);
   checkReleases(cluster, { areGuestsSpared: mix.hasReleases === true });
   const crash = (error: unknown): void =>
     history.violate(`nothing has handled this error: ${error instanceof Error ? error.stack : String(error)}`);

@@ -163,6 +163,8 @@ export const noPlane = {
 
 export const noPeerRights = { needsChunk: () => false, sendsGuest: () => false, hasLog: async () => false };
 
+export const noWitness = () => Promise.reject(new BlixardError("UNIMPLEMENTED", "this node probes no other"));
+
 export const noDoctor: Doctor = {
   async *diagnose() {
     yield { kind: "summary", summary: { outcome: "ok", ok: 0, warnings: 0, failed: 0, skipped: 0, traceId: "" } };
@@ -417,6 +419,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     logLevel: createLogLevel(),
     ...inspectTelemetry(options.doctor ?? noDoctor, options.cardinality ?? noSeries),
     diagnose: noDiagnosis,
+    examine: noWitness,
     isDiskFull: () => false,
     controlLoops: () => [aLoopPass],
     consensus: oneMember,

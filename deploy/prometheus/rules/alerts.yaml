@@ -426,6 +426,17 @@ groups:
           run: blixard node list
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-lost.md'
 
+      - alert: BlixardNodeDaemonSilent
+        expr: |
+          max by (job, blixard_peer_node_id) (blixard_node_silent{blixard_node_verdict!="dead"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The daemon of {{ $labels.blixard_peer_node_id }} is silent, but its machine answers'
+          description: 'Its guests run on, but nothing restarts or changes them. After five minutes, the cluster gives the node up.'
+          run: blixard node list
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-daemon-silent.md'
+
       - alert: BlixardKvmUnusable
         expr: |
           blixard_node_kvm_usable == 0

@@ -489,3 +489,25 @@ tests:
             value: 1
           - labels: 'ALERTS{alertname="BlixardCertificateExpiring",alertstate="firing",severity="critical",job="c/blixard",instance="n1",blixard_certificate_role="store_client"}'
             value: 1
+
+  - name: "a daemon is silent, is given up, and returns; a dead machine is another matter"
+    interval: 15s
+    input_series:
+      - series: 'blixard_node_silent{job="c/blixard",instance="n1",blixard_peer_node_id="node-3",blixard_node_verdict="daemon_silent"}'
+        values: 1x19 stale
+      - series: 'blixard_node_silent{job="c/blixard",instance="n1",blixard_peer_node_id="node-3",blixard_node_verdict="abandoned"}'
+        values: _x20 1x7 stale
+      - series: 'blixard_node_silent{job="c/blixard",instance="n1",blixard_peer_node_id="node-4",blixard_node_verdict="dead"}'
+        values: 1x40
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardNodeDaemonSilent",alertstate="firing"}
+        eval_time: 45s
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardNodeDaemonSilent",alertstate="firing"}
+        eval_time: 5m30s
+        exp_samples:
+          - labels: 'ALERTS{alertname="BlixardNodeDaemonSilent",alertstate="firing",severity="critical",job="c/blixard",blixard_peer_node_id="node-3"}'
+            value: 1
+      - expr: ALERTS{alertname="BlixardNodeDaemonSilent",alertstate="firing"}
+        eval_time: 9m
+        exp_samples: []

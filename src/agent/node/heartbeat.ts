@@ -73,12 +73,14 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   let knownAs = "";
   let startMs = 0;
   let misses = 0;
+  let intervalMs: number = heartbeatTiming.intervalMs;
 
   const sendingNow = (): Sending => ({ sentUptimeMs: readUptimeMs(), sentTimeMs: clock.now() });
 
   async function confirm(sent: Sending, grant: LeaseGrant): Promise<LeaseGrant> {
     leaseId = grant.leaseId;
     last = { ...sent, ttlMs: grant.ttlMs };
+    intervalMs = Math.min(grant.ttlMs / BEATS_PER_TTL, grant.heartbeatIntervalMs ?? heartbeatTiming.intervalMs);
     options.onGrant(grant);
     await nodeLease.renew(grant, last, knownRule);
     options.onConfirmed();
@@ -144,8 +146,8 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     if (misses > 0) telemetry.logger.info(`heartbeats are confirmed again; ${misses} were missed`);
     misses = 0;
     // A slow registration has used up much of its own deadline.
-    const isOverdue = readUptimeMs() - (last?.sentUptimeMs ?? 0) > intervalMsAfter(last);
-    return isOverdue ? 0 : untilNextIntervalMs(clock, startMs, intervalMsAfter(last));
+    const isOverdue = readUptimeMs() - (last?.sentUptimeMs ?? 0) > intervalMs;
+    return isOverdue ? 0 : untilNextIntervalMs(clock, startMs, intervalMs);
   }
 
   return {
@@ -158,7 +160,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
         throw error;
       }
       startMs = clock.monotonicMs();
-      loop.start(intervalMsAfter(last));
+      loop.start(intervalMs);
     },
     get last() {
       return last;
@@ -171,10 +173,6 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
       await atMost(clock, FAREWELL_TIMEOUT_MS, farewell).catch(() => undefined);
     },
   };
-}
-
-function intervalMsAfter(last: Heartbeat | undefined): number {
-  return Math.min((last?.ttlMs ?? 0) / BEATS_PER_TTL, heartbeatTiming.intervalMs);
 }
 
 /** Returns a function that decides whether the first registration is retried, and logs each new reason. */

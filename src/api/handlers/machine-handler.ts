@@ -5,6 +5,7 @@ import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { parseSavedMachine, savedMachineMapping } from "#wire/template-codec.ts";
 import { projectsFromMessage, spanToMessage, traceSummaryMapping } from "#wire/span-message.ts";
 import { BlixardError } from "#base/errors.ts";
+import { probeTiming } from "#model/cluster/judge-silence.ts";
 import type { TraceQuery } from "#model/telemetry/trace-search.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
@@ -67,6 +68,7 @@ export function createMachineHandler(ports: MachinePorts): ServiceImpl<typeof Ma
     },
     diagnose: (_request, { signal }) => ports.diagnose(signal),
     ping: () => ({ nodeId: ports.nodeId, unixTimeMs: ports.clock.now() }),
+    examineNode: (request) => ports.examine({ ...request, durationMs: probeTiming.confirmationMs }),
     async readChunk({ sha256 }, { values }) {
       const caller = callingNode(values);
       if (isCalledByServer(values) || peerRights.needsChunk(caller, sha256))

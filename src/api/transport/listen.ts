@@ -15,7 +15,8 @@ export interface Listener {
   close(): Promise<void>;
 }
 
-const BACKLOG = 256;
+/** While the daemon is frozen, connections pile up. With a full queue, the kernel would no longer answer probes. */
+const BACKLOG = 4096;
 const SOCKET_CHECK_MS = 1_000;
 
 /**

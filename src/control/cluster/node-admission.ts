@@ -98,10 +98,13 @@ export function createNodeAdmission(options: NodeAdmissionOptions): NodeAdmissio
       });
     }
     await nodes.revokeKeys(nodeId, { signal });
+  }
+
+  async function waitForEndOfLease(nodeId: string, signal: AbortSignal | undefined): Promise<void> {
     const untilMs = clock.monotonicMs() + LEASE_WAIT_MS;
     while (cache.snapshot().node(nodeId)?.alive === true) {
       if (clock.monotonicMs() > untilMs) {
-        throw new BlixardError("NODE_IN_USE", `node ${nodeId} has lost its access, but its lease has not expired yet`, {
+        throw new BlixardError("NODE_IN_USE", `the lease of node ${nodeId} has not expired yet`, {
           field: "node",
           hint: "Run the command again. A lease lasts at most five minutes.",
         });
@@ -118,9 +121,13 @@ export function createNodeAdmission(options: NodeAdmissionOptions): NodeAdmissio
       const remove = (): Promise<Node> => changeNode("remove", input, signal, () => checkRemoval(nodeId, input.force));
       // The first attempt finds out whether this is a repeated request. The node may have joined again since.
       return remove().catch(async (error: unknown) => {
-        const answers = toBlixardError(error).code === "NODE_IN_USE" && cache.snapshot().node(nodeId)?.alive === true;
-        if (input.revoke !== true || !answers) throw error;
-        await lockOut(nodeId, signal);
+        const node = cache.snapshot().node(nodeId);
+        if (toBlixardError(error).code !== "NODE_IN_USE" || node?.alive !== true) throw error;
+        if (node.verdict !== "dead") {
+          if (input.revoke !== true) throw error;
+          await lockOut(nodeId, signal);
+        }
+        await waitForEndOfLease(nodeId, signal);
         return remove();
       });
     },

@@ -12,8 +12,9 @@ import { toleratedLosses } from "#model/cluster/consensus.ts";
 import { acceptsDiskCopyChange, changeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
+import { isCloselyWatched } from "#model/cluster/judge-silence.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
-import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
+import { heartbeatTiming, LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import type { Node } from "#model/cluster/node.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { imageNotFound } from "#model/not-found.ts";
@@ -53,6 +54,8 @@ export interface NodeGatewayOptions {
   /** All nodes share these turns: after a restart of this server, they ask for their VMs at the same time. */
   readonly turns: Turns;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
+  /** It is called when a heartbeat arrives, even if the store cannot confirm it. */
+  readonly onHeartbeat?: (nodeId: string) => void;
 }
 
 const MAXIMUM_ID_LENGTH = 64;
@@ -83,6 +86,12 @@ function witnessesOf(view: StoreView, members: readonly string[]): readonly stri
       : view.nodes().filter(({ server, removed }) => server && !removed);
   if (servers.some(({ marksCertificates }) => marksCertificates !== true)) return undefined;
   return servers.flatMap(({ apiAddress }) => apiAddress ?? []).toSorted();
+}
+
+/** Its VMs may have moved, so it must register again, as after the end of its lease. That also ends the verdict. */
+function requireNotDeclaredDead(view: StoreView, nodeId: string, leaseId: string): void {
+  if (view.node(nodeId)?.verdict === "dead" && view.heartbeats.get(nodeId)?.leaseId === leaseId)
+    throw new BlixardError("LEASE_LOST", `${nodeId} was declared dead, because its machine did not answer`);
 }
 
 /** If the second node lost its disks before it has reported them, it would create empty ones. */
@@ -129,6 +138,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       publicServers: view.publicServerAddresses(),
       serverPart: serverParts.get(nodeId)?.value,
       registerAgain: false,
+      heartbeatIntervalMs: isCloselyWatched(registrations.size) ? heartbeatTiming.watchedIntervalMs : undefined,
       accessRevision: view.accessRevision,
       trust: view.authorities.nodes.length === 0 ? undefined : wantedTrust(view.authorities, "nodes"),
       awaitsTrustReport: awaitsTrustReport(view.authorities, view, nodeId),
@@ -155,6 +165,8 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       return grant(lease);
     },
     async heartbeat(leaseId) {
+      options.onHeartbeat?.(nodeId);
+      requireNotDeclaredDead(cache.snapshot(), nodeId, leaseId);
       // A leader that was cut off or frozen renews leases by itself. After a call that needs a majority, the renewal
       // reaches the true leader, or a later one has started the lease again.
       await nodes.confirmHeartbeat(nodeId, leaseId);

@@ -1,6 +1,7 @@
 /** Records when nodes are lost, return, restart, or change their role in the consensus. */
 import type { Clock } from "#base/clock.ts";
 import { observeNode } from "#model/cluster/node-history.ts";
+import { isAnswering } from "#model/cluster/node-verdict.ts";
 import type { NodeRepository } from "#store/repositories/node-repository.ts";
 import { nothingDone, outcomeOfBatch, type Reconciler } from "../loop/reconciler.ts";
 
@@ -14,7 +15,7 @@ export function createNodeHistoryReconciler(nodes: NodeRepository, clock: Clock)
         .nodes()
         .flatMap((node) => {
           const previous = nodeHistories.get(node.id);
-          const next = observeNode(previous?.value, node, clock.now());
+          const next = observeNode(previous?.value, { ...node, alive: isAnswering(node) }, clock.now());
           return next === previous?.value ? [] : [{ previous, next }];
         });
       return outcomeOfBatch("recorded", await nodes.recordHistories(term, writes));

@@ -4,6 +4,7 @@ import { networkKind } from "#kinds/declared/network/network.ts";
 import { needsOf } from "#model/cluster/network-support.ts";
 import { findPortForOwnNetwork } from "#model/network/publication.ts";
 import { hasStopped } from "#model/cluster/node.ts";
+import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { keepsFoundDisks } from "#disks/rules/vm-disk-sets.ts";
 import { fixedPortsOf, requiredAddressesOf } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
@@ -37,7 +38,7 @@ function nodesOf(view: StoreView): readonly SchedulableNode[] {
     return {
       id,
       capacity,
-      alive: node.alive && !hasStopped(node),
+      alive: isAnswering(node) && !hasStopped(node),
       cordoned,
       labels,
       hostAddresses,

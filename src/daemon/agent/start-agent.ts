@@ -158,6 +158,7 @@ function registrationOf(
     tscKhz: capabilities.tscKhz,
     server: link.server !== undefined,
     marksCertificates: true,
+    judgesSilence: true,
     labels: config.node.labels,
     ...(networkSupport.kind === "supported"
       ? { tunnel: networkSupport.endpoint }

@@ -7,6 +7,7 @@ import { BlixardError } from "#base/errors.ts";
 import { roleOfKey } from "#control/access/role-of-key.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { checkKeys } from "#peer/check-keys.ts";
+import { knockWithTcp } from "#peer/kernel-probe.ts";
 import { createNodeConnections } from "#peer/node-connections.ts";
 import type { CertificateRenewer, CertificateRenewerOptions } from "#trust/certificate-renewer.ts";
 import { type CheckedKeys, createCheckedKeys } from "#trust/checked-keys.ts";
@@ -49,6 +50,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   const { toServers } = connections;
   const link = createServerLink(environment, {
     ...connections,
+    knock: knockWithTcp,
     ownAddress: await planApiAddress(config),
     savedServers: await readServers(dataDir),
     // The lists are written in order, so that the newest one remains.

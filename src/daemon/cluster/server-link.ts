@@ -11,9 +11,11 @@ import type { ServedService } from "#api/routes.ts";
 import { BlixardError } from "#base/errors.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
+import { probeTiming, type Testimony } from "#model/cluster/judge-silence.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { NetworkPlane } from "#network/network-plane.ts";
 import { createFailoverControlPlane } from "#peer/failover-control-plane.ts";
+import { createKernelProbe, type KernelProbe, type Knock, type ProbeKernel } from "#peer/kernel-probe.ts";
 import { createMeshHealth, type MeshHealth } from "#peer/mesh-health.ts";
 import type { NodeConnections } from "#peer/node-connections.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
@@ -32,6 +34,8 @@ export interface OwnServer extends Pick<NodeRepository, "endGuestLease"> {
   readonly view: () => StoreView;
   /** Returns the time since which the view no longer follows the store. Undefined: it does. */
   readonly outdatedSinceMs: (graceMs?: number) => number | undefined;
+  /** Undefined: no heartbeat of that node has arrived here. */
+  readonly heartbeatAgeMs: (nodeId: string) => number | undefined;
   readonly renewCertificate: CertificateRenewerOptions["renew"];
   readonly reportTrust: TrustFollowerOptions["report"];
   readonly services: (local: NodePorts, ownAddress: () => string) => readonly ServedService[];
@@ -52,6 +56,9 @@ export interface LocalNode {
 export interface ServerLink extends Pick<NodeConnections, "peers" | "toServers"> {
   readonly mesh: MeshHealth;
   readonly servers: ServerList;
+  readonly probeKernel: ProbeKernel;
+  /** Probes the kernel of a node, and adds what this node knows of its heartbeats. */
+  readonly examine: (probe: KernelProbe & { readonly nodeId: string }) => Promise<Testimony>;
   readonly controlPlane: ControlPlane;
   /** Undefined while this node is an agent. */
   readonly server: OwnServer | undefined;
@@ -67,10 +74,13 @@ export interface ServerLink extends Pick<NodeConnections, "peers" | "toServers">
   setOtherServers(addresses: readonly string[]): void;
   /** An agent learns of servers from each confirmed heartbeat. */
   follow(grant: LeaseGrant): void;
+  /** Time since the last confirmed heartbeat. */
+  readonly unconfirmedMs: () => number;
 }
 
 export interface ServerLinkOptions extends NodeConnections {
   readonly ownAddress: string;
+  readonly knock: Knock;
   /** The last daemon has saved these addresses of other servers. */
   readonly savedServers: readonly string[];
   readonly saveServers: (addresses: readonly string[]) => void;
@@ -83,14 +93,16 @@ const MAXIMUM_KNOWN_SERVERS = 32;
 
 export function createServerLink(
   { nodeId, instanceId, telemetry, clock }: StartEnvironment,
-  { peers, toServers, toStrangers, ownAddress, savedServers, saveServers }: ServerLinkOptions,
+  { peers, toServers, toStrangers, knock, ownAddress, savedServers, saveServers }: ServerLinkOptions,
 ): ServerLink {
   let others = savedServers;
   let publicServers: readonly string[] = [];
+  let confirmedMs = -Infinity;
   let isSaved = others.length > 0;
   let server: OwnServer | undefined;
   let onServerChanged = (): Promise<void> => Promise.resolve();
   const servers = new ServerList(listServers());
+  const probeKernel = createKernelProbe(clock, knock);
   /** Each of them keeps calls to its server open, for heartbeats and reports. */
   const remoteControlPlanes = new Map<string, ControlPlane>();
 
@@ -132,7 +144,19 @@ export function createServerLink(
     peers,
     toServers,
     servers,
-    controlPlane: createFailoverControlPlane({ clock, servers, controlPlaneOf, askForServers }),
+    probeKernel,
+    async examine(probe) {
+      const kernelAnswers = await probeKernel(probe);
+      return { kernelAnswers, heartbeatAgeMs: server?.heartbeatAgeMs(probe.nodeId) };
+    },
+    controlPlane: createFailoverControlPlane({
+      clock,
+      servers,
+      controlPlaneOf,
+      askForServers,
+      isMachineSilent: async (address) =>
+        address !== ITSELF && !(await probeKernel({ address, durationMs: probeTiming.firstProbeMs })),
+    }),
     mesh: createMeshHealth({
       peers: { client: (...target) => (server === undefined ? toServers : peers).client(...target) },
       clock,
@@ -152,7 +176,9 @@ export function createServerLink(
     otherServers: () => others,
     publicServers: () => server?.view().publicServerAddresses() ?? publicServers,
     setOtherServers,
+    unconfirmedMs: () => clock.monotonicMs() - confirmedMs,
     follow(grant) {
+      confirmedMs = clock.monotonicMs();
       publicServers = grant.publicServers ?? [];
       // The cluster lists a node as a server until it has registered as an agent.
       const addresses = grant.servers.filter((address) => address !== ownAddress);

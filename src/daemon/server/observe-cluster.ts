@@ -2,6 +2,7 @@
 import {
   imageCount,
   networkAddressUtilization,
+  nodeSilent,
   projectDiskLimit,
   projectDiskUsage,
   projectMemoryLimit,
@@ -37,6 +38,7 @@ export function observeCluster(cache: Pick<WatchCache, "snapshot">, telemetry: T
     name: "cluster",
     metrics: [
       imageCount,
+      nodeSilent,
       projectQuotaUtilization,
       networkAddressUtilization,
       networkServiceMemberCount,
@@ -46,10 +48,18 @@ export function observeCluster(cache: Pick<WatchCache, "snapshot">, telemetry: T
     timeoutMs: INTERVAL_MS,
     collect: async (observer) => {
       observer.observe(imageCount, cache.snapshot().images.size, {});
+      observeVerdicts(observer, cache.snapshot());
       observeProjects(observer, cache.snapshot());
       observeNetworks(observer, cache.snapshot());
     },
   });
+}
+
+function observeVerdicts(observer: Observer, view: StoreView): void {
+  for (const { id, verdict, removed } of view.nodesToLeave()) {
+    if (verdict === undefined || removed) continue;
+    observer.observe(nodeSilent, 1, { "blixard.peer.node_id": id, "blixard.node.verdict": verdict });
+  }
 }
 
 const holdings = [

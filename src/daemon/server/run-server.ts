@@ -119,7 +119,7 @@ async function startParts(
   const nodeStore = await startStore(environment, supervisor, { ...lifecycles, keyring }, signal);
   signal.throwIfAborted();
   const trust = await startTrust(environment, nodeStore, link, lifecycles.duties);
-  await useOtherMembers(environment, nodeStore, link.peers, lifecycles.clients);
+  await useOtherMembers(environment, nodeStore, link, lifecycles.clients);
   lifecycles.duties.start("encryption of records", keepRecordsSealed(environment, nodeStore));
   const options = {
     link,

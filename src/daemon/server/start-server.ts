@@ -72,6 +72,7 @@ import { observeCluster } from "./observe-cluster.ts";
 import { replicateImages } from "./replicate-images.ts";
 import { type BackupParts, type ServerBackups, startBackups } from "./start-backups.ts";
 import { createServerCertificates } from "./server-certificates.ts";
+import { startSilenceJudge } from "./start-silence-judge.ts";
 import { startFollower } from "./start-follower.ts";
 import type { ServerAccess } from "./server-access.ts";
 import type { NodeStore } from "./start-store.ts";
@@ -117,7 +118,7 @@ export async function startServer(
   const objects = createObjectDelivery({ store, cache, clock });
   // Users' requests and nodes' reports can arrive by the thousand.
   const requestStore = joinTransactions(store, telemetry.tracing);
-  const controlPlaneFor = createControlPlanes(nodeStore, requestStore, objects, clock);
+  const { controlPlaneFor, heartbeatAgeMs } = createControlPlanes(nodeStore, requestStore, objects, clock);
   const withinQuota = createQuotaGate({ store: requestStore, cache, clock, tracing: telemetry.tracing });
   const timekeeper = createTimekeeper(store, clock);
   const { expiry, present } = timekeeper;
@@ -140,6 +141,7 @@ export async function startServer(
   const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler, groups, scaling, jobs];
   const controlLoops = startControl(environment, nodeStore, { timekeeper, others: reconcilers }, duties);
   duties.start("silent servers", watchSilentServers({ ...environment, nodes: createNodeRepository(store), view }));
+  startSilenceJudge(environment, { link, cache, store: nodeStore.heartbeatStore }, duties);
   const figures = telemetry.tracing.run(undefined, () => observeCluster(cache, telemetry));
   duties.started("cluster metrics", () => figures[Symbol.dispose]());
   startFollower(environment, duties, "servers", (until) => followServers(cache, nodeId, link, until));
@@ -153,6 +155,7 @@ export async function startServer(
     view,
     endGuestLease: createNodeRepository(store).endGuestLease,
     outdatedSinceMs: cache.outdatedSinceMs,
+    heartbeatAgeMs,
     renewCertificate: trust.renewCertificate,
     reportTrust: trust.reportTrust,
     services(local, ownAddress) {
@@ -180,7 +183,9 @@ function createControlPlanes(
   requestStore: KeyValueStore,
   objects: NodeGatewayOptions["objects"],
   clock: Clock,
-): (nodeId: string, instanceId: string) => ControlPlane {
+): Pick<ServerParts, "controlPlaneFor"> & Pick<OwnServer, "heartbeatAgeMs"> {
+  const arrivalsMs = new Map<string, number>();
+  const onHeartbeat = (nodeId: string): void => void arrivalsMs.set(nodeId, clock.monotonicMs());
   const repositories = {
     nodes: createNodeRepository(store, joinReads(heartbeatStore, clock)),
     statuses: createStatusRepository(requestStore, (nodeId, vmId) => cache.snapshot().status(nodeId, vmId)),
@@ -189,8 +194,16 @@ function createControlPlanes(
     jobs: createJobRepository(store),
     volumes: createVolumeRepository(store),
   };
-  const shared = { ...repositories, objects, clock, cache, turns: createTurns(clock) };
-  return (nodeId, instanceId) => createNodeGateway({ ...shared, nodeId, instanceId });
+  const shared = { ...repositories, objects, clock, cache, onHeartbeat, turns: createTurns(clock) };
+  return {
+    controlPlaneFor: (nodeId, instanceId) => createNodeGateway({ ...shared, nodeId, instanceId }),
+    heartbeatAgeMs(nodeId) {
+      // Other servers write their heartbeats to the store, unless their own members fail.
+      const writtenMs = cache.snapshot().heartbeats.get(nodeId)?.written?.seenMs ?? -Infinity;
+      const lastMs = Math.max(writtenMs, arrivalsMs.get(nodeId) ?? -Infinity);
+      return lastMs === -Infinity ? undefined : clock.monotonicMs() - lastMs;
+    },
+  };
 }
 
 interface ServerParts extends ServerOptions {

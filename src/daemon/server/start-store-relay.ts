@@ -3,14 +3,18 @@
  * stopped, its store client uses the member of another server.
  */
 import { join } from "node:path";
+import type { Repetition } from "#base/tasks.ts";
+import { probeTiming } from "#model/cluster/judge-silence.ts";
+import type { ProbeKernel } from "#peer/kernel-probe.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
-import { type OtherServer, startStoreRelay } from "#peer/store-tunnel.ts";
+import { type OtherServer, startStoreRelay, type StoreRelay } from "#peer/store-tunnel.ts";
 import { createEtcdConnection } from "#store/etcd/client/connection.ts";
 import { endpointAddress, unixEndpoint } from "#store/etcd/client/endpoint.ts";
 import { createEtcdMaintenance } from "#store/etcd/client/etcd-maintenance.ts";
 import { createEtcdMembers } from "#store/etcd/client/etcd-members.ts";
 import { createMemberChoice } from "#store/etcd/client/member-choice.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { ServerLink } from "../cluster/server-link.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeStore } from "./start-store.ts";
@@ -50,7 +54,7 @@ export async function takeLeadership(
 export async function useOtherMembers(
   environment: StartEnvironment,
   { choice, cache, maintenance }: Pick<NodeStore, "choice" | "cache" | "maintenance">,
-  peers: PeerConnections,
+  { peers, probeKernel }: Pick<ServerLink, "peers" | "probeKernel">,
   lifecycle: Lifecycle,
 ): Promise<void> {
   if (choice === undefined) return;
@@ -72,13 +76,29 @@ export async function useOtherMembers(
       turn: () => relay.turn(),
     },
   });
+  const watching = watchRelay(environment, relay, probeKernel);
   choosing.start();
+  watching.start();
   const stop = async (): Promise<void> => {
-    await choosing.stop();
+    await Promise.all([choosing.stop(), watching.stop()]);
     probe.close();
     await relay.stop();
   };
   lifecycle.started("members of other servers", stop, STOP_TIMEOUT_MS);
+}
+
+/**
+ * An election makes calls fail, and the store client then turns to the relay. If that leads to the machine whose death
+ * has caused the election, the calls of the failover would wait there for seconds.
+ */
+function watchRelay({ tasks, clock }: StartEnvironment, relay: StoreRelay, probeKernel: ProbeKernel): Repetition {
+  return tasks.repeat({ name: "store_relay", clock }, async () => {
+    const server = relay.hasConnections ? relay.server : undefined;
+    const isSilent =
+      server !== undefined && !(await probeKernel({ ...server, durationMs: probeTiming.confirmationMs }));
+    if (isSilent && relay.server?.id === server.id) relay.turn();
+    return probeTiming.pauseMs;
+  });
 }
 
 function otherServers(view: StoreView, ownNodeId: string): readonly OtherServer[] {

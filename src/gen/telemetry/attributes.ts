@@ -51,6 +51,7 @@ export const attributes = {
   "blixard.service.member.state": { type: "string", brief: "Whether a VM that the service selects gets new connections.", values: ["serving","idle"] },
   "blixard.node.id": { type: "string", brief: "ID of the node." },
   "blixard.node.state": { type: "string", brief: "State of the node.", values: ["starting","ready","stopping"] },
+  "blixard.node.verdict": { type: "string", brief: "What the servers have concluded about a silent node.", values: ["dead","daemon_silent","abandoned"] },
   "blixard.node.resource": { type: "string", brief: "Resource of the node.", values: ["cpu","memory","disk","io"] },
   "blixard.node.pressure_kind": { type: "string", brief: "Whether some or all tasks were waiting.", values: ["some","full"] },
   "blixard.node.pressure_window": { type: "string", brief: "Window over which the share is averaged.", values: ["10s","60s","300s"] },

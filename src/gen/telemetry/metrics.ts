@@ -902,6 +902,20 @@ export const nodeState = {
   },
 } as const;
 
+/** It is 1 for each node that has a verdict. Every server reports it. */
+export const nodeSilent = {
+  name: "blixard.node.silent",
+  prometheusName: "blixard_node_silent",
+  instrument: "gauge",
+  unit: "{node}",
+  valueType: "int",
+  brief: "It is 1 for each node that has a verdict. Every server reports it.",
+  attributes: {
+    "blixard.peer.node_id": { type: "string", requirement: "required" },
+    "blixard.node.verdict": { type: "string", requirement: "required", values: attributes["blixard.node.verdict"].values },
+  },
+} as const;
+
 /** Name of this node, and the software that it runs. */
 export const nodeBuildInfo = {
   name: "blixard.node.build.info",

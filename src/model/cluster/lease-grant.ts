@@ -24,6 +24,8 @@ export interface LeaseGrant {
   readonly serverPart: ServerPart | undefined;
   /** The node needs a lease of another length, and gets it when it registers again. `ttlMs` is already the shorter one. */
   readonly registerAgain: boolean;
+  /** The node sends its heartbeats at least this often. Default: `heartbeatTiming.intervalMs`. */
+  readonly heartbeatIntervalMs?: number | undefined;
   /** This number changes when users, roles or keys of nodes change. */
   readonly accessRevision: bigint;
   /** The node renews its certificate if it uses other authorities. Undefined: the cluster has none. */

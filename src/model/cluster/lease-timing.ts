@@ -12,6 +12,8 @@ export const LEASE_TTL_MS = 15_000;
 export const heartbeatTiming = {
   /** A long lease keeps this interval, because the node must learn soon that the usual lease is enough again. */
   intervalMs: LEASE_TTL_MS / 5,
+  /** The interval while the node is closely watched: see `judge-silence.ts`. */
+  watchedIntervalMs: 1_000,
   /** If the node's server has not answered after this time, the other servers are asked too. */
   askOthersAfterMs: 750,
   /** After this time, the next heartbeat is sent. A later answer still counts, because a slow store renews leases too. */

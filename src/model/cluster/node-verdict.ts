@@ -10,17 +10,25 @@
 export const nodeVerdicts = ["dead", "daemon_silent", "abandoned"] as const;
 export type NodeVerdict = (typeof nodeVerdicts)[number];
 
-interface JudgedNode {
+/** verdicts/<node> */
+export interface Judgement {
+  readonly nodeId: string;
+  readonly verdict: NodeVerdict;
+  /** The lease that the node still held. Another one ends the verdict, because servers of release 0.1.0 do not delete it. */
+  readonly leaseId?: string | undefined;
+}
+
+interface NodeStanding {
   readonly alive: boolean;
   readonly verdict?: NodeVerdict | undefined;
 }
 
 /** The node can be given work. */
-export function isAnswering(node: JudgedNode | undefined): boolean {
+export function isAnswering(node: NodeStanding | undefined): boolean {
   return node?.alive === true && node.verdict === undefined;
 }
 
 /** The cluster no longer waits for the node. Guests that are safe to replace start elsewhere. */
-export function isGivenUp({ verdict }: JudgedNode): boolean {
+export function isGivenUp({ verdict }: NodeStanding): boolean {
   return verdict === "dead" || verdict === "abandoned";
 }

@@ -65,6 +65,8 @@ export interface NodeRegistration {
   readonly server: boolean;
   /** As a server, it has a certificate that says so. Absent: it runs release 0.1.0. */
   readonly marksCertificates?: boolean | undefined;
+  /** It follows `judge-silence.ts`, as a witness and as a server. Absent: it runs release 0.1.0. */
+  readonly judgesSilence?: boolean | undefined;
   /** `host:port` of its API for other nodes. */
   readonly apiAddress: string | undefined;
   /** `host:port` of its API for users outside the nodes' network. Absent: it has no other address for them. */

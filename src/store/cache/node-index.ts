@@ -2,9 +2,11 @@
 import { setOrDelete } from "#base/maps.ts";
 import type { Node, NodeRegistration } from "#model/cluster/node.ts";
 import type { NodeHistory } from "#model/cluster/node-history.ts";
+import { isAnswering, type Judgement } from "#model/cluster/node-verdict.ts";
 import { followHeartbeat } from "#model/cluster/silence.ts";
 import type { KeyValue } from "../kv/key-value-store.ts";
 import {
+  judgementCodec,
   leaseHolderCodec,
   nodeCodec,
   nodeHistoryCodec,
@@ -21,6 +23,7 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
   const registrations = new Map<string, Versioned<NodeRegistration>>();
   const policies = new Map<string, NodePolicy>();
   const nodeHistories = new Map<string, Versioned<NodeHistory>>();
+  const judgements = new Map<string, Versioned<Judgement>>();
   const heartbeats = new Map<string, NodeHeartbeat>();
   const seenAlive = new Set<string>();
   const nodes = new Map<string, Node>();
@@ -34,7 +37,7 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
   function refresh(nodeId: string): Touched {
     const registration = registrations.get(nodeId)?.value;
     const node = registration && join(registration);
-    const mustLeave = node !== undefined && (!node.alive || node.draining || node.removed);
+    const mustLeave = node !== undefined && (!isAnswering(node) || node.draining || node.removed);
     setOrDelete(nodes, nodeId, node);
     list = undefined;
     setOrDelete(nodesToLeave, nodeId, mustLeave ? node : undefined);
@@ -47,11 +50,13 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
 
   function join(registration: NodeRegistration): Node {
     const { id } = registration;
+    const judgement = judgements.get(id)?.value;
+    const hasReturned = heartbeats.has(id) && heartbeats.get(id)?.leaseId !== judgement?.leaseId;
     const { cordoned, draining, removed } = policies.get(id) ?? noNodePolicy;
     return {
       ...registration,
       alive: heartbeats.has(id),
-      ...(!heartbeats.has(id) && { verdict: "dead" }),
+      ...(judgement !== undefined && !hasReturned && { verdict: judgement.verdict }),
       seenAlive: seenAlive.has(id),
       cordoned: cordoned || draining || removed,
       draining,
@@ -64,16 +69,17 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
     const previous = heartbeats.get(nodeId);
     const written =
       silenceLimitMs === undefined ? undefined : followHeartbeat(previous?.written, silenceLimitMs, monotonicMs());
-    heartbeats.set(nodeId, { revision: entry.modRevision, written });
+    heartbeats.set(nodeId, { revision: entry.modRevision, leaseId: entry.leaseId, written });
     seenAlive.add(nodeId);
-    // A node that stays alive has not changed.
-    return previous === undefined ? refresh(nodeId) : undefined;
+    // A node that keeps its lease has not changed.
+    return previous === undefined || previous.leaseId !== entry.leaseId ? refresh(nodeId) : undefined;
   }
 
   return {
     view: {
       registrations,
       nodeHistories,
+      judgements,
       heartbeats,
       node: (nodeId) => nodes.get(nodeId),
       nodes: () => (list ??= [...nodes.values()]),
@@ -90,6 +96,7 @@ export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: st
       },
       "node-policies": recordsIn(policies, valueOf(nodePolicyCodec), refresh),
       "node-history": recordsIn(nodeHistories, nodeHistoryCodec.decode),
+      verdicts: recordsIn(judgements, judgementCodec.decode, refresh),
       live(nodeId, _, entry) {
         if (entry !== undefined) return setHeartbeat(nodeId, entry);
         heartbeats.delete(nodeId);

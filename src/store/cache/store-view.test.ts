@@ -141,9 +141,7 @@ test("a node is alive while its lease exists, and shows whether it is cordoned",
     await put(nodePolicyKey("node-1"), nodePolicyCodec.encode({ cordoned: true, draining: false, removed: false })),
   );
   const policy = { cordoned: true, draining: false, removed: false };
-  assert.deepEqual(cache.snapshot().nodes(), [
-    { ...aRegistration(), alive: false, verdict: "dead", seenAlive: false, ...policy },
-  ]);
+  assert.deepEqual(cache.snapshot().nodes(), [{ ...aRegistration(), alive: false, seenAlive: false, ...policy }]);
   const holder = leaseHolderCodec.encode({ nodeId: "node-1", instanceId: "a" });
   await cache.waitForRevision(await put(livenessKey("node-1"), holder));
   assert.equal(cache.snapshot().node("node-1")?.alive, true);

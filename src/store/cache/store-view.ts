@@ -7,6 +7,7 @@ import type { ImageManifest } from "#model/image/image.ts";
 import type { Node, NodeAllocation, NodeRegistration, VmShare } from "#model/cluster/node.ts";
 import type { NodeHistory } from "#model/cluster/node-history.ts";
 import type { ServingHistory } from "#model/group/serving-history.ts";
+import type { Judgement } from "#model/cluster/node-verdict.ts";
 import type { SeenHeartbeat } from "#model/cluster/silence.ts";
 import type { Holdings } from "#model/quota.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
@@ -22,6 +23,7 @@ import type { SpareImage } from "./spare-images.ts";
 export interface NodeHeartbeat {
   /** Revision of the record. It changes with every written heartbeat. */
   readonly revision: bigint;
+  readonly leaseId: string | undefined;
   /** Undefined: the node only renews its lease. */
   readonly written: SeenHeartbeat | undefined;
 }
@@ -107,6 +109,8 @@ export interface StoreView extends KindView {
 
   readonly registrations: ReadonlyMap<string, Versioned<NodeRegistration>>;
   readonly nodeHistories: ReadonlyMap<string, Versioned<NodeHistory>>;
+  /** Some are about earlier leases. `Node.verdict` has only those that apply. */
+  readonly judgements: ReadonlyMap<string, Versioned<Judgement>>;
   readonly heartbeats: ReadonlyMap<string, NodeHeartbeat>;
   /** Includes liveness and policy. */
   node(nodeId: string): Node | undefined;

@@ -22,6 +22,7 @@ const partCounts = {
   "node-history": 1,
   "serving-history": 1,
   live: 1,
+  verdicts: 1,
   images: 1,
   "image-users": 2,
   "image-deletions": 2,
@@ -70,6 +71,7 @@ export const nodePolicyKey = (nodeId: string): string => `${STORE_PREFIX}node-po
 export const nodeHistoryKey = (nodeId: string): string => `${STORE_PREFIX}node-history/${nodeId}`;
 export const servingHistoryKey = (objectId: string): string => `${STORE_PREFIX}serving-history/${objectId}`;
 export const livenessKey = (nodeId: string): string => `${STORE_PREFIX}live/${nodeId}`;
+export const verdictKey = (nodeId: string): string => `${STORE_PREFIX}verdicts/${nodeId}`;
 export const serverPartKey = (nodeId: string): string => `${STORE_PREFIX}servers/${nodeId}`;
 export const memberReportKey = (nodeId: string): string => `${STORE_PREFIX}members/${nodeId}`;
 export const imageKey = (name: string): string => `${STORE_PREFIX}images/${toPart(name)}`;

@@ -29,6 +29,7 @@ import {
   type Outage,
   type ServingHistory,
 } from "#model/group/serving-history.ts";
+import { type Judgement, nodeVerdicts } from "#model/cluster/node-verdict.ts";
 import type { MeasuredTime } from "#model/cluster/measured-time.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
@@ -133,6 +134,13 @@ export const servingHistoryCodec = createRecordCodec(
     members: mapModel<KnownMember>().to(records.KnownMemberRecordSchema),
     events: ifKnown(memberEventMapping),
     outages: mapModel<Outage>().to(records.OutageRecordSchema),
+  }),
+);
+
+export const judgementCodec = createRecordCodec(
+  mapModel<Judgement>().to(records.JudgementRecordSchema, {
+    // This verdict has the fewest effects.
+    verdict: orElse(oneOf(nodeVerdicts), "daemon_silent"),
   }),
 );
 

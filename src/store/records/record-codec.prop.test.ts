@@ -38,6 +38,7 @@ import {
   imageCodec,
   imageDeletionCodec,
   imageUserCodec,
+  judgementCodec,
   leaseHolderCodec,
   measuredTimeCodec,
   memberReportCodec,
@@ -60,6 +61,7 @@ import type { RecordCodec } from "./record-codec.ts";
 import fc from "fast-check";
 import * as schemas from "#gen/store/blixard/store/v1/records_pb.ts";
 import { diskSetStates } from "#disks/rules/disk-set.ts";
+import { nodeVerdicts } from "#model/cluster/node-verdict.ts";
 import { livenessStates } from "#model/liveness/liveness.ts";
 import { diskVolumeStates } from "#model/vm/vm-disk.ts";
 
@@ -89,6 +91,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "DiskSetReportRecord.state": fc.constantFrom("active", "idle", "missing"),
   "DiskVolumeRecord.state": fc.constantFrom(...diskVolumeStates),
   "EffectiveSpecRecord.spec": encodedSpec,
+  "JudgementRecord.verdict": fc.constantFrom(...nodeVerdicts),
   "MigrationRecord.reason": fc.constantFrom(...vmMoveReasons),
   "NodeLifeEventRecord.kind": fc.constantFrom(...nodeLifeEventKinds),
   "MemberEventRecord.kind": fc.constantFrom(...memberEventKinds),
@@ -190,6 +193,7 @@ testRecord(schemas.ClusterRecordSchema, clusterCodec);
 testRecord(schemas.ImageDeletionRecordSchema, imageDeletionCodec);
 testRecord(schemas.ImageRecordSchema, imageCodec);
 testRecord(schemas.ImageUserRecordSchema, imageUserCodec);
+testRecord(schemas.JudgementRecordSchema, judgementCodec);
 testRecord(schemas.LivenessRecordSchema, leaseHolderCodec);
 testRecord(schemas.MeasuredTimeRecordSchema, measuredTimeCodec);
 testRecord(schemas.MemberReportRecordSchema, memberReportCodec);

@@ -2,10 +2,10 @@
  * Nodes: their own registration (`nodes`), operators' settings (`node-policies`), and whether they are alive (`live`,
  * with one lease per node).
  */
-import type { Versioned } from "../records/record-codec.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isFencing, joiningNode, type NodeRegistration } from "#model/cluster/node.ts";
 import { addPolicyEvent, type NodeHistory, type NodePolicyChange } from "#model/cluster/node-history.ts";
+import type { Judgement } from "#model/cluster/node-verdict.ts";
 import { nodeNotFound, nodeWasRemoved } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { settle } from "../kv/compare-and-swap.ts";
@@ -17,9 +17,11 @@ import {
   nodeKeysKey,
   nodePolicyKey,
   statusPrefix,
+  verdictKey,
 } from "../kv/keys.ts";
-import type { CallOptions, Compare, KeyValueStore } from "../kv/key-value-store.ts";
+import type { CallOptions, Compare, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
 import {
+  judgementCodec,
   leaseHolderCodec,
   type NodeAnswer,
   nodeAnswerCodec,
@@ -30,6 +32,7 @@ import {
   nodePolicyCodec,
   noNodePolicy,
 } from "../records/codecs.ts";
+import type { Versioned } from "../records/record-codec.ts";
 import { applyControlWrites, type BatchOutcome } from "../writes/control-batch.ts";
 import { recordRemovedServer } from "./replacement-repository.ts";
 import { CONTROL_ROLE } from "../writes/leadership.ts";
@@ -61,6 +64,12 @@ export interface SilentNode {
   readonly heartbeatRevision: bigint;
   /** Its term, if it is the leader. The term ends too. */
   readonly term: Pick<LeaderTerm, "createRevision"> | undefined;
+}
+
+export interface RecordVerdict extends Omit<SilentNode, "nodeId"> {
+  readonly judgement: Judgement;
+  readonly previous: Versioned<Judgement> | undefined;
+  readonly registration: Versioned<NodeRegistration> | undefined;
 }
 
 export interface ChangeNodePolicy {
@@ -96,6 +105,8 @@ export interface NodeRepository {
   giveUp(silent: SilentNode, options?: CallOptions): Promise<boolean>;
   /** Records that the node's guests are frozen, unless it has registered since this record was read. */
   readonly endGuestLease: (node: Versioned<NodeRegistration>, options?: CallOptions) => Promise<void>;
+  /** False if the node has shown a sign of life since, or another judge was faster. @throws BlixardError STORE_* */
+  recordVerdict(request: RecordVerdict, options?: CallOptions): Promise<boolean>;
   /** @throws BlixardError NODE_NOT_FOUND, OPERATION_ID_REUSED, STORE_*; errors of `check` */
   changePolicy(request: ChangeNodePolicy, options?: CallOptions): Promise<Answered<NodeAnswer>>;
   /** Stores what the leader has seen, for `blixard explain`. @throws BlixardError NOT_LEADER, STORE_* */
@@ -126,15 +137,13 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
         });
         return succeeded ? { value: undefined } : undefined;
       }),
-    async giveUp({ nodeId, heartbeatRevision, term }, options) {
-      const key = livenessKey(nodeId);
-      const compare: Compare[] = [{ kind: "modRevision", key, equals: heartbeatRevision }];
-      const success = [deleteKey(key)];
-      if (term !== undefined) {
-        compare.push({ kind: "createRevision", key: leadershipKey(CONTROL_ROLE), equals: term.createRevision });
-        success.push(deleteKey(leadershipKey(CONTROL_ROLE)));
-      }
-      return (await store.transact({ compare, success }, options)).succeeded;
+    giveUp: (silent, options) =>
+      transactIfSilent(store, silent, { compare: [], success: [deleteKey(livenessKey(silent.nodeId))] }, options),
+    recordVerdict({ judgement, previous, registration, ...silent }, options) {
+      const { nodeId } = judgement;
+      const compare = [unchanged(nodeKey(nodeId), registration), unchanged(verdictKey(nodeId), previous)];
+      const success = [putRecord(verdictKey(nodeId), judgementCodec, judgement)];
+      return transactIfSilent(store, { ...silent, nodeId }, { compare, success }, options);
     },
     async endGuestLease(node, options) {
       const { id, guestLease } = node.value;
@@ -162,13 +171,28 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
     forget: (term, nodeId) =>
       settle(`forget node ${nodeId}`, async () => {
         const deletions = [
-          ...[nodeKey(nodeId), nodePolicyKey(nodeId), nodeHistoryKey(nodeId)].map(deleteKey),
+          ...[nodeKey(nodeId), nodePolicyKey(nodeId), nodeHistoryKey(nodeId), verdictKey(nodeId)].map(deleteKey),
           // Its reports of orphans, which are lost with it.
           { kind: "deletePrefix", prefix: statusPrefix(nodeId) } as const,
         ];
         return { value: await transactInTerm(store, term, deletions, [absent(livenessKey(nodeId))]) };
       }),
   };
+}
+
+/** The same transaction ends the term of a silent leader, so that nobody waits for its lease. */
+async function transactIfSilent(
+  store: KeyValueStore,
+  { nodeId, heartbeatRevision, term }: SilentNode,
+  { compare, success }: { readonly compare: Compare[]; readonly success: StoreOperation[] },
+  options: CallOptions | undefined,
+): Promise<boolean> {
+  compare.push({ kind: "modRevision", key: livenessKey(nodeId), equals: heartbeatRevision });
+  if (term !== undefined) {
+    compare.push({ kind: "createRevision", key: leadershipKey(CONTROL_ROLE), equals: term.createRevision });
+    success.push(deleteKey(leadershipKey(CONTROL_ROLE)));
+  }
+  return (await store.transact({ compare, success }, options)).succeeded;
 }
 
 /** A registration that may have been stored keeps its lease. Without it, the node's VMs would move while they run here. */
@@ -190,6 +214,7 @@ function register(store: KeyValueStore, request: RegisterNode, options?: CallOpt
       const success = [
         putRecord(nodeKey(nodeId), nodeCodec, carryUnknown(node?.value, registration)),
         putRecord(livenessKey(nodeId), leaseHolderCodec, holder, lease.id),
+        deleteKey(verdictKey(nodeId)),
       ];
       const result = await store.transact({ compare, success }, options);
       if (!result.succeeded) return undefined;

@@ -17,6 +17,14 @@ groups:
             - { id: starting, value: starting, brief: It does not serve yet., stability: development }
             - { id: ready, value: ready, brief: It serves., stability: development }
             - { id: stopping, value: stopping, brief: It ends its calls., stability: development }
+      - id: blixard.node.verdict
+        stability: development
+        brief: What the servers have concluded about a silent node.
+        type:
+          members:
+            - { id: dead, value: dead, brief: Its machine does not answer., stability: development }
+            - { id: daemon_silent, value: daemon_silent, brief: Only its machine answers., stability: development }
+            - { id: abandoned, value: abandoned, brief: Its daemon has been silent for minutes., stability: development }
       - id: blixard.node.resource
         stability: development
         brief: Resource of the node.
@@ -187,6 +195,17 @@ groups:
       blixard: { kind: stateset }
     attributes:
       - { ref: blixard.node.state, requirement_level: required }
+
+  - id: metric.blixard.node.silent
+    type: metric
+    metric_name: blixard.node.silent
+    stability: development
+    brief: It is 1 for each node that has a verdict. Every server reports it.
+    instrument: gauge
+    unit: "{node}"
+    attributes:
+      - { ref: blixard.peer.node_id, requirement_level: required }
+      - { ref: blixard.node.verdict, requirement_level: required }
 
   - id: metric.blixard.node.build.info
     type: metric

@@ -6,11 +6,13 @@
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";
+import { join } from "node:path";
 import { promisify } from "node:util";
 import { findCacheDir } from "#config/paths.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
 
 const run = promisify(execFile);
+const JAMMED_BYTES_PER_MS = 500;
 
 export interface MachineNetwork extends AsyncDisposable {
   /** Address of a machine. The first one has number 1. */
@@ -25,9 +27,13 @@ export interface MachineNetwork extends AsyncDisposable {
   loseSome(to: number): Promise<void>;
   /** Delays packets from the machine by up to 0.4 s from now on. */
   slowDown(from: number): Promise<void>;
+  /** Delays all packets by a varying time of up to this, until the network ends. */
+  delayAll(longestMs: number): Promise<void>;
   /** Takes the machine's link down, as a power failure does. */
   unplug(machine: number): Promise<void>;
   plug(machine: number): Promise<void>;
+  /** During `work`, no packet leaves or reaches the machine, but its link stays up. */
+  whileDetached<T>(machine: number, work: () => Promise<T>): Promise<T>;
   /** Gives the machine a new address, like DHCP. */
   readdress(machine: number): Promise<void>;
   /** Ends all losses and delays. */
@@ -119,6 +125,18 @@ export async function createMachineNetwork(machines: number): Promise<MachineNet
   const slowDown = (from: number): Promise<void> =>
     runOn(from, ..."tc qdisc replace dev eth0 root tbf rate 1mbit burst 2kb latency 400ms".split(" "));
 
+  /** A queue with a limited rate only delays packets while it is full, so a program fills it. */
+  async function delayAll(longestMs: number): Promise<void> {
+    const queueBytes = JAMMED_BYTES_PER_MS * longestMs;
+    const queue = `root tbf rate ${JAMMED_BYTES_PER_MS * 8}kbit burst 2kb limit ${queueBytes}`;
+    await configure(0, "addr add 10.77.255.254/16 dev bridge");
+    for (const machine of all) await runOn(0, ...`tc qdisc replace dev port${machine} ${queue}`.split(" "));
+    const jam = [join(import.meta.dirname, "jam-links.ts"), `${queueBytes}`, `${longestMs}`, ...all.map(address)];
+    holders.push(
+      spawn("setpriv", ["--pdeathsig", "KILL", ...prefix(0), process.execPath, ...jam], { stdio: "inherit" }),
+    );
+  }
+
   try {
     for (const machine of [0, ...all]) holders[machine] = await holdNamespace();
     await configure(0, "link add bridge type bridge", "link set bridge up");
@@ -143,8 +161,17 @@ export async function createMachineNetwork(machines: number): Promise<MachineNet
     loseCalls,
     loseSome,
     slowDown,
+    delayAll,
     unplug: (machine) => configure(0, `link set port${machine} down`),
     plug: (machine) => configure(0, `link set port${machine} up`),
+    async whileDetached(machine, work) {
+      await configure(0, `link set port${machine} nomaster`);
+      try {
+        return await work();
+      } finally {
+        await configure(0, `link set port${machine} master bridge`);
+      }
+    },
     readdress,
     heal,
     async sentBytes() {

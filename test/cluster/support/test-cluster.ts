@@ -53,6 +53,7 @@ export class ClusterMachine {
   readonly #standstills: Interval[] = [];
   readonly #findMachine: (nodeId: string) => ClusterMachine;
   #socketPath = "";
+  #isOff = false;
 
   constructor(
     number: number,
@@ -69,6 +70,8 @@ export class ClusterMachine {
   }
 
   async start(options: readonly string[] = []): Promise<void> {
+    if (this.#isOff) await this.#network.plug(this.number);
+    this.#isOff = false;
     await this.node.startDaemon(options);
     this.#socketPath = join(await this.node.runDirectory(), "api.sock");
   }
@@ -156,9 +159,15 @@ export class ClusterMachine {
     this.#deaths.push(Date.now());
   }
 
-  /** The machine loses its power. */
-  async crash(): Promise<void> {
+  /**
+   * The machine loses its power. Its link goes first, or its kernel would reset connections and answer probes.
+   * @param onPowerLoss is called at that moment
+   */
+  async crash(onPowerLoss?: () => void): Promise<void> {
     const pids = await this.#pids();
+    await this.#network.unplug(this.number);
+    this.#isOff = true;
+    onPowerLoss?.();
     // The daemon is first, so that it does not notice the end of the others.
     const killed = this.killDaemon();
     for (const pid of pids) signal(pid, "SIGKILL");
@@ -173,13 +182,13 @@ export class ClusterMachine {
     await writeFile(this.node.configFile, text.replaceAll(address, this.#network.address(this.number)));
   }
 
-  /** Stops all processes of the machine, like a suspended machine. */
+  /** Stops all processes of the machine and silences its kernel, like a suspended machine. */
   async suspend<T>(work: () => Promise<T>): Promise<T> {
     const startTimeMs = Date.now();
     const pids = await this.#pids();
     for (const pid of pids) signal(pid, "SIGSTOP");
     try {
-      return await work();
+      return await this.#network.whileDetached(this.number, work);
     } finally {
       for (const pid of pids) signal(pid, "SIGCONT");
       this.#standstills.push({ startTimeMs, endTimeMs: Date.now() + WAKE_UP_MS });

@@ -192,10 +192,9 @@ async function standStill(turn: Turn, during: (work: Work) => Promise<void>): Pr
   turn.standstills.push(...turn.outages.slice(-1));
 }
 
-async function withoutPower({ cluster, machine }: Turn, work: Work): Promise<void> {
-  await Promise.all([machine.crash(), cluster.network.unplug(machine.number)]);
+async function withoutPower({ machine }: Turn, work: Work): Promise<void> {
+  await machine.crash();
   await work();
-  await cluster.network.plug(machine.number);
   await machine.start();
 }
 

@@ -28,6 +28,7 @@ import { checkMoments } from "../checker/moment-checker.ts";
 import { checkReleases } from "../checker/release-checker.ts";
 import { checkCopiedSnapshots } from "../checker/snapshot-checker.ts";
 import { checkStore } from "../checker/store-checker.ts";
+import { checkVerdicts } from "../checker/verdict-checker.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { giveUp } from "../workload/permits.ts";
@@ -154,6 +155,7 @@ export class Scene {
     checkStore(cluster);
     checkJobs(cluster);
     checkLeases(cluster);
+    checkVerdicts(cluster);
     checkReleases(cluster);
     cluster.observers.add({
       onHostEvent: (_machine, event) => void (event.kind === "disks_opened" && this.#openings.push(event)),

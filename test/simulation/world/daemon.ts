@@ -35,7 +35,7 @@ import { createSimulatedArchive, type SimulatedTargets } from "./archive.ts";
 import { createSimulatedIssuer, type SimulatedAuthority } from "./authority.ts";
 import { createSimulatedImages } from "./images.ts";
 import type { Network } from "./network.ts";
-import { createSimulatedPeers } from "./peer-connections.ts";
+import { createKnock, createSimulatedPeers } from "./peer-connections.ts";
 import type { SimulatedProcess } from "./process.ts";
 import { busyProxies, problemOf } from "./programs.ts";
 import { createRemoteStore } from "./remote-store.ts";
@@ -107,6 +107,7 @@ export async function startDaemon(
     peers,
     toServers: peers,
     toStrangers: peers,
+    knock: createKnock({ ...surroundings, from: process }),
     ownAddress,
     savedServers: machine.savedServers,
     saveServers: (addresses) => void (machine.savedServers = addresses),

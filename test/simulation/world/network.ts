@@ -18,11 +18,15 @@ export interface Network<Listener extends { readonly process: SimulatedProcess }
   /** The processes that accept connections, by machine. */
   readonly listeners: Map<string, Listener>;
   isLinked(left: string, right: string): boolean;
+  /** The link is cut, or was at some time since then. */
+  wasCutSince(left: string, right: string, sinceMs: number): boolean;
   /** Cuts the links between two groups of machines, until the result is called. */
   cut(left: readonly string[], right: readonly string[]): () => void;
   /** Call this when a process was killed or paused, or continues. */
   refresh(): void;
   latencyMs(): number;
+  /** Decides about one packet outside a connection. */
+  losesPacket(): boolean;
   /** @param accept runs in the listener's process when the connection arrives */
   connect(request: ConnectRequest, accept: (listener: Listener, end: ConnectionEnd) => void): ConnectionEnd;
 }
@@ -47,6 +51,8 @@ const SLOW_MS = 1500;
 /** Only TCP's keep-alive shows a listener that its caller is gone. */
 const LISTENER_SILENCE_MS = 30_000;
 
+type Cut = readonly [readonly string[], readonly string[]];
+
 interface Side {
   readonly machine: string;
   readonly silenceMs: number;
@@ -70,15 +76,13 @@ export function createNetwork<Listener extends { readonly process: SimulatedProc
 ): Network<Listener> {
   const faults = { loss: 0, slowness: 0 };
   const listeners = new Map<string, Listener>();
-  const cuts = new Set<readonly [readonly string[], readonly string[]]>();
+  const cuts = new Set<Cut>();
+  const endsMs = new Map<Cut, number>();
   const connections = new Set<Connection>();
   const wire: Wire = { scheduler, random, faults, isLinked, latencyMs };
 
   function isLinked(one: string, other: string): boolean {
-    for (const [left, right] of cuts) {
-      const isCut = (left.includes(one) && right.includes(other)) || (left.includes(other) && right.includes(one));
-      if (isCut && one !== other) return false;
-    }
+    for (const cut of cuts) if (separates(cut, one, other)) return false;
     return true;
   }
 
@@ -95,12 +99,19 @@ export function createNetwork<Listener extends { readonly process: SimulatedProc
     listeners,
     isLinked,
     latencyMs,
+    wasCutSince: (one, other, sinceMs) =>
+      !isLinked(one, other) || endsMs.entries().some(([cut, endMs]) => endMs >= sinceMs && separates(cut, one, other)),
+    losesPacket: () => random.chance(faults.loss),
     refresh,
     cut(left, right) {
       const cut = [left, right] as const;
       cuts.add(cut);
       refresh();
-      return () => void (cuts.delete(cut) && refresh());
+      return () => {
+        if (!cuts.delete(cut)) return;
+        endsMs.set(cut, scheduler.nowMs);
+        refresh();
+      };
     },
     connect(request, accept) {
       const connection: Connection = new Connection(wire, request, () => connections.delete(connection));
@@ -112,6 +123,11 @@ export function createNetwork<Listener extends { readonly process: SimulatedProc
       return connection.endOf(connection.caller);
     },
   };
+}
+
+function separates([left, right]: Cut, one: string, other: string): boolean {
+  const isBetween = (left.includes(one) && right.includes(other)) || (left.includes(other) && right.includes(one));
+  return isBetween && one !== other;
 }
 
 class Connection {

@@ -1,6 +1,7 @@
 /** The connections of a simulated daemon to the others, with the deadlines of the real ones. */
 import { Duplex } from "node:stream";
 import type { Transport } from "@connectrpc/connect";
+import type { Knock } from "#peer/kernel-probe.ts";
 import { type PeerConnections, type PeerTunnel, peerTiming } from "#peer/peer-connections.ts";
 import type { Tracing } from "#telemetry/port.ts";
 import { createNodeClient } from "#wire/rpc-error.ts";
@@ -41,6 +42,14 @@ export function createSimulatedPeers(options: PeerOptions, tracing: Tracing): Pe
       return { encrypted: near, raw: near } as unknown as PeerTunnel;
     },
     close: () => undefined,
+  };
+}
+
+/** A kernel answers whatever its daemon does. A machine without power has no link. */
+export function createKnock({ scheduler, network, from }: PeerOptions): Knock {
+  return ({ host }, onAnswer) => {
+    if (!network.isLinked(from.machine, host) || network.losesPacket()) return;
+    scheduler.after(network.latencyMs(), () => from.enter(onAnswer));
   };
 }
 

@@ -34,7 +34,7 @@ async function loseNode({ cluster, watch }: SignalScene): Promise<void> {
   // Only that node prepares guests, which it began after the boot of web.
   await watch.expect(["span vm.prepare"]);
   await cluster.machine(3).crash();
-  await watch.expect(["span node.lost"]);
+  await watch.expect(["span node.lost", "metric blixard.node.silent"]);
 }
 
 /** Another server copies the image, and asks the lost one for some of its chunks. */

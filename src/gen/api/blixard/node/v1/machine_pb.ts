@@ -23,7 +23,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/machine.proto.
  */
 export const file_blixard_node_v1_machine: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbWFjaGluZS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhkKF0xpc3RGYWlsaW5nVGFza3NSZXF1ZXN0IkIKGExpc3RGYWlsaW5nVGFza3NSZXNwb25zZRImCgV0YXNrcxgBIAMoCzIXLmJsaXhhcmQudjEuRmFpbGluZ1Rhc2siEQoPRGlhZ25vc2VSZXF1ZXN0InkKEERpYWdub3NlUmVzcG9uc2USLwoLaG9zdF9jaGVja3MYASADKAsyGi5ibGl4YXJkLnYxLlRlbGVtZXRyeUNoZWNrEjQKEHRlbGVtZXRyeV9jaGVja3MYAiADKAsyGi5ibGl4YXJkLnYxLlRlbGVtZXRyeUNoZWNrIhcKFUxpc3RLZXB0SW1hZ2VzUmVxdWVzdCJDChZMaXN0S2VwdEltYWdlc1Jlc3BvbnNlEg8KB2RpZ2VzdHMYASADKAkSGAoQdW5zZW50X2xvZ19jb3VudBgCIAEoDSIZChdMaXN0Q29udHJvbExvb3BzUmVxdWVzdCJKChhMaXN0Q29udHJvbExvb3BzUmVzcG9uc2USLgoNY29udHJvbF9sb29wcxgBIAMoCzIXLmJsaXhhcmQudjEuQ29udHJvbExvb3AiDQoLUGluZ1JlcXVlc3QiNQoMUGluZ1Jlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSFAoMdW5peF90aW1lX21zGAIgASgBIiIKEFJlYWRDaHVua1JlcXVlc3QSDgoGc2hhMjU2GAEgASgJIiEKEVJlYWRDaHVua1Jlc3BvbnNlEgwKBGRhdGEYASABKAwixwEKDlJlYWRMb2dSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEg4KBmZvbGxvdxgCIAEoCBISCgp0YWlsX2J5dGVzGAMgASgEEhcKCnRhaWxfbGluZXMYBCABKA1IAIgBARIrCgVhZnRlchgFIAEoCzIcLmJsaXhhcmQubm9kZS52MS5Mb2dQb3NpdGlvbhItCgdlYXJsaWVyGAYgAygLMhwuYmxpeGFyZC5ub2RlLnYxLkVhcmxpZXJTdGF5Qg0KC190YWlsX2xpbmVzIiwKC0xvZ1Bvc2l0aW9uEg0KBWVwb2NoGAEgASgEEg4KBm9mZnNldBgCIAEoBCJCCgtFYXJsaWVyU3RheRINCgVlcG9jaBgBIAEoBBIPCgdub2RlX2lkGAIgASgJEhMKC2lzX2V4cGVjdGVkGAMgASgIIpMBCg9SZWFkTG9nUmVzcG9uc2USDAoEZGF0YRgBIAEoDBIVCg1za2lwcGVkX2J5dGVzGAIgASgEEikKA2VuZBgDIAEoCzIcLmJsaXhhcmQubm9kZS52MS5Mb2dQb3NpdGlvbhIcCg9taXNzaW5nX25vZGVfaWQYBCABKAlIAIgBAUISChBfbWlzc2luZ19ub2RlX2lkIksKEEFwcGVuZExvZ1JlcXVlc3QSDQoFdm1faWQYASABKAkSKAoFcGllY2UYAiABKAsyGS5ibGl4YXJkLm5vZGUudjEuTG9nUGllY2UiSAoITG9nUGllY2USDQoFZXBvY2gYASABKAQSDgoGb2Zmc2V0GAIgASgEEgwKBGRhdGEYAyABKAwSDwoHaXNfbGFzdBgEIAEoCCI8ChFBcHBlbmRMb2dSZXNwb25zZRInCgVwYXJ0cxgBIAMoCzIYLmJsaXhhcmQubm9kZS52MS5Mb2dQYXJ0Ij0KB0xvZ1BhcnQSDQoFZXBvY2gYASABKAQSDgoGb2Zmc2V0GAIgASgEEhMKC2lzX2NvbXBsZXRlGAMgASgIIkEKEk9wZW5Db25zb2xlUmVxdWVzdBIPCgV2bV9pZBgBIAEoCUgAEg8KBWlucHV0GAIgASgMSABCCQoHbWVzc2FnZSIlChNPcGVuQ29uc29sZVJlc3BvbnNlEg4KBm91dHB1dBgBIAEoDCI9Cg5PcGVuU3NoUmVxdWVzdBIPCgV2bV9pZBgBIAEoCUgAEg8KBWlucHV0GAIgASgMSABCCQoHbWVzc2FnZSIhCg9PcGVuU3NoUmVzcG9uc2USDgoGb3V0cHV0GAEgASgMIiEKEFNhdmVHdWVzdFJlcXVlc3QSDQoFdm1faWQYASABKAkiYgoRU2F2ZUd1ZXN0UmVzcG9uc2USMgoGaGVhZGVyGAEgASgLMiAuYmxpeGFyZC5ub2RlLnYxLlNhdmVHdWVzdEhlYWRlckgAEg4KBGRhdGEYAiABKAxIAEIJCgdtZXNzYWdlIpQBCg9TYXZlR3Vlc3RIZWFkZXISKQoHbWFjaGluZRgBIAEoCzIYLmJsaXhhcmQudjEuU2F2ZWRNYWNoaW5lEg8KB2Jvb3RfbXMYAiABKA0SKQoFZmlsZXMYAyADKAsyGi5ibGl4YXJkLm5vZGUudjEuU2F2ZWRGaWxlEhoKEmhhc19zZW50X3RlbGVtZXRyeRgEIAEoCCJICglTYXZlZEZpbGUSJwoEcm9sZRgBIAEoDjIZLmJsaXhhcmQudjEuSW1hZ2VGaWxlUm9sZRISCgpzaXplX2J5dGVzGAIgASgEIiUKFExpc3RTbmFwc2hvdHNSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJIkIKFUxpc3RTbmFwc2hvdHNSZXNwb25zZRIpCglzbmFwc2hvdHMYASADKAsyFi5ibGl4YXJkLnYxLlZtU25hcHNob3QiWQoWQ2hhbmdlU25hcHNob3RzUmVxdWVzdBINCgV2bV9pZBgBIAEoCRIMCgRraW5kGAIgASgJEgwKBG5hbWUYAyABKAkSFAoMb3BlcmF0aW9uX2lkGAQgASgJIkMKF0NoYW5nZVNuYXBzaG90c1Jlc3BvbnNlEigKCHNuYXBzaG90GAEgASgLMhYuYmxpeGFyZC52MS5WbVNuYXBzaG90Im8KE1JlY2VpdmVHdWVzdFJlcXVlc3QSDQoFdm1faWQYASABKAkSDQoFZXBvY2gYAiABKAQSKQoHbWFjaGluZRgDIAEoCzIYLmJsaXhhcmQudjEuU2F2ZWRNYWNoaW5lEg8KB2Jvb3RfbXMYBCABKA0iFgoUUmVjZWl2ZUd1ZXN0UmVzcG9uc2UiVAoQUmVhZFRyYWNlUmVxdWVzdBIQCgh0cmFjZV9pZBgBIAEoCRIuCgZndWVzdHMYAiABKAsyHi5ibGl4YXJkLm5vZGUudjEuUHJvamVjdENob2ljZSIrCg1Qcm9qZWN0Q2hvaWNlEgsKA2FsbBgBIAEoCBINCgVuYW1lcxgCIAMoCSKEAQoRUmVhZFRyYWNlUmVzcG9uc2USHwoFc3BhbnMYASADKAsyEC5ibGl4YXJkLnYxLlNwYW4SFQoNZHJvcHBlZF9zcGFucxgCIAEoDRIQCghleHBvcnRlZBgDIAEoCBIlCgtndWVzdF9zcGFucxgEIAMoCzIQLmJsaXhhcmQudjEuU3BhbiLSAQoRRmluZFRyYWNlc1JlcXVlc3QSMAoIcHJvamVjdHMYASABKAsyHi5ibGl4YXJkLm5vZGUudjEuUHJvamVjdENob2ljZRINCgV2bV9pZBgCIAEoCRIMCgR0ZXh0GAMgASgJEhMKC29ubHlfZmFpbGVkGAQgASgIEhsKE21pbmltdW1fZHVyYXRpb25fbXMYBSABKAESDQoFbGltaXQYBiABKA0SFgoOd2l0aG91dF9ndWVzdHMYByABKAgSFQoNd2l0aG91dF9ub2RlcxgIIAEoCCI+ChJGaW5kVHJhY2VzUmVzcG9uc2USKAoGdHJhY2VzGAEgAygLMhguYmxpeGFyZC52MS5UcmFjZVN1bW1hcnkyuwwKDk1hY2hpbmVTZXJ2aWNlEk0KBFBpbmcSHC5ibGl4YXJkLm5vZGUudjEuUGluZ1JlcXVlc3QaHS5ibGl4YXJkLm5vZGUudjEuUGluZ1Jlc3BvbnNlIgj6yhgECAUYARJWCgdSZWFkTG9nEh8uYmxpeGFyZC5ub2RlLnYxLlJlYWRMb2dSZXF1ZXN0GiAuYmxpeGFyZC5ub2RlLnYxLlJlYWRMb2dSZXNwb25zZSIG+soYAggGMAESXAoJQXBwZW5kTG9nEiEuYmxpeGFyZC5ub2RlLnYxLkFwcGVuZExvZ1JlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuQXBwZW5kTG9nUmVzcG9uc2UiCPrKGAQIBRgBEmQKC09wZW5Db25zb2xlEiMuYmxpeGFyZC5ub2RlLnYxLk9wZW5Db25zb2xlUmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5PcGVuQ29uc29sZVJlc3BvbnNlIgb6yhgCCAYoATABElgKB09wZW5Tc2gSHy5ibGl4YXJkLm5vZGUudjEuT3BlblNzaFJlcXVlc3QaIC5ibGl4YXJkLm5vZGUudjEuT3BlblNzaFJlc3BvbnNlIgb6yhgCCAYoATABElwKCVNhdmVHdWVzdBIhLmJsaXhhcmQubm9kZS52MS5TYXZlR3Vlc3RSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlNhdmVHdWVzdFJlc3BvbnNlIgb6yhgCCAYwARJmCg1MaXN0U25hcHNob3RzEiUuYmxpeGFyZC5ub2RlLnYxLkxpc3RTbmFwc2hvdHNSZXF1ZXN0GiYuYmxpeGFyZC5ub2RlLnYxLkxpc3RTbmFwc2hvdHNSZXNwb25zZSIG+soYAggGEm4KD0NoYW5nZVNuYXBzaG90cxInLmJsaXhhcmQubm9kZS52MS5DaGFuZ2VTbmFwc2hvdHNSZXF1ZXN0GiguYmxpeGFyZC5ub2RlLnYxLkNoYW5nZVNuYXBzaG90c1Jlc3BvbnNlIgj6yhgECAYgARJjCgxSZWNlaXZlR3Vlc3QSJC5ibGl4YXJkLm5vZGUudjEuUmVjZWl2ZUd1ZXN0UmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5SZWNlaXZlR3Vlc3RSZXNwb25zZSIG+soYAggFElwKCVJlYWRUcmFjZRIhLmJsaXhhcmQubm9kZS52MS5SZWFkVHJhY2VSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlJlYWRUcmFjZVJlc3BvbnNlIgj6yhgECAYYARJfCgpGaW5kVHJhY2VzEiIuYmxpeGFyZC5ub2RlLnYxLkZpbmRUcmFjZXNSZXF1ZXN0GiMuYmxpeGFyZC5ub2RlLnYxLkZpbmRUcmFjZXNSZXNwb25zZSII+soYBAgGGAESXAoJUmVhZENodW5rEiEuYmxpeGFyZC5ub2RlLnYxLlJlYWRDaHVua1JlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUmVhZENodW5rUmVzcG9uc2UiCPrKGAQIBRgBEmsKDkxpc3RLZXB0SW1hZ2VzEiYuYmxpeGFyZC5ub2RlLnYxLkxpc3RLZXB0SW1hZ2VzUmVxdWVzdBonLmJsaXhhcmQubm9kZS52MS5MaXN0S2VwdEltYWdlc1Jlc3BvbnNlIgj6yhgECAYYARJZCghEaWFnbm9zZRIgLmJsaXhhcmQubm9kZS52MS5EaWFnbm9zZVJlcXVlc3QaIS5ibGl4YXJkLm5vZGUudjEuRGlhZ25vc2VSZXNwb25zZSII+soYBAgGIAEScQoQTGlzdENvbnRyb2xMb29wcxIoLmJsaXhhcmQubm9kZS52MS5MaXN0Q29udHJvbExvb3BzUmVxdWVzdBopLmJsaXhhcmQubm9kZS52MS5MaXN0Q29udHJvbExvb3BzUmVzcG9uc2UiCPrKGAQIBhgBEnEKEExpc3RGYWlsaW5nVGFza3MSKC5ibGl4YXJkLm5vZGUudjEuTGlzdEZhaWxpbmdUYXNrc1JlcXVlc3QaKS5ibGl4YXJkLm5vZGUudjEuTGlzdEZhaWxpbmdUYXNrc1Jlc3BvbnNlIgj6yhgECAYYAWIGcHJvdG8z", [file_blixard_v1_cluster, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_telemetry, file_blixard_v1_template, file_blixard_v1_vm]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbWFjaGluZS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhkKF0xpc3RGYWlsaW5nVGFza3NSZXF1ZXN0IkIKGExpc3RGYWlsaW5nVGFza3NSZXNwb25zZRImCgV0YXNrcxgBIAMoCzIXLmJsaXhhcmQudjEuRmFpbGluZ1Rhc2siEQoPRGlhZ25vc2VSZXF1ZXN0InkKEERpYWdub3NlUmVzcG9uc2USLwoLaG9zdF9jaGVja3MYASADKAsyGi5ibGl4YXJkLnYxLlRlbGVtZXRyeUNoZWNrEjQKEHRlbGVtZXRyeV9jaGVja3MYAiADKAsyGi5ibGl4YXJkLnYxLlRlbGVtZXRyeUNoZWNrIhcKFUxpc3RLZXB0SW1hZ2VzUmVxdWVzdCJDChZMaXN0S2VwdEltYWdlc1Jlc3BvbnNlEg8KB2RpZ2VzdHMYASADKAkSGAoQdW5zZW50X2xvZ19jb3VudBgCIAEoDSIZChdMaXN0Q29udHJvbExvb3BzUmVxdWVzdCJKChhMaXN0Q29udHJvbExvb3BzUmVzcG9uc2USLgoNY29udHJvbF9sb29wcxgBIAMoCzIXLmJsaXhhcmQudjEuQ29udHJvbExvb3AiDQoLUGluZ1JlcXVlc3QiNQoMUGluZ1Jlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSFAoMdW5peF90aW1lX21zGAIgASgBIlAKEkV4YW1pbmVOb2RlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSGAoQaXNfZGFlbW9uX3NpbGVudBgDIAEoCCJhChNFeGFtaW5lTm9kZVJlc3BvbnNlEhYKDmtlcm5lbF9hbnN3ZXJzGAEgASgIEh0KEGhlYXJ0YmVhdF9hZ2VfbXMYAiABKAFIAIgBAUITChFfaGVhcnRiZWF0X2FnZV9tcyIiChBSZWFkQ2h1bmtSZXF1ZXN0Eg4KBnNoYTI1NhgBIAEoCSIhChFSZWFkQ2h1bmtSZXNwb25zZRIMCgRkYXRhGAEgASgMIscBCg5SZWFkTG9nUmVxdWVzdBINCgV2bV9pZBgBIAEoCRIOCgZmb2xsb3cYAiABKAgSEgoKdGFpbF9ieXRlcxgDIAEoBBIXCgp0YWlsX2xpbmVzGAQgASgNSACIAQESKwoFYWZ0ZXIYBSABKAsyHC5ibGl4YXJkLm5vZGUudjEuTG9nUG9zaXRpb24SLQoHZWFybGllchgGIAMoCzIcLmJsaXhhcmQubm9kZS52MS5FYXJsaWVyU3RheUINCgtfdGFpbF9saW5lcyIsCgtMb2dQb3NpdGlvbhINCgVlcG9jaBgBIAEoBBIOCgZvZmZzZXQYAiABKAQiQgoLRWFybGllclN0YXkSDQoFZXBvY2gYASABKAQSDwoHbm9kZV9pZBgCIAEoCRITCgtpc19leHBlY3RlZBgDIAEoCCKTAQoPUmVhZExvZ1Jlc3BvbnNlEgwKBGRhdGEYASABKAwSFQoNc2tpcHBlZF9ieXRlcxgCIAEoBBIpCgNlbmQYAyABKAsyHC5ibGl4YXJkLm5vZGUudjEuTG9nUG9zaXRpb24SHAoPbWlzc2luZ19ub2RlX2lkGAQgASgJSACIAQFCEgoQX21pc3Npbmdfbm9kZV9pZCJLChBBcHBlbmRMb2dSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEigKBXBpZWNlGAIgASgLMhkuYmxpeGFyZC5ub2RlLnYxLkxvZ1BpZWNlIkgKCExvZ1BpZWNlEg0KBWVwb2NoGAEgASgEEg4KBm9mZnNldBgCIAEoBBIMCgRkYXRhGAMgASgMEg8KB2lzX2xhc3QYBCABKAgiPAoRQXBwZW5kTG9nUmVzcG9uc2USJwoFcGFydHMYASADKAsyGC5ibGl4YXJkLm5vZGUudjEuTG9nUGFydCI9CgdMb2dQYXJ0Eg0KBWVwb2NoGAEgASgEEg4KBm9mZnNldBgCIAEoBBITCgtpc19jb21wbGV0ZRgDIAEoCCJBChJPcGVuQ29uc29sZVJlcXVlc3QSDwoFdm1faWQYASABKAlIABIPCgVpbnB1dBgCIAEoDEgAQgkKB21lc3NhZ2UiJQoTT3BlbkNvbnNvbGVSZXNwb25zZRIOCgZvdXRwdXQYASABKAwiPQoOT3BlblNzaFJlcXVlc3QSDwoFdm1faWQYASABKAlIABIPCgVpbnB1dBgCIAEoDEgAQgkKB21lc3NhZ2UiIQoPT3BlblNzaFJlc3BvbnNlEg4KBm91dHB1dBgBIAEoDCIhChBTYXZlR3Vlc3RSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJImIKEVNhdmVHdWVzdFJlc3BvbnNlEjIKBmhlYWRlchgBIAEoCzIgLmJsaXhhcmQubm9kZS52MS5TYXZlR3Vlc3RIZWFkZXJIABIOCgRkYXRhGAIgASgMSABCCQoHbWVzc2FnZSKUAQoPU2F2ZUd1ZXN0SGVhZGVyEikKB21hY2hpbmUYASABKAsyGC5ibGl4YXJkLnYxLlNhdmVkTWFjaGluZRIPCgdib290X21zGAIgASgNEikKBWZpbGVzGAMgAygLMhouYmxpeGFyZC5ub2RlLnYxLlNhdmVkRmlsZRIaChJoYXNfc2VudF90ZWxlbWV0cnkYBCABKAgiSAoJU2F2ZWRGaWxlEicKBHJvbGUYASABKA4yGS5ibGl4YXJkLnYxLkltYWdlRmlsZVJvbGUSEgoKc2l6ZV9ieXRlcxgCIAEoBCIlChRMaXN0U25hcHNob3RzUmVxdWVzdBINCgV2bV9pZBgBIAEoCSJCChVMaXN0U25hcHNob3RzUmVzcG9uc2USKQoJc25hcHNob3RzGAEgAygLMhYuYmxpeGFyZC52MS5WbVNuYXBzaG90IlkKFkNoYW5nZVNuYXBzaG90c1JlcXVlc3QSDQoFdm1faWQYASABKAkSDAoEa2luZBgCIAEoCRIMCgRuYW1lGAMgASgJEhQKDG9wZXJhdGlvbl9pZBgEIAEoCSJDChdDaGFuZ2VTbmFwc2hvdHNSZXNwb25zZRIoCghzbmFwc2hvdBgBIAEoCzIWLmJsaXhhcmQudjEuVm1TbmFwc2hvdCJvChNSZWNlaXZlR3Vlc3RSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEg0KBWVwb2NoGAIgASgEEikKB21hY2hpbmUYAyABKAsyGC5ibGl4YXJkLnYxLlNhdmVkTWFjaGluZRIPCgdib290X21zGAQgASgNIhYKFFJlY2VpdmVHdWVzdFJlc3BvbnNlIlQKEFJlYWRUcmFjZVJlcXVlc3QSEAoIdHJhY2VfaWQYASABKAkSLgoGZ3Vlc3RzGAIgASgLMh4uYmxpeGFyZC5ub2RlLnYxLlByb2plY3RDaG9pY2UiKwoNUHJvamVjdENob2ljZRILCgNhbGwYASABKAgSDQoFbmFtZXMYAiADKAkihAEKEVJlYWRUcmFjZVJlc3BvbnNlEh8KBXNwYW5zGAEgAygLMhAuYmxpeGFyZC52MS5TcGFuEhUKDWRyb3BwZWRfc3BhbnMYAiABKA0SEAoIZXhwb3J0ZWQYAyABKAgSJQoLZ3Vlc3Rfc3BhbnMYBCADKAsyEC5ibGl4YXJkLnYxLlNwYW4i0gEKEUZpbmRUcmFjZXNSZXF1ZXN0EjAKCHByb2plY3RzGAEgASgLMh4uYmxpeGFyZC5ub2RlLnYxLlByb2plY3RDaG9pY2USDQoFdm1faWQYAiABKAkSDAoEdGV4dBgDIAEoCRITCgtvbmx5X2ZhaWxlZBgEIAEoCBIbChNtaW5pbXVtX2R1cmF0aW9uX21zGAUgASgBEg0KBWxpbWl0GAYgASgNEhYKDndpdGhvdXRfZ3Vlc3RzGAcgASgIEhUKDXdpdGhvdXRfbm9kZXMYCCABKAgiPgoSRmluZFRyYWNlc1Jlc3BvbnNlEigKBnRyYWNlcxgBIAMoCzIYLmJsaXhhcmQudjEuVHJhY2VTdW1tYXJ5Mp8NCg5NYWNoaW5lU2VydmljZRJNCgRQaW5nEhwuYmxpeGFyZC5ub2RlLnYxLlBpbmdSZXF1ZXN0Gh0uYmxpeGFyZC5ub2RlLnYxLlBpbmdSZXNwb25zZSII+soYBAgFGAESYgoLRXhhbWluZU5vZGUSIy5ibGl4YXJkLm5vZGUudjEuRXhhbWluZU5vZGVSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLkV4YW1pbmVOb2RlUmVzcG9uc2UiCPrKGAQIBhgBElYKB1JlYWRMb2cSHy5ibGl4YXJkLm5vZGUudjEuUmVhZExvZ1JlcXVlc3QaIC5ibGl4YXJkLm5vZGUudjEuUmVhZExvZ1Jlc3BvbnNlIgb6yhgCCAYwARJcCglBcHBlbmRMb2cSIS5ibGl4YXJkLm5vZGUudjEuQXBwZW5kTG9nUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5BcHBlbmRMb2dSZXNwb25zZSII+soYBAgFGAESZAoLT3BlbkNvbnNvbGUSIy5ibGl4YXJkLm5vZGUudjEuT3BlbkNvbnNvbGVSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLk9wZW5Db25zb2xlUmVzcG9uc2UiBvrKGAIIBigBMAESWAoHT3BlblNzaBIfLmJsaXhhcmQubm9kZS52MS5PcGVuU3NoUmVxdWVzdBogLmJsaXhhcmQubm9kZS52MS5PcGVuU3NoUmVzcG9uc2UiBvrKGAIIBigBMAESXAoJU2F2ZUd1ZXN0EiEuYmxpeGFyZC5ub2RlLnYxLlNhdmVHdWVzdFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuU2F2ZUd1ZXN0UmVzcG9uc2UiBvrKGAIIBjABEmYKDUxpc3RTbmFwc2hvdHMSJS5ibGl4YXJkLm5vZGUudjEuTGlzdFNuYXBzaG90c1JlcXVlc3QaJi5ibGl4YXJkLm5vZGUudjEuTGlzdFNuYXBzaG90c1Jlc3BvbnNlIgb6yhgCCAYSbgoPQ2hhbmdlU25hcHNob3RzEicuYmxpeGFyZC5ub2RlLnYxLkNoYW5nZVNuYXBzaG90c1JlcXVlc3QaKC5ibGl4YXJkLm5vZGUudjEuQ2hhbmdlU25hcHNob3RzUmVzcG9uc2UiCPrKGAQIBiABEmMKDFJlY2VpdmVHdWVzdBIkLmJsaXhhcmQubm9kZS52MS5SZWNlaXZlR3Vlc3RSZXF1ZXN0GiUuYmxpeGFyZC5ub2RlLnYxLlJlY2VpdmVHdWVzdFJlc3BvbnNlIgb6yhgCCAUSXAoJUmVhZFRyYWNlEiEuYmxpeGFyZC5ub2RlLnYxLlJlYWRUcmFjZVJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUmVhZFRyYWNlUmVzcG9uc2UiCPrKGAQIBhgBEl8KCkZpbmRUcmFjZXMSIi5ibGl4YXJkLm5vZGUudjEuRmluZFRyYWNlc1JlcXVlc3QaIy5ibGl4YXJkLm5vZGUudjEuRmluZFRyYWNlc1Jlc3BvbnNlIgj6yhgECAYYARJcCglSZWFkQ2h1bmsSIS5ibGl4YXJkLm5vZGUudjEuUmVhZENodW5rUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5SZWFkQ2h1bmtSZXNwb25zZSII+soYBAgFGAESawoOTGlzdEtlcHRJbWFnZXMSJi5ibGl4YXJkLm5vZGUudjEuTGlzdEtlcHRJbWFnZXNSZXF1ZXN0GicuYmxpeGFyZC5ub2RlLnYxLkxpc3RLZXB0SW1hZ2VzUmVzcG9uc2UiCPrKGAQIBhgBElkKCERpYWdub3NlEiAuYmxpeGFyZC5ub2RlLnYxLkRpYWdub3NlUmVxdWVzdBohLmJsaXhhcmQubm9kZS52MS5EaWFnbm9zZVJlc3BvbnNlIgj6yhgECAYgARJxChBMaXN0Q29udHJvbExvb3BzEiguYmxpeGFyZC5ub2RlLnYxLkxpc3RDb250cm9sTG9vcHNSZXF1ZXN0GikuYmxpeGFyZC5ub2RlLnYxLkxpc3RDb250cm9sTG9vcHNSZXNwb25zZSII+soYBAgGGAEScQoQTGlzdEZhaWxpbmdUYXNrcxIoLmJsaXhhcmQubm9kZS52MS5MaXN0RmFpbGluZ1Rhc2tzUmVxdWVzdBopLmJsaXhhcmQubm9kZS52MS5MaXN0RmFpbGluZ1Rhc2tzUmVzcG9uc2UiCPrKGAQIBhgBYgZwcm90bzM", [file_blixard_v1_cluster, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_telemetry, file_blixard_v1_template, file_blixard_v1_vm]);
 
 /**
  * @generated from message blixard.node.v1.ListFailingTasksRequest
@@ -193,6 +193,61 @@ export const PingResponseSchema: GenMessage<PingResponse> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_machine, 9);
 
 /**
+ * @generated from message blixard.node.v1.ExamineNodeRequest
+ */
+export type ExamineNodeRequest = Message<"blixard.node.v1.ExamineNodeRequest"> & {
+  /**
+   * @generated from field: string node_id = 1;
+   */
+  nodeId: string;
+
+  /**
+   * "host:port" of its API.
+   *
+   * @generated from field: string address = 2;
+   */
+  address: string;
+
+  /**
+   * Its lease has ended.
+   *
+   * @generated from field: bool is_daemon_silent = 3;
+   */
+  isDaemonSilent: boolean;
+};
+
+/**
+ * Describes the message blixard.node.v1.ExamineNodeRequest.
+ * Use `create(ExamineNodeRequestSchema)` to create a new message.
+ */
+export const ExamineNodeRequestSchema: GenMessage<ExamineNodeRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_machine, 10);
+
+/**
+ * @generated from message blixard.node.v1.ExamineNodeResponse
+ */
+export type ExamineNodeResponse = Message<"blixard.node.v1.ExamineNodeResponse"> & {
+  /**
+   * @generated from field: bool kernel_answers = 1;
+   */
+  kernelAnswers: boolean;
+
+  /**
+   * Time since its last heartbeat. Absent: none has arrived here.
+   *
+   * @generated from field: optional double heartbeat_age_ms = 2;
+   */
+  heartbeatAgeMs?: number | undefined;
+};
+
+/**
+ * Describes the message blixard.node.v1.ExamineNodeResponse.
+ * Use `create(ExamineNodeResponseSchema)` to create a new message.
+ */
+export const ExamineNodeResponseSchema: GenMessage<ExamineNodeResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_machine, 11);
+
+/**
  * @generated from message blixard.node.v1.ReadChunkRequest
  */
 export type ReadChunkRequest = Message<"blixard.node.v1.ReadChunkRequest"> & {
@@ -209,7 +264,7 @@ export type ReadChunkRequest = Message<"blixard.node.v1.ReadChunkRequest"> & {
  * Use `create(ReadChunkRequestSchema)` to create a new message.
  */
 export const ReadChunkRequestSchema: GenMessage<ReadChunkRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 10);
+  messageDesc(file_blixard_node_v1_machine, 12);
 
 /**
  * @generated from message blixard.node.v1.ReadChunkResponse
@@ -226,7 +281,7 @@ export type ReadChunkResponse = Message<"blixard.node.v1.ReadChunkResponse"> & {
  * Use `create(ReadChunkResponseSchema)` to create a new message.
  */
 export const ReadChunkResponseSchema: GenMessage<ReadChunkResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 11);
+  messageDesc(file_blixard_node_v1_machine, 13);
 
 /**
  * @generated from message blixard.node.v1.ReadLogRequest
@@ -276,7 +331,7 @@ export type ReadLogRequest = Message<"blixard.node.v1.ReadLogRequest"> & {
  * Use `create(ReadLogRequestSchema)` to create a new message.
  */
 export const ReadLogRequestSchema: GenMessage<ReadLogRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 12);
+  messageDesc(file_blixard_node_v1_machine, 14);
 
 /**
  * A serial log has one part for each placement of its VM.
@@ -302,7 +357,7 @@ export type LogPosition = Message<"blixard.node.v1.LogPosition"> & {
  * Use `create(LogPositionSchema)` to create a new message.
  */
 export const LogPositionSchema: GenMessage<LogPosition> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 13);
+  messageDesc(file_blixard_node_v1_machine, 15);
 
 /**
  * @generated from message blixard.node.v1.EarlierStay
@@ -331,7 +386,7 @@ export type EarlierStay = Message<"blixard.node.v1.EarlierStay"> & {
  * Use `create(EarlierStaySchema)` to create a new message.
  */
 export const EarlierStaySchema: GenMessage<EarlierStay> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 14);
+  messageDesc(file_blixard_node_v1_machine, 16);
 
 /**
  * @generated from message blixard.node.v1.ReadLogResponse
@@ -367,7 +422,7 @@ export type ReadLogResponse = Message<"blixard.node.v1.ReadLogResponse"> & {
  * Use `create(ReadLogResponseSchema)` to create a new message.
  */
 export const ReadLogResponseSchema: GenMessage<ReadLogResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 15);
+  messageDesc(file_blixard_node_v1_machine, 17);
 
 /**
  * @generated from message blixard.node.v1.AppendLogRequest
@@ -391,7 +446,7 @@ export type AppendLogRequest = Message<"blixard.node.v1.AppendLogRequest"> & {
  * Use `create(AppendLogRequestSchema)` to create a new message.
  */
 export const AppendLogRequestSchema: GenMessage<AppendLogRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 16);
+  messageDesc(file_blixard_node_v1_machine, 18);
 
 /**
  * @generated from message blixard.node.v1.LogPiece
@@ -425,7 +480,7 @@ export type LogPiece = Message<"blixard.node.v1.LogPiece"> & {
  * Use `create(LogPieceSchema)` to create a new message.
  */
 export const LogPieceSchema: GenMessage<LogPiece> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 17);
+  messageDesc(file_blixard_node_v1_machine, 19);
 
 /**
  * @generated from message blixard.node.v1.AppendLogResponse
@@ -442,7 +497,7 @@ export type AppendLogResponse = Message<"blixard.node.v1.AppendLogResponse"> & {
  * Use `create(AppendLogResponseSchema)` to create a new message.
  */
 export const AppendLogResponseSchema: GenMessage<AppendLogResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 18);
+  messageDesc(file_blixard_node_v1_machine, 20);
 
 /**
  * A node has this part of a serial log up to the offset.
@@ -471,7 +526,7 @@ export type LogPart = Message<"blixard.node.v1.LogPart"> & {
  * Use `create(LogPartSchema)` to create a new message.
  */
 export const LogPartSchema: GenMessage<LogPart> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 19);
+  messageDesc(file_blixard_node_v1_machine, 21);
 
 /**
  * @generated from message blixard.node.v1.OpenConsoleRequest
@@ -500,7 +555,7 @@ export type OpenConsoleRequest = Message<"blixard.node.v1.OpenConsoleRequest"> &
  * Use `create(OpenConsoleRequestSchema)` to create a new message.
  */
 export const OpenConsoleRequestSchema: GenMessage<OpenConsoleRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 20);
+  messageDesc(file_blixard_node_v1_machine, 22);
 
 /**
  * @generated from message blixard.node.v1.OpenConsoleResponse
@@ -517,7 +572,7 @@ export type OpenConsoleResponse = Message<"blixard.node.v1.OpenConsoleResponse">
  * Use `create(OpenConsoleResponseSchema)` to create a new message.
  */
 export const OpenConsoleResponseSchema: GenMessage<OpenConsoleResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 21);
+  messageDesc(file_blixard_node_v1_machine, 23);
 
 /**
  * @generated from message blixard.node.v1.OpenSshRequest
@@ -546,7 +601,7 @@ export type OpenSshRequest = Message<"blixard.node.v1.OpenSshRequest"> & {
  * Use `create(OpenSshRequestSchema)` to create a new message.
  */
 export const OpenSshRequestSchema: GenMessage<OpenSshRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 22);
+  messageDesc(file_blixard_node_v1_machine, 24);
 
 /**
  * @generated from message blixard.node.v1.OpenSshResponse
@@ -563,7 +618,7 @@ export type OpenSshResponse = Message<"blixard.node.v1.OpenSshResponse"> & {
  * Use `create(OpenSshResponseSchema)` to create a new message.
  */
 export const OpenSshResponseSchema: GenMessage<OpenSshResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 23);
+  messageDesc(file_blixard_node_v1_machine, 25);
 
 /**
  * @generated from message blixard.node.v1.SaveGuestRequest
@@ -580,7 +635,7 @@ export type SaveGuestRequest = Message<"blixard.node.v1.SaveGuestRequest"> & {
  * Use `create(SaveGuestRequestSchema)` to create a new message.
  */
 export const SaveGuestRequestSchema: GenMessage<SaveGuestRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 24);
+  messageDesc(file_blixard_node_v1_machine, 26);
 
 /**
  * @generated from message blixard.node.v1.SaveGuestResponse
@@ -609,7 +664,7 @@ export type SaveGuestResponse = Message<"blixard.node.v1.SaveGuestResponse"> & {
  * Use `create(SaveGuestResponseSchema)` to create a new message.
  */
 export const SaveGuestResponseSchema: GenMessage<SaveGuestResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 25);
+  messageDesc(file_blixard_node_v1_machine, 27);
 
 /**
  * @generated from message blixard.node.v1.SaveGuestHeader
@@ -643,7 +698,7 @@ export type SaveGuestHeader = Message<"blixard.node.v1.SaveGuestHeader"> & {
  * Use `create(SaveGuestHeaderSchema)` to create a new message.
  */
 export const SaveGuestHeaderSchema: GenMessage<SaveGuestHeader> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 26);
+  messageDesc(file_blixard_node_v1_machine, 28);
 
 /**
  * @generated from message blixard.node.v1.SavedFile
@@ -665,7 +720,7 @@ export type SavedFile = Message<"blixard.node.v1.SavedFile"> & {
  * Use `create(SavedFileSchema)` to create a new message.
  */
 export const SavedFileSchema: GenMessage<SavedFile> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 27);
+  messageDesc(file_blixard_node_v1_machine, 29);
 
 /**
  * @generated from message blixard.node.v1.ListSnapshotsRequest
@@ -682,7 +737,7 @@ export type ListSnapshotsRequest = Message<"blixard.node.v1.ListSnapshotsRequest
  * Use `create(ListSnapshotsRequestSchema)` to create a new message.
  */
 export const ListSnapshotsRequestSchema: GenMessage<ListSnapshotsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 28);
+  messageDesc(file_blixard_node_v1_machine, 30);
 
 /**
  * @generated from message blixard.node.v1.ListSnapshotsResponse
@@ -699,7 +754,7 @@ export type ListSnapshotsResponse = Message<"blixard.node.v1.ListSnapshotsRespon
  * Use `create(ListSnapshotsResponseSchema)` to create a new message.
  */
 export const ListSnapshotsResponseSchema: GenMessage<ListSnapshotsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 29);
+  messageDesc(file_blixard_node_v1_machine, 31);
 
 /**
  * @generated from message blixard.node.v1.ChangeSnapshotsRequest
@@ -733,7 +788,7 @@ export type ChangeSnapshotsRequest = Message<"blixard.node.v1.ChangeSnapshotsReq
  * Use `create(ChangeSnapshotsRequestSchema)` to create a new message.
  */
 export const ChangeSnapshotsRequestSchema: GenMessage<ChangeSnapshotsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 30);
+  messageDesc(file_blixard_node_v1_machine, 32);
 
 /**
  * @generated from message blixard.node.v1.ChangeSnapshotsResponse
@@ -750,7 +805,7 @@ export type ChangeSnapshotsResponse = Message<"blixard.node.v1.ChangeSnapshotsRe
  * Use `create(ChangeSnapshotsResponseSchema)` to create a new message.
  */
 export const ChangeSnapshotsResponseSchema: GenMessage<ChangeSnapshotsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 31);
+  messageDesc(file_blixard_node_v1_machine, 33);
 
 /**
  * @generated from message blixard.node.v1.ReceiveGuestRequest
@@ -786,7 +841,7 @@ export type ReceiveGuestRequest = Message<"blixard.node.v1.ReceiveGuestRequest">
  * Use `create(ReceiveGuestRequestSchema)` to create a new message.
  */
 export const ReceiveGuestRequestSchema: GenMessage<ReceiveGuestRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 32);
+  messageDesc(file_blixard_node_v1_machine, 34);
 
 /**
  * @generated from message blixard.node.v1.ReceiveGuestResponse
@@ -799,7 +854,7 @@ export type ReceiveGuestResponse = Message<"blixard.node.v1.ReceiveGuestResponse
  * Use `create(ReceiveGuestResponseSchema)` to create a new message.
  */
 export const ReceiveGuestResponseSchema: GenMessage<ReceiveGuestResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 33);
+  messageDesc(file_blixard_node_v1_machine, 35);
 
 /**
  * @generated from message blixard.node.v1.ReadTraceRequest
@@ -823,7 +878,7 @@ export type ReadTraceRequest = Message<"blixard.node.v1.ReadTraceRequest"> & {
  * Use `create(ReadTraceRequestSchema)` to create a new message.
  */
 export const ReadTraceRequestSchema: GenMessage<ReadTraceRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 34);
+  messageDesc(file_blixard_node_v1_machine, 36);
 
 /**
  * An absent choice selects no project.
@@ -847,7 +902,7 @@ export type ProjectChoice = Message<"blixard.node.v1.ProjectChoice"> & {
  * Use `create(ProjectChoiceSchema)` to create a new message.
  */
 export const ProjectChoiceSchema: GenMessage<ProjectChoice> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 35);
+  messageDesc(file_blixard_node_v1_machine, 37);
 
 /**
  * @generated from message blixard.node.v1.ReadTraceResponse
@@ -883,7 +938,7 @@ export type ReadTraceResponse = Message<"blixard.node.v1.ReadTraceResponse"> & {
  * Use `create(ReadTraceResponseSchema)` to create a new message.
  */
 export const ReadTraceResponseSchema: GenMessage<ReadTraceResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 36);
+  messageDesc(file_blixard_node_v1_machine, 38);
 
 /**
  * The fields have the same meaning as in SearchTracesRequest.
@@ -937,7 +992,7 @@ export type FindTracesRequest = Message<"blixard.node.v1.FindTracesRequest"> & {
  * Use `create(FindTracesRequestSchema)` to create a new message.
  */
 export const FindTracesRequestSchema: GenMessage<FindTracesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 37);
+  messageDesc(file_blixard_node_v1_machine, 39);
 
 /**
  * @generated from message blixard.node.v1.FindTracesResponse
@@ -954,7 +1009,7 @@ export type FindTracesResponse = Message<"blixard.node.v1.FindTracesResponse"> &
  * Use `create(FindTracesResponseSchema)` to create a new message.
  */
 export const FindTracesResponseSchema: GenMessage<FindTracesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 38);
+  messageDesc(file_blixard_node_v1_machine, 40);
 
 /**
  * Guests of the node that is called, what it has recorded, its pieces of images, and its control loops.
@@ -971,6 +1026,16 @@ export const MachineService: GenService<{
     methodKind: "unary";
     input: typeof PingRequestSchema;
     output: typeof PingResponseSchema;
+  },
+  /**
+   * Probes the kernel of another node for up to a second, as a witness for a server that gets no answer from it.
+   *
+   * @generated from rpc blixard.node.v1.MachineService.ExamineNode
+   */
+  examineNode: {
+    methodKind: "unary";
+    input: typeof ExamineNodeRequestSchema;
+    output: typeof ExamineNodeResponseSchema;
   },
   /**
    * The serial log, oldest kept byte first; with follow, new output as it comes.

@@ -1,0 +1,64 @@
+/** The stories with clusters of this release are in `test/simulation/scenarios/verdicts.test.ts`. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  chooseWitnesses,
+  type JudgedNode,
+  judgeSilence,
+  nodesJudgedBy,
+  type SilenceEvidence,
+} from "./judge-silence.ts";
+
+const OLD = { judgesSilence: undefined };
+const SERVER = { server: true };
+
+function aNode(id: string, more: Partial<JudgedNode> = {}): JudgedNode {
+  return { id, alive: true, server: false, judgesSilence: true, apiAddress: `${id}:7001`, removed: false, ...more };
+}
+
+function silenceOf(heartbeatAgeMs: number, more: Partial<SilenceEvidence> = {}): SilenceEvidence {
+  const witnesses = [{ kernelAnswers: false, heartbeatAgeMs }];
+  return { own: { kernelAnswers: false }, witnesses, withoutLeaseMs: 0, isSilenceTelling: true, ...more };
+}
+
+const idsOf = (nodes: readonly JudgedNode[]): readonly string[] => nodes.map(({ id }) => id);
+
+test("a node of release 0.1.0 has the time for its rarer heartbeats", () => {
+  const others = [aNode("witness")];
+  assert.equal(judgeSilence(aNode("new"), others, silenceOf(2_000)), "dead");
+  assert.equal(judgeSilence(aNode("old", OLD), others, silenceOf(3_000)), undefined);
+  assert.equal(judgeSilence(aNode("old", OLD), others, silenceOf(4_000)), "dead");
+});
+
+test("beside a server of release 0.1.0, or with only such witnesses, the verdict waits for the end of the lease", () => {
+  const cases = [
+    [[aNode("old", { ...OLD, ...SERVER }), aNode("witness")], silenceOf(5_000)],
+    [[aNode("old", OLD)], silenceOf(5_000, { witnesses: [] })],
+  ] as const;
+  for (const [others, evidence] of cases) {
+    assert.equal(judgeSilence(aNode("silent"), others, evidence), undefined);
+    assert.equal(judgeSilence(aNode("silent", { alive: false }), others, evidence), "dead");
+  }
+});
+
+test("the witnesses are the servers, and then agents that the judge reaches", () => {
+  const agents = [aNode("old", OLD), aNode("lost", { alive: false }), aNode("silent"), aNode("one"), aNode("two")];
+  const silentIds = new Set(["silent"]);
+  assert.deepEqual(idsOf(chooseWitnesses(agents, silentIds)), ["one", "two"]);
+  const servers = ["a", "b", "c"].map((id) => aNode(id, SERVER));
+  assert.deepEqual(idsOf(chooseWitnesses([...agents, ...servers], silentIds)), ["a", "b", "c"]);
+});
+
+test("three servers judge, and another one takes the place of a dead one", () => {
+  const [first, ...others] = ["a", "b", "c", "d"].map((id) => aNode(id, SERVER));
+  assert.ok(first);
+  assert.deepEqual(idsOf(nodesJudgedBy("d", [first, ...others])), []);
+  assert.deepEqual(idsOf(nodesJudgedBy("d", [{ ...first, verdict: "dead" }, ...others])), ["b", "c"]);
+});
+
+test("nodes of a large cluster, and those on loopback, are judged only when their leases have ended", () => {
+  const always = [aNode("judge", SERVER), aNode("lost", { alive: false })];
+  const many = Array.from({ length: 100 }, (_, index) => aNode(`node-${index}`));
+  assert.deepEqual(idsOf(nodesJudgedBy("judge", [...always, ...many])), ["lost"]);
+  assert.deepEqual(idsOf(nodesJudgedBy("judge", [...always, aNode("127.0.0.2")])), ["lost"]);
+});
