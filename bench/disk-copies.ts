@@ -12,6 +12,7 @@ import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, TestCluster } from "../test/cluster/support/test-cluster.ts";
 import { countBudget, speedBudget } from "./budget.ts";
+import { longestWriteMs, runInGuest } from "./longest-write.ts";
 import { type BenchmarkRow, once } from "./report.ts";
 
 const MEBIBYTE = 2 ** 20;
@@ -22,15 +23,7 @@ const CHANGES_PER_MIB = 16;
 const LOOK_INTERVAL_MS = 200;
 const TIMEOUT_MS = 600_000;
 const DOWNTIME_MS = 1_000;
-
-/** Writes to the second disk, which syncs when it is closed. The file has the longest time between two writes, in 10 ms. */
-const WRITE_LOOP = `now() { read up _ </proc/uptime; now=\${up%.*}\${up#*.}; }
-now; last=$now; longest=0
-while [ ! -e /tmp/stop ]; do
-  echo $last >/dev/sdb; now
-  [ $((now - last)) -le $longest ] || longest=$((now - last))
-  usleep 50000; now; last=$now
-done; echo $longest >/tmp/longest`;
+const LOG_DISK = { vm: "db", device: "/dev/sdb" };
 
 export async function benchDiskCopies(): Promise<BenchmarkRow[]> {
   await using cluster = await TestCluster.form({ nodes: 3, driver: "qemu" });
@@ -80,13 +73,13 @@ export async function benchDiskCopies(): Promise<BenchmarkRow[]> {
   await node.json(["vm", "create", "db", "--image", "demo", "--restart", "always", ...settings, "--wait"]);
   // `sync` does not flush a device without a file system. A crash then loses data, which has to be sent again.
   const fill = `for i in $(seq 0 ${Math.ceil(DATA_MIB / 16) - 1}); do dd if=/tmp/some of=/dev/sda bs=16M seek=$i oflag=direct conv=fsync; done`;
-  await run(witness, `head -c ${16 * MEBIBYTE} /dev/urandom >/tmp/some; ${fill}; rm /tmp/some`);
+  await runInGuest(witness, "db", `head -c ${16 * MEBIBYTE} /dev/urandom >/tmp/some; ${fill}; rm /tmp/some`);
   await measure(`for the first copy of ${DATA_MIB} MiB`, {}, () => node.json(["node", "uncordon", second.id]));
 
   const catchesUp = { sentMib: DATA_MIB / 20 };
   await changeData(witness);
   await measure("after a reboot", { ...catchesUp, isProtected: true }, () =>
-    afterNextBoot(() => run(witness, "setsid sh -c 'sleep 1; reboot -f' >/dev/null 2>&1 &")),
+    afterNextBoot(() => runInGuest(witness, "db", "setsid sh -c 'sleep 1; reboot -f' >/dev/null 2>&1 &")),
   );
   await changeData(witness);
   await measure("after a crash of the hypervisor", catchesUp, () =>
@@ -105,10 +98,10 @@ export async function benchDiskCopies(): Promise<BenchmarkRow[]> {
   );
 
   const before = await readVm();
-  rows.push(once("longest write without a restart", "ms", await longestWriteMs(witness, () => delay(5_000))));
+  rows.push(once("longest write without a restart", "ms", await longestWriteMs(witness, LOG_DISK, () => delay(5_000))));
   for (const [whose, machine] of [["VM's", first] as const, ["copy's", second] as const]) {
     for (const signal of ["SIGTERM", "SIGKILL"] as const) {
-      const longestMs = await longestWriteMs(witness, () => restart(cluster, machine, signal));
+      const longestMs = await longestWriteMs(witness, LOG_DISK, () => restart(cluster, machine, signal));
       process.stderr.write(`${signal} to the ${whose} daemon: ${longestMs} ms\n`);
       rows.push(
         once(
@@ -125,17 +118,15 @@ export async function benchDiskCopies(): Promise<BenchmarkRow[]> {
   return rows;
 }
 
-async function run({ node }: ClusterMachine, script: string): Promise<string> {
-  const { exitCode, stdout, stderr } = await node.cli(["vm", "exec", "db", "--", "sh", "-c", script]);
-  assert.equal(exitCode, 0, stderr);
-  return stdout;
-}
-
 function changeData(caller: ClusterMachine): Promise<string> {
   const count = DATA_MIB * CHANGES_PER_MIB;
   const places = Array.from({ length: Math.ceil(count / 100) }, () => randomInt(count)).join(" ");
   const write = "dd if=/dev/urandom of=/dev/sda bs=64k count=1 seek=$i iflag=fullblock oflag=direct";
-  return run(caller, `set -e; for i in ${places}; do ${write}; done; dd if=/dev/null of=/dev/sda conv=fsync`);
+  return runInGuest(
+    caller,
+    "db",
+    `set -e; for i in ${places}; do ${write}; done; dd if=/dev/null of=/dev/sda conv=fsync`,
+  );
 }
 
 async function restart(cluster: TestCluster, machine: ClusterMachine, signal: NodeJS.Signals): Promise<void> {
@@ -143,11 +134,4 @@ async function restart(cluster: TestCluster, machine: ClusterMachine, signal: No
   await delay(DOWNTIME_MS);
   await machine.start();
   await cluster.waitForVoters(3);
-}
-
-async function longestWriteMs(caller: ClusterMachine, meanwhile: () => Promise<void>): Promise<number> {
-  await run(caller, `rm -f /tmp/stop /tmp/longest; setsid sh -c '${WRITE_LOOP}' >/dev/null 2>&1 &`);
-  await meanwhile();
-  const read = "touch /tmp/stop; until [ -s /tmp/longest ]; do sleep 1; done; cat /tmp/longest";
-  return 10 * Number(await run(caller, read));
 }

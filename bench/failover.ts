@@ -1,140 +1,150 @@
 /**
- * Measures how long a VM is down when its machine loses its power: from the kill until the guest reports on another
- * node that it is ready. There are three nodes in network namespaces, with a real guest. In every second round, the
- * machine also leads the consensus, which is the harder case. The boot of that guest, as its trace shows it, does not
- * count. Needs root.
+ * Measures what users notice when a machine loses its power and its link. Three nodes in network namespaces run real
+ * guests. The machine has PostgreSQL, a member of a group, and the copy of another guest's disk. In turn, it is the
+ * leader's, that of etcd's leader, and one that leads nothing. `BLIXARD_BENCH_ROUNDS` is 30 by default. Needs root.
  */
-import { randomUUID } from "node:crypto";
+import assert from "node:assert/strict";
 import { loadavg } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
-import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import { guestBoot } from "#gen/telemetry/spans.ts";
-import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
-import { importDemoImage } from "#test/support/demo-image.ts";
-import { waitFor } from "#test/support/wait-for.ts";
+import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { type ClusterMachine, TestCluster } from "../test/cluster/support/test-cluster.ts";
-import { speedBudget } from "./budget.ts";
-import type { BenchmarkRow } from "./report.ts";
-import { bootstrap, quantile } from "./statistics.ts";
+import { type Budget, speedBudget } from "./budget.ts";
+import { createGuests, deleteWriter, gatherOn, membersOf, startClients, waitForVms, WRITER } from "./failover-scene.ts";
+import { longestWriteMs } from "./longest-write.ts";
+import { type BenchmarkRow, once } from "./report.ts";
+import { bootstrap, median } from "./statistics.ts";
 
-const ROUNDS = 20;
-const MEMORY_BYTES = 128n * 1024n ** 2n;
-const TIMEOUT_MS = 300_000;
-/** Rare enough not to affect the nodes. */
-const LOOK_INTERVAL_MS = 100;
-/** Additional time after the TTL, without the guest's boot. */
-const BUDGET_MS = LEASE_TTL_MS + 3_000;
+const ROUNDS = Number(process.env["BLIXARD_BENCH_ROUNDS"] ?? 30);
+/** The power fails at a random moment between two probes and heartbeats, when the clients have run for this long. */
+const WARM_UP_MS = 3_000;
+/** A request that began this soon after the power loss has been answered, or has timed out. */
+const REQUEST_WINDOW_MS = 15_000;
 
-interface Failover {
-  /** When each part of the move ended, from the kill on. */
-  readonly parts: string;
-  /** From the start of the hypervisor on the new node to the guest's report. */
-  readonly bootMs: number;
-  readonly absenceMs: number;
-}
+/** Times are in seconds, and begin at the power loss unless they say otherwise. */
+const measures = {
+  verdict: { what: "the machine is declared dead" },
+  member: { what: "QEMU runs for its member", medianAtMost: 3, atMost: 5 },
+  database: { what: "QEMU runs for its guest with two copies", medianAtMost: 3, atMost: 5 },
+  reset: { what: "the client's dead connection to PostgreSQL ends" },
+  commit: { what: "the client commits again" },
+  commitWithoutBoot: { what: "the same without the boot and the recovery", medianAtMost: 4, atMost: 6 },
+  stall: { what: "longest write of a guest whose copy was there", atMost: 3 },
+  slowestRequest: { what: "slowest request through the other nodes" },
+} as const;
+
+type Round = Readonly<Record<keyof typeof measures | "failedRequests" | "requests", number>>;
 
 export async function benchFailover(): Promise<BenchmarkRow[]> {
+  assert.ok(Number.isInteger(ROUNDS) && ROUNDS > 0, "BLIXARD_BENCH_ROUNDS must be a whole number from 1 on");
   await using cluster = await TestCluster.form({ nodes: 3, driver: "qemu" });
-  await importDemoImage(cluster.machine(1).node);
-  const failovers: Failover[] = [];
-  for (let round = 0; round < ROUNDS; round++) {
-    const leader = await consensusLeaderOf(cluster);
-    const isLeader = round % 2 === 0;
-    const failover = await failOver(cluster, isLeader ? leader : (cluster.others(leader)[0] ?? leader), `web-${round}`);
-    failovers.push(failover);
-    const [total, boot] = [failover.absenceMs, failover.bootMs].map((ms) => (ms / 1000).toFixed(1));
-    const whose = isLeader ? "the consensus leader's node" : "another node";
-    process.stderr.write(
-      `${whose} killed: ready elsewhere after ${total} s, boot ${boot} s, load ${loadavg()[0]?.toFixed(1)}\n` +
-        `  ${failover.parts}\n`,
-    );
+  await createGuests(cluster);
+  const rounds: Round[] = [];
+  for (let number = 0; number < ROUNDS; number++) {
+    const [leader, consensusLeader] = [await cluster.leader(), await cluster.consensusLeader()];
+    const [follower = assert.fail()] = cluster.others(leader).filter((other) => other !== consensusLeader);
+    const machine = [leader, consensusLeader, follower][number % 3] ?? follower;
+    const roles = `${machine === leader ? ", the leader" : ""}${machine === consensusLeader ? ", etcd's leader" : ""}`;
+    process.stderr.write(`round ${number + 1}: ${machine.id}${roles}\n`);
+    const round = await failOver(cluster, machine);
+    rounds.push(round);
+    const figures = Object.entries(round).map(([name, value]) => `${name} ${Number(value.toFixed(1))}`);
+    process.stderr.write(`  ${figures.join(", ")}, load ${loadavg()[0]?.toFixed(1)}\n`);
   }
-  return [0.5, 0.99].flatMap((q) => rowsAt(failovers, q));
+  return rowsOf(rounds);
 }
 
-function rowsAt(failovers: readonly Failover[], q: number): BenchmarkRow[] {
-  const bootMs = quantile(
-    failovers.map((failover) => failover.bootMs),
-    q,
+async function failOver(cluster: TestCluster, machine: ClusterMachine): Promise<Round> {
+  const [witness = assert.fail()] = cluster.others(machine);
+  const members = await gatherOn(cluster, machine);
+  const loss = Promise.withResolvers<Omit<Round, "stall">>();
+  const stallMs = await longestWriteMs(witness, WRITER, async () =>
+    loss.resolve(await losePower(cluster, machine, members)),
   );
-  const row = (what: string, measure: (failover: Failover) => number, atMostMs: number): BenchmarkRow => ({
-    what: `${what}, p${q * 100}`,
-    unit: "s",
-    interval: bootstrap(
-      failovers.map((failover) => measure(failover) / 1000),
-      (sample) => quantile(sample, q),
-    ),
-    budget: speedBudget({ atMost: Math.round(atMostMs / 100) / 10 }),
-    observations: failovers.length,
-  });
-  return [
-    row("node killed to guest ready elsewhere", ({ absenceMs }) => absenceMs, BUDGET_MS + bootMs),
-    row("the same without the guest's boot", ({ absenceMs, bootMs: own }) => absenceMs - own, BUDGET_MS),
-  ];
-}
-
-async function failOver(cluster: TestCluster, machine: ClusterMachine, name: string): Promise<Failover> {
-  const [witness = machine] = cluster.others(machine);
-  const vms = witness.client(VmService);
-  const nodes = witness.client(NodeService);
-  for (const { id } of cluster.others(machine)) await nodes.cordonNode({ node: id, operationId: randomUUID() });
-  await vms.createVm({ name, operationId: randomUUID(), spec: { image: "demo", memoryBytes: MEMORY_BYTES } });
-  await waitFor("the guest to be ready", () => isReadyOn(witness, name, (nodeId) => nodeId === machine.id), TIMEOUT_MS);
-  for (const { id } of cluster.others(machine)) await nodes.uncordonNode({ node: id, operationId: randomUUID() });
-
-  const killedMs = performance.now();
-  const killTimeMs = Date.now();
-  await machine.crash();
-  await waitFor("the guest elsewhere", () => isReadyOn(witness, name, (nodeId) => nodeId !== machine.id), TIMEOUT_MS);
-  const absenceMs = performance.now() - killedMs;
-  const { parts, bootMs } = await readTrace(witness, name, killTimeMs);
-
   await machine.start();
-  await cluster.waitForVoters(3);
-  await vms.deleteVm({ vm: name, force: true, operationId: randomUUID() });
-  return { bootMs, absenceMs, parts };
+  await cluster.waitForVoters();
+  await cluster.waitForReturn(machine);
+  await deleteWriter(witness);
+  return { ...(await loss.promise), stall: stallMs / 1000 };
 }
 
-/**
- * Reads the duration of each step from the trace of the move. The new node reports the boot shortly after the guest is
- * ready.
- */
-async function readTrace(
-  witness: ClusterMachine,
-  vm: string,
-  killTimeMs: number,
-): Promise<Pick<Failover, "parts" | "bootMs">> {
-  return waitFor("the guest's boot in the trace of its move", async () => {
-    const { spans } = await witness
-      .client(TelemetryService)
-      .getTrace({ subject: { case: "vm", value: vm }, operation: "move" });
-    const boot = spans.find(({ name }) => name === guestBoot.name);
-    if (boot === undefined) return undefined;
-    const parts = spans.map(({ name, endTimeUnixNano }) => {
-      const seconds = (toMs(endTimeUnixNano) - killTimeMs) / 1000;
-      return `${name} ${seconds.toFixed(1)} s`;
-    });
-    return { parts: parts.join(", "), bootMs: toMs(boot.endTimeUnixNano) - toMs(boot.startTimeUnixNano) };
+async function losePower(
+  cluster: TestCluster,
+  machine: ClusterMachine,
+  members: readonly Vm[],
+): Promise<Omit<Round, "stall">> {
+  const [witness = assert.fail()] = cluster.others(machine);
+  await using clients = startClients(cluster, machine);
+  await clients.waitFor("a commit", ({ kind }) => kind === "committed");
+  await delay(WARM_UP_MS + Math.random() * 1_000);
+  let lossTimeMs = 0;
+  await machine.crash(() => (lossTimeMs = Date.now()));
+  const since = (timeMs: number): number => (timeMs - lossTimeMs) / 1000;
+
+  const reset = await clients.waitFor("a reset", (one) => one.kind === "disconnected" && one.endTimeMs > lossTimeMs);
+  const commit = await clients.waitFor(
+    "a commit",
+    (one) => one.kind === "committed" && one.endTimeMs > reset.endTimeMs,
+  );
+  const isElsewhere = (vm: Vm): boolean => vm.status?.nodeId !== machine.id;
+  const isNew = (vm: Vm): boolean => !members.some((old) => old.id === vm.id && isElsewhere(old));
+  const member = await waitForVms(witness, "a member", (vms) => membersOf(vms).filter(isElsewhere).find(isNew));
+  const database = await waitForVms(witness, "db", (vms) => vms.filter(isElsewhere).find(({ name }) => name === "db"));
+  await delay(Math.max(0, lossTimeMs + REQUEST_WINDOW_MS - Date.now()));
+  process.stderr.write(`  ${await describeMove(witness, since)}\n`);
+
+  const requests = clients.outcomes.filter(
+    ({ kind, startTimeMs }) => (kind === "served" || kind === "failed") && startTimeMs > lossTimeMs,
+  );
+  const bootMs = timeOf(database, "stateTime") - timeOf(database, "startTime");
+  return {
+    verdict: since(findVerdictTimeMs(cluster, machine, lossTimeMs)),
+    member: since(timeOf(member, "startTime")),
+    database: since(timeOf(database, "startTime")),
+    reset: since(reset.endTimeMs),
+    commit: since(commit.endTimeMs),
+    commitWithoutBoot: since(commit.endTimeMs - bootMs),
+    slowestRequest: Math.max(...requests.map(({ startTimeMs, endTimeMs }) => (endTimeMs - startTimeMs) / 1000)),
+    failedRequests: requests.filter(({ kind }) => kind === "failed").length,
+    requests: requests.length,
+  };
+}
+
+function timeOf({ name, status }: Vm, field: "startTime" | "stateTime"): number {
+  return timestampMs(status?.[field] ?? assert.fail(`${name} has no ${field}`));
+}
+
+function findVerdictTimeMs({ machines }: TestCluster, { id }: ClusterMachine, lossTimeMs: number): number {
+  const lines = machines.flatMap(({ node }) => node.output.split("\n"));
+  const timesMs = lines
+    .filter((line) => line.includes(`${id} is declared dead`))
+    .map((line) => Date.parse((JSON.parse(line) as { time: string }).time));
+  return Math.min(...timesMs.filter((timeMs) => timeMs > lossTimeMs));
+}
+
+/** Says when each step of the database's move has ended. */
+async function describeMove(witness: ClusterMachine, since: (timeMs: number) => number): Promise<string> {
+  const subject = { case: "vm", value: "db" } as const;
+  const { spans } = await witness.client(TelemetryService).getTrace({ subject, operation: "move" });
+  return spans.map((span) => `${span.name} ${since(Number(span.endTimeUnixNano / 1_000_000n)).toFixed(1)}`).join(", ");
+}
+
+function rowsOf(rounds: readonly Round[]): BenchmarkRow[] {
+  const budgetOf = (atMost: number | undefined): Budget | undefined =>
+    atMost === undefined ? undefined : speedBudget({ atMost });
+  const times = Object.entries(measures).flatMap(([name, measure]) => {
+    const { what, medianAtMost, atMost } = { medianAtMost: undefined, atMost: undefined, ...measure };
+    const seconds = rounds.map((round) => round[name as keyof Round]);
+    const observations = rounds.length;
+    const interval = bootstrap(seconds, median);
+    return [
+      { what: `${what}, median`, unit: "s", interval, budget: budgetOf(medianAtMost), observations },
+      { ...once("  at worst", "s", Math.max(...seconds), budgetOf(atMost)), observations },
+    ];
   });
-}
-
-function toMs(unixNano: bigint): number {
-  return Number(unixNano / 1_000_000n);
-}
-
-async function isReadyOn(witness: ClusterMachine, name: string, isRight: (nodeId: string) => boolean) {
-  await delay(LOOK_INTERVAL_MS);
-  const all: readonly Vm[] = await witness.vms().catch(() => []);
-  const status = all.find((vm) => vm.name === name)?.status;
-  return status?.state === VmState.RUNNING && isRight(status.nodeId);
-}
-
-function consensusLeaderOf(cluster: TestCluster): Promise<ClusterMachine> {
-  return waitFor("a leading member", async () => {
-    const { members } = await cluster.machine(1).status();
-    const nodeId = members.find(({ leader }) => leader)?.nodeId;
-    return nodeId === undefined || nodeId === "" ? undefined : cluster.machineOf(nodeId);
-  });
+  const total = (name: keyof Round): number => rounds.reduce((sum, round) => sum + round[name], 0);
+  // On a busy machine, requests also time out, so this count fails no run.
+  const failed = once("failed requests that began after the power loss", "", total("failedRequests"), budgetOf(0));
+  return [...times, { ...failed, observations: total("requests") }];
 }

@@ -8,6 +8,7 @@ import { BENCHMARKS } from "./benchmarks.ts";
 const NEEDS: Readonly<Record<string, Need>> = {
   backups: "restic",
   suspend: "libvirt",
+  failover: "postgres-image",
   "bad-release": "shop-image",
   "group-growth": "shop-image",
 };
