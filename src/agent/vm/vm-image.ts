@@ -1,6 +1,7 @@
 /** Provides the files of a VM's image. It remembers the manifest, so a restart works without the control plane. */
 import { vmImage } from "#gen/telemetry/spans.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, isPassing, toBlixardError } from "#base/errors.ts";
+import { retryWhile } from "#base/waiting.ts";
 import { mayDeclareVolumes } from "#model/image/container-traits.ts";
 import { type ImageManifest, imageOfVm, type MaterializedImage } from "#model/image/image.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
@@ -14,16 +15,23 @@ export interface VmImage {
   findFormer(digest: string, signal: AbortSignal): Promise<MaterializedImage | undefined>;
 }
 
+const RESOLVE_RETRY = { initialMs: 100, maximumMs: 2_000 };
+
 export function createVmImage(environment: VmEnvironment): VmImage {
   const { clock, images, vmTelemetry } = environment;
   const { tracing } = vmTelemetry.telemetry;
   let known: ImageManifest | undefined;
 
   /** Manifest with which the VM was created. */
-  async function resolve(assignment: VmAssignment): Promise<ImageManifest> {
+  async function resolve(assignment: VmAssignment, signal: AbortSignal): Promise<ImageManifest> {
     const { imageDigest, spec } = assignment;
     if (known?.digest === imageDigest) return known;
-    const manifest = await environment.resolveImage(imageOfVm(assignment));
+    // If each attempt without a store were a failed start, the next one could come minutes after its return.
+    const manifest = await retryWhile(
+      { clock, backoff: RESOLVE_RETRY, signal },
+      (error) => isPassing(toBlixardError(error)),
+      () => environment.resolveImage(imageOfVm(assignment)),
+    );
     if (manifest.digest !== imageDigest) {
       throw new BlixardError("IMAGE_NOT_FOUND", `image ${spec.image} is not the one the VM was created with`, {
         hint: `Import the image with digest ${imageDigest} again. The VM keeps its disks meanwhile.`,
@@ -51,7 +59,7 @@ export function createVmImage(environment: VmEnvironment): VmImage {
         // A node that gets the disks of a moving VM needs its image before any other step of the move.
         const parent = tracing.active() ?? assignment.migration?.trace ?? null;
         return await tracing.span(vmImage, { attributes, parent }, async () =>
-          images.materialize(await resolve(assignment), signal),
+          images.materialize(await resolve(assignment, signal), signal),
         );
       } catch (error) {
         failure = error;
