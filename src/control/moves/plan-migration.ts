@@ -1,6 +1,7 @@
 /** Decides whether a running VM can move to another node without a stop, and to which one. Pure. */
 import { beginDiskCopy, completeDiskCopy, endNextDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
+import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
 import type { Node } from "#model/cluster/node.ts";
@@ -111,7 +112,7 @@ function requireMovable(view: StoreView, vm: Vm): Node {
 /** The copy still gets every write if only its daemon is away, but it can be neither swapped nor replaced then. */
 function requireNodeOfCopy(view: StoreView, { intent: { name }, placement }: Vm): void {
   const nodeId = completeDiskCopy(placement)?.toNodeId;
-  if (nodeId === undefined || view.node(nodeId)?.alive === true) return;
+  if (nodeId === undefined || isAnswering(view.node(nodeId))) return;
   const message = `cannot migrate VM ${name}: ${nodeId}, which has the copy of its disks, does not answer`;
   throw new BlixardError("VM_STATE_CONFLICT", message, {
     field: "vm",

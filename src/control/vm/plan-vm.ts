@@ -3,6 +3,7 @@
  * copies choose nodes. Everything else that the leader does for a VM is here, and takes one transaction. Pure.
  */
 import { joinVm } from "#model/cluster/join-vm.ts";
+import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { expireWithOwner, type HasExpired, planDeletions } from "#disks/rules/disk-set.ts";
 import { completeDiskCopy, endDiskCopy } from "#disks/rules/disk-copy.ts";
@@ -62,7 +63,7 @@ export function planVm(
 function whyMigrationEnds(view: StoreView, intent: VmIntent, placement: VmPlacement): string | undefined {
   const migration = currentMigration(placement);
   if (migration === undefined) return undefined;
-  const lostNodeId = [migration.fromNodeId, migration.toNodeId].find((nodeId) => view.node(nodeId)?.alive !== true);
+  const lostNodeId = [migration.fromNodeId, migration.toNodeId].find((nodeId) => !isAnswering(view.node(nodeId)));
   if (lostNodeId !== undefined) return `${lostNodeId} was lost`;
   const damage = damageOf(view, intent.id, migration);
   if (damage !== undefined) return `${migration.toNodeId} could not take the guest: ${damage}`;

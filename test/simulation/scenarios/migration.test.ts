@@ -67,7 +67,6 @@ describe("a running VM", () => {
     const { to } = await createWeb(scene);
     // It never hears of the migration, so the sender waits for it.
     to.powerOff();
-    await scene.pass(5000);
     await migrate(scene, "web", to.id);
     await scene.expectVm("web", { message: `it could not move: ${to.id} was lost` });
   });
