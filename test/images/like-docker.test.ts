@@ -1,12 +1,13 @@
 /** An image of Debian's packages behaves in a guest as it does in a container. crun, the runtime of Podman, is the reference. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdir, writeFile } from "node:fs/promises";
+import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { hasRoot } from "#test/support/capability.ts";
 import { ContainerVm } from "#test/support/container-vm.ts";
+import { archiveOfLayers } from "#test/support/layer-image.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -52,7 +53,7 @@ async function run(command: string, ...args: readonly string[]): Promise<string>
   return (await promisify(execFile)(command, args)).stdout;
 }
 
-/** Writes the layout `image`. Its files stay in `root`. */
+/** Writes the archive `image`. Its files stay in `root`. */
 async function buildImage(directory: string): Promise<void> {
   const [root, image] = [join(directory, "root"), join(directory, "image")];
   const packages = "s6,dash,coreutils,grep,sed,less,libc-bin";
@@ -63,10 +64,8 @@ async function buildImage(directory: string): Promise<void> {
   await writeFile(join(root, "etc/group"), "root:x:0:\napp:x:1000:\nstaff:x:50:app\n");
   const scripts = { probe: PROBE, init: START_S6, "etc/services/web/run": SERVICE };
   for (const [path, text] of Object.entries(scripts)) await writeFile(join(root, path), text, { mode: 0o755 });
-  await run("umoci", "init", "--layout", image);
-  await run("umoci", "new", "--image", `${image}:app`);
-  await run("umoci", "insert", "--image", `${image}:app`, root, "/");
-  await run("umoci", "config", "--image", `${image}:app`, "--config.cmd", "/init");
+  await run("tar", "--create", "--file", image, "--directory", root, ".");
+  await writeFile(image, archiveOfLayers([await readFile(image)], { fields: { config: { Cmd: ["/init"] } } }));
 }
 
 const GUEST_OPTIONS = [
