@@ -48,8 +48,8 @@ export interface GuardianClient {
   /** These two work like those of `Fence`. False: the guardian is of release 0.1.0. */
   setLease(instanceId: string, lease: GuestLease): Promise<boolean>;
   thaw(instanceId: string, askedUptimeMs: number): Promise<void>;
-  /** Returns for how long the guardian of another node has had no answer from this one. */
-  readSilenceMs(nodeId: string): Promise<number>;
+  /** Works like `WitnessRecord.silenceMsOf`. */
+  readSilenceMs(nodeId: string, refuses: boolean): Promise<number>;
   /**
    * Opens a stream to one of the guest's channels and closes the previous one. @throws BlixardError
    * GUEST_CHANNEL_UNAVAILABLE
@@ -129,8 +129,8 @@ export async function connectGuardian(options: GuardianClientOptions): Promise<G
     },
     thaw: (instanceId, askedUptimeMs) => request({ op: "thaw", instanceId, askedUptimeMs }),
     // A guardian of release 0.1.0 has never answered anybody.
-    readSilenceMs: async (nodeId) =>
-      hello.freezesGuests === true ? request({ op: "read-silence", nodeId }) : Infinity,
+    readSilenceMs: async (nodeId, refuses) =>
+      hello.freezesGuests === true ? request({ op: "read-silence", nodeId, refuses }) : Infinity,
     async openChannel(instanceId, channel) {
       return (await openStream(options, { op: "open-channel", instanceId, channel })).socket;
     },

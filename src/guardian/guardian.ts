@@ -106,7 +106,7 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
       server.broadcast({ event: "freeze", guest });
     },
   });
-  const caller = createWitnessCaller({ readUptimeMs, log, fence, isWanted: guests.needLease });
+  const caller = createWitnessCaller({ readUptimeMs, fence, isWanted: () => guests.needLease(server.clientCount > 0) });
   const server = await startGuardianServer({
     ...shared,
     guests,

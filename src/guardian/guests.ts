@@ -29,8 +29,8 @@ export interface Guests {
   limit(instanceId: string, limits: GroupLimits): Promise<void>;
   /** Kills all guests that may start on other nodes. */
   endFenced(): void;
-  /** Says whether a guest has started with the lease of the node. One that has ended counts, because it may restart. */
-  needLease(): boolean;
+  /** Says whether a guest has started with the lease of the node. While a daemon can restart one, it counts after its end. */
+  needLease(hasDaemon: boolean): boolean;
   /** Ends all guests and waits for their exit. Starts no others from then on. */
   endAll(reason: ExitReason, timeouts: StopTimeouts): Promise<void>;
   acknowledge(instanceId: string): Promise<void>;
@@ -159,7 +159,8 @@ export function createGuests(options: GuestsOptions): Guests {
     endFenced() {
       for (const entry of running()) if (entry.fenced) endEntry(entry, "fenced", { graceMs: 0 });
     },
-    needLease: () => entries.values().some(({ firstLease }) => firstLease !== "none"),
+    needLease: (hasDaemon) =>
+      entries.values().some(({ firstLease, record }) => firstLease !== "none" && (hasDaemon || !record.exit)),
     async endAll(reason, timeouts) {
       isEnding = true;
       const all = running();

@@ -67,7 +67,7 @@ function parseOperation(value: JsonObject): CurrentRequest {
         askedUptimeMs: asNumber(value["askedUptimeMs"], "askedUptimeMs"),
       };
     case "read-silence":
-      return { op: "read-silence", nodeId: asText(value["nodeId"], "nodeId") };
+      return { op: "read-silence", nodeId: asText(value["nodeId"], "nodeId"), refuses: value["refuses"] === true };
     case "write-records":
       return {
         op: "write-records",

@@ -119,7 +119,7 @@ export type GuardianRequest =
   | { readonly op: "set-lease"; readonly instanceId: string; readonly lease: GuestLease }
   | { readonly op: "thaw"; readonly instanceId: string; readonly askedUptimeMs: number }
   | { readonly op: "end-fenced" }
-  | { readonly op: "read-silence"; readonly nodeId: string }
+  | { readonly op: "read-silence"; readonly nodeId: string; readonly refuses: boolean }
   | ({ readonly op: "write-records" } & LogRecords)
   | { readonly op: "open-channel"; readonly instanceId: string; readonly channel: string }
   /** Follows the log. With `instanceId`, it is a console: it gets plain output, accepts input, and ends with the instance. */

@@ -222,7 +222,7 @@ async function perform(request: Exclude<CurrentRequest, { op: `open-${string}` }
     case "end-fenced":
       return guests.endFenced();
     case "read-silence":
-      return witness.silenceMsOf(request.nodeId);
+      return witness.silenceMsOf(request.nodeId, request.refuses);
     case "shutdown":
       if (!request.force && guests.runningCount > 0) {
         throw new BlixardError("VM_STATE_CONFLICT", `${guests.runningCount} guests of this guardian are running`);

@@ -15,14 +15,11 @@ import { formatSocketAddress, parseServerAddress } from "#base/url-parts.ts";
 import { type NodeLease, WITNESS_INTERVAL_MS, WITNESS_SILENCE_MS, witnessPortOf } from "#model/cluster/guest-lease.ts";
 import type { Fence } from "./fence.ts";
 import type { OwnLog } from "./own-log.ts";
+import { createWitnessRecord, type WitnessRecord } from "./witness-record.ts";
 
-export interface Witness {
+export interface Witness extends Omit<WitnessRecord, "admit"> {
   /** Answers beside the API with this address from now on. Repeating it tries again after a failure. */
   listen(bind: NonNullable<NodeLease["bind"]>): void;
-  /** Returns for how long the node has had no answer from this address. */
-  silenceMsOf(nodeId: string): number;
-  /** The lease of another node may depend on this guardian. */
-  isNeeded(): boolean;
   close(): void;
 }
 
@@ -42,42 +39,28 @@ interface Options {
 
 const QUESTION = /^lease\? ([\w.-]{1,253}) ([\w-]{36})$/;
 const ANSWER = /^lease! ([\w-]{36})$/;
-/** Further nodes get no answer, because forgetting one too early would be unsafe. */
-const MAXIMUM_NODES = 10_000;
 
 export function createWitness({ readUptimeMs, log }: Options): Witness {
-  /** The time of the last answer to each node. The oldest comes first. */
-  const answered = new Map<string, number>();
   let current: { readonly address: string; readonly socket: Socket } | undefined;
   /** Undefined: another guardian may have the port, and answer there. */
-  let listensSinceMs: number | undefined;
+  let record: WitnessRecord | undefined;
   let failedAddress: string | undefined;
-
-  function forgetSilent(nowMs: number): void {
-    for (const [nodeId, timeMs] of answered) {
-      if (nowMs - timeMs < WITNESS_SILENCE_MS) return;
-      answered.delete(nodeId);
-    }
-  }
 
   function answer(socket: Socket, packet: Buffer, { port, address }: RemoteInfo): void {
     const [, nodeId, nonce] = QUESTION.exec(packet.toString("latin1")) ?? [];
-    if (nodeId === undefined || port === 0) return;
-    const nowMs = readUptimeMs();
-    forgetSilent(nowMs);
-    if (!answered.delete(nodeId) && answered.size >= MAXIMUM_NODES) return;
-    answered.set(nodeId, nowMs);
-    socket.send(`lease! ${nonce}`, port, address, () => undefined);
+    if (nodeId !== undefined && port !== 0 && record?.admit(nodeId) === true)
+      socket.send(`lease! ${nonce}`, port, address, () => undefined);
   }
 
   function close(): void {
     current?.socket.close();
-    current = listensSinceMs = undefined;
+    current = record = undefined;
   }
 
   return {
     listen(bind) {
-      const address = formatSocketAddress(bind);
+      const port = witnessPortOf(bind.port);
+      const address = formatSocketAddress({ ...bind, port });
       if (current?.address === address) return;
       close();
       const socket = createSocket(isIPv6(bind.host) ? "udp6" : "udp4").unref();
@@ -88,16 +71,10 @@ export function createWitness({ readUptimeMs, log }: Options): Witness {
         failedAddress = address;
         if (current?.socket === socket) close();
       });
-      socket.bind(witnessPortOf(bind.port), bind.host, () => (listensSinceMs = readUptimeMs()));
+      socket.bind(port, bind.host, () => (record = createWitnessRecord(readUptimeMs)));
     },
-    silenceMsOf(nodeId) {
-      if (listensSinceMs === undefined) return 0;
-      return readUptimeMs() - Math.max(listensSinceMs, answered.get(nodeId) ?? -Infinity);
-    },
-    isNeeded() {
-      forgetSilent(readUptimeMs());
-      return answered.size > 0;
-    },
+    silenceMsOf: (nodeId, refuses) => record?.silenceMsOf(nodeId, refuses) ?? 0,
+    isNeeded: () => record?.isNeeded() === true,
     close,
   };
 }
@@ -110,7 +87,7 @@ interface Target {
 
 /** @param options.isWanted says whether a guest depends on the lease */
 export function createWitnessCaller(
-  options: Options & { readonly fence: Pick<Fence, "confirm">; readonly isWanted: () => boolean },
+  options: Pick<Options, "readUptimeMs"> & { readonly fence: Pick<Fence, "confirm" | "hasEnded">; readonly isWanted: () => boolean },
 ): WitnessCaller {
   const { readUptimeMs, fence } = options;
   const sockets = new Map<"udp4" | "udp6", Socket>();
@@ -123,7 +100,8 @@ export function createWitnessCaller(
     if (targets.size === 0) return;
     const nowMs = readUptimeMs();
     for (const [nonce, { askedMs }] of questions) if (nowMs - askedMs > WITNESS_SILENCE_MS) questions.delete(nonce);
-    const isWanted = options.isWanted();
+    // No answer renews a lease that has ended, and a question would only keep the guests from starting elsewhere.
+    const isWanted = options.isWanted() && !fence.hasEnded();
     for (const [witness, target] of targets) {
       if (isWanted) ask(witness, target, nowMs);
       else target.unansweredSinceMs = undefined;

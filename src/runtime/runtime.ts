@@ -191,8 +191,11 @@ export interface Runtime {
   endFencedGuests(): Promise<void>;
   /** False: the guardian is of release 0.1.0. It ends all guests that may start elsewhere, and asks no witnesses. */
   freezesGuests(): boolean;
-  /** Returns for how long the guardian of another node has had no answer from this one. */
-  readSilenceMs(nodeId: string): Promise<number>;
+  /**
+   * Returns for how long the guardian of another node has had no answer from this one.
+   * @param refuses it gets none in the next seconds either
+   */
+  readSilenceMs(nodeId: string, refuses: boolean): Promise<number>;
   /** Stops observing machines. Guests keep running. */
   stop(): Promise<void>;
 }

@@ -43,7 +43,9 @@ export function createNodeLeaseKeeper(options: NodeLeaseOptions): NodeLeaseKeepe
   function ruleFor({ mustFence, witnesses = [] }: LeaseGrant): FenceRule {
     if (!mustFence) return NO_FENCE;
     if (witnesses.length === 0 || !runtime.freezesGuests()) return { fenced: true };
-    return { fenced: false, guestLease: { witnesses: witnesses.filter((each) => each !== ownNode().apiAddress) } };
+    const others = witnesses.filter((each) => each !== ownNode().apiAddress);
+    // The only server of an external store is its own witness.
+    return { fenced: false, guestLease: { witnesses: others.length > 0 ? others : witnesses } };
   }
 
   return {
@@ -72,6 +74,6 @@ export function createNodeLeaseKeeper(options: NodeLeaseOptions): NodeLeaseKeepe
 
 /** The rule of release 0.1.0 promises that only heartbeats renew the lease. */
 function witnessesFor(rules: readonly FenceRule[]): readonly string[] {
-  const lists = rules.flatMap(({ fenced, guestLease }) => (fenced ? [[]] : guestLease ? [guestLease.witnesses] : []));
-  return lists.some(({ length }) => length === 0) ? [] : [...new Set(lists.flat())];
+  if (rules.some(({ fenced }) => fenced)) return [];
+  return [...new Set(rules.flatMap(({ guestLease }) => guestLease?.witnesses ?? []))];
 }

@@ -11,15 +11,15 @@ import type { Versioned } from "#store/records/record-codec.ts";
 import type { NodeRepository } from "#store/repositories/node-repository.ts";
 
 export interface LeaseServer extends Pick<NodeRepository, "endGuestLease"> {
-  readonly view: () => Pick<StoreView, "nodesToLeave" | "registrations">;
+  readonly view: () => Pick<StoreView, "node" | "nodesToLeave" | "registrations">;
 }
 
 export interface EndGuestLeasesOptions {
   /** Undefined while this node is an agent. */
   readonly server: () => LeaseServer | undefined;
   readonly ownAddress: string | undefined;
-  /** Asks this node's guardian for how long it has not answered another one. */
-  readonly readSilenceMs: (nodeId: string) => Promise<number>;
+  /** Works like `Runtime.readSilenceMs`. */
+  readonly readSilenceMs: (nodeId: string, refuses: boolean) => Promise<number>;
   readonly clock: Clock;
   readonly tasks: Tasks;
 }
@@ -34,7 +34,9 @@ export function endGuestLeases(options: EndGuestLeasesOptions): Repetition {
     if (server === undefined) return LOOK_INTERVAL_MS;
     // The heartbeats must have ended before the guardian is asked. Otherwise, the two silences need not overlap.
     for (const node of findWitnessed(server.view(), options.ownAddress)) {
-      const silenceMs = await options.readSilenceMs(node.value.id);
+      const { id } = node.value;
+      // If only the questions of its guardian get through, its guests serve nobody, and must be able to move.
+      const silenceMs = await options.readSilenceMs(id, server.view().node(id)?.verdict === "dead");
       if (silenceMs >= WITNESS_SILENCE_MS) await server.endGuestLease(node, { signal });
     }
     return LOOK_INTERVAL_MS;
@@ -42,14 +44,12 @@ export function endGuestLeases(options: EndGuestLeasesOptions): Repetition {
 }
 
 /** Returns the nodes without heartbeats whose lease cannot last without this witness. */
-export function findWitnessed(
+function findWitnessed(
   view: ReturnType<LeaseServer["view"]>,
   ownAddress: string | undefined,
 ): readonly Versioned<NodeRegistration>[] {
   return view.nodesToLeave().flatMap(({ id, alive, guestLease }) => {
     if (alive || guestLease === undefined || guestLease.hasEnded === true) return [];
-    const { witnesses } = guestLease;
-    const isWitness = witnesses.length === 0 || witnesses.includes(ownAddress ?? "");
-    return isWitness ? (view.registrations.get(id) ?? []) : [];
+    return guestLease.witnesses.includes(ownAddress ?? "") ? (view.registrations.get(id) ?? []) : [];
   });
 }

@@ -96,7 +96,7 @@ export function createRuntime(daemon: Daemon): Runtime {
       for (const guest of host.guests.values()) if (mayStartElsewhere(guest.request.spec)) guest.end("fenced");
     },
     freezesGuests: () => !host.guardian.isOld,
-    readSilenceMs: (nodeId) => daemon.callGuardian().then(() => host.guardian.silenceMsOf(nodeId)),
+    readSilenceMs: (nodeId, refuses) => daemon.callGuardian().then(() => host.guardian.silenceMsOf(nodeId, refuses)),
     async stop() {
       for (const vmId of host.uses.keys()) endUse(host, vmId, "the end of the node");
       for (const machine of parts.machines.values()) machine.letGo();

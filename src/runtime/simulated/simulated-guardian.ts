@@ -1,8 +1,9 @@
-/** The leases of a simulated host. They use the real fence, and only the packets between guardians are simulated. */
+/** The leases of a simulated host. Only the packets between guardians are simulated. */
 import type { Clock } from "#base/clock.ts";
 import { NOT_NEEDED } from "#base/waiting.ts";
 import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import { createFence, type Fence } from "#guardian/fence.ts";
+import { createWitnessRecord, type WitnessRecord } from "#guardian/witness-record.ts";
 import { firstLeaseOf, type NodeLease, WITNESS_INTERVAL_MS } from "#model/cluster/guest-lease.ts";
 import { guestRuleOf } from "#model/cluster/guest-rule.ts";
 import { parseServerAddress } from "#base/url-parts.ts";
@@ -18,7 +19,7 @@ export interface SimulatedGuardian {
   askWitnesses(): void;
   /** Returns whether the other guardian gets an answer. */
   answer(nodeId: string): boolean;
-  silenceMsOf(nodeId: string): number;
+  silenceMsOf(nodeId: string, refuses: boolean): number;
   stop(): void;
 }
 
@@ -27,13 +28,12 @@ export function startSimulatedGuardian(options: SimulatedHostOptions, isWanted: 
   const { clock, readUptimeMs = () => clock.monotonicMs() } = options;
   const isOld = options.hasOldGuardian?.() === true;
   const fence = createFence({ clock, readUptimeMs, pollMs: Infinity });
-  const answered = new Map<string, number>();
-  let listensSinceMs: number | undefined;
+  let record: WitnessRecord | undefined;
   let lease: NodeLease | undefined;
   let asking: AbortController | undefined;
 
   function askAll(): void {
-    if (lease === undefined || !isWanted()) return;
+    if (lease === undefined || !isWanted() || fence.hasEnded()) return;
     for (const witness of lease.witnesses) {
       const host = options.reach?.(parseServerAddress(witness)?.host ?? "");
       if (host?.answerGuardian(lease.nodeId) === true) fence.confirm(witness, readUptimeMs());
@@ -50,19 +50,13 @@ export function startSimulatedGuardian(options: SimulatedHostOptions, isWanted: 
     setLease(next) {
       lease = isOld ? { ...next, witnesses: [], bind: undefined } : next;
       fence.setNodeLease(lease);
-      if (lease.bind !== undefined) listensSinceMs ??= readUptimeMs();
+      if (lease.bind !== undefined) record ??= createWitnessRecord(readUptimeMs);
       if (lease.witnesses.length > 0 && asking === undefined && options.reach !== undefined)
         repeat(clock, (asking = new AbortController()).signal, askAll);
     },
     askWitnesses: askAll,
-    answer(nodeId) {
-      if (listensSinceMs !== undefined) answered.set(nodeId, readUptimeMs());
-      return listensSinceMs !== undefined;
-    },
-    silenceMsOf(nodeId) {
-      if (isOld) return Infinity;
-      return listensSinceMs === undefined ? 0 : readUptimeMs() - (answered.get(nodeId) ?? listensSinceMs);
-    },
+    answer: (nodeId) => record?.admit(nodeId) === true,
+    silenceMsOf: (nodeId, refuses) => (isOld ? Infinity : (record?.silenceMsOf(nodeId, refuses) ?? 0)),
     stop() {
       asking?.abort(NOT_NEEDED);
       fence.setNodeLease({ deadlineMs: undefined, witnesses: [] });

@@ -25,8 +25,9 @@ export function checkLeases(cluster: SimulatedCluster): void {
     const servers = machines.filter(({ isServer }) => isServer);
     for (const { id } of machines) {
       const answers = (server: SimulatedMachine): boolean =>
-        server.id === id || (network.isLinked(id, server.id) && server.host.answerGuardian("the checker"));
-      if (!servers.every(answers)) disturbedMs.set(id, scheduler.nowMs);
+        network.isLinked(id, server.id) && server.host.answerGuardian("the checker");
+      // A short cut is enough for this verdict, and only the node's daemon can refute it.
+      if (!servers.every(answers) || cluster.view().node(id)?.verdict === "dead") disturbedMs.set(id, scheduler.nowMs);
     }
     scheduler.after(LOOK_INTERVAL_MS, look);
   }
