@@ -43,7 +43,7 @@ export type AgentRegistration = Omit<NodeRegistration, "fenced">;
 export interface ControlPlane {
   /**
    * Registers the node with a new lease and revokes its earlier ones.
-   * @param fenced whether its guests now have a deadline
+   * @param fenced whether it follows the rule of release 0.1.0, and its guests now have a deadline
    * @param absenceMs the daemon stops and will be back within this time
    */
   register(registration: AgentRegistration, fenced: boolean, absenceMs?: number): Promise<LeaseGrant>;

@@ -51,10 +51,7 @@ const MAXIMUM_DECISIONS_PER_PASS = 2000;
 const DECISIONS_PER_WRITE = 100;
 /** A refusal whose figures have changed, but not its reasons, is written again after this time. */
 const REFUSAL_UPDATE_MS = 30_000;
-/**
- * After a power failure, some nodes start later than the leader. After a recovery of the store, it does not know the
- * nodes whose daemons have just stopped, and whose guests run on.
- */
+/** After a power failure, some nodes start later than the leader. */
 const START_GRACE_MS = PLANNED_ABSENCE_MS;
 
 interface Candidate {

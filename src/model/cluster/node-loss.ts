@@ -39,7 +39,7 @@ export function hasLeaseEnded({ alive, fenced, guestLease }: LostNode): boolean 
 export function isLost(node: Node, vm: PlacedVm): boolean {
   if (node.verdict === "dead" || isGone(node)) return true;
   if (node.alive) return false;
-  if (node.fenced) return ruleOfVm(vm) !== "one_copy" || isGivenUp(node);
+  if (node.fenced && ruleOfVm(vm) !== "one_copy") return true;
   return judgeLostVm(node, vm).mayMove || (isGivenUp(node) && isBeingDeleted(vm.intent));
 }
 

@@ -8,7 +8,7 @@ import { version } from "../../version.ts";
 export const nodeRun = defineCommand({
   summary: "Runs a node in the foreground.",
   description:
-    "The node runs until SIGTERM or Ctrl-C. Its guests keep running, and the next start finds them again. In a cluster, start the node again within a minute: later, VMs that may start on another node do so. The node prints one line when it is ready. Settings take precedence in this order: flags, OTEL_* variables, BLIXARD_* variables, the configuration file.",
+    "The node runs until SIGTERM or Ctrl-C. Its guests keep running, and the next start finds them again. In a cluster, start the node again within five minutes: later, its members are replaced. The node prints one line when it is ready. Settings take precedence in this order: flags, OTEL_* variables, BLIXARD_* variables, the configuration file.",
   options: {
     ...configOptions,
     join: textOption(
