@@ -5,8 +5,8 @@
  * There is one small process per data directory. The daemon starts it in a separate session, or a service manager runs
  * it; its state file tells where it is. It starts QEMU in a control group, holds the connections to consoles, monitors
  * and agents, writes the limited serial logs, reports exits until they are acknowledged, renews the node's lease
- * with other guardians, and freezes guests whose lease has ended. It decides nothing else,
- * imports only Node.js modules, and must not crash, because its guests end with it.
+ * with other guardians, and freezes guests whose lease has ended. It decides nothing else, imports only Node.js
+ * modules, and must not crash, because its guests end with it.
  *
  *   lock → sweep orphans → load records → listen → serve ⟶ end
  *
