@@ -87,7 +87,10 @@ interface Target {
 
 /** @param options.isWanted says whether a guest depends on the lease */
 export function createWitnessCaller(
-  options: Pick<Options, "readUptimeMs"> & { readonly fence: Pick<Fence, "confirm" | "hasEnded">; readonly isWanted: () => boolean },
+  options: Pick<Options, "readUptimeMs"> & {
+    readonly fence: Pick<Fence, "confirm" | "hasEnded">;
+    readonly isWanted: () => boolean;
+  },
 ): WitnessCaller {
   const { readUptimeMs, fence } = options;
   const sockets = new Map<"udp4" | "udp6", Socket>();

@@ -65,9 +65,9 @@ export function startSimulatedGuardian(options: SimulatedHostOptions, isWanted: 
 }
 
 function repeat(clock: Clock, signal: AbortSignal, work: () => void): void {
-  function next(): void {
+  function onDue(): void {
     work();
     repeat(clock, signal, work);
   }
-  clock.delay(WITNESS_INTERVAL_MS, signal).then(next, () => undefined);
+  clock.delay(WITNESS_INTERVAL_MS, signal).then(onDue, () => undefined);
 }

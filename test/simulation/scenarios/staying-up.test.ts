@@ -73,25 +73,28 @@ scenario("while no daemon runs at all, no guest is ended or frozen", async (scen
 });
 
 for (const how of ["is killed", "hangs"] as const) {
-  scenario(`a daemon that ${how} loses no guest, and its members go only when their successors serve`, async (scene) => {
-    const web = await startWeb(scene);
-    const home = scene.otherThan(web.leader);
-    const [member] = guestsOf(home);
-    await createLock(scene, home.id);
-    const expectUntouched = watchGuests(guestsOf(...scene.machines));
-    const { boots } = scene;
-    if (how === "hangs") home.pauseDaemon(LONG_MS);
-    else home.killDaemon();
-    await scene.pass(240_000);
-    assert.equal(scene.boots, boots);
-    await scene.pass(LONG_MS - 250_000);
-    assert.deepEqual([scene.boots, web.fewestServing], [boots + 1, 3]);
-    await scene.expectVm("lock", { state: "running", nodeId: home.id });
-    expectUntouched();
-    home.start();
-    await scene.pass(60_000);
-    assert.deepEqual([member?.state, guestsOf(home).map(({ request }) => request.vmName)], ["halted", ["lock"]]);
-  });
+  scenario(
+    `a daemon that ${how} loses no guest, and its members go only when their successors serve`,
+    async (scene) => {
+      const web = await startWeb(scene);
+      const home = scene.otherThan(web.leader);
+      const [member] = guestsOf(home);
+      await createLock(scene, home.id);
+      const expectUntouched = watchGuests(guestsOf(...scene.machines));
+      const { boots } = scene;
+      if (how === "hangs") home.pauseDaemon(LONG_MS);
+      else home.killDaemon();
+      await scene.pass(240_000);
+      assert.equal(scene.boots, boots);
+      await scene.pass(LONG_MS - 250_000);
+      assert.deepEqual([scene.boots, web.fewestServing], [boots + 1, 3]);
+      await scene.expectVm("lock", { state: "running", nodeId: home.id });
+      expectUntouched();
+      home.start();
+      await scene.pass(60_000);
+      assert.deepEqual([member?.state, guestsOf(home).map(({ request }) => request.vmName)], ["halted", ["lock"]]);
+    },
+  );
 }
 
 scenario("a daemon that gets little processor time loses no guest", async (scene) => {
