@@ -55,11 +55,12 @@ export interface BlockJobs {
   forgetChanges(): Promise<void>;
   /**
    * From now on, the first write to each region waits until the relay has logged it. The disks must have jobs. Earlier
-   * writes have reached the copies when this resolves with true. False: the guest does not run, or it is being sent away.
+   * writes have reached the copies when this resolves with true. False: the guest does not run, is being sent away, or has a
+   * write that failed halfway.
    */
   announceAnew(): Promise<boolean>;
-  /** Call this before `end`, with the same options. */
-  endAnnouncing(options?: { readonly force?: boolean }): Promise<void>;
+  /** This waits for the writes that are under way. */
+  endAnnouncing(): Promise<void>;
   /** Makes the writes durable that the guest has finished. */
   syncDisks(): Promise<void>;
   /** Only one disk can be read at a time. */
@@ -205,7 +206,10 @@ export interface Baseline extends Divergence {
   readonly instanceId?: string | undefined;
 }
 
-export type NewBaseline = Omit<Baseline, "suspects"> & RelaySettings;
+export interface NewBaseline extends Omit<Baseline, "suspects"> {
+  /** For a guest, these are the relay's, because their order and sizes give the layout of its log. */
+  readonly disks: readonly { readonly name: string; readonly sizeBytes?: number }[];
+}
 
 /** The records beside a VM's disks. A power cut may undo each write, unless it is called durable. */
 export interface SenderFiles {

@@ -1,7 +1,7 @@
 /** After an absence or a crash, a copy gets only what has changed, with the real QEMU, relay and qemu-nbd. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readFile, stat, truncate } from "node:fs/promises";
+import { mkdir, open, readFile, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { endProcess, signalProcess } from "#process/kill-ladder.ts";
@@ -12,6 +12,7 @@ import { diskSetId } from "#test/support/placement-fixtures.ts";
 import { type CopyHost, type CopyScene, createCopyScene, DISK } from "#test/support/copy-scene.ts";
 import { never } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { CONTROL_SOCKET } from "#disks/qemu/relay-protocol.ts";
 
 const SIZE_BYTES = 32 * 2 ** 20;
 const BLOCK_BYTES = 4096;
@@ -182,4 +183,42 @@ test("when the older disks are deleted, the copy keeps nothing of them, and gets
   assert.deepEqual(await first.mirror.scrub({ isUrgent: true }, never), []);
   await second.crash();
   assert.deepEqual((await inspectDisk(second.files, DISK.name)).tags, []);
+});
+
+test("a copy ends by force while writes wait for a relay that cannot start again", async () => {
+  await using scene = await createCopyScene(SIZE_BYTES);
+  const [first, second] = scene.hosts;
+  const guest = await first.startGuest();
+  await second.keep(2);
+  await first.mirror.begin(second.route, {}, never);
+  await guest.write(0, randomBytes(BLOCK_BYTES));
+  first.stopDaemon();
+  await endProcess((await first.helperProcess()) ?? assert.fail(), { graceMs: 0, waitsForThreads: true });
+  const socket = join(first.files.directory.root, CONTROL_SOCKET);
+  await rm(socket);
+  await mkdir(join(socket, "in the way"), { recursive: true });
+  // The first one waits for the log, and a real guest would repeat it. The second one waits for its job.
+  const data = randomBytes(BLOCK_BYTES);
+  const writes = [REGION_BYTES, 0].map((offset) => succeeds(guest.write(offset, data)));
+  await waitFor("the disk to have one", async () => (await readFile(fileOf(first))).includes(data));
+  await first.startDaemon();
+  await first.mirror.end();
+  assert.deepEqual(await Promise.all(writes), [false, true]);
+  await guest.write(REGION_BYTES, randomBytes(BLOCK_BYTES));
+});
+
+test("a disk that somebody has changed after a clean shutdown is compared completely", async () => {
+  await using scene = await createCopyScene(SIZE_BYTES);
+  const [first, second] = scene.hosts;
+  const data = randomBytes(SIZE_BYTES);
+  await (await first.startGuest()).write(0, data);
+  await second.keep(2);
+  await first.mirror.begin(second.route, {}, never);
+  await first.shutDownGuest();
+  {
+    await using file = await open(fileOf(first), "r+");
+    await file.write("by hand", (await readFile(fileOf(first))).indexOf(data.subarray(0, BLOCK_BYTES)));
+  }
+  await first.startGuest();
+  assert.ok((await catchUp(first, second)) >= 2);
 });

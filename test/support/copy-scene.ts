@@ -14,7 +14,7 @@ import type { ProcessIdentity } from "#process/identity.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import { type CopyReceiver, createCopyReceiver } from "#disks/protocol/copy-receiver.ts";
 import { createCopyFiles } from "#disks/protocol/copy-files.ts";
-import { startWithCopy } from "#disks/protocol/sender-state.ts";
+import { checkBaseline, startWithCopy } from "#disks/protocol/sender-state.ts";
 import { createRelayProcess, endRelay } from "#disks/qemu/relay-link.ts";
 import type { VmFiles } from "#disks/qemu/confined-qemu-img.ts";
 import { createDiskSets } from "#disks/qemu/disk-sets.ts";
@@ -143,6 +143,7 @@ export class CopyHost {
   async startGuest(copy?: CopyAtRest): Promise<NbdClient> {
     const { vmId, directory } = this.files;
     await this.#server.close(vmId);
+    await checkBaseline(createSenderFiles(directory));
     const program = findTool("qemu-system-x86_64", testTools);
     const file = { driver: "file", filename: `disk-${DISK.name}.qcow2` };
     const disk = JSON.stringify({ driver: "qcow2", "node-name": DISK.node, discard: "unmap", file });

@@ -34,6 +34,8 @@ export type DiskCopyPlanner = (view: StoreView, vmId: string, timeMs: number) =>
 
 const MAXIMUM_NAMED_NODES = 3;
 const MAXIMUM_PREFERRED_NODES = 16;
+/** After more failed copies in a row, the node with older disks is not preferred. */
+const TOLERATED_FAILURES = 1;
 const PATIENCE_MS = 5_000;
 
 export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanner {
@@ -52,14 +54,16 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
   }
 
   /** Filling a node can take hours. So that gives way when the node with the earlier disks is suitable again. */
-  function planReturn(
+  function planGivingWay(
     view: StoreView,
     intent: VmIntent,
     placement: VmPlacement,
     timeMs: number,
   ): VmPlacement | undefined {
-    const { state, earlier, fromNodeId = "", toNodeId } = currentDiskCopy(placement) ?? {};
+    const { state, earlier, fromNodeId = "", toNodeId, failures = 0 } = currentDiskCopy(placement) ?? {};
     if (state !== "copying" || earlier === undefined || earlier.nodeId === toNodeId) return undefined;
+    // The nodes take turns then, and that one may be the reason.
+    if (failures > TOLERATED_FAILURES) return undefined;
     const { nodeId } = earlier;
     const from = view.node(fromNodeId);
     const preferredNodeIds = preferredNodesOf(view, placement);
@@ -75,7 +79,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     if (vm?.placement === undefined || !wantsDiskCopy(vm)) return undefined;
     const { intent, placement, status } = vm;
     const current = currentDiskCopy(placement);
-    const ended = planEnd(view, placement, timeMs) ?? planReturn(view, intent, placement, timeMs);
+    const ended = planEnd(view, placement, timeMs) ?? planGivingWay(view, intent, placement, timeMs);
     if (ended !== undefined) return { kind: "ended", placement: ended };
     if (current !== undefined && !needsNextCopy(view, placement)) return undefined;
     const from = view.node(placement.nodeId ?? "");
@@ -139,7 +143,7 @@ function preferredNodesOf(view: StoreView, placement: VmPlacement): readonly str
     return nodeId !== placement.nodeId && isAnswering(node) && node?.cordoned === false;
   };
   const usableOf = (nodeIds: readonly string[]): readonly string[] => nodeIds.filter(isUsable);
-  if (failures <= 1) return usableOf(olderDisksOf(placement).map(({ nodeId }) => nodeId)).slice(-1);
+  if (failures <= TOLERATED_FAILURES) return usableOf(olderDisksOf(placement).map(({ nodeId }) => nodeId)).slice(-1);
   const all = usableOf(view.nodes().map(({ id }) => id)).toSorted();
   return [...all.filter((id) => id > toNodeId), ...all.filter((id) => id < toNodeId)].slice(0, MAXIMUM_PREFERRED_NODES);
 }

@@ -40,7 +40,8 @@ function createBlockJobs(daemon: Daemon, guest: Guest): BlockJobs {
     },
     async end({ force = false } = {}) {
       await call();
-      if (jobs.announced.size > 0) throw new BlixardError("HYPERVISOR_FAILED", "writes are still being announced");
+      if (!force && jobs.announced.size > 0)
+        throw new BlixardError("HYPERVISOR_FAILED", "writes are still being announced");
       if (!force) await daemon.awaitWrites(guest);
       jobs.end();
     },
@@ -55,10 +56,10 @@ function createBlockJobs(daemon: Daemon, guest: Guest): BlockJobs {
       }
       return true;
     },
-    async endAnnouncing({ force = false } = {}) {
+    async endAnnouncing() {
       if (jobs.announced.size === 0) return;
       await call();
-      if (!force) await daemon.awaitWrites(guest);
+      await daemon.awaitWrites(guest);
       jobs.announced.clear();
     },
     async syncDisks() {

@@ -23,7 +23,6 @@ import { openCopySession } from "../protocol/copy-session.ts";
 import { sourceOf } from "./block-device.ts";
 import type { DiskData } from "./disk-data.ts";
 import type { LaunchRequest } from "#runtime/runtime.ts";
-import { createBaselineFiles } from "./baseline.ts";
 
 const nameOf = ({ volumeId, diskSetId }: VolumeFile): string => `${volumeId}-${diskSetId}`;
 const fileNamed = (name: string): VolumeFile => ({ volumeId: name.slice(0, -13), diskSetId: name.slice(-12) });
@@ -242,7 +241,9 @@ export async function adoptStaged(daemon: Daemon, vmId: string, { name, volume }
   const directory = daemon.host.files.vms.get(vmId);
   const staged = directory?.files.get(`${name}.arriving`);
   if (directory === undefined || staged === undefined) return;
-  await createBaselineFiles(daemon, vmId).removeBaseline();
+  await daemon.beforeChange();
+  const disks = directory.baseline?.disks.map((disk) => (disk.name === name ? { name, file: undefined } : disk));
+  directory.baseline &&= { ...directory.baseline, disks: disks ?? [] };
   if (volume.sourceSetId !== "") {
     await adoptSnapshots(daemon, directory, name, staged);
     await createVolumeFiles(daemon).remove({ volumeId: volume.id, diskSetId: volume.sourceSetId });

@@ -8,6 +8,7 @@ import { type DiskSet, isLive, isPurged, newDiskSetId } from "../rules/disk-set.
 import { diskNamesOf, isOwn } from "../rules/vm-volumes.ts";
 import type { DiskSetReport, VmAssignment } from "#model/vm/vm.ts";
 import type { DiskSets } from "#runtime/runtime.ts";
+import { succeeds } from "#base/waiting.ts";
 
 /** The node uses this set for its role. A VM without persistent disks has none. */
 export function assignedDiskSet({ diskSets }: VmAssignment): DiskSet | undefined {
@@ -30,6 +31,8 @@ export async function activateDisks(disks: DiskSets, assignment: VmAssignment, h
     const isNew = role === "primary" && !set.hasData;
     await disks.writeLabel(vmId, { id: set.id, hasRun: isNew, ...(isNew && !hasDisks && { isUnfinished: true }) });
   } else if (!hasDisks && !(await disks.hasDisks(vmId))) {
+    // An abandoned copy may share its files with this set, which would then have to be cloned.
+    await succeeds(deleteObsoleteDisks(disks, assignment));
     await disks.activate(vmId, set.id);
   }
 }

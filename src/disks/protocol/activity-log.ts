@@ -33,7 +33,7 @@ export function createActivityLog(storage: LogStorage): ActivityLog {
 
   function inOrder<T>(work: () => Promise<T>): Promise<T> {
     const result = last.then(work);
-    last = result;
+    last = result.catch(() => undefined);
     return result;
   }
 

@@ -50,8 +50,8 @@ export function createCopyFiles(portsOf: (vmId: string) => ReceiverPorts): CopyF
       if (!request.hasDisks) await seedCopy(copy, request, signal);
       await copy.files.ensureDisks(request, signal);
       await dropOtherFiles(copy);
-      // The copy of a move has no successor that could need it. The sizes matter only for a guest's log.
-      const baseline = { epoch: request.epoch, disks: disks.map((name) => ({ name, sizeBytes: 0 })) };
+      // The copy of a move has no successor that could need it.
+      const baseline = { epoch: request.epoch, disks: disks.map((name) => ({ name })) };
       await (spec.diskCopies > 1 ? copy.files.writeBaseline(baseline) : copy.files.removeBaseline());
       return (...asked) => answer(copy, ...asked);
     },
@@ -61,7 +61,7 @@ export function createCopyFiles(portsOf: (vmId: string) => ReceiverPorts): CopyF
       const writers = known.get(vmId);
       if (writers !== undefined) closeClients(writers);
     },
-    endServers: (vmId) => endServers(writersOf(vmId)),
+    endServer: (vmId, disk) => endServers(writersOf(vmId), [disk]),
     async endWrites(vmId) {
       await endServers(writersOf(vmId));
       known.delete(vmId);

@@ -16,8 +16,8 @@ export interface CopyReceiver {
   readonly close: Runtime["closeCopy"];
   /** Nobody writes to the copy any more. Its disks remain. */
   end(vmId: string): Promise<void>;
-  /** Does `work` while no server has the files. The guest's writes wait meanwhile. */
-  whileUnserved(vmId: string, work: () => Promise<void>): Promise<void>;
+  /** Does `work` while no server has this disk. The guest's writes to it wait meanwhile. */
+  whileUnserved(vmId: string, disk: string, work: () => Promise<void>): Promise<void>;
   /** Ends the sessions. The guests' writes continue. */
   stop(): void;
 }
@@ -31,8 +31,8 @@ export interface CopyFiles {
   checkTables(vmId: string, onlyDisks: readonly string[] | undefined): Promise<string | undefined>;
   /** No session is open any more. */
   onIdle(vmId: string): void;
-  /** The other host gets new ones with its next tickets. */
-  endServers(vmId: string): Promise<void>;
+  /** The other host gets a new one with its next ticket. */
+  endServer(vmId: string, disk: string): Promise<void>;
   endWrites(vmId: string): Promise<void>;
   /** A guest may get other files, which is no damage if these disks are a copy again later. */
   forgetFiles(vmId: string): Promise<void>;
@@ -108,7 +108,7 @@ export function createCopyReceiver(files: CopyFiles): CopyReceiver {
       return damage ?? files.checkTables(vmId, onlyDisks);
     },
     end,
-    whileUnserved: (vmId, work) => inOrder(vmId, () => files.endServers(vmId).then(work)),
+    whileUnserved: (vmId, disk, work) => inOrder(vmId, () => files.endServer(vmId, disk).then(work)),
     close: (vmId) => end(vmId).then(() => files.forgetFiles(vmId)),
     stop() {
       for (const vmId of copies.keys()) forget(vmId);

@@ -123,7 +123,7 @@ export function createCopySender(options: CopySenderOptions): CopySender {
         await changes.forget();
         await state.write({ epoch, phase: "complete" });
       });
-      await succeeds(log.tend());
+      await succeeds(log.renewIfDue());
     });
     return session.transferredBytes;
   }
@@ -300,9 +300,11 @@ async function endJobsAndRelay(
   // A daemon that stops leaves the jobs to the next one.
   lifetime.throwIfAborted();
   async function endJobs(): Promise<void> {
-    await log.close({ force: !isReleased });
+    // Without a relay, only the end of the jobs frees the writes for which the log's end waits.
+    if (!isReleased) await ports.jobs.end({ force: true });
+    await log.close();
     const isRecorded = completeEpoch !== undefined && isReleased && (await succeeds(changes.begin()));
-    await ports.jobs.end({ force: !isReleased });
+    if (isReleased) await ports.jobs.end();
     if (isRecorded) await succeeds(changes.finish(completeEpoch));
   }
   const ending = endJobs();

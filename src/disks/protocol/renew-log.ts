@@ -17,11 +17,11 @@ import { hasEveryWrite, type SenderStateFile } from "./sender-state.ts";
 
 export interface LogRenewal {
   /** Begins the log, or shortens it if that is due. It has no effect without a complete copy. */
-  tend(): Promise<void>;
-  /** Tends it regularly. */
+  renewIfDue(): Promise<void>;
+  /** Does that regularly. */
   repeat(signal: AbortSignal): Repetition;
-  /** Call this before the jobs end. Writes must not wait for the copy meanwhile. */
-  close(options?: { readonly force?: boolean }): Promise<void>;
+  /** Call this when the copy ends. It waits for the writes that are under way. */
+  close(): Promise<void>;
   /** Does `work`, which the hypervisor refuses while it announces writes. */
   without<T>(work: () => Promise<T>): Promise<T>;
 }
@@ -71,7 +71,7 @@ export function createLogRenewal(options: RenewalOptions): LogRenewal {
     return hasEveryWrite(known) ? known.epoch : undefined;
   }
 
-  async function tend(): Promise<void> {
+  async function renewIfDue(): Promise<void> {
     const epoch = await readCompleteEpoch();
     if (epoch === undefined || holds > 0) return;
     const link = await relay.open(lifetime);
@@ -90,16 +90,16 @@ export function createLogRenewal(options: RenewalOptions): LogRenewal {
     renewed = { epoch, atMs: clock.monotonicMs() };
   }
 
-  async function close(how?: { readonly force?: boolean }): Promise<void> {
+  async function close(): Promise<void> {
     renewed = undefined;
     if ((await files.readBaseline())?.instanceId === instanceId) await files.removeBaseline();
-    await jobs.endAnnouncing(how);
+    await jobs.endAnnouncing();
   }
 
   return {
-    tend: () => inOrder(tend),
-    repeat: (signal) => tasks.repeat({ ...TASK, vmId, clock, signal }, () => inOrder(tend).then(() => POLL_MS)),
-    close: (how) => inOrder(() => close(how)),
+    renewIfDue: () => inOrder(renewIfDue),
+    repeat: (signal) => tasks.repeat({ ...TASK, vmId, clock, signal }, () => inOrder(renewIfDue).then(() => POLL_MS)),
+    close: () => inOrder(close),
     async without(work) {
       holds++;
       try {

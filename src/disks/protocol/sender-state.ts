@@ -79,8 +79,16 @@ export async function changeAtRest<T>(files: SenderFiles, work: () => Promise<T>
   return result;
 }
 
+/** Call this when a launch begins. Somebody may have changed a disk by hand, which no log shows. */
+export async function checkBaseline(files: SenderFiles): Promise<void> {
+  const { fingerprints = new Map<string, string>() } = (await files.readRest()) ?? {};
+  const isTouched = (name: string): boolean =>
+    files.takeFingerprints([name]) !== undefined && !areUnchanged(files, fingerprints, [name]);
+  if (fingerprints.keys().some(isTouched)) await files.removeBaseline();
+}
+
 /**
- * Call this when a launch begins. Whatever it does to the disks, the next one must not rely on the same guest.
+ * Call this next. Whatever it does to the disks, the next one must not rely on the same guest.
  * @param adoptVolumes makes the volumes that have arrived since that guest disks, and resolves with their names. The copy
  * has got them too, so they count as unchanged
  */

@@ -12,6 +12,7 @@ import type { Execute } from "#runtime/qemu/monitor/qmp-client.ts";
 import { query } from "#runtime/qemu/monitor/qmp-query.ts";
 import { copyFilterNode, logFilterNodes } from "#runtime/qemu/plan/disk-arguments.ts";
 import { LOG_EXPORT_SUFFIX, relayNode } from "./relay-protocol.ts";
+import { hasDiskFault } from "./disk-fault.ts";
 
 export interface AnnouncingHost {
   readonly execute: Execute;
@@ -23,6 +24,11 @@ export interface AnnouncingHost {
 const targetNode = (node: string): string => `${node}-log`;
 /** Passes everything on. QEMU needs the node directly below a filter to stay, and a job may end at any time. */
 const passageNode = (node: string): string => `${node}-passage`;
+/**
+ * Without a relay, a write fails after this time, before it has begun. The guest is then halted, and repeats it later.
+ * Otherwise, nothing could take the filter away.
+ */
+const RECONNECT_SECONDS = 15;
 /** No migration is under way in these states. */
 const SETTLED: ReadonlySet<string | undefined> = new Set([undefined, "none", "completed", "failed", "cancelled"]);
 
@@ -38,7 +44,7 @@ export async function announceAnew({ execute, disks, redirect }: AnnouncingHost)
     const present = await listNodes(execute);
     const add = async (nodeName: string, options: object): Promise<unknown> =>
       present.has(nodeName) || execute("blockdev-add", { "node-name": nodeName, discard: "unmap", ...options });
-    await add(targetNode(node), relayNode(name + LOG_EXPORT_SUFFIX));
+    await add(targetNode(node), relayNode(name + LOG_EXPORT_SUFFIX, RECONNECT_SECONDS));
     await add(passageNode(node), { driver: "raw", file: copyFilterNode(node) });
     const [old, fresh] = present.has(one) ? [one, other] : [other, one];
     const filter = { driver: "copy-before-write", file: passageNode(node), target: targetNode(node), discard: "unmap" };
@@ -46,15 +52,14 @@ export async function announceAnew({ execute, disks, redirect }: AnnouncingHost)
     await redirect(node, fresh);
     if (present.has(old)) await execute("blockdev-del", { "node-name": old });
   }
-  return true;
+  // Such a write has passed the old filter, and has not reached the copy.
+  return !hasDiskFault(await query(execute, "query-block"));
 }
 
 /** Implements `BlockJobs.endAnnouncing`. */
-export async function endAnnouncing(host: AnnouncingHost, { force = false } = {}): Promise<void> {
-  const { execute, disks, redirect } = host;
+export async function endAnnouncing({ execute, disks, redirect }: AnnouncingHost): Promise<void> {
   const present = await listNodes(execute);
   for (const { node } of disks().filter((disk) => present.has(targetNode(disk.node)))) {
-    if (force) await succeeds(execute("yank", { instances: [{ type: "block-node", "node-name": targetNode(node) }] }));
     await redirect(node, present.has(copyFilterNode(node)) ? copyFilterNode(node) : node);
     for (const name of [...logFilterNodes(node), passageNode(node), targetNode(node)])
       if (present.has(name)) await execute("blockdev-del", { "node-name": name });

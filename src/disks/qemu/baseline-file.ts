@@ -3,7 +3,7 @@ import { open, readFile, rm } from "node:fs/promises";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
 import { unlessMissing } from "#base/system-error.ts";
-import { replaceDurableFile, syncDirectory } from "#process/durable-file.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
 import type { VmDirectory } from "#runtime/qemu/host/vm-directory.ts";
 import type { Baseline, DiskRanges, NewBaseline } from "../ports.ts";
 import { type FileIdentity, identifyFile, isSameFile } from "./check-copy.ts";
@@ -13,7 +13,9 @@ import { diskFileName } from "./vm-disks.ts";
 const baselineSchema = z.object({
   epoch: z.int(),
   instanceId: z.optional(z.string()),
-  disks: z.array(z.object({ name: z.string(), sizeBytes: z.number(), inode: z.string(), birthNs: z.string() })),
+  disks: z.array(
+    z.object({ name: z.string(), sizeBytes: z.optional(z.number()), inode: z.string(), birthNs: z.string() }),
+  ),
 });
 
 export async function writeBaseline(directory: VmDirectory, baseline: NewBaseline): Promise<void> {
@@ -33,15 +35,30 @@ export async function readBaseline(directory: VmDirectory): Promise<Baseline | u
   for (const [index, disk] of stored.disks.entries()) {
     const present = await unlessMissing(identify(directory, disk.name));
     if (present === undefined || !isSameFile(disk, present)) continue;
-    const ranges = instanceId === undefined ? [] : log && (await readLog(log, index, disk.sizeBytes));
+    const ranges = instanceId === undefined ? [] : log && (await readLog(log, index, disk.sizeBytes ?? 0));
     if (ranges !== undefined) suspects.push({ disk: disk.name, ranges });
   }
   return { epoch, instanceId, suspects };
 }
 
-/** Call this before the content of a disk changes in another way than through the guest's log or the copy's sender. */
-export function removeBaseline({ baseline, root }: VmDirectory): Promise<void> {
-  return unlessMissing(rm(baseline).then(() => syncDirectory(root)));
+/** Call this before the disks change in another way than through the guest's log or the copy's sender. */
+export async function removeBaseline({ baseline }: VmDirectory): Promise<void> {
+  await using file = await unlessMissing(open(baseline, "r+"));
+  if (file === undefined) return;
+  // An empty one says nothing, so it does no harm if a power cut undoes the removal.
+  await file.truncate();
+  await file.sync();
+  await rm(baseline);
+}
+
+/** Does the same for one disk. The others keep their places, which are also those in the log. */
+export async function dropFromBaseline(directory: VmDirectory, name: string): Promise<void> {
+  const stored = matchJson(baselineSchema, (await readText(directory)) ?? "");
+  if (stored === undefined) return;
+  const disks = stored.disks.map((disk) => (disk.name === name ? { ...disk, inode: "" } : disk));
+  await replaceDurableFile(directory.baseline, JSON.stringify({ ...stored, disks })).catch(() =>
+    removeBaseline(directory),
+  );
 }
 
 function identify(directory: VmDirectory, disk: string): Promise<FileIdentity> {

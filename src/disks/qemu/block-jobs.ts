@@ -37,6 +37,8 @@ const SYNC_PREFIX = "sync-";
 const MONITOR_POLL_MS = 200;
 const JOB_POLL_MS = 5;
 const MAXIMUM_WAIT_MS = 20_000;
+/** Never: after that, QEMU would continue without the copy although others rely on it. */
+const RECONNECT_SECONDS = 2 ** 31 - 1;
 
 /** Job and block node of one disk. They keep their name when another copy replaces this one. */
 const jobOf = (index: number, epoch: number): string => `copy${index}-${epoch}`;
@@ -63,10 +65,10 @@ export function createBlockJobs(host: JobsHost): BlockJobs {
     trackChanges: () => trackChanges(host.execute, nodes()),
     forgetChanges: () => forgetChanges(host.execute, nodes()),
     announceAnew: () => announceAnew(host),
-    async endAnnouncing(options) {
+    async endAnnouncing() {
       // That of an earlier daemon would keep its disk open.
       await removeExports(host, SYNC_PREFIX);
-      await endAnnouncing(host, options);
+      await endAnnouncing(host);
     },
     async syncDisks() {
       // QEMU has no command for this that leaves its monitor free.
@@ -123,7 +125,7 @@ async function startJobs(host: JobsHost, epoch: number): Promise<void> {
     if (known.includes(target)) continue;
     // An earlier daemon may have stopped between the two commands.
     await succeeds(execute("blockdev-del", { "node-name": target }));
-    await execute("blockdev-add", { "node-name": target, ...relayNode(name) });
+    await execute("blockdev-add", { "node-name": target, ...relayNode(name, RECONNECT_SECONDS) });
     await execute("blockdev-mirror", {
       "job-id": target,
       device: node,

@@ -56,9 +56,14 @@ export function openLogStorage(descriptor: number, index: number, sizeBytes: num
         for (const [last, count] of runs) await put(new Uint8Array(count).fill(SET), 2 + last - count);
       }),
     replace(regions) {
-      const part = new Uint8Array(length).fill(SET, 0, 1);
-      for (const region of regions) part[1 + region] = SET;
-      return change(() => put(part, 0));
+      const part = new Uint8Array(length - 1);
+      for (const region of regions) part[region] = SET;
+      return change(async () => {
+        await put(part, 1);
+        // After a truncation, a power cut could otherwise leave a valid part without its regions.
+        await promisify(fdatasync)(descriptor);
+        await put(Uint8Array.of(SET), 0);
+      });
     },
   };
 }

@@ -24,7 +24,7 @@ import {
 } from "./vm-disks.ts";
 import { adoptStaged, ensureEmptyDisk, pathOfDisk, removeArrivals, stagedName } from "./volume-files.ts";
 import { readBaseline, removeBaseline, writeBaseline } from "./baseline-file.ts";
-import { idleFilesOf, inspectOwnPart, shareDisk } from "./shared-disks.ts";
+import { idleFilesOf, inspectWithoutSetTags, shareDisk } from "./shared-disks.ts";
 
 const SNAPSHOT_OPTIONS = { take: "-c", restore: "-a", discard: "-d" } as const;
 
@@ -50,7 +50,7 @@ export function createReceiverPorts(files: VmFiles, ports: CopyPorts): ReceiverP
     forgetSizes: () => forgetSizes(directory),
     findDamage: (onlyDisks) => checkCopy(directory, onlyDisks),
     checkTables: (onlyDisks) => checkTables(files, onlyDisks),
-    inspect: (disk) => inspectOwnPart(files, disk),
+    inspect: (disk) => inspectWithoutSetTags(files, disk),
     readSize: (disk) => readVirtualSize(pathOfDisk(files, disk), "qcow2"),
     async resize(disk, sizeBytes) {
       await qemuImgOnDisk(files, ["resize", "-q", "--shrink"], disk, [String(sizeBytes)]);

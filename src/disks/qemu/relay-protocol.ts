@@ -28,11 +28,8 @@ export const LOG_EXPORT_SUFFIX = ".log";
 /** The path is relative to the VM's directory. */
 export const CONTROL_SOCKET = "relay.sock";
 
-/** Never: after that, QEMU would continue without the copy although others rely on it. */
-const RECONNECT_SECONDS = 2 ** 31 - 1;
-
 /** Returns the options of QEMU's block node for an export of the relay. */
-export function relayNode(exportName: string): object {
+export function relayNode(exportName: string, reconnectSeconds: number): object {
   const server = { type: "unix", path: QEMU_SOCKET };
-  return { driver: "nbd", server, export: exportName, "reconnect-delay": RECONNECT_SECONDS, discard: "unmap" };
+  return { driver: "nbd", server, export: exportName, "reconnect-delay": reconnectSeconds, discard: "unmap" };
 }

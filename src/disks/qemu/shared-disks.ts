@@ -5,7 +5,7 @@
  * content from then on, and then a second name in the directory of the copy.
  */
 import { link, readFile, rename, rm, stat } from "node:fs/promises";
-import { basename, join } from "node:path";
+import { basename } from "node:path";
 import { unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile, syncDirectory } from "#process/durable-file.ts";
@@ -15,14 +15,14 @@ import type { DiskFacts } from "../ports.ts";
 import { forgetSizes } from "./check-copy.ts";
 import { copyFile, isUsable, linkBase } from "./clone-disk.ts";
 import { inspectDisk, qemuImgOnDisk, type VmFiles } from "./confined-qemu-img.ts";
-import { changeSnapshotRecord } from "./snapshot-record.ts";
+import { adoptSnapshots, changeSnapshotRecord } from "./snapshot-record.ts";
 import { diskFileName, exists, makeDisksDirectory, withStorageErrors } from "./vm-disks.ts";
 import { pathOfDisk } from "./volume-files.ts";
 
 export interface SharingHost {
   readonly filesOf: (vmId: string) => VmFiles;
-  /** Does `work` in the VM's turn, while no server has its files. */
-  readonly whileUnserved: (vmId: string, work: () => Promise<void>) => Promise<void>;
+  /** Does `work` in the VM's turn, while no server has this disk. */
+  readonly whileUnserved: (vmId: string, disk: string, work: () => Promise<void>) => Promise<void>;
 }
 
 const TAG_PREFIX = "set-";
@@ -44,21 +44,25 @@ export function withSharedDisks(sets: DiskSets, { filesOf, whileUnserved }: Shar
     async remove(vmId, setId) {
       const active = filesOf(vmId);
       const idle = idleFilesOf(active, setId);
-      if (await exists(idle.directory.sharedDisks))
-        await succeeds(whileUnserved(vmId, () => releaseDisks(active, idle)));
+      for (const disk of await listShared(idle))
+        if ((await countNames(idle, disk)) > 1)
+          await succeeds(whileUnserved(vmId, disk, () => releaseDisk(active, idle, disk)));
       await sets.remove(vmId, setId);
     },
   };
 }
 
 /** Leaves out the snapshots that an idle set may still need. The sender would remove them. */
-export async function inspectOwnPart(copy: VmFiles, disk: string): Promise<DiskFacts> {
+export async function inspectWithoutSetTags(copy: VmFiles, disk: string): Promise<DiskFacts> {
   const { sizeBytes, tags } = await inspectDisk(copy, disk);
   const isShared = (await countNames(copy, disk)) > 1;
   return { sizeBytes, tags: tags.filter((tag) => !(isShared && tag.startsWith(TAG_PREFIX))) };
 }
 
-/** Implements `ReceiverFiles.share`. */
+/**
+ * Implements `ReceiverFiles.share`. After an abandoned attempt, the file is taken as that has left it: it was changed only
+ * in ranges that the sender's record still has.
+ */
 export async function shareDisk(copy: VmFiles, idle: VmFiles, disk: string): Promise<boolean> {
   // Under another name, the file may be the content of a set that has no snapshot of it.
   if ((await countNames(idle, disk)) !== 1 || (await exists(pathOfDisk(copy, disk)))) return false;
@@ -80,32 +84,43 @@ async function reclaimDisks(idle: VmFiles): Promise<void> {
   if (shared.length === 0) return;
   await forgetSizes(directory);
   for (const disk of shared) {
+    if ((await countNames(idle, disk)) === 0) continue;
+    if ((await countNames(idle, disk)) > 1) await replaceByClone(idle, disk);
     // A crash may have come before the snapshot, or after its removal.
-    if (!(await exists(pathOfDisk(idle, disk))) || !(await hasTag(idle, disk))) continue;
-    if ((await countNames(idle, disk)) > 1) {
-      // The new file would count as damage.
-      await rm(directory.copyFiles, { force: true });
-      const partial = join(directory.guest, `${diskFileName(disk)}.partial`);
-      await copyFile(idle, pathOfDisk(idle, disk), partial);
-      await rename(partial, pathOfDisk(idle, disk));
-      await syncDirectory(directory.guest);
-    }
-    for (const action of ["-a", "-d"]) await qemuImgOnDisk(idle, ["snapshot", action, tagOf(idle)], disk);
+    if (await hasTag(idle, disk)) await qemuImgOnDisk(idle, ["snapshot", "-a", tagOf(idle)], disk);
+    // The copy may have got other snapshots than the set had. This also removes the set's own.
+    await adoptSnapshots(idle, disk);
   }
   await rm(directory.sharedDisks);
 }
 
-async function releaseDisks(active: VmFiles, idle: VmFiles): Promise<void> {
+async function replaceByClone(idle: VmFiles, disk: string): Promise<void> {
+  const { directory } = idle;
+  // The new file would count as damage.
+  await rm(directory.copyFiles, { force: true });
+  await syncDirectory(directory.root);
+  const partial = `${pathOfDisk(idle, disk)}.partial`;
+  try {
+    await copyFile(idle, pathOfDisk(idle, disk), partial);
+    await rename(partial, pathOfDisk(idle, disk));
+    await syncDirectory(directory.guest);
+  } finally {
+    await rm(partial, { force: true });
+  }
+}
+
+/** Frees the space of an idle set's snapshot, before that set is removed. */
+async function releaseDisk(active: VmFiles, idle: VmFiles, disk: string): Promise<void> {
   const tag = tagOf(idle);
   try {
-    for (const disk of await listShared(idle)) {
-      if ((await countNames(idle, disk)) < 2) continue;
-      await forgetSizes(active.directory);
-      if (await hasTag(idle, disk)) await qemuImgOnDisk(idle, ["snapshot", "-d", tag], disk);
-    }
+    await forgetSizes(active.directory);
+    if (await hasTag(idle, disk)) await qemuImgOnDisk(idle, ["snapshot", "-d", tag], disk);
   } catch {
-    // A guest has the files. Its next start or snapshot removes this one.
-    await changeSnapshotRecord(active.directory, (record) => ({ ...record, discarded: [...record.discarded, tag] }));
+    // A guest has the file. Its next start or snapshot removes this one.
+    await changeSnapshotRecord(active.directory, (record) => ({
+      ...record,
+      discarded: [...new Set([...record.discarded, tag])],
+    }));
   }
 }
 

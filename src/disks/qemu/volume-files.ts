@@ -38,7 +38,7 @@ import {
   replaceFile,
   withStorageErrors,
 } from "./vm-disks.ts";
-import { removeBaseline } from "./baseline-file.ts";
+import { dropFromBaseline } from "./baseline-file.ts";
 
 const REPLACED = ".replaced";
 const OWNER = ".owner";
@@ -180,7 +180,7 @@ export async function adoptStaged(files: VmFiles, disk: VolumeDisk): Promise<voi
   const path = pathOfDisk(files, disk.name);
   if (!(await exists(staged))) return;
   // This file may have been the VM's disk before, and another VM may have changed it since.
-  await removeBaseline(files.directory);
+  await dropFromBaseline(files.directory, disk.name);
   const { id: volumeId, sourceSetId: diskSetId } = disk.volume;
   if (diskSetId !== "") {
     await adoptSnapshots(files, disk.name, stagedName(disk.name));

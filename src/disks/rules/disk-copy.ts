@@ -122,8 +122,8 @@ function withCompleteCopy(placement: VmPlacement, copy: VmDiskCopy, timeMs: numb
 }
 
 /** Returns the last complete copy, if this one begins from its disks. */
-export function continuedCopyOf({ earlier, toNodeId }: VmDiskCopy): EarlierCopy | undefined {
-  return earlier?.nodeId === toNodeId ? earlier : undefined;
+export function continuedCopyOf({ earlier, toNodeId, isRepair }: VmDiskCopy): EarlierCopy | undefined {
+  return earlier?.nodeId === toNodeId && isRepair !== true ? earlier : undefined;
 }
 
 /** It has no effect if the VM has no copy. */

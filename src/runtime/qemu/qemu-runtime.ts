@@ -169,7 +169,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     readCopyAtRest: (vmId) => readCopyAtRest(createSenderFiles(directoryOf(vmId))),
     diskSets: withSharedDisks(createDiskSets(vmsDir, endWrites), {
       filesOf: (vmId) => ({ vmId, directory: directoryOf(vmId), host: parts().host }),
-      whileUnserved: (vmId, work) => inOrder(vmId, () => parts().copies.whileUnserved(vmId, work)),
+      whileUnserved: (vmId, ...rest) => inOrder(vmId, () => parts().copies.whileUnserved(vmId, ...rest)),
     }),
     backups: {
       read: async (request, signal) => parts().backups.read(request, signal),

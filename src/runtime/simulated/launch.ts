@@ -6,7 +6,7 @@ import type { Daemon } from "./daemon.ts";
 import { type Host, requireUsable } from "./host-state.ts";
 import { forgetSuspension, makeDisks, planDisks } from "#disks/memory/vm-disks.ts";
 import { createSenderFiles } from "#disks/memory/sender-ports.ts";
-import { claimCopyAtRest, startWithCopy } from "#disks/protocol/sender-state.ts";
+import { checkBaseline, claimCopyAtRest, startWithCopy } from "#disks/protocol/sender-state.ts";
 import { createMachine, type SimulatedMachine } from "./machine.ts";
 import { adoptVolumes } from "#disks/memory/volumes.ts";
 
@@ -23,6 +23,7 @@ export async function launchGuest(
   }
   if (request.forgetsMemory && arriving === undefined) await forgetSuspension(daemon, before);
   const files = createSenderFiles(daemon, vmId);
+  await checkBaseline(files);
   const copy = request.copy && (await claimCopyAtRest(files, request.copy, () => adoptVolumes(daemon, request)));
   await makeDisks(daemon, request, signal);
   if (copy !== undefined) await startWithCopy(files, instanceId, copy, planDisks(request));

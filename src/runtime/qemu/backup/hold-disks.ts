@@ -90,9 +90,11 @@ export async function holdDisks(execute: Execute, disks: readonly HeldDisk[]): P
 /** The guest's requests for a disk enter at `top` from now on, or go there from the filter of a backup. */
 export async function redirectDisk(execute: Execute, node: string, top: string): Promise<void> {
   const device = (await query(execute, "query-blockstats")).find((each) => contains(each, node));
+  // A volume that is halfway plugged or unplugged gets no requests.
+  if (device === undefined) return;
   const source = { driver: "raw", "node-name": sourceNode(node), file: top, discard: "unmap" };
-  if (device?.["node-name"] === backupFilterNode(node)) await execute("blockdev-reopen", { options: [source] });
-  else await execute("qom-set", { path: device?.qdev, property: "drive", value: top });
+  if (device["node-name"] === backupFilterNode(node)) await execute("blockdev-reopen", { options: [source] });
+  else await execute("qom-set", { path: device.qdev, property: "drive", value: top });
 }
 
 /** @param bitmap of the disk's node, which the export offers too. It must not record any more */

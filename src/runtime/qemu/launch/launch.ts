@@ -13,7 +13,7 @@ import { replaceDurableFile } from "#process/durable-file.ts";
 import { readDeviceState } from "#process/jail/own-devices.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../../runtime.ts";
-import { claimCopyAtRest, startWithCopy } from "#disks/protocol/sender-state.ts";
+import { checkBaseline, claimCopyAtRest, startWithCopy } from "#disks/protocol/sender-state.ts";
 import { createSenderFiles } from "#disks/qemu/sender-files.ts";
 import { machineNameOf } from "../plan/qemu-arguments.ts";
 import { buildCloudInitSeed } from "./cloud-init-seed.ts";
@@ -46,6 +46,7 @@ import { carryVolumes } from "#disks/qemu/carry-volumes.ts";
 import { prepareFileSystem } from "#disks/qemu/file-system.ts";
 import { adoptVolumes, requireVolume } from "#disks/qemu/volume-files.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
+import { dropFromBaseline } from "#disks/qemu/baseline-file.ts";
 
 // Another program may take a chosen port before QEMU opens it.
 const PORT_ATTEMPTS = 3;
@@ -62,6 +63,7 @@ export async function launchVm(
   // This comes first, because the cluster no longer counts on this memory, even if the launch fails.
   if (asked.forgetsMemory && asked.arriving === undefined) await forgetSuspension(directory);
   const files = createSenderFiles(directory);
+  await checkBaseline(files);
   const adopt = () => adoptVolumes({ vmId: asked.vmId, directory, host }, asked.spec);
   const copy = asked.copy && (await claimCopyAtRest(files, asked.copy, adopt));
   const { request, disks } = await timePhase("disks", host, async () => {
@@ -180,7 +182,10 @@ async function makeDisks(
     });
     if (!isArriving) for (const disk of spec.disks) await prepareFileSystem({ vmId, directory, host }, disk, signal);
     const carriage = hasNewRoot && before !== undefined && (await findVolumeCarriage(directory, before, request));
-    if (carriage) await carryVolumes(request, carriage, host, signal);
+    if (carriage) {
+      await dropFromBaseline(directory, OVERLAY_NAME);
+      await carryVolumes(request, carriage, host, signal);
+    }
     if (needsUefi(image)) await ensureUefiVariables(place, findUefiFirmware(host.tools).variablesPath);
     await describeVm(directory, request);
     return made;

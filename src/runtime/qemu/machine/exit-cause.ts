@@ -22,7 +22,7 @@ export function planVmExit(
 ): VmExit {
   const { cause, detail, exitCode, signal } =
     exit.reason === "" ? judgeOwnEnd(exit) : judgeGivenReason(exit.reason, exit, readyPort);
-  const output = exit.stderrTail.trim();
+  const output = exit.stderrTail.replaceAll(LOG_WARNING, "").trim();
   // Most readers only get the first line.
   const reason = cause === "crash" || cause === "start_failed" ? findQemuReason(output) : "";
   const advice = cause === "out_of_memory" && memoryBytes !== undefined ? `. ${adviceOnMemory(memoryBytes)}` : "";
@@ -30,6 +30,9 @@ export function planVmExit(
   const rest = output === reason ? "" : output.slice(first.length + 1 - MAXIMUM_EXIT_DETAIL_LENGTH);
   return { cause, exitCode, signal, timeMs: exit.timeMs, detail: `${first}\n${rest}`.trim() };
 }
+
+/** QEMU says this at each renewal of an activity log, which it takes for a backup. The tail may begin in such a line. */
+const LOG_WARNING = /^.*(?:doesn't provide information about the block size|the backup may be unusable).*\n?/gm;
 
 /** The line of QEMU's output that says why it gave up. Warnings may precede it, and hints or registers follow it. */
 function findQemuReason(output: string): string {
