@@ -51,7 +51,8 @@ const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", external, 
  * Writes the bundle into `outDir`, completely or not at all:
  *
  *   main.js        the program, with its parts in chunks/
- *   guardian.js, network-program.js, backup-worker.js, acme-worker.js, copy-relay.js    separate programs
+ *   guardian.js, network-program.js, backup-worker.js, acme-worker.js, copy-relay.js, layer-converter.js
+ *                  separate programs
  *   web/           pages of the web console
  */
 export async function buildBundle(outDir: string): Promise<BundleFile[]> {
@@ -65,6 +66,7 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
     ...(await bundleAlone("src/network/edge/main.ts", join(partialDir, "network-program.js"))),
     ...(await bundleAlone("src/backup/main.ts", join(partialDir, "backup-worker.js"))),
     ...(await bundleAlone("src/certificate/main.ts", join(partialDir, "acme-worker.js"))),
+    ...(await bundleAlone("src/image/layers/main.ts", join(partialDir, "layer-converter.js"))),
     ...(await bundleAlone("src/disks/qemu/relay-main.ts", join(partialDir, "copy-relay.js"))),
   ];
   await mkdir(join(partialDir, "web"));

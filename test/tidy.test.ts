@@ -138,6 +138,8 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "process/run.ts",
     "process/spawn.ts",
     "image/formats/byte-reader.ts",
+    "image/formats/compression.ts",
+    "image/formats/container-archive.ts",
     "image/formats/tar-reader.ts",
     "process/storage-error.ts",
     "telemetry/system-clock.ts",

@@ -140,7 +140,7 @@ export function createAgent(options: AgentOptions): Agent {
     runtime,
     images: options.images,
     readVmSecrets: (vmId, generation) => controlPlane.readVmSecrets(vmId, generation),
-    resolveImage: (name) => controlPlane.resolveImage(name),
+    resolveImage: (name, digest) => controlPlane.resolveImage(name, digest),
     endMigration: (vmId, epoch, end) => controlPlane.endMigration(vmId, epoch, end),
     changeDiskCopy: (vmId, change) => controlPlane.changeDiskCopy(vmId, change),
     changeVolume: (change) => controlPlane.changeVolume(change),

@@ -19,4 +19,9 @@ export interface NodeBackups {
 export const IMAGE_PART = "image/";
 
 /** A template's memory is of no use with later disks. */
-export const imageRoles = ["kernel", "initrd", "disk"] as const;
+export const imageRoles = ["kernel", "initrd", "layers", "disk"] as const;
+
+/** @param index counts the files with this role. Only layer files occur several times */
+export function imagePartName(role: string, index: number): string {
+  return role === "layers" ? `${IMAGE_PART}${role}-${index}` : `${IMAGE_PART}${role}`;
+}

@@ -81,7 +81,7 @@ export interface ControlPlane {
   /** @param generation of the assignment @throws BlixardError VM_NOT_ON_NODE, SECRET_UNAVAILABLE */
   readVmSecrets(vmId: string, generation: number): Promise<SecretValues>;
   /** @throws BlixardError IMAGE_NOT_FOUND */
-  resolveImage(qualifiedName: string): Promise<ImageManifest>;
+  resolveImage(qualifiedName: string, digest?: string): Promise<ImageManifest>;
   listImages(): Promise<readonly ImageManifest[]>;
   /** The images of the VMs that this node may have to take over, by qualified name. The most used one comes first. */
   listSpareImages(): Promise<readonly { readonly name: string; readonly digest: string }[]>;

@@ -13,6 +13,7 @@ import type { Timekeeper } from "./loop/expiry.ts";
 import { createOperationReconciler } from "./loop/operation-reconciler.ts";
 import { createPlacementReconciler } from "./scheduler/placement-reconciler.ts";
 import { createVolumeReconciler } from "#disks/leader/volume-reconciler.ts";
+import { createImageReconciler } from "./image/image-reconciler.ts";
 import { createRouteReconciler } from "./network/route-reconciler.ts";
 import { createSecretReconciler } from "./secret/secret-reconciler.ts";
 
@@ -32,6 +33,7 @@ export function createReconcilers(
     createDiskCopyReconciler(shared),
     createVolumeReconciler(shared, expiry),
     createSecretReconciler(store, clock, expiry),
+    createImageReconciler(store, clock),
     createRouteReconciler(store),
     createNodeHistoryReconciler(nodes, clock),
     createHistoryReconciler(store, clock),

@@ -50,7 +50,7 @@ async function provideFile(folder: ImageFolder, file: ImageFile, signal: AbortSi
   } catch (error) {
     if (folder.fetchChunk === undefined || toBlixardError(error).code !== "IMAGE_CORRUPT") throw error;
     // Chunks can be damaged on the disk of this node. Other nodes have them, too.
-    await fetchChunks(folder, file, signal, (_, sha256) => succeeds(readChunk(folder, sha256)));
+    await fetchChunks(folder, file, signal, isChunkIntact);
     await assembleFile(folder, file, signal);
   }
 }
@@ -62,7 +62,19 @@ export async function fetchChunks(folder: ImageFolder, file: ImageFile, signal: 
   const sizes = new Map(chunksOf(file).map(({ sha256, sizeBytes }) => [sha256, sizeBytes]));
   await forEachConcurrently(sizes, CONCURRENT_FETCHES, async ([sha256, sizeBytes]) => {
     signal.throwIfAborted();
-    if (!(await isUsable(folder, sha256, sizeBytes))) await putChunk(folder, sha256, await fetchChunk(sha256, signal));
+    if (await isUsable(folder, sha256, sizeBytes)) return;
+    await putChunk(folder, sha256, await fetchChunk(sha256, signal));
   });
   await syncDirectory(pathIn(folder, "chunks"));
 }
+
+/** Fetches the chunks that are not usable. @throws BlixardError IMAGE_CORRUPT if no node has one of them */
+export async function requireChunks(folder: ImageFolder, file: ImageFile, signal: AbortSignal, isUsable = hasChunk) {
+  if (folder.fetchChunk !== undefined) return fetchChunks(folder, file, signal, isUsable);
+  for (const { sha256, sizeBytes } of chunksOf(file)) {
+    if (!(await isUsable(folder, sha256, sizeBytes))) await readChunk(folder, sha256, sizeBytes);
+  }
+}
+
+/** Unlike `hasChunk`, it checks the content. */
+export const isChunkIntact: typeof hasChunk = (folder, sha256) => succeeds(readChunk(folder, sha256));

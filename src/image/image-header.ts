@@ -1,6 +1,8 @@
 /** Checks the header of an import, so that an impossible image is refused before anything is stored. */
-import type { DiskFirmware, ImageFileRole, ImageManifest } from "#model/image/image.ts";
+import type { DiskFirmware, ImageFile, ImageFileRole, ImageManifest } from "#model/image/image.ts";
+import { MAXIMUM_LAYER_FILES } from "#model/image/layer-files.ts";
 import { describe, hasControlCharacter, invalid, parseImageName } from "#model/names.ts";
+import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { projectOrDefault } from "#model/project.ts";
 
@@ -15,9 +17,13 @@ export interface ImageHeaderInput {
   readonly operationId: string;
   /** The project's quota leaves this many bytes. No step of the import stores more. Default: no limit. */
   readonly roomBytes?: number | undefined;
+  /** A node of the cluster cannot use layer files. */
+  readonly needsWholeDisk?: boolean | undefined;
 }
 
 export interface ImageFileInput {
+  /** Its bytes are not sent. The caller has checked that the project may use this file. */
+  readonly stored?: ImageFile | undefined;
   readonly role?: string | undefined;
   readonly sizeBytes?: number | bigint | undefined;
   /** Expected checksums of the transferred bytes, in hex. */
@@ -28,13 +34,14 @@ export interface ImageFileInput {
 }
 
 export interface ImageHeader extends Pick<ImageManifest, "project" | "name" | "commandLine" | "guestAgent"> {
-  /** The files are in the order of the transferred bytes. Each role occurs at most once. */
+  /** The files are in the order of the transferred bytes. Each role but `layers` occurs at most once. */
   readonly files: readonly AnnouncedFile[];
+  readonly needsWholeDisk?: boolean | undefined;
   readonly operationId: string;
   readonly roomBytes?: number | undefined;
 }
 
-export interface AnnouncedFile {
+export interface AnnouncedFile extends Pick<ImageFileInput, "stored"> {
   readonly role: ImageFileRole;
   readonly sizeBytes: number;
   /** Expected checksums of the transferred bytes, in lower-case hex. */
@@ -59,12 +66,13 @@ export interface ExpectedSum {
 export const MAXIMUM_FILE_BYTES: Readonly<Record<ImageFileRole, number>> = {
   kernel: 256 * 2 ** 20,
   initrd: 2 * 2 ** 30,
+  layers: 64 * 2 ** 30,
   disk: 64 * 2 ** 30,
   memory: 64 * 2 ** 30,
   devices: 256 * 2 ** 20,
 };
 const MAXIMUM_CONTAINER_NAME_LENGTH = 512;
-const ROLES = ["kernel", "initrd", "disk"] as const satisfies readonly ImageFileRole[];
+const ROLES = ["kernel", "initrd", "layers", "disk"] as const satisfies readonly ImageFileRole[];
 
 /** Linux reads at most 2,048 characters on x86. Half of them are for the command line of the VM. */
 const MAXIMUM_COMMAND_LINE_LENGTH = 1024;
@@ -72,8 +80,9 @@ const MAXIMUM_COMMAND_LINE_LENGTH = 1024;
 /** @throws BlixardError INVALID_ARGUMENT, with the field's path below `header` */
 export function parseImageHeader(input: ImageHeaderInput): ImageHeader {
   const name = parseImageName(input.name, "header.name");
-  const files = (input.files ?? []).slice(0, ROLES.length + 1).map(parseFile);
+  const files = (input.files ?? []).slice(0, ROLES.length + MAXIMUM_LAYER_FILES).map(parseFile);
   requireBootable(files);
+  requireUsableLayers(files, input.needsWholeDisk ?? false);
   return {
     project: projectOrDefault(input.project),
     name,
@@ -82,6 +91,7 @@ export function parseImageHeader(input: ImageHeaderInput): ImageHeader {
     guestAgent: input.guestAgent ?? false,
     operationId: input.operationId,
     ...(input.roomBytes !== undefined && { roomBytes: input.roomBytes }),
+    ...(input.needsWholeDisk === true && { needsWholeDisk: true }),
   };
 }
 
@@ -91,6 +101,8 @@ function parseFile(input: ImageFileInput, index: number): AnnouncedFile {
   if (role === undefined) {
     throw invalid(`${field}.role`, `${describe(input.role)} is not a role`, `Use ${ROLES.join(", ")}.`);
   }
+  const { stored } = input;
+  if (stored !== undefined) return { role, sizeBytes: stored.sizeBytes, sums: [], firmware: undefined, stored };
   const sizeBytes = Number(input.sizeBytes ?? 0);
   if (!Number.isSafeInteger(sizeBytes) || sizeBytes < 1) {
     throw invalid(`${field}.sizeBytes`, `the ${role} is empty`, "Announce the file's size in bytes.");
@@ -127,8 +139,24 @@ function parseSum(algorithm: ExpectedSum["algorithm"], input: ImageFileInput, fi
   );
 }
 
+function requireUsableLayers(files: readonly AnnouncedFile[], needsWholeDisk: boolean): void {
+  const count = files.filter(({ role }) => role === "layers").length;
+  if (count === 0) return;
+  if (count > MAXIMUM_LAYER_FILES || files.at(-1)?.role !== "disk") {
+    throw invalid(
+      "header.files",
+      "the layer files do not fit",
+      `Give at most ${MAXIMUM_LAYER_FILES}, and then their disk.`,
+    );
+  }
+  if (!needsWholeDisk) return;
+  throw new BlixardError("VERSION_UNSUPPORTED", "the image has layer files, which Blixard 0.1.0 cannot use", {
+    hint: "Upgrade or remove the nodes with that version first. `blixard node list` shows them.",
+  });
+}
+
 function requireBootable(files: readonly AnnouncedFile[]): void {
-  const roles = files.map((file) => file.role);
+  const roles = files.map((file) => file.role).filter((role) => role !== "layers");
   const repeated = roles.find((role, index) => roles.indexOf(role) !== index);
   if (repeated !== undefined) {
     throw invalid("header.files", `there are two files for the role "${repeated}"`, "Give each role once.");

@@ -46,7 +46,7 @@ export interface Importer extends ImageFolder {
 type Bytes = AsyncIterable<Uint8Array>;
 
 export async function importImage(importer: Importer, input: ImageHeaderInput, data: Bytes, signal: AbortSignal) {
-  const { roomBytes = Infinity, ...header } = parseImageHeader(input);
+  const { roomBytes = Infinity, needsWholeDisk = false, ...header } = parseImageHeader(input);
   await makeFolders(importer);
   const onDroppedAttributes = (count: number): void =>
     importer.telemetry.logger.warn(
@@ -58,7 +58,7 @@ export async function importImage(importer: Importer, input: ImageHeaderInput, d
   return runImport(importer, header, async (hold) => {
     let { commandLine } = header;
     const onContainerConfig = (config: OciConfig): void => void (commandLine = withTraits(commandLine, config));
-    const reception = { ...importer, hold, roomBytes, signal, onDroppedAttributes, onContainerConfig };
+    const reception = { ...importer, hold, roomBytes, needsWholeDisk, signal, onDroppedAttributes, onContainerConfig };
     const files = await receiveFiles(reception, header.files, data);
     return describe(importer, { ...header, files, commandLine });
   });

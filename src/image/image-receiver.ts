@@ -14,14 +14,15 @@ import { type ByteReader, createByteReader, fill } from "./formats/byte-reader.t
 import { readAnnounced } from "./convert/announced-bytes.ts";
 import { allocateChunkSpace, putChunk, readChunk } from "./chunk-store.ts";
 import type { Hold } from "./garbage-collector.ts";
-import { TooMuchData } from "./convert/too-much-data.ts";
+import { TooMuchData } from "./formats/too-much-data.ts";
 import { type ImageFolder, pathIn } from "./image-folder.ts";
 import { type AnnouncedFile, MAXIMUM_FILE_BYTES } from "./image-header.ts";
 import { createGuestReader } from "./formats/guest-reader.ts";
 import { inspectBoot } from "./formats/inspect-boot.ts";
 import { type FileFacts, incompleteDisk, inspectFile } from "./formats/inspect-file.ts";
 import { CHUNK_SIZE_BYTES } from "./manifest.ts";
-import type { ConvertOptions } from "./convert/convert-disk.ts";
+import { requireChunks } from "./image-assembler.ts";
+import type { ConvertOptions, LayerFiles } from "./convert/convert-disk.ts";
 import { openDisk } from "./convert/open-disk.ts";
 import { findLastCluster, type ReadFileAt } from "./formats/qcow2-extent.ts";
 
@@ -30,6 +31,7 @@ interface Reception extends ImageFolder, Pick<ConvertOptions, "onDroppedAttribut
   readonly hold: Hold;
   /** See `ImageHeaderInput`. */
   readonly roomBytes: number;
+  readonly needsWholeDisk?: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -44,12 +46,22 @@ export async function receiveFiles(
   const received: ImageFile[] = [];
   try {
     const startsAlone = !announced.some(({ role }) => role === "kernel");
+    const withRoom = (): Reception => {
+      const added = received.filter((file) => !announced.some(({ stored }) => stored === file));
+      return { ...reception, roomBytes: added.reduce((left, { sizeBytes }) => left - sizeBytes, reception.roomBytes) };
+    };
     for (const file of announced) {
-      const roomBytes = received.reduce((left, { sizeBytes }) => left - sizeBytes, reception.roomBytes);
-      const stored = await receiveFile({ ...reception, roomBytes }, file, reader);
-      received.push({ ...stored, ...(await inspectStored(reception, file, stored, startsAlone)) });
+      if (file.stored === undefined) {
+        const layerFiles = reception.needsWholeDisk === true ? undefined : collectLayerFiles(withRoom, received);
+        const stored = await receiveFile(withRoom, file, reader, layerFiles);
+        received.push({ ...stored, ...(await inspectStored(reception, file, stored, startsAlone)) });
+      } else {
+        await reception.hold.add([file.stored.sha256, ...file.stored.chunkSha256]);
+        await requireChunks(reception, file.stored, signal);
+        received.push(file.stored);
+      }
     }
-    if ((await reader.read(1)) === undefined) return received;
+    if ((await reader.read(1)) === undefined) return withOrderedLayers(received);
   } catch (error) {
     throw signal.aborted ? new BlixardError("CANCELLED", "the import was cancelled", { cause: error }) : error;
   }
@@ -60,17 +72,54 @@ export async function receiveFiles(
 
 type StoredFile = Omit<ImageFile, keyof FileFacts | "firmware">;
 
-async function receiveFile(reception: Reception, announced: AnnouncedFile, reader: ByteReader): Promise<StoredFile> {
+/** @param received gets the new layer files */
+function collectLayerFiles(withRoom: () => Reception, received: ImageFile[]): LayerFiles {
+  return {
+    stored: received.flatMap(({ layers, chunkSha256, sizeBytes }) => {
+      if (layers === undefined) return [];
+      const { indexBytes } = layers;
+      return {
+        layers,
+        readIndex: () => createChunkReader(withRoom(), chunkSha256)(sizeBytes - indexBytes, indexBytes),
+      };
+    }),
+    async add(content, layers) {
+      const reception = withRoom();
+      const file = { role: "layers", sizeBytes: Infinity, sums: [], firmware: undefined } as const;
+      using reader = createByteReader(content, reception.signal);
+      const stored = await storeFile(reception, file, reader);
+      received.push({ ...stored, ...(await inspectStored(reception, file, stored, false)), layers });
+    },
+  };
+}
+
+/** QEMU reads nothing beyond the end of a backing file, so each layer file must lie on those that end before it. */
+function withOrderedLayers(files: readonly ImageFile[]): ImageFile[] {
+  const layers = files.filter(({ role }) => role === "layers");
+  const ordered = layers.toSorted((a, b) => (a.virtualSizeBytes ?? 0) - (b.virtualSizeBytes ?? 0));
+  return files.map((file) => ordered[layers.indexOf(file)] ?? file);
+}
+
+/** @param withRoom returns the reception with the room that is left */
+async function receiveFile(
+  withRoom: () => Reception,
+  announced: AnnouncedFile,
+  reader: ByteReader,
+  layerFiles: LayerFiles | undefined,
+): Promise<StoredFile> {
+  const reception = withRoom();
   const { roomBytes, signal } = reception;
   const { role, isSaved = false, containerImage } = announced;
   const maximumBytes = Math.min(roomBytes, MAXIMUM_FILE_BYTES[role]);
   using user = reception.isRoot ? borrowUser("converters") : undefined;
   using sent = createByteReader(readAnnounced(reader, announced), signal);
   try {
-    const conversion = { ...reception, user, containerImage, maximumBytes };
+    const conversion = { ...reception, user, containerImage, maximumBytes, layerFiles };
     using content = role === "disk" && !isSaved ? await openDisk(sent, conversion, signal) : sent;
+    // The layer files of a container image are stored before the first byte of its disk comes.
+    await content.peek(1);
     // The size of a converted disk is only known at its end.
-    return await storeFile(reception, content === sent ? announced : { ...announced, sizeBytes: Infinity }, content);
+    return await storeFile(withRoom(), content === sent ? announced : { ...announced, sizeBytes: Infinity }, content);
   } catch (error) {
     throw error instanceof TooMuchData && maximumBytes === roomBytes ? noRoom(role, roomBytes) : error;
   }
@@ -112,7 +161,8 @@ async function inspectStored(
   { sizeBytes, chunkSha256 }: StoredFile,
   startsAlone: boolean,
 ): Promise<Omit<ImageFile, keyof StoredFile>> {
-  if (role !== "disk") return { diskFormat: undefined, virtualSizeBytes: undefined, firmware: undefined };
+  if (role !== "disk" && role !== "layers")
+    return { diskFormat: undefined, virtualSizeBytes: undefined, firmware: undefined };
   if (isSaved) return { diskFormat: "raw", virtualSizeBytes: sizeBytes, firmware };
   const readAt = createChunkReader(folder, chunkSha256);
   const start = await readAt(0, CHUNK_SIZE_BYTES);
@@ -125,6 +175,7 @@ async function inspectStored(
       `its data reaches beyond ${approximateSize(lastCluster)}, but the file has only ${approximateSize(sizeBytes)}`,
     );
   }
+  if (role === "layers") return { ...facts, firmware: undefined };
   const needed = await inspectBoot(createGuestReader(qcow2Header, readAt), startsAlone && firmware === undefined);
   return { ...facts, firmware: firmware ?? needed };
 }
@@ -164,7 +215,7 @@ function requireAllowedSize(role: ImageFileRole, sizeBytes: number): void {
 function noRoom(role: ImageFileRole, roomBytes: number): BlixardError {
   return new BlixardError(
     "QUOTA_EXCEEDED",
-    `the ${role} unpacks to more than the ${approximateSize(roomBytes)} that the project's quota for disk space leaves`,
+    `the ${role === "layers" ? "container image" : role} unpacks to more than the ${approximateSize(roomBytes)} that the project's quota for disk space leaves`,
     { hint: "Delete something, or ask an admin to raise the quota. `blixard project list` shows it." },
   );
 }

@@ -17,11 +17,12 @@ import { mayDeclareVolumes } from "#model/image/container-traits.ts";
 import type { ImageFile, ImageManifest, ImageReference, MaterializedImage } from "#model/image/image.ts";
 import { removeTree } from "#process/foreign-folder.ts";
 import { imageImportIo, imageStorageUsage } from "#gen/telemetry/metrics.ts";
-import { readChunk } from "./chunk-store.ts";
+import { succeeds } from "#base/waiting.ts";
+import { hasChunk, readChunk } from "./chunk-store.ts";
 import { createGarbageCollector } from "./garbage-collector.ts";
 import { type ImageFolder, makeFolders, measureUsedBytes, pathIn, refuseFolder, removeUnless } from "./image-folder.ts";
 import type { ImageHeaderInput } from "./image-header.ts";
-import { createImageAssembler, fetchChunks } from "./image-assembler.ts";
+import { createImageAssembler, fetchChunks, isChunkIntact, requireChunks } from "./image-assembler.ts";
 import { type ImportedImage, importImage, importTemplate, sizeOf, type TemplateInput } from "./image-importer.ts";
 import { forgetManifest, keepManifest, keyOfImage, listKeptManifests, namesOfImage } from "./kept-manifests.ts";
 
@@ -35,6 +36,8 @@ export interface ImageStore {
    * QUOTA_EXCEEDED, CANCELLED; then nothing is kept
    */
   import(header: ImageHeaderInput, data: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<ImportedImage>;
+  /** Returns whether an import can use this file of another image. @param verifies reads all of its content */
+  canReuse(file: ImageFile, verifies: boolean, signal: AbortSignal): Promise<boolean>;
   /** Keeps a saved guest as an image, and makes it whole on this node. @throws BlixardError as `import` */
   importTemplate(template: TemplateInput, data: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<ImportedImage>;
   /**
@@ -89,6 +92,8 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
       usage = observeStorage(folder);
     },
     import: (header, data, signal) => importImage(importer, header, data, signal),
+    canReuse: (file, verifies, signal) =>
+      succeeds(requireChunks(folder, file, signal, verifies ? isChunkIntact : hasChunk)),
     importTemplate: (template, data, signal) => importTemplate(importer, template, data, signal),
 
     async materialize(manifest, signal) {
@@ -138,11 +143,20 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
 export function toMaterialized(manifest: ImageManifest, pathOf: (file: ImageFile) => string): MaterializedImage {
   const { kernel, initrd, disk, memory, devices } = Object.fromEntries(manifest.files.map((file) => [file.role, file]));
   const isTemplate = manifest.guest !== undefined && memory !== undefined && devices !== undefined;
+  const layerPaths = manifest.files
+    .filter(({ role }) => role === "layers")
+    .map((file) => pathOf(file))
+    .toReversed();
   return {
     digest: manifest.digest,
     kernelPath: kernel && pathOf(kernel),
     initrdPath: initrd && pathOf(initrd),
-    disk: disk && { path: pathOf(disk), format: disk.diskFormat ?? "raw", firmware: disk.firmware ?? "bios" },
+    disk: disk && {
+      path: pathOf(disk),
+      format: disk.diskFormat ?? "raw",
+      firmware: disk.firmware ?? "bios",
+      ...(layerPaths.length > 0 && { layerPaths }),
+    },
     commandLine: manifest.commandLine,
     guestAgent: manifest.guestAgent,
     ...(isTemplate ? { guest: { ...manifest.guest, memoryPath: pathOf(memory), devicesPath: pathOf(devices) } } : {}),

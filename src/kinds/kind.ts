@@ -146,6 +146,8 @@ export interface KindView {
   vm(vmId: string): Vm | undefined;
   /** Has the images and templates by their qualified names. */
   readonly images: ReadonlyMap<string, { readonly value: ImageManifest }>;
+  /** Has the versions that newer ones have replaced, by `versionKey`. */
+  readonly earlierImages: ReadonlyMap<string, { readonly value: ImageManifest }>;
   /** An apply plans its objects before it has imported their images. */
   readonly isImageExpected?: ((project: string, name: string) => boolean) | undefined;
   /** Returns the VMs of a group or a job, also those that are being deleted. */

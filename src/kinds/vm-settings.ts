@@ -14,6 +14,7 @@ import { imageCandidates } from "#model/image/image.ts";
 import { checkFitsTemplate } from "#model/image/template.ts";
 import { fitToImage, imageNameOf, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import { describe, invalid, InvalidFieldError, keyOfPair } from "#model/names.ts";
+import { findImageVersion, type ImageVersions } from "#model/image/image-versions.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
 import { qualifiedName, SHARED } from "#model/project.ts";
 import { NO_SECRETS, secretNamesOf } from "#model/secret/vm-secrets.ts";
@@ -176,7 +177,7 @@ export function pinVm(kind: Kind, object: ObjectOf, view: KindView): PinnedVm {
     const name = imageNameOf({ spec, template });
     const [own, shared] = imageCandidates({ project, name });
     const isExpected = view.isImageExpected?.(project, name) === true;
-    const image = (view.images.get(own) ?? (isExpected ? undefined : view.images.get(shared)))?.value;
+    const image = isExpected ? undefined : (view.images.get(own) ?? view.images.get(shared))?.value;
     if (image === undefined && !isExpected)
       throw template === "" ? imageNotFound(name, "spec.image") : templateNotFound(name, "template");
     const values = parseNewVmSpec({ spec, template }, image);
@@ -199,8 +200,9 @@ export function newVmOf({
   vm,
   secretVersions,
   isImageShared,
-}: PinnedVm): { readonly spec: VmSpecInput } & Pick<PinnedVm, "secretVersions" | "isImageShared"> {
-  return { spec: vmSpecInputFromMessage(vm), secretVersions, isImageShared };
+  imageDigest,
+}: PinnedVm): { readonly spec: VmSpecInput } & Pick<PinnedVm, "secretVersions" | "isImageShared" | "imageDigest"> {
+  return { spec: vmSpecInputFromMessage(vm), secretVersions, isImageShared, imageDigest };
 }
 
 /** Returns the qualified name of the image or template. */
@@ -249,4 +251,9 @@ function withPathsOfObject<T>(check: () => T): T {
       ? invalid(field, error.problem, hint)
       : new BlixardError(code, message.replace(`${error.field}:`, `${field}:`), { field, hint });
   }
+}
+
+/** Returns the version of the image that the settings have pinned, if it still exists. */
+export function findPinnedImage(view: ImageVersions, project: string, pinned: PinnedVm) {
+  return findImageVersion(view, imageOfPinned(project, pinned), pinned.imageDigest);
 }

@@ -125,9 +125,12 @@ export function bytesOfSnapshot(vm: Pick<Vm, "intent" | "placement">): number {
   return resourcesOfVm(vm).diskBytes * effectiveSpecOf(vm).diskCopies;
 }
 
-/** Its files count once, however many nodes have them. */
-export function usageOfImage({ files }: Pick<ImageManifest, "files">): Usage {
-  return { ...noUsage, diskBytes: files.reduce((bytes, file) => bytes + file.sizeBytes, 0) };
+/** Its files count once, however many nodes and however many of its versions have them. */
+export function usageOfImage(...versions: readonly Pick<ImageManifest, "files">[]): Usage {
+  const sizes = new Map(
+    versions.flatMap(({ files }) => files.map(({ role, sha256, sizeBytes }) => [role + sha256, sizeBytes])),
+  );
+  return { ...noUsage, diskBytes: sizes.values().reduce((sum, bytes) => sum + bytes, 0) };
 }
 
 export function hasQuota(quotas: Quotas): boolean {

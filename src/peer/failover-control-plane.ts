@@ -147,7 +147,7 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     changeVolume: (change) => call((controlPlane) => controlPlane.changeVolume(change)),
     changeDiskCopy: (vmId, change) => call((controlPlane) => controlPlane.changeDiskCopy(vmId, change)),
     readVmSecrets: (vmId, generation) => read((controlPlane) => controlPlane.readVmSecrets(vmId, generation)),
-    resolveImage: (name) => read((controlPlane) => controlPlane.resolveImage(name)),
+    resolveImage: (name, digest) => read((controlPlane) => controlPlane.resolveImage(name, digest)),
     listImageDeletions: () => read((controlPlane) => controlPlane.listImageDeletions()),
     listImages: () => read((controlPlane) => controlPlane.listImages()),
     // These follow the current server. Their callers retry, and the calls above notice a server that has failed.

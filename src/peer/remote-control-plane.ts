@@ -79,7 +79,8 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
     },
     readVmSecrets: async (vmId, generation) =>
       (await client.readVmSecrets({ vmId, generation: BigInt(generation) })).values,
-    resolveImage: async (name) => readPart(imageMapping, (await client.resolveImage({ name })).image),
+    resolveImage: async (name, digest = "") =>
+      readPart(imageMapping, (await client.resolveImage({ name, digest })).image),
     listSpareImages: async () => (await client.listSpareImages({})).images,
     listImageDeletions: async () => (await client.listImageDeletions({})).images.map(deletedImageMapping.fromWire),
     listImages: () => Array.fromAsync(client.listImages({}), ({ image }) => readPart(imageMapping, image)),

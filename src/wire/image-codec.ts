@@ -2,9 +2,11 @@
 import {
   ImageFileRecordSchema,
   ImageRecordSchema,
+  LayerContentRecordSchema,
   SavedGuestRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { ImageFile, ImageManifest, ImageReference, SavedGuest } from "#model/image/image.ts";
+import type { LayerContent } from "#model/image/layer-files.ts";
 import { DeletedImageSchema } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { diskFirmwareCodec, diskFormatCodec, imageFileRoleCodec } from "./enum-codec.ts";
 import { type Codec, orFail, orUndefined, required } from "./field-rules.ts";
@@ -24,6 +26,7 @@ const fileMapping = mapModel<ImageFile>().to(ImageFileRecordSchema, {
   diskFormat: orUndefined(diskFormatCodec),
   firmware: orUndefined(diskFirmwareCodec),
   virtualSizeBytes: orUndefined(),
+  layers: mapModel<LayerContent>().to(LayerContentRecordSchema, { diffIds: hexCodec }),
 });
 
 export const imageMapping = mapModel<ImageManifest>().to(ImageRecordSchema, {

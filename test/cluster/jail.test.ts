@@ -40,7 +40,7 @@ const MUST_BE_SEEN = [
   "acme-worker.js fixed",
   "etcd fixed",
   ...(lacksKernelWireGuard ? ["wireguard-go fixed"] : []),
-  "umoci import",
+  "layer-converter.js import",
   "xz import",
 ];
 

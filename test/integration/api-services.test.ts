@@ -381,7 +381,6 @@ test("a failed import reports the reason and leaves no files", async (context) =
   await assert.rejects(images.importImage(importOf("../x", data)), fails("INVALID_ARGUMENT", "header.name"));
   await assert.rejects(images.importImage(importOf("big", data, 2_000_000)), fails("REQUEST_TOO_LARGE", "data"));
   await assert.rejects(images.importImage(importOf("bad", randomBytes(2000))), fails("IMAGE_INVALID"));
-  await assert.rejects(images.importImage(importOf("tiny", aKernel(2000))), fails("IMAGE_NAME_TAKEN"));
   assert.equal((await images.importImage(importOf("tiny", data))).image?.name, "tiny");
   const abort = new AbortController();
   async function* stalled(): AsyncGenerator<ImportMessage> {

@@ -246,15 +246,22 @@ describe("images in a file", () => {
     assert.match(await scene.succeed("image", "list", "--project", "shop"), /good/);
   });
 
-  test("cannot change, and must have a source if they are missing", async (t) => {
+  test("follow their source, and must have a source if they are missing", async (t) => {
     const scene = await createApplyScene(t);
     await scene.write("one", aKernel(5000));
     const image = (...lines: readonly string[]) => ['[[image]]\nname = "tiny"', ...lines].join("\n");
     assert.match(await refused(scene, image()), /shop\.toml:1:3: image tiny: the image is missing, and has no source/);
     await applied(scene, image('kernel = "one"'));
-    assert.match(await refused(scene, image('kernel = "two"')), /shop\.toml:3:1: .*cannot change.*another name/);
     assert.match(await refused(scene, image(`digest = "sha256:${"0".repeat(64)}"`)), /its digest is sha256:/);
     await scene.succeed("diff", "-f", await scene.write("elsewhere/shop.toml", image('kernel = "one"')));
+    await scene.write("one", aKernel(5000));
+    assert.match(await applied(scene, image('kernel = "one"')), /~ image tiny\n +its source has new content/);
+    assert.match(await applied(scene, image('kernel = "one"', 'command_line = "quiet"')), /~ image tiny/);
+    await scene.succeed(
+      "diff",
+      "-f",
+      await scene.write("shop.toml", image('kernel = "one"', 'command_line = "quiet"')),
+    );
   });
 });
 

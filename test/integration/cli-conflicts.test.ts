@@ -29,15 +29,27 @@ async function serveKernel(context: TestContext): Promise<string> {
   return `http://127.0.0.1:${(site.address() as AddressInfo).port}/vmlinux`;
 }
 
-test("image import can be repeated with the same content, and warns that the name exists", async (context) => {
+test("image import can be repeated with the same content, and other content is a new version", async (context) => {
   const [api, url] = [await startApi(context), await serveKernel(context)];
-  const importTiny = (operationId: string, ...options: readonly string[]) =>
-    run(api, "image", "import", "tiny", "--kernel", url, "--operation-id", operationId, ...options);
-  assert.doesNotMatch((await importTiny("first")).errors, /warning/);
-  const same = await importTiny("same");
-  assert.equal(same.exitCode, 0, same.errors);
-  assert.match(same.errors, /^warning: tiny exists already/);
-  assert.match((await importTiny("other", "--cmdline", "quiet")).errors, /with other content already exists/);
+  async function importTiny(operationId: string, ...options: readonly string[]): Promise<number> {
+    const { exitCode, errors } = await run(
+      api,
+      "image",
+      "import",
+      "tiny",
+      "--kernel",
+      url,
+      "--operation-id",
+      operationId,
+      ...options,
+    );
+    assert.equal(exitCode, 0, errors);
+    return api.cache.snapshot().earlierImages.size;
+  }
+  assert.deepEqual(
+    [await importTiny("first"), await importTiny("same"), await importTiny("other", "--cmdline", "quiet")],
+    [0, 0, 1],
+  );
 });
 
 test("vm update does not overwrite a network that another caller has changed since it was read", async (context) => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
-import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, open, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
@@ -12,9 +12,7 @@ import { gzipSync, zstdCompressSync } from "node:zlib";
 import type { ImageStore } from "#image/image-store.ts";
 import { BlixardError } from "#base/errors.ts";
 import { formatTarHeader } from "#base/tar-header.ts";
-import { findTool } from "#process/find-tool.ts";
-import { hasRoot } from "#test/support/capability.ts";
-import { aKernel, imageTools, openImageStore } from "#test/support/image-files.ts";
+import { aKernel, openImageStore, flattenDisk } from "#test/support/image-files.ts";
 import { archiveOfLayers, type LayerEntry, tarOf } from "#test/support/layer-image.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 
@@ -48,7 +46,10 @@ async function importLayers(archive: Buffer): Promise<(command: string) => Promi
   );
   const { disk } = await images.materialize(imported.manifest, never);
   const raw = join(directory, "disk.raw");
-  await run("qemu-img", ["convert", "-O", "raw", disk?.path ?? "", raw]);
+  await flattenDisk(disk, raw);
+  for (const path of [disk?.path ?? "", disk?.layerPaths?.[0] ?? ""]) await run("qemu-img", ["check", path]);
+  // It reports wrong counts of free blocks without failing.
+  assert.doesNotMatch((await run("e2fsck", ["-fn", raw])).stdout, /\? no/);
   return async (command) => (await run("debugfs", ["-R", command, raw])).stdout;
 }
 
@@ -66,8 +67,7 @@ const layer = (...entries: readonly LayerEntry[]): Buffer => tarOf(entries);
 const app: LayerEntry = { name: "bin/app", content: "program", mode: 0o755 };
 const sha256Of = (data: Buffer | string): string => createHash("sha256").update(data).digest("hex");
 
-test("paths and links that lead outside stay inside the image", async (context) => {
-  if (!hasRoot(context)) return;
+test("paths and links that lead outside stay inside the image", async () => {
   const victim = join(directory, "victim");
   const look = await importLayers(
     archiveOfLayers([
@@ -89,8 +89,7 @@ test("paths and links that lead outside stay inside the image", async (context) 
   assert.deepEqual((await readdir(directory)).toSorted(), ["disk.raw", "images", "victim"]);
 });
 
-test("an image with empty fields, as Docker and other builders write them, runs its command", async (context) => {
-  if (!hasRoot(context)) return;
+test("an image with empty fields, as Docker and other builders write them, runs its command", async () => {
   const nothing = { Env: null, Labels: null, Volumes: null, ExposedPorts: null, OnBuild: null, WorkingDir: "" };
   for (const fields of [
     { config: { ...nothing, Entrypoint: [""], Cmd: ["/bin/app"] }, history: null },
@@ -101,18 +100,14 @@ test("an image with empty fields, as Docker and other builders write them, runs 
   }
 });
 
-test("a hard link to a file of the host does not bring it into the image", async (context) => {
-  if (!hasRoot(context)) return;
+test("a hard link to a file of the host does not bring it into the image", async () => {
   const archive = archiveOfLayers([
     layer(app, { name: "stolen", type: "1", linkName: `../../../../../../../..${directory}/victim` }),
   ]);
-  const look = await importLayers(archive).catch((error: unknown) => error);
-  if (typeof look === "function") assert.equal(await look("cat /stolen"), "");
-  else assert.match(String((look as Error).cause), /cannot be unpacked/);
+  assert.match(String((await refusal(archive)).cause), /the hard link "stolen" names no file of the image/);
 });
 
-test("deletions, replacements and attributes follow the specification", async (context) => {
-  if (!hasRoot(context)) return;
+test("deletions, replacements and attributes follow the specification", async () => {
   const longName = `long/${"n".repeat(200)}`;
   const look = await importLayers(
     archiveOfLayers([
@@ -157,7 +152,6 @@ test("deletions, replacements and attributes follow the specification", async (c
 const FILE_CAPABILITY = Buffer.from("0100000200200080000000000000000000000000", "hex");
 
 test("files keep their owners, modes and capabilities, and folders that no layer lists belong to root", async (context) => {
-  if (!hasRoot(context)) return;
   // As in the node's service.
   const umask = process.umask(0o077);
   context.after(() => process.umask(umask));
@@ -189,7 +183,7 @@ test("files keep their owners, modes and capabilities, and folders that no layer
     "/closed/shadow": "0000 0:0",
     "/closed/hard": "06711 65532:5",
     "/shared": "03775 0:50",
-    "/shared/unlisted": "02755 0:50",
+    "/shared/unlisted": "0755 0:0",
   };
   for (const [path, facts] of Object.entries(expected)) {
     const [, mode, uid, gid] = /Mode: +(\d+).*User: +(\d+) +Group: +(\d+)/s.exec(await look(`stat ${path}`)) ?? [];
@@ -199,8 +193,7 @@ test("files keep their owners, modes and capabilities, and folders that no layer
   assert.match(await look("ea_list /bin/ping"), /security\.capability \(20\) = 01 00 00 02 00 20 00 80 /);
 });
 
-test("attributes that only the host's root may set are left out, and the layer is still checked", async (context) => {
-  if (!hasRoot(context)) return;
+test("attributes that only the host's root may set are left out, and the layer is still checked", async () => {
   const pax = {
     "SCHILY.xattr.security.capability": FILE_CAPABILITY,
     "SCHILY.xattr.security.ima": "signature",
@@ -213,22 +206,20 @@ test("attributes that only the host's root may set are left out, and the layer i
   assert.deepEqual(names?.toSorted(), ["security.capability", "user.note"]);
   assert.match(JSON.stringify(telemetry.logs.at(-1)), /leaves out 2 privileged extended attributes/);
   const { cause } = await refusal(archiveOfLayers([layer(app)], { pack: () => marked }));
-  assert.match(String(cause), /cannot be unpacked/);
+  assert.match(String(cause), /other content than its config says/);
 });
 
 for (const [name, pack, mediaType] of [
   ["gzip", gzipSync, "application/vnd.docker.image.rootfs.diff.tar.gzip"],
   ["zstd", zstdCompressSync, "application/vnd.oci.image.layer.v1.tar+zstd"],
 ] as const) {
-  test(`layers may be compressed (${name})`, async (context) => {
-    if (!hasRoot(context)) return;
+  test(`layers may be compressed (${name})`, async () => {
     const look = await importLayers(archiveOfLayers([layer(app)], { pack, mediaType }));
     assert.equal(await look("cat /bin/app"), "program");
   });
 }
 
-test("an archive in the older format of Docker, which podman writes, is imported", async (context) => {
-  if (!hasRoot(context)) return;
+test("an archive in the older format of Docker, which podman writes, is imported", async () => {
   const layers = [layer(app), layer({ name: "second", content: "2" })];
   const [first, second] = layers.map(sha256Of);
   const config = JSON.stringify({
@@ -261,8 +252,7 @@ for (const [tools, configName, isConfigFirst, layerName] of [
   ["Jib", () => "config.json", false],
   ["scripts", () => "image.json", false, "layer.tar"],
 ] as const) {
-  test(`an archive as ${tools} write it is imported`, async (context) => {
-    if (!hasRoot(context)) return;
+  test(`an archive as ${tools} write it is imported`, async () => {
     const plain = layer(app);
     const packed = { name: layerName ?? `${sha256Of(gzipSync(plain))}.tar.gz`, content: gzipSync(plain) };
     const description = JSON.stringify({
@@ -283,8 +273,7 @@ for (const [tools, configName, isConfigFirst, layerName] of [
   });
 }
 
-test("a sparse file or a small layer that would fill the node's disk is refused before it is unpacked", async (context) => {
-  if (!hasRoot(context)) return;
+test("a sparse file or a small layer that would fill the node's disk is refused before it is unpacked", async () => {
   const huge = {
     "GNU.sparse.major": "0",
     "GNU.sparse.minor": "1",
@@ -300,15 +289,84 @@ test("a sparse file or a small layer that would fill the node's disk is refused 
   assert.match(String((await refusal(archiveOfLayers([layer({ name: "x", pax })]))).cause), /a path with 201 parts/);
 });
 
-test("a small archive with a huge file is refused before the file fills the disk of the node", async (context) => {
-  if (!hasRoot(context)) return;
+test("a small archive with a huge file is refused before the file fills the disk of the node", async () => {
   const header = formatTarHeader({ name: "blobs/sha256/huge", sizeBytes: 2 ** 37 });
   const { cause } = await refusal(gzipSync(Buffer.concat([header, Buffer.alloc(8192)])));
   assert.match(String(cause), /more data than an image may have/);
 });
 
-test("an image with hundreds of layers is imported, and one with thousands is refused", async (context) => {
-  if (!hasRoot(context)) return;
+test("whiteouts remove only what lower layers have, and never follow a link of their own layer", async () => {
+  const file = (name: string): LayerEntry => ({ name, content: name });
+  const look = await importLayers(
+    archiveOfLayers([
+      layer(
+        ...["late/old", "late/sub/old", "moved/file", "target/file", "usr/lib/old", "first"].map(file),
+        ...["lib", "real"].map((name) => ({ name, type: "2", linkName: "usr/lib" })),
+        { name: "second", type: "1", linkName: "first" },
+      ),
+      layer(
+        ...["late/sub/new", "late/.wh..wh..opq", "own", ".wh.own", "lib/new", ".wh.first"].map(file),
+        { name: "moved", type: "2", linkName: "target" },
+        { name: "moved/.wh.file" },
+        { name: "real", type: "5", mode: 0o755 },
+        { name: "real/.wh..wh..opq" },
+      ),
+    ]),
+  );
+  const list = async (path: string) =>
+    [...(await look(`ls -p ${path}`)).matchAll(/([^/.]+)\/\d*\/$/gm)].map(([, name]) => name);
+  assert.deepEqual(await list("/late"), ["sub"]);
+  assert.deepEqual(await list("/late/sub"), ["new"]);
+  assert.deepEqual(await list("/target"), ["file"]);
+  assert.deepEqual(await list("/usr/lib"), ["old", "new"]);
+  assert.deepEqual(await list("/real"), []);
+  assert.deepEqual([await look("cat /own"), await look("cat /second")], ["own", "first"]);
+  assert.match(await look("stat /second"), /Links: 1/);
+});
+
+test("what a later layer has deleted cannot be read from the disk", async () => {
+  await importLayers(
+    archiveOfLayers([layer(app, { name: "key", content: "secret-of-the-build" }), layer({ name: ".wh.key" })]),
+  );
+  await using raw = await open(join(directory, "disk.raw"));
+  const { buffer } = await raw.read(Buffer.alloc(2 ** 24), 0, 2 ** 24, 0);
+  assert.deepEqual([buffer.includes("program"), buffer.includes("secret-of-the-build")], [true, false]);
+});
+
+test("large folders, files with many holes, long links, late times and access lists are kept", async () => {
+  // More pieces than one block of extents holds.
+  const holey = Buffer.concat(Array.from({ length: 1500 }, (_, index) => Buffer.alloc(8192).fill(`${index} `, 0, 100)));
+  const accessList = Buffer.from(
+    "0200000001000700ffffffff02000400e803000004000500ffffffff10000500ffffffff20000000ffffffff",
+    "hex",
+  );
+  const pax = {
+    mtime: "4102444800.25",
+    "SCHILY.xattr.system.posix_acl_access": accessList,
+    "SCHILY.xattr.user.long": "v".repeat(500),
+  };
+  const look = await importLayers(
+    archiveOfLayers([
+      layer(
+        ...Array.from({ length: 9000 }, (_, index) => ({ name: `many/${index}` })),
+        { name: "holey", content: holey },
+        { name: "link", type: "2", pax: { linkpath: "t/".repeat(300) } },
+        { name: "marked", pax },
+        { name: "x", content: "bytes", pax: { path: Buffer.from("caf\xe9", "latin1") } },
+      ),
+    ]),
+  );
+  await look(`dump /holey ${directory}/holey`);
+  assert.ok(holey.equals(await readFile(join(directory, "holey"))));
+  assert.match(await look("stat /many/8999"), /Type: regular/);
+  assert.equal(await look("cat /link"), "t/".repeat(300));
+  assert.match(await look("stat /marked"), /mtime: 0xf4865700:3b9aca01 -- Fri Jan {2}1 \S+ 2100/);
+  assert.match(await look("ea_get -x /marked system.posix_acl_access"), /02 00 04 00 e8 03 00 00 /);
+  assert.match(await look("ea_get /marked user.long"), /v{500}/);
+  assert.match(await look("ls -l /"), /caf\\xe9/);
+});
+
+test("an image with hundreds of layers is imported, and one with thousands is refused", async () => {
   const many = (count: number): readonly Buffer[] =>
     Array.from({ length: count }, (_, index) => layer({ name: `file-${index}`, content: String(index) }));
   const look = await importLayers(archiveOfLayers(many(300)));
@@ -317,20 +375,22 @@ test("an image with hundreds of layers is imported, and one with thousands is re
   assert.match(String(refused.cause), /2000 layers, and at most 1000 are allowed/);
 });
 
-test("an image whose user does not exist is refused, and the hint says what to change", async (context) => {
-  if (!hasRoot(context)) return;
+test("an image whose user does not exist is refused, and the hint says what to change", async () => {
   const { hint } = await refusal(archiveOfLayers([layer(app)], { user: "nobody-here" }));
   assert.match(hint ?? "", /Its USER is not in its \/etc\/passwd/);
 });
 
-test("damaged layers are refused, and nothing of them is left", async (context) => {
-  if (!hasRoot(context)) return;
+test("damaged layers are refused, and nothing of them is left", async () => {
   const whole = layer(app, { name: "data", content: Buffer.alloc(100_000, "data") });
   for (const [what, pack, message] of [
     ["cut off", (data: Buffer) => data.subarray(0, 50_000), /its end is missing/],
     ["encrypted", (data: Buffer) => Buffer.from(data.map((byte) => byte ^ 0x5a)), /wrong checksum/],
     ["cut off when compressed", (data: Buffer) => gzipSync(data).subarray(0, 100), /cannot be decompressed/],
-    ["other content than the config says", () => layer({ name: "bin/app", content: "other" }), /cannot be unpacked/],
+    [
+      "other content than the config says",
+      () => layer({ name: "bin/app", content: "other" }),
+      /other content than its config/,
+    ],
   ] as const) {
     const error = await refusal(archiveOfLayers([whole], { pack }));
     assert.equal(error.code, "IMAGE_INVALID", what);
@@ -338,31 +398,15 @@ test("damaged layers are refused, and nothing of them is left", async (context) 
   }
 });
 
-test("files that end with zeros keep their size, whatever the host's mke2fs.conf says", async (context) => {
-  if (!hasRoot(context)) return;
-  // This mkfs.ext4 reads other settings where the real one would read those of the host.
-  const tools = await mkdtemp(join(directory, "tools-"));
-  await writeFile(join(tools, "conf"), "[fs_types]\next4 = {\nfeatures = extent,inline_data\n}\n");
-  const script = `#!/bin/sh\nMKE2FS_CONFIG=\${MKE2FS_CONFIG:-${tools}/conf} exec ${findTool("mkfs.ext4", imageTools.tools)} "$@"\n`;
-  await writeFile(join(tools, "mkfs.ext4"), script, { mode: 0o755 });
-  await images.stop();
-  const path = `${tools}:${imageTools.tools.path}`;
-  images = await openImageStore(join(directory, "images"), { tools: { ...imageTools.tools, path } });
+test("files that end with zeros keep their size", async () => {
   const content = Buffer.concat([Buffer.from("start"), Buffer.alloc(100_000)]);
   const look = await importLayers(archiveOfLayers([layer(app, { name: "data", content })]));
-  assert.doesNotMatch(await look("stats -h"), /inline_data/);
   assert.equal((await look("cat /data")).length, content.length);
 });
 
-test("a container image is refused before it unpacks to more than the project's quota leaves", async (context) => {
-  if (!hasRoot(context)) return;
+test("a container image is refused before it unpacks to more than the project's quota leaves", async () => {
   const large = layer(app, { name: "zeros", content: "0".repeat(2 ** 21) });
   const folders = layer(app, ...Array.from({ length: 300 }, (_, index) => ({ name: `${index}/a/b`, content: "" })));
-  // Without tools, the refusal shows that nothing was unpacked.
-  const store = await openImageStore(join(directory, "no-tools"), {
-    tools: { ...imageTools.tools, path: "", cacheDir: directory },
-  });
-  context.after(() => store.stop());
   for (const archive of [archiveOfLayers([large]), archiveOfLayers([folders])]) {
     const header = {
       name: "app",
@@ -370,6 +414,6 @@ test("a container image is refused before it unpacks to more than the project's 
       operationId: "op",
       roomBytes: 2 ** 20,
     };
-    await assert.rejects(store.import(header, Readable.from([archive]), never), { code: "QUOTA_EXCEEDED" });
+    await assert.rejects(images.import(header, Readable.from([archive]), never), { code: "QUOTA_EXCEEDED" });
   }
 });

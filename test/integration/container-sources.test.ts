@@ -14,7 +14,7 @@ import { createApplyScene } from "#test/support/apply-scene.ts";
 import { hasRoot } from "#test/support/capability.ts";
 import { pushLayout, writeContainerImage } from "#test/support/container-image.ts";
 import { startDockerRegistry } from "#test/support/docker-registry.ts";
-import { aKernel, imageTools, openImageStore } from "#test/support/image-files.ts";
+import { aKernel, imageTools, openImageStore, flattenDisk } from "#test/support/image-files.ts";
 
 const run = promisify(execFile);
 const never = new AbortController().signal;
@@ -47,7 +47,7 @@ async function readAdded({ sizeBytes, read }: Archive): Promise<string> {
   }
   using imported = await images.import({ name: "app", files, operationId: "op" }, data(), never);
   const { disk } = await images.materialize(imported.manifest, never);
-  await run("qemu-img", ["convert", "-O", "raw", disk?.path ?? "", "disk.raw"], { cwd: directory });
+  await flattenDisk(disk, join(directory, "disk.raw"));
   return (await run("debugfs", ["-R", "cat /added", "disk.raw"], { cwd: directory })).stdout;
 }
 

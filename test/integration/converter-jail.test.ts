@@ -1,7 +1,7 @@
 /** What /proc says about the programs that convert images and make file systems, while they run. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { copyFile, mkdir, mkdtemp, readFile, realpath, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
@@ -62,13 +62,6 @@ function inspect(pid: number) {
   for (const [path = "", flags = ""] of writable)
     if (!path.startsWith("/dev/")) assert.match(flags, /nosuid,nodev/, path);
   const writes = writable.map(([path = ""]) => (path.startsWith(directory) ? basename(path) : path)).toSorted();
-  if (held.length > 0) {
-    assert.deepEqual(
-      ["/proc", "/dev"].filter((path) => existsSync(`/proc/${pid}/root${path}`)),
-      [],
-    );
-    for (const number of [0, 1, 2]) assert.ok(statSync(`/proc/${pid}/fd/${number}`).isSocket());
-  }
   return { uid, capabilities: held.map(([name]) => name), writes };
 }
 
@@ -119,7 +112,7 @@ describe("programs that convert images and make file systems", { skip: skipWitho
     await writeFile(join(directory, "secret"), "");
     for (const folder of ["bin", "lib"]) await mkdir(join(directory, folder));
     // The real program follows when the test has ended `sleep`. The jail shows the `lib` beside a `bin`.
-    for (const name of ["xz", "qemu-img", "umoci", "chown", "mkfs.ext4"]) {
+    for (const name of ["xz", "qemu-img", "mkfs.ext4"]) {
       await copyFile(findTool(name, imageTools.tools), join(directory, "lib", name));
       const script = `#!/bin/sh\n[ "$1" = create ] || sleep 600\nexec ${directory}/lib/${name} "$@"\n`;
       await writeFile(join(directory, "bin", name), script, { mode: 0o755 });
@@ -165,17 +158,21 @@ describe("programs that convert images and make file systems", { skip: skipWitho
     }
   });
 
-  it("can use their capabilities only in one folder when they unpack a container image", async () => {
-    const archive = archiveOfLayers([tarOf([{ name: "bin/app", content: "program" }])]);
-    const { uids, programs } = await inspectPrograms(importDisk(archive));
-    assert.deepEqual(programs, [
-      ["umoci", Object.keys(CAPABILITY_BITS), ["unpacked"]],
-      ["chown", ["chown", "dac_override"], ["unpacked"]],
-      ["chown", ["chown", "dac_override"], ["unpacked"]],
-      ["mkfs.ext4", ["dac_override"], ["disk"]],
-      ["qemu-img", [], HARMLESS],
-    ]);
-    assert.deepEqual(uids.map(isConverter), [true]);
+  it("can change only one folder when they convert a container image", async () => {
+    const files = Array.from({ length: 20_000 }, (_, index) => ({ name: `file-${index}` }));
+    const imported = importDisk(archiveOfLayers([tarOf(files)]));
+    const [pid = 0] = await waitFor("the converter", () => {
+      const found = findProcesses(`${process.execPath}\0`);
+      return found.length > 0 && process.kill(found[0] ?? 0, "SIGSTOP") && found;
+    });
+    try {
+      const { uid, capabilities, writes } = inspect(pid);
+      assert.deepEqual([isConverter(uid), capabilities], [true, []]);
+      assert.match(writes.filter((path) => !HARMLESS.includes(path)).join(), /^oci-\w+$/);
+    } finally {
+      process.kill(pid, "SIGCONT");
+      await imported;
+    }
     assert.deepEqual(readdirSync(join(directory, "images", "temporary")), []);
   });
 

@@ -13,7 +13,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { DiskFirmware, ImageManifest, MaterializedImage } from "#model/image/image.ts";
 import { findTool } from "#process/find-tool.ts";
 import { hasRoot } from "#test/support/capability.ts";
-import { aKernel, aRawDisk, imageTools, openImageStore } from "#test/support/image-files.ts";
+import { aKernel, aRawDisk, imageTools, openImageStore, flattenDisk } from "#test/support/image-files.ts";
 import { aUefiDisk } from "#test/support/uefi-disk.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
 import { createTestFolder } from "#test/support/test-folder.ts";
@@ -302,7 +302,7 @@ test("a container image is converted to a disk with its files, user, directory, 
     return true;
   });
   const { disk } = await importDisk("app.tar", {}, images, aKernel(2048));
-  await qemuImg("convert", "-O", "raw", disk?.path ?? "", "app.raw");
+  await flattenDisk(disk, join(directory, "app.raw"));
   const look = async (command: string) => (await run("debugfs", ["-R", command, "app.raw"], { cwd: directory })).stdout;
   assert.equal(await look("cat /added"), "new");
   assert.equal(await look("cat /removed"), "");

@@ -6,6 +6,7 @@
  * and the objects must stay as they are.
  */
 import assert from "node:assert/strict";
+import { hash } from "node:crypto";
 import { test, type TestContext } from "node:test";
 import { inspect } from "node:util";
 import { create, type DescMethod, type Message, toJsonString } from "@bufbuild/protobuf";
@@ -143,6 +144,7 @@ const table = new Map<string, Requests | typeof DENIED>([
     { item: diskSetId(1) },
     { item: objects.get("volume") },
   ]),
+  ["ImageService/ListReusableFiles", () => [{ name: IMAGE, sha256: [hash("sha256", kernel)] }]],
   ["ImageService/ListImages", () => [{}, { pageSize: 1 }]],
   ...withNames("ImageService", "GetImage DeleteImage", aboutImage),
   ["TemplateService/ListTemplates", nothing],

@@ -67,10 +67,10 @@ async function start(context: TestContext, quotas: string, options: ApiFixtureOp
 }
 
 /** @param beforeEnd the last byte waits for it */
-function importDisk(person: Person, name: string, disk: Buffer, beforeEnd?: Promise<void>) {
+function importDisk(person: Person, name: string, disk: Buffer, beforeEnd?: Promise<void>, operationId = "") {
   async function* requests() {
     const files = [{ role: ImageFileRole.DISK, sizeBytes: BigInt(disk.length) }];
-    yield { message: { case: "header" as const, value: { name, files } } };
+    yield { message: { case: "header" as const, value: { name, operationId, files } } };
     for (let offset = 0; offset < disk.length - 1; offset += MEBIBYTE) {
       yield {
         message: { case: "data" as const, value: disk.subarray(offset, Math.min(offset + MEBIBYTE, disk.length - 1)) },
@@ -122,8 +122,9 @@ test("a refused import leaves nothing behind, while slow imports of one project 
   );
   await waitFor("the first chunk of each", async () => (await chunks()) === share);
   await assert.rejects(importDisk(eve, "more", aRawDisk(4096)), /no room for another import in project shop/);
-  await importDisk(bob, "own", aRawDisk(4096));
-  await assert.rejects(importDisk(bob, "own", aRawDisk(4096)), /already exists/);
+  const importOnce = () => importDisk(bob, "own", aRawDisk(4096), undefined, "once");
+  await importOnce();
+  await assert.rejects(importOnce(), /once/);
   await waitFor("the refused chunk to be removed", async () => (await chunks()) === share + 1);
   ending.resolve();
   await Promise.all(slow);

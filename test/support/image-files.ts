@@ -1,7 +1,11 @@
 /** Image stores, and files that they accept, with arbitrary content. */
+import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
+import { promisify } from "node:util";
 import { findCacheDir } from "#config/paths.ts";
 import { createImageStore, type ImageStore, type ImageStoreOptions } from "#image/image-store.ts";
+import type { DiskBase } from "#model/image/image.ts";
+import { baseNode } from "#runtime/qemu/plan/base-node.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createMemoryTelemetry } from "./memory-telemetry.ts";
 
@@ -48,4 +52,16 @@ export async function openImageStore(directory: string, options: Partial<ImageSt
   });
   await images.start();
   return images;
+}
+
+/** Writes what a guest would read from the disk of an image. */
+export async function flattenDisk(disk: DiskBase | undefined, rawPath: string): Promise<void> {
+  if (disk === undefined) throw new Error("the image has no disk");
+  await promisify(execFile)("qemu-img", [
+    "convert",
+    "-O",
+    "raw",
+    `json:${JSON.stringify(baseNode(disk, disk.path))}`,
+    rawPath,
+  ]);
 }

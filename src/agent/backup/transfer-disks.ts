@@ -40,7 +40,7 @@ import {
 import type { Runtime } from "#runtime/runtime.ts";
 import type { ActiveSpan, Telemetry } from "#telemetry/port.ts";
 import type { AgentVm } from "../agent.ts";
-import { IMAGE_PART, imageRoles } from "../backups.ts";
+import { IMAGE_PART, imagePartName, imageRoles } from "../backups.ts";
 import type { ControlPlane } from "../control-plane.ts";
 import type { ImageSource } from "../image-source.ts";
 import { claimForRestore, markDisksAsMade } from "#disks/node/claim-disks.ts";
@@ -315,7 +315,7 @@ function requireAssignment({ findVm, nodeId }: TransferEnvironment, vmId: string
 
 /** The image that the disks on this node were made from. */
 async function provideImage(environment: TransferEnvironment, assignment: VmAssignment, signal: AbortSignal) {
-  const manifest = await environment.resolveImage(imageOfVm(assignment));
+  const manifest = await environment.resolveImage(imageOfVm(assignment), assignment.imageDigest);
   const { imageDigest = manifest.digest } = (await environment.runtime.describe(assignment.vmId))?.description ?? {};
   if (imageDigest !== manifest.digest) throw hasNewImage(assignment);
   return { manifest, image: await environment.images.materialize(manifest, signal) };
@@ -355,7 +355,7 @@ function hasNewImage({ vmName, desiredState }: VmAssignment): BlixardError {
 }
 
 function filesOf({ files }: ImageManifest): ImageManifest["files"] {
-  return imageRoles.flatMap((role) => files.find((file) => file.role === role) ?? []);
+  return imageRoles.flatMap((role) => files.filter((file) => file.role === role));
 }
 
 function describeImage(manifest: ImageManifest) {
@@ -371,16 +371,22 @@ function describeImage(manifest: ImageManifest) {
   return create(BackupSettingsSchema, { image: value }).image;
 }
 
-function partsOfImage(manifest: ImageManifest, image: MaterializedImage): readonly PartSource[] {
-  const paths = new Map([
-    ["kernel", image.kernelPath],
-    ["initrd", image.initrdPath],
-    ["disk", image.disk?.path],
-  ]);
-  return filesOf(manifest).map(({ role, sizeBytes, sha256 }) => ({
-    name: `${IMAGE_PART}${role}`,
-    kind: "file",
-    sizeBytes,
-    from: { kind: "file", path: paths.get(role) ?? "", sha256 },
-  }));
+function partsOfImage({ files }: ImageManifest, image: MaterializedImage): readonly PartSource[] {
+  const { kernelPath, initrdPath, disk } = image;
+  const paths = {
+    kernel: [kernelPath],
+    initrd: [initrdPath],
+    layers: disk?.layerPaths?.toReversed(),
+    disk: [disk?.path],
+  };
+  return imageRoles.flatMap((role) =>
+    files
+      .filter((file) => file.role === role)
+      .map(({ sizeBytes, sha256 }, index): PartSource => ({
+        name: imagePartName(role, index),
+        kind: "file",
+        sizeBytes,
+        from: { kind: "file", path: paths[role]?.[index] ?? "", sha256 },
+      })),
+  );
 }

@@ -30,7 +30,7 @@ export function createVmImage(environment: VmEnvironment): VmImage {
     const manifest = await retryWhile(
       { clock, backoff: RESOLVE_RETRY, signal },
       (error) => isPassing(toBlixardError(error)),
-      () => environment.resolveImage(imageOfVm(assignment)),
+      () => environment.resolveImage(imageOfVm(assignment), imageDigest),
     );
     if (manifest.digest !== imageDigest) {
       throw new BlixardError("IMAGE_NOT_FOUND", `image ${spec.image} is not the one the VM was created with`, {

@@ -124,8 +124,8 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
     async readVmSecrets({ vmId, generation }, context) {
       return { values: await portOf(context).readVmSecrets(vmId, Number(generation)) };
     },
-    async resolveImage({ name }, context) {
-      return { image: imageMapping.toWire(await portOf(context).resolveImage(name)) };
+    async resolveImage({ name, digest }, context) {
+      return { image: imageMapping.toWire(await portOf(context).resolveImage(name, digest)) };
     },
     listSpareImages: async (_request, context) => ({ images: [...(await portOf(context).listSpareImages())] }),
     async listImageDeletions(_request, context) {

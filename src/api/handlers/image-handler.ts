@@ -1,9 +1,8 @@
 /** ImageService: stores bytes in this node's image store and manifests in the cluster's store. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
-import type { Image, ImageService, ImportImageHeader, ImportImageRequest } from "#gen/api/blixard/v1/image_pb.ts";
+import type { Image, ImageService, ImportImageRequest } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { splitFirst } from "#base/streams.ts";
-import type { ImageFileInput } from "#image/image-header.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { parseOrigin } from "#model/applied.ts";
 import { parseImageSource } from "#model/image/image-source.ts";
@@ -15,18 +14,25 @@ import { checkImport } from "#store/cache/check-quota.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { diskFirmwareCodec, imageFileRoleCodec } from "#wire/enum-codec.ts";
+import { hasNodeWithoutLayers } from "#store/cache/find-images.ts";
+import type { WriteOptions } from "#store/repositories/image-repository.ts";
+import { findImageVersion } from "#model/image/image-versions.ts";
 import { imageToMessage } from "#wire/image-message.ts";
 import { principalOf } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";
 import { pageNameOf, parsePageRequest, selectPage } from "./pages.ts";
 import { registerImage, selectImages, showImage } from "./register-image.ts";
+import { listReusableFiles, readFileInputs } from "./stored-image-files.ts";
 import { limitData } from "./streamed-requests.ts";
 
 const MAXIMUM_PIECE_BYTES = 2 ** 20;
 
 export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof ImageService> {
   const { images, manifests, cache, clock } = ports;
+
+  const withVersions = (): WriteOptions => ({
+    versions: hasNodeWithoutLayers(cache.snapshot()) ? "unsupported" : "supported",
+  });
 
   function toMessage(manifest: ImageManifest, selection: ProjectSelection, { values }: HandlerContext): Image {
     const { image, usedBy, shared } = showImage(cache.snapshot(), manifest, principalOf(values), selection);
@@ -47,8 +53,18 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
       const { project } = first;
       const header = first.message.value;
       const operationId = parseOperationId(header.operationId, "header.operationId") ?? ports.newOperationId();
-      const announced = { ...header, project, operationId, files: header.files.map(fileInputOf) };
-      const sentBytes = header.files.reduce((sum, { sizeBytes }) => sum + Number(sizeBytes), 0);
+      const files = readFileInputs(cache.snapshot(), project, header.files);
+      const announced = {
+        ...header,
+        project,
+        operationId,
+        files,
+        needsWholeDisk: hasNodeWithoutLayers(cache.snapshot()),
+      };
+      const sentBytes = header.files.reduce(
+        (sum, { sizeBytes, isStored }) => sum + (isStored ? 0 : Number(sizeBytes)),
+        0,
+      );
       const name = parseImageName(header.name, "header.name");
       const roomBytes = checkImport(cache.snapshot(), { project, name }, sentBytes);
       const origin = {
@@ -56,12 +72,15 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
         appliedFrom: parseOrigin(header.appliedFrom, "header.appliedFrom"),
       };
       const imported = await images.import({ ...announced, roomBytes }, piecesOf(input), signal);
-      const written = await registerImage(imported, clock, () => manifests.create({ ...imported.manifest, ...origin }));
+      const written = await registerImage(imported, clock, () =>
+        manifests.create({ ...imported.manifest, ...origin }, withVersions()),
+      );
       const { answer, created, repeated, revision } = written;
       await readBack(cache, clock, revision, signal);
       if (created || repeated) return { image: imageToMessage(answer, []) };
       return { image: toMessage(answer, { project, allProjects: false }, context) };
     },
+    listReusableFiles: (request, { signal }) => listReusableFiles(ports, request, signal),
     getImage({ project, ...request }, context) {
       const name = parseImageName(request.name);
       const image = lookUpImage(cache.snapshot(), { project, name });
@@ -81,7 +100,7 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
       const operationId = parseOperationId(request.operationId) ?? ports.newOperationId();
       const { answer, revision } = await manifests.share(
         { project, name, operationId, timeMs: clock.now() },
-        { signal },
+        { signal, ...withVersions() },
       );
       await readBack(cache, clock, revision, signal);
       return { image: imageToMessage(answer, [], true) };
@@ -115,10 +134,13 @@ export async function deleteImage(
 
 /** Disks of a VM that was created from a disk image need that image. */
 function refuseWhileOrphansNeedIt(view: StoreView, image: ProjectObject): void {
-  const digest = view.images.get(qualifiedName(image))?.value.digest;
   const user = view.orphans().find(({ orphan }) => {
     const vm = orphan?.description;
-    return vm !== undefined && vm.imageDigest === digest && [SHARED, vm.project].includes(image.project);
+    return (
+      vm !== undefined &&
+      findImageVersion(view, qualifiedName(image), vm.imageDigest) !== undefined &&
+      [SHARED, vm.project].includes(image.project)
+    );
   });
   if (user === undefined) return;
   throw new BlixardError("IMAGE_IN_USE", `image ${image.name} is used by an orphan, VM ${user.vmId}`, {
@@ -133,9 +155,4 @@ async function* piecesOf(input: AsyncIterable<ImportImageRequest>): AsyncGenerat
     }
     yield limitData(message.value, "data", MAXIMUM_PIECE_BYTES);
   }
-}
-
-function fileInputOf(file: ImportImageHeader["files"][number]): ImageFileInput {
-  const role = imageFileRoleCodec.fromWire(file.role) ?? String(file.role);
-  return { ...file, role, firmware: diskFirmwareCodec.fromWire(file.firmware) };
 }

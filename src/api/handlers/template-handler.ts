@@ -2,6 +2,7 @@
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { Template, TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { findImageVersion } from "#model/image/image-versions.ts";
 import { imageOfVm } from "#model/image/image.ts";
 import { parseOrigin } from "#model/applied.ts";
 import { parseImageName, parseOperationId, parseVmReference } from "#model/names.ts";
@@ -52,8 +53,8 @@ export function createTemplateHandler(ports: ServerPorts): ServiceImpl<typeof Te
       const { id, imageDigest, spec } = intent;
       if (hasSecrets(spec)) throw cannotBeTemplate(intent.name);
       refuseTemplateOfPrograms(intent.name, spec);
-      const base = cache.snapshot().images.get(imageOfVm(intent))?.value;
-      if (base === undefined || base.digest !== imageDigest) {
+      const base = findImageVersion(cache.snapshot(), imageOfVm(intent), imageDigest);
+      if (base === undefined) {
         throw new BlixardError("IMAGE_NOT_FOUND", `image ${spec.image} is not the one that VM ${vm} was created with`, {
           hint: "Import the same image again, or make the template from a new VM.",
         });

@@ -226,7 +226,7 @@ const imageKeys = [
 const imageFormat: TableFormat = {
   kind: "image",
   description:
-    "An image, which is imported if it is missing. Without a source or a kernel, it is `demo` or from `image catalog`. An image cannot change: give a new version a new name.",
+    "An image, which is imported if it is missing or its source has changed. Without a source or a kernel, it is `demo` or from `image catalog`.",
   keys: [...commonKeys, ...imageKeys],
   toContent(values, directory) {
     const given = imageKeys.map(({ name, field }) => {

@@ -1,8 +1,9 @@
 /** A container image as one stream, in the format of `skopeo copy … oci-archive:FILE`, without a copy on the disk. */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import type { FileHandle } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
-import type { OciDescriptor, OciImage } from "#model/image/oci-image.ts";
+import { invalidOciImage } from "#model/image/oci-errors.ts";
+import type { OciDescriptor } from "#model/image/oci-image.ts";
 import { sha256OfDigest } from "#model/image/oci-image.ts";
 import { formatTarHeader, TAR_BLOCK_BYTES, tarPaddingBytes } from "#base/tar-header.ts";
 
@@ -11,34 +12,51 @@ export interface ContainerArchive {
   read(): AsyncIterable<Uint8Array>;
 }
 
+export interface ContainerIdentity {
+  /** The digest of the image in its registry, or else that of its config. */
+  readonly digest: string;
+  readonly diffIds: readonly string[];
+}
+
+/** Returns the diff IDs of the layers that the archive can leave out. */
+export type FindStoredLayers = (image: ContainerIdentity) => Promise<ReadonlySet<string>>;
+
+export interface ArchiveLayer {
+  readonly descriptor: OciDescriptor;
+  /** Returns as many bytes as the descriptor says. Undefined: the archive leaves the layer out. */
+  readonly read: (() => AsyncIterable<Uint8Array>) | undefined;
+}
+
 interface Entry {
   readonly name: string;
   readonly sizeBytes: number;
-  readonly content: Buffer | (() => Promise<FileHandle>);
+  readonly content: Buffer | (() => AsyncIterable<Uint8Array>);
 }
 
-/** @param openBlob opens the file with a descriptor's content, which must have its size */
+export function describeBlob(content: Buffer): OciDescriptor {
+  return { digest: `sha256:${hash("sha256", content)}`, size: content.length };
+}
+
 export function createContainerArchive(
-  { config, layers }: OciImage,
-  openBlob: (descriptor: OciDescriptor) => Promise<FileHandle>,
+  config: Buffer,
+  layers: readonly ArchiveLayer[],
+  configDescriptor = describeBlob(config),
 ): ContainerArchive {
-  const blob = (descriptor: OciDescriptor, content: Entry["content"]): Entry => ({
-    name: `blobs/sha256/${sha256OfDigest(descriptor.digest)}`,
-    sizeBytes: descriptor.size,
+  const blob = ({ digest, size }: OciDescriptor, content: Entry["content"]): Entry => ({
+    name: `blobs/sha256/${sha256OfDigest(digest)}`,
+    sizeBytes: size,
     content,
   });
-  const manifest = Buffer.from(JSON.stringify({ schemaVersion: 2, config, layers }));
-  const reference = {
-    mediaType: "application/vnd.oci.image.manifest.v1+json",
-    digest: `sha256:${createHash("sha256").update(manifest).digest("hex")}`,
-    size: manifest.length,
-  };
-  const stored = new Map([config, ...layers].map((descriptor) => [descriptor.digest, descriptor]));
+  const described = { config: configDescriptor, layers: layers.map(({ descriptor }) => descriptor) };
+  const manifest = Buffer.from(JSON.stringify({ schemaVersion: 2, ...described }));
+  const reference = { mediaType: "application/vnd.oci.image.manifest.v1+json", ...describeBlob(manifest) };
+  const distinct = new Map(layers.map((layer) => [layer.descriptor.digest, layer]));
   const entries = [
     text("oci-layout", { imageLayoutVersion: "1.0.0" }),
     text("index.json", { schemaVersion: 2, manifests: [reference] }),
     blob(reference, manifest),
-    ...[...stored.values()].map((descriptor) => blob(descriptor, () => openBlob(descriptor))),
+    blob(described.config, config),
+    ...distinct.values().flatMap(({ descriptor, read }) => (read === undefined ? [] : [blob(descriptor, read)])),
   ];
   const sizes = entries.map(({ sizeBytes }) => TAR_BLOCK_BYTES + sizeBytes + tarPaddingBytes(sizeBytes));
   const end = Buffer.alloc(2 * TAR_BLOCK_BYTES);
@@ -48,7 +66,7 @@ export function createContainerArchive(
       for (const { name, sizeBytes, content } of entries) {
         yield formatTarHeader({ name, sizeBytes });
         if (Buffer.isBuffer(content)) yield content;
-        else yield* readUnchangingFile(name, content, sizeBytes);
+        else yield* content();
         yield Buffer.alloc(tarPaddingBytes(sizeBytes));
       }
       yield end;
@@ -62,6 +80,17 @@ function text(name: string, value: object): Entry {
 }
 
 const PIECE_BYTES = 2 ** 20;
+
+/** @throws BlixardError IMAGE_INVALID if the file has become shorter */
+export async function* readRange(file: FileHandle, start: number, sizeBytes: number): AsyncGenerator<Uint8Array, void> {
+  for (let done = 0; done < sizeBytes;) {
+    const length = Math.min(PIECE_BYTES, sizeBytes - done);
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, start + done);
+    if (bytesRead === 0) throw invalidOciImage("its file has changed while it was read");
+    done += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
+}
 
 /**
  * A whole file. It must not change meanwhile, because its parts would be from different moments. This is known before the

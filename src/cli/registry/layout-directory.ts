@@ -2,22 +2,34 @@
 import type { FileHandle } from "node:fs/promises";
 import {
   findOciImage,
-  invalidOciImage,
   MAXIMUM_OCI_JSON_BYTES,
   type OciDescriptor,
   type OciManifest,
   ociManifestSchema,
+  parseContainerConfig,
   parseOciJson,
   sha256OfDigest,
 } from "#model/image/oci-image.ts";
+import { invalidOciImage } from "#model/image/oci-errors.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
-import { type ContainerArchive, createContainerArchive } from "./container-archive.ts";
+import {
+  type ArchiveLayer,
+  type ContainerArchive,
+  createContainerArchive,
+  describeBlob,
+  type FindStoredLayers,
+  readUnchangingFile,
+} from "./container-archive.ts";
 
 /**
  * @param name tag of the image, if the directory has several
  * @throws BlixardError IMAGE_INVALID
  */
-export async function openLayoutDirectory(directory: string, name: string | undefined): Promise<ContainerArchive> {
+export async function openLayoutDirectory(
+  directory: string,
+  name: string | undefined,
+  findStoredLayers?: FindStoredLayers,
+): Promise<ContainerArchive & { readonly digest: string; readonly whole: ContainerArchive }> {
   /** Somebody else may have made the directory, and a link in it would send a file of this machine to the node. */
   async function openPart(path: string): Promise<FileHandle> {
     try {
@@ -28,18 +40,36 @@ export async function openLayoutDirectory(directory: string, name: string | unde
     }
   }
 
-  async function readManifest(path: string): Promise<OciManifest> {
+  async function readDocument(path: string): Promise<Buffer> {
     await using file = await openPart(path);
     if ((await file.stat()).size > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its description is too large");
-    return parseOciJson(ociManifestSchema, await file.readFile("utf8"), path);
+    return await file.readFile();
   }
 
+  const readManifest = async (path: string): Promise<OciManifest> =>
+    parseOciJson(ociManifestSchema, String(await readDocument(path)), path);
   const pathOf = ({ digest }: OciDescriptor): string => `blobs/sha256/${sha256OfDigest(digest)}`;
   const index = await readManifest("index.json");
   const image = await findOciImage(index, (descriptor) => readManifest(pathOf(descriptor)), name);
-  for (const descriptor of [image.config, ...image.layers]) {
-    await using file = await openPart(pathOf(descriptor));
+  const config = await readDocument(pathOf(image.config));
+  const { digest } = describeBlob(config);
+  if (digest !== image.config.digest) throw invalidOciImage("a part of it is missing or damaged");
+  const { diffIds } = parseContainerConfig(String(config), image.layers.length);
+  const stored = await findStoredLayers?.({ digest, diffIds });
+  const layers: ArchiveLayer[] = [];
+  for (const descriptor of image.layers) {
+    const path = pathOf(descriptor);
+    await using file = await openPart(path);
     if ((await file.stat()).size !== descriptor.size) throw invalidOciImage("a part of it is incomplete");
+    const read = () => readUnchangingFile(path, () => openPart(path), descriptor.size);
+    layers.push({ descriptor, read });
   }
-  return createContainerArchive(image, (descriptor) => openPart(pathOf(descriptor)));
+  const rest = layers.map((layer, position) =>
+    stored?.has(diffIds[position] ?? "") ? { ...layer, read: undefined } : layer,
+  );
+  return {
+    ...createContainerArchive(config, rest),
+    digest,
+    whole: createContainerArchive(config, layers, image.config),
+  };
 }

@@ -43,7 +43,10 @@ function publish(registry: RegistryDouble, architectures = ["arm64", "amd64"]): 
     ...registry.store(
       {
         schemaVersion: 2,
-        config: registry.store({ os: "linux", architecture }, "application/vnd.oci.image.config.v1+json"),
+        config: registry.store(
+          { os: "linux", architecture, rootfs: { diff_ids: [layerDigest] } },
+          "application/vnd.oci.image.config.v1+json",
+        ),
         layers: [
           registry.store(
             architecture === "arm64" ? randomBytes(10) : layer,

@@ -6,24 +6,29 @@ import { pipeline } from "node:stream/promises";
 import { BlixardError } from "#base/errors.ts";
 import {
   findOciImage,
-  invalidOciImage,
   MAXIMUM_OCI_JSON_BYTES,
   type OciDescriptor,
-  ociConfigSchema,
   ociManifestSchema,
+  parseContainerConfig,
   parseOciJson,
-  requireOciPlatform,
   sha256OfDigest,
 } from "#model/image/oci-image.ts";
+import { invalidOciImage } from "#model/image/oci-errors.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { type ContainerArchive, createContainerArchive } from "./container-archive.ts";
+import {
+  type ContainerArchive,
+  createContainerArchive,
+  type FindStoredLayers,
+  readUnchangingFile,
+} from "./container-archive.ts";
 import { download, type DownloadedFile, type DownloadOptions } from "../download/download.ts";
 import { readText } from "../download/http-get.ts";
 import { withRetries } from "../download/retry.ts";
 import { parseContainerImageName } from "./image-name.ts";
 import { openRegistry, type RegistryClient, type RegistryOptions } from "./registry-client.ts";
 
-export type PullOptions = DownloadOptions & Pick<RegistryOptions, "authFile" | "plainHttp">;
+export type PullOptions = DownloadOptions &
+  Pick<RegistryOptions, "authFile" | "plainHttp"> & { readonly findStoredLayers?: FindStoredLayers | undefined };
 
 export interface PulledImage extends ContainerArchive {
   /** The digest by which the registry knows the image. */
@@ -50,33 +55,53 @@ export async function pullContainerImage(source: string, options: PullOptions): 
     const read = () => readManifest(registry, `sha256:${sha256OfDigest(digest)}`, signal);
     return (await withRetries(options, read, { hasAnswered: true })).manifest;
   });
-  const files = new Map<string, DownloadedFile>();
-  const blobs = new Map([image.config, ...image.layers].map((blob) => [blob.digest, blob]));
-  const totalBytes = [...blobs.values()].reduce((sum, { size }) => sum + size, 0);
-  if (!(totalBytes <= MAXIMUM_IMAGE_BYTES)) {
-    throw new BlixardError("IMAGE_INVALID", `${source} has ${approximateSize(totalBytes)}`, {
+  const sizeOf = (blobs: readonly OciDescriptor[]): number =>
+    new Map(blobs.map(({ digest, size }) => [digest, size])).values().reduce((sum, size) => sum + size, 0);
+  const imageBytes = sizeOf([image.config, ...image.layers]);
+  if (!(imageBytes <= MAXIMUM_IMAGE_BYTES)) {
+    throw new BlixardError("IMAGE_INVALID", `${source} has ${approximateSize(imageBytes)}`, {
       hint: `Use an image of at most ${approximateSize(MAXIMUM_IMAGE_BYTES)}.`,
     });
   }
   if (image.config.size > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its config is too large");
+  // The config says for which machines the layers are, and identifies them.
+  const configFile = await downloadBlob(registry, image.config, { ...options, onProgress: () => undefined });
+  const config = await readFile(configFile.path);
+  const { diffIds } = parseContainerConfig(String(config), image.layers.length);
+  const stored = await options.findStoredLayers?.({ digest: top.digest, diffIds });
+  const missing = image.layers.filter((_, index) => stored?.has(diffIds[index] ?? "") !== true);
+  const totalBytes = sizeOf(missing);
+  const files = new Map<string, DownloadedFile>();
   let completeBytes = 0;
-  for (const blob of blobs.values()) {
+  for (const blob of missing) {
+    if (files.has(blob.digest)) continue;
     const onProgress = (bytes: number): void => options.onProgress(completeBytes + bytes, totalBytes);
-    const file = await downloadBlob(registry, blob, { ...options, onProgress });
-    files.set(blob.digest, file);
+    files.set(blob.digest, await downloadBlob(registry, blob, { ...options, onProgress }));
     completeBytes += blob.size;
-    // The config comes first, and says for which machines the layers are.
-    if (blob === image.config) {
-      requireOciPlatform(parseOciJson(ociConfigSchema, await readFile(file.path, "utf8"), `config ${blob.digest}`));
-    }
   }
+  const layers = image.layers.map((descriptor) => {
+    const { path } = files.get(descriptor.digest) ?? {};
+    const read = path === undefined ? undefined : () => readUnchangingFile(path, () => open(path), descriptor.size);
+    return { descriptor, read };
+  });
   return {
-    ...createContainerArchive(image, ({ digest }) => open(files.get(digest)?.path ?? "")),
+    ...createContainerArchive(config, layers),
     digest: top.digest,
     async remove() {
-      for (const file of files.values()) await file.remove();
+      for (const file of [configFile, ...files.values()]) await file.remove();
     },
   };
+}
+
+/** Asks only once, because nothing is lost without the answer. @throws like `pullContainerImage` */
+export async function findRegistryDigest(
+  source: string,
+  { io, signal, authFile, plainHttp }: PullOptions,
+): Promise<string> {
+  const name = parseContainerImageName(source);
+  if (name.reference.startsWith("sha256:")) return name.reference;
+  const registry = await openRegistry(name, { environment: io.environment, signal, authFile, plainHttp });
+  return (await readManifest(registry, name.reference, signal)).digest;
 }
 
 async function readManifest(registry: RegistryClient, reference: string, signal: AbortSignal) {

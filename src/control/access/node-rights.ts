@@ -1,6 +1,8 @@
 /** Decides what a node may do, by the cluster's own records. No lookup grows with the size of the cluster. */
 import { FORMER_SERVER_MS } from "#model/cluster/consensus.ts";
 import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
+import type { ImageVersions } from "#model/image/image-versions.ts";
+import { qualifiedName } from "#model/project.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { SpareImage } from "#store/cache/spare-images.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -56,13 +58,14 @@ export function imagesOfAssignment(assignment: VmAssignment): readonly string[] 
 
 const chunksOfImages = new WeakMap<ImageManifest, ReadonlySet<string>>();
 
-export function needsChunk(view: ImageView & Pick<StoreView, "images">, nodeId: string, sha256: string): boolean {
-  return imagesOfNode(view, nodeId)
-    .values()
-    .some((name) => {
-      const image = view.images.get(name)?.value;
-      return image !== undefined && chunksOfImages.getOrInsertComputed(image, chunksOf).has(sha256);
-    });
+export function needsChunk(view: ImageView & ImageVersions, nodeId: string, sha256: string): boolean {
+  const names = imagesOfNode(view, nodeId);
+  const has = (image: ImageManifest | undefined): boolean =>
+    image !== undefined && chunksOfImages.getOrInsertComputed(image, chunksOf).has(sha256);
+  return (
+    names.values().some((name) => has(view.images.get(name)?.value)) ||
+    view.earlierImages.values().some(({ value }) => names.has(qualifiedName(value)) && has(value))
+  );
 }
 
 function chunksOf({ files }: ImageManifest): ReadonlySet<string> {

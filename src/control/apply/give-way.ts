@@ -36,7 +36,7 @@ export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmInt
   const { intent, status } = vm;
   const { id, name, project } = intent;
   const { header, timeMs, view } = planning;
-  const { spec: before, isNodeLossDefault } = wantedSettings(intent);
+  const { spec: before, isNodeLossDefault, imageDigest } = wantedSettings(intent);
   const copiesOf = (owner: VmIntent, text: string) =>
     owner.volumes?.find((each) => each.name === splitVolume(text).name)?.copies;
   const volumes = next.spec.volumes.filter((text) => copiesOf(intent, text) === copiesOf(next, text));
@@ -51,7 +51,7 @@ export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmInt
     ? { spec: {}, removedVolumes }
     : { spec: { ...kept, onNodeLoss: isNodeLossDefault ? undefined : kept.onNodeLoss }, isWhole: true };
   const release = stepFor("release", target, ({ vms }, request, signal) =>
-    vms.updateVm({ ...request, ...changes, vm: id, removedLabels: [] }, signal),
+    vms.updateVm({ ...request, ...changes, vm: id, imageDigest, removedLabels: [] }, signal),
   );
   /** Without its volumes, the root disk counts as the VM's data. The next plan must not be the first to say so. */
   function checkRelease(): void {

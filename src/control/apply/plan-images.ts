@@ -1,16 +1,18 @@
-/** Plans an apply for images and templates. Neither can change, because disks and saved guests depend on them. */
+/** Plans an apply for images and templates. An image can get a new version, but a template cannot change. */
 import { BlixardError } from "#base/errors.ts";
-import { pathOf } from "#kinds/kind.ts";
 import { linksOfVm } from "#kinds/declared/vm-links.ts";
 import { type ImageSource, parseImageSource } from "#model/image/image-source.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { templateFields } from "#model/image/template.ts";
 import { fitToImage, parseNewVmSpec } from "#model/image/vm-from-image.ts";
+import { invalid } from "#model/names.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
 import { requestFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { lookUpImage } from "#store/cache/find.ts";
+import { unlessThrown } from "#base/errors.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { noUsage, usageOfVm } from "#model/quota.ts";
@@ -26,20 +28,40 @@ export function planImageOrTemplate(planning: Planning, target: Target): Transit
 }
 
 function planImage({ view }: Planning, target: Target): Step | undefined {
-  const { content } = target.declaration;
-  const wanted = parseImageSource(content.case === "image" ? content.value : undefined, "spec");
+  const wanted = sourceOf(target);
   const image = lookUpImage(view, target)?.value;
   if (image === undefined) return stepFor("create", target, undefined);
   if (image.guest !== undefined) throw cannotChange(target, "name", "it is a template");
-  const difference = wanted && findDifference(wanted, image);
-  if (difference !== undefined) throw cannotChange(target, ...difference);
-  return undefined;
+  const [field, had] = (wanted && findDifference(wanted, image)) ?? [];
+  if (field === undefined) return undefined;
+  if (wanted?.disk === "" && wanted.kernel === "") {
+    throw invalid(
+      field,
+      `its digest is ${had}`,
+      "Give the image a source with the content that you want, or change the digest.",
+    );
+  }
+  const note = field === "digest" ? "its source has new content" : `it was imported with ${had}`;
+  return stepFor("update", target, undefined, { notes: [`${note}, so this imports a new version`] });
 }
 
-/** The field, and what the image has. */
+/** @throws BlixardError INVALID_ARGUMENT */
+function sourceOf({ declaration: { content } }: Target): ImageSource | undefined {
+  return parseImageSource(content.case === "image" ? content.value : undefined, "spec");
+}
+
+/** Returns whether the caller has to import or save it first, because it is missing or has another source. */
+export function mustBeProvided(view: StoreView, target: Target): boolean {
+  const image = lookUpImage(view, target)?.value;
+  if (image === undefined) return true;
+  const wanted = image.guest === undefined ? unlessThrown(() => sourceOf(target)) : undefined;
+  return wanted !== undefined && findDifference(wanted, image) !== undefined;
+}
+
+/** Returns the field, and the value with which the image was imported. */
 function findDifference(wanted: ImageSource, { source, digest }: ImageManifest): readonly [string, string] | undefined {
   const known = source?.digest ?? digest;
-  if (wanted.digest !== "" && wanted.digest !== known) return ["digest", `its digest is ${known}`];
+  if (wanted.digest !== "" && wanted.digest !== known) return ["digest", known];
   if (source === undefined || (wanted.disk === "" && wanted.kernel === "")) return undefined;
   // With the same digest, the place does not matter. Another checkout has its files in another folder.
   const files = wanted.digest === "" ? (["disk", "kernel", "initrd"] as const) : [];
@@ -47,7 +69,7 @@ function findDifference(wanted: ImageSource, { source, digest }: ImageManifest):
   const field =
     files.find((name) => placeOf(wanted[name]) !== placeOf(source[name])) ??
     (["commandLine", "firmware", "guestAgent"] as const).find((name) => wanted[name] !== source[name]);
-  return field && [field, `it was imported with ${JSON.stringify(source[field])}`];
+  return field && [field, JSON.stringify(source[field])];
 }
 
 function planTemplate(planning: Planning, target: Target): Step | undefined {
@@ -77,12 +99,20 @@ function planTemplate(planning: Planning, target: Target): Step | undefined {
     throw cannotChange(target, "name", existing.guest ? "it was saved from a running VM" : "it is an image");
   }
   const field = differingFields(existing.guest.spec, values).find((name) => templateFields.includes(name));
+  const base = { project: target.project, name: values.image };
+  if (
+    field === undefined &&
+    lookUpImage(planning.view, base) &&
+    planning.planned.isImageExpected?.(base.project, base.name)
+  ) {
+    throw cannotChange(target, "spec.image", `it has the files of image ${base.name}, which gets a new version`);
+  }
   if (field === undefined) return undefined;
   throw cannotChange(target, `spec.${requestFieldName(field)}`, `it has another value of "${vmFields[field].title}"`);
 }
 
 /**
- * The image or template that a declaration names. Undefined: it is declared, and still missing.
+ * The image or template that a declaration names. Undefined: the caller has to provide it first.
  * @throws BlixardError IMAGE_NOT_FOUND, TEMPLATE_NOT_FOUND
  */
 export function findUsedImage(
@@ -94,8 +124,9 @@ export function findUsedImage(
   const { project } = target;
   const used = ["image", "template"].map((kind) => ({ kind, project, name, field }));
   planning.use(target, ...used);
+  if (planning.planned.isImageExpected?.(project, name) === true) return undefined;
   const image = lookUpImage(planning.view, { project, name })?.value;
-  if (image !== undefined || used.some((each) => planning.targets.has(pathOf(each)))) return image;
+  if (image !== undefined) return image;
   const { code, message } = field === "template" ? templateNotFound(name, field) : imageNotFound(name, field);
   throw new BlixardError(code, message, {
     field,

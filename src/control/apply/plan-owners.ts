@@ -9,7 +9,7 @@ import { type KindView, nameOf, type ObjectName, type ObjectOf } from "#kinds/ki
 import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
 import { servicesOfPinned } from "#kinds/declared/network/vm-services.ts";
 import { claimOfVolume } from "#kinds/declared/vm-links.ts";
-import { changedVmFields, imageOfPinned, readGivenVm, templateOf, vmOf } from "#kinds/vm-settings.ts";
+import { changedVmFields, findPinnedImage, readGivenVm, templateOf, vmOf } from "#kinds/vm-settings.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { fitToImage } from "#model/image/vm-from-image.ts";
 import type { NetworkService } from "#model/network/network.ts";
@@ -171,7 +171,7 @@ export function withMembers(planning: Planning, transition: Transition, group: O
 function wantedByMembers({ view, pools }: Planning, group: ObjectOf<Group>): Amounts {
   const { project } = group.metadata;
   const version = targetOf(group);
-  const image = version && view.images.get(imageOfPinned(project, version))?.value;
+  const image = version && findPinnedImage(view, project, version);
   // A missing template decides the size of its VMs. The next call has it.
   if (version === undefined || (image === undefined && version.template !== "")) return [];
   const settings = fitToImage(parseVmSpecValues(vmSpecInputFromMessage(version.vm)), image);

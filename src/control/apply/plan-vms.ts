@@ -22,7 +22,7 @@ import { requestFieldName, type VmFieldName, type VmSpecValues } from "#model/vm
 import { heldSettings, isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import { completeVmSpec, decideVmSpec, guestAgentOf, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
-import { costOf, differingFields, findRootChange, hasDataOnRoot } from "#model/vm/vm-update.ts";
+import { costOf, differingWithImage, findRootChange, hasDataOnRoot } from "#model/vm/vm-update.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { requireSamePolicies } from "../vm/keep-policies.ts";
@@ -178,7 +178,7 @@ function planChange(planning: VmPlanning, target: Target, vm: Vm, wanted: Wanted
   const { view, planned, pools, header, timeMs, whyNoRoom } = planning;
   const { declared, values, settings, uses } = wanted;
   const before = wantedSettings(intent);
-  const changed = differingFields(before.spec, settings.spec);
+  const changed = differingWithImage(before, settings);
   const step = planStep(planning, target, vm, wanted, changed);
   const givesWay = givesWayIn(planning);
   const asked: VmIntent = {
@@ -292,7 +292,8 @@ function parseWanted(planning: Planning, target: Target, own: ImageManifest | un
   const input = vmSpecInputFromMessage(declared.spec);
   const name = imageNameOf({ spec: input, template });
   const named = findUsedImage(planning, target, name, template === "" ? "spec.image" : "template");
-  const image = own?.name === name ? own : named;
+  const isOwn = own?.name === name && (named !== undefined || own.project !== target.project);
+  const image = isOwn ? own : named;
   const values = parseNewVmSpec({ spec: input, template }, image);
   const { uses } = linksOfVm({ project: target.project, spec: values });
   planning.use(target, ...uses);

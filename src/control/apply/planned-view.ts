@@ -12,12 +12,13 @@ import {
   overrideView,
   pathOf,
 } from "#kinds/kind.ts";
-import { lookUpImage } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { mustBeProvided } from "./plan-images.ts";
+import type { Target } from "./steps.ts";
 
 export function createPlannedView(
   stored: StoreView,
-  declared: ReadonlyMap<string, unknown>,
+  declared: ReadonlyMap<string, Target>,
   isInApply: (object: ObjectName) => boolean,
   reservedAddresses: ReadonlySet<string>,
 ) {
@@ -33,8 +34,10 @@ export function createPlannedView(
   const view = overrideView(stored, {
     reservedAddresses,
     isImageExpected: (project, name) =>
-      lookUpImage(stored, { project, name }) === undefined &&
-      ["image", "template"].some((kind) => declared.has(pathOf({ kind, project, name }))),
+      ["image", "template"].some((kind) => {
+        const target = declared.get(pathOf({ kind, project, name }));
+        return target !== undefined && mustBeProvided(stored, target);
+      }),
     object: <T extends KindMessage>(kind: Kind<T>, project: string, name: string) =>
       (byPath.get(pathOf({ kind: kind.name, project, name })) as ObjectOf<T> | undefined) ??
       stored.object(kind, project, name),

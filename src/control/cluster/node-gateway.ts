@@ -229,8 +229,8 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       return planLogDestination(view, vmId, nodeId);
     },
     readVmSecrets: async (vmId, generation) => secretsForNode(cache.snapshot(), nodeId, vmId, generation),
-    async resolveImage(name) {
-      const image = (await needsImage(name)) ? await images.get(name) : undefined;
+    async resolveImage(name, digest) {
+      const image = (await needsImage(name)) ? await images.get(name, { digest }) : undefined;
       if (image === undefined) throw imageNotFound(name);
       return image.value;
     },

@@ -5,7 +5,7 @@ import { assignedOf, goodOf } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { readSecretForVm } from "#kinds/declared/secret/secret.ts";
 import { servicesOfPinned } from "#kinds/declared/network/vm-services.ts";
-import { imageOfPinned, newVmOf } from "#kinds/vm-settings.ts";
+import { findPinnedImage, newVmOf } from "#kinds/vm-settings.ts";
 import { withVolumes } from "#disks/volumes/volume-changes.ts";
 import { statusOfVolume, volumeKind } from "#kinds/declared/volume.ts";
 import { fitToImage, newIntent, parseNewVmSpec } from "#model/image/vm-from-image.ts";
@@ -40,8 +40,7 @@ export function findObstacle(
   members: readonly Member[],
 ): Obstacle | undefined {
   const { project } = group.metadata;
-  const image = view.images.get(imageOfPinned(project, version))?.value;
-  if (image?.digest !== version.imageDigest) {
+  if (findPinnedImage(view, project, version) === undefined) {
     const message = `image ${version.vm?.image} of version ${version.number} is gone, or has other content now`;
     return { reason: "image_missing", message, isFinal: true };
   }
@@ -156,7 +155,7 @@ function whyNoSuccessor(
   replaced: Vm | undefined,
   hasQuota = false,
 ): Obstacle | undefined {
-  const image = view.images.get(imageOfPinned(project, version))?.value;
+  const image = findPinnedImage(view, project, version);
   const before = replaced?.intent;
   try {
     const spec = parseNewVmSpec(newVmOf(version), image);

@@ -7,7 +7,7 @@ import { invalid } from "#model/names.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import type { KindView, ObjectOf, PinnedVm } from "#kinds/kind.ts";
 import { pinSecrets } from "#kinds/declared/secret/vm-secrets.ts";
-import { imageOfPinned, readGivenVm } from "#kinds/vm-settings.ts";
+import { findPinnedImage, imageOfPinned, readGivenVm } from "#kinds/vm-settings.ts";
 import { groupFields, scalesItself, withCount } from "#kinds/declared/group/group-spec.ts";
 import { requireOneWithVolume, requireVolumes, withFields } from "#kinds/declared/group/plan-assigned.ts";
 import {
@@ -97,10 +97,9 @@ function findEarlier(group: Stored, good: GroupVersion): GroupVersion | undefine
 /** Labels and limits stay, because services select by them. So do secrets, because an old password no longer works. */
 function restoreSettings(group: Stored, view: KindView, wanted: GroupVersion, good: GroupVersion): PinnedVm {
   const { project } = group.metadata;
-  const image = view.images.get(imageOfPinned(project, wanted))?.value;
-  if (image?.digest !== wanted.imageDigest) {
+  if (findPinnedImage(view, project, wanted) === undefined) {
     const what = `${wanted.template === "" ? "image" : "template"} ${wanted.vm?.image}`;
-    const fate = image === undefined ? "has been deleted" : "has other content now";
+    const fate = view.images.has(imageOfPinned(project, wanted)) ? "has other content now" : "has been deleted";
     throw new BlixardError("IMAGE_NOT_FOUND", `version ${wanted.number} needs ${what}, which ${fate}`, {
       hint: "Bring it back under this name, or update the group with another one.",
     });

@@ -22,6 +22,7 @@ import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
+import { allImageVersions } from "#model/image/image-versions.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { forecastMembers, type VoterMember } from "../cluster/plan-voters.ts";
 import { voterNodesOf } from "../cluster/voter-nodes.ts";
@@ -333,7 +334,7 @@ function findInImages(view: StoreView, nodeId: string, images: SwitchOffFacts["i
   const { here, onServers } = images;
   if (onServers.length === 0 || onServers.includes(undefined)) return [];
   const onlyHere = new Set(here).difference(new Set(onServers.flat()));
-  const names = [...view.images.values()].flatMap(({ value }) => (onlyHere.has(value.digest) ? [value.name] : []));
+  const names = allImageVersions(view).flatMap(({ digest, name }) => (onlyHere.has(digest) ? [name] : []));
   if (names.length === 0) return [];
   const message = `no other server has a copy of these images yet: ${listFirst(names, MAXIMUM_NAMES)}`;
   return [temporary("image_copy", message, "If this lasts, the logs of the other servers say why.")];

@@ -17,7 +17,7 @@ import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
 import {
   applyVmChanges,
   costOf,
-  differingFields,
+  differingWithImage,
   findRootChange,
   hasDataOnRoot,
   refuseFixedFields,
@@ -78,7 +78,7 @@ export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): Updat
   // A VM without a node does not run, and is placed with its new settings.
   if (placement?.nodeId === undefined) return { ...next, pending: undefined };
   if (needsNodeCheck(vm, next, wanted.isWhole)) requirePossibleOnNode(view, vm, next);
-  const differing = differingFields(intent.spec, next.spec);
+  const differing = differingWithImage(intent, next);
   const immediateFields = selectImmediate(differing, vm, next);
   if (immediateFields.length === differing.length) return { ...next, pending: undefined };
   // Pending settings stay pending, because the start checks them again.
@@ -114,8 +114,8 @@ export function checkVmUpdate(
 
 /** Returns whether the update changes anything that the VM's node must be able to follow. */
 export function needsNodeCheck(vm: Vm, next: VmSettings, isWhole = false): boolean {
-  const { spec } = isWhole && isStopped(vm) ? vm.intent : wantedSettings(vm.intent);
-  return differingFields(spec, next.spec).some((name) => !["labels", "protect", "lifetimeMs"].includes(name));
+  const before = isWhole && isStopped(vm) ? vm.intent : wantedSettings(vm.intent);
+  return differingWithImage(before, next).some((name) => !["labels", "protect", "lifetimeMs"].includes(name));
 }
 
 /** Returns the fields that an update changes without a start. */
@@ -136,7 +136,7 @@ export function planSettings(
   next: VmSettings,
   { replaceRootDisk, timeMs }: Pick<WantedSpec, "replaceRootDisk" | "timeMs">,
 ): VmSettings {
-  const changed = differingFields(intent.spec, next.spec);
+  const changed = differingWithImage(intent, next);
   const keepsRoot = intent.imageDiskBytes > 0 && next.imageDiskBytes > 0;
   refuseFixedFields(changed.filter((name) => name !== "rootDisk" || keepsRoot));
   requireKeptDisks(intent.spec.disks, next.spec.disks);

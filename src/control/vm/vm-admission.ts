@@ -18,7 +18,8 @@ import { joinVm } from "#model/cluster/join-vm.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { imageCandidates, imageOfVm } from "#model/image/image.ts";
 import { type ProjectObject, projectOrDefault, qualifiedName, SHARED } from "#model/project.ts";
-import type { ImageRepository } from "#store/repositories/image-repository.ts";
+import { findImageVersion } from "#model/image/image-versions.ts";
+import type { ImageRepository, ReadOptions } from "#store/repositories/image-repository.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { type ChangeIntentOptions, vmIdOf, type VmRepository } from "#store/repositories/vm-repository.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
@@ -46,6 +47,8 @@ export interface CreateVmInput
   readonly stopped?: boolean | undefined;
   /** Takes the shared image, even if the project has one with the same name. Default false. */
   readonly isImageShared?: boolean | undefined;
+  /** Takes this version of the image. Default: the newest. */
+  readonly imageDigest?: string | undefined;
   /** The VM gets these values of its secrets. Default: the newest. */
   readonly secretVersions?: SecretVersions | undefined;
 }
@@ -72,6 +75,8 @@ export interface UpdateVmInput extends Request, VmChanges, Pick<VmIntent, "appli
   readonly replaceRootDisk?: boolean | undefined;
   /** The spec is complete, as for a new VM: absent fields get their defaults. Default false. */
   readonly isWhole?: boolean | undefined;
+  /** Takes this version of the image. Default: the newest if the spec names the image, and otherwise the VM's own. */
+  readonly imageDigest?: string | undefined;
 }
 
 export interface VmAdmission {
@@ -99,9 +104,11 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
 }
 
 /** The cache may not contain an image that was registered just now. */
-async function findImage({ cache, images }: VmAdmissionOptions, image: ProjectObject, signal?: AbortSignal) {
+async function findImage({ cache, images }: VmAdmissionOptions, image: ProjectObject, options: ReadOptions) {
   const [own, shared] = imageCandidates(image);
-  return lookUpImage(cache.snapshot(), image) ?? (await images.get(own, { signal })) ?? images.get(shared, { signal });
+  const cached = lookUpImage(cache.snapshot(), image);
+  if (cached !== undefined && (!options.digest || options.digest === cached.value.digest)) return cached;
+  return (await images.get(own, options)) ?? images.get(shared, options);
 }
 
 async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signal?: AbortSignal): Promise<Vm> {
@@ -109,7 +116,11 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
   const name = parseVmName(input.name);
   const project = projectOrDefault(input.project);
   const imageProject = input.isImageShared === true ? SHARED : project;
-  const image = await findImage(options, { project: imageProject, name: imageNameOf(input) }, signal);
+  const image = await findImage(
+    options,
+    { project: imageProject, name: imageNameOf(input) },
+    { signal, digest: input.imageDigest },
+  );
   const spec = parseNewVmSpec(input, image?.value);
   checkUserData(spec.userData);
   requireHostAccess({ principal: input.principal, view: cache.snapshot() }, spec);
@@ -143,7 +154,7 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
         return describe(
           span,
           await vms.create(
-            { ...vm, imageProject, secretVersions: input.secretVersions },
+            { ...vm, imageProject, imageDigest: input.imageDigest, secretVersions: input.secretVersions },
             { signal, knownImage: image, admit: check, reservedAddresses },
           ),
         );
@@ -200,7 +211,7 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
   const { spec, removedLabels, removedVolumes, replaceRootDisk = false, isWhole = false } = input;
   const named = spec.image ? parseImageName(spec.image, "spec.image") : undefined;
   const project = projectOrDefault(input.project);
-  const found = named === undefined ? undefined : await findImage(options, { project, name: named }, signal);
+  const found = named === undefined ? undefined : await findImage(options, { project, name: named }, { signal });
   const imageOf = (name: string) =>
     cache.snapshot().images.get(name) ?? (found && name === qualifiedName(found.value) ? found : undefined);
   const plan = (current: VmIntent) => {
@@ -209,7 +220,9 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
     const name = named ?? wantedSettings(current).spec.image;
     // A VM stays with a shared image, also if its project has since got one with the same name.
     const used = [wantedSettings(current), current].find((settings) => settings.spec.image === name);
-    const image = (used === undefined ? found : (imageOf(imageOfVm({ ...current, ...used })) ?? found))?.value;
+    const newest = (used === undefined ? found : (imageOf(imageOfVm({ ...current, ...used })) ?? found))?.value;
+    const digest = input.imageDigest ?? (named === undefined ? used?.imageDigest : undefined) ?? "";
+    const image = newest && (findImageVersion(cache.snapshot(), qualifiedName(newest), digest) ?? newest);
     if (image === undefined) throw imageNotFound(name, "spec.image");
     const values = isWhole ? parseNewVmSpec({ spec }, image) : mergeVmChanges(current, input, image);
     requireHostAccess({ principal: input.principal, view: cache.snapshot() }, values, wantedSettings(current).spec);

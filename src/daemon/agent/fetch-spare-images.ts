@@ -34,8 +34,8 @@ export function createSpareImageFetcher({ controlPlane, images, readDisk }: Spar
     // That removes only the images that were deleted, so it also frees those that were unwanted earlier.
     if (unwanted.length > 0) await images.collectGarbage();
 
-    async function fetch(key: string, name: string): Promise<void> {
-      const resolve = () => controlPlane.resolveImage(name);
+    async function fetch(key: string, name: string, digest: string): Promise<void> {
+      const resolve = () => controlPlane.resolveImage(name, digest);
       const image = known.get(key) ?? { bytes: COPIES * sizeOf(await resolve()), isHere: false };
       known.set(key, image);
       if (image.isHere) return;
@@ -48,9 +48,9 @@ export function createSpareImageFetcher({ controlPlane, images, readDisk }: Spar
     }
 
     const failures: unknown[] = [];
-    for (const [key, { name }] of wanted) {
+    for (const [key, { name, digest }] of wanted) {
       signal.throwIfAborted();
-      await fetch(key, name).catch((error: unknown) => failures.push(error));
+      await fetch(key, name, digest).catch((error: unknown) => failures.push(error));
     }
     if (failures.length > 0) throw failures[0];
   };

@@ -29,6 +29,7 @@ import { planNodeAddresses, planPublicAddress } from "../addresses/advertised-ad
 import { planOwnPorts, planRouteListeners } from "../addresses/own-ports.ts";
 import { createPeerRights } from "../cluster/peer-rights.ts";
 import type { LocalNode, ServerLink } from "../cluster/server-link.ts";
+import { collectImagesRegularly } from "./start-images.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { observePeers } from "../telemetry/observe-peers.ts";
@@ -102,8 +103,7 @@ export async function startAgent(
     lifecycle.start("guest leases", endGuestLeases({ ...environment, ...witness })),
   );
   telemetry.tracing.run(undefined, () => observe(environment, parts, agent, lifecycle));
-  // Finding leftovers of a crash takes a while, so nothing waits for it.
-  telemetry.tasks.run({ name: "image_cleanup" }, () => images.collectGarbage());
+  collectImagesRegularly(environment, images, lifecycle);
   telemetry.followProjects(
     (vmId) => link.server?.view().intents.get(vmId)?.value.project ?? agent.vms.find((vm) => vm.vmId === vmId)?.project,
   );
@@ -124,7 +124,7 @@ function startNodeBackups(
     archive: withCluster(archive, addresses),
     runtime,
     images,
-    resolveImage: (name) => link.controlPlane.resolveImage(name),
+    resolveImage: (name, digest) => link.controlPlane.resolveImage(name, digest),
     findVm: (vmId) => agent.vms.find((vm) => vm.vmId === vmId),
     findVolume: (volumeId) => objects.list(volumeKind).get(volumeId),
   });
@@ -159,6 +159,7 @@ function registrationOf(
     server: link.server !== undefined,
     marksCertificates: true,
     judgesSilence: true,
+    knowsImageLayers: true,
     labels: config.node.labels,
     ...(networkSupport.kind === "supported"
       ? { tunnel: networkSupport.endpoint }

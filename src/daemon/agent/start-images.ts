@@ -60,6 +60,22 @@ export function keepSpareImages(
   );
 }
 
+/** Each pass asks a server for all images, and a cluster may have a thousand nodes. */
+const COLLECTION_INTERVAL_MS = 10 * 60_000;
+
+/** Removes what a crash has left, and the data of deleted images and versions. It takes a while, so nothing waits for it. */
+export function collectImagesRegularly(
+  { tasks, clock }: StartEnvironment,
+  images: ImageStore,
+  lifecycle: Lifecycle,
+): void {
+  const collection = tasks.repeat({ name: "image_cleanup", clock }, async () => {
+    await images.collectGarbage();
+    return COLLECTION_INTERVAL_MS;
+  });
+  lifecycle.start("image cleanup", collection);
+}
+
 /** An image may have been imported there just before the node became an agent, or even while it did. */
 function formerServers(view: StoreView, ownNodeId: string): readonly string[] {
   return [...view.serverParts.keys()].flatMap((nodeId) => {

@@ -63,10 +63,10 @@ const cases: readonly (readonly [what: string, facts: Partial<HostFacts>, result
     /newer/,
   ],
   [
-    "no umoci",
-    { tools: [{ name: "umoci", neededFor: "container images", found: { message: "missing" } }] },
+    "no xz",
+    { tools: [{ name: "xz", neededFor: "compressed images", found: { message: "missing" } }] },
     "warning program_missing",
-    /umoci/,
+    /xz/,
   ],
   ["an etcd that its cluster refuses", { etcdProblem: "too old" }, "warning etcd_unsuitable", /store\.etcd_binary/],
   ["few user IDs", { jail: "shared_users" }, "warning jail_shares_users", /all user IDs/],

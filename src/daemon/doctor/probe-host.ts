@@ -119,8 +119,7 @@ const optionalTools = {
   wg: "encryption between nodes with the kernel's WireGuard",
   "wireguard-go": "encryption between nodes without the kernel's WireGuard",
   arping: "floating addresses",
-  umoci: "container images",
-  "mkfs.ext4": "container images",
+  "mkfs.ext4": "volumes and disks with a path",
   xz: "images that are compressed with xz",
 } as const;
 

@@ -54,7 +54,7 @@ export async function* readVersions(
     "bwrap",
   ];
   const programs = [
-    ...[...withLongFlag, "umoci", "systemctl"].map((name) => [name, "--version"] as const),
+    ...[...withLongFlag, "systemctl"].map((name) => [name, "--version"] as const),
     ["haproxy", "-v"],
     ["ip", "-V"],
   ] as const;

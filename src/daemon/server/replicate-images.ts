@@ -9,12 +9,12 @@ import { type BlixardError, withContext } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { neededVersionsOf } from "#kinds/declared/group/versions.ts";
-import type { ImageManifest } from "#model/image/image.ts";
+import { allImageVersions } from "#model/image/image-versions.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 
 export interface ReplicateImagesOptions {
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
-  readonly images: Pick<ImageStore, "replicate" | "materialize">;
+  readonly images: Pick<ImageStore, "replicate" | "materialize" | "collectGarbage">;
   readonly clock: Clock;
   readonly tasks: Tasks;
 }
@@ -43,7 +43,7 @@ async function replicateMissing(
   signal: AbortSignal,
 ): Promise<void> {
   const view = cache.snapshot();
-  const manifests: readonly ImageManifest[] = [...view.images.values()].map(({ value }) => value);
+  const manifests = allImageVersions(view);
   const ofGroups = new Set(
     view
       .objects(groupKind)
@@ -53,7 +53,12 @@ async function replicateMissing(
   // The digest alone would not do: each project's manifest is stored, so that it can be registered again if the store
   // is lost.
   const keys = new Set(manifests.map(keyOfImage));
-  for (const key of done.keys()) if (!keys.has(key)) done.delete(key);
+  const deleted = done
+    .keys()
+    .filter((key) => !keys.has(key))
+    .toArray();
+  for (const key of deleted) done.delete(key);
+  if (deleted.length > 0) await images.collectGarbage();
   let failure: BlixardError | undefined;
   for (const manifest of manifests) {
     if (signal.aborted) return;

@@ -2,7 +2,7 @@
 import { createReadStream } from "node:fs";
 import { mkdtempDisposable } from "node:fs/promises";
 import { join } from "node:path";
-import { IMAGE_PART, imageRoles } from "#agent/backups.ts";
+import { imagePartName, imageRoles } from "#agent/backups.ts";
 import { deleteImage } from "#api/handlers/image-handler.ts";
 import { registerImage } from "#api/handlers/register-image.ts";
 import type { ServerPorts } from "#api/ports.ts";
@@ -11,6 +11,8 @@ import type { RestoredImages } from "#control/backup/backup-environment.ts";
 import { parseImageHeader } from "#image/image-header.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import { checkImport } from "#store/cache/check-quota.ts";
+import { hasNodeWithoutLayers } from "#store/cache/find-images.ts";
+import { MAXIMUM_LAYER_FILES } from "#model/image/layer-files.ts";
 import { readBack } from "#store/cache/read-back.ts";
 
 /** Resolves with the content of these parts of a backup, one after the other. Dispose of it when it has been read. */
@@ -47,16 +49,20 @@ export function createRestoredImages(
     async restore({ project, name, operationId, access, backup, image }, call) {
       const firmware = image.firmware === "uefi" ? ("uefi" as const) : ("bios" as const);
       const files = imageRoles.flatMap((role) => {
-        const part = backup.parts.find((each) => each.name === `${IMAGE_PART}${role}`);
-        return part === undefined ? [] : [{ role, sizeBytes: part.sizeBytes, firmware }];
+        const places = Array.from({ length: role === "layers" ? MAXIMUM_LAYER_FILES : 1 }, (_, index) =>
+          imagePartName(role, index),
+        );
+        const parts = places.flatMap((place) => backup.parts.find((part) => part.name === place) ?? []);
+        return parts.map((part) => ({ role, partName: part.name, sizeBytes: part.sizeBytes, firmware }));
       });
+      const needsWholeDisk = hasNodeWithoutLayers(cache.snapshot());
       const { commandLine, guestAgent } = image;
-      const header = { project, name, operationId, files, commandLine, guestAgent };
+      const header = { project, name, operationId, files, commandLine, guestAgent, needsWholeDisk };
       // Both refuse again later, but only after the files have taken their room.
       parseImageHeader(header);
       const diskBytes = files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
       const roomBytes = checkImport(cache.snapshot(), { project, name }, diskBytes);
-      const names = files.map(({ role }) => `${IMAGE_PART}${role}`);
+      const names = files.map(({ partName }) => partName);
       await using download = await downloadParts(archive, { access, id: backup.id, names }, call);
       const imported = await images.import({ ...header, roomBytes }, download.data, call.signal);
       const { revision } = await registerImage(imported, clock, () => manifests.create(imported.manifest));

@@ -29,7 +29,7 @@ import { createNodeGateway, type NodeGatewayOptions } from "#control/cluster/nod
 import { createObjectAdmission } from "#control/objects/object-admission.ts";
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
 import { createObjectRepository } from "#store/repositories/object-repository.ts";
-import { restoreImages } from "#control/restore-images.ts";
+import { restoreImages } from "#control/image/restore-images.ts";
 import { watchSilentServers } from "#control/cluster/silent-servers.ts";
 import { createServerAdmission } from "#control/cluster/server-admission.ts";
 import { createTraceRules } from "#control/trace-rules.ts";

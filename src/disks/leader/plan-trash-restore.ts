@@ -11,7 +11,8 @@ import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import type { Principal } from "#model/access/principal.ts";
 import { type DiskSet, expireWithOwner } from "../rules/disk-set.ts";
-import type { ImageManifest } from "#model/image/image.ts";
+import { imageCandidates, type ImageManifest } from "#model/image/image.ts";
+import { allImageVersions, findImageVersion } from "#model/image/image-versions.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
 import { invalid, parseObjectName, parseVmName } from "#model/names.ts";
 import { SHARED } from "#model/project.ts";
@@ -22,7 +23,7 @@ import { parseDiskName, splitVolume } from "#model/vm/vm-disk.ts";
 import { fixedAddressOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import { nextEpoch } from "#model/vm/vm-placement.ts";
 import type { VmDescription, VmIntent, VmSettings } from "#model/vm/vm.ts";
-import { findVm, lookUpImage } from "#store/cache/find.ts";
+import { findVm } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { OrphanEntry, TrashEntry, VmEntry, VolumeEntry } from "#store/cache/trash-content.ts";
 import type { RestoredObject, TrashWrite } from "#store/repositories/trash-repository.ts";
@@ -259,9 +260,8 @@ function intentFrom(view: StoreView, vmId: string, description: VmDescription, r
 function findImage(view: StoreView, { project, vmName, spec, imageDigest }: VmDescription): ImageManifest {
   const fits = (image: ImageManifest): boolean =>
     image.digest === imageDigest && [project, SHARED].includes(image.project);
-  const named = lookUpImage(view, { project, name: spec.image })?.value;
-  const image =
-    named !== undefined && fits(named) ? named : view.images.values().find(({ value }) => fits(value))?.value;
+  const named = imageCandidates({ project, name: spec.image }).map((name) => findImageVersion(view, name, imageDigest));
+  const image = named.find((each) => each !== undefined) ?? allImageVersions(view).find(fits);
   if (image !== undefined) return image;
   throw new BlixardError(
     "IMAGE_NOT_FOUND",

@@ -8,6 +8,7 @@ import type { FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
+import type { LayerContent } from "#model/image/layer-files.ts";
 import type { OciConfig } from "#model/image/oci-image.ts";
 import type { TemporaryFiles } from "#process/durable-file.ts";
 import { throwStorageError, toStorageError } from "#process/storage-error.ts";
@@ -15,7 +16,7 @@ import { messageOf } from "#process/tool-failure.ts";
 import { type ByteReader, remainingOf } from "../formats/byte-reader.ts";
 import { hasMagic } from "../formats/file-signatures.ts";
 import { runTool, type ToolOptions } from "./run-tool.ts";
-import { TooMuchData } from "./too-much-data.ts";
+import { TooMuchData } from "../formats/too-much-data.ts";
 import { type DiskRefusal, needsParent, refuseVmdk } from "../formats/vmdk-header.ts";
 
 /** `format`: as qemu-img calls it. */
@@ -58,6 +59,14 @@ export interface ConvertOptions extends ToolOptions, TemporaryFiles {
   readonly maximumBytes: number;
   /** Selects one of several images in a container archive. */
   readonly containerImage?: string | undefined;
+  /** Undefined: the disk of a container image must have all its data, because a node cannot use layer files. */
+  readonly layerFiles?: LayerFiles | undefined;
+}
+
+export interface LayerFiles {
+  /** The image gets these files. Its archive may lack their layers. */
+  readonly stored: readonly { readonly layers: LayerContent; readIndex(): Promise<Buffer> }[];
+  add(content: AsyncIterable<Uint8Array>, layers: LayerContent): Promise<void>;
 }
 
 const TIMEOUT_MS = 3_600_000;
@@ -77,21 +86,24 @@ export async function* convertDisk(
     if (bytes > options.maximumBytes) throw new TooMuchData("disk");
     await original.writeFile(piece).catch(throwStorageError);
   }
-  yield* toQcow2(format, original, options, signal);
+  yield* toQcow2(format, [original], options, signal);
 }
 
-/** @throws BlixardError IMAGE_INVALID; errors of `runTool`; the signal's reason */
+/**
+ * @param originals the disk. One in qcow2 is followed by its backing file
+ * @throws BlixardError IMAGE_INVALID; errors of `runTool`; the signal's reason
+ */
 export async function* toQcow2(
-  format: ForeignFormat["format"] | "raw",
-  original: FileHandle,
+  format: ForeignFormat["format"] | "qcow2",
+  originals: readonly FileHandle[],
   options: ConvertOptions,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
   const { user } = options;
-  if (user !== undefined) await original.chown(user.uid, user.gid);
+  if (user !== undefined) for (const original of originals) await original.chown(user.uid, user.gid);
   await using converted = await openNameless(options);
   await whileSmall(converted, options, signal, (until) =>
-    runQemuImg(format, [original.fd, converted.fd], options, until),
+    runQemuImg(format, originals.toSpliced(1, 0, converted), options, until),
   );
   yield* converted.createReadStream({ start: 0, autoClose: false }) as AsyncIterable<Buffer>;
 }
@@ -135,19 +147,24 @@ async function openNameless(options: ConvertOptions): Promise<FileHandle> {
   }
 }
 
+/** @param files the disk, the result, and the backing file of a qcow2 disk */
 async function runQemuImg(
   format: string,
-  [original, converted]: readonly [number, number],
+  files: readonly FileHandle[],
   options: ConvertOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  const file = { driver: "file", filename: "/proc/self/fd/3" };
+  const nodeOf = (descriptor: number) => ({
+    driver: format,
+    file: { driver: "file", filename: `/proc/self/fd/${descriptor}` },
+  });
+  const backings: Partial<Record<string, object | null>> = { vmdk: null, qcow2: { ...nodeOf(5), backing: null } };
   // The formats are explicit, so that qemu-img does not guess them from the content or open a backing file.
-  const source = `json:${JSON.stringify({ driver: format, file, ...(format === "vmdk" ? { backing: null } : {}) })}`;
+  const source = `json:${JSON.stringify({ ...nodeOf(3), backing: backings[format] })}`;
   const args = ["convert", "-O", "qcow2", source, "/proc/self/fd/4"];
-  const run = { tool: "qemu-img", args, extra: [original, converted], timeoutMs: TIMEOUT_MS };
+  const run = { tool: "qemu-img", args, extra: files.map(({ fd }) => fd), timeoutMs: TIMEOUT_MS };
   const rejection = await runTool(run, options, signal);
-  if (rejection === undefined) return;
+  if (rejection.code === 0) return;
   if (rejection.signal === "SIGXFSZ" || /File too large/.test(rejection.stderr)) throw new TooMuchData("disk");
   const cause = new BlixardError("INTERNAL", messageOf("qemu-img", rejection));
   throw new BlixardError("IMAGE_INVALID", `the ${format} disk cannot be read`, {

@@ -3,7 +3,8 @@ import { test } from "node:test";
 import { gzipSync, zstdCompressSync } from "node:zlib";
 import { imageTools } from "#test/support/image-files.ts";
 import { createByteReader } from "../formats/byte-reader.ts";
-import { type Compression, decompress } from "./decompress.ts";
+import type { Compression } from "../formats/compression.ts";
+import { decompress } from "./decompress.ts";
 
 async function readAll(compression: Compression, source: AsyncIterable<Uint8Array>): Promise<void> {
   const ended = new AbortController();

@@ -7,29 +7,9 @@ import { NODE_FLAGS } from "#process/node-flags.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
 import { type ByteReader, remainingOf } from "../formats/byte-reader.ts";
-import { hasMagic, skipMetadataFrames } from "../formats/file-signatures.ts";
+import { cannotDecompress, type Compression, MAXIMUM_WINDOW_LOG } from "../formats/compression.ts";
 import { type Confined, jailConverter } from "./jail-converter.ts";
 
-const COMPRESSIONS = [
-  { name: "gzip", magic: "\x1f\x8b" },
-  { name: "xz", magic: "\xfd7zXZ\0" },
-  { name: "zstd", magic: "\x28\xb5\x2f\xfd" },
-] as const;
-
-export type Compression = (typeof COMPRESSIONS)[number]["name"];
-
-/** Number of bytes that `recognizeCompression` needs: metadata may come first. */
-export const COMPRESSION_START_BYTES = 65_536;
-
-export function recognizeCompression(start: Buffer): Compression | undefined {
-  const offset = skipMetadataFrames(start);
-  // The decoder decides about metadata that is longer.
-  if (offset > 0 && offset >= start.length) return "zstd";
-  return COMPRESSIONS.find(({ magic }) => hasMagic(start, offset, magic))?.name;
-}
-
-/** Enough for all levels below `zstd --long=28`. */
-const MAXIMUM_WINDOW_LOG = 27;
 /** The strongest preset of xz needs 65 MiB. */
 const XZ_MEMORY_BYTES = 256 * 2 ** 20;
 
@@ -82,16 +62,11 @@ export async function* decompress(
     if (failure !== undefined) throw failure.error;
     const hostFailure = hostFailureOf(compression, ended);
     if (hostFailure !== undefined) throw hostFailure;
-    if (ended.code !== 0) throw damaged(compression, messageOf(compression, ended).replace(/^.*\(stdin\): /, ""));
+    if (ended.code !== 0)
+      throw cannotDecompress(compression, messageOf(compression, ended).replace(/^.*\(stdin\): /, ""));
   } finally {
     child.kill("SIGKILL");
     stdin.destroy();
     await child.exited;
   }
-}
-
-function damaged(compression: Compression, why: string): BlixardError {
-  return new BlixardError("IMAGE_INVALID", `the file cannot be decompressed with ${compression}: ${why}`, {
-    hint: "Download or copy it again, and compare its size and checksum with those of its source.",
-  });
 }

@@ -9,35 +9,25 @@ export interface Confined {
   readonly user: JailUser | undefined;
 }
 
-export interface ConverterRules extends Pick<JailRules, "folder" | "reads" | "capabilities"> {
+export interface ConverterRules extends Pick<JailRules, "folder" | "reads"> {
   /** The program keeps a record of this many files in its memory. */
   readonly fileCount?: number;
 }
 
 const MAXIMUM_MEMORY_BYTES = 2 ** 30;
-/** umoci needs about 1 KiB for each file, and Go's collector lets the heap grow to twice of what is in use. */
+/** The converter of layers needs about 1 KiB for each file, and its heap grows to twice of what is in use. */
 const MEMORY_BYTES_PER_FILE = 2_048;
-/** Go would start a thread for each processor, and each stack counts against the limit. */
-const GO_PROCESSORS = 2;
 /** Limit for files that they write, whatever the image contains. */
-export const MAXIMUM_WRITTEN_BYTES = 65 * 2 ** 30;
-
-/** With the umask of the node's service, only root could enter the folders that a layer does not list. */
-const USUAL_UMASK = ["/bin/sh", "-c", 'umask 022; exec "$@"', "sh"];
+const MAXIMUM_WRITTEN_BYTES = 65 * 2 ** 30;
 
 /** @param tool a name, or an absolute path. @throws BlixardError TOOL_MISSING */
 export function jailConverter(tool: string, { tools, user }: Confined, rules: ConverterRules = {}): JailedProgram {
   const { fileCount = 0, ...access } = rules;
-  // Node.js and Go reserve far more address space than they use.
-  const memory = tool === process.execPath || tool === "umoci" ? "data" : "as";
+  // Node.js reserves far more address space than it uses.
+  const memory = tool === process.execPath ? "data" : "as";
   const memoryBytes = MAXIMUM_MEMORY_BYTES + fileCount * MEMORY_BYTES_PER_FILE;
   const limits = [`--${memory}=${memoryBytes}`, `--fsize=${MAXIMUM_WRITTEN_BYTES}`, "--core=0"];
   const jailed = jailProgram(findTool(tool, tools), { ...access, user, limits }, tools);
-  const wrapper = [...(rules.folder === undefined ? [] : USUAL_UMASK), ...jailed.jail.wrapper];
   // Otherwise glibc reserves 64 MiB of address space per thread, and the threads of qemu-img reach the limit.
-  return {
-    ...jailed,
-    jail: { ...jailed.jail, wrapper },
-    environment: { ...jailed.environment, MALLOC_ARENA_MAX: "1", GOMAXPROCS: String(GO_PROCESSORS) },
-  };
+  return { ...jailed, environment: { ...jailed.environment, MALLOC_ARENA_MAX: "1" } };
 }

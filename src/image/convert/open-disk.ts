@@ -7,9 +7,10 @@ import { BlixardError } from "#base/errors.ts";
 import { type ByteReader, createByteReader } from "../formats/byte-reader.ts";
 import { convertDisk, type ConvertOptions, FOREIGN_HEADER_BYTES, recognizeForeignDisk } from "./convert-disk.ts";
 import { convertOciArchive } from "./convert-oci.ts";
-import { COMPRESSION_START_BYTES, decompress, recognizeCompression } from "./decompress.ts";
+import { decompress } from "./decompress.ts";
+import { COMPRESSION_START_BYTES, recognizeCompression } from "../formats/compression.ts";
 import { hasMagic } from "../formats/file-signatures.ts";
-import { damagedMap, readContent, readTar, type TarEntry } from "../formats/tar-reader.ts";
+import { fillHoles, readTar } from "../formats/tar-reader.ts";
 
 /**
  * Returns the reader itself if no conversion is necessary.
@@ -42,7 +43,6 @@ export async function openDisk(
 // --- Finds the disk in a tar archive. OVA files of VMware and VirtualBox are such archives, and some clouds use them.
 
 const DISK_NAME = /\.(?:raw|img|qcow2|vmdk|vhdx?|vdi)(?:\.(?:gz|xz|zst))?$/i;
-const ZEROS = Buffer.alloc(2 ** 20);
 
 function isTarArchive(start: Buffer): boolean {
   return hasMagic(start, 257, "ustar");
@@ -73,19 +73,5 @@ async function* readArchivedDisk(archive: ByteReader, signal: AbortSignal): Asyn
     throw new BlixardError("IMAGE_INVALID", message, {
       hint: "Save a container image with `docker save` or `skopeo copy`, which keep its settings. Of another archive, import the disk inside.",
     });
-  }
-}
-
-/** Archives leave out the zeros of a sparse file. */
-async function* fillHoles({ content, regions, unpackedBytes }: TarEntry, signal: AbortSignal) {
-  if (regions === undefined) return yield* content;
-  const stored = createByteReader(content, signal);
-  let position = 0;
-  for (const { offset, bytes } of [...regions, { offset: unpackedBytes, bytes: 0 }]) {
-    if (offset < position || offset + bytes > unpackedBytes) throw damagedMap();
-    for (; position < offset; position += Math.min(ZEROS.length, offset - position))
-      yield ZEROS.subarray(0, offset - position);
-    yield* readContent(stored, bytes);
-    position += bytes;
   }
 }

@@ -11,6 +11,8 @@ export interface ByteReader extends Disposable {
   read(maximumBytes: number): Promise<Uint8Array | undefined>;
   /** The next bytes, which `read` will return again. Fewer at the end. @throws as `read` */
   peek(bytes: number): Promise<Buffer>;
+  /** Only the reader of a file can continue at a later position without reading. */
+  skipTo?(position: number): void;
 }
 
 export function createByteReader(source: AsyncIterable<Uint8Array>, signal: AbortSignal): ByteReader {

@@ -34,6 +34,10 @@ export function inspectFile(role: ImageFileRole, start: Buffer, sizeBytes: numbe
       return notADisk;
     case "disk":
       return inspectDisk(start, sizeBytes);
+    case "layers":
+      if (!isQcow2(start))
+        throw unexpected("disk", start, "Only Blixard writes layer files. Import the container image.");
+      return inspectDisk(start, sizeBytes);
     case "memory":
     case "devices":
       throw new BlixardError("IMAGE_INVALID", "a saved guest cannot be imported", {

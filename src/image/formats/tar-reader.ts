@@ -5,7 +5,7 @@
 import { nameOfBytes } from "#base/file-names.ts";
 import { BlixardError } from "#base/errors.ts";
 import { TAR_BLOCK_BYTES, tarPaddingBytes } from "#base/tar-header.ts";
-import { type ByteReader, fill } from "./byte-reader.ts";
+import { type ByteReader, createByteReader, fill } from "./byte-reader.ts";
 
 export interface TarEntry {
   readonly name: string;
@@ -13,6 +13,12 @@ export interface TarEntry {
   /** The type flag: `0` is a file, `1` a hard link, `2` a symbolic link, `5` a directory. */
   readonly type: string;
   readonly mode: number;
+  readonly uid: number;
+  readonly gid: number;
+  /** Only devices have these numbers. */
+  readonly device: readonly [major: number, minor: number];
+  /** The records of its extended header. */
+  readonly extensions: ReadonlyMap<string, string>;
   /** Unix time. */
   readonly modifiedSeconds: number;
   /** Size of the unpacked file. Larger than its content in the archive if the file is sparse. */
@@ -33,14 +39,8 @@ const MAXIMUM_EXTENSION_BYTES = 2 ** 20;
 /** Links, devices, directories and pipes have no content, whatever their size says. */
 const WITHOUT_CONTENT = "123456";
 
-/**
- * @param onPaxKey gets each key of an extended header, with its position in the archive
- * @throws BlixardError IMAGE_INVALID if the archive is damaged or incomplete; what `reader` throws
- */
-export async function* readTar(
-  reader: ByteReader,
-  onPaxKey?: (key: string, position: number) => Promise<void>,
-): AsyncGenerator<TarEntry, void> {
+/** @throws BlixardError IMAGE_INVALID if the archive is damaged or incomplete; what `reader` throws */
+export async function* readTar(reader: ByteReader): AsyncGenerator<TarEntry, void> {
   let extensions = new Map<string, string>();
   for (;;) {
     const header = await readBlock(reader);
@@ -55,12 +55,8 @@ export async function* readTar(
     const size = Number(extensions.get("size") ?? readNumber(header, 124, 12));
     if (!Number.isSafeInteger(size) || size < 0) throw damagedTar("a file has no valid size");
     if ("xgLK".includes(type)) {
-      const { position } = reader;
       const bytes = await readExtension(reader, size);
-      for (const { key, value, keyOffset } of type === "x" ? parsePax(bytes) : []) {
-        extensions.set(key, value);
-        await onPaxKey?.(key, position + keyOffset);
-      }
+      for (const { key, value } of type === "x" ? parsePax(bytes) : []) extensions.set(key, value);
       if (type === "L") extensions.set("path", readText(bytes, 0, size));
       if (type === "K") extensions.set("linkpath", readText(bytes, 0, size));
       continue;
@@ -68,17 +64,23 @@ export async function* readTar(
     const sparse = await readSparse(reader, { header, type, extensions, size });
     const contentBytes = WITHOUT_CONTENT.includes(type) ? 0 : size - sparse.mapBytes;
     const content = readContent(reader, contentBytes);
+    const contentEnd = reader.position + contentBytes;
     yield {
       name: extensions.get("GNU.sparse.name") ?? extensions.get("path") ?? readName(header),
       linkName: extensions.get("linkpath") ?? readText(header, 157, 100),
       type,
       mode: readNumber(header, 100, 8),
+      uid: Number(extensions.get("uid") ?? readNumber(header, 108, 8)),
+      gid: Number(extensions.get("gid") ?? readNumber(header, 116, 8)),
+      device: [readNumber(header, 329, 8), readNumber(header, 337, 8)],
+      extensions,
       modifiedSeconds: readNumber(header, 136, 12),
       unpackedBytes: WITHOUT_CONTENT.includes(type) ? 0 : sparse.bytes,
       regions: sparse.regions,
       content,
     };
-    for await (const _rest of content);
+    if (reader.skipTo === undefined) for await (const _rest of content);
+    else reader.skipTo(contentEnd);
     await skipPadding(reader, contentBytes);
     extensions = new Map();
   }
@@ -92,7 +94,7 @@ async function readBlock(reader: ByteReader): Promise<Buffer | undefined> {
 }
 
 /** Can be read again after a reader stopped early, and then continues. */
-export function readContent(reader: ByteReader, bytes: number): AsyncIterable<Uint8Array> {
+function readContent(reader: ByteReader, bytes: number): AsyncIterable<Uint8Array> {
   let remaining = bytes;
   async function* read(): AsyncGenerator<Uint8Array, void> {
     while (remaining > 0) {
@@ -142,13 +144,13 @@ function readNumber(header: Buffer, offset: number, length: number): number {
 }
 
 /** Records of the form `LENGTH KEY=VALUE\n`, where the length is in bytes. A value need not be text. */
-function* parsePax(bytes: Buffer): Generator<{ key: string; value: string; keyOffset: number }, void> {
+function* parsePax(bytes: Buffer): Generator<{ key: string; value: string }, void> {
   for (let offset = 0; offset < bytes.length;) {
     const length = Number.parseInt(bytes.toString("latin1", offset, offset + 20), 10);
     if (!(length > 0)) break;
     const record = nameOfBytes(bytes.subarray(offset, offset + length - 1));
     const [, key, value] = /^\d+ ([^=]+)=(.*)$/s.exec(record) ?? [];
-    if (key !== undefined && value !== undefined) yield { key, value, keyOffset: offset + record.indexOf(" ") + 1 };
+    if (key !== undefined && value !== undefined) yield { key, value };
     offset += length;
   }
 }
@@ -169,6 +171,7 @@ interface SparseSource {
   readonly size: number;
 }
 
+const ZEROS = Buffer.alloc(2 ** 16);
 const MAXIMUM_REGIONS = 1_000_000;
 
 async function readSparse(reader: ByteReader, { header, type, extensions, size }: SparseSource): Promise<SparseFile> {
@@ -216,7 +219,21 @@ async function readMap(reader: ByteReader, size: number): Promise<Pick<SparseFil
   return { regions, mapBytes };
 }
 
-export function damagedMap(): BlixardError {
+/** Archives leave out the zeros of a sparse file. */
+export async function* fillHoles({ content, regions, unpackedBytes }: TarEntry, signal: AbortSignal) {
+  if (regions === undefined) return yield* content;
+  const stored = createByteReader(content, signal);
+  let position = 0;
+  for (const { offset, bytes } of [...regions, { offset: unpackedBytes, bytes: 0 }]) {
+    if (offset < position || offset + bytes > unpackedBytes) throw damagedMap();
+    for (; position < offset; position += Math.min(ZEROS.length, offset - position))
+      yield ZEROS.subarray(0, offset - position);
+    yield* readContent(stored, bytes);
+    position += bytes;
+  }
+}
+
+function damagedMap(): BlixardError {
   return damagedTar("a sparse file has an invalid map");
 }
 

@@ -67,6 +67,8 @@ export interface NodeRegistration {
   readonly marksCertificates?: boolean | undefined;
   /** It follows `judge-silence.ts`, as a witness and as a server. Absent: it runs release 0.1.0. */
   readonly judgesSilence?: boolean | undefined;
+  /** It can use images with layer files, and earlier versions of an image. Blixard 0.1.0 cannot. */
+  readonly knowsImageLayers?: boolean | undefined;
   /** `host:port` of its API for other nodes. */
   readonly apiAddress: string | undefined;
   /** `host:port` of its API for users outside the nodes' network. Absent: it has no other address for them. */

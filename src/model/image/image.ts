@@ -3,11 +3,12 @@
 import type { GuestProcessor } from "../cluster/processor.ts";
 import { type ProjectObject, qualifiedName, SHARED } from "../project.ts";
 import type { ImageSource } from "./image-source.ts";
+import type { LayerContent } from "./layer-files.ts";
 import type { VmAssignment, VmIntent, VmSpec } from "../vm/vm.ts";
 import { heldSettings } from "../vm/vm-intent.ts";
 
-/** `memory` and `devices`: of a saved guest, in templates. */
-export type ImageFileRole = "kernel" | "initrd" | "disk" | "memory" | "devices";
+/** `layers`: the backing files of a container image's disk, the farthest first. `memory` and `devices`: of a saved guest. */
+export type ImageFileRole = "kernel" | "initrd" | "layers" | "disk" | "memory" | "devices";
 export type DiskFormat = "raw" | "qcow2";
 /** Firmware that boots a disk. */
 export type DiskFirmware = "bios" | "uefi";
@@ -26,9 +27,11 @@ export interface ImageFile {
   readonly chunkSizeBytes: number;
   /** SHA-256 of the chunks in hex, in order. */
   readonly chunkSha256: readonly string[];
+  /** With it, other images can use this layer file. One from a backup has none, because nothing has checked its layers. */
+  readonly layers?: LayerContent | undefined;
 }
 
-/** images/<name>. */
+/** images/<name> has the newest version, and image-versions/<name>/<digest> the earlier ones that are still needed. */
 export interface ImageManifest {
   /** `SHARED` if every project may use it. */
   readonly project: string;
@@ -176,6 +179,11 @@ export interface CatalogImage {
 }
 
 export type ImageReference = Pick<ImageManifest, "project" | "name" | "digest">;
+
+/** Identifies one version of an image. No name contains the separator. */
+export function versionKey(qualifiedImageName: string, digest: string): string {
+  return `${qualifiedImageName}@${digest}`;
+}
 
 /** Qualified names of what a name can mean in a project. The project's own image comes first. */
 export function imageCandidates({ project, name }: ProjectObject): readonly [string, string] {

@@ -5,6 +5,7 @@
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { omittable, parseJson } from "#base/json.ts";
+import { invalidOciImage } from "./oci-errors.ts";
 
 const text = omittable(z.string());
 const texts = omittable(z.array(z.string()));
@@ -28,8 +29,7 @@ export const ociManifestSchema = z.object({
 });
 export type OciManifest = z.output<typeof ociManifestSchema>;
 
-/** Keeps unknown fields, because umoci gets the result. */
-export const ociConfigSchema = z.looseObject({
+const ociConfigSchema = z.looseObject({
   ...platformSchema.shape,
   config: omittable(
     z.looseObject({
@@ -58,7 +58,7 @@ export interface OciImage {
 }
 
 /** Docker and containerd allow far fewer. */
-const MAXIMUM_LAYERS = 1000;
+export const MAXIMUM_LAYERS = 1000;
 const MAXIMUM_NESTING = 3;
 export const MAXIMUM_OCI_JSON_BYTES = 4 * 2 ** 20;
 
@@ -84,9 +84,7 @@ export async function findOciImage(
       hint: "Check its name.",
     });
   }
-  if (layers.length > MAXIMUM_LAYERS) {
-    throw invalidOciImage(`it has ${layers.length} layers, and at most ${MAXIMUM_LAYERS} are allowed`);
-  }
+  requireFewLayers(layers.length);
   return { config, layers };
 }
 
@@ -173,8 +171,28 @@ function isForGuests({ os = "", architecture = "" }: Platform): boolean {
   return ["", "linux"].includes(os) && ["", "amd64", "x86_64"].includes(architecture);
 }
 
-/** @throws BlixardError IMAGE_INVALID */
-export function requireOciPlatform({ os, architecture }: Platform): void {
+export interface ContainerConfig {
+  readonly config: OciConfig;
+  /** The SHA-256 of each layer without its compression. */
+  readonly diffIds: readonly string[];
+}
+
+/** @param layerCount of its manifest. @throws BlixardError IMAGE_INVALID */
+export function parseContainerConfig(json: string, layerCount: number): ContainerConfig {
+  const config = parseOciJson(ociConfigSchema, json, "config");
+  requireOciPlatform(config);
+  requireFewLayers(layerCount);
+  const diffIds = (config.rootfs?.diff_ids ?? []).map(sha256OfDigest);
+  if (diffIds.length === layerCount) return { config, diffIds };
+  throw invalidOciImage(`it has ${layerCount} layers, but its config lists ${diffIds.length}`);
+}
+
+function requireFewLayers(count: number): void {
+  if (count > MAXIMUM_LAYERS)
+    throw invalidOciImage(`it has ${count} layers, and at most ${MAXIMUM_LAYERS} are allowed`);
+}
+
+function requireOciPlatform({ os, architecture }: Platform): void {
   if (isForGuests({ os, architecture })) return;
   throw new BlixardError(
     "IMAGE_INVALID",
@@ -196,12 +214,4 @@ export function parseOciJson<Schema extends z.ZodMiniType>(
   file: string,
 ): z.output<Schema> {
   return parseJson(schema, json, (problem) => invalidOciImage(`${file}: ${problem}`));
-}
-
-/** @param why a clause */
-export function invalidOciImage(why: string, cause?: unknown): BlixardError {
-  return new BlixardError("IMAGE_INVALID", `the container image cannot be used: ${why}`, {
-    cause,
-    hint: "Save it again, for example with `skopeo copy docker://IMAGE oci-archive:FILE`.",
-  });
 }

@@ -40,9 +40,15 @@ export function differingFields(before: Partial<VmSpecValues>, after: Partial<Vm
   return vmFieldEntries.flatMap(([name]) => (isSameValue(before[name], after[name]) ? [] : name));
 }
 
-/** Unlike `differingFields`, it also counts another value of a secret. */
-export function differingSettings(before: VmSettings, after: VmSettings): readonly VmFieldName[] {
+/** Unlike `differingFields`, it also counts another version of the image. */
+export function differingWithImage(before: VmSettings, after: VmSettings): readonly VmFieldName[] {
   const fields = differingFields(before.spec, after.spec);
+  return fields.includes("image") || before.imageDigest === after.imageDigest ? fields : ["image", ...fields];
+}
+
+/** Unlike `differingWithImage`, it also counts another value of a secret. */
+export function differingSettings(before: VmSettings, after: VmSettings): readonly VmFieldName[] {
+  const fields = differingWithImage(before, after);
   const isComplete = fields.includes("secrets") || isSameValue(before.secretVersions, after.secretVersions);
   return isComplete ? fields : [...fields, "secrets"];
 }
@@ -80,7 +86,7 @@ export function hasDataOnRoot({ spec, imageDiskBytes, hasImageVolumes = false }:
 
 /** The first changed field that only a new root disk can follow. */
 export function findRootChange(before: VmSettings, after: VmSettings): VmFieldName | undefined {
-  return differingFields(before.spec, after.spec).find((name) => costOf(name, before, after) === "new-root-disk");
+  return differingWithImage(before, after).find((name) => costOf(name, before, after) === "new-root-disk");
 }
 
 /** The settings that a request changes. @throws BlixardError INVALID_ARGUMENT if there are none, or if one is fixed */

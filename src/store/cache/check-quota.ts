@@ -89,7 +89,7 @@ export function checkRecords(view: StoreView, growth: Growth, { success }: Trans
 
 /**
  * Refuses an import before its files take room. Returns what the quota leaves for them, once they are unpacked. An
- * image with the same name counts as room, because importing it again adds nothing.
+ * image with the same name counts as room, because the new version may share its files.
  * @throws BlixardError QUOTA_EXCEEDED, OBJECT_NOT_FOUND
  */
 export function checkImport(view: StoreView, image: ProjectObject, sentBytes: number): number | undefined {
@@ -133,8 +133,11 @@ export function* otherHoldersOf(view: StoreView, project: string): Generator<Hol
   for (const volume of view.objects(volumeKind, { project })) {
     yield { title: `volume ${volume.metadata.name}`, usage: usageOfObject(volume) };
   }
+  const earlier = view.earlierImages.values().flatMap(({ value }) => (value.project === project ? [value] : []));
+  const earlierByName = Map.groupBy(earlier, ({ name }) => name);
   for (const { value } of view.images.values()) {
     if (value.project !== project) continue;
-    yield { title: `${value.guest === undefined ? "image" : "template"} ${value.name}`, usage: usageOfImage(value) };
+    const usage = usageOfImage(value, ...(earlierByName.get(value.name) ?? []));
+    yield { title: `${value.guest === undefined ? "image" : "template"} ${value.name}`, usage };
   }
 }

@@ -3,6 +3,7 @@ import { kindNamed } from "#kinds/all-kinds.ts";
 import { PROJECT_KIND, TRASH } from "#kinds/kind.ts";
 import { secretKind } from "#kinds/declared/secret/secret.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
+import { versionKey } from "#model/image/image.ts";
 import type { Holdings } from "#model/quota.ts";
 import { type ParsedKey, parseKey, type RecordKind } from "../kv/keys.ts";
 import type { StoreView } from "./store-view.ts";
@@ -22,6 +23,7 @@ const finders: Partial<Record<RecordKind, (view: StoreView, ...parts: readonly s
   vms: (view, vmId = "") => ownedBy((view.intents.get(vmId) ?? view.trashedVms.get(vmId))?.value),
   assign: (view, nodeId = "", vmId = "") => ownedBy(view.assignment(nodeId, vmId)?.value),
   images: (view, name = "") => ownedBy(view.images.get(name)?.value),
+  "image-versions": (view, name = "", digest = "") => ownedBy(view.earlierImages.get(versionKey(name, digest))?.value),
   backups: (view, targetId = "", backupId = "") => ownedBy(view.backups.inTargets.get(targetId)?.get(backupId)),
   "backup-jobs": (view, jobId = "") => ownedBy(view.backups.jobs.get(jobId)),
   objects(view, kindName = "", project = "", name = "") {

@@ -9,7 +9,7 @@ import type { NodeKeys, User } from "#model/access/access.ts";
 import { type AuthorityState, noAuthorities, withoutPrivateKeys } from "#model/access/authority.ts";
 import type { ServerPart } from "#model/cluster/consensus.ts";
 import { isLive } from "#disks/rules/disk-set.ts";
-import type { ImageManifest } from "#model/image/image.ts";
+import { type ImageManifest, versionKey } from "#model/image/image.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import { isOutdated, type VmPlacement } from "#model/vm/vm-placement.ts";
 import { addUsage, noUsage } from "#model/quota.ts";
@@ -217,16 +217,22 @@ function createVmTables(monotonicMs: () => number, wholeView: () => StoreView) {
 
 function createImageTables() {
   const images = new Map<string, Versioned<ImageManifest>>();
+  const earlierImages = new Map<string, Versioned<ImageManifest>>();
   const imageUsers = new Map<string, Set<string>>();
   const tables = {
     images: recordsIn(images, imageCodec.decode, (id) => ({ kind: "image", id })),
+    "image-versions"(image, digest, entry) {
+      if (entry === undefined) earlierImages.delete(versionKey(image, digest));
+      else earlierImages.set(versionKey(image, digest), imageCodec.decode(entry));
+      return { kind: "image", id: image };
+    },
     "image-users"(image, vmId, entry) {
       if (entry === undefined) deleteIn(imageUsers, image, vmId);
       else addIn(imageUsers, image, vmId);
       return { kind: "image", id: image };
     },
   } satisfies SomeTables;
-  return { tables, view: { images, imageUsers: (name: string) => imageUsers.get(name) ?? noUsers } };
+  return { tables, view: { images, earlierImages, imageUsers: (name: string) => imageUsers.get(name) ?? noUsers } };
 }
 
 function createClusterTables(monotonicMs: () => number) {

@@ -126,6 +126,8 @@ export interface StoreView extends KindView {
 
   /** The key is the qualified name. */
   readonly images: ReadonlyMap<string, Versioned<ImageManifest>>;
+  /** The versions that newer ones have replaced, by `versionKey`. */
+  readonly earlierImages: ReadonlyMap<string, Versioned<ImageManifest>>;
   /** The images of the VMs that may start on any node that meets their constraints. */
   spareImages(): Iterable<SpareImage>;
   /** IDs of VMs and objects that use the image. */

@@ -24,6 +24,7 @@ const partCounts = {
   live: 1,
   verdicts: 1,
   images: 1,
+  "image-versions": 2,
   "image-users": 2,
   "image-deletions": 2,
   "trace-rules": 1,
@@ -75,6 +76,8 @@ export const verdictKey = (nodeId: string): string => `${STORE_PREFIX}verdicts/$
 export const serverPartKey = (nodeId: string): string => `${STORE_PREFIX}servers/${nodeId}`;
 export const memberReportKey = (nodeId: string): string => `${STORE_PREFIX}members/${nodeId}`;
 export const imageKey = (name: string): string => `${STORE_PREFIX}images/${toPart(name)}`;
+export const imageVersionPrefix = (image: string): string => `${STORE_PREFIX}image-versions/${toPart(image)}/`;
+export const imageVersionKey = (image: string, digest: string): string => `${imageVersionPrefix(image)}${digest}`;
 export const imageUserPrefix = (image: string): string => `${STORE_PREFIX}image-users/${toPart(image)}/`;
 export const imageUserKey = (image: string, vmId: string): string => `${imageUserPrefix(image)}${vmId}`;
 export const imageDeletionKey = (image: string, digest: string): string =>

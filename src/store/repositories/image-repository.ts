@@ -7,9 +7,21 @@ import type { ImageManifest, ImageReference } from "#model/image/image.ts";
 import { imageNotFound } from "#model/not-found.ts";
 import { withoutSecrets } from "#model/vm/vm-spec.ts";
 import { qualifiedName, SHARED, splitQualifiedName } from "#model/project.ts";
+import { MAXIMUM_EARLIER_VERSIONS } from "#model/image/image-versions.ts";
+import { hasSameContent } from "#base/same-content.ts";
 import { noUsage, usageOfImage } from "#model/quota.ts";
-import { imageDeletionKey, imageKey, imageUserKey, imageUserPrefix, kindPrefix, parseKey, vmKey } from "../kv/keys.ts";
-import type { CallOptions, Compare, KeyValueStore } from "../kv/key-value-store.ts";
+import {
+  imageDeletionKey,
+  imageKey,
+  imageUserKey,
+  imageUserPrefix,
+  imageVersionKey,
+  imageVersionPrefix,
+  kindPrefix,
+  parseKey,
+  vmKey,
+} from "../kv/keys.ts";
+import type { CallOptions, Compare, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
 import { holderCodec, imageCodec, imageDeletionCodec, imageUserCodec, vmIntentCodec } from "../records/codecs.ts";
 import { type Answered, digestRequest, findAnswer, type OnceRequest, settleOnce } from "../writes/operations.ts";
 import type { Versioned } from "../records/record-codec.ts";
@@ -37,14 +49,19 @@ export interface TemplateRequest {
   readonly vm: string;
 }
 
+export interface WriteOptions extends CallOptions {
+  /** Whether other content under the name of an image becomes its new version. Default: it is refused. */
+  readonly versions?: "supported" | "unsupported";
+}
+
 export interface ImageRepository {
   /**
    * Idempotent by the manifest's operation ID. If an image with the same name and digest exists, this is a success.
    * @throws BlixardError IMAGE_NAME_TAKEN, OPERATION_ID_REUSED, STORE_*
    */
-  create(image: ImageManifest, options?: CallOptions): Promise<ImageWritten>;
+  create(image: ImageManifest, options?: WriteOptions): Promise<ImageWritten>;
   /** Stores a shared copy of the manifest. @throws BlixardError IMAGE_NOT_FOUND; like `create` */
-  share(request: ImageRequest, options?: CallOptions): Promise<ImageWritten>;
+  share(request: ImageRequest, options?: WriteOptions): Promise<ImageWritten>;
   /** Each attempt to save a guest has other content, so the request identifies a template. */
   createTemplate(template: ImageManifest, request: TemplateRequest, options?: CallOptions): Promise<ImageWritten>;
   /** The template that this request has created before. @throws BlixardError OPERATION_ID_REUSED, STORE_* */
@@ -53,7 +70,8 @@ export interface ImageRepository {
     request: TemplateRequest,
     options?: CallOptions,
   ): Promise<ImageManifest | undefined>;
-  get(qualifiedName: string, options?: CallOptions): Promise<Versioned<ImageManifest> | undefined>;
+  get(qualifiedName: string, options?: ReadOptions): Promise<Versioned<ImageManifest> | undefined>;
+  /** It includes the earlier versions. */
   list(options?: CallOptions): Promise<readonly Versioned<ImageManifest>[]>;
   /** Returns the IDs of the VMs that use the image. */
   users(qualifiedName: string, options?: CallOptions & { readonly limit?: number }): Promise<readonly string[]>;
@@ -72,32 +90,31 @@ const answerCodec: typeof imageCodec = { ...imageCodec, encode: (image) => image
 export function createImageRepository(store: KeyValueStore, withinQuota = withoutQuotas(store)): ImageRepository {
   /** @param plan returns the image, and what must be unchanged for it */
   async function put(
-    request: Omit<OnceRequest<ImageManifest>, "codec">,
+    request: Omit<OnceRequest<ImageManifest>, "codec" | "options"> & { readonly options: WriteOptions | undefined },
     plan: () => Promise<{ readonly image: ImageManifest; readonly compare: readonly Compare[] }>,
   ): Promise<ImageWritten> {
+    const { options } = request;
     let isNew = false;
     const written = await settleOnce(store, { ...request, codec: answerCodec }, async (once) => {
       const { image, compare } = await plan();
       const { project, name } = image;
       const key = imageKey(qualifiedName(image));
-      const existing = await readRecord(store, key, imageCodec, request.options);
-      if (existing !== undefined) checkSameImage(existing.value, image);
-      isNew = existing === undefined;
-      const kind = image.guest === undefined ? "image" : "template";
-      const holder = create(ObjectReferenceSchema, { kind, project, name });
-      const uses = projectUseKeys(image).map((use) => putRecord(use, holderCodec, holder));
-      const added = isNew ? [putRecord(key, imageCodec, image), ...uses] : [];
-      const transaction = once(existing?.value ?? image, {
-        compare: [unchanged(key, existing), ...compare],
-        success: [...added, deleteKey(imageDeletionKey(qualifiedName(image), image.digest))],
-      });
-      const usage = isNew ? usageOfImage(image) : noUsage;
-      return withinQuota({ project, title: `${kind} ${name}`, usage, addsRecords: true }, transaction, request.options);
+      const existing = await readRecord(store, key, imageCodec, options);
+      isNew = existing?.value.digest !== image.digest;
+      const earlier = isNew && existing ? await readEarlier(store, qualifiedName(image), options) : [];
+      if (isNew && existing) requireReplaceable(existing.value, image, earlier, options?.versions);
+      const { stored, success, usage } = planImageWrite(image, existing?.value, earlier);
+      const transaction = once(stored, { compare: [unchanged(key, existing), ...compare], success });
+      return withinQuota(
+        { project, title: `${kindOf(image)} ${name}`, usage, addsRecords: true },
+        transaction,
+        options,
+      );
     });
     return { ...written, created: isNew && !written.repeated };
   }
 
-  function createOnce(image: ImageManifest, what: string, requestDigest: string, options?: CallOptions) {
+  function createOnce(image: ImageManifest, what: string, requestDigest: string, options?: WriteOptions) {
     const { project, operationId, createTimeMs: timeMs } = image;
     const operation = { project, operationId, requestDigest, timeMs };
     return put({ what, operation, options }, async () => ({ image, compare: [] }));
@@ -124,8 +141,13 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
       const operation = { project: request.project, operationId, requestDigest: digestTemplate(request) };
       return (await findAnswer(store, operation, answerCodec, options))?.value;
     },
-    get: (name, options) => readRecord(store, imageKey(name), imageCodec, options),
-    list: async (options) => (await store.range(kindPrefix("images"), options)).entries.map(imageCodec.decode),
+    get: (name, options) => readImageVersion(store, name, options),
+    async list(options) {
+      // In this order, a version that is replaced in between is in both lists, and not in none.
+      const newest = await store.range(kindPrefix("images"), options);
+      const earlier = await store.range(kindPrefix("image-versions"), options);
+      return [...newest.entries, ...earlier.entries].map(imageCodec.decode);
+    },
     users: (name, options) => readUsers(store, name, options),
     async deletions(options) {
       const { entries } = await store.range(kindPrefix("image-deletions"), options);
@@ -136,6 +158,74 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
     },
     delete: (request, options) => deleteImage(store, request, options),
   };
+}
+
+export interface ReadOptions extends CallOptions {
+  /** Selects an earlier version, if the image has it. Default: the newest. */
+  readonly digest?: string | undefined;
+}
+
+/** Every version has the revision of the newest, so comparing that also shows that the image was not deleted. */
+export async function readImageVersion(store: KeyValueStore, name: string, options?: ReadOptions) {
+  const newest = await readRecord(store, imageKey(name), imageCodec, options);
+  if (newest === undefined || !options?.digest || options.digest === newest.value.digest) return newest;
+  const earlier = await readRecord(store, imageVersionKey(name, options.digest), imageCodec, options);
+  return { ...newest, value: (earlier ?? newest).value };
+}
+
+async function readEarlier(store: KeyValueStore, name: string, options?: CallOptions): Promise<ImageManifest[]> {
+  return (await store.range(imageVersionPrefix(name), options)).entries.map((entry) => imageCodec.decode(entry).value);
+}
+
+const kindOf = ({ guest }: ImageManifest): string => (guest === undefined ? "image" : "template");
+
+function planImageWrite(image: ImageManifest, existing: ImageManifest | undefined, earlier: readonly ImageManifest[]) {
+  const name = qualifiedName(image);
+  const undeleted = deleteKey(imageDeletionKey(name, image.digest));
+  if (existing === undefined) {
+    const holder = create(ObjectReferenceSchema, { kind: kindOf(image), project: image.project, name: image.name });
+    const uses = projectUseKeys(image).map((use) => putRecord(use, holderCodec, holder));
+    return {
+      stored: image,
+      success: [putRecord(imageKey(name), imageCodec, image), ...uses, undeleted],
+      usage: usageOfImage(image),
+    };
+  }
+  if (existing.digest === image.digest) {
+    // An apply compares the source, and would import it again for ever.
+    const stored = image.source === undefined ? existing : { ...existing, source: image.source };
+    const changed = hasSameContent(stored.source, existing.source)
+      ? []
+      : [putRecord(imageKey(name), imageCodec, stored)];
+    return { stored, success: [...changed, undeleted], usage: noUsage };
+  }
+  // Only the apply that has created an image may prune it.
+  const stored = { ...image, appliedFrom: existing.appliedFrom };
+  const success = [
+    putRecord(imageKey(name), imageCodec, stored),
+    putRecord(imageVersionKey(name, existing.digest), imageCodec, existing),
+    deleteKey(imageVersionKey(name, image.digest)),
+    undeleted,
+  ];
+  const diskBytes = usageOfImage(image, existing, ...earlier).diskBytes - usageOfImage(existing, ...earlier).diskBytes;
+  return { stored, success, usage: { ...noUsage, diskBytes } };
+}
+
+/** Plans the transaction that deletes an earlier version. @throws BlixardError STORE_* */
+export async function planVersionDeletion(store: KeyValueStore, version: Versioned<ImageManifest>, timeMs: number) {
+  const { value } = version;
+  return {
+    compare: [unchanged(imageVersionKey(qualifiedName(value), value.digest), version)],
+    success: [...deleteVersion(value, timeMs), ...(await expiredDeletions(store, timeMs)).map(deleteKey)],
+  };
+}
+
+function deleteVersion(version: ImageReference, timeMs: number): readonly StoreOperation[] {
+  const [name, { digest }] = [qualifiedName(version), version];
+  return [
+    deleteKey(imageVersionKey(name, digest)),
+    putRecord(imageDeletionKey(name, digest), imageDeletionCodec, { timeMs }),
+  ];
 }
 
 function deleteImage(store: KeyValueStore, request: ImageRequest, options?: CallOptions) {
@@ -150,12 +240,14 @@ function deleteImage(store: KeyValueStore, request: ImageRequest, options?: Call
     const usedBy = await readUsers(store, name, { ...options, limit: USERS_IN_MESSAGE + 1 });
     if (usedBy.length > 0)
       throw imageInUse(request.name, await Promise.all(usedBy.map((id) => titleOfUser(store, name, id, options))));
+    const earlier = await readEarlier(store, name, options);
     const transaction = once(read.value, {
       compare: [unchanged(key, read), { kind: "prefixEmpty", prefix: imageUserPrefix(name) }],
       success: [
         deleteKey(key),
         ...projectUseKeys(read.value).map(deleteKey),
         putRecord(imageDeletionKey(name, read.value.digest), imageDeletionCodec, { timeMs }),
+        ...earlier.flatMap((version) => deleteVersion(version, timeMs)),
         ...(await expiredDeletions(store, timeMs, options)).map(deleteKey),
       ],
     });
@@ -198,13 +290,30 @@ function withoutChunks({ guest, ...image }: ImageManifest): ImageManifest {
   return { ...image, files, ...(guest && { guest: { ...guest, spec: withoutSecrets(guest.spec) } }) };
 }
 
-function checkSameImage(existing: ImageManifest, wanted: ImageManifest): void {
-  if (existing.digest === wanted.digest) return;
+function requireReplaceable(
+  existing: ImageManifest,
+  wanted: ImageManifest,
+  earlier: readonly ImageManifest[],
+  versions: WriteOptions["versions"],
+): void {
   const what = existing.project === SHARED ? "a shared image" : "an image";
-  throw new BlixardError("IMAGE_NAME_TAKEN", `${what} named ${existing.name} with other content already exists`, {
-    field: "name",
-    hint: "Choose another name, or delete the image first.",
-  });
+  const refuse = (hint: string): BlixardError =>
+    new BlixardError("IMAGE_NAME_TAKEN", `${what} named ${existing.name} with other content already exists`, {
+      field: "name",
+      hint,
+    });
+  // A VM cannot get another template later.
+  if (versions === undefined || existing.guest !== undefined || wanted.guest !== undefined) {
+    throw refuse("Choose another name, or delete the image first.");
+  }
+  if (versions === "unsupported") {
+    throw refuse("Choose another name. An image gets new versions when no node has Blixard 0.1.0 any more.");
+  }
+  if (earlier.filter(({ digest }) => digest !== wanted.digest).length >= MAXIMUM_EARLIER_VERSIONS) {
+    throw refuse(
+      `It keeps at most ${MAXIMUM_EARLIER_VERSIONS} earlier versions. Update the VMs that have old ones, or empty the trash, and wait a minute.`,
+    );
+  }
 }
 
 function imageInUse(name: string, users: readonly string[]): BlixardError {

@@ -15,7 +15,7 @@ import type {
   Transaction,
   TransactionResult,
 } from "../kv/key-value-store.ts";
-import { imageCodec, imageUserCodec, vmAnswerCodec, vmIntentCodec, vmNameCodec } from "../records/codecs.ts";
+import { imageUserCodec, vmAnswerCodec, vmIntentCodec, vmNameCodec } from "../records/codecs.ts";
 import {
   type Answered,
   digestRequest,
@@ -24,6 +24,7 @@ import {
   operationIdReused,
   settleOnce,
 } from "../writes/operations.ts";
+import { readImageVersion } from "./image-repository.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { changeSettings, type IntentOperation, planIntentChange, type UpdatedSettings } from "#model/vm/vm-intent.ts";
 import { DEFAULT_PROJECT, inProject, qualifiedName } from "#model/project.ts";
@@ -31,6 +32,8 @@ import type { VmWriteOptions, VmWriter } from "../writes/vm-writer.ts";
 import { absent, deleteKey, getKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface CreateVm extends NewVm {
+  /** Selects a version of the image. Default: the newest. */
+  readonly imageDigest?: string | undefined;
   /** The image is looked for there first. Default: the VM's project. */
   readonly imageProject?: string;
   /** Result of `digestRequest`. Distinguishes a retry from another request with the same operation ID. */
@@ -196,13 +199,13 @@ async function requireVm(store: KeyValueStore, reference: string, options: Chang
 
 async function readImage(
   store: KeyValueStore,
-  { project, imageProject = project, spec }: CreateVm,
+  { project, imageProject = project, spec, imageDigest: digest }: CreateVm,
   options?: CallOptions,
 ) {
   const [own, shared] = imageCandidates({ project: imageProject, name: spec.image });
   return (
-    (await readRecord(store, imageKey(own), imageCodec, options)) ??
-    readRecord(store, imageKey(shared), imageCodec, options)
+    (await readImageVersion(store, own, { ...options, digest })) ??
+    readImageVersion(store, shared, { ...options, digest })
   );
 }
 

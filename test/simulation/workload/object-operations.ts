@@ -167,8 +167,12 @@ function operationsOf(kind: Kind): readonly Operation[] {
   ];
 }
 
-export function importRequests(name: string, project: string): Request<typeof ImageService.method.importImage>[] {
-  const kernel = { role: ImageFileRole.KERNEL, sizeBytes: 4096n };
+export function importRequests(
+  name: string,
+  project: string,
+  version = 1,
+): Request<typeof ImageService.method.importImage>[] {
+  const kernel = { role: ImageFileRole.KERNEL, sizeBytes: 4096n * BigInt(version) };
   const files = name === "small" ? [kernel] : [kernel, { role: ImageFileRole.DISK, sizeBytes: MEBIBYTE }];
   const commandLine = name === "disk" ? CONTAINER_WORKLOAD : "";
   return [{ project, message: { case: "header", value: { name, files, commandLine, guestAgent: name !== "silent" } } }];
@@ -265,7 +269,7 @@ export const objectOperations: readonly Operation[] = [
   aboutJob(JobService.method.runJob, 2),
   aboutJob(JobService.method.cancelJob, 0.4),
   operation(ImageService.method.importImage, 1, (scene) => ({
-    request: importRequests(scene.random.pick(IMAGES), pickProject(scene)),
+    request: importRequests(scene.random.pick(IMAGES), pickProject(scene), 1 + scene.random.below(3)),
   })),
   aboutImage(ImageService.method.deleteImage, 0.3),
   aboutImage(ImageService.method.shareImage, 0.3),

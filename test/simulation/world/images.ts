@@ -34,6 +34,7 @@ export function createSimulatedImages(
 
   return {
     start: async () => {},
+    canReuse: async () => false,
     import(header, data, signal) {
       const { project, name, operationId, commandLine, guestAgent, files } = parseImageHeader(header);
       return receive({ project, name, operationId, commandLine, guestAgent, files: files.map(fileOf) }, data, signal);

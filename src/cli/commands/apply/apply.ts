@@ -45,7 +45,7 @@ const NAMED_WAITS = 3;
 export const apply = defineCommand({
   summary: "Makes the cluster match a file.",
   description:
-    "Everything is validated before anything is written. Missing images are imported. A group starts a release by itself, but most changes of a single VM are pending until its next start. With --wait, the command waits until all VMs of the file are ready, all releases and jobs that run once have succeeded, and all data has its copies, and prunes only then. An object is deleted earlier only if another one needs what it has. If the command ends early, run it again: it does only what is left.",
+    "Everything is validated before anything is written. Missing images are imported, and so are those whose source has new content. A group starts a release by itself, but most changes of a single VM are pending until its next start. With --wait, the command waits until all VMs of the file are ready, all releases and jobs that run once have succeeded, and all data has its copies, and prunes only then. An object is deleted earlier only if another one needs what it has. If the command ends early, run it again: it does only what is left.",
   options: {
     ...waitOptions,
     restart: flag(
@@ -75,6 +75,7 @@ export const apply = defineCommand({
       deferPruning: wait || restart,
     };
     await context.node.open();
+    await compareSources(context, request);
     const run = createRun(context, request, timeout);
     let plan = await run.apply({ ...header, onlyIfComplete: true });
     const unchanged = run.countUnchanged();
@@ -93,7 +94,7 @@ export const apply = defineCommand({
       }
       plan = await run.apply(header);
       if (plan.changes.some(isMissingImage)) {
-        throw new BlixardError("IMAGE_NOT_FOUND", "an image was deleted during the apply", { hint: AGAIN });
+        throw new BlixardError("IMAGE_NOT_FOUND", "an image was deleted or replaced during the apply", { hint: AGAIN });
       }
     }
     const wasUnsettled = plan.unsettledVms.length > 0;
@@ -134,6 +135,11 @@ export const apply = defineCommand({
   },
 });
 
+async function compareSources(context: CommandContext, request: FileRequest): Promise<void> {
+  if (request.tables.every(({ declaration }) => declaration.content.case !== "image")) return;
+  await (await import("./pin-sources.ts")).pinSources(context, request);
+}
+
 async function checkSources(context: CommandContext, request: FileRequest, { changes }: ApplyPlan): Promise<void> {
   for (const change of changes.filter(isMissingImage)) {
     const { checkSource } = await import("./provide-images.ts");
@@ -159,7 +165,7 @@ async function readWarnings({ node, signal }: CommandContext, changes: readonly 
 }
 
 function isMissingImage({ action, kind }: PlannedChange): boolean {
-  return action === "create" && (kind === "image" || kind === "template");
+  return action !== "delete" && (kind === "image" || kind === "template");
 }
 
 function isNewOrChangedService({ action, kind }: PlannedChange): boolean {
@@ -263,6 +269,7 @@ export const diff = defineCommand({
   run: async (context, _arguments, options) => {
     const { node, printer } = context;
     const request = await readRequest(context, options);
+    await compareSources(context, request);
     // A diff loses no data. It shows what an apply would lose.
     const header = { ...request.header, replaceRootDisk: true, deleteDisks: true, swapVolumes: true, restart: true };
     const response = await node.client(ApplyService).diff(messagesOf(request, header));

@@ -26,7 +26,7 @@ export async function checkSource(context: CommandContext, files: LoadedFiles, c
   const content = files.tables[declaration ?? -1]?.declaration.content;
   if (content?.case !== "image") return;
   try {
-    await requireSources(await findSource(context, name, content.value));
+    await requireSources(await findSource(context, name, content.value), context);
   } catch (error) {
     throw inFile(files, declaration, error);
   }

@@ -14,8 +14,8 @@ import { withRetries } from "../../download/retry.ts";
 import { readUnchangingFile } from "../../registry/container-archive.ts";
 import { isContainerImageName } from "../../registry/image-name.ts";
 import { openLayoutDirectory } from "../../registry/layout-directory.ts";
-import { pullContainerImage, type PullOptions } from "../../registry/pull-image.ts";
-import { startsLikeContainerImage } from "../../registry/saved-image.ts";
+import { findRegistryDigest, pullContainerImage, type PullOptions } from "../../registry/pull-image.ts";
+import { openSavedImage, type SavedImageOptions, startsLikeContainerImage } from "../../registry/saved-image.ts";
 import { usageError } from "../../usage-error.ts";
 
 /** Content of a file, wherever it comes from. */
@@ -26,10 +26,13 @@ interface FoundFile {
   readonly isContainerImage: boolean;
   /** The image that the node takes from an archive with several. */
   readonly containerImage?: string;
-  /** Only a container image from a registry has a digest. */
+  /** Only a container image has a digest without being read: that in its registry, or else its ID. */
   readonly digest?: string;
+  /** The file that it comes from. A part of an archive may be all that is sent. */
+  readonly whole?: Pick<FoundFile, "read">;
   /** Deletes a download that is no longer needed. */
   readonly remove?: () => Promise<void>;
+  readonly close?: () => Promise<void>;
 }
 
 export interface ImportFile extends FoundFile {
@@ -38,6 +41,8 @@ export interface ImportFile extends FoundFile {
   readonly sha256?: string;
   readonly sha512?: string;
   readonly firmware?: DiskFirmwareEnum;
+  /** The cluster has the file with this role and SHA-256. */
+  readonly isStored?: boolean;
 }
 
 export interface ImageToSend {
@@ -73,10 +78,10 @@ export function requireImportable({ kernel, initrd, disk, sha256, sha512 }: Imag
 }
 
 /** Local files can be read, and addresses have a known form. @throws BlixardError IMAGE_INVALID, FILE_UNUSABLE */
-export async function requireSources({ kernel, initrd, disk }: ImageToSend): Promise<void> {
+export async function requireSources({ kernel, initrd, disk }: ImageToSend, options: SavedImageOptions): Promise<void> {
   for (const source of [kernel, initrd, disk]) {
     if (source === undefined || isContainerImageName(source) || parseWebAddress(source) !== undefined) continue;
-    await findLocalFile(source);
+    await (await findLocalFile(source, options)).close?.();
   }
 }
 
@@ -89,7 +94,11 @@ export async function findDisk(sources: ImageToSend, options: PullOptions): Prom
     firmware: firmware === undefined ? DiskFirmwareEnum.UNSPECIFIED : firmwares[firmware],
     sha256: await findSum("sha256", sources.sha256, disk, options),
     sha512: await findSum("sha512", sources.sha512, disk, options),
-    ...(await findFile(disk, options)),
+    // The node can only compare a checksum with the whole file.
+    ...(await findFile(
+      disk,
+      (sources.sha256 ?? sources.sha512) === undefined ? options : { ...options, findStoredLayers: undefined },
+    )),
   };
 }
 
@@ -101,19 +110,61 @@ export async function findKernel({ kernel, initrd }: ImageToSend, options: PullO
   return found;
 }
 
-/** See `ImageSource.digest`. @throws BlixardError FILE_UNUSABLE; the signal's reason */
-export async function digestOfFiles(files: readonly ImportFile[], signal: AbortSignal): Promise<string> {
+/**
+ * See `ImageSource.digest`.
+ * @param expected a container image in a file is also known by the checksum of that file
+ * @throws BlixardError FILE_UNUSABLE; the signal's reason
+ */
+export async function digestOfFiles(
+  files: readonly (FoundFile & Pick<ImportFile, "isStored" | "sha256">)[],
+  signal: AbortSignal,
+  expected = "",
+): Promise<string> {
   const digests: string[] = [];
   for (const file of files) {
-    const hash = createHash("sha256");
-    for await (const piece of file.digest === undefined ? file.read() : []) {
-      signal.throwIfAborted();
-      hash.update(piece);
-    }
-    digests.push(file.digest ?? `sha256:${hash.digest("hex")}`);
+    digests.push(file.digest ?? `sha256:${file.isStored === true ? file.sha256 : await sha256Of(file, signal)}`);
   }
+  const digest = joinDigests(digests);
+  if (expected === "" || expected === digest || files.every(({ whole }) => whole === undefined)) return digest;
+  const published = files.map(({ whole, digest: _id, ...file }) => ({ ...file, ...whole }));
+  return (await digestOfFiles(published, signal)) === expected ? expected : digest;
+}
+
+export function joinDigests(digests: readonly string[]): string {
   const text = digests.join(" ");
   return digests.length === 1 ? text : `sha256:${createHash("sha256").update(text).digest("hex")}`;
+}
+
+/**
+ * Returns the digest of the sources without importing them, or undefined if that would need a download.
+ * @param expected as for `digestOfFiles`
+ * @throws like `findDisk`
+ */
+export async function findSourceDigest(
+  { kernel, initrd, disk }: Pick<ImageToSend, "kernel" | "initrd" | "disk">,
+  options: PullOptions,
+  expected?: string,
+): Promise<string | undefined> {
+  const sources = [kernel, initrd, disk].filter((source) => source !== undefined);
+  if (sources.length === 0 || sources.some((source) => /^https?:\/\//i.test(source))) return undefined;
+  const files: FoundFile[] = [];
+  for (const source of sources) {
+    const digest = isContainerImageName(source) ? await findRegistryDigest(source, options) : undefined;
+    files.push(digest === undefined ? await findLocalFile(source, options) : { ...NOT_DOWNLOADED, digest });
+  }
+  return digestOfFiles(files, options.signal, expected);
+}
+
+const NOT_DOWNLOADED: FoundFile = { sizeBytes: 0, isContainerImage: true, async *read() {} };
+
+/** @throws like `digestOfFiles` */
+export async function sha256Of(file: Pick<FoundFile, "read">, signal: AbortSignal): Promise<string> {
+  const hash = createHash("sha256");
+  for await (const piece of file.read()) {
+    signal.throwIfAborted();
+    hash.update(piece);
+  }
+  return hash.digest("hex");
 }
 
 export function needsDownload({ kernel, initrd, disk }: ImageToSend): boolean {
@@ -132,21 +183,23 @@ function parseWebAddress(text: string): URL | undefined {
 async function findFile(source: string, options: PullOptions): Promise<FoundFile> {
   if (isContainerImageName(source)) return { isContainerImage: true, ...(await pullContainerImage(source, options)) };
   const url = parseWebAddress(source);
-  if (url === undefined) return findLocalFile(source);
+  if (url === undefined) return findLocalFile(source, options);
   const downloaded = await download(url, options);
-  return { ...(await describeFile(downloaded.path, downloaded.sizeBytes)), remove: () => downloaded.remove() };
+  return {
+    ...(await describeFile(downloaded.path, downloaded.sizeBytes, undefined, options)),
+    remove: () => downloaded.remove(),
+  };
 }
 
-async function findLocalFile(source: string): Promise<FoundFile> {
+async function findLocalFile(source: string, options: SavedImageOptions): Promise<FoundFile> {
   const { path, tag } = parseLocalSource(source);
   const status = await stat(path).catch((cause: unknown) => {
     throw new BlixardError("IMAGE_INVALID", `${path} cannot be read`, { cause, hint: hintForMissing(source) });
   });
   if (status.isDirectory() && existsSync(join(path, "index.json"))) {
-    return { isContainerImage: true, ...(await openLayoutDirectory(path, tag)) };
+    return { isContainerImage: true, ...(await openLayoutDirectory(path, tag, options.findStoredLayers)) };
   }
-  if (status.isFile() && status.size > 0)
-    return { ...(await describeFile(path, status.size)), containerImage: tag ?? "" };
+  if (status.isFile() && status.size > 0) return describeFile(path, status.size, tag, options);
   throw new BlixardError("IMAGE_INVALID", `${path} is empty, or neither a regular file nor a container image`, {
     hint: "Give a kernel, an initrd, a disk, or the directory of a container image (OCI layout).",
   });
@@ -170,12 +223,21 @@ function hintForMissing(source: string): string {
     : "Check the path and its permissions.";
 }
 
-async function describeFile(path: string, sizeBytes: number): Promise<FoundFile> {
-  return {
+/** @param tag selects one of several container images in the file */
+async function describeFile(
+  path: string,
+  sizeBytes: number,
+  tag: string | undefined,
+  options: SavedImageOptions,
+): Promise<FoundFile> {
+  const whole = {
     sizeBytes,
     read: () => readUnchangingFile(path, () => open(path), sizeBytes),
-    isContainerImage: await startsLikeContainerImage(path),
+    containerImage: tag ?? "",
   };
+  if (!(await startsLikeContainerImage(path))) return { ...whole, isContainerImage: false };
+  const saved = await openSavedImage(path, tag, options);
+  return { ...(saved.rest ?? whole), isContainerImage: true, digest: saved.digest, whole, close: () => saved.close() };
 }
 
 const MAXIMUM_LIST_BYTES = 2 ** 20;

@@ -1,16 +1,16 @@
 /** Sends an image to the node: downloads files if necessary, then streams them, with progress on stderr. */
 import type { CallOptions } from "@connectrpc/connect";
-import { ImageService, type ImportImageResponse } from "#gen/api/blixard/v1/image_pb.ts";
+import { ImageFileRole, ImageService, type ImportImageResponse } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { type ImageSource, withoutCredentials } from "#model/image/image-source.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../../context.ts";
 import { createProgress, type Progress } from "../../output/progress.ts";
+import type { FindStoredLayers } from "../../registry/container-archive.ts";
 import { isContainerImageName, resolveSource } from "../../registry/image-name.ts";
 import type { RegistryOptions } from "../../registry/registry-client.ts";
 import { waitForAnswer } from "../../wait.ts";
-import { hasImage } from "./has-image.ts";
 import {
   digestOfFiles,
   findDisk,
@@ -20,6 +20,7 @@ import {
   needsDownload,
 } from "./image-source.ts";
 import { withContainerKernel } from "./known-image.ts";
+import { findStoredFiles, type StoredFiles } from "./stored-files.ts";
 
 export interface ImageToImport {
   readonly name: string;
@@ -40,18 +41,29 @@ export async function sendImage(context: CommandContext, request: ImageToImport)
   const images = node.client(ImageService);
   using progress = createProgress(io, name);
   const { isTerminal } = io.stderr;
-  // This also checks that the node responds before a long download.
-  if (needsDownload(given) && (await hasImage(context, name))) {
-    await context.printer.warn(`${name} exists already, so the import fails unless the content is the same`);
-  }
+  // A long download would be in vain if the node did not respond.
+  if (needsDownload(given)) await images.listImages({ pageSize: 1 });
   const startTimeMs = io.now();
   const onProgress = createByteProgress(progress, "downloading", isTerminal);
   const options = { io, signal, onProgress, ...registry };
-  const disk = await findDisk(pinned(given, expected), options);
+  let stored: StoredFiles | undefined;
+  const findStoredLayers: FindStoredLayers = async (container) => {
+    const bootFiles = await findKernel(withContainerKernel(given), options);
+    stored = await findStoredFiles(context, {
+      ...container,
+      name,
+      bootFiles,
+      hasOwnKernel: given.kernel !== undefined,
+    });
+    return stored.diffIds;
+  };
+  const disk = await findDisk(pinned(given, expected), { ...options, findStoredLayers });
+  await using closing = new AsyncDisposableStack();
+  closing.defer(async () => disk?.close?.());
   const image = disk?.isContainerImage === true ? withContainerKernel(given) : given;
-  const files = [...(await findKernel(image, options)), ...(disk === undefined ? [] : [disk])];
-  const own = given.kernel === undefined ? files.slice(-1) : files;
-  const digest = await digestOfFiles(own, signal);
+  const files = [...(stored?.files ?? (await findKernel(image, options))), ...(disk === undefined ? [] : [disk])];
+  const own = given.kernel === undefined ? files.slice(-1) : files.filter(({ role }) => role !== ImageFileRole.LAYERS);
+  const digest = await digestOfFiles(own, signal, expected);
   trace.recordStep("cli.fetch", startTimeMs);
   if (expected !== "" && digest !== expected) {
     await removeDownloads(files);

@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/image.proto.
  */
 export const file_blixard_v1_image: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2ltYWdlLnByb3RvEgpibGl4YXJkLnYxIoEBChJJbXBvcnRJbWFnZVJlcXVlc3QSLwoGaGVhZGVyGAEgASgLMh0uYmxpeGFyZC52MS5JbXBvcnRJbWFnZUhlYWRlckgAEg4KBGRhdGEYAiABKAxIABIPCgdwcm9qZWN0GA8gASgJEg4KBXByb29mGOgHIAEoDEIJCgdtZXNzYWdlIs0BChFJbXBvcnRJbWFnZUhlYWRlchIMCgRuYW1lGAEgASgJEioKBWZpbGVzGAIgAygLMhsuYmxpeGFyZC52MS5JbXBvcnRJbWFnZUZpbGUSFAoMY29tbWFuZF9saW5lGAMgASgJEhQKDG9wZXJhdGlvbl9pZBgEIAEoCRITCgtndWVzdF9hZ2VudBgFIAEoCBInCgZzb3VyY2UYBiABKAsyFy5ibGl4YXJkLnYxLkltYWdlU291cmNlEhQKDGFwcGxpZWRfZnJvbRgHIAEoCSKiAQoLSW1hZ2VTb3VyY2USDAoEZGlzaxgBIAEoCRIOCgZrZXJuZWwYAiABKAkSDgoGaW5pdHJkGAMgASgJEg4KBmRpZ2VzdBgEIAEoCRIaCgxjb21tYW5kX2xpbmUYBSABKAlCBIDLGAESEAoIZmlybXdhcmUYBiABKAkSEwoLZ3Vlc3RfYWdlbnQYByABKAgSEgoKcGxhaW5faHR0cBgIIAEoCCKzAQoPSW1wb3J0SW1hZ2VGaWxlEicKBHJvbGUYASABKA4yGS5ibGl4YXJkLnYxLkltYWdlRmlsZVJvbGUSEgoKc2l6ZV9ieXRlcxgCIAEoBBIOCgZzaGEyNTYYAyABKAkSDgoGc2hhNTEyGAQgASgJEioKCGZpcm13YXJlGAUgASgOMhguYmxpeGFyZC52MS5EaXNrRmlybXdhcmUSFwoPY29udGFpbmVyX2ltYWdlGAYgASgJIjcKE0ltcG9ydEltYWdlUmVzcG9uc2USIAoFaW1hZ2UYASABKAsyES5ibGl4YXJkLnYxLkltYWdlIpwCCgVJbWFnZRIMCgRuYW1lGAEgASgJEg4KBmRpZ2VzdBgCIAEoCRIkCgVmaWxlcxgDIAMoCzIVLmJsaXhhcmQudjEuSW1hZ2VGaWxlEhoKDGNvbW1hbmRfbGluZRgEIAEoCUIEgMsYARISCgpzaXplX2J5dGVzGAUgASgEEi8KC2NyZWF0ZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBITCgtndWVzdF9hZ2VudBgHIAEoCBIPCgd1c2VkX2J5GAggAygJEg8KB3Byb2plY3QYDiABKAkSDgoGc2hhcmVkGA8gASgIEicKBnNvdXJjZRgQIAEoCzIXLmJsaXhhcmQudjEuSW1hZ2VTb3VyY2Ui4gEKCUltYWdlRmlsZRInCgRyb2xlGAEgASgOMhkuYmxpeGFyZC52MS5JbWFnZUZpbGVSb2xlEhIKCnNpemVfYnl0ZXMYAiABKAQSDgoGc2hhMjU2GAMgASgJEisKC2Rpc2tfZm9ybWF0GAQgASgOMhYuYmxpeGFyZC52MS5EaXNrRm9ybWF0EhMKC2NodW5rX2NvdW50GAUgASgNEhoKEnZpcnR1YWxfc2l6ZV9ieXRlcxgGIAEoBBIqCghmaXJtd2FyZRgHIAEoDjIYLmJsaXhhcmQudjEuRGlza0Zpcm13YXJlIjAKD0dldEltYWdlUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYDyABKAkiNAoQR2V0SW1hZ2VSZXNwb25zZRIgCgVpbWFnZRgBIAEoCzIRLmJsaXhhcmQudjEuSW1hZ2UiYQoRTGlzdEltYWdlc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSDwoHcHJvamVjdBgPIAEoCRIUCgxhbGxfcHJvamVjdHMYDiABKAgiUAoSTGlzdEltYWdlc1Jlc3BvbnNlEiEKBmltYWdlcxgBIAMoCzIRLmJsaXhhcmQudjEuSW1hZ2USFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIhoKGExpc3RDYXRhbG9nSW1hZ2VzUmVxdWVzdCJFChlMaXN0Q2F0YWxvZ0ltYWdlc1Jlc3BvbnNlEigKBmltYWdlcxgBIAMoCzIYLmJsaXhhcmQudjEuQ2F0YWxvZ0ltYWdlIlkKDENhdGFsb2dJbWFnZRIMCgRuYW1lGAEgASgJEg0KBXRpdGxlGAIgASgJEgwKBGRpc2sYAyABKAkSDgoGc2hhMjU2GAQgASgJEg4KBnNoYTUxMhgFIAEoCSJIChFTaGFyZUltYWdlUmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIPCgdwcm9qZWN0GA8gASgJIjYKElNoYXJlSW1hZ2VSZXNwb25zZRIgCgVpbWFnZRgBIAEoCzIRLmJsaXhhcmQudjEuSW1hZ2UiOQoTVW5zaGFyZUltYWdlUmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIWChRVbnNoYXJlSW1hZ2VSZXNwb25zZSJJChJEZWxldGVJbWFnZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSDwoHcHJvamVjdBgPIAEoCSIVChNEZWxldGVJbWFnZVJlc3BvbnNlKrsBCg1JbWFnZUZpbGVSb2xlEh8KG0lNQUdFX0ZJTEVfUk9MRV9VTlNQRUNJRklFRBAAEhoKFklNQUdFX0ZJTEVfUk9MRV9LRVJORUwQARIaChZJTUFHRV9GSUxFX1JPTEVfSU5JVFJEEAISGAoUSU1BR0VfRklMRV9ST0xFX0RJU0sQAxIaChZJTUFHRV9GSUxFX1JPTEVfTUVNT1JZEAQSGwoXSU1BR0VfRklMRV9ST0xFX0RFVklDRVMQBSpdCgxEaXNrRmlybXdhcmUSHQoZRElTS19GSVJNV0FSRV9VTlNQRUNJRklFRBAAEhYKEkRJU0tfRklSTVdBUkVfQklPUxABEhYKEkRJU0tfRklSTVdBUkVfVUVGSRACKlUKCkRpc2tGb3JtYXQSGwoXRElTS19GT1JNQVRfVU5TUEVDSUZJRUQQABITCg9ESVNLX0ZPUk1BVF9SQVcQARIVChFESVNLX0ZPUk1BVF9RQ09XMhACMooFCgxJbWFnZVNlcnZpY2USWgoLSW1wb3J0SW1hZ2USHi5ibGl4YXJkLnYxLkltcG9ydEltYWdlUmVxdWVzdBofLmJsaXhhcmQudjEuSW1wb3J0SW1hZ2VSZXNwb25zZSII+soYBAgDEAEoARJNCghHZXRJbWFnZRIbLmJsaXhhcmQudjEuR2V0SW1hZ2VSZXF1ZXN0GhwuYmxpeGFyZC52MS5HZXRJbWFnZVJlc3BvbnNlIgb6yhgCCAISUwoKTGlzdEltYWdlcxIdLmJsaXhhcmQudjEuTGlzdEltYWdlc1JlcXVlc3QaHi5ibGl4YXJkLnYxLkxpc3RJbWFnZXNSZXNwb25zZSIG+soYAggCEmoKEUxpc3RDYXRhbG9nSW1hZ2VzEiQuYmxpeGFyZC52MS5MaXN0Q2F0YWxvZ0ltYWdlc1JlcXVlc3QaJS5ibGl4YXJkLnYxLkxpc3RDYXRhbG9nSW1hZ2VzUmVzcG9uc2UiCPrKGAQIAigCElcKClNoYXJlSW1hZ2USHS5ibGl4YXJkLnYxLlNoYXJlSW1hZ2VSZXF1ZXN0Gh4uYmxpeGFyZC52MS5TaGFyZUltYWdlUmVzcG9uc2UiCvrKGAYIBBABKAESWwoMVW5zaGFyZUltYWdlEh8uYmxpeGFyZC52MS5VbnNoYXJlSW1hZ2VSZXF1ZXN0GiAuYmxpeGFyZC52MS5VbnNoYXJlSW1hZ2VSZXNwb25zZSII+soYBAgEEAESWAoLRGVsZXRlSW1hZ2USHi5ibGl4YXJkLnYxLkRlbGV0ZUltYWdlUmVxdWVzdBofLmJsaXhhcmQudjEuRGVsZXRlSW1hZ2VSZXNwb25zZSII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL2ltYWdlLnByb3RvEgpibGl4YXJkLnYxIoEBChJJbXBvcnRJbWFnZVJlcXVlc3QSLwoGaGVhZGVyGAEgASgLMh0uYmxpeGFyZC52MS5JbXBvcnRJbWFnZUhlYWRlckgAEg4KBGRhdGEYAiABKAxIABIPCgdwcm9qZWN0GA8gASgJEg4KBXByb29mGOgHIAEoDEIJCgdtZXNzYWdlIs0BChFJbXBvcnRJbWFnZUhlYWRlchIMCgRuYW1lGAEgASgJEioKBWZpbGVzGAIgAygLMhsuYmxpeGFyZC52MS5JbXBvcnRJbWFnZUZpbGUSFAoMY29tbWFuZF9saW5lGAMgASgJEhQKDG9wZXJhdGlvbl9pZBgEIAEoCRITCgtndWVzdF9hZ2VudBgFIAEoCBInCgZzb3VyY2UYBiABKAsyFy5ibGl4YXJkLnYxLkltYWdlU291cmNlEhQKDGFwcGxpZWRfZnJvbRgHIAEoCSKiAQoLSW1hZ2VTb3VyY2USDAoEZGlzaxgBIAEoCRIOCgZrZXJuZWwYAiABKAkSDgoGaW5pdHJkGAMgASgJEg4KBmRpZ2VzdBgEIAEoCRIaCgxjb21tYW5kX2xpbmUYBSABKAlCBIDLGAESEAoIZmlybXdhcmUYBiABKAkSEwoLZ3Vlc3RfYWdlbnQYByABKAgSEgoKcGxhaW5faHR0cBgIIAEoCCLGAQoPSW1wb3J0SW1hZ2VGaWxlEicKBHJvbGUYASABKA4yGS5ibGl4YXJkLnYxLkltYWdlRmlsZVJvbGUSEgoKc2l6ZV9ieXRlcxgCIAEoBBIOCgZzaGEyNTYYAyABKAkSDgoGc2hhNTEyGAQgASgJEioKCGZpcm13YXJlGAUgASgOMhguYmxpeGFyZC52MS5EaXNrRmlybXdhcmUSFwoPY29udGFpbmVyX2ltYWdlGAYgASgJEhEKCWlzX3N0b3JlZBgHIAEoCCJyChhMaXN0UmV1c2FibGVGaWxlc1JlcXVlc3QSDgoGc2hhMjU2GAEgAygJEhAKCGRpZmZfaWRzGAIgAygJEgwKBG5hbWUYAyABKAkSFQoNc291cmNlX2RpZ2VzdBgEIAEoCRIPCgdwcm9qZWN0GA8gASgJIkcKGUxpc3RSZXVzYWJsZUZpbGVzUmVzcG9uc2USKgoFZmlsZXMYASADKAsyGy5ibGl4YXJkLnYxLlN0b3JlZEltYWdlRmlsZSJcCg9TdG9yZWRJbWFnZUZpbGUSJwoEcm9sZRgBIAEoDjIZLmJsaXhhcmQudjEuSW1hZ2VGaWxlUm9sZRIOCgZzaGEyNTYYAiABKAkSEAoIZGlmZl9pZHMYAyADKAkiNwoTSW1wb3J0SW1hZ2VSZXNwb25zZRIgCgVpbWFnZRgBIAEoCzIRLmJsaXhhcmQudjEuSW1hZ2UinAIKBUltYWdlEgwKBG5hbWUYASABKAkSDgoGZGlnZXN0GAIgASgJEiQKBWZpbGVzGAMgAygLMhUuYmxpeGFyZC52MS5JbWFnZUZpbGUSGgoMY29tbWFuZF9saW5lGAQgASgJQgSAyxgBEhIKCnNpemVfYnl0ZXMYBSABKAQSLwoLY3JlYXRlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC2d1ZXN0X2FnZW50GAcgASgIEg8KB3VzZWRfYnkYCCADKAkSDwoHcHJvamVjdBgOIAEoCRIOCgZzaGFyZWQYDyABKAgSJwoGc291cmNlGBAgASgLMhcuYmxpeGFyZC52MS5JbWFnZVNvdXJjZSLiAQoJSW1hZ2VGaWxlEicKBHJvbGUYASABKA4yGS5ibGl4YXJkLnYxLkltYWdlRmlsZVJvbGUSEgoKc2l6ZV9ieXRlcxgCIAEoBBIOCgZzaGEyNTYYAyABKAkSKwoLZGlza19mb3JtYXQYBCABKA4yFi5ibGl4YXJkLnYxLkRpc2tGb3JtYXQSEwoLY2h1bmtfY291bnQYBSABKA0SGgoSdmlydHVhbF9zaXplX2J5dGVzGAYgASgEEioKCGZpcm13YXJlGAcgASgOMhguYmxpeGFyZC52MS5EaXNrRmlybXdhcmUiMAoPR2V0SW1hZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgPIAEoCSI0ChBHZXRJbWFnZVJlc3BvbnNlEiAKBWltYWdlGAEgASgLMhEuYmxpeGFyZC52MS5JbWFnZSJhChFMaXN0SW1hZ2VzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIPCgdwcm9qZWN0GA8gASgJEhQKDGFsbF9wcm9qZWN0cxgOIAEoCCJQChJMaXN0SW1hZ2VzUmVzcG9uc2USIQoGaW1hZ2VzGAEgAygLMhEuYmxpeGFyZC52MS5JbWFnZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiGgoYTGlzdENhdGFsb2dJbWFnZXNSZXF1ZXN0IkUKGUxpc3RDYXRhbG9nSW1hZ2VzUmVzcG9uc2USKAoGaW1hZ2VzGAEgAygLMhguYmxpeGFyZC52MS5DYXRhbG9nSW1hZ2UiWQoMQ2F0YWxvZ0ltYWdlEgwKBG5hbWUYASABKAkSDQoFdGl0bGUYAiABKAkSDAoEZGlzaxgDIAEoCRIOCgZzaGEyNTYYBCABKAkSDgoGc2hhNTEyGAUgASgJIkgKEVNoYXJlSW1hZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEg8KB3Byb2plY3QYDyABKAkiNgoSU2hhcmVJbWFnZVJlc3BvbnNlEiAKBWltYWdlGAEgASgLMhEuYmxpeGFyZC52MS5JbWFnZSI5ChNVbnNoYXJlSW1hZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIhYKFFVuc2hhcmVJbWFnZVJlc3BvbnNlIkkKEkRlbGV0ZUltYWdlUmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIPCgdwcm9qZWN0GA8gASgJIhUKE0RlbGV0ZUltYWdlUmVzcG9uc2Uq1wEKDUltYWdlRmlsZVJvbGUSHwobSU1BR0VfRklMRV9ST0xFX1VOU1BFQ0lGSUVEEAASGgoWSU1BR0VfRklMRV9ST0xFX0tFUk5FTBABEhoKFklNQUdFX0ZJTEVfUk9MRV9JTklUUkQQAhIYChRJTUFHRV9GSUxFX1JPTEVfRElTSxADEhoKFklNQUdFX0ZJTEVfUk9MRV9NRU1PUlkQBBIbChdJTUFHRV9GSUxFX1JPTEVfREVWSUNFUxAFEhoKFklNQUdFX0ZJTEVfUk9MRV9MQVlFUlMQBipdCgxEaXNrRmlybXdhcmUSHQoZRElTS19GSVJNV0FSRV9VTlNQRUNJRklFRBAAEhYKEkRJU0tfRklSTVdBUkVfQklPUxABEhYKEkRJU0tfRklSTVdBUkVfVUVGSRACKlUKCkRpc2tGb3JtYXQSGwoXRElTS19GT1JNQVRfVU5TUEVDSUZJRUQQABITCg9ESVNLX0ZPUk1BVF9SQVcQARIVChFESVNLX0ZPUk1BVF9RQ09XMhACMvQFCgxJbWFnZVNlcnZpY2USWgoLSW1wb3J0SW1hZ2USHi5ibGl4YXJkLnYxLkltcG9ydEltYWdlUmVxdWVzdBofLmJsaXhhcmQudjEuSW1wb3J0SW1hZ2VSZXNwb25zZSII+soYBAgDEAEoARJoChFMaXN0UmV1c2FibGVGaWxlcxIkLmJsaXhhcmQudjEuTGlzdFJldXNhYmxlRmlsZXNSZXF1ZXN0GiUuYmxpeGFyZC52MS5MaXN0UmV1c2FibGVGaWxlc1Jlc3BvbnNlIgb6yhgCCAMSTQoIR2V0SW1hZ2USGy5ibGl4YXJkLnYxLkdldEltYWdlUmVxdWVzdBocLmJsaXhhcmQudjEuR2V0SW1hZ2VSZXNwb25zZSIG+soYAggCElMKCkxpc3RJbWFnZXMSHS5ibGl4YXJkLnYxLkxpc3RJbWFnZXNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5MaXN0SW1hZ2VzUmVzcG9uc2UiBvrKGAIIAhJqChFMaXN0Q2F0YWxvZ0ltYWdlcxIkLmJsaXhhcmQudjEuTGlzdENhdGFsb2dJbWFnZXNSZXF1ZXN0GiUuYmxpeGFyZC52MS5MaXN0Q2F0YWxvZ0ltYWdlc1Jlc3BvbnNlIgj6yhgECAIoAhJXCgpTaGFyZUltYWdlEh0uYmxpeGFyZC52MS5TaGFyZUltYWdlUmVxdWVzdBoeLmJsaXhhcmQudjEuU2hhcmVJbWFnZVJlc3BvbnNlIgr6yhgGCAQQASgBElsKDFVuc2hhcmVJbWFnZRIfLmJsaXhhcmQudjEuVW5zaGFyZUltYWdlUmVxdWVzdBogLmJsaXhhcmQudjEuVW5zaGFyZUltYWdlUmVzcG9uc2UiCPrKGAQIBBABElgKC0RlbGV0ZUltYWdlEh4uYmxpeGFyZC52MS5EZWxldGVJbWFnZVJlcXVlc3QaHy5ibGl4YXJkLnYxLkRlbGV0ZUltYWdlUmVzcG9uc2UiCPrKGAQIAxABYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.ImportImageRequest
@@ -137,8 +137,9 @@ export type ImageSource = Message<"blixard.v1.ImageSource"> & {
   initrd: string;
 
   /**
-   * "sha256:…" of the file as it is published, or the digest of a container image in its registry. For several files: of
-   * their digests. Unlike the digest of the image, it does not depend on the tools and the release that imported it.
+   * "sha256:…" of the file as it is published, or the digest of a container image in its registry, or the ID of one in a file
+   * or folder. For several files: of their digests.
+   * Unlike the digest of the image, it does not depend on the tools and the release that imported it.
    *
    * @generated from field: string digest = 4;
    */
@@ -215,6 +216,14 @@ export type ImportImageFile = Message<"blixard.v1.ImportImageFile"> & {
    * @generated from field: string container_image = 6;
    */
   containerImage: string;
+
+  /**
+   * ListReusableFiles has returned the file with this role and sha256. Its bytes are not sent, and its size is not needed.
+   * The archive of a container image may lack the layers of such files.
+   *
+   * @generated from field: bool is_stored = 7;
+   */
+  isStored: boolean;
 };
 
 /**
@@ -223,6 +232,98 @@ export type ImportImageFile = Message<"blixard.v1.ImportImageFile"> & {
  */
 export const ImportImageFileSchema: GenMessage<ImportImageFile> = /*@__PURE__*/
   messageDesc(file_blixard_v1_image, 3);
+
+/**
+ * @generated from message blixard.v1.ListReusableFilesRequest
+ */
+export type ListReusableFilesRequest = Message<"blixard.v1.ListReusableFilesRequest"> & {
+  /**
+   * Checksums of the kernel and the initrd, in hexadecimal.
+   *
+   * @generated from field: repeated string sha256 = 1;
+   */
+  sha256: string[];
+
+  /**
+   * Of a container image: the SHA-256 of each layer without its compression, in hexadecimal. At most 1,000.
+   *
+   * @generated from field: repeated string diff_ids = 2;
+   */
+  diffIds: string[];
+
+  /**
+   * The name of the image and the digest of its source. If the image has this source already, the node reads the
+   * files, so that the import replaces those that are damaged.
+   *
+   * @generated from field: string name = 3;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string source_digest = 4;
+   */
+  sourceDigest: string;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
+};
+
+/**
+ * Describes the message blixard.v1.ListReusableFilesRequest.
+ * Use `create(ListReusableFilesRequestSchema)` to create a new message.
+ */
+export const ListReusableFilesRequestSchema: GenMessage<ListReusableFilesRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_image, 4);
+
+/**
+ * @generated from message blixard.v1.ListReusableFilesResponse
+ */
+export type ListReusableFilesResponse = Message<"blixard.v1.ListReusableFilesResponse"> & {
+  /**
+   * @generated from field: repeated blixard.v1.StoredImageFile files = 1;
+   */
+  files: StoredImageFile[];
+};
+
+/**
+ * Describes the message blixard.v1.ListReusableFilesResponse.
+ * Use `create(ListReusableFilesResponseSchema)` to create a new message.
+ */
+export const ListReusableFilesResponseSchema: GenMessage<ListReusableFilesResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_image, 5);
+
+/**
+ * @generated from message blixard.v1.StoredImageFile
+ */
+export type StoredImageFile = Message<"blixard.v1.StoredImageFile"> & {
+  /**
+   * @generated from field: blixard.v1.ImageFileRole role = 1;
+   */
+  role: ImageFileRole;
+
+  /**
+   * @generated from field: string sha256 = 2;
+   */
+  sha256: string;
+
+  /**
+   * The layers that it holds.
+   *
+   * @generated from field: repeated string diff_ids = 3;
+   */
+  diffIds: string[];
+};
+
+/**
+ * Describes the message blixard.v1.StoredImageFile.
+ * Use `create(StoredImageFileSchema)` to create a new message.
+ */
+export const StoredImageFileSchema: GenMessage<StoredImageFile> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_image, 6);
 
 /**
  * @generated from message blixard.v1.ImportImageResponse
@@ -239,7 +340,7 @@ export type ImportImageResponse = Message<"blixard.v1.ImportImageResponse"> & {
  * Use `create(ImportImageResponseSchema)` to create a new message.
  */
 export const ImportImageResponseSchema: GenMessage<ImportImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 4);
+  messageDesc(file_blixard_v1_image, 7);
 
 /**
  * @generated from message blixard.v1.Image
@@ -316,7 +417,7 @@ export type Image = Message<"blixard.v1.Image"> & {
  * Use `create(ImageSchema)` to create a new message.
  */
 export const ImageSchema: GenMessage<Image> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 5);
+  messageDesc(file_blixard_v1_image, 8);
 
 /**
  * @generated from message blixard.v1.ImageFile
@@ -369,7 +470,7 @@ export type ImageFile = Message<"blixard.v1.ImageFile"> & {
  * Use `create(ImageFileSchema)` to create a new message.
  */
 export const ImageFileSchema: GenMessage<ImageFile> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 6);
+  messageDesc(file_blixard_v1_image, 9);
 
 /**
  * @generated from message blixard.v1.GetImageRequest
@@ -393,7 +494,7 @@ export type GetImageRequest = Message<"blixard.v1.GetImageRequest"> & {
  * Use `create(GetImageRequestSchema)` to create a new message.
  */
 export const GetImageRequestSchema: GenMessage<GetImageRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 7);
+  messageDesc(file_blixard_v1_image, 10);
 
 /**
  * @generated from message blixard.v1.GetImageResponse
@@ -410,7 +511,7 @@ export type GetImageResponse = Message<"blixard.v1.GetImageResponse"> & {
  * Use `create(GetImageResponseSchema)` to create a new message.
  */
 export const GetImageResponseSchema: GenMessage<GetImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 8);
+  messageDesc(file_blixard_v1_image, 11);
 
 /**
  * @generated from message blixard.v1.ListImagesRequest
@@ -446,7 +547,7 @@ export type ListImagesRequest = Message<"blixard.v1.ListImagesRequest"> & {
  * Use `create(ListImagesRequestSchema)` to create a new message.
  */
 export const ListImagesRequestSchema: GenMessage<ListImagesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 9);
+  messageDesc(file_blixard_v1_image, 12);
 
 /**
  * @generated from message blixard.v1.ListImagesResponse
@@ -468,7 +569,7 @@ export type ListImagesResponse = Message<"blixard.v1.ListImagesResponse"> & {
  * Use `create(ListImagesResponseSchema)` to create a new message.
  */
 export const ListImagesResponseSchema: GenMessage<ListImagesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 10);
+  messageDesc(file_blixard_v1_image, 13);
 
 /**
  * @generated from message blixard.v1.ListCatalogImagesRequest
@@ -481,7 +582,7 @@ export type ListCatalogImagesRequest = Message<"blixard.v1.ListCatalogImagesRequ
  * Use `create(ListCatalogImagesRequestSchema)` to create a new message.
  */
 export const ListCatalogImagesRequestSchema: GenMessage<ListCatalogImagesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 11);
+  messageDesc(file_blixard_v1_image, 14);
 
 /**
  * @generated from message blixard.v1.ListCatalogImagesResponse
@@ -500,7 +601,7 @@ export type ListCatalogImagesResponse = Message<"blixard.v1.ListCatalogImagesRes
  * Use `create(ListCatalogImagesResponseSchema)` to create a new message.
  */
 export const ListCatalogImagesResponseSchema: GenMessage<ListCatalogImagesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 12);
+  messageDesc(file_blixard_v1_image, 15);
 
 /**
  * @generated from message blixard.v1.CatalogImage
@@ -543,7 +644,7 @@ export type CatalogImage = Message<"blixard.v1.CatalogImage"> & {
  * Use `create(CatalogImageSchema)` to create a new message.
  */
 export const CatalogImageSchema: GenMessage<CatalogImage> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 13);
+  messageDesc(file_blixard_v1_image, 16);
 
 /**
  * @generated from message blixard.v1.ShareImageRequest
@@ -572,7 +673,7 @@ export type ShareImageRequest = Message<"blixard.v1.ShareImageRequest"> & {
  * Use `create(ShareImageRequestSchema)` to create a new message.
  */
 export const ShareImageRequestSchema: GenMessage<ShareImageRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 14);
+  messageDesc(file_blixard_v1_image, 17);
 
 /**
  * @generated from message blixard.v1.ShareImageResponse
@@ -589,7 +690,7 @@ export type ShareImageResponse = Message<"blixard.v1.ShareImageResponse"> & {
  * Use `create(ShareImageResponseSchema)` to create a new message.
  */
 export const ShareImageResponseSchema: GenMessage<ShareImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 15);
+  messageDesc(file_blixard_v1_image, 18);
 
 /**
  * @generated from message blixard.v1.UnshareImageRequest
@@ -611,7 +712,7 @@ export type UnshareImageRequest = Message<"blixard.v1.UnshareImageRequest"> & {
  * Use `create(UnshareImageRequestSchema)` to create a new message.
  */
 export const UnshareImageRequestSchema: GenMessage<UnshareImageRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 16);
+  messageDesc(file_blixard_v1_image, 19);
 
 /**
  * @generated from message blixard.v1.UnshareImageResponse
@@ -624,7 +725,7 @@ export type UnshareImageResponse = Message<"blixard.v1.UnshareImageResponse"> & 
  * Use `create(UnshareImageResponseSchema)` to create a new message.
  */
 export const UnshareImageResponseSchema: GenMessage<UnshareImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 17);
+  messageDesc(file_blixard_v1_image, 20);
 
 /**
  * @generated from message blixard.v1.DeleteImageRequest
@@ -653,7 +754,7 @@ export type DeleteImageRequest = Message<"blixard.v1.DeleteImageRequest"> & {
  * Use `create(DeleteImageRequestSchema)` to create a new message.
  */
 export const DeleteImageRequestSchema: GenMessage<DeleteImageRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 18);
+  messageDesc(file_blixard_v1_image, 21);
 
 /**
  * @generated from message blixard.v1.DeleteImageResponse
@@ -666,7 +767,7 @@ export type DeleteImageResponse = Message<"blixard.v1.DeleteImageResponse"> & {
  * Use `create(DeleteImageResponseSchema)` to create a new message.
  */
 export const DeleteImageResponseSchema: GenMessage<DeleteImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 19);
+  messageDesc(file_blixard_v1_image, 22);
 
 /**
  * @generated from enum blixard.v1.ImageFileRole
@@ -703,6 +804,13 @@ export const ImageFileRole = {
    * @generated from enum value: IMAGE_FILE_ROLE_DEVICES = 5;
    */
   DEVICES: 5,
+
+  /**
+   * Container images only: a file below the disk with the data of some layers. Images share these files.
+   *
+   * @generated from enum value: IMAGE_FILE_ROLE_LAYERS = 6;
+   */
+  LAYERS: 6,
 } as const;
 
 /**
@@ -799,6 +907,16 @@ export const ImageService: GenService<{
     methodKind: "client_streaming";
     input: typeof ImportImageRequestSchema;
     output: typeof ImportImageResponseSchema;
+  },
+  /**
+   * Returns the files that an import need not send, because an image of the project or a shared one has them.
+   *
+   * @generated from rpc blixard.v1.ImageService.ListReusableFiles
+   */
+  listReusableFiles: {
+    methodKind: "unary";
+    input: typeof ListReusableFilesRequestSchema;
+    output: typeof ListReusableFilesResponseSchema;
   },
   /**
    * @generated from rpc blixard.v1.ImageService.GetImage

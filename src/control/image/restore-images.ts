@@ -20,7 +20,8 @@ export async function restoreImages(options: RestoreImagesOptions): Promise<void
   const { kept, repository, logger } = options;
   const deleted = await repository.deletions();
   const stored = (await repository.list()).map(({ value }) => value);
-  for (const image of kept) {
+  // The newest version gets the name.
+  for (const image of kept.toSorted((a, b) => b.createTimeMs - a.createTimeMs)) {
     const isKnown = [...deleted, ...stored].some(
       ({ project, digest }) => project === image.project && digest === image.digest,
     );

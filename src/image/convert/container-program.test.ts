@@ -1,20 +1,7 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
-import { planProgram, planRootDisk } from "./convert-oci.ts";
-
-const GIBIBYTE = 2 ** 30;
-
-test("the disk of a container image has twice the size of its content, also for many small files", () => {
-  assert.deepEqual(planRootDisk({ bytes: 5_000_000, entries: 100 }), { mebibytes: 1024, inodes: 65_536 });
-  assert.equal(planRootDisk({ bytes: 3 * GIBIBYTE, entries: 100 }).mebibytes, 6 * 1024);
-  assert.equal(planRootDisk({ bytes: 5_000_000, entries: 70_000 }).inodes, 140_000);
-});
-
-test("the disk of a large container image is not larger than the tools may write", () => {
-  for (const gibibytes of [33, 50, 60])
-    assert.equal(planRootDisk({ bytes: gibibytes * GIBIBYTE, entries: 100 }).mebibytes, 65 * 1024);
-});
+import { planProgram } from "./container-program.ts";
 
 test("the program of a container image gets its volumes and its stop signal", () => {
   const app = { Cmd: ["/app"], WorkingDir: "/srv" };

@@ -1,19 +1,13 @@
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { Readable } from "node:stream";
-import { after, test } from "node:test";
-import { ociConfigSchema, parseOciJson, requireOciPlatform } from "#model/image/oci-image.ts";
+import { test } from "node:test";
+import { parseContainerConfig } from "#model/image/oci-image.ts";
 import { tarOf } from "#test/support/layer-image.ts";
 import { assertWrongTypesRefused } from "#test/support/wrong-types.ts";
-import { createByteReader } from "../formats/byte-reader.ts";
-import { type ArchivedImage, storeContainerArchive } from "./container-archive.ts";
-import { planProgram } from "./convert-oci.ts";
-
-const directory = mkdtempSync(join(tmpdir(), "blixard-archive-"));
-after(() => rmSync(directory, { recursive: true }));
+import { createByteReader } from "./byte-reader.ts";
+import { readContainerArchive } from "./container-archive.ts";
+import { planProgram } from "../convert/container-program.ts";
 
 const sumOf = (content: string): string => hash("sha256", content);
 const pathOf = (content: string): string => `blobs/sha256/${sumOf(content)}`;
@@ -35,7 +29,7 @@ function indexEntryOf(config: string, name: string): object {
 }
 
 /** The archive also has a layer, the configs "web" and "db", and their manifests. */
-function read(files: Readonly<Record<string, string | object>>, name?: string): Promise<ArchivedImage> {
+async function read(files: Readonly<Record<string, string | object>>, name?: string) {
   const blobs = ["layer", ...["web", "db"].flatMap((config) => [config, JSON.stringify(manifestOf(config))])];
   const archive = tarOf([
     ...blobs.map((content) => ({ name: pathOf(content), content })),
@@ -45,7 +39,18 @@ function read(files: Readonly<Record<string, string | object>>, name?: string): 
     })),
   ]);
   const source = createByteReader(Readable.from([archive]), new AbortController().signal);
-  return storeContainerArchive(source, directory, 2 ** 20, name);
+  const { config, layers } = await readContainerArchive<{ readonly bytes: Buffer; readonly sizeBytes: number }>(
+    source,
+    {
+      keep: async ({ content, unpackedBytes }) => ({
+        bytes: Buffer.concat(await Array.fromAsync(content)),
+        sizeBytes: unpackedBytes,
+      }),
+      read: async ({ bytes }) => bytes,
+    },
+    name,
+  );
+  return { config: sumOf(String(config)), layers: layers.map((file) => file && sumOf(String(file.bytes))) };
 }
 
 test("an archive of Docker 25 is imported, although its index has no images", async () => {
@@ -72,7 +77,7 @@ test("an image that does not name its platform, or names it as the kernel does, 
   for (const platform of [{}, { os: "", architecture: "" }, { os: "linux", architecture: "x86_64" }]) {
     const manifests = [{ ...indexEntryOf("web", "web:v1"), platform }];
     assert.equal((await read({ "index.json": { manifests } })).config, sumOf("web"));
-    requireOciPlatform(platform);
+    parseContainerConfig(JSON.stringify(platform), 0);
   }
 });
 
@@ -113,8 +118,6 @@ test("no value of any type in the documents of an archive causes an internal err
   );
   const config = { Entrypoint: ["sh"], Cmd: ["-c"], Env: ["A=1"], Volumes: { "/data": {} }, StopSignal: "SIGQUIT" };
   await assertWrongTypesRefused({ os: "linux", architecture: "amd64", config }, "IMAGE_INVALID", (json) => {
-    const image = parseOciJson(ociConfigSchema, json, "config");
-    requireOciPlatform(image);
-    planProgram(image);
+    planProgram(parseContainerConfig(json, 0).config);
   });
 });

@@ -1,0 +1,60 @@
+/** Lets an import use the files that the cluster has already, instead of sending them again. */
+import type { ListReusableFilesRequest, ImportImageFile } from "#gen/api/blixard/v1/image_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { ImageFileInput } from "#image/image-header.ts";
+import { chooseLayerFiles } from "#model/image/layer-files.ts";
+import { MAXIMUM_LAYERS } from "#model/image/oci-image.ts";
+import { invalid } from "#model/names.ts";
+import { qualifiedName } from "#model/project.ts";
+import { hasNodeWithoutLayers, reusableFilesOf } from "#store/cache/find-images.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { diskFirmwareCodec, imageFileRoleCodec } from "#wire/enum-codec.ts";
+import type { ServerPorts } from "../ports.ts";
+
+/** A kernel and an initrd. */
+const MAXIMUM_WHOLE_FILES = 2;
+
+export async function listReusableFiles(
+  { cache, images }: Pick<ServerPorts, "cache" | "images">,
+  { project, name, sourceDigest, sha256: sums, diffIds }: ListReusableFilesRequest,
+  signal: AbortSignal,
+) {
+  if (sums.length > MAXIMUM_WHOLE_FILES)
+    throw invalid("sha256", "there are too many", "Give those of the kernel and the initrd.");
+  if (diffIds.length > MAXIMUM_LAYERS)
+    throw invalid("diffIds", "there are too many", `Give at most ${MAXIMUM_LAYERS}.`);
+  const view = cache.snapshot();
+  // The import could reach a server of Blixard 0.1.0, which needs every file.
+  if (hasNodeWithoutLayers(view)) return { files: [] };
+  const current = view.images.get(qualifiedName({ project, name }))?.value;
+  const known = reusableFilesOf(view, project);
+  const whole = sums.flatMap((sum) => known.find((file) => file.sha256 === sum && !file.layers) ?? []);
+  // The same source gets the same files, and so is the same image.
+  const isRepeated = current?.source?.digest === sourceDigest;
+  const layers = chooseLayerFiles(isRepeated ? current.files : known, diffIds);
+  const files = [];
+  for (const file of [...whole, ...layers]) {
+    if (!(await images.canReuse(file, isRepeated, signal))) continue;
+    files.push({
+      role: imageFileRoleCodec.toWire(file.role),
+      sha256: file.sha256,
+      diffIds: [...(file.layers?.diffIds ?? [])],
+    });
+  }
+  return { files };
+}
+
+/** @throws BlixardError IMAGE_NOT_FOUND */
+export function readFileInputs(view: StoreView, project: string, files: readonly ImportImageFile[]): ImageFileInput[] {
+  const reusable = new Map(reusableFilesOf(view, project).map((file) => [`${file.role} ${file.sha256}`, file]));
+  return files.map((file, index) => {
+    const role = imageFileRoleCodec.fromWire(file.role) ?? String(file.role);
+    if (!file.isStored) return { ...file, role, firmware: diskFirmwareCodec.fromWire(file.firmware) };
+    const stored = reusable.get(`${role} ${file.sha256}`);
+    if (stored !== undefined) return { role, stored };
+    throw new BlixardError("IMAGE_NOT_FOUND", "no image of the project has a file that the import has left out", {
+      field: `header.files[${index}].sha256`,
+      hint: "An image may just have been deleted. Import it again.",
+    });
+  });
+}

@@ -1,0 +1,39 @@
+/** Finds the earlier versions of images that nothing uses or can go back to. Pure. */
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { assignedOf } from "#kinds/declared/group/versions.ts";
+import { jobKind, settingsOf } from "#kinds/declared/job/job.ts";
+import { imageOfPinned } from "#kinds/vm-settings.ts";
+import { imageCandidates, imageOfVm, versionKey } from "#model/image/image.ts";
+import { heldSettings } from "#model/vm/vm-intent.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+
+/** Returns their keys in `earlierImages`. */
+export function findUnusedVersions(view: StoreView): ReadonlySet<string> {
+  const unused = new Set(view.earlierImages.keys());
+  if (unused.size > 0) for (const key of neededVersions(view)) unused.delete(key);
+  return unused;
+}
+
+function* neededVersions(view: StoreView): Generator<string> {
+  for (const { value: intent } of [...view.intents.values(), ...view.trashedVms.values()]) {
+    for (const { spec, isImageShared, imageDigest } of heldSettings(intent)) {
+      yield versionKey(imageOfVm({ project: intent.project, spec, isImageShared }), imageDigest);
+    }
+  }
+  // `group undo` can return to every version in a group's history.
+  for (const group of view.objects(groupKind)) {
+    for (const pinned of assignedOf(group).versions) {
+      yield versionKey(imageOfPinned(group.metadata.project, pinned), pinned.imageDigest);
+    }
+  }
+  for (const job of view.objects(jobKind)) {
+    yield versionKey(imageOfPinned(job.metadata.project, settingsOf(job)), settingsOf(job).imageDigest);
+  }
+  for (const { orphan } of view.orphans()) {
+    const vm = orphan?.description;
+    if (vm === undefined) continue;
+    for (const name of imageCandidates({ project: vm.project, name: vm.spec.image })) {
+      yield versionKey(name, vm.imageDigest);
+    }
+  }
+}
