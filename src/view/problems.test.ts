@@ -33,6 +33,13 @@ function trouble(kind: VmTroubleKind, names: readonly string[], status: Status, 
   return create(VmTroubleSchema, { kind, count, vms: names.map((name) => fakeVm({ name, status })) });
 }
 
+test("a silent daemon is another problem than a silent machine", () => {
+  const silent = create(NodeSchema, { id: "node-2", state: NodeState.DOWN, isDaemonSilent: true });
+  const [problem] = listProblems({ troubles: [], nodes: [ready, silent], cluster });
+  assert.equal(problem?.title, "The daemon of node-2 is down");
+  assert.match(problem.reason, /its machine answers/);
+});
+
 test("failures come before what only waits, each with its reason and a page", () => {
   const troubles = [
     trouble(VmTroubleKind.WAITS_FOR_NODE, ["web"], { state: VmState.PENDING, message: "node-1 is full" }),

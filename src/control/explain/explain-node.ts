@@ -1,5 +1,6 @@
 /** Explains the state of a node, and what happened to the VMs that left it. Pure. */
 import type { Node } from "#model/cluster/node.ts";
+import { isAnswering, type NodeVerdict } from "#model/cluster/node-verdict.ts";
 import type { VmMove } from "#model/vm/vm-placement.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
@@ -11,6 +12,12 @@ export type NodeHistoryView = Pick<StoreView, "nodeHistories" | "policy" | "plac
 const SAME_DEPARTURE_MS = 60_000;
 const MAXIMUM_DEPARTURES = 50;
 const MAXIMUM_NAMES = 3;
+
+const verdictTexts: Readonly<Record<NodeVerdict, string>> = {
+  dead: "its machine is silent too, so it counts as dead",
+  daemon_silent: "its machine answers, so its guests stay there",
+  abandoned: "its machine answers, but the cluster no longer waits for its daemon",
+};
 
 export function explainNode(view: NodeHistoryView, node: Node): Explanation {
   const left = departures(view, node.id);
@@ -27,12 +34,13 @@ export function explainNode(view: NodeHistoryView, node: Node): Explanation {
 }
 
 function summarize(view: NodeHistoryView, node: Node): string {
-  const { id, alive, cordoned, draining, removed } = node;
+  const { id, verdict, cordoned, draining, removed } = node;
   const vmCount = view.vmIdsOnNode(id).size;
   const policy = removed ? "removed" : draining ? "drained" : cordoned ? "cordoned" : undefined;
   const caller = view.policy(id)?.events?.[0]?.caller;
   return [
-    `${id} ${alive ? "answers" : "does not answer"} and has ${vmCount} ${vmCount === 1 ? "VM" : "VMs"}`,
+    `${id} ${isAnswering(node) ? "answers" : "does not answer"} and has ${vmCount} ${vmCount === 1 ? "VM" : "VMs"}`,
+    ...(verdict === undefined || removed ? [] : [verdictTexts[verdict]]),
     ...(policy === undefined ? [] : [`${actorOf(caller)} ${policy} it`]),
   ].join("; ");
 }

@@ -1,0 +1,38 @@
+/** Real kernels tell a dead machine from a silent daemon. `bench/failover.ts` measures how fast. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { waitFor } from "#test/support/wait-for.ts";
+import { type ClusterMachine, withCluster } from "./support/test-cluster.ts";
+
+async function waitForLine(witness: ClusterMachine, line: RegExp): Promise<void> {
+  await waitFor(`${line} in the list of nodes`, async () =>
+    line.test((await witness.node.cli(["node", "list"])).stdout),
+  );
+}
+
+test("a frozen daemon is reported, and the leader's machine is declared dead when it loses its power", (context) =>
+  withCluster(context, { nodes: 3, driver: "simulated" }, async (cluster) => {
+    const leader = await cluster.leader();
+    const [witness = assert.fail(), frozen = assert.fail()] = cluster.others(leader);
+
+    process.kill(frozen.node.daemonPid, "SIGSTOP");
+    try {
+      await waitForLine(witness, new RegExp(`^${frozen.id} +daemon down .*its machine answers`, "m"));
+      const series = new RegExp(`^blixard_node_silent\\{(?=.*"${frozen.id}")(?=.*"daemon_silent").*\\} 1`, "m");
+      await waitFor("the metric", async () => series.test(await witness.scrape()));
+    } finally {
+      process.kill(frozen.node.daemonPid, "SIGCONT");
+    }
+    await cluster.waitForReturn(frozen);
+    await cluster.waitForVoters();
+    assert.doesNotMatch(witness.node.output, /declared dead/);
+
+    const lossTimeMs = Date.now();
+    await leader.crash();
+    await waitFor("the verdict", () => witness.node.output.includes(`${leader.id} is declared dead`));
+    context.diagnostic(`declared dead after ${Date.now() - lossTimeMs} ms`);
+    await waitForLine(witness, new RegExp(`^${leader.id} +down `, "m"));
+    await waitFor("another leader", async () => ![leader.id, ""].includes((await witness.status()).leaderNodeId));
+    await leader.start();
+    await cluster.waitForReturn(leader);
+  }));
