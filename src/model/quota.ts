@@ -2,6 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import type { VmShare } from "./cluster/node.ts";
+import { isReplaced } from "./cluster/node-loss.ts";
 import { resourcesOf, resourcesOfVm } from "./cluster/vm-resources.ts";
 import type { ImageManifest } from "./image/image.ts";
 import type { VmPlacement } from "./vm/vm-placement.ts";
@@ -109,8 +110,8 @@ export function usageOfVm(
 }
 
 /** A lost member leaves its share to the one that replaces it, because a quota must not prevent a failover. */
-export function holdsQuota({ status }: Vm): boolean {
-  return status.state !== "lost" || status.reason !== "replaced";
+export function holdsQuota(vm: Vm): boolean {
+  return !isReplaced(vm);
 }
 
 /** Counts its snapshots and its saved memory. */

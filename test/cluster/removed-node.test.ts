@@ -26,5 +26,4 @@ test("new members replace those of a node that is cut off, and it ends them afte
 
     await cluster.network.heal();
     await waitFor("the end of the old member", hasEnded);
-    await waitFor("the end of its record", async () => (await server.vms()).length === 2);
   }));

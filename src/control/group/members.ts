@@ -5,7 +5,7 @@
  * begins at zero. That delays a release a little, and never fails one.
  */
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
-import { mayHaveGuest } from "#model/cluster/node-loss.ts";
+import { isReplaced, mayHaveGuest } from "#model/cluster/node-loss.ts";
 import { hasServedOf, PROVING_MS, type Standing, STEADY_MS } from "#model/network/serving.ts";
 import type { Vm } from "#model/vm/vm.ts";
 
@@ -68,7 +68,7 @@ export function isStaying({ phase }: Member): boolean {
 /** Nobody knows when its node returns, so another member takes its place. None could take its volume. */
 export function isWrittenOff({ vm, phase, phaseMs, mayBeStarting }: Member): boolean {
   if (vm.status.state !== "lost" || vm.intent.spec.volumes.length > 0) return false;
-  if (vm.status.reason !== "replaced") return phase === "leaving" && !mayHaveGuest(vm);
+  if (!isReplaced(vm)) return phase === "leaving" && !mayHaveGuest(vm);
   return phase === "leaving" || mayBeStarting !== true || phaseMs >= START_GRACE_MS;
 }
 

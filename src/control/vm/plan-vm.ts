@@ -5,6 +5,7 @@
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { isGone } from "#model/cluster/node.ts";
+import { isReplaced } from "#model/cluster/node-loss.ts";
 import { expireWithOwner, type HasExpired, planDeletions } from "#disks/rules/disk-set.ts";
 import { completeDiskCopy, endDiskCopy } from "#disks/rules/disk-copy.ts";
 import { newPlacement } from "#model/vm/move-vm.ts";
@@ -56,7 +57,8 @@ export function planVm(
     recalledNodeIds: view.nodeIdsHolding(vmId).filter((nodeId) => mustGiveUp(view, intent, placement, nodeId)),
     finishedNodeIds: [...records.assignments.keys().filter((nodeId) => hasFinished(view, intent, placement, nodeId))],
     completesDeletion:
-      intent.isDeletionComplete === true || (isEnding({ intent, placement }) && hasLeft(view, placement)),
+      intent.isDeletionComplete === true ||
+      (isEnding({ intent, placement }) && (hasLeft(view, placement) || isLeftBehind(view, vm))),
   };
 }
 
@@ -119,6 +121,14 @@ function hasFinished(view: StoreView, intent: VmIntent, placement: VmPlacement, 
   if (roleOf(placement, nodeId) !== "former" || (nodeId === placement.nodeId && !isBeingDeleted(intent))) return false;
   if (isGone(view.node(nodeId))) return true;
   return view.hasRemoved(nodeId, intent.id) && !placement.diskSets.some((set) => set.nodeId === nodeId);
+}
+
+/**
+ * A member that was replaced must not keep its network and its image from being deleted until a dead node returns. Its
+ * assignment stays, so that node then ends it.
+ */
+function isLeftBehind(view: StoreView, vm: Vm): boolean {
+  return isReplaced(vm) && view.node(vm.placement?.nodeId ?? "")?.verdict === "dead";
 }
 
 /** No guest of the VM can run any more, and its node has deleted what it should. */

@@ -48,6 +48,11 @@ export function hasLostGuest({ status: { state, reason } }: Pick<Vm, "status">):
   return state === "lost" && (reason === "node_lost" || reason === "disks_lost");
 }
 
+/** It is a member that may overlap, and its node is lost. */
+export function isReplaced({ status: { state, reason } }: Pick<Vm, "status">): boolean {
+  return state === "lost" && reason === "replaced";
+}
+
 /** A frozen guest counts until its node's assignment says that the VM leaves. */
 export function mayHaveGuest(vm: Vm): boolean {
   return vm.intent.isDeletionComplete !== true && !(hasLostGuest(vm) && vm.placement?.isLeaving === true);

@@ -144,6 +144,7 @@ scenario(
     await scene.pass(60_000);
     const others = guestsOf(...scene.machines.filter((each) => each !== home));
     assert.equal(new Set([old, ...others].map((guest) => guest?.vmId)).size, 4, "no VM has moved");
+    assert.equal((await scene.vmNames()).length, 3, "the old member's record does not wait for its node");
     expectUntouched();
     heal();
     await scene.pass(60_000);
