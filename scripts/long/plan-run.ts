@@ -1,4 +1,10 @@
-/** Decides what a long run tests. Pure. */
+/**
+ * Decides what a long run tests. Pure.
+ *
+ * All long tests together take a working day on two cores, so a run takes only the set that has waited longest. No
+ * record of runs is committed: every test that starts a daemon depends on all of its source, so each edit would void
+ * the record.
+ */
 import { type SetName, SETS } from "../test/job.ts";
 
 export interface RunPlan {

@@ -5,6 +5,9 @@
  *   /usr/lib/blixard/         the npm package with its Node.js; /usr/bin/blixard links to its launcher
  *   /usr/share/blixard/       rules, dashboards and configurations for other programs
  *   /usr/share/doc/blixard/   the documents
+ *
+ * Two builds of one commit are equal. So the maintainer is a fixed address, not that of the person who builds the
+ * package.
  */
 import { createHash } from "node:crypto";
 import {

@@ -1,4 +1,8 @@
-/** Keeps folder targets below the roots that this node's administrator has named, and out of each other. */
+/**
+ * Keeps folder targets below the roots that this node's administrator has named, and out of each other.
+ *
+ * The roots are in the node's configuration, so no call of the API can widen them.
+ */
 import { lstat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { BlixardError } from "#base/errors.ts";

@@ -1,6 +1,9 @@
 /**
  * Builds a worker's jail for one call. The worker reaches its target, and the disks and files of that call. The daemon
  * opens those, and passes their descriptors. The worker has no path to anything else of the node.
+ *
+ * The worker has a fixed user, because nodes share folder targets. The node gives it only new or empty folders, because
+ * a user who names a target must not change the owner of other people's files.
  */
 import { chmod, chown, open, stat } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";

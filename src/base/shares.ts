@@ -4,6 +4,9 @@
  *
  * - What cannot be taken back, such as a slot: `isWithinShare`.
  * - What can be taken back, such as a connection or a trace: the largest holder gives way.
+ *
+ * A fixed share of a half would let two holders take everything, and a smaller one would waste slots in a cluster with
+ * one project.
  */
 
 /**

@@ -4,6 +4,9 @@
  *
  * Work whose error has a receiver, such as a waiting caller or a connection, is not a task. It passes the error on with
  * `.catch`.
+ *
+ * `node get` asks the node itself, because failures in the store would cause writes just when the store has a problem.
+ * The model is the driver of background tasks in Oxide's Omicron.
  */
 import { type Clock, isWithinLast } from "./clock.ts";
 import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "./errors.ts";

@@ -1,4 +1,9 @@
-/** Errors of commands: their output on stderr and their exit code. */
+/**
+ * Errors of commands: their output on stderr and their exit code.
+ *
+ * A closed pipe is not a success, because the CLI cannot know whether the reader had all that it needed. To the CLI,
+ * `cluster snapshot - | gpg` looks like `vm list | head`.
+ */
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { explainSystemError } from "#base/system-error.ts";
 import { printable } from "./output/text.ts";

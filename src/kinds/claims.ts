@@ -1,4 +1,9 @@
-/** The rule by which two claims collide, and their form in the store. Pure. */
+/**
+ * The rule by which two claims collide, and their form in the store. Pure.
+ *
+ * A claim that can overlap has a key for each holder, and a write compares the revisions under the value's prefix. One
+ * guard key for all claims would make unrelated requests conflict.
+ */
 import type { ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import type { Claim, KindView } from "./kind.ts";
 

@@ -1,6 +1,9 @@
 /**
  * A secret field of any kind can name a secret, as `${secret:NAME}`. Admission puts the value into the spec, and records
  * the name in the metadata. So the kind's rules and the nodes see only values, and users see only names. Pure.
+ *
+ * A secret has one purpose. Otherwise, an operator could give a backup key to a VM, or send an S3 password as the ID of
+ * a key. Because the spec has a copy, a new value that does not fit leaves a working certificate in place.
  */
 import { create, type Message } from "@bufbuild/protobuf";
 import { type SecretReference, SecretReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";

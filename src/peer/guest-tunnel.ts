@@ -3,6 +3,8 @@
  * connection of the hypervisor has its own TLS connection to the API's port there:
  *
  *   hypervisor ─► socket of the runtime ═══ TLS ═══► the agent ─► the waiting hypervisor, or a copy of a disk
+ *
+ * So QEMU needs no network, no certificates and no open port.
  */
 import type { Duplex } from "node:stream";
 import type { PeerNodes } from "#agent/control-plane.ts";

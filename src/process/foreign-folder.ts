@@ -3,6 +3,9 @@
  *
  * Checking a path and then using it is not enough, because a name can become a link in between. So each step opens one
  * name below a descriptor, without following it. Node.js has no `openat`, and `/proc/self/fd/N/name` does the same.
+ *
+ * No program can tell who made a link in a path that a user types. So `vm cp` leaves out links that lead out of a copy
+ * from a guest, unless it gets `--all-links`.
  */
 import { constants, type Stats } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rmdir, unlink } from "node:fs/promises";

@@ -7,7 +7,8 @@
  *
  * With the old key for peers, a thief can read the store until the last member has dropped that authority. So no new
  * private key is written before. Until then, one server keeps the new key for peers in its memory, and signs for the
- * others. If that key is lost, the steps begin again with another one.
+ * others. If that key is lost, the steps begin again with another one. That is simpler than encrypting the key for each
+ * server. The key's holder need not be the leader, because restarts of members can change the leader.
  */
 import { hash, X509Certificate } from "node:crypto";
 import {

@@ -8,6 +8,10 @@
  *
  * Answers never expire, so known callers keep their access while no server answers. They are not stored, because a
  * node accepts connections only after it has registered with a server.
+ *
+ * A list of all valid keys would be large, and late for a node that has just joined. A list of removed keys would miss
+ * those that a restored store has forgotten. A key that no server has checked gets nothing, because it may have been
+ * removed.
  */
 import { isDeepStrictEqual } from "node:util";
 import { accessLimits, type KeyAccess } from "#model/access/access.ts";

@@ -2,6 +2,9 @@
  * Moves a login from a replaced authority to the present one, without a token. The device proves that it has a key
  * which the cluster has on record. The cluster shows that the device's authority has named the present one as its
  * successor. The client for programs uses this too, so it runs on Node.js 20.
+ *
+ * A thief of the old key could name a false successor. That is no worse than before, and a token for every device would
+ * stop every program. Nodes that were down do not move by themselves, because they may be stolen too.
  */
 import { createPublicKey, type KeyObject, sign, verify, X509Certificate } from "node:crypto";
 import type { Authority, Succession, TrustedAuthority } from "#model/access/authority.ts";

@@ -12,6 +12,10 @@
  *
  * Any other field needs a rule from `field-rules.ts`, or the mapping of its message. The compiler names such fields
  * (`mapping-check.ts`). A mapping keeps unknown fields. It checks no limits: the handler of a call does.
+ *
+ * Conversions by hand would be a little faster, but could silently forget an optional field. Generated types as the
+ * model would bring `bigint` and unchecked strings into every rule. Each union of words names its own fallback, because
+ * the harmless reading of an unknown word differs from field to field.
  */
 import {
   create,

@@ -1,4 +1,8 @@
-/** Every response to a user who has logged in names the present servers, so that the user's list follows the cluster. */
+/**
+ * Every response to a user who has logged in names the present servers, so that the user's list follows the cluster.
+ *
+ * A call for this list would cost every command a round trip, and a timer would miss commands that are rarely used.
+ */
 const SERVERS_HEADER = "blixard-servers";
 /** It also names the keys of removed servers, until the certificate authorities are replaced. */
 const REFUSED_KEYS_HEADER = "blixard-refused-keys";

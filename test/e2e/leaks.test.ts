@@ -1,4 +1,8 @@
-/** A real daemon with simulated guests creates and deletes hundreds of objects, and must keep nothing of them. */
+/**
+ * A real daemon with simulated guests creates and deletes hundreds of objects, and must keep nothing of them. It counts
+ * objects, because the memory of a process swings by more than a slow leak adds in hours. The variables that hold the
+ * remaining objects show where a leak is.
+ */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { readdir, readFile, readlink, rm } from "node:fs/promises";

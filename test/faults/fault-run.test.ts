@@ -1,6 +1,8 @@
 /**
  * The service of the tutorial takes orders on five nodes, and users change VMs, while every kind of event happens once.
  * `BLIXARD_TEST_SEED` repeats a plan. `BLIXARD_TEST_ROUNDS` adds rounds, each of which has all events in another order.
+ *
+ * The run counts events instead of minutes, so that a seed repeats its plan on a slower machine.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";

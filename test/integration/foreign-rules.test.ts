@@ -1,4 +1,8 @@
-/** Some checks refuse input in the name of another program. Each of them must agree with that program. */
+/**
+ * Some checks refuse input in the name of another program. Each of them must agree with that program.
+ *
+ * Where we cannot know that program's answer, we accept the input.
+ */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";

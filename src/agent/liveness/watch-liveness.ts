@@ -5,6 +5,9 @@
  *   starting ─► passing ⇄ failing ──its time is up──► waiting for its group ─► hung
  *                            ⇅
  *                         excused
+ *
+ * The check goes through the guest's agent, because the checker of services reaches only private networks and cannot
+ * run commands. So a fault of the network restarts nobody.
  */
 import type { Clock } from "#base/clock.ts";
 import { formatDuration } from "#base/quantity.ts";

@@ -6,6 +6,10 @@
  *   the VM leaves  ──► its own files become a part that has ended, and outlive its disks
  *   the VM is gone ──► all parts go to its node, and are deleted here when that node has stored them
  *   it is deleted  ──► its parts stay here for a while (`log-archive.ts`)
+ *
+ * The old node pushes its parts, because a drained node is switched off. The log has no record in the store: otherwise,
+ * a drain or a move back would wait for a node that the VM does not have yet. A drained node therefore gives the log to
+ * any other node, which passes it on.
  */
 import { atMost, backoffMs } from "#base/waiting.ts";
 import { chooserOf, type FormerVm } from "#model/log/kept-logs.ts";

@@ -3,6 +3,8 @@
  * one reading. Each VM has its own deadline, so a hypervisor or a guest that hangs delays no other.
  *
  *   measure ─► totals of each machine and guest ─► figures since the last reading ─► rings
+ *
+ * The history stays on the node, because the figures of 100,000 VMs would swamp the store.
  */
 import type { Clock } from "#base/clock.ts";
 import { createSlots } from "#base/slots.ts";

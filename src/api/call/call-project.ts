@@ -1,6 +1,9 @@
 /**
  * Decides which project a request is about, and checks the caller's role in it. Handlers get the request with this
  * project, and look for objects only there. `MethodScope` in the API describes the rules.
+ *
+ * A method without the field `project` needs a role in the whole cluster. So a new method is closed to users of single
+ * projects until somebody opens it.
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { StreamRequest, UnaryRequest } from "@connectrpc/connect";

@@ -4,6 +4,9 @@
  *
  * - Viewers get no fields with the option `for_operators`.
  * - Users of single projects get the name of a node in place of its address, in all texts that the cluster has written.
+ *
+ * Handlers could not replace the addresses, because errors of other programs contain addresses that no handler knows
+ * about.
  */
 import { type DescField, type DescMessage, getOption, ScalarType } from "@bufbuild/protobuf";
 import { ConnectError } from "@connectrpc/connect";

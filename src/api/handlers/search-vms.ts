@@ -1,4 +1,10 @@
-/** Searches, sorts and counts VMs on the server, so that a client needs only the few that it shows. */
+/**
+ * Searches, sorts and counts VMs on the server, so that a client needs only the few that it shows.
+ *
+ * A browser that followed 100,000 VMs would need many seconds for its first view, and again whenever its tab was
+ * hidden. Pages have numbers instead of tokens, because people jump between them, and a VM that is seen twice does no
+ * harm.
+ */
 import { create } from "@bufbuild/protobuf";
 import {
   type SearchVmsRequest,

@@ -3,6 +3,8 @@
  *
  * Node.js runs listeners and promises while its HTTP/2 library is in the middle of its work. A stream or a session that is
  * destroyed then can abort the whole process. This was seen with Node.js 26.10.0 and 26.15.1.
+ *
+ * Remove this workaround only when a newer release is known to be right.
  */
 import { ServerResponse } from "node:http";
 import type { Http2ServerResponse, Http2Session } from "node:http2";

@@ -6,6 +6,10 @@
  *   chunks/<ab>/<id>         content, by its hash
  *   damaged/<id>             a reader could not use this chunk, so the next backup that has it writes it again
  *   locks/, temporary/
+ *
+ * The format is ours, because restic must read a whole disk to find its changes. QEMU knows them, and a disk does not
+ * shift its data, so chunks at fixed places are enough. Without pack files, a prune only deletes, and never rewrites
+ * what a backup needs.
  */
 import { randomUUID } from "node:crypto";
 import { posix } from "node:path";

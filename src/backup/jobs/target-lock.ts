@@ -5,6 +5,8 @@
  *
  * A job renews its lock. It gives up long before others take the lock for abandoned; they judge by the target's clock,
  * and delete the lock, which its holder notices.
+ *
+ * Conditional writes are not safe, because some S3 servers accept `If-None-Match` and ignore it.
  */
 import { randomBytes } from "node:crypto";
 import { momentOf } from "#base/clock.ts";

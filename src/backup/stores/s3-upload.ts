@@ -3,6 +3,9 @@
  * the object (rclone#9718). An upload that has stalled can fail long after its repetition was confirmed, so no check
  * would notice. Such a server gets each upload under a name of its own, and then copies it. A request to copy has no
  * body that could stall.
+ *
+ * Such a server is found by a test, not by its name: a job sends one upload with a wrong checksum. Other servers are
+ * spared the further requests.
  */
 import { hash, randomUUID } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";

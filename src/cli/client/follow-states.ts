@@ -4,6 +4,9 @@
  *
  * A stream without news looks like one whose server is frozen. So a quiet stream is replaced by a new one, which has to
  * begin with the present state.
+ *
+ * Heartbeats would show the difference too, but they would have to be added to every stream, and to every node that
+ * forwards one.
  */
 import type { CallOptions } from "@connectrpc/connect";
 import { type Clock, type Moment, momentOf } from "#base/clock.ts";

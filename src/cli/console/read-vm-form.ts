@@ -1,4 +1,9 @@
-/** Reads the console's form with the options of `vm create`. It never reads this machine's files or variables. Pure. */
+/**
+ * Reads the console's form with the options of `vm create`. It never reads this machine's files or variables. Pure.
+ *
+ * Because the options are shared, the form and the command that it shows cannot differ, and new options appear by
+ * themselves.
+ */
 import { create, toJson } from "@bufbuild/protobuf";
 import { CreateVmRequestSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";

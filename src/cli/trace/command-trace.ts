@@ -9,6 +9,9 @@
  *
  * Commands that only read do not start a trace, because sending spans would take a tenth of their time. The node starts
  * the trace instead.
+ *
+ * A trace ID begins with the time, because AWS X-Ray may need that, and the CLI does not know the node's
+ * `id_generator`.
  */
 import { createContextKey } from "@connectrpc/connect";
 import type { TraceContext } from "#base/trace-context.ts";

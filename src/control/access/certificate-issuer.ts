@@ -121,7 +121,8 @@ export function createCertificateIssuer(options: CertificateIssuerOptions): Cert
         "peer",
         request,
         // Valid as long as its authority: if those of a majority had expired while all servers were off, there would be no
-        // quorum, and without it nobody can sign new ones.
+        // quorum, and without it nobody can sign new ones. A shorter time would protect nothing, because every server
+        // has the authority's private key.
         (common) => issueNodeCertificate({ ...common, ...node, lifetimeMs: AUTHORITY_LIFETIME_MS }),
         options,
       ),

@@ -1,4 +1,9 @@
-/** Marks the authorities of a cluster that release 0.1.0 has created. `trust/certificates.ts` explains the marks. */
+/**
+ * Marks the authorities of a cluster that release 0.1.0 has created. `trust/certificates.ts` explains the marks.
+ *
+ * The servers sign the authority again with the same key. Replacing it would also work, but would revoke all tokens and
+ * lock out the nodes that are down.
+ */
 import type { AuthorityState } from "#model/access/authority.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";

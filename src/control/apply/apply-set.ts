@@ -1,4 +1,9 @@
-/** Decides which objects an earlier apply of the same file has created. Changes nothing. */
+/**
+ * Decides which objects an earlier apply of the same file has created. Changes nothing.
+ *
+ * A file is recognized by its place, or as another checkout. By name alone, two services with a `vms.toml` each would
+ * delete each other. In doubt, an object is kept.
+ */
 import type { ApplyHeader } from "#gen/api/blixard/v1/apply_pb.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { type ObjectName, pathOf } from "#kinds/kind.ts";

@@ -1,6 +1,8 @@
 /**
  * Clients would notice each state in between when services, certificates and routes take something from each other.
  * So those that belong to one handover are deferred together, and written together. Pure.
+ *
+ * Holding back the delivery to nodes instead would leave a route disabled when its server dies halfway.
  */
 import { addIn } from "#base/maps.ts";
 import { certificateKind } from "#kinds/declared/certificate/certificate.ts";

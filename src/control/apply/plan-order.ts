@@ -6,6 +6,9 @@
  * A holder gives way by its deletion, by its own change, or by a release of what it does not keep. A release takes
  * nothing, so it never waits, and a swap needs no special case. If a node has to act first, the step is marked as
  * waiting, and a later plan finds it free.
+ *
+ * Deleting first would take a service down before its successor is known to work, and deleting last would refuse every
+ * rename.
  */
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { collide, findHolders, isSameClaim } from "#kinds/claims.ts";

@@ -3,6 +3,8 @@
  *
  * An object remembers these variables by their digests, not by their names. So a value that comes in any other way, such
  * as an update, an undo or a restore, is hidden without further rules.
+ *
+ * A guess from names and values would hide most harmless variables, and still miss some passwords.
  */
 import { hash } from "node:crypto";
 import { create } from "@bufbuild/protobuf";

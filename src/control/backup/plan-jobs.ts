@@ -1,4 +1,10 @@
-/** Decides which backups are due, which jobs may run, and what can be forgotten or deleted. Pure. */
+/**
+ * Decides which backups are due, which jobs may run, and what can be forgotten or deleted. Pure.
+ *
+ * No schedule is stored: a VM is due if the policy's last run is later than the VM's last job. So missed runs become
+ * one, and a new leader needs no handover. A prune waits for a pause, because pruning beside backups would need a
+ * second phase in the locks, where a mistake loses data.
+ */
 import { isInFuture, isWithinLast } from "#base/clock.ts";
 import { addCount } from "#base/maps.ts";
 import { isWithinShare } from "#base/shares.ts";

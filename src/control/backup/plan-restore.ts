@@ -1,6 +1,9 @@
 /**
  * Turns the settings in a backup into those of a restored VM. Pure. Everyone who can write to the target chooses these
  * settings, so they are only a request, which passes the usual admission with the rights of its caller.
+ *
+ * The test of a backup uses QEMU's restricted user network. Unlike a private one, it needs no root, no range and no
+ * object that a crash could leave behind. A guest that needs other VMs to become ready cannot be tested this way.
  */
 import { create, fromJsonString } from "@bufbuild/protobuf";
 import {

@@ -3,6 +3,8 @@
  *
  *   pgdata becomes pgdata-old ─► a new pgdata gets the data ─┬─ complete ─► pgdata-old is deleted, and goes to the trash
  *                                                            └─ failed ───► the new one is removed, and pgdata is back
+ *
+ * Deleting the old volume first would let the trash expire while the job waits for a node.
  */
 import { create } from "@bufbuild/protobuf";
 import type { BackupSettings } from "#gen/api/blixard/node/v1/backup_pb.ts";

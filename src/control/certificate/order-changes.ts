@@ -1,4 +1,9 @@
-/** What a request and the steps of an order make of a certificate. Each pause is stored, so a new leader keeps it. Pure. */
+/**
+ * What a request and the steps of an order make of a certificate. Each pause is stored, so a new leader keeps it. Pure.
+ *
+ * `acme-client` would sleep through a rate limit in memory. An order is stored as running before it begins, so leaders
+ * that crash also back off. An interrupted order is not continued, because its key was only in its worker.
+ */
 import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import {

@@ -1,4 +1,8 @@
-/** Decides which orders begin now. All projects share the leader's workers and the limits of one account. Pure. */
+/**
+ * Decides which orders begin now. All projects share the leader's workers and the limits of one account. Pure.
+ *
+ * The cluster has only one account, because authorities limit new ones, and some accept an external binding only once.
+ */
 import type { Certificate } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { assignedOf } from "#kinds/declared/certificate/certificate.ts";
 import { nextOrderOf, type OrderReason } from "#kinds/declared/certificate/certificate-schedule.ts";

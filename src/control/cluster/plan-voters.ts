@@ -8,6 +8,9 @@
  *   too few voters?  add a willing node         │
  *   a voter should not vote?  replace it        │
  *   too many, or an even number?  remove one  ──┘
+ *
+ * A new member joins without a vote, so one that never starts does not endanger the quorum. No change raises the quorum
+ * while a voter is down.
  */
 import { quorumOf } from "#model/cluster/consensus.ts";
 import { canJoin, clusterVersionOf, type EtcdVersion } from "#model/cluster/etcd-version.ts";

@@ -1,6 +1,10 @@
 /**
  * What a leader remembers about a group between passes: how long things have been as they are, and which requests were
  * refused. All progress is in the store, so another leader can go on without this.
+ *
+ * The times of a release are measured on the leader's monotonic clock, and begin again with each leader. With stored
+ * times, an outage of the store or a clock that jumps would fail a good version, or pass a bad one. Only the canary's
+ * time is long, so it is stored, as a sum.
  */
 import { type Group, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { backoffMs } from "#base/waiting.ts";

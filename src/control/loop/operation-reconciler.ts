@@ -1,6 +1,9 @@
 /**
  * Deletes old records of operations. If too many arrive, the project that has most loses its oldest ones earlier. So a
  * busy client can neither fill the store, nor shorten the time in which others can repeat their requests.
+ *
+ * Leases cannot do this job: one for each record would double the writes, and a shared one would delete a day's records
+ * at once.
  */
 import type { Clock } from "#base/clock.ts";
 import { largestOf } from "#base/shares.ts";

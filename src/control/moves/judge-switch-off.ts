@@ -4,6 +4,8 @@
  * It can if no guest runs there, no guest elsewhere writes to a disk copy there, another server has its images, the
  * clients of its floating addresses have left, and the other servers have a majority.
  * Servers that are drained too count as switched off, because somebody may have been told that they can be.
+ *
+ * To know whether the node will lose its vote, it runs the leader's own plan ahead, so the two cannot disagree.
  */
 import type { Job } from "#gen/api/blixard/v1/job_pb.ts";
 import { formatDuration } from "#base/quantity.ts";

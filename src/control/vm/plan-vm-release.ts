@@ -7,6 +7,9 @@
  *                                         └► failed: it did not serve before either, so it keeps the new ones
  *   failed ──► it serves for `PROVING_MS` after all ─► no release
  *           └► a user starts it again ─► proving
+ *
+ * The earlier settings are part of the VM's record, so the same transactions keep their image, secrets, ports and
+ * quota. The leader stores no progress, because a new one only has to watch again.
  */
 import { isPassing } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";

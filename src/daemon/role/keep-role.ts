@@ -6,6 +6,9 @@
  *
  * The member may take any time to start: a new one waits for its vote, and after a power failure each one waits for a
  * majority. Meanwhile the node works through other servers.
+ *
+ * Restarting all parts in the new role would need less code. But it would break every migration, disk copy, console and
+ * import of the node, and take a new voter away just when the quorum counts on it.
  */
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { atMost, pause, unlessAborted } from "#base/waiting.ts";

@@ -1,4 +1,8 @@
-/** Claims on the ways into the cluster: ports, host names and floating addresses. They can overlap or be shared. Pure. */
+/**
+ * Claims on the ways into the cluster: ports, host names and floating addresses. They can overlap or be shared. Pure.
+ *
+ * Ports 80 and 443 are not always reserved, because that would take them from clusters that run their own proxy.
+ */
 import type { HostPort } from "#model/cluster/own-ports.ts";
 import type { RouteListener } from "#model/network/network.ts";
 import { ANY_ADDRESS, isOnEveryMachine } from "#model/vm/vm-network.ts";

@@ -1,6 +1,9 @@
 /**
  * Checks what a VM or an object takes from the hosts, which all projects share. Each such power needs a right, and has
  * bounds that no right lifts. Every request that creates, changes or restores something passes `requirePowers`. Pure.
+ *
+ * Rights are asked only for what a change adds. A node checks its own ports again before it opens one, because it may
+ * have joined after the request.
  */
 import type { Node } from "../cluster/node.ts";
 import { type HostPort, whyReserved } from "../cluster/own-ports.ts";

@@ -1,4 +1,8 @@
-/** Limits the addresses of a target's S3 server, by default to those that a guest with egress can reach. Pure. */
+/**
+ * Limits the addresses of a target's S3 server, by default to those that a guest with egress can reach. Pure.
+ *
+ * A check of the URL is not enough, because a name can resolve to anything later. So the worker checks each address.
+ */
 import { BlixardError } from "#base/errors.ts";
 import { addressToNumber } from "../address-range.ts";
 import { type ClusterAddresses, findEgressObstacle } from "../network/egress.ts";

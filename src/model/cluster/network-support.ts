@@ -1,4 +1,10 @@
-/** Decides which nodes can have a private network. Pure. */
+/**
+ * Decides which nodes can have a private network. Pure.
+ *
+ * A node without WireGuard gets no VMs of an encrypted network. If encryption followed the nodes, one new node would
+ * turn it off for all, and nobody would notice. wireguard-go is much slower than the kernel, but a slow network can be
+ * noticed.
+ */
 import { offersOwnNetworks } from "../network/publication.ts";
 import type { Node, NodeRegistration } from "./node.ts";
 

@@ -4,6 +4,11 @@
  * A guest's processor (`cpu`) is written as for QEMU: a model, then features that are added or removed, as in
  * `EPYC-v2,+amd-ssbd`. A model with a version is the same on every node. The model `host` has all features of its node,
  * so another node continues such a guest only if it has them too, and hides the others.
+ *
+ * Guests get a named model, not all features that the nodes have in common. A guest depends on every feature that it
+ * has seen, and updates of kernels and microcode remove rare ones. A few important features are added to the model,
+ * because one missing feature can rule out all recent models. Without KVM, the default is a small model, which boots
+ * faster.
  */
 
 export interface Processor {

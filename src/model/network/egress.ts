@@ -1,6 +1,11 @@
 /**
  * Defines where guests with egress may connect. Pure. The egress guard gives these rules to the kernel, and `explain
  * connection` applies them to one address. Guests have only IPv4.
+ *
+ * Guests reach no port of a node, not even a published one: every firewall would have to follow every VM, and the port
+ * may belong to a program of the host. The ports of routes are the exception, because applications call their own URL.
+ * At a private address they still need a range, because one port serves all projects. Private ranges are named one by
+ * one, so that a guest does not get the whole site for the sake of one database.
  */
 import { addressToNumber } from "../address-range.ts";
 import { isWithin, PRIVATE_RANGES } from "../vm/egress-ranges.ts";

@@ -1,4 +1,9 @@
-/** The sizes of packets in private networks. Pure. */
+/**
+ * The sizes of packets in private networks. Pure.
+ *
+ * A node with a smaller MTU shrinks the tunnels, and is not refused: a running guest cannot change its MTU, and every
+ * node must reach published services. One size for all paths spares the routers a size for each route.
+ */
 import type { TunnelEndpoint } from "./network.ts";
 
 /** The headers of IP, UDP, VXLAN and Ethernet. */

@@ -3,6 +3,11 @@
  *
  * A service needs a network. So a VM with the user network gets a private one of its own, which looks the same to its
  * guest. Where that is impossible or gains nothing, the hypervisor forwards the ports itself, on the VM's node only.
+ *
+ * Servers derive the service, so the spec stays the user's, and no second record can disagree with it. One network for
+ * all VMs with the user network could not give each its own egress and the address 10.0.2.15. The tap has no offloads
+ * and one queue. That costs speed, but one template then serves VMs with and without ports, and a guest can move to a
+ * node without root.
  */
 import { type PublishedPort, suitsEveryNode, type VmNetwork } from "../vm/vm-network.ts";
 import type { ServicePort, TunnelEndpoint } from "./network.ts";

@@ -1,4 +1,9 @@
-/** Which secrets a VM gets, and where. Its settings have only their names and the numbers of their values. Pure. */
+/**
+ * Which secrets a VM gets, and where. Its settings have only their names and the numbers of their values. Pure.
+ *
+ * A VM with secrets cannot be suspended. Its saved memory would need a key that survives the host but is not on it, and
+ * a cipher between QEMU and the file that survives the daemon.
+ */
 import { BlixardError } from "#base/errors.ts";
 import { describe, invalid, keyOfPair, parseObjectName } from "../names.ts";
 import { splitTarget } from "../program-names.ts";

@@ -3,6 +3,9 @@
  *
  * It is part of records that are written anyway: placements in `placements/<vm>`, guest exits in `status/<node>/<vm>`.
  * So it needs no additional writes, and at most a few KiB per VM.
+ *
+ * Only nodes, groups and services have history records of their own: an expired lease writes nothing, and the records
+ * of members are deleted.
  */
 import type { PlacementEvent } from "./vm-placement.ts";
 import type { VmExit } from "./vm-exit.ts";

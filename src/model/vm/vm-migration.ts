@@ -13,6 +13,9 @@
  * If B has the complete copy of the disks, only the memory is sent, and the two nodes swap their roles in that transaction.
  * A's disks are equal to B's then, and the guest's writes on B wait until A has them. So there is always a complete copy.
  * If a third node has the complete copy, a copy on B replaces it first (`disk-copy.ts`).
+ *
+ * A further state in which no node has the VM would gain nothing: the handover lasts milliseconds, and a loss just
+ * before or after it restarts the VM like any VM of a lost node.
  */
 import { completeDiskCopy, endDiskCopy, endNextDiskCopy, nextDiskCopyOf } from "#disks/rules/disk-copy.ts";
 import { liveDisksOn, moveVm } from "./move-vm.ts";

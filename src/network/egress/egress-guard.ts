@@ -8,6 +8,9 @@
  *
  * Other programs may remove the rules (many firewall configurations contain "flush ruleset"), so they are written again
  * at once, and regularly, while they are needed. A file has the cluster's addresses for a daemon that starts without a server.
+ *
+ * A network namespace instead of the group would need forwarding and NAT, which often conflict with existing firewalls.
+ * passt would be one more process for each guest, and its release in Debian 12 is under the AGPL.
  */
 import { createHash } from "node:crypto";
 import { join } from "node:path";

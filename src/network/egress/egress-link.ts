@@ -6,6 +6,9 @@
  *
  * To enter the router, slirp4netns would need `sys_admin`, which it gives up only if it is root. So it opens a tap of its
  * own user on the host, and the daemon moves that tap into the router.
+ *
+ * Newer releases than Debian 12's can take the tap as a descriptor instead. A QEMU without a machine could do the same
+ * work, but would take 10.5 MiB for each network instead of 0.3.
  */
 import { hash } from "node:crypto";
 import { symlinkSync } from "node:fs";

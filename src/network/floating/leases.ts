@@ -1,6 +1,9 @@
 /**
  * Gives addresses to the host's interfaces with a lifetime of seconds, and renews them. If this process is killed or
  * frozen, the kernel removes them.
+ *
+ * The addresses are not on a macvlan, because a host cannot reach its own macvlan, and many virtual switches drop a
+ * second MAC address.
  */
 import type { Clock } from "#base/clock.ts";
 import { createQueue } from "#base/slots.ts";

@@ -1,6 +1,9 @@
 /**
  * Decides whether this node has a floating address. Like any host that tests an address (RFC 5227), each node asks with
  * ARP who has it. So the decision needs no quorum, no daemon and no open port. Pure.
+ *
+ * A lease in the store would end without a quorum. VRRP needs a free number on the LAN and a hole in the firewall, and
+ * a frozen keepalived keeps its address.
  */
 import { hash } from "node:crypto";
 import type { FloatingPeer, HolderSettings } from "./holder-protocol.ts";

@@ -5,6 +5,8 @@
  * but hides it from ARP. Its successor sends it a copy of every packet that does not open a connection. Both nodes then see
  * all connections, each answers its own, and neither resets those of the other. This needs no table of connections, which a
  * flood could fill.
+ *
+ * Forwarding the packets instead of copying them would need `ip_forward` on the host.
  */
 import { hash } from "node:crypto";
 

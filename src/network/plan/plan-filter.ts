@@ -7,6 +7,9 @@
  * the packet, so the rules apply in both directions. The verdict is kept in the connection's mark, together with a
  * generation. Every change begins a new generation, so the next packet of each connection is judged again. That ends
  * connections whose permission is gone, in the transaction that removes it.
+ *
+ * The usual way, accepting established connections and deleting their entries after a change, must act on both nodes,
+ * and the next packet can revive the connection.
  */
 import { createHash } from "node:crypto";
 import { gatewayOf } from "#model/address-range.ts";

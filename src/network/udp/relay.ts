@@ -5,6 +5,9 @@
  * Node.js can pass a socket only to its own child, so a new port needs a new process. That one continues the flows of the
  * old one from the same source ports. Both share their ports through SO_REUSEPORT, which Linux allows only among the
  * sockets of one user. When the new process asks for the flows, the old one diverts the clients to it.
+ *
+ * The relay is ours, because HAProxy has no UDP, and socat needs a process for each client. nginx cannot open a new
+ * port in another namespace, and its reload gives clients new flows.
  */
 import { randomInt } from "node:crypto";
 import { createSocket, type RemoteInfo, Socket } from "node:dgram";

@@ -10,6 +10,11 @@
  * program is the first process of its PID namespace, so it gets only the signals that it handles, SIGKILL and SIGSTOP.
  *
  * A descriptor of a folder leads out of the root, so never pass one to a program. Name the folder in its rules.
+ *
+ * bubblewrap runs as root. A user namespace would need no root, but it opens much of the kernel, and gives no program a
+ * user of its own on the host. Settings of systemd would not apply to a node without systemd. bubblewrap's outer
+ * process drops all capabilities, so only its init, which belongs to root, can kill a program of another user when the
+ * caller ends.
  */
 import { dirname } from "node:path";
 import { findTool, type FindToolOptions, toolEnvironment } from "../find-tool.ts";

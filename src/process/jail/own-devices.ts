@@ -1,8 +1,13 @@
 /**
  * Gives a program without rights the devices that it needs, whatever their modes on the host are. It gets a mount
- * namespace whose /dev has its own nodes of only these devices. docs/decisions.md has the reasons.
+ * namespace whose /dev has its own nodes of only these devices.
  *
  * The kernel refuses new device nodes in a user namespace. There the program uses the host's nodes, with their groups.
+ *
+ * Without udev, only root may open devices such as `/dev/kvm`, and a node must not change the host. Descriptors do not
+ * help: QEMU 7.2 opens `/dev/kvm` by its path, and Node.js cannot make the `ioctl` that attaches a tap. A shell script
+ * makes the namespace before the jail, because bubblewrap makes no device nodes. So the units must allow mounts and
+ * `mknod`.
  */
 import { readFileSync, statSync } from "node:fs";
 import { findTool, type FindToolOptions } from "../find-tool.ts";

@@ -1,6 +1,9 @@
 /**
  * Gives out the user IDs of programs in the jail. No account has them: systemd's table (UIDS-GIDS) leaves 0x70000000 to
  * 0x7ffdffff to nobody. Each user has a group with the same number.
+ *
+ * The IDs are drawn at random and recorded. A hash of the VM's ID would need no record, but a caller can choose that
+ * ID, and so share a user with another VM.
  */
 import { randomInt } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, readlinkSync, rmSync, symlinkSync } from "node:fs";

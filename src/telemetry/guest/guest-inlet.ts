@@ -3,6 +3,10 @@
  *
  *   rate ─► unpack ─► JSON to protobuf ─► mask ─► stamp ─┬──────────────────────┬─► kept for `vm trace` and `logs`
  *                                                        └─► the host's spans ──┴─► forwarded
+ *
+ * The instance of a program contains the ID of its guest's boot, because counters go back whenever a guest continues
+ * from a template. A count of restores would have to pass through the store, moves and suspensions. A guest that lies
+ * about the ID confuses only its own series.
  */
 import { promisify } from "node:util";
 import { gunzip, zstdDecompress } from "node:zlib";

@@ -1,6 +1,10 @@
 /**
  * Decides where the telemetry of guests goes: to the destination of their project if it has one, and otherwise to those
  * of the site. Each destination has a forwarder for each signal, apart from the node's own routes.
+ *
+ * On the node's routes, one guest could fill the queue and the spool, or put a destination into the state `failing`,
+ * which pages an operator. A project's destination replaces the site's, because a team with its own backend usually
+ * wants its data out of the shared one.
  */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,6 +1,8 @@
 /**
  * Names that only the node may use. Backends compare them loosely: Prometheus turns punctuation into `_`, others ignore
  * case or flatten maps. And they disagree about which of two equal keys wins, so a guest's own must be renamed. Pure.
+ * Removing such an attribute instead would merge two series into one, with wrong values and no error. For the same
+ * reason, a name that is cut or repaired gets a digest of its original.
  */
 
 const IDENTITY = /^(blixard(_.*)?|host_id|host_name|service_instance_id)$/;

@@ -1,4 +1,9 @@
-/** OTLP over gRPC: one unary call per request, on a connection with keepalive. */
+/**
+ * OTLP over gRPC: one unary call per request, on a connection with keepalive.
+ *
+ * It does not use grpc-js, which hides its sockets: a connection attempt or a silent TLS handshake can delay a shutdown
+ * for minutes, lost hosts go unnoticed, and its proxy rules differ from those of HTTP.
+ */
 import type { ClientHttp2Session } from "node:http2";
 import { promisify } from "node:util";
 import { gzip as gzipCallback } from "node:zlib";

@@ -1,4 +1,9 @@
-/** The server behind `blixard ui`: pages for the browser on this machine, and their calls to the node. */
+/**
+ * The server behind `blixard ui`: pages for the browser on this machine, and their calls to the node.
+ *
+ * A console on the nodes would need its own login, certificates that browsers accept, and a port that others can reach.
+ * Here, users have the same role as in the terminal.
+ */
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";

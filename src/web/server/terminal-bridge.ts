@@ -1,4 +1,8 @@
-/** Connects the WebSocket of a page to a shell in a guest, or to its serial console. See `../terminal-protocol.ts`. */
+/**
+ * Connects the WebSocket of a page to a shell in a guest, or to its serial console. See `../terminal-protocol.ts`.
+ *
+ * A stream over HTTP would hold one of the browser's six connections for every open terminal.
+ */
 import { once } from "node:events";
 import { Readable } from "node:stream";
 import type { MessageInitShape } from "@bufbuild/protobuf";

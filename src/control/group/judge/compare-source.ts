@@ -4,6 +4,8 @@
  * Each round asks how its bad requests are divided between the versions: as if new members had six times as many, or only
  * 1.5 times as many? The ratio of the two likelihoods multiplies a suspicion. Unlike a test of significance, this may be
  * looked at after every round, and an outage that hits both versions lowers it. `docs/explanation/releases.md` has more.
+ *
+ * A fixed limit for the share of errors would reject good versions at low traffic.
  */
 import { create } from "@bufbuild/protobuf";
 import { type SourceEvidence, SourceEvidenceSchema } from "#gen/api/blixard/v1/group_pb.ts";

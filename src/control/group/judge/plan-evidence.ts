@@ -1,4 +1,9 @@
-/** Judges a version by all sources, and says why. Each source is compared only with itself. Pure. */
+/**
+ * Judges a version by all sources, and says why. Each source is compared only with itself. Pure.
+ *
+ * Choosing one source for each VM fails in usual cases: Node.js and Python have histograms for HTTP but only spans for
+ * gRPC, and the edge does not see calls from other VMs.
+ */
 import { create } from "@bufbuild/protobuf";
 import { type Evidence, type SourceEvidence, SourceEvidenceSchema, Verdict } from "#gen/api/blixard/v1/group_pb.ts";
 import { countSources, type MemberReading, sumCounts } from "#model/group/request-counts.ts";

@@ -1,4 +1,9 @@
-/** Asks the nodes for the load of the groups that scale themselves, and stores their new counts. */
+/**
+ * Asks the nodes for the load of the groups that scale themselves, and stores their new counts.
+ *
+ * The wait before a group shrinks is only in memory, because storing it would cost a write for each group in each pass.
+ * A new leader waits again.
+ */
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { Group } from "#gen/api/blixard/v1/group_pb.ts";
 import { groupScaled } from "#gen/telemetry/events.ts";

@@ -1,4 +1,10 @@
-/** Orders and describes backups and their jobs. As for kinds, the API's messages are also the model and the stored values. Pure. */
+/**
+ * Orders and describes backups and their jobs. As for kinds, the API's messages are also the model and the stored
+ * values. Pure.
+ *
+ * A revision of the store or a plain counter could not order backups, because it would mean nothing to the cluster that
+ * restores after a disaster.
+ */
 import { create } from "@bufbuild/protobuf";
 import { durationMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { type Backup, type BackupJob, BackupJobState, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";

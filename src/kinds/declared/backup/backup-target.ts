@@ -1,4 +1,9 @@
-/** A backup target is a folder that all nodes share, or a prefix of an S3 bucket. */
+/**
+ * A backup target is a folder that all nodes share, or a prefix of an S3 bucket.
+ *
+ * A folder on one node would send all data through that node, and be lost with it. A new target is opened from every
+ * node, so a wrong mount shows at once, and not at night.
+ */
 import { unlessThrown } from "#base/errors.ts";
 import {
   type BackupTarget,

@@ -5,6 +5,9 @@
  *
  * Nodes and the scheduler start a VM again in many cases. None of them has to know about jobs, because the second start is
  * refused here.
+ *
+ * A run therefore starts at most once. "Exactly once" is impossible if a node dies with the result, so such a run is
+ * `unknown`, and a person decides.
  */
 import { create } from "@bufbuild/protobuf";
 import {

@@ -1,4 +1,9 @@
-/** A rule allows connections in a private network. `model/network/plan-connection.ts` says what rules mean. */
+/**
+ * A rule allows connections in a private network. `model/network/plan-connection.ts` says what rules mean.
+ *
+ * A selector that matches nothing gets a warning, not an error. A rule should exist before the VMs that it protects,
+ * and a file names its objects in any order.
+ */
 import { type Rule, RuleSchema, RuleService, type RuleSpec } from "#gen/api/blixard/v1/rule_pb.ts";
 import { describe, invalid } from "#model/names.ts";
 import type { NetworkRule } from "#model/network/network.ts";

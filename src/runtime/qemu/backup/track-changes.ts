@@ -4,6 +4,9 @@
  * A bitmap begins before the moment of its backup, and is read after the moment of the next one, so it can only have too
  * much. Bitmaps are not stored in the disks. They end with QEMU, and so never meet a crash, a restored snapshot or another
  * node; the next backup then reads everything, but still sends only what is new.
+ *
+ * A stored bitmap would be useless after a crash, and then block a resize. A valid one would block the restore of a
+ * snapshot.
  */
 import { succeeds } from "#base/waiting.ts";
 import type { ChangeHint } from "#model/backup/archive.ts";

@@ -1,4 +1,10 @@
-/** Decides when a guest is ready, and records that, so that a later daemon does not wait for it. */
+/**
+ * Decides when a guest is ready, and records that, so that a later daemon does not wait for it.
+ *
+ * Only the source that the user or the image has named counts; without one, the first that reports does. systemd could
+ * report through vsock too, but many hosts have no `/dev/vhost-vsock`, and the guest's process 1 then waits for the
+ * host.
+ */
 import { readFile } from "node:fs/promises";
 import { type ReadinessSource, readinessSources } from "#model/vm/vm.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";

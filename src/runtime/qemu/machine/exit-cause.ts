@@ -1,6 +1,9 @@
 /**
  * Determines why a guest ended, from QEMU's last events and the guest's last output. The guardian keeps both, so the
  * result does not depend on a running daemon. Pure.
+ *
+ * A reboot ends QEMU, and the node starts the guest again. QEMU could reset the machine in place, but then a kernel
+ * that panics early would loop unnoticed.
  */
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";

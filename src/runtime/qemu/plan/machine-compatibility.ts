@@ -1,6 +1,10 @@
 /**
  * Decides on which machines a saved guest can continue. QEMU refuses some others, but accepts a processor with fewer
  * features, on which the guest would crash. So all that matters is compared before.
+ *
+ * A guest keeps the machine of the QEMU that booted it. QEMU has the q35 machines of its last six years, so a cluster
+ * can change its distribution's release without restarting VMs. A microvm has no versions, and QEMU 10 refuses one of
+ * QEMU 7.2. QEMU does not guarantee a move to an older version.
  */
 import { BlixardError } from "#base/errors.ts";
 import { planAddressBits, takesWidthOfHost } from "#model/cluster/address-width.ts";

@@ -3,6 +3,8 @@
  *
  * QEMU takes more and more of the guest's CPU time away (`auto-converge`), and the allowed pause grows with each pass
  * over the memory, up to a limit. If that is not enough, the migration fails, and the guest runs on at full speed.
+ *
+ * Halting the guest instead would always succeed, but for as long as its memory takes to send, which can be minutes.
  */
 
 /** QEMU halts a guest when the rest of its memory takes no longer than this, times the number of passes. */

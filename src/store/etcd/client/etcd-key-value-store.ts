@@ -4,6 +4,9 @@
  * Reads are linearizable, retried after temporary errors until their deadline, and paginated at one revision. Writes
  * are sent only once, unless the first attempt certainly had no effect. This file does not know records; repositories
  * do.
+ *
+ * The client is ours, because the only npm package for etcd loses watch events when a connection breaks twice, and
+ * retries transactions.
  */
 import { toBlixardError } from "#base/errors.ts";
 import { KV, type RangeResponse } from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";

@@ -1,4 +1,9 @@
-/** Lists and changes members of the consensus through this node's own member. */
+/**
+ * Lists and changes members of the consensus through this node's own member.
+ *
+ * A member that leads must hand over before it is removed. etcd loses all writes to a removed leader without an error,
+ * until the others have elected another one.
+ */
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Consensus, ConsensusMember } from "../../kv/consensus.ts";
 import type { EtcdMember } from "../client/etcd-members.ts";

@@ -3,6 +3,9 @@
  *
  *   etcd/        its working directory, with its sockets
  *   etcd-tls/    copies of its certificates. The originals lie beside the node's other keys
+ *
+ * A mount of a single certificate would not follow a renewal. The user is fixed, because the data outlives the node's
+ * records. The member is killed when its daemon dies, so a leader cannot hand over then.
  */
 import { chmodSync, chownSync, lchownSync, linkSync, lstatSync, mkdirSync, readdirSync } from "node:fs";
 import { readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,9 @@
-/** Listener for other members of the cluster, with mutual TLS on a separate port. */
+/**
+ * Listener for other members of the cluster, with mutual TLS on a separate port.
+ *
+ * Members identify each other by certificate alone, because the authority for peers signs only servers. etcd could also
+ * compare the caller's address with its certificate, but machines have several addresses.
+ */
 
 import { constants } from "node:fs";
 import { access, readFile } from "node:fs/promises";

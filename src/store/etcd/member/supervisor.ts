@@ -1,6 +1,10 @@
 /**
  * Runs this node's etcd process for as long as the node is a server. The daemon starts it before everything that needs the
  * store, and stops it last. `prepare-member.ts` has the start itself, `keep-member.ts` what follows.
+ *
+ * The first server's member restarts once, before it gets its first peer. etcd opens its listeners and reads its timers
+ * only at its start, and the listener's certificate comes from the store. It is the only voter then, so no quorum is at
+ * risk.
  */
 import { join } from "node:path";
 import { type EtcdEndpoint, unixEndpoint } from "../client/endpoint.ts";

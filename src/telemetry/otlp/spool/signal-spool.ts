@@ -3,6 +3,9 @@
  *
  * The folder of a destination that is no longer configured is kept. It is used again if the destination returns, and
  * removed if it is too old or exceeds half of the signal's limit. Configured destinations share the rest equally.
+ *
+ * The key excludes credentials, so a new token does not separate a destination from its data. By default, metrics are
+ * not spooled, because later cumulative points contain the same information.
  */
 import { createHash } from "node:crypto";
 import { join } from "node:path";

@@ -1,6 +1,8 @@
 /**
  * The terminal emulator. It interprets what a guest sends, so it runs in a sandbox, and can only talk to the page around
  * it. It has no additions for the clipboard, links or images, so their escape sequences do nothing.
+ *
+ * xterm.js needs inline styles, and the frame keeps that exception out of the policy of the other pages.
  */
 import { FitAddon } from "@xterm/addon-fit";
 import { Terminal } from "@xterm/xterm";

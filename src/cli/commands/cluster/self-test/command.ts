@@ -1,4 +1,10 @@
-/** `blixard cluster test`: runs the steps in a project of its own, prints their results, and removes the project. */
+/**
+ * `blixard cluster test`: runs the steps in a project of its own, prints their results, and removes the project.
+ *
+ * It uses only the public API, so it works through a login, and tests what users get. It removes whatever its project
+ * lists, so the removal can be repeated after a crash. It has no default place for backups, because none would be safe
+ * on every cluster.
+ */
 import { create, type JsonValue } from "@bufbuild/protobuf";
 import { type BackupTargetSpec, BackupTargetSpecSchema } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { type Node, NodeService } from "#gen/api/blixard/v1/node_pb.ts";

@@ -1,4 +1,8 @@
-/** Decides which fields of the API's messages a report may have. Strangers read reports. Pure. */
+/**
+ * Decides which fields of the API's messages a report may have. Strangers read reports. Pure.
+ *
+ * The schema decides, because a search for what looks like a password misses most of them.
+ */
 import {
   type DescField,
   type DescMessage,
