@@ -25,6 +25,7 @@ import type { TunnelsOptions } from "./host/tunnel-options.ts";
 import { createTunnels } from "./host/tunnels.ts";
 import { KeptNetwork } from "./keep-network.ts";
 import type { Edge } from "./edge/edge.ts";
+import { keepLastState } from "./last-state.ts";
 import { type NetworkMetrics, observeNetworks } from "./network-metrics.ts";
 import type { NetworkChange, NetworkPlane, NetworkReport, NetworkSupport } from "./network-plane.ts";
 import { readRecords, writePeersRecord } from "./network-records.ts";
@@ -37,6 +38,8 @@ import { flowsOf, readTable } from "./router/read-router.ts";
 
 export interface NetworkPlaneOptions {
   readonly nodeId: string;
+  /** The release of this daemon. */
+  readonly version?: string;
   /** An IPv4 address of this machine, and its UDP ports. Undefined: it has no such address. */
   readonly tunnel: { readonly address: string | undefined; readonly vxlan: number; readonly wireGuard: number };
   /** The MTU of the paths to other nodes. Default: that of the interface with the tunnel's address. */
@@ -74,6 +77,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   const directory = join(options.runDir, "networks");
   const host = { ...options, directory, toolsIn: createNetworkTools(tools), logger, tasks, metrics: telemetry.metrics };
   const state = createNetworkState(nodeId);
+  const lastState = keepLastState(host);
   const parked = createParkedTaps(host);
   const networks = new Map<string, KeptNetwork>();
   /** Networks that are being removed. They still need their tunnels. */
@@ -137,8 +141,13 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   function update(change: NetworkChange): void {
     hasHeardFromCluster ||= change.isComplete;
     if (support?.kind !== "supported" || !hasHeardFromCluster || isStopping) return;
-    const touched = [...state.apply(change)].map(([id, vmIds]) => ({ id, vmIds, view: state.view(id) }));
+    lastState.follow(change);
     edge?.update(change);
+    updateRouters(change);
+  }
+
+  function updateRouters(change: NetworkChange): void {
+    const touched = [...state.apply(change)].map(([id, vmIds]) => ({ id, vmIds, view: state.view(id) }));
     for (const { id, view } of touched) {
       const network = networks.get(id);
       if (view === undefined && network !== undefined) remove(network);
@@ -163,6 +172,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       const left = [...state.apply(await readRecords(directory)).keys()].flatMap((id) => state.view(id) ?? []);
       await Promise.all(left.map((view) => telemetry.tracing.run(undefined, () => add(view).adopt())));
       carrier?.wake();
+      if (left.length > 0) lastState.restoreLater(updateRouters);
       return support;
     },
     update: ports.update,
@@ -212,6 +222,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       isStopping = true;
       for (const network of networks.values()) if (hasHeardFromCluster && isUnused(network)) remove(network);
       await Promise.all([
+        lastState.stop(),
         ...leaving.values(),
         ...networks.values().map((network) => network.letGo()),
         carrier?.loop.stop(),

@@ -1,7 +1,7 @@
 /**
  * Keeps one network on this node as the cluster wants it. All work on its namespace takes turns.
  *
- *   adopted ── the cluster's first answer ──► in sync ◄──► a change, a failure or damage
+ *   adopted ── the cluster's answer, or last-state.ts ──► in sync ◄──► a change, a failure or damage
  *      └─ serves its guests from the record, and changes nothing else
  */
 import { BlixardError, messageWithHint } from "#base/errors.ts";

@@ -27,6 +27,8 @@ describe("connections", { skip: skipWithoutRoot() }, () => {
       (await scene.node(1).plane.inspect("shop"))?.paths.some((path) => path.state === state),
     );
 
+  const holds = async ({ machine }: SceneNode) => (await ipIn(machine.path, "address show")).includes(`${FLOATING}/`);
+
   /** Nobody sends anything over them afterwards. */
   async function openAll(): Promise<void> {
     await open(app, "direct", DB, 80);
@@ -76,13 +78,15 @@ describe("connections", { skip: skipWithoutRoot() }, () => {
     await scene.changeMember(db.id, { hasEnded: false });
   });
 
-  test("that a guest opens to a service reach another VM if theirs is dead, without the cluster", async () => {
+  test("that a guest opens to a service reach another VM if theirs is dead, also after a restart without the cluster", async () => {
     await scene.changeMember(app.id, { serviceIds: ["db"] });
-    await becomes("good");
+    app.node.isCutOff = true;
+    await app.node.restart();
     await setLink(db.node, "nomaster");
     const ask = () => app.call("tcp", { address: service.address ?? "", port: 8080, timeoutMs: 60_000 });
     for (const answer of await Promise.all([ask(), ask()])) assert.match(answer, /^app sees/);
     await setLink(db.node, "master lan");
+    await app.node.reconnect();
     await scene.changeMember(app.id, { serviceIds: [] });
     await becomes("good");
   });
@@ -105,7 +109,6 @@ describe("connections", { skip: skipWithoutRoot() }, () => {
   });
 
   test("to a floating address are reset by the node that takes it over", async () => {
-    const holds = async ({ machine }: SceneNode) => (await ipIn(machine.path, "address show")).includes(`${FLOATING}/`);
     await scene.addGuest("db-2", scene.node(2), { address: "10.9.0.13", serviceIds: ["db"] });
     await scene.changeMember(app.id, { serviceIds: ["db"] });
     await scene.change({
@@ -121,5 +124,25 @@ describe("connections", { skip: skipWithoutRoot() }, () => {
     await setLink(holder, "nomaster");
     assert.equal(await outside.call("failure", { name: "floating" }), "ECONNRESET");
     await open(outside, "again", FLOATING);
+  });
+
+  test("to a floating address leave a node that only its clients still reach", async () => {
+    const [healthy, cutOff] = [scene.node(1), scene.node(2)];
+    for (const node of scene.nodes) await setLink(node, "master lan");
+    const isolation = scene.nodes.map(({ id }) => `link set dev machine${id.at(-1)} type bridge_slave isolated on`);
+    await ipIn(scene.lab.switchPath, ...isolation);
+    await scene.waitFor("both nodes to claim it", async () => (await holds(healthy)) && holds(cutOff));
+    cutOff.isCutOff = true;
+    await scene.setHealthy(cutOff, "lost");
+
+    const macOf = async ({ machine }: SceneNode) => /ether (\S+)/.exec(await ipIn(machine.path, "link show lan"))?.[1];
+    const [wanted = "", wrong] = [await macOf(healthy), await macOf(cutOff)];
+    // Its first three announcements are only those of a new holder.
+    for (let round = 0; round < 4; round++) {
+      await ipIn(outside.path, `neighbor replace ${FLOATING} lladdr ${wrong} dev lan nud stale`);
+      await scene.waitFor("the client's return", async () =>
+        (await ipIn(outside.path, `neighbor show ${FLOATING}`)).includes(wanted),
+      );
+    }
   });
 });

@@ -54,7 +54,7 @@ describe("the network of a node", { skip: skipWithoutRoot(), timeout: 300_000 },
   const traces = async ({ machine, runDir }: SceneNode) => [
     await runIn(machine.path, ["nft", "list ruleset"]),
     await runIn(machine.path, ["ss", "--udp", "--all", "--no-header"]),
-    ...(await readdir(join(runDir, "networks"))).filter((name) => name !== "peers.json"),
+    ...(await readdir(join(runDir, "networks"))).filter((name) => !["peers.json", "last-state.json"].includes(name)),
   ];
   const holderOf = async ({ runDir }: SceneNode) =>
     (JSON.parse(await readFile(join(runDir, "networks/shop.namespace"), "utf8")) as { identity: ProcessIdentity })

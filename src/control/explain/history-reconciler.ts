@@ -15,7 +15,7 @@ import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { recordServingHistories } from "#store/repositories/history-repository.ts";
 import { outcomeOfBatch, planEach, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
 
-/** A node is declared dead when it has been silent for this long. */
+/** A node is declared dead when it has been silent for about this long. */
 const SILENCE_MS = 2_000;
 
 export function createHistoryReconciler(store: KeyValueStore, clock: Clock): Reconciler {
