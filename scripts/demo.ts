@@ -25,6 +25,8 @@ const REASON_LINES = /^(?:State|Why|Error|Warning|Node|Checks|Exit details) .*\n
 const POLL_MS = 300;
 /** The database, and two members of the group. */
 const VM_COUNT = 3;
+/** This is longer than the lease of a node. */
+const QUORUM_LOSS_MS = 20_000;
 
 /** The most interesting metrics come first. The others replace those without a value. */
 const shownMetrics = [
@@ -48,10 +50,10 @@ interface Vm {
     readonly state?: string;
     readonly nodeId?: string;
     readonly stateTime?: string;
+    readonly startTime?: string;
     readonly restarts?: number;
     readonly checks?: readonly { readonly passing?: boolean }[];
   };
-  readonly lastMove?: { readonly time: string };
 }
 
 interface Group {
@@ -123,12 +125,14 @@ async function tour(first: DemoNode, machines: DemoMachines): Promise<void> {
   await show(first, "vm", "list");
   const serviceUrl = freeAddress && (await openService(first, `${await machines.urlOf(freeAddress, 80)}/?db`));
   if (serviceUrl !== undefined) await releaseBadVersion(first, serviceUrl);
+  await loseQuorum(first, serviceUrl);
 
   const { witness, lost } = await pickNodeToLose();
   const lose = () => loseNode(witness, lost);
   const [failover, visits] = serviceUrl === undefined ? [await lose()] : await visitDuring(serviceUrl, lose);
   await show(witness, "vm", "list");
-  await show(witness, "vm", "trace", failover.vm, "--operation", "move");
+  await show(witness, "vm", "trace", failover.vm);
+  await show(witness, "explain", "group", "web");
   title("how long it took");
   console.log(failover.times.map(([seconds, what]) => `  ${seconds.toFixed(1).padStart(5)} s  ${what}`).join("\n"));
   if (visits !== undefined) {
@@ -152,10 +156,14 @@ async function formCluster(first: DemoNode, others: readonly DemoNode[]): Promis
   await step(`blixard node run --join TOKEN         (${others.map(({ name }) => name).join(", ")})`, () =>
     Promise.all(others.map((node, index) => node.start("--join", tokens[index]?.trim() ?? ""))),
   );
+  await waitForSpareNode(first);
+}
+
+async function waitForSpareNode(node: DemoNode): Promise<void> {
   await step("waiting until the cluster can lose a node", () =>
     until(async () => {
       // The store may be busy for a moment while members join.
-      const status = await first.blixard("cluster", "status").catch(() => "");
+      const status = await node.blixard("cluster", "status").catch(() => "");
       return /^Tolerates +the loss of 1 /m.test(status) || undefined;
     }),
   );
@@ -228,6 +236,26 @@ async function releaseBadVersion(node: DemoNode, url: string): Promise<void> {
   console.log(`\n  ${visits.failed} of ${visits.total} requests failed during the release`);
 }
 
+async function loseQuorum(node: DemoNode, url: string | undefined): Promise<void> {
+  console.log("");
+  const others = nodes.filter((other) => other !== node);
+  const readStarts = async () => (await listVms(node)).map(({ status }) => status?.startTime);
+  const before = await readStarts();
+  const names = others.map(({ name }) => name).join(" and ");
+  async function lose(): Promise<void> {
+    await step(`a lost quorum: stop the store on ${names} for ${QUORUM_LOSS_MS / 1000} s`, async () => {
+      await Promise.all(others.map((other) => other.signalStore("SIGSTOP")));
+      await delay(QUORUM_LOSS_MS, undefined, { signal: stopping.signal });
+      await Promise.all(others.map((other) => other.signalStore("SIGCONT")));
+    });
+    await waitForSpareNode(node);
+  }
+  const [, visits] = url === undefined ? [await lose()] : await visitDuring(url, lose);
+  const restartCount = (await readStarts()).filter((time) => !before.includes(time)).length;
+  const requests = visits === undefined ? "" : `, and ${visits.failed} of ${visits.total} requests failed`;
+  console.log(`\n  without a quorum, ${restartCount} of ${VM_COUNT} guests were restarted${requests}`);
+}
+
 /** @throws Error if one of them keeps failing */
 function areRunning(vms: readonly Vm[]): boolean {
   const failed = vms.find(
@@ -272,15 +300,15 @@ interface Failover {
 }
 
 async function loseNode(witness: DemoNode, lost: DemoNode): Promise<Failover> {
-  const before = (await listVms(witness)).filter(({ status }) => status?.nodeId === lost.name);
+  const before = new Set((await listVms(witness)).map(({ name }) => name));
   console.log("");
   const killedAt = Date.now();
   const what = `a power failure: unplug ${lost.name}, and kill -9 everything that it runs`;
   const [, processCount] = await step(what, () => Promise.all([lost.machine.unplug(), lost.kill()]));
-  const after = await step("waiting until its VMs run elsewhere", () =>
+  const after = await step("waiting until a new member runs elsewhere", () =>
     until(async () => {
-      const vms = (await listVms(witness)).filter(({ name }) => before.some((vm) => vm.name === name));
-      return areRunning(vms) && vms.every(({ lastMove }) => lastMove !== undefined) ? vms : undefined;
+      const vms = (await listVms(witness)).filter(({ status }) => status?.nodeId !== lost.name);
+      return areRunning(vms) && vms.length === VM_COUNT ? vms.filter(({ name }) => !before.has(name)) : undefined;
     }),
   );
   const secondsUntil = (time = ""): number => (Date.parse(time) - killedAt) / 1000;
@@ -288,8 +316,8 @@ async function loseNode(witness: DemoNode, lost: DemoNode): Promise<Failover> {
     vm: after[0]?.name ?? "",
     times: [
       [0, `${lost.name} is killed, all of its ${processCount} processes`],
-      ...after.flatMap(({ name, status, lastMove }): Failover["times"] => [
-        [secondsUntil(lastMove?.time), `its lease has ended; ${name} is placed on ${status?.nodeId ?? ""}`],
+      ...after.flatMap(({ name, status }): Failover["times"] => [
+        [secondsUntil(status?.startTime), `QEMU runs for the new member ${name} on ${status?.nodeId ?? ""}`],
         [secondsUntil(status?.stateTime), `the guest of ${name} says that it is ready`],
       ]),
     ],

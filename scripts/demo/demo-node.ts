@@ -11,7 +11,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { currentUserId, resolveRunDirectory } from "../../src/config/paths.ts";
 import { ANSWER_LIMIT_MS } from "./limits.ts";
 import type { DemoMachine } from "./machines.ts";
-import { killNode } from "./process-tree.ts";
+import { killNode, listNodeProcesses } from "./process-tree.ts";
 
 export const LAUNCHER = resolve(import.meta.dirname, "../../bin/blixard");
 const KEPT_OUTPUT = 20_000;
@@ -103,6 +103,13 @@ export class DemoNode {
     const body = await text(response);
     if (response.statusCode !== 200) throw new Error(`${method}: ${body}`);
     return JSON.parse(body) as T;
+  }
+
+  /** Stops its member of the store, or lets it continue. */
+  async signalStore(signal: "SIGSTOP" | "SIGCONT"): Promise<void> {
+    const processes = await listNodeProcesses(this.#daemon?.pid ?? 0, [this.dataDirectory]);
+    for (const { pid, commandLine } of processes)
+      if (commandLine.includes(`${this.dataDirectory}/etcd`)) process.kill(pid, signal);
   }
 
   /** Ends the node like a power failure. Its data remains. */

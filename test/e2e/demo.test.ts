@@ -1,4 +1,4 @@
-/** `npm run demo`: a cluster survives a bad version and the loss of a node, and nothing of it is left behind. */
+/** `npm run demo`: a cluster survives a bad version, a lost quorum and the loss of a node, and nothing of it is left behind. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -59,7 +59,7 @@ async function leavesNothing(output: string): Promise<void> {
   }
 }
 
-test("the demo rejects a bad version, loses a node, keeps its service, and ends by itself", async () => {
+test("the demo rejects a bad version, loses its quorum and a node, keeps its service, and ends by itself", async () => {
   const { exitCode, output } = await startDemo(["--once"]).ended;
   assert.equal(exitCode, 0, output);
   assert.doesNotMatch(output, /has logged an error/);
@@ -69,6 +69,8 @@ test("the demo rejects a bad version, loses a node, keeps its service, and ends 
   assert.match(before, memberOnLostNode);
   assert.equal(after.match(/^(web-v1-\w+ +running +group\/web|db +running) +node-\d /gm)?.length, 3, output);
   assert.doesNotMatch(after, memberOnLostNode);
+  assert.match(before, /without a quorum, 0 of 3 guests were restarted(, and 0 of \d+ requests failed)?\n/);
+  assert.match(after, new RegExp(`web-v1-\\w+ stopped serving on ${lost}$`, "m"));
   for (const span of ["vm.place", "vm.start", "qemu.spawn", "guest.kernel", "guest.ready"]) {
     assert.ok(after.includes(span), span);
   }

@@ -1,0 +1,121 @@
+/** What a steady client of real guests sees while the store, daemons or machines are away. */
+import assert from "node:assert/strict";
+import { readdir } from "node:fs/promises";
+import { join } from "node:path";
+import { test } from "node:test";
+import { importDemoImage } from "#test/support/demo-image.ts";
+import { startEdgeClient } from "#test/support/edge-client.ts";
+import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
+import { type ClusterMachine, withCluster } from "./support/test-cluster.ts";
+
+const FLOATING = "10.77.0.50";
+/** At the client's pace, so many answers take longer than any lease. */
+const ANSWERS_IN_FAULT = 100;
+const ANSWERED = /^\S+( web-v1-\w+)+$/;
+
+async function run({ node }: ClusterMachine, line: string): Promise<string> {
+  const { exitCode, stdout, stderr } = await node.cli(line.split(" "), { timeoutMs: DEADLINE_MS });
+  assert.equal(exitCode, 0, `${line}: ${stdout}${stderr}`);
+  return stdout;
+}
+
+test("no request fails without a quorum or a daemon, and the last machine serves on", (context) =>
+  withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
+    const [first, second, third] = [cluster.machine(1), cluster.machine(2), cluster.machine(3)];
+    // The client is in the namespace of the LAN's bridge, which no fault touches.
+    await cluster.network.run(0, "ip", "addr", "add", "10.77.0.200/16", "dev", "bridge");
+    await importDemoImage(first.node);
+    await run(first, "network create shop");
+    await run(
+      first,
+      "service create web --network shop --select group=web --port 80 --check tcp --publish 0.0.0.0:8080",
+    );
+    await run(first, `route create shop --host shop.example.com --service web --address ${FLOATING}`);
+    await run(first, "group create web --image demo --memory 96MiB --network shop --count 3 --wait");
+    const names = new Map((await first.vms()).map(({ name, status }) => [status?.nodeId, name]));
+    const nameOn = ({ id }: ClusterMachine): string => names.get(id) ?? assert.fail(`${id} has no member`);
+    const listGuests = () => Promise.all(cluster.machines.map((machine) => machine.hypervisorPids()));
+    const guests = await listGuests();
+
+    // With `?web`, the member asks its own service by name.
+    const own = [`http://${cluster.network.address(1)}`, `http://${cluster.network.address(1)}:8080/?web`];
+    const others = [
+      `http://${FLOATING}`,
+      `http://${cluster.network.address(2)}`,
+      `http://${cluster.network.address(3)}:8080`,
+    ];
+    const startClient = (urls: readonly string[]) =>
+      startEdgeClient(cluster.network.prefix(0), { host: "shop.example.com", urls, listsAllVms: true });
+    const isFailure = (line: string): boolean =>
+      !ANSWERED.test(line) || (line.includes("?web") && line.split(" ").length < 3);
+    /** Returns the failures since the last call. */
+    async function takeFailures({ answers }: ReturnType<typeof startClient>, what: string): Promise<readonly string[]> {
+      const count = answers.length + ANSWERS_IN_FAULT;
+      await waitFor(`answers ${what}`, () => answers.length >= count);
+      const all = answers.splice(0);
+      context.diagnostic(`${what}: ${all.filter(isFailure).length} of ${all.length} requests failed`);
+      return all.filter(isFailure);
+    }
+
+    {
+      await using client = startClient([...own, ...others]);
+      await waitFor("the floating address", () =>
+        client.answers.some((line) => line.startsWith(`http://${FLOATING} web`)),
+      );
+      client.answers.length = 0;
+      for (const machine of [second, third]) await machine.signalMember("SIGSTOP");
+      assert.deepEqual(await takeFailures(client, "without a quorum"), []);
+      assert.deepEqual(await listGuests(), guests);
+
+      process.kill(guests[1]?.[0] ?? assert.fail(), "SIGKILL");
+      await waitFor("the next guest", async () =>
+        (await second.hypervisorPids()).some((pid) => !guests[1]?.includes(pid)),
+      );
+      const inCrash = client.answers.splice(0).filter(isFailure);
+      await waitFor("its answer", () => client.answers.some((line) => line.includes(nameOn(second))));
+      inCrash.push(...(await takeFailures(client, "after a crash without a quorum")));
+      assert.ok(inCrash.length <= 1, `only the request that the member had is lost: ${inCrash.join()}`);
+
+      for (const machine of [second, third]) await machine.signalMember("SIGCONT");
+      await cluster.waitForVoters();
+      const restarted = await listGuests();
+      await second.killDaemon();
+      const { pid } = await third.node.endpoints();
+      process.kill(pid, "SIGSTOP");
+      const withoutDaemons = await takeFailures(client, "without two daemons").finally(() =>
+        process.kill(pid, "SIGCONT"),
+      );
+      await second.start();
+      await cluster.waitForReturn(second);
+      await cluster.waitForReturn(third);
+      assert.deepEqual([...withoutDaemons, ...client.answers.filter(isFailure)], []);
+      assert.deepEqual(await listGuests(), restarted);
+    }
+    const story = await run(first, "explain group web");
+    assert.match(
+      story,
+      new RegExp(`${nameOn(second)} stopped serving on ${second.id}\\n[^]*${nameOn(second)} began to serve`),
+    );
+    assert.doesNotMatch(story, /othing (has )?served/);
+
+    await Promise.all([second.crash(), third.crash()]);
+    await using client = startClient(own);
+    assert.deepEqual(await takeFailures(client, "with one machine of three"), []);
+  }));
+
+test("an agent has the image of a group before it gets a member", (context) =>
+  withCluster(context, { nodes: 2, driver: "simulated" }, async (cluster) => {
+    const [server, agent] = [cluster.machine(1), cluster.machine(2)];
+    const filesOf = ({ node }: ClusterMachine) => readdir(join(node.dataDirectory, "images", "files"));
+    await importDemoImage(server.node);
+    await run(server, `node cordon ${agent.id}`);
+    await run(server, "group create web --image demo --count 1 --wait");
+    assert.deepEqual(await filesOf(agent), []);
+    await run(server, `node uncordon ${agent.id}`);
+    const wanted = (await filesOf(server)).join();
+    await waitFor("the image's files", async () => (await filesOf(agent)).join() === wanted);
+    assert.deepEqual(
+      (await server.vms()).map(({ status }) => status?.nodeId),
+      [server.id],
+    );
+  }));
