@@ -5,6 +5,7 @@ import { assignedOf } from "#kinds/declared/group/versions.ts";
 import { findNetwork, objectsIn, vmsIn } from "#kinds/declared/network/network.ts";
 import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
 import { membersWithServices } from "#kinds/declared/network/vm-services.ts";
+import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import { NO_HISTORY, type Observation, type ObservedMember, observeMembers } from "#model/group/serving-history.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { whyNotServing } from "#model/network/service-members.ts";
@@ -15,7 +16,7 @@ import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { recordServingHistories } from "#store/repositories/history-repository.ts";
 import { outcomeOfBatch, planEach, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
 
-/** A node is declared dead when it has been silent for about this long. */
+/** A node is declared dead when it has been silent for about this long, or when its lease ends. */
 const SILENCE_MS = 2_000;
 
 export function createHistoryReconciler(store: KeyValueStore, clock: Clock): Reconciler {
@@ -61,12 +62,9 @@ function scopeOf(view: StoreView, { vmIds, objectIds }: ReconcilePass): Readonly
 function observe(view: StoreView, objectId: string, nowMs: number): Observation | undefined {
   function memberOf(vm: Vm, standing: Standing): ObservedMember {
     const { nodeId = "", move } = vm.placement ?? {};
-    const dead = [nodeId, move?.reason === "node_lost" ? move.fromNodeId : ""].map((id) => view.node(id));
-    return {
-      vm,
-      ...standing,
-      deathTimeMs: dead.some((node) => node?.verdict === "dead") ? nowMs - SILENCE_MS : undefined,
-    };
+    const homes = [nodeId, move?.reason === "node_lost" ? move.fromNodeId : ""].map((id) => view.node(id));
+    const dead = homes.find((node) => node?.verdict === "dead");
+    return { vm, ...standing, deathTimeMs: dead && nowMs - (dead.alive ? SILENCE_MS : LEASE_TTL_MS) };
   }
 
   const group = view.objectById(groupKind, objectId);

@@ -189,10 +189,11 @@ function planRun(view: StoreView, group: ObjectOf<Group>, time: Change["time"]) 
 }
 
 /** Runs `send` in the trace of what has caused it. A group that heals or scales itself begins a new one. */
-function inTrace<T>(tracing: Tracing, { group, stateMs }: GroupWatch, nowMs: number, send: () => Promise<T>) {
+function inTrace<T>(tracing: Tracing, { group, members, stateMs }: GroupWatch, nowMs: number, send: () => Promise<T>) {
   const { versions, goodVersion } = assignedOf(group);
   const [newest] = versions;
-  const isGoingBack = stateMs < TRACED_RETURN_MS && newest?.number !== goodVersion;
+  const isHealing = members.some(({ phase }) => phase === "lost");
+  const isGoingBack = !isHealing && stateMs < TRACED_RETURN_MS && newest?.number !== goodVersion;
   if (isInProgress(newest) || isGoingBack) return tracing.run(traceContextFromMessage(newest?.release?.trace), send);
   const { time, trace } = group.metadata.updated ?? {};
   const request = isWithinLast(TRACED_REQUEST_MS, timeFromMessage(time), nowMs)

@@ -1,6 +1,7 @@
 /** What the leader has seen happen to the members of a group or a service, and when none of them served. Pure. */
+import { isWithinLast } from "#base/clock.ts";
 import { hasSameContent } from "#base/same-content.ts";
-import type { ServingPhase, Standing } from "../network/serving.ts";
+import { PROVING_MS, type ServingPhase, type Standing } from "../network/serving.ts";
 import { exitMeanings } from "../vm/vm-exit.ts";
 import type { Vm } from "../vm/vm.ts";
 
@@ -69,6 +70,9 @@ export function observeMembers(known: ServingHistory, { members, isWanted, nowMs
   const before = new Map(known.members.map((member) => [member.vmId, member]));
   const present = members
     .filter(({ phase }) => phase !== "leaving")
+    .map((member) =>
+      isWarmingUp(member, before.get(member.vm.intent.id), nowMs) ? { ...member, phase: "starting" as const } : member,
+    )
     .toSorted((one, other) => one.vm.intent.createTimeMs - other.vm.intent.createTimeMs);
   const followed = present.slice(0, servingHistoryLimits.members);
   const presentIds = new Set(present.map(({ vm }) => vm.intent.id));
@@ -100,6 +104,12 @@ interface Change {
   /** The number of members that serve changes by this. */
   readonly gain: -1 | 0 | 1;
   readonly mayBeEarlier?: boolean;
+}
+
+/** The checks of a new guest fail until its program listens. */
+function isWarmingUp({ vm, phase }: ObservedMember, known: KnownMember | undefined, nowMs: number): boolean {
+  const isNew = known === undefined || known.phase === "starting";
+  return phase === "unhealthy" && isNew && isWithinLast(PROVING_MS, vm.status.stateTimeMs, nowMs);
 }
 
 function toKnown({ vm: { intent, placement, status }, phase }: ObservedMember): KnownMember {
