@@ -148,7 +148,7 @@ function act(world: World, name: "a" | "b"): World | undefined {
     case "drop_arrival":
       return next({ guest: "none", observed: arrivalFailed(observed) });
     case "keep_copy":
-      return next({ observed: { ...copyKept(observed, assignment, NOW), copyCheckAtMs: 1 } });
+      return next({ observed: { ...copyKept(observed, assignment, true, NOW), copyCheckAtMs: 1 } });
     case "resume":
       return next({ guest: "runs", observed: machineResumed(observed, NOW) });
     case "stop":

@@ -22,6 +22,8 @@ export interface Fence {
   remove(instanceId: string): void;
   /** A frozen guest thaws if it gets no lease, or a deadline that is still to come. */
   setLease(instanceId: string, lease: GuestLease): void;
+  /** Moves the deadline that the guest has of its own, or will get. It is never moved back. */
+  renew(instanceId: string, deadlineMs: number): void;
   setNodeLease(lease: Pick<NodeLease, "deadlineMs" | "witnesses">): void;
   /** A witness has answered the question that was sent at this time. */
   confirm(witness: string, askedMs: number): void;
@@ -43,6 +45,7 @@ export interface FenceOptions {
 
 interface Held {
   lease: GuestLease;
+  renewedMs?: number;
   freeze?: GuestFreeze;
   readonly onChange: (freeze: GuestFreeze) => void;
 }
@@ -111,14 +114,26 @@ export function createFence({ clock, readUptimeMs, pollMs }: FenceOptions): Fenc
       guests.delete(instanceId);
       check();
     },
-    setLease(instanceId, lease) {
+    setLease(instanceId, given) {
       const guest = guests.get(instanceId);
       if (guest === undefined) return;
+      const lease =
+        typeof given === "string" ? given : { deadlineMs: Math.max(given.deadlineMs, guest.renewedMs ?? 0) };
       guest.lease = lease;
       const { freeze } = guest;
       if (lease !== "node" && deadlineOf(lease) > readUptimeMs()) thaw(guest);
       else if (freeze !== undefined && isFrozen(freeze) && freeze.awaitsDaemon !== (lease === "node"))
         report(guest, freeze);
+      check();
+    },
+    renew(instanceId, deadlineMs) {
+      const guest = guests.get(instanceId);
+      if (guest === undefined) return;
+      guest.renewedMs = Math.max(deadlineMs, guest.renewedMs ?? 0);
+      if (typeof guest.lease === "string" || deadlineMs <= guest.lease.deadlineMs) return;
+      guest.lease = { deadlineMs };
+      if (!isFrozen(guest.freeze) || deadlineMs <= readUptimeMs()) return;
+      thaw(guest);
       check();
     },
     setNodeLease({ deadlineMs = Infinity, witnesses }) {

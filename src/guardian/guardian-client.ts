@@ -55,6 +55,8 @@ export interface GuardianClient {
    * GUEST_CHANNEL_UNAVAILABLE
    */
   openChannel(instanceId: string, channel: string): Promise<Socket>;
+  /** Opens a stream for `Fence.renew`. Undefined: the guardian is of release 0.1.0. */
+  openRenewals(instanceId: string): Promise<Socket | undefined>;
   openSerial(options: OpenSerialOptions): Promise<SerialStream>;
   /** @throws BlixardError GUEST_CHANNEL_UNAVAILABLE if the VM has no guest */
   writeRecords(records: LogRecords): Promise<void>;
@@ -133,6 +135,10 @@ export async function connectGuardian(options: GuardianClientOptions): Promise<G
       hello.freezesGuests === true ? request({ op: "read-silence", nodeId, refuses }) : Infinity,
     async openChannel(instanceId, channel) {
       return (await openStream(options, { op: "open-channel", instanceId, channel })).socket;
+    },
+    async openRenewals(instanceId) {
+      if (hello.freezesGuests !== true) return undefined;
+      return (await openStream(options, { op: "open-renewals", instanceId })).socket;
     },
     async openSerial(serial) {
       const { socket, result } = await openStream(options, { op: "open-serial", ...serial });

@@ -50,8 +50,9 @@ function parseOperation(value: JsonObject): CurrentRequest {
       return { op: "limit", instanceId: asId(value["instanceId"], "instanceId"), limits: parseLimits(value["limits"]) };
     case "acknowledge":
       return { op: "acknowledge", instanceId: asId(value["instanceId"], "instanceId") };
+    case "open-renewals":
     case "read-secrets":
-      return { op: "read-secrets", instanceId: asId(value["instanceId"], "instanceId") };
+      return { op: value["op"], instanceId: asId(value["instanceId"], "instanceId") };
     case "set-node-lease":
       return { op: "set-node-lease", lease: parseNodeLease(asObject(value["lease"], "lease")) };
     case "set-lease":

@@ -6,6 +6,7 @@
  *
  *   open-channel   raw bytes of one of the guest's descriptors, both ways
  *   open-serial    frames down (offset, length, bytes), console input up
+ *   open-renewals  deadlines of one guest up, each a line with the uptime in ms
  *
  * A guardian outlives daemons, so a newer daemon can meet an older guardian. Fields are only added; for other changes,
  * `protocol` increases.
@@ -121,6 +122,7 @@ export type GuardianRequest =
   | { readonly op: "end-fenced" }
   | { readonly op: "read-silence"; readonly nodeId: string; readonly refuses: boolean }
   | ({ readonly op: "write-records" } & LogRecords)
+  | { readonly op: "open-renewals"; readonly instanceId: string }
   | { readonly op: "open-channel"; readonly instanceId: string; readonly channel: string }
   /** Follows the log. With `instanceId`, it is a console: it gets plain output, accepts input, and ends with the instance. */
   | {

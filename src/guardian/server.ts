@@ -8,7 +8,7 @@ import { dirname } from "node:path";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { type ProcessIdentity, readNetworkNamespace } from "#process/identity.ts";
-import { createLineSplitter } from "#process/line-splitter.ts";
+import { createLineSplitter, readLines } from "#process/line-splitter.ts";
 import type { Fence } from "./fence.ts";
 import type { Guests, GuestsOptions } from "./guests.ts";
 import { parseRequest, parseRequestId } from "./parse-request.ts";
@@ -45,6 +45,7 @@ const MAXIMUM_CLIENTS = 4_096;
 const MAXIMUM_QUEUE_BYTES = 16 * 1024 * 1024;
 const CLOSE_WAIT_MS = 1_000;
 const MAXIMUM_REQUESTS_IN_FLIGHT = 256;
+const MAXIMUM_RENEWAL_BYTES = 15;
 const SOCKET_CHECK_MS = 1_000;
 
 interface Client {
@@ -133,6 +134,7 @@ function serveClient(client: Client, options: GuardianServerOptions): void {
       }
       const { id, request } = parseRequest(line);
       if (request.op === "open-channel") return openChannel(id, request);
+      if (request.op === "open-renewals") return openRenewals(id, request.instanceId);
       if (request.op === "open-serial") return await openSerial(id, request);
       send(socket, { id, result: await perform(request, options) });
       if (request.op === "hello") client.isGreeted = true;
@@ -150,6 +152,14 @@ function serveClient(client: Client, options: GuardianServerOptions): void {
       throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", `the guest has no ${request.channel} or has ended`);
     becomeStream({ id });
     channel.attach(socket);
+  }
+
+  /** The relay of the guest's copy gets this connection. It is not trusted, so it can do nothing else with it. */
+  function openRenewals(id: number, instanceId: string): void {
+    becomeStream({ id });
+    readLines(socket, MAXIMUM_RENEWAL_BYTES, (line) => {
+      if (/^\d+$/.test(line)) options.fence.renew(instanceId, Number(line));
+    });
   }
 
   /** The result is the offset from which frames continue. */

@@ -82,7 +82,7 @@ export function listenAtPath<T>(
  * Returns the descriptor of a socket that listens. Node.js has no public way to read it.
  * @throws BlixardError INTERNAL
  */
-export function descriptorOf(socket: Server | UdpSocket): number {
+export function descriptorOf(socket: Server | Socket | UdpSocket): number {
   const state = Object.getOwnPropertySymbols(socket).find(({ description }) => description === "state symbol");
   const handle =
     state === undefined ? hiddenField(socket, "_handle") : hiddenField(hiddenField(socket, state), "handle");

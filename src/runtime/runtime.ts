@@ -88,6 +88,8 @@ export interface LaunchRequest extends ClusterAddressBits {
   readonly arriving?: GuestState | undefined;
   /** This copy still counts as complete. The guest's writes wait until `MachineDiskCopy.begin` or `end`. */
   readonly copy?: CopyAtRest | undefined;
+  /** The guest's link is down until `Machine.connectNetwork`. */
+  readonly holdsNetwork?: boolean | undefined;
 }
 
 /** A guest has ended or was suspended, and has left its disks equal to their copy. */
@@ -136,6 +138,10 @@ export interface Runtime {
   keepCopy(request: CopyRequest, signal: AbortSignal): Promise<void>;
   /** The other end of `COPY_CHANNEL`. @throws BlixardError VM_NOT_ON_NODE */
   openCopy(vmId: string): Promise<Duplex>;
+  /** Says whether the relay of the other host is connected to the lease server of this copy. */
+  isCopyLeaseHeld(vmId: string): boolean;
+  /** The other host can no longer write to the copy, and its guest gets no further lease. */
+  endCopyServers(vmId: string): Promise<void>;
   /** The copy becomes the disks of a guest that has arrived. The other host can no longer write to it. */
   closeCopy(vmId: string): Promise<void>;
   /**
@@ -256,6 +262,8 @@ export interface Machine {
   readonly migration: MachineMigration;
   readonly diskCopy: MachineDiskCopy;
   readonly guest: GuestChannel;
+  /** Only a guest that was launched with `holdsNetwork` has it. Idempotent. It has no effect after the exit. */
+  readonly connectNetwork?: (() => Promise<void>) | undefined;
   /** The last time that its lease ended. A frozen guest neither runs nor answers, and is killed without a thaw. */
   readonly freeze: GuestFreeze | undefined;
   /** A frozen guest thaws if it gets no lease, or a deadline that is still to come. False: the guardian is too old. */

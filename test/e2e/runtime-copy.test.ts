@@ -104,6 +104,25 @@ async function swap(from: Runtime, machine: Machine, to: Runtime, epoch: number)
   return moved;
 }
 
+describe("a guest that takes over", () => {
+  it("has no network until it is connected, also by the next daemon", async () => {
+    const scene = await createQemuScene();
+    await using _ = { [Symbol.asyncDispose]: () => scene.end() };
+    const { runtime } = await scene.startRuntime();
+    const held = await runtime.launch({ ...request, instanceId: randomUUID(), holdsNetwork: true }, never);
+    await nextEvent(held.events[Symbol.asyncIterator]());
+    const readCarrier = "echo carrier=$(cat /sys/class/net/eth0/carrier)";
+    assert.match(await runInGuest(runtime, held, readCarrier), /carrier=0/);
+    await runtime.stop();
+
+    const { runtime: next } = await scene.startRuntime();
+    const [recovered] = await next.recover();
+    assert.ok(recovered?.kind === "running");
+    await recovered.machine.connectNetwork?.();
+    await waitFor("the carrier", async () => /carrier=1/.test(await runInGuest(next, recovered.machine, readCarrier)));
+  });
+});
+
 describe("a copy of a VM's disks", () => {
   it("has every write that the guest saw completed, whatever ended, and continues after a shutdown, and keeps snapshots through a move and a failover", async () => {
     const [here, there] = hosts;

@@ -1,4 +1,4 @@
-/** Bugs that lose data or requests. Each can be put into the code as it is loaded, to prove that the simulator finds it. */
+/** Bugs that lose data or requests, or let a VM run twice. Each can be put into the code as it is loaded, to prove that the simulator finds it. */
 import { readFileSync } from "node:fs";
 import { registerHooks } from "node:module";
 import type { MixName } from "./mixes.ts";
@@ -70,6 +70,20 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     wrong: "failedEpoch = copy.epoch; await endJobs(target);",
     mix: "copies",
     seed: 3,
+  },
+  "unleased-guest": {
+    file: "disks/node/lease-keeper.ts",
+    right: "return setLease(machine, FROM_RELAY);",
+    wrong: 'return setLease(machine, "none");',
+    mix: "copies",
+    seed: 1,
+  },
+  "thaw-after-move": {
+    file: "disks/node/vm-copies.ts",
+    right: "return !assignment.force;",
+    wrong: "return true;",
+    mix: "copies",
+    seed: 1,
   },
   "changed-at-rest": {
     file: "disks/protocol/sender-state.ts",

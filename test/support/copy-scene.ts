@@ -208,7 +208,7 @@ export class CopyHost {
       clock,
       lifetime,
     });
-    const relay = createRelayProcess(this.files, process.identity, clock);
+    const relay = createRelayProcess(this.files, process.identity, clock, async () => undefined);
     this.#mirror = createCopySender({
       ports: { jobs, relay, files: createSenderFiles(this.files.directory) },
       vmId: this.files.vmId,

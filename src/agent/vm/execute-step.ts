@@ -5,7 +5,7 @@ import { NOT_NEEDED, succeeds, unlessAborted } from "#base/waiting.ts";
 import { givesUpMemory } from "#model/vm/vm-assignments.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
-import type { CopyAtRest } from "#runtime/runtime.ts";
+import type { LaunchRequest } from "#runtime/runtime.ts";
 import { completedEarlier, endBeforeLaunch, guestEnded } from "../state/guest-end.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import {
@@ -53,6 +53,7 @@ export async function executeStep(
   superseded: AbortSignal,
 ): Promise<void> {
   const untilSuperseded = (): AbortSignal => AbortSignal.any([superseded, context.vm.stopped]);
+  if (context.vm.machine === undefined) await context.vm.copies.takeOver(order.assignment);
   switch (step.kind) {
     case "launch":
       return launch(context, order, step.cause === "recovery", untilSuperseded());
@@ -102,11 +103,11 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   const { vm, environment, signals, image } = context;
   const { clock, runtime, vmTelemetry } = environment;
   const { assignment } = order;
-  let copy: CopyAtRest | undefined;
+  let ofCopy: Pick<LaunchRequest, "copy" | "holdsNetwork">;
   let secrets: SecretValues | undefined;
   try {
     secrets = await readSecrets(context, assignment, signal);
-    copy = await vm.copies.prepareLaunch(assignment, signal);
+    ofCopy = await vm.copies.prepareLaunch(assignment, signal);
   } catch (error) {
     if (signal.aborted) return;
     throw error;
@@ -126,7 +127,7 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   vm.observe({ ...began, hasSavedMemory });
   try {
     await markDisksAsRun(runtime.diskSets, assignment);
-    const parts = { image, secrets, hasDisks, copy };
+    const parts = { image, secrets, hasDisks, ...ofCopy };
     using waits = showLongWaits(context, began);
     const { onWait } = waits;
     const launched = await launchMachine(environment, order, parts, { boot: boot.context, onWait }, signal);
@@ -268,6 +269,7 @@ async function settleVm(context: StepContext, { assignment }: StepOrder, state: 
   if (state === undefined) return vm.observe(settle(vm.life.observed, assignment));
   const { clock, runtime } = environment;
   context.secrets.forget();
+  await vm.copies.awaitOldGuest(vm.stopped);
   await useOwnDisks(context, assignment);
   if (assignment.completion !== undefined) {
     return vm.observe(settle(completedEarlier(vm.life.observed, assignment.completion, clock.now()), assignment));

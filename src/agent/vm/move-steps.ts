@@ -168,6 +168,8 @@ async function sendGuest(
       const { state } = machine.migration;
       if (!mayMove) throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
       await requireReachable(environment, migration, signal);
+      // The other node would connect the guest to its network at once.
+      await vm.copies.awaitOldGuest(signal);
       // A change would miss the move's own copy, or let a guest run again that has been sent. Later changes are refused.
       await unlessAborted(vm.copies.awaitChanges(), signal);
       // This waits for the rest of a change that an earlier daemon began.

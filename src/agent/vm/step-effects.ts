@@ -47,8 +47,8 @@ export async function launchMachine(
     image,
     secrets,
     hasDisks,
-    copy,
-  }: { readonly image: VmImage } & Pick<LaunchRequest, "secrets" | "hasDisks" | "copy">,
+    ...ofCopy
+  }: { readonly image: VmImage } & Pick<LaunchRequest, "secrets" | "hasDisks" | "copy" | "holdsNetwork">,
   {
     boot,
     arriving,
@@ -74,7 +74,7 @@ export async function launchMachine(
     const ofCluster = { commonCpu, commonAddressBits, soleAddressBits, hasFrequentMetrics: owner?.kind === "group" };
     const startsFresh = assignment.owner !== undefined;
     const root = { startsFresh, rootResetTimeMs, findFormerImage: (digest: string) => image.findFormer(digest, both) };
-    return runtime.launch({ ...request, ...ofCluster, ...root, project, owner, secrets, copy }, both);
+    return runtime.launch({ ...request, ...ofCluster, ...root, project, owner, secrets, ...ofCopy }, both);
   };
   return tracing.run(boot, () => launches.run(signal, launch, assignment, onWait));
 }

@@ -189,7 +189,7 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
   let machine: Machine | undefined;
   const offers = createGuestOffers(() => life, observe, stopped);
   const signals = createVmSignals(environment, life, reported);
-  const copies = createVmCopies(environment, stopped);
+  const copies = createVmCopies(environment, options.goal.assignment, stopped);
   const vm: SupervisedVm = {
     stopped,
     copies,

@@ -15,6 +15,7 @@ import {
 } from "#gen/telemetry/metrics.ts";
 import { nodeLost, vmPlace, vmWait } from "#gen/telemetry/spans.ts";
 import { type Clock, isWithinLast } from "#base/clock.ts";
+import { reportTakeover, showTakeovers } from "#disks/leader/report-takeover.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LoopChanges } from "#model/cluster/loop-pass.ts";
 import type { TraceContext } from "#base/trace-context.ts";
@@ -72,6 +73,7 @@ export function createPlacementReconciler(options: ReconcilerOptions): Reconcile
   const { placements, clock, telemetry } = options;
   const planner = createKeptPlanner(options.maximumVmsPerNode);
   const queue = createQueueMetrics(telemetry, clock);
+  showTakeovers(telemetry);
   let termStartMs: number | undefined;
   let examined: Examined | undefined;
 
@@ -340,6 +342,8 @@ function endAttempt(telemetry: Telemetry, { decided, span }: Attempt, stale: boo
   metrics
     .bind(vmPlacementAttempts, placed || reason === undefined ? {} : { "error.type": reason })
     .add(1, span.context);
+  if (move?.reason === "node_lost" && move.diskCopy !== undefined)
+    reportTakeover(telemetry, records.vm.value, move.diskCopy, span.context);
   // For a move, the time since the VM's creation is irrelevant.
   if (!placed || move !== undefined) return;
   const seconds = Math.max(0, nowMs - records.vm.value.createTimeMs) / 1000;

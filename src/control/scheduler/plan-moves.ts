@@ -1,11 +1,13 @@
 /** Decides which VMs must move to another node, and why. Pure. */
 import type { Node } from "#model/cluster/node.ts";
+import { isLeased, LEASE_UNUSED } from "#disks/rules/copy-lease.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { COPY_DAMAGED } from "#disks/rules/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmDiskCopy, VmMoveReason } from "#model/vm/vm-placement.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { PlacementWrite } from "#store/writes/placement-write.ts";
 
@@ -37,7 +39,7 @@ export function planMoves(
     if (reason === undefined) return [];
     const diskCopy = completeDiskCopy(view.placements.get(vmId)?.value);
     // Nothing is lost while the second node is away, too.
-    if (diskCopy !== undefined && view.node(diskCopy.toNodeId)?.alive !== true) return [];
+    if (diskCopy !== undefined && !isAnswering(view.node(diskCopy.toNodeId))) return [];
     if (diskCopy !== undefined && damageOf(view, vmId, diskCopy) !== undefined) return [];
     const lost = reason === "node_lost" && { lostNode: view.registrations.get(node.id) };
     return [[vmId, { fromNodeId: node.id, reason, diskCopy, ...lost }] as const];
@@ -48,7 +50,15 @@ function reasonToMove(view: StoreView, node: Node, vmId: string): VmMoveReason |
   const vm = view.vm(vmId);
   if (vm === undefined || isEnding(vm)) return undefined;
   if (isAnswering(node)) return view.hasRemoved(node.id, vmId) ? "drained" : undefined;
-  return judgeLostVm(node, vm).mayMove ? "node_lost" : undefined;
+  return judgeLostVm(node, vm).mayMove || (!node.alive && isStranded(view, vm)) ? "node_lost" : undefined;
+}
+
+/** Its guest has ended or is frozen, and only a daemon could change that. One that runs stays with its silent daemon. */
+function isStranded(view: StoreView, { intent, placement }: Vm): boolean {
+  const copy = completeDiskCopy(placement);
+  if (copy === undefined || !isLeased(copy) || intent.desiredState !== "running") return false;
+  const status = view.status(copy.toNodeId, intent.id)?.value;
+  return status?.epoch === copy.epoch && status.reason === LEASE_UNUSED;
 }
 
 /** Says what the second node has found wrong with this copy. */

@@ -4,6 +4,7 @@ import { releaseAgain } from "../volumes/volume-changes.ts";
 import { dataOf, remainingFilesOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { DiskSet } from "../rules/disk-set.ts";
 import { hasLeaseEnded, ruleOfVm } from "#model/cluster/node-loss.ts";
+import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { mayStartElsewhere } from "../rules/disk-copy.ts";
 import { moveVm } from "#model/vm/move-vm.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
@@ -71,7 +72,7 @@ export function planReturn(view: StoreView, vm: Vm, timeMs: number): PlacementWr
 /** The node has reserved only the space of the disks. */
 function whyNoRoom(view: StoreView, { intent, placement }: Vm, { nodeId }: DiskSet): string | undefined {
   const node = view.node(nodeId);
-  if (node?.alive !== true) return `${nodeId} does not answer`;
+  if (node === undefined || !isAnswering(node)) return `${nodeId} does not answer`;
   const freeBytes = node.capacity.memoryBytes - view.allocation(nodeId).memoryBytes;
   const hasRoom = activeNodesOf(placement).includes(nodeId) || freeBytes >= intent.spec.memoryBytes;
   return hasRoom ? undefined : `${nodeId} has too little free memory`;

@@ -7,6 +7,7 @@ import type { VmDirectory } from "./host-files.ts";
 
 export class GuestJobs {
   readonly #host: Host;
+  readonly #instanceId: string;
   readonly #onFinished: () => void;
   /** The relay has not confirmed these writes yet. The keys are the names of their disks. */
   readonly #open = new Map<string, BlockWrite>();
@@ -19,7 +20,8 @@ export class GuestJobs {
   settings: RelaySettings | undefined;
 
   /** @param onFinished is called when no write is open any more */
-  constructor(host: Host, onFinished: () => void) {
+  constructor(host: Host, instanceId: string, onFinished: () => void) {
+    this.#instanceId = instanceId;
     this.#host = host;
     this.#onFinished = onFinished;
   }
@@ -52,7 +54,7 @@ export class GuestJobs {
   startRelay(settings: RelaySettings, directory: VmDirectory): MemoryRelay {
     this.relay?.kill();
     this.settings = settings;
-    this.relay = new MemoryRelay(this.#host, settings, directory);
+    this.relay = new MemoryRelay(this.#host, this.#instanceId, settings, directory);
     this.#submit();
     return this.relay;
   }

@@ -6,10 +6,18 @@ import type { LeaseOptions, ProbeConnection, ProbeListener } from "../protocol/r
 export interface ProbeLinks extends Pick<LeaseOptions, "dial" | "knock"> {
   /** Probes wait while a path is cut, and arrive with the first call afterwards. */
   carry(): void;
+  /** The relay has ended. */
+  close(): void;
+}
+
+interface Link extends ProbeConnection {
+  readonly ticket: Ticket;
+  readonly listener: ProbeListener;
+  openProbes: number;
 }
 
 export function createProbeLinks({ reach }: Host): ProbeLinks {
-  const links = new Set<{ readonly ticket: Ticket; readonly listener: ProbeListener; openProbes: number }>();
+  const links = new Set<Link>();
 
   function stateOf({ host, key }: Ticket): "silent" | "stalled" | "ended" | "answering" {
     // Without other hosts, a copy never falls silent.
@@ -17,18 +25,28 @@ export function createProbeLinks({ reach }: Host): ProbeLinks {
     const other = reach(host);
     if (other === undefined) return "silent";
     const server = other.findServer(key);
-    return server === undefined ? "ended" : server.isStalled ? "stalled" : "answering";
+    return server?.hasEnded !== false ? "ended" : server.isStalled ? "stalled" : "answering";
   }
 
   return {
     async dial(ticket, listener): Promise<ProbeConnection> {
       if (stateOf(ticket) !== "answering") throw new Error("there is no answer");
-      const link = { ticket, listener, openProbes: 0 };
+      const leave = reach?.(ticket.host)?.findServer(ticket.key)?.connect();
+      const link: Link = {
+        ticket,
+        listener,
+        openProbes: 0,
+        send: () => void link.openProbes++,
+        close: () => void (links.delete(link) && stateOf(ticket) !== "silent" && leave?.()),
+      };
       links.add(link);
-      return { send: () => void link.openProbes++, close: () => void links.delete(link) };
+      return link;
     },
     knock(ticket, onAnswer) {
       if (stateOf(ticket) !== "silent") onAnswer();
+    },
+    close() {
+      for (const link of links) link.close();
     },
     carry() {
       for (const link of links) {

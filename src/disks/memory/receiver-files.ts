@@ -132,7 +132,7 @@ function createDiskServers(daemon: Daemon, vmId: string): DiskServers {
     },
     find(disk) {
       const server = servers().get(disk);
-      return server && { port: 0, key: server.key };
+      return server?.hasEnded === false ? { port: 0, key: server.key } : undefined;
     },
     async connect({ key }) {
       const [disk, server] =
@@ -164,7 +164,12 @@ function createDiskServers(daemon: Daemon, vmId: string): DiskServers {
 }
 
 function createServer(host: Host, file: DiskFile): DiskServer {
+  let clients = 0;
   return {
+    connect() {
+      clients++;
+      return () => void (this.hasEnded ||= --clients === 0);
+    },
     key: `${host.clock.now()}-${host.nextNumber()}`,
     file,
     hasEnded: false,

@@ -38,12 +38,15 @@ export class MemoryRelay {
   #isResending = false;
   unlock: (() => readonly ByteRange[]) | undefined;
 
-  constructor(host: Host, settings: RelaySettings, directory: VmDirectory) {
+  /** @param instanceId names the guest whose lease it renews */
+  constructor(host: Host, instanceId: string, settings: RelaySettings, directory: VmDirectory) {
     this.#host = host;
     this.#power = host.power.signal;
     this.#probes = createProbeLinks(host);
+    const { dial, knock } = this.#probes;
     const { clock, readUptimeMs = () => clock.monotonicMs() } = host;
-    const lease = { ...this.#probes, readUptimeMs, renew: () => undefined };
+    const renew = (deadlineMs: number): void => host.guardian.fence.renew(instanceId, deadlineMs);
+    const lease = { dial, knock, readUptimeMs, renew };
     this.#relay = createRelay({
       clock,
       dial: async (...parts) => this.#dial(...parts),
@@ -82,6 +85,7 @@ export class MemoryRelay {
 
   kill(): void {
     this.#life.abort(NOT_NEEDED);
+    this.#probes.close();
     for (const connection of this.#connections) connection.closedAtMs ??= this.#host.clock.monotonicMs();
   }
 

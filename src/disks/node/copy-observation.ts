@@ -1,6 +1,7 @@
 /** Updates the state of a VM on the node that has the copy of its disks. Pure. */
 import type { Moment } from "#base/clock.ts";
 import { hasSameContent } from "#base/same-content.ts";
+import { LEASE_UNUSED } from "../rules/copy-lease.ts";
 import { COPY_DAMAGED, COPY_UNUSABLE } from "../rules/vm-disk-sets.ts";
 import { volumeDisksOf } from "../rules/vm-volumes.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
@@ -10,9 +11,15 @@ import { acknowledge, enterState, newObservation, settle, type VmObservation } f
 const CHECK_INTERVAL_MS = 2000;
 
 /** The copy is ready for writes. Users see the message only when the VM is about to start from it. */
-export function copyKept(observed: VmObservation, assignment: VmAssignment, now: Moment): VmObservation {
+export function copyKept(
+  observed: VmObservation,
+  assignment: VmAssignment,
+  isLeaseHeld: boolean,
+  now: Moment,
+): VmObservation {
+  const reason = isLeaseHeld ? "disk_copy" : LEASE_UNUSED;
   const message = "its node has a copy of its disks, and starts it from that";
-  const kept = enterState(asCopy(observed, assignment), "scheduled", "disk_copy", message, now.timeMs);
+  const kept = enterState(asCopy(observed, assignment), "scheduled", reason, message, now.timeMs);
   return {
     ...kept,
     hasDisks: true,

@@ -40,7 +40,8 @@ export async function keepCopy(context: StepContext, order: StepOrder, signal: A
     // Somebody waits for the move, so it fails instead of waiting for the image or for space.
     return vm.observe(copyDamaged(vm.life.observed, assignment, causeChain(error).join(": "), clock.now()));
   }
-  if (damage === undefined) return vm.observe(copyKept(vm.life.observed, assignment, momentOf(clock)));
+  if (damage === undefined)
+    return vm.observe(copyKept(vm.life.observed, assignment, runtime.isCopyLeaseHeld(vmId), momentOf(clock)));
   const message = `the copy of the disks of VM ${vmName} is damaged: ${damage}. The cluster makes a new one`;
   vmTelemetry.telemetry.logger.warn(message, { "blixard.vm.id": vmId });
   vm.observe(copyDamaged(vm.life.observed, assignment, damage, clock.now()));

@@ -8,8 +8,15 @@ import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
 import type { AwaitStore, Machine } from "#runtime/runtime.ts";
 import type { CopiedMachine } from "./disk-scrubber.ts";
+import type { LeaseKeeper } from "./lease-keeper.ts";
 import type { VmEnvironment } from "#agent/vm/vm-environment.ts";
 import { ownTrace } from "#agent/vm/vm-operation.ts";
+
+interface Filled {
+  readonly sentBytes: number;
+  /** The guest has its lease from this copy. */
+  readonly isLeased: boolean;
+}
 
 const RETRY = { initialMs: 50, maximumMs: 2_000 };
 const PING_TIMEOUT_MS = 20_000;
@@ -68,7 +75,7 @@ export async function requireReachable(
   );
 }
 
-export function createCopySending(environment: VmEnvironment) {
+export function createCopySending(environment: VmEnvironment, leases: LeaseKeeper) {
   const { clock, vmTelemetry } = environment;
   const { telemetry } = vmTelemetry;
   /** The log says already that this copy is complete. */
@@ -79,7 +86,7 @@ export function createCopySending(environment: VmEnvironment) {
     current: CopiedMachine,
     nextEpoch: number | undefined,
     signal: AbortSignal,
-    whenFilled: (sentBytes: number, until: AbortSignal) => Promise<void>,
+    whenFilled: (filled: Filled, until: AbortSignal) => Promise<void>,
   ): Promise<void> {
     const { copy, machine } = current;
     const known = {
@@ -88,10 +95,13 @@ export function createCopySending(environment: VmEnvironment) {
       nextEpoch,
       earlierEpoch: continuedCopyOf(copy)?.epoch,
     };
+    if (!known.isComplete && !(await machine.diskCopy.isFilled(copy.epoch)))
+      await leases.withoutCopy(current.assignment, machine);
     const sentBytes = await inSpan(current, signal, (route, until) => machine.diskCopy.begin(route, known, until));
+    const filled = { sentBytes, isLeased: await leases.withCopy(current) };
     // No copy has the epoch 0, so this request changes nothing.
     const awaitStore: AwaitStore = (until) => ask(machine.vmId, { kind: "abandoned", epoch: 0, reason: "" }, until);
-    await together(signal, (until) => [machine.diskCopy.keep(until, awaitStore), whenFilled(sentBytes, until)]);
+    await together(signal, (until) => [machine.diskCopy.keep(until, awaitStore), whenFilled(filled, until)]);
   }
 
   async function keepNext(next: CopiedMachine, signal: AbortSignal): Promise<void> {
@@ -100,7 +110,8 @@ export function createCopySending(environment: VmEnvironment) {
     const sentBytes = await inSpan(next, signal, (route, until) => diskCopy.beginNext(route, { isRepair }, until));
     await together(signal, (until) => [
       diskCopy.keepNext(routeTo(environment, vmId, next.copy), until),
-      reportComplete(next, sentBytes, until),
+      // It is reported again when it has become the copy.
+      reportComplete(next, { sentBytes, isLeased: false }, until),
     ]);
   }
 
@@ -123,9 +134,10 @@ export function createCopySending(environment: VmEnvironment) {
     });
   }
 
-  async function reportComplete(copied: CopiedMachine, sentBytes: number, signal: AbortSignal): Promise<void> {
+  async function reportComplete(copied: CopiedMachine, filled: Filled, signal: AbortSignal): Promise<void> {
+    const { sentBytes, isLeased } = filled;
     const { epoch, toNodeId } = copied.copy;
-    if (!(await ask(copied.machine.vmId, { kind: "complete", epoch }, signal))) {
+    if (!(await ask(copied.machine.vmId, { kind: "complete", epoch, isLeased }, signal))) {
       throw new BlixardError("VM_STATE_CONFLICT", "the copy is not needed any more");
     }
     if (reported?.machine === copied.machine && reported.copy.epoch === epoch) return;

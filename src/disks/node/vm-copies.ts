@@ -5,7 +5,7 @@
  *
  * A guest that has shut down, rebooted or was suspended cleanly continues its copy. Before a guest writes without a copy, the store must
  * have confirmed that none counts as complete. Until then, its writes wait, or it does not start.
- * If the node cannot reach the store, the guardian ends the guest at its deadline.
+ * Meanwhile, the guest runs only as long as the node of the copy grants its lease (`lease-keeper.ts`).
  *
  * The same holds for a next copy: it gets every write and every snapshot until the store has said that it has ended.
  */
@@ -13,24 +13,26 @@ import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/
 import { hasDifferences } from "../rules/vm-disk-sets.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import { succeeds, unlessAborted } from "#base/waiting.ts";
+import { isFrozen } from "#model/cluster/guest-lease.ts";
+import { retryWhile, succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
-import type { CopyAtRest, Machine } from "#runtime/runtime.ts";
+import type { LaunchRequest, Machine } from "#runtime/runtime.ts";
 import { createCopySending, routeTo } from "./send-copy.ts";
 import { createCountedCopies } from "./counted-copies.ts";
 import { type CopiedMachine, createDiskScrubber } from "./disk-scrubber.ts";
+import { createLeaseKeeper, type LeaseKeeper } from "./lease-keeper.ts";
 import type { VmEnvironment } from "#agent/vm/vm-environment.ts";
 
-export interface VmCopies {
+export interface VmCopies extends Pick<LeaseKeeper, "awaitOldGuest" | "takeOver"> {
   /** Call this after each change of the assignment or the machine. */
   follow(assignment: VmAssignment | undefined, machine: Machine | undefined): void;
   /**
    * Call this before each launch.
-   * @returns the copy that the guest continues. Undefined: none counts as complete, so it may write here alone
+   * @returns the copy that the guest continues. Without one, none counts as complete, so it may write here alone
    * @throws BlixardError VM_NOT_ON_NODE if the VM has another node; the reason of `signal`
    */
-  prepareLaunch(assignment: VmAssignment, signal: AbortSignal): Promise<CopyAtRest | undefined>;
+  prepareLaunch(assignment: VmAssignment, signal: AbortSignal): Promise<Pick<LaunchRequest, "copy" | "holdsNetwork">>;
   /** Does `work`, which QEMU refuses while it copies disks. Another copy begins afterwards. */
   without<T>(reason: string, work: () => Promise<T>): Promise<T>;
   /** Ends the present copy. Another one begins afterwards. */
@@ -58,8 +60,15 @@ const COPY_FAILURES: ReadonlySet<ErrorCode> = new Set([
   "HYPERVISOR_UNRESPONSIVE",
 ]);
 
+/** A daemon that has found a frozen guest connects to its hypervisor within a minute after the thaw. */
+const RECONNECT = { backoff: { initialMs: 1_000, maximumMs: 1_000 }, attempts: 60 };
+
 /** @param stopped aborted when the daemon stops. The copy continues with the next one */
-export function createVmCopies(environment: VmEnvironment, stopped: AbortSignal): VmCopies {
+export function createVmCopies(
+  environment: VmEnvironment,
+  first: VmAssignment | undefined,
+  stopped: AbortSignal,
+): VmCopies {
   const { clock, vmTelemetry } = environment;
   const { telemetry } = vmTelemetry;
   let assignment: VmAssignment | undefined;
@@ -76,7 +85,10 @@ export function createVmCopies(environment: VmEnvironment, stopped: AbortSignal)
   let pauses = 0;
   /** Each is work under way that knows only the copies up to its epoch. */
   const holds = new Set<{ readonly epoch: number }>();
-  const sending = createCopySending(environment);
+  /** The guest was not allowed to go on without a copy. */
+  let isHeldBack = false;
+  const leases = createLeaseKeeper(environment, first, stopped);
+  const sending = createCopySending(environment, leases);
   const scrubber = createDiskScrubber(environment, sending.ask);
   const copies = createCountedCopies({ assignment: () => assignment, ask: sending.ask, onAbandoned: update });
 
@@ -103,7 +115,8 @@ export function createVmCopies(environment: VmEnvironment, stopped: AbortSignal)
       wanted?.copy.epoch === task?.copy.epoch &&
       wanted?.next?.epoch === task?.next?.epoch &&
       wanted?.machine === task?.machine;
-    if (isSame && (wanted !== undefined || !isNewMachine)) return;
+    if (isSame && (wanted !== undefined || !(isNewMachine || isHeldBack))) return;
+    isHeldBack = false;
     over.abort(new BlixardError("CANCELLED", "the copy is not needed any more"));
     over = new AbortController();
     const signal = AbortSignal.any([over.signal, stopped]);
@@ -123,14 +136,23 @@ export function createVmCopies(environment: VmEnvironment, stopped: AbortSignal)
     await previous;
     if (target === undefined || target !== machine) return;
     // With one copy, there is only that of a move which an earlier daemon began.
-    if (assignment?.spec.diskCopies !== 1 || (await target.diskCopy.wasBegun().catch(() => false)))
-      await endJobs(target);
+    const hasJobs = assignment?.spec.diskCopies !== 1 || (await target.diskCopy.wasBegun().catch(() => false));
+    isHeldBack = !mayRunAlone(assignment, target);
+    if (isHeldBack) return;
+    if (hasJobs) await endJobs(target);
+    else leases.connect(target);
   }
 
   /** The guest writes here alone from then on. */
   async function endJobs(target: Machine): Promise<void> {
+    const mayRetry = (error: unknown, failures: number): boolean =>
+      target.freeze !== undefined &&
+      machine === target &&
+      failures < RECONNECT.attempts &&
+      toBlixardError(error).code === "HYPERVISOR_UNRESPONSIVE";
     try {
-      await target.diskCopy.end();
+      await leases.withoutCopy(assignment, target);
+      await retryWhile({ clock, backoff: RECONNECT.backoff, signal: stopped }, mayRetry, () => target.diskCopy.end());
     } catch (error) {
       const hasEnded = machine !== target || toBlixardError(error).code === "CANCELLED";
       if (hasEnded || stopped.aborted) return;
@@ -142,10 +164,10 @@ export function createVmCopies(environment: VmEnvironment, stopped: AbortSignal)
     const { copy, next, machine: target } = current;
     writer = target;
     try {
-      await sending.keep(current, next?.epoch, signal, (sentBytes, until) =>
+      await sending.keep(current, next?.epoch, signal, (filled, until) =>
         // A copy that is being replaced needs no report, and would be refused as soon as it has been.
         next === undefined
-          ? sending.reportComplete(current, sentBytes, until).then(() => scrubber.run(current, until))
+          ? sending.reportComplete(current, filled, until).then(() => scrubber.run(current, until))
           : keepNext({ ...current, copy: next }, until),
       );
     } catch (error) {
@@ -228,16 +250,26 @@ export function createVmCopies(environment: VmEnvironment, stopped: AbortSignal)
       const reason = "the guest was started again";
       const copy = await copies.settle(from.vmId, reason, signal);
       const isEqual = copy !== undefined && copy.epoch !== failedEpoch && !hasDifferences(copy);
-      if (isEqual && atRest?.epoch === copy.epoch) return atRest;
+      if (isEqual && atRest?.epoch === copy.epoch) return { copy: atRest, holdsNetwork: true };
       await copies.forget(from, reason, signal);
-      return undefined;
+      return { holdsNetwork: leases.mayOverlap() };
     },
+    takeOver: (from) => leases.takeOver(from),
+    awaitOldGuest: (signal) => leases.awaitOldGuest(signal),
     async end(reason) {
       if (assignment !== undefined) await copies.forget(assignment, reason, stopped);
       update();
     },
     without: (reason, work) => beforeNewCopies(() => without(reason, work)),
   };
+}
+
+/** Says whether an assignment without a copy means that the store has ended it. It may also mean that the VM has moved. */
+function mayRunAlone(assignment: VmAssignment | undefined, { freeze }: Machine): boolean {
+  if (assignment?.role === "primary") return true;
+  if (assignment?.role === "former") return !assignment.force;
+  // The store has forgotten this guest, so only a lease shows that no other node has taken it over.
+  return !isFrozen(freeze);
 }
 
 async function unlessCopyFails<T>(work: Promise<T>): Promise<{ readonly result: T } | undefined> {

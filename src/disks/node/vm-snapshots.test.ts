@@ -98,7 +98,7 @@ test("a complete copy gets each snapshot, and stops counting before one is made 
   t.mock.method(runtime, "launch", async (...request: Parameters<typeof launch>): Promise<Machine> => {
     const machine = await launch(...request);
     const keep = (signal: AbortSignal) => unlessAborted(new Promise<never>(() => undefined), signal);
-    return { ...machine, diskCopy: { ...machine.diskCopy, begin: async () => 0, keep } };
+    return { ...machine, diskCopy: { ...machine.diskCopy, begin: async () => 0, grantsLease: () => false, keep } };
   });
   await start(anAssignment({}, spec));
   await assign(anAssignment({ diskCopy }, spec));

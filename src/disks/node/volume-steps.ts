@@ -108,6 +108,8 @@ async function followVolume(
     // The next assignment says what to do instead, so this trouble passes.
     throw new BlixardError("STORE_UNAVAILABLE", "the cluster has changed the volume or the VM meanwhile");
   }
+  // Another VM may get the volume next.
+  if (isLeaving(disk)) await vm.copies.awaitOldGuest(signal);
   switch (volume.state) {
     case "waiting":
       return;

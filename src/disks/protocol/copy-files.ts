@@ -57,6 +57,8 @@ export function createCopyFiles(portsOf: (vmId: string) => ReceiverPorts): CopyF
     },
     findDamage: (vmId, onlyDisks) => writersOf(vmId).files.findDamage(onlyDisks),
     checkTables: (vmId, onlyDisks) => writersOf(vmId).files.checkTables(onlyDisks),
+    // A server ends when its last client has left.
+    isLeaseHeld: (vmId) => writersOf(vmId).servers.find(LEASE_SERVER) !== undefined,
     onIdle(vmId) {
       const writers = known.get(vmId);
       if (writers !== undefined) closeClients(writers);

@@ -14,6 +14,7 @@ export interface CopyReceiver {
   readonly open: Runtime["openCopy"];
   readonly check: Runtime["checkCopy"];
   readonly close: Runtime["closeCopy"];
+  readonly isLeaseHeld: Runtime["isCopyLeaseHeld"];
   /** Nobody writes to the copy any more. Its disks remain. */
   end(vmId: string): Promise<void>;
   /** Does `work` while no server has this disk. The guest's writes to it wait meanwhile. */
@@ -29,6 +30,7 @@ export interface CopyFiles {
   findDamage(vmId: string, onlyDisks: readonly string[] | undefined): Promise<string | undefined>;
   /** This check takes longer, and nobody may write meanwhile. */
   checkTables(vmId: string, onlyDisks: readonly string[] | undefined): Promise<string | undefined>;
+  isLeaseHeld(vmId: string): boolean;
   /** No session is open any more. */
   onIdle(vmId: string): void;
   /** The other host gets a new one with its next ticket. */
@@ -107,6 +109,7 @@ export function createCopyReceiver(files: CopyFiles): CopyReceiver {
       await end(vmId);
       return damage ?? files.checkTables(vmId, onlyDisks);
     },
+    isLeaseHeld: (vmId) => files.isLeaseHeld(vmId),
     end,
     whileUnserved: (vmId, disk, work) => inOrder(vmId, () => files.endServer(vmId, disk).then(work)),
     close: (vmId) => end(vmId).then(() => files.forgetFiles(vmId)),

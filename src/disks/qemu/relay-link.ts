@@ -1,12 +1,13 @@
 /** The daemon's side of a guest's relay (`relay-main.ts`): starts it, finds that of an earlier daemon, and ends it. */
 import { constants, open } from "node:fs/promises";
+import type { Socket } from "node:net";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { atMost } from "#base/waiting.ts";
-import { listenAtPath } from "#process/child-listener.ts";
+import { descriptorOf, listenAtPath } from "#process/child-listener.ts";
 import { isAlive, isSameProcess, type ProcessIdentity } from "#process/identity.ts";
 import { identitySchema } from "#process/identity-schema.ts";
 import { filesOfEntry } from "#process/jail/program-files.ts";
@@ -24,7 +25,7 @@ import type { ChildHandle } from "#process/spawn.ts";
 import type { VmFiles } from "./confined-qemu-img.ts";
 import { exists } from "./vm-disks.ts";
 import { connectToQemu } from "#runtime/qemu/monitor/qemu-socket.ts";
-import { CONTROL_SOCKET, QEMU_SOCKET, type RelayCommand } from "./relay-protocol.ts";
+import { CONTROL_SOCKET, QEMU_SOCKET, type RelayCommand, WITH_RENEWALS } from "./relay-protocol.ts";
 import type { RelayLink, RelayProcess, RelaySettings } from "../ports.ts";
 
 const disksSchema = z.array(z.object({ name: z.string(), sizeBytes: z.number() }));
@@ -54,11 +55,15 @@ const TIMEOUT_MS = 20_000;
 /** The unconfirmed writes of all disks must fit. */
 const MAXIMUM_LINE_BYTES = 2 ** 23;
 
+/** Opens the connection on which the relay renews the guest's lease. Undefined: the guardian has none. */
+type OpenRenewals = () => Promise<Socket | undefined>;
+
 /** @param hypervisor the relay ends with this process. Undefined: it has ended already */
 export function createRelayProcess(
   files: VmFiles,
   hypervisor: ProcessIdentity | undefined,
   clock: Clock,
+  openRenewals: OpenRenewals,
 ): RelayProcess {
   const { root } = files.directory;
 
@@ -72,7 +77,9 @@ export function createRelayProcess(
     connect: async () => readSettings() && openLink(root, clock).catch(() => undefined),
     async start(settings) {
       if (hypervisor === undefined) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
-      return startRelay(files, hypervisor, settings, clock);
+      const renewals = await openRenewals();
+      // The relay has its own descriptor by then.
+      return startRelay(files, { hypervisor, renewals }, settings, clock).finally(() => renewals?.destroy());
     },
     readSettings,
     wasStarted: () => exists(join(root, RECORD)),
@@ -82,7 +89,7 @@ export function createRelayProcess(
 
 async function startRelay(
   { vmId, directory: { root, guest, activityLog }, host: { confinement } }: VmFiles,
-  hypervisor: ProcessIdentity,
+  { hypervisor, renewals }: { readonly hypervisor: ProcessIdentity; readonly renewals: Socket | undefined },
   settings: RelaySettings,
   clock: Clock,
 ): Promise<RelayLink> {
@@ -96,11 +103,18 @@ async function startRelay(
   // It carries the guest's writes, so it keeps the node's priority.
   const rules = { isRelay: true, network: "host", reads: filesOfEntry(ENTRY), niceness: undefined } as const;
   const jailed = confinement.confine(vmId, process.execPath, rules);
-  const args = [COMPILER_GUARD, ENTRY, root, JSON.stringify(settings)];
+  const args = [
+    COMPILER_GUARD,
+    ENTRY,
+    root,
+    JSON.stringify(settings),
+    ...(renewals === undefined ? [] : [WITH_RENEWALS]),
+  ];
+  const inherited = [stat.fd, uptime.fd, log.fd, ...(renewals === undefined ? [] : [descriptorOf(renewals)])];
   const start = (...listeners: readonly number[]): Promise<ChildHandle> =>
     startKeptProcess(
       join(root, RECORD),
-      { ...jailed, args, extra: [...listeners, stat.fd, uptime.fd, log.fd], stdout: "pipe", stderr: "ignore" },
+      { ...jailed, args, extra: [...listeners, ...inherited], stdout: "pipe", stderr: "ignore" },
       { hypervisor, settings },
     );
   const child = await listenAtPath(join(root, CONTROL_SOCKET), (control) =>

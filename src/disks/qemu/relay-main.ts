@@ -1,5 +1,5 @@
 /**
- * Entry point of the relay of one guest: `relay-main.ts VM_DIRECTORY SETTINGS`. It prints one line when it is
+ * Entry point of the relay of one guest: `relay-main.ts VM_DIRECTORY SETTINGS [--with-renewals]`. It prints one line when it is
  * ready, outlives the daemon, and ends with the guest's QEMU.
  *
  *   QEMU ─► socket ─► relay ═══ TLS ═══► qemu-nbd on the other node ─► the copy
@@ -7,7 +7,7 @@
  * It runs in the jail, and has no file of the VM but its activity log. The directory only identifies it in `ps`.
  */
 import { readSync } from "node:fs";
-import { connect, createServer, type Socket } from "node:net";
+import { connect, createServer, Socket } from "node:net";
 import { basename } from "node:path";
 import { systemCodeOf } from "#base/system-error.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
@@ -17,7 +17,7 @@ import type { RelaySettings, Ticket } from "../ports.ts";
 import { createRelay } from "../protocol/relay.ts";
 import { PROBE_INTERVAL_MS } from "../rules/copy-lease.ts";
 import { connectLeaseServer, connectServer, type NbdWrite, serveLog, serveQemu } from "./relay-nbd.ts";
-import { DESCRIPTORS, LOG_EXPORT_SUFFIX, type RelayCommand } from "./relay-protocol.ts";
+import { DESCRIPTORS, LOG_EXPORT_SUFFIX, type RelayCommand, WITH_RENEWALS } from "./relay-protocol.ts";
 import { connectSecurely, NBD_GREETING, nbdOption, readExactly } from "./secure-nbd.ts";
 import { openLogStorage } from "./log-file.ts";
 
@@ -31,7 +31,9 @@ const MAXIMUM_CONNECTIONS = 48;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 const KNOCK_TIMEOUT_MS = 2_000;
 
-const [, settingsText = ""] = process.argv.slice(2);
+const [, settingsText = "", option] = process.argv.slice(2);
+const renewals = option === WITH_RENEWALS ? new Socket({ fd: DESCRIPTORS.renewals, readable: false }) : undefined;
+renewals?.on("error", () => undefined);
 const relay = createRelay<NbdWrite>({
   clock: { now: Date.now, monotonicMs: () => performance.now() },
   dial: async (ticket, epoch, { disk, sizeBytes }) => connectServer(disk, epoch, await dial(ticket, sizeBytes)),
@@ -40,7 +42,8 @@ const relay = createRelay<NbdWrite>({
     readUptimeMs: () => Number.parseFloat(readText(DESCRIPTORS.uptime)) * 1000,
     dial: async (ticket, listener) => connectLeaseServer(await dial(ticket), listener),
     knock,
-    renew: () => undefined,
+    // A guardian that hangs must not fill the memory.
+    renew: (deadlineMs) => renewals?.writableNeedDrain === false && renewals.write(`${Math.floor(deadlineMs)}\n`),
   },
 });
 

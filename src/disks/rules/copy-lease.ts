@@ -7,9 +7,20 @@
  * The last answered probe was sent before the servers ended. So the old guest is frozen before the new one can be seen, if
  * the two clocks run at a similar speed. The data does not depend on that: `disk-copy.ts` protects it without clocks.
  */
+import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 
 export const PROBE_INTERVAL_MS = 500;
 /** It counts from when the probe was sent. */
 export const COPY_LEASE_MS = 2_000;
 /** The margin is for a guardian that is late. */
 export const NETWORK_HOLD_MS = COPY_LEASE_MS + 500;
+/** The node of a copy reports this reason while no relay holds its lease. A guest that depends on it cannot be running. */
+export const LEASE_UNUSED = "disk_copy_unused";
+
+/**
+ * The copy's node may take over at once. Otherwise, the guest may have the lease of its own node, which must end first:
+ * just after a move, for a job, and if either node follows the rule of release 0.1.0.
+ */
+export function isLeased({ epoch, leasedEpoch }: VmDiskCopy): boolean {
+  return leasedEpoch === epoch;
+}

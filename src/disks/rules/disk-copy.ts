@@ -29,8 +29,8 @@ import type { VmAssignment, VmSpec } from "#model/vm/vm.ts";
 
 /** The node that runs the VM reports these changes of its copy. */
 export type DiskCopyChange =
-  /** This copy has all data. */
-  | { readonly kind: "complete"; readonly epoch: number }
+  /** This copy has all data. `isLeased`: no guest is on the network any more without a lease from its node. */
+  | { readonly kind: "complete"; readonly epoch: number; readonly isLeased?: boolean }
   /** The guest is about to write without any copy. The epoch is that of the VM's placement. */
   | { readonly kind: "ended"; readonly epoch: number; readonly reason: string; readonly hasFailed?: boolean }
   /** This next copy is about to miss a change. That is refused if it has become the copy. */
@@ -103,9 +103,10 @@ export function changeDiskCopy(placement: VmPlacement, change: DiskCopyChange, t
     const scrub = { timeMs, differences: change.differences };
     return { ...placement, diskCopy: { ...copy, scrub, scrubRequestTimeMs } };
   }
+  const reported = change.isLeased === true ? { ...copy, leasedEpoch: copy.epoch } : copy;
+  if (copy.state !== "complete") return withCompleteCopy(placement, reported, timeMs);
   // The guest has left these disks for their copy, and their node has now made them a copy itself.
-  if (copy.state === "complete") return changeDisksOn(placement, copy.toNodeId, (set) => ({ ...set, hasRun: false }));
-  return withCompleteCopy(placement, copy, timeMs);
+  return changeDisksOn({ ...placement, diskCopy: reported }, copy.toNodeId, (set) => ({ ...set, hasRun: false }));
 }
 
 function withCompleteCopy(placement: VmPlacement, copy: VmDiskCopy, timeMs: number): VmPlacement {

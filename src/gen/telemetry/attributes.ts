@@ -141,6 +141,7 @@ export const attributes = {
   "blixard.snapshot.name": { type: "string", brief: "Name of a snapshot of a VM's disks." },
   "blixard.snapshot.operation": { type: "string", brief: "What happened to the snapshot.", values: ["create","restore","delete"] },
   "blixard.vm.target_node": { type: "string", brief: "ID of the node to which the VM moves." },
+  "blixard.vm.lease": { type: "string", brief: "The lease that the old guest had.", values: ["copy","node"] },
   "blixard.vm.wait_reason": { type: "string", brief: "What a VM waits for.", values: ["scheduler","suitable_node","node","volume","launch_slot","free_cpu","restart_delay"] },
   "blixard.vm.phase": { type: "string", brief: "Phase of starting a VM.", values: ["placement","image","disks","network","vmm_spawn","kernel_boot","guest_init","guest_ready"] },
   "blixard.vm.exit_cause": { type: "string", brief: "Why a guest ended.", values: ["shutdown","completed","program_failed","out_of_memory","reboot","reboot_loop","panic","boot_panic","no_bootable_device","crash","killed","host_out_of_memory","watchdog","boot_timeout","liveness_failed","guardian_lost","guardian_stopped","host_shutdown","host_rebooted","fenced","start_failed"] },

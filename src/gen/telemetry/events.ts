@@ -325,6 +325,21 @@ export const vmDiskCopyEnded = {
   },
 } as const;
 
+/** The node of a VM is lost, and the node with the complete copy of its disks starts it. */
+export const vmTakeover = {
+  name: "blixard.vm.takeover",
+  severity: "warn",
+  brief: "The node of a VM is lost, and the node with the complete copy of its disks starts it.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.target_node": { type: "string", requirement: "recommended" },
+    "blixard.vm.lease": { type: "string", requirement: "recommended", values: attributes["blixard.vm.lease"].values },
+  },
+} as const;
+
 /** The node found a running guest that an earlier daemon had started, and kept it. */
 export const vmAdopted = {
   name: "blixard.vm.adopted",

@@ -2073,6 +2073,19 @@ export const vmPlacementAttempts = {
   },
 } as const;
 
+/** VMs of lost nodes that were given to the node with their disk copy. */
+export const vmTakeovers = {
+  name: "blixard.vm.takeovers",
+  prometheusName: "blixard_vm_takeovers_total",
+  instrument: "counter",
+  unit: "{takeover}",
+  valueType: "int",
+  brief: "VMs of lost nodes that were given to the node with their disk copy.",
+  attributes: {
+    "blixard.vm.lease": { type: "string", requirement: "required", values: attributes["blixard.vm.lease"].values },
+  },
+} as const;
+
 /** Time from the unexpected end of a guest until it runs again. `blixard.vm.readiness` is the source that reported this. */
 export const vmRecoveryDuration = {
   name: "blixard.vm.recovery.duration",

@@ -2,8 +2,10 @@
  * Decides what happens to a VM whose node is lost. Pure.
  *
  * It may start on another node if its rule allows this (`guest-rule.ts`), and if no guest of it can still run: either
- * the node's lease has surely ended, or an operator has declared that the machine will not return.
+ * the node's lease has surely ended, or an operator has declared that the machine will not return. A guest
+ * that has its lease from its copy needs neither, because the takeover ends that lease.
  */
+import { isLeased } from "#disks/rules/copy-lease.ts";
 import { completeDiskCopy, currentDiskCopy } from "#disks/rules/disk-copy.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { guestRuleOf } from "./guest-rule.ts";
@@ -20,7 +22,7 @@ export interface LostVmVerdict {
   readonly message: string;
 }
 
-type LostNode = Pick<Node, "id" | "alive" | "fenced" | "guestLease" | "removed">;
+type LostNode = Pick<Node, "id" | "alive" | "fenced" | "guestLease" | "removed" | "verdict">;
 type PlacedVm = Pick<Vm, "intent" | "placement">;
 
 export function ruleOfVm(vm: PlacedVm): ReturnType<typeof guestRuleOf> {
@@ -88,7 +90,8 @@ export function judgeLostVm(node: LostNode, vm: PlacedVm): LostVmVerdict {
     const message = `${id} does not answer. The VM waits for it: its disks are there, and ${why}${older}`;
     return { mayMove: false, reason: "copy_incomplete", message };
   }
-  if (hasLeaseEnded(node) || removed) {
+  const mayTakeOver = node.verdict === "dead" && copy !== undefined && isLeased(copy);
+  if (mayTakeOver || hasLeaseEnded(node) || removed) {
     const where = copy === undefined ? "another node" : `${copy.toNodeId}, which has a complete copy of its disks`;
     return { mayMove: true, reason: "node_lost", message: `${id} is lost. The VM starts on ${where}` };
   }

@@ -51,7 +51,7 @@ export function completePlacement(intent: VmIntent, planned: VmPlacement, timeMs
   const failure = whyCopyIsUseless(placement);
   if (failure !== undefined) placement = callOffMigration(placement, failure, timeMs);
   if (placement.nodeId === undefined || placement.isLeaving || !hasLastingData(spec)) return placement;
-  if (!spec.disks.every(isOwn) && spec.diskCopies === 1) placement = { ...placement, isUnfenced: true };
+  if (!spec.disks.every(isOwn)) placement = { ...placement, isUnfenced: true };
   const added = activeNodesOf(placement)
     .filter((nodeId) => liveDisksOn(placement, nodeId) === undefined)
     .map((nodeId) => firstDiskSetOn(placement, nodeId, timeMs));

@@ -36,7 +36,7 @@ export interface VmPlacement {
   readonly isLeaving: boolean;
   /** A drain has asked its group at this time to replace it. See `control/moves/successor.ts`. */
   readonly successorTimeMs?: number | undefined;
-  /** A guest may have started without fencing because of its volumes. The VM stays on its node until it has stopped. */
+  /** A guest may lack the lease of its node because of its volumes. The VM stays on its node until it has stopped. */
   readonly isUnfenced?: boolean | undefined;
   /** A guest has reported that it is ready, so a silent one has not booted. Only for VMs with two disk copies. */
   readonly guestReports?: boolean | undefined;
@@ -65,6 +65,8 @@ export interface VmDiskCopy {
   readonly isRepair?: boolean | undefined;
   /** These older disks were one of two complete copies, and no other one has been since. They need only the changes. */
   readonly earlier?: EarlierCopy | undefined;
+  /** If this is its own epoch, its node grants the guest's lease. A swap makes a copy with another one. See `copy-lease.ts`. */
+  readonly leasedEpoch?: number | undefined;
   /** The last comparison of both copies. */
   readonly scrub?: DiskScrub | undefined;
   /** A user has requested a scrub at this time, which is not done yet. */

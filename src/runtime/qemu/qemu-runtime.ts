@@ -164,6 +164,8 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       ),
     keepCopy: async (request, signal) => parts().copies.keep(request, signal),
     openCopy: async (vmId) => parts().copies.open(vmId),
+    isCopyLeaseHeld: (vmId) => parts().copies.isLeaseHeld(vmId),
+    endCopyServers: async (vmId) => parts().copies.end(vmId),
     closeCopy: async (vmId) => parts().copies.close(vmId),
     checkCopy: async (vmId, when, onlyDisks) => parts().copies.check(vmId, when, onlyDisks),
     readCopyAtRest: (vmId) => readCopyAtRest(createSenderFiles(directoryOf(vmId))),

@@ -60,6 +60,8 @@ export function createRuntime(daemon: Daemon): Runtime {
     launch: (request, signal) => withDisks(request.vmId, "a start", () => launch(parts, request, signal), signal),
     keepCopy: copies.keep,
     openCopy: copies.open,
+    isCopyLeaseHeld: copies.isLeaseHeld,
+    endCopyServers: (vmId) => copies.end(vmId),
     closeCopy: copies.close,
     checkCopy: copies.check,
     readCopyAtRest: (vmId) => readCopyAtRest(createSenderFiles(daemon, vmId)),

@@ -48,6 +48,7 @@ export class Guest implements SimulatedGuest {
   hasBegun = false;
   hasLeft = false;
   isHung = false;
+  isNetworkHeld: boolean;
   /** All its memory has come from the other host. */
   hasArrived = false;
   #isHalted = false;
@@ -64,8 +65,9 @@ export class Guest implements SimulatedGuest {
     this.#origin = origin;
     this.request = request;
     this.vmId = request.vmId;
+    this.isNetworkHeld = request.holdsNetwork === true;
     this.startTimeMs = host.clock.now();
-    this.jobs = new GuestJobs(host, () => this.#finishWrite());
+    this.jobs = new GuestJobs(host, request.instanceId, () => this.#finishWrite());
     this.firstLease = host.guardian.firstLeaseOf(request);
     this.number = host.nextNumber();
     this.isSilent = host.isSilent?.(request.vmId) === true;
@@ -210,6 +212,12 @@ export class Guest implements SimulatedGuest {
     if (events.length > 0) this.#host.onEvent({ kind: this.isFrozen ? "frozen" : "thawed", vmId: this.vmId });
     if (this.#waiting?.isConfirmed === true) this.#finishWrite();
     this.#proceed();
+  }
+
+  connectNetwork(): void {
+    if (!this.isNetworkHeld) return;
+    this.isNetworkHeld = false;
+    this.#host.onEvent({ kind: "connected", vmId: this.vmId });
   }
 
   failDisk(fault: DiskFault): void {

@@ -112,6 +112,10 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
     });
   }
 
+  async function connectNetwork(): Promise<void> {
+    if (!guest.hasEnded) await daemon.callHypervisor(guest).then(() => guest.connectNetwork());
+  }
+
   async function kill(cause: VmExitCause): Promise<VmExit> {
     if (!guest.hasEnded) await daemon.callGuardian();
     guest.end(guest.isFrozen && cause === "killed" ? "fenced" : cause);
@@ -140,6 +144,7 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
     },
     suspend,
     guest: channel,
+    connectNetwork: guest.request.holdsNetwork === true ? connectNetwork : undefined,
     get freeze() {
       return guest.freeze;
     },

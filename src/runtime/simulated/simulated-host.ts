@@ -68,6 +68,8 @@ export type HostEvent =
   | { readonly kind: "synced"; readonly vmId: string; readonly disks: readonly GuestDisk[] }
   /** The lease of the guest has ended, or it runs again. */
   | { readonly kind: "frozen" | "thawed"; readonly vmId: string }
+  /** The link of the guest is no longer held down. */
+  | { readonly kind: "connected"; readonly vmId: string }
   /** Something other than a guest's write or a fault has deleted or overwritten a disk or the file of a volume. */
   | { readonly kind: "erased"; readonly what: string }
   /** A caller has broken a rule of the Runtime port. For example, it has removed the disks of a running guest. */
@@ -95,6 +97,8 @@ export interface SimulatedGuest {
   /** Its lease has ended, so it is halted. */
   readonly isFrozen: boolean;
   readonly freeze: GuestFreeze | undefined;
+  /** Its link is down, so nobody can see it. */
+  readonly isNetworkHeld: boolean;
   /** Its ports and its shell do not answer. Otherwise, every port answers with the status 200. */
   isHung: boolean;
   /** The guest ends by itself. */
@@ -114,6 +118,8 @@ export interface ServedFile {
   readonly hasEnded: boolean;
   /** It gets no processor time. */
   readonly isStalled: boolean;
+  /** A client connects. The result disconnects it, and the server ends with the last one. */
+  connect(): () => void;
   /** Writes and syncs a block. Returns false if the disk is full. */
   write(write: { readonly index: number; readonly block: Block }): boolean;
 }

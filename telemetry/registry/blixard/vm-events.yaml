@@ -136,6 +136,21 @@ groups:
       - ref: blixard.node.id
       - ref: blixard.vm.target_node
 
+  - id: event.blixard.vm.takeover
+    type: event
+    name: blixard.vm.takeover
+    stability: development
+    brief: The node of a VM is lost, and the node with the complete copy of its disks starts it.
+    annotations:
+      blixard: { severity: warn }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.node.id
+      - ref: blixard.vm.target_node
+      - ref: blixard.vm.lease
+
   - id: event.blixard.vm.adopted
     type: event
     name: blixard.vm.adopted

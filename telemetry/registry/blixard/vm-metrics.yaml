@@ -88,6 +88,16 @@ groups:
     attributes:
       - { ref: error.type, requirement_level: { conditionally_required: if no node would take it } }
 
+  - id: metric.blixard.vm.takeovers
+    type: metric
+    metric_name: blixard.vm.takeovers
+    stability: development
+    brief: VMs of lost nodes that were given to the node with their disk copy.
+    instrument: counter
+    unit: "{takeover}"
+    attributes:
+      - { ref: blixard.vm.lease, requirement_level: required }
+
   - id: metric.blixard.vm.recovery.duration
     type: metric
     metric_name: blixard.vm.recovery.duration

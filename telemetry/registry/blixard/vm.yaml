@@ -106,6 +106,13 @@ groups:
         brief: ID of the node to which the VM moves.
         type: string
         examples: ["node-2"]
+      - id: blixard.vm.lease
+        stability: development
+        brief: The lease that the old guest had.
+        type:
+          members:
+            - { id: copy, value: copy, brief: "The node with its copy granted it, and could take over at once.", stability: development }
+            - { id: node, value: node, brief: "It had the lease of its own node, which had to end first.", stability: development }
       - id: blixard.vm.wait_reason
         stability: development
         brief: What a VM waits for.

@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { DesiredVmState, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { isLost } from "#test/cluster/support/healthy-guests.ts";
+import { listHypervisors } from "#test/cluster/support/hypervisors.ts";
 import type { ClusterMachine, TestCluster } from "#test/cluster/support/test-cluster.ts";
 import { createSeededRandom, type SeededRandom } from "#test/support/seeded-random.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -20,6 +21,8 @@ interface Turn extends Scene {
 type Work = () => Promise<void>;
 
 const OPERATIONS_PER_USER = 2;
+/** These take longer than any lease lasts. */
+const ORDERS_WITHOUT_QUORUM = 60;
 const BALLAST_BYTES = 32 * 1024;
 
 /** Each resolves when its fault is repaired. */
@@ -34,18 +37,24 @@ const EVENTS: Readonly<Record<EventKind, (turn: Turn) => Promise<unknown>>> = {
     disconnect(turn, async ({ network }, own, others) => {
       for (const other of others) await network.lose(other, own);
     }),
-  "has its outgoing calls dropped": (turn) => disconnect(turn, ({ network }, own) => network.loseCalls(own)),
+  "has its outgoing calls dropped": (turn) =>
+    silenceDaemon(turn, async (work) => {
+      await turn.cluster.network.loseCalls(turn.machine.number);
+      await work();
+      await turn.cluster.network.heal();
+    }),
 
   async freezes(turn) {
-    await standStill(turn, (work) => {
-      turn.hypervisors.frozen.add(turn.machine);
+    await lose(turn, (work) => {
+      turn.hypervisors.suspended.add(turn.machine);
       return turn.machine.suspend(work);
     });
-    turn.hypervisors.frozen.clear();
+    turn.standstills.push(...turn.outages.slice(-1));
+    turn.hypervisors.suspended.clear();
   },
 
   "has a daemon that hangs": (turn) =>
-    standStill(turn, async (work) => {
+    silenceDaemon(turn, async (work) => {
       const { daemonPid } = turn.machine.node;
       process.kill(daemonPid, "SIGSTOP");
       await work().finally(() => process.kill(daemonPid, "SIGCONT"));
@@ -105,6 +114,8 @@ const EVENTS: Readonly<Record<EventKind, (turn: Turn) => Promise<unknown>>> = {
     await allGoOn(turn);
     await turn.cluster.network.heal();
   },
+
+  "the store loses its quorum": loseQuorum,
 
   "a backup is made": ({ service }) => service.blixard("backup create db --target offsite --wait"),
   "a good release begins": ({ releases }) => releases.start("good"),
@@ -167,11 +178,62 @@ async function lose(turn: Turn, during: (work: Work) => Promise<void>): Promise<
   await cluster.waitForReturn(machine);
   assert.equal((await probes.hostOf("held")).id, machine.id, "a VM that must wait for its node has left it");
   assert.notEqual((await probes.hostOf("roamer")).id, machine.id, "a node that returns has taken a VM back");
+  await waitFor(`${machine.id} to end the guests that were replaced`, () => hasOnlyOwnGuests(turn));
   await probes.hypervisorOf("roamer");
   await probes.reachNewestGuest();
   const log = machine.node.output.slice(logLength);
-  assert.doesNotMatch(log, /the guest of VM held ended: fenced/, "a VM that must wait for its node was ended");
+  assert.doesNotMatch(log, /VM held (ended: fenced|is frozen)/, "a VM that must wait for its node has lost a lease");
   turn.outages.push({ nodeId: machine.id, startTimeMs, endTimeMs: Date.now() });
+}
+
+async function hasOnlyOwnGuests({ machine, service }: Turn): Promise<boolean> {
+  const vms = [...(await machine.vms()), ...(await service.listVms())];
+  const own = vms.filter(
+    ({ status, desiredState }) => status?.nodeId === machine.id && desiredState !== DesiredVmState.DELETED,
+  );
+  const pids = await machine.hypervisorPids();
+  return (await listHypervisors()).every(({ pid, vmId }) => !pids.includes(pid) || own.some(({ id }) => id === vmId));
+}
+
+/** The machine still answers, so its guests stay and run on. No outage explains the end of one. */
+async function silenceDaemon(turn: Turn, during: (work: Work) => Promise<void>): Promise<void> {
+  const { cluster, machine, probes } = turn;
+  await probes.gatherOn(machine);
+  const pid = await probes.hypervisorOf("roamer");
+  await withoutFreezes(turn, async () => {
+    await during(async () => {
+      await amidOperations(turn, () => isLost(cluster, machine));
+      await turn.service.takesOrders();
+    });
+    await cluster.waitForReturn(machine);
+  });
+  assert.equal(await probes.hypervisorOf("roamer"), pid, "a guest has left a machine that answered");
+}
+
+async function loseQuorum(turn: Turn): Promise<void> {
+  const { cluster, service, random } = turn;
+  const servers = await cluster.servers();
+  const spared = random.pick(servers);
+  const stopped = servers.filter((server) => server !== spared);
+  const before = service.countOrders().total;
+  await withoutFreezes(turn, async () => {
+    for (const server of stopped) await server.signalMember("SIGSTOP");
+    await service.takesOrders(ORDERS_WITHOUT_QUORUM);
+    assert.deepEqual(service.countOrders(before).failures, [], "orders have failed without the store");
+    for (const server of stopped) await server.signalMember("SIGCONT");
+    await cluster.waitForVoters();
+  });
+}
+
+async function withoutFreezes({ cluster }: Turn, work: Work): Promise<void> {
+  const lengths = cluster.machines.map(({ node }) => node.output.length);
+  await work();
+  for (const [index, { id, node }] of cluster.machines.entries())
+    assert.equal(
+      /VM \S+ is frozen/.exec(node.output.slice(lengths[index]))?.[0],
+      undefined,
+      `${id} has frozen a guest`,
+    );
 }
 
 function disconnect(
@@ -185,11 +247,6 @@ function disconnect(
     await work();
     await cluster.network.heal();
   });
-}
-
-async function standStill(turn: Turn, during: (work: Work) => Promise<void>): Promise<void> {
-  await lose(turn, during);
-  turn.standstills.push(...turn.outages.slice(-1));
 }
 
 async function withoutPower({ machine }: Turn, work: Work): Promise<void> {

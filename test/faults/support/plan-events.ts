@@ -13,7 +13,7 @@ export const ROLES = [
 ] as const;
 export type Role = (typeof ROLES)[number];
 
-/** The cluster must give the node up after each of these. They take long, so each meets only one role in a round. */
+/** The node loses its heartbeats with each of these. They take long, so each meets only one role in a round. */
 export const LOSSES = [
   "loses its power",
   "is cut off",
@@ -37,6 +37,7 @@ export const OTHER_EVENTS = {
   "is drained": ["a web VM's node"],
   "gets two VMs that talk to each other, and gives them back": ROLES,
   "every machine loses one packet of twenty": [],
+  "the store loses its quorum": [],
   "a backup is made": [],
   "a bad release goes back": [],
 } as const satisfies Readonly<Record<string, readonly Role[]>>;

@@ -1,6 +1,8 @@
-/** Watches the processes of the host for a hypervisor that boots a VM while another one still has it. */
+/** Watches the processes of the host for a hypervisor that is not frozen although another one has booted its VM. */
 import { readFile } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
+import { NETWORK_HOLD_MS } from "#disks/rules/copy-lease.ts";
+import { readProcessStat } from "#process/identity.ts";
 import { type Hypervisor, listHypervisors } from "#test/cluster/support/hypervisors.ts";
 import type { ClusterMachine } from "#test/cluster/support/test-cluster.ts";
 
@@ -10,25 +12,35 @@ const LOOK_MS = 500;
 export interface SecondHypervisors extends AsyncDisposable {
   readonly found: readonly string[];
   /** The hypervisors of these machines do not count, because they cannot run. */
-  readonly frozen: Set<ClusterMachine>;
+  readonly suspended: Set<ClusterMachine>;
 }
 
 export function watchSecondHypervisors(machines: readonly ClusterMachine[]): SecondHypervisors {
   const found: string[] = [];
-  const frozen = new Set<ClusterMachine>();
+  const suspended = new Set<ClusterMachine>();
   const seen = new Set<number>();
+  /** These have a successor, and must be frozen from this time on. */
+  const replaced = new Map<number, number>();
   const machineOf = ({ directory }: Hypervisor): ClusterMachine | undefined =>
     machines.find(({ node }) => directory.startsWith(node.dataDirectory));
 
   async function look(): Promise<void> {
-    const awake = machines.filter((machine) => !frozen.has(machine));
+    const awake = machines.filter((machine) => !suspended.has(machine));
     const all = (await listHypervisors()).filter((one) => awake.some((machine) => machine === machineOf(one)));
     for (const newcomer of all.filter(({ pid }) => !seen.has(pid))) {
       const other = all.find(({ vmId, pid }) => vmId === newcomer.vmId && seen.has(pid));
       seen.add(newcomer.pid);
-      if (other === undefined || !(await boots(newcomer))) continue;
-      const nodes = [other, newcomer].map((one) => machineOf(one)?.id).join(" and ");
-      found.push(`${new Date().toISOString()}: ${newcomer.vmId} has hypervisors on ${nodes}`);
+      const commandLine = other === undefined ? "" : await readCommandLine(newcomer);
+      // The receiver of a migration boots nothing. The nodes' logs show whether it runs its guest too early.
+      if (other === undefined || commandLine === "" || commandLine.includes("\0-incoming\0")) continue;
+      const holdMs = commandLine.includes("\0-name\0db\0") ? NETWORK_HOLD_MS : 0;
+      replaced.set(other.pid, performance.now() + holdMs);
+    }
+    for (const old of all.filter(({ pid }) => (replaced.get(pid) ?? Infinity) <= performance.now())) {
+      // One that is being killed runs once more, but has lost its command line by then.
+      if (readProcessStat(old.pid)?.state === "T" || (await delay(LOOK_MS, old).then(readCommandLine)) === "") continue;
+      replaced.delete(old.pid);
+      found.push(`${new Date().toISOString()}: ${old.vmId} runs on ${machineOf(old)?.id} beside its successor`);
     }
   }
 
@@ -38,7 +50,7 @@ export function watchSecondHypervisors(machines: readonly ClusterMachine[]): Sec
   })();
   return {
     found,
-    frozen,
+    suspended,
     [Symbol.asyncDispose]() {
       ended.abort();
       return looking;
@@ -46,8 +58,6 @@ export function watchSecondHypervisors(machines: readonly ClusterMachine[]): Sec
   };
 }
 
-/** The receiver of a migration boots nothing. The nodes' logs show whether it runs its guest too early. */
-async function boots({ pid }: Hypervisor): Promise<boolean> {
-  const commandLine = await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "");
-  return commandLine !== "" && !commandLine.includes("\0-incoming\0");
+function readCommandLine({ pid }: Hypervisor): Promise<string> {
+  return readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "");
 }

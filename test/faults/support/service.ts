@@ -88,9 +88,9 @@ export async function startService(cluster: TestCluster) {
       return { total: customer.answers.length, confirmed: answers.length - failures.length, failures };
     },
 
-    async takesOrders(): Promise<void> {
+    async takesOrders(count = ENOUGH_ORDERS): Promise<void> {
       const before = confirmedItems().length;
-      await waitFor("more orders", () => confirmedItems().length >= before + ENOUGH_ORDERS);
+      await waitFor("more orders", () => confirmedItems().length >= before + count);
     },
 
     /** Waits until the service could lose any node again. A release may be in progress. */

@@ -183,8 +183,8 @@ function checkOpening(
 export function checkGuests({ machines, history, wasRecovered, hasForgottenMove }: SimulatedCluster): void {
   const users = new Map<string, string>();
   for (const { id, host } of machines) {
-    for (const { vmId, state, disks } of host.guests.values()) {
-      if (state === "halted" || state === "arriving") continue;
+    for (const { vmId, state, disks, isNetworkHeld } of host.guests.values()) {
+      if (state === "halted" || state === "arriving" || isNetworkHeld) continue;
       // A recovered store may not know where a guest or a volume is. The audit checks that none is left over.
       if (hasForgottenMove(vmId)) continue;
       for (const used of [vmId, ...(wasRecovered ? [] : disks.flatMap(({ volumeId }) => volumeId ?? []))]) {

@@ -4,7 +4,7 @@
  * - No write is confirmed after a later guest has opened the VM's disks.
  * - No guest is frozen or ended for its node's lease while the machines are up and reach each other, whatever happens
  *   to the store and the daemons.
- * - A guest that thaws is the only one of its VM. `data-checker.ts` checks that for guests that start.
+ * - A guest that thaws or gets its network is the only one of its VM. `data-checker.ts` checks that for guests that start.
  */
 import { WITNESS_SILENCE_MS } from "#model/cluster/guest-lease.ts";
 import type { HostEvent } from "#runtime/simulated/simulated-host.ts";
@@ -48,8 +48,8 @@ export function checkLeases(cluster: SimulatedCluster): void {
   function onHostEvent(machine: SimulatedMachine, event: HostEvent): void {
     if (event.kind === "frozen") checkFreeze(machine, event.vmId);
     if (event.kind === "ended") checkEnd(machine, event);
-    if (event.kind === "thawed") {
-      history.record("state", `guest ${event.vmId} on ${machine.id} thaws`);
+    if (event.kind === "thawed" || event.kind === "connected") {
+      history.record("state", `guest ${event.vmId} on ${machine.id} is ${event.kind}`);
       checkGuests(cluster);
     }
     if (event.kind === "disks_opened" && event.how !== "plug") lastOpeners.set(event.vmId, machine.id);

@@ -170,6 +170,7 @@ function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): In
     tapName: network.tapName,
     bridge: spec.network.kind === "bridge" ? spec.network.bridge : undefined,
     isInPrivateNetwork: network.networkNamespace !== undefined,
+    holdsNetwork: request.holdsNetwork,
     isEgressGuarded: hasHypervisorEgress(request, host) && host.egressGuard !== undefined,
     egressRanges: egressRangesOf(spec.network),
     groupLimits: planGroupLimits(plan, { cpuLimit: spec.cpuLimit, reservedMemoryBytes: host.reservedMemoryBytes }),

@@ -134,9 +134,18 @@ async function watchFirmware({ clock, link, directory, lifetime, dispatch }: Mac
 /** Starts the virtual CPUs. */
 export async function beginMachine(parts: MachineParts): Promise<void> {
   parts.dispatch({ kind: "beginning" });
+  const { holdsNetwork = false, machine } = parts.note;
+  // A guest may have been saved while its link was down.
+  if (holdsNetwork || machine.plan.memory !== undefined) await setLink(parts, !holdsNetwork);
   await parts.pause.run();
   parts.dispatch({ kind: "begun" });
   await findOpenChannels(parts);
+}
+
+/** While the link is down, the guest sees no carrier, and QEMU drops all packets. */
+export async function setLink({ note, link, lifetime }: MachineParts, isUp: boolean): Promise<void> {
+  if (note.machine.plan.network === undefined || lifetime.signal.aborted) return;
+  await link.execute("set_link", { name: "net0", up: isUp });
 }
 
 export async function adoptMachine(parts: MachineParts, volumes: MachineVolumes): Promise<void> {

@@ -46,6 +46,7 @@ import {
   type MachineParts,
   performEffect,
   type QemuMachineOptions,
+  setLink,
 } from "./machine-effects.ts";
 import { createMachineEnd } from "./machine-end.ts";
 import { applyLimits } from "./machine-limits.ts";
@@ -190,6 +191,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     migration,
     diskCopy,
     guest: agent,
+    connectNetwork: note.holdsNetwork === true ? () => setLink(parts, true) : undefined,
     pause: pause.pause,
     resume: pause.resume,
     shutdown: end.shutdown,
@@ -239,7 +241,9 @@ function createTransfers(parts: MachineParts): Pick<QemuMachine, "snapshots" | "
     ...shared,
     ports: {
       jobs: createBlockJobs({ ...shared, redirect: (node, top) => backups.redirect(node, top) }),
-      relay: createRelayProcess(shared.files, parts.report.identity, parts.clock),
+      relay: createRelayProcess(shared.files, parts.report.identity, parts.clock, async () =>
+        (await parts.client()).openRenewals(parts.instanceId),
+      ),
       files: createSenderFiles(directory),
     },
     exclusively: (work) => backups.without("a change of the copy", work),

@@ -37,6 +37,8 @@ export interface InstanceNote {
   readonly bridge: string | undefined;
   /** Its tap interface is not on the host. */
   readonly isInPrivateNetwork: boolean;
+  /** Its link is down when it starts. */
+  readonly holdsNetwork?: boolean | undefined;
   /** It has egress, and the kernel blocks its connections to this host. */
   readonly isEgressGuarded: boolean;
   /** The private ranges that its egress reaches. */

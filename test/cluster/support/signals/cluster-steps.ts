@@ -7,6 +7,7 @@ import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { connectGuardian } from "#guardian/guardian-client.ts";
 import { readGuardianState } from "#guardian/state-file.ts";
 import { aRawDisk } from "#test/support/image-files.ts";
+import { hasCopy } from "./disk-steps.ts";
 import type { SignalScene, SignalStep } from "./signal-scene.ts";
 
 export const clusterSteps: readonly SignalStep[] = [freezeGuest, breakAgent, loseNode, importWithoutNode, loseQuorum];
@@ -30,11 +31,14 @@ async function breakAgent({ cluster, watch }: SignalScene): Promise<void> {
   await watch.expect(["metric blixard.vm.channel.faults"]);
 }
 
-async function loseNode({ cluster, watch }: SignalScene): Promise<void> {
+async function loseNode(scene: SignalScene): Promise<void> {
+  const { cluster, watch } = scene;
+  await hasCopy(scene);
   // Only that node prepares guests, which it began after the boot of web.
   await watch.expect(["span vm.prepare"]);
   await cluster.machine(3).crash();
   await watch.expect(["span node.lost", "metric blixard.node.silent"]);
+  await watch.expect(["event blixard.vm.takeover", "metric blixard.vm.takeovers"]);
 }
 
 /** Another server copies the image, and asks the lost one for some of its chunks. */

@@ -7,7 +7,7 @@ import { type SignalScene, type SignalStep, SMALL_DISK_BYTES } from "./signal-sc
 
 export const diskSteps: readonly SignalStep[] = [createVolume, repairCopy, fillDisk, migrate, backUp, loseCopy];
 
-const hasCopy = ({ vmWhen }: SignalScene) =>
+export const hasCopy = ({ vmWhen }: SignalScene) =>
   vmWhen("db", "to run with a copy", (vm) => vm.status?.state === VmState.RUNNING && vm.diskCopy?.state === "complete");
 
 async function createVolume({ watch, blixard }: SignalScene): Promise<void> {
