@@ -46,7 +46,6 @@ processors:
     spike_limit_mib: 128
 
   # Do not add `batch`. Nodes batch already. It acknowledges data before the queue has room for it, so data can be lost.
-  # It also merges the points of several nodes, and Prometheus refuses them all if one node's clock is wrong.
   # It also merges points of several nodes into one request, which Prometheus refuses as a whole if one clock is wrong.
 
   # The next two processors give series the same labels as on a node's own metrics page. This one adds the identity to
