@@ -12,6 +12,8 @@ import { type AddressInfo, connect, createServer, type ListenOptions, type NetCo
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
+import { createClient } from "@connectrpc/connect";
+import { createGrpcTransport } from "@connectrpc/connect-node";
 import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { TestCluster } from "#test/cluster/support/test-cluster.ts";
@@ -19,15 +21,13 @@ import { aLayer, archiveOfApp } from "#test/support/app-image.ts";
 import { pushLayout } from "#test/support/container-image.ts";
 import { startDockerRegistry } from "#test/support/docker-registry.ts";
 import { flattenDisk } from "#test/support/image-files.ts";
-import { pidsMentioning, runCli, TestNode } from "#test/support/test-node.ts";
+import { pidsMentioning, runCli, SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 import { countBudget, memoryBudget, speedBudget } from "./budget.ts";
+import { connectToNode } from "./connect-to-node.ts";
 import { readRssBytes } from "./process-usage.ts";
 import { type BenchmarkRow, once } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
 import { createReady, NODE_TOML, removeAll } from "./template-scene.ts";
-import { createClient } from "@connectrpc/connect";
-import { createGrpcTransport } from "@connectrpc/connect-node";
-import { connectToNode } from "./connect-to-node.ts";
 
 const MEBIBYTE = 2 ** 20;
 const ROUNDS = 5;
@@ -41,7 +41,7 @@ const [SYSTEM_FILES, LIBRARY_FILES] = [5000, 2000];
 const run = promisify(execFile);
 
 export async function benchImageLayers(): Promise<BenchmarkRow[]> {
-  return [...(await compareVersions()), ...(await compareGuests())];
+  return [...(await compareSentBytes()), ...(await compareVersions()), ...(await compareGuests())];
 }
 
 /** Each call gives other content, so no round finds the layers of an earlier one. */
@@ -108,7 +108,6 @@ async function compareVersions(): Promise<BenchmarkRow[]> {
   const row = { unit: "×", observations: ROUNDS };
   const time = { unit: "ms", observations: ROUNDS, budget: undefined };
   return [
-    ...(await compareSentBytes(server.node)),
     {
       ...row,
       what: "second version over first: time until it can start",
@@ -146,7 +145,8 @@ async function readReceivedBytes(pid: number): Promise<number> {
 }
 
 /** The relays that count would slow the first version down, so these imports are not timed. */
-async function compareSentBytes(node: TestNode): Promise<BenchmarkRow[]> {
+async function compareSentBytes(): Promise<BenchmarkRow[]> {
+  await using node = await TestNode.start({ toml: SIMULATED_NODE });
   const { directory } = node;
   await using registry = await startDockerRegistry(directory);
   const socket = join(directory, "counted.sock");
@@ -157,6 +157,8 @@ async function compareSentBytes(node: TestNode): Promise<BenchmarkRow[]> {
   const environment = { REGISTRY_AUTH_FILE: join(directory, "auth.json"), BLIXARD_CACHE_DIR: directory };
   await writeFile(environment.REGISTRY_AUTH_FILE, JSON.stringify({ auths: { [host]: { auth: registry.auth } } }));
   const [archive, layout] = [join(directory, "app.tar"), join(directory, "layout")];
+  await writeFile(archive, archiveOfApp([], "0"));
+  await succeed(node.cli(["image", "import", "kernel", archive], { timeoutMs: TIMEOUT_MS }));
   const sources = { archive, folder: `oci:${layout}`, registry: `docker://${host}/app` };
   const rows: BenchmarkRow[] = [];
   for (const [kind, source] of Object.entries(sources)) {

@@ -19,6 +19,7 @@ test("building twice, at different times and places, gives the same bytes, and t
   t.after(() => utimesSync(source, atime, mtime));
   const second = await buildDemoImage({ cacheDir, outDir: join(dir, "b", "deep") });
   assert.deepEqual(digests(second), digests(first));
+  assert.equal(readFileSync(join(dir, "a", "sha256"), "utf8"), `${digests(first).slice(0, 2).join(" ")}\n`);
   assert.equal(readFileSync(first.commandLinePath, "utf8"), `${first.commandLine}\n`);
 });
 

@@ -5,6 +5,7 @@
 // It needs neither root nor a network: kernel, modules and busybox are in the cache that the setup has filled, the agent
 // is built already, and the rest are shell scripts in this folder. Equal inputs result in equal bytes.
 
+import { hash } from "node:crypto";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { constants, copyFile, mkdir, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -108,7 +109,7 @@ export interface DemoImageOptions {
   outDir: string;
 }
 
-/** Writes `vmlinux`, `initrd.cpio.gz` and `cmdline` into `outDir`, which is created if it is missing. */
+/** Writes `vmlinux`, `initrd.cpio.gz`, their checksums and `cmdline` into `outDir`, which is created if it is missing. */
 export async function buildDemoImage({ cacheDir, outDir }: DemoImageOptions): Promise<DemoImage> {
   await mkdir(outDir, { recursive: true });
   const files = {
@@ -122,6 +123,9 @@ export async function buildDemoImage({ cacheDir, outDir }: DemoImageOptions): Pr
   // The kernel unpacks one archive after the other. The SSH server stays compressed until the guest needs it.
   const kept = createCpioArchive([{ kind: "file", path: "ssh.cpio.gz", content: ssh, executable: false }]);
   await writeFile(files.initrdPath, Buffer.concat([kept, await compress(createCpioArchive(listEntries(cacheDir)))]));
+  // With these, the import of a container image finds out whether it must send the files, without reading them.
+  const sums = [files.kernelPath, files.initrdPath].map((path) => hash("sha256", readFileSync(path)));
+  await writeFile(join(outDir, "sha256"), `${sums.join(" ")}\n`);
   const neededBytes = OTHER_MEMORY_BYTES + statSync(files.kernelPath).size + statSync(files.initrdPath).size;
   const commandLine = [
     DEMO_COMMAND_LINE,

@@ -23,7 +23,7 @@ export function digestText({ digest }: Image): string {
 }
 
 export function filesText({ files }: Image): string {
-  return files.map(({ role }) => enumText(ImageFileRole, role)).join(" ");
+  return [...new Set(files.map(({ role }) => enumText(ImageFileRole, role)))].join(" ");
 }
 
 const guests: Readonly<Record<SnapshotGuest, string>> = {

@@ -47,3 +47,9 @@ export function findDemoImage(): ImageToSend {
     isBuiltIn: true,
   };
 }
+
+/** Returns those of the kernel and the initrd, or undefined if an earlier checkout has built the image. */
+export function readDemoChecksums(): readonly string[] | undefined {
+  const path = `${packagePath(DEMO_IMAGE_DIR)}/sha256`;
+  return existsSync(path) ? readFileSync(path, "utf8").trim().split(" ") : undefined;
+}

@@ -4,6 +4,7 @@ import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../../context.ts";
 import type { ContainerIdentity } from "../../registry/container-archive.ts";
 import { type ImportFile, joinDigests, sha256Of } from "./image-source.ts";
+import { readDemoChecksums } from "./known-image.ts";
 
 export interface StoredFiles {
   /** The kernel and the initrd, with or without their bytes, and then the stored layer files. */
@@ -23,9 +24,10 @@ export async function findStoredFiles(
   { node, signal }: Pick<CommandContext, "node" | "signal">,
   { name, digest, diffIds, bootFiles, hasOwnKernel }: ContainerImport,
 ): Promise<StoredFiles> {
-  const sums = await Promise.all(bootFiles.map((file) => sha256Of(file, signal)));
+  const known = hasOwnKernel ? undefined : readDemoChecksums();
+  const sums = known ?? (await Promise.all(bootFiles.map((file) => sha256Of(file, signal))));
   const sourceDigest = joinDigests([...(hasOwnKernel ? sums.map((sum) => `sha256:${sum}`) : []), digest]);
-  const request = { name, sourceDigest, diffIds: [...diffIds], sha256: sums };
+  const request = { name, sourceDigest, diffIds: [...diffIds], sha256: [...sums] };
   const { files: stored } = await node
     .client(ImageService)
     .listReusableFiles(request)
