@@ -1,4 +1,4 @@
-/** Settings for the file systems that guests get: those of container images, and those of disks with a path. */
+/** Settings for the file systems of disks with a path. */
 
 /**
  * Replaces the host's settings. They may enable features that the guest's kernel lacks, or `inline_data`, with which
