@@ -1,6 +1,8 @@
 /**
  * Encrypts records with secrets on their way into the store, and decrypts them on their way out. Repositories and the
  * cache work above it, and snapshots below it.
+ *
+ * The record `key-id` names the present key, and each encrypted write compares that record.
  */
 import { create } from "@bufbuild/protobuf";
 import { type ClusterKeyRecord, ClusterKeyRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
