@@ -63,7 +63,7 @@ test("a snapshot contains records of every kind that outlives its members, also 
   await restoreSnapshot(restored, inPieces(await save(store)));
   const kinds = (await restored.range(STORE_PREFIX)).entries.map(({ key }) => parseKey(key)?.kind);
   const missing = recordKinds.filter((kind) => !kinds.includes(kind));
-  assert.deepEqual(missing.toSorted(), ["leadership", "live", "members", "servers"]);
+  assert.deepEqual(missing.toSorted(), ["leadership", "live", "members", "servers", "verdicts"]);
 });
 
 test("an incomplete, changed or unrelated file is refused before anything is restored", async () => {
