@@ -30,12 +30,14 @@ describe("an agent of a cluster with other nodes", () => {
     assert.deepEqual([frozen(), bench.launches.length], [[false, false], 2]);
   });
 
-  test("ends the guests that others replace when it hears of its removal, but not for an expired certificate", async (t) => {
+  test("ends the guests that others replace when it hears of its removal, but not for a passing refusal", async (t) => {
     const bench = createAgentBench(t);
     bench.controlPlane.growCluster();
     const owner = { kind: "group", id: "g", name: "web", version: 1, mayOverlap: true };
     await bench.start(anAssignment({ owner }), anAssignment({ vmId: "vm-2", vmName: "db" }, { onNodeLoss: "hold" }));
     const running = () => bench.agent.vms.flatMap(({ vmName, machine }) => (machine === undefined ? [] : [vmName]));
+    bench.controlPlane.fail("heartbeat", keyOfRemovedNode("node-1"));
+    await bench.clock.advance(5000);
     bench.controlPlane.fail("heartbeat", new BlixardError("CERTIFICATE_INVALID", "the certificate has expired"));
     await bench.clock.advance(60_000);
     assert.deepEqual([running(), bench.guest("vm-1").isFrozen], [["web", "db"], false]);

@@ -10,7 +10,7 @@ import { toBlixardError } from "#base/errors.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
-import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
+import { heartbeatTiming, LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import { isFencing } from "#model/cluster/node.ts";
 import { isRemoval } from "#model/cluster/node-removal.ts";
 import { atMost, retryWhile, untilNextIntervalMs } from "#base/waiting.ts";
@@ -135,7 +135,9 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
       const failure = toBlixardError(error);
       telemetry.metrics.bind(nodeHeartbeatMissed, { "error.type": failure.code }).add(1);
       misses++;
-      if (isRemoval(failure)) await options.onRemoved();
+      // Only a node without a lease can be removed. An earlier refusal comes from a server that lacks a new key.
+      const hasLease = last !== undefined && readUptimeMs() < last.sentUptimeMs + Math.min(last.ttlMs, LEASE_TTL_MS);
+      if (isRemoval(failure) && !hasLease) await options.onRemoved();
       if (failure.code !== "LEASE_LOST" || leaseId === undefined) throw failure;
       if (misses === 1) telemetry.logger.warn(warning, {}, failure);
       leaseId = undefined;
