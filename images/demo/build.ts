@@ -67,6 +67,7 @@ const GUEST_FILES = [
   { source: "container", path: "bin/container" },
   { source: "disks", path: "bin/blixard-disks" },
   { source: "enter-container", path: "bin/enter-container" },
+  { source: "files", path: "bin/files" },
   { source: "mounts", path: "bin/mounts" },
   { source: "own-name", path: "bin/own-name" },
   { source: "programs", path: "bin/programs" },

@@ -132,6 +132,7 @@ export function namesStartSetting(spec: Message | undefined): boolean {
 const itemsOfField: Partial<Record<VmFieldName, (vm: GivenVm) => readonly (readonly [string, unknown])[]>> = {
   environment: ({ environment = [] }) => environment.map((text) => [keyOfPair(text), text]),
   secrets: ({ secrets = {} }) => Object.entries(secrets),
+  files: ({ files = [] }) => files.map((mount) => [mount.path, mount]),
   volumes: ({ volumes = [] }) => volumes.map((text) => [splitVolume(text).name, text]),
   programs: ({ programs = [] }) => programs.map((program) => [program.name, program]),
   disks: ({ disks = [] }) => disks.map((disk) => [disk.name, disk]),
@@ -228,7 +229,8 @@ export function powersOfPinned({ vm }: PinnedVm): readonly Power[] {
 /** Answers omit the same fields as those about a VM. */
 export function vmWithoutSecrets(vm: VmSpecMessage): VmSpecMessage {
   const empty: Readonly<Record<string, unknown>> = vmSpecToMessage({});
-  return { ...vm, ...Object.fromEntries(secretFields.map(requestFieldName).map((name) => [name, empty[name]])) };
+  const emptied = Object.fromEntries(secretFields.map(requestFieldName).map((name) => [name, empty[name]]));
+  return { ...vm, ...emptied, files: vm.files.map((mount) => ({ ...mount, entries: [] })) };
 }
 
 function pathOfField(name: VmFieldName): string {

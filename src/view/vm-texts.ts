@@ -271,6 +271,8 @@ export function vmFieldText(name: VmFieldName, spec: VmSpec): string {
     // Responses omit this field.
     case "document":
       return "";
+    case "files":
+      return spec.files.map(({ path, readOnly }) => joined(path, readOnly ? "(read-only)" : "")).join(", ");
     case "disks":
       return spec.disks.map(diskText).join(", ");
     case "programs":

@@ -121,6 +121,7 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   for (const text of Object.entries(spec.secrets).flat()) bytes += 8 + text.length;
   for (const term of [...spec.constraints, ...spec.affinity, ...spec.antiAffinity]) bytes += 4 + 3 * term.length;
   for (const alias of spec.aliases) bytes += 4 + alias.length;
+  for (const { path } of spec.files) bytes += 12 + 3 * path.length;
   bytes += spec.cpu.length + (spec.programs.length === 0 ? 0 : 3 * JSON.stringify(spec.programs).length);
   bytes += spec.commandLine.length + spec.hostname.length + spec.disks.length * 40 + status.publishedPorts.length * 40;
   for (const { path = "", volume } of effectiveSpecOf({ intent, placement }).disks)

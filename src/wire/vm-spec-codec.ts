@@ -3,16 +3,21 @@
  * field always means the default from that table. Limits are checked by the model, not here.
  */
 import { create, type DescField } from "@bufbuild/protobuf";
+import { base64Decode, base64Encode } from "@bufbuild/protobuf/wire";
 import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 import {
   type Disk as DiskMessage,
   DiskSchema,
+  type FileMount as FileMountMessage,
+  FileMountSchema,
+  MountedEntrySchema,
   type VmSpec as VmSpecMessage,
   type VmProgram as ProgramMessage,
   VmProgramSchema,
   VmSpecSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { VmDisk, VmDiskInput } from "#model/vm/vm-disk.ts";
+import type { FileMount } from "#model/vm/vm-files.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import {
   requestFieldName,
@@ -145,6 +150,14 @@ function conversionOf(property: string, field: VmField): Conversion {
           programs.map((program) => keepUnknown(readProgram(program, "fromMessage"), program)),
         toInput: (programs: readonly ProgramMessage[]) => programs.map((program) => readProgram(program, "toInput")),
       };
+    case "files": {
+      const read = (mounts: readonly FileMountMessage[]) => mounts.map(mountFromMessage);
+      return {
+        toMessage: (mounts: readonly FileMount[]) => mounts.map(mountToMessage),
+        fromMessage: read,
+        toInput: read,
+      };
+    }
     case "network":
       return { toMessage: networkToMessage, fromMessage: networkFromMessage, toInput: networkInputFromMessage };
   }
@@ -165,6 +178,22 @@ function numbersOfWords(property: string): ReadonlyMap<string, number> {
 
 function toWord(localName: string): string {
   return localName.toLowerCase().replaceAll("_", "-");
+}
+
+/** The model validates the kinds of a request. */
+function mountFromMessage(message: FileMountMessage) {
+  const entries = message.entries.map((entry) => {
+    const { name, kind, mode, content } = entry;
+    return keepUnknown({ name, kind, mode, content: base64Encode(content) }, entry);
+  });
+  return keepUnknown({ path: message.path, readOnly: message.readOnly, entries }, message);
+}
+
+function mountToMessage(mount: FileMount): FileMountMessage {
+  const entries = mount.entries.map((entry) =>
+    restoreUnknown(entry, create(MountedEntrySchema, { ...entry, content: base64Decode(entry.content) })),
+  );
+  return restoreUnknown(mount, create(FileMountSchema, { ...mount, entries }));
 }
 
 // --- Converts further programs, whose settings have the names and the kinds of those of a VM.

@@ -46,6 +46,11 @@ function valueOf(field: VmField): fc.Arbitrary<unknown> {
     case "words":
     case "terms":
       return fc.array(text, { maxLength: 3 });
+    case "files": {
+      const entry = fc.record({ name: text, kind: word, mode: fc.nat(0o777), content: fc.constantFrom("", "AP8=") });
+      const mount = fc.record({ path: text, readOnly: fc.boolean(), entries: fc.array(entry, { maxLength: 2 }) });
+      return fc.array(mount, { maxLength: 2 });
+    }
     case "disks":
       return fc.array(fc.record({ name: text, sizeBytes: size, kind: fc.constantFrom("ephemeral", "persistent") }), {
         maxLength: 3,
@@ -104,6 +109,12 @@ function inputOf(field: VmField): fc.Arbitrary<unknown> {
       return fc.array(fc.constantFrom("A=b", "", "c"), { maxLength: 2 });
     case "terms":
       return fc.array(fc.constantFrom("zone=a", "!gpu", "a!=b"), { maxLength: 2 });
+    case "files": {
+      const entries = fc.constant([{ name: "", kind: "file", mode: 0o644, content: "AP8=" }]);
+      return fc.array(fc.record({ path: mostly(fc.constantFrom("/etc/a", "/b/")), entries: mostly(entries) }), {
+        maxLength: 1,
+      });
+    }
     case "disks":
       return fc.array(inputDisk, { maxLength: 3 });
     case "programs": {

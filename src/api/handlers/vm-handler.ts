@@ -72,20 +72,12 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
     scrubVm: ({ vm, repair, ...request }, context) =>
       reply(placements.scrub({ vm, repair, ...requestOf(request, context) }, context.signal)),
     updateVm(request, context) {
-      const { vm, removedLabels, removedVolumes, removedSecrets, removedPrograms, replaceRootDisk } = request;
+      const { vm, removedLabels, removedVolumes, removedSecrets, removedFiles, removedPrograms, replaceRootDisk } = request;
       const spec = vmSpecInputFromMessage(request.spec);
       checkVariableNames(spec.environment, "spec.environment");
       const expectedNetwork = networkInputFromMessage(request.expectedNetwork);
-      const input = {
-        vm,
-        spec,
-        removedLabels,
-        removedVolumes,
-        removedSecrets,
-        removedPrograms,
-        expectedNetwork,
-        replaceRootDisk,
-      };
+      const removed = { removedLabels, removedVolumes, removedSecrets, removedFiles, removedPrograms };
+      const input = { vm, spec, ...removed, expectedNetwork, replaceRootDisk };
       return reply(admission.updateVm({ ...input, ...requestOf(request, context) }, context.signal));
     },
     deleteVm: change("delete"),

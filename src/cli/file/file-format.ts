@@ -299,7 +299,8 @@ export function writeValues({ name, project, content }: Declaration = create(Dec
     if (own === undefined) continue;
     const values: TableValues = { ...own, name: name || undefined, project: project || undefined };
     const given = format.keys.filter((key) => values[key.name] !== undefined);
-    return { format, texts: new Map(given.map((key) => [key.name, key.write(values[key.name] as never)])) };
+    const objectName = [project, format.kind, name].filter(Boolean).join(".");
+    return { format, texts: new Map(given.map((key) => [key.name, key.write(values[key.name] as never, objectName)])) };
   }
   return undefined;
 }

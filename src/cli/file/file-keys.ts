@@ -1,5 +1,6 @@
 /** The keys of a file's tables: how each is read and written, and how the JSON Schema describes it. Pure. */
 import type { JsonObject } from "@bufbuild/protobuf";
+import { messageWithHint } from "#base/errors.ts";
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import { list, map } from "#config/collection-kinds.ts";
 import { labels } from "#config/label-kind.ts";
@@ -21,8 +22,10 @@ import type { Field } from "#kinds/kind.ts";
 import { diskSizeLimits, MAXIMUM_DISKS, type VmDisk } from "#model/vm/vm-disk.ts";
 import { describeField, MAXIMUM_TERMS, MAXIMUM_WORDS, type SizeLimits } from "#model/vm/vm-field-kinds.ts";
 import type { VmField } from "#model/vm/vm-fields.ts";
+import { type FileMount, MAXIMUM_MOUNTS } from "#model/vm/vm-files.ts";
 import { secretTargetRule } from "#model/secret/vm-secrets.ts";
 import { escapeReferences } from "#model/applied.ts";
+import { readMount } from "../vm/read-mount.ts";
 import { variablesKind, writeVariables } from "./file-variables.ts";
 import { ENV_FILE_SUMMARY } from "../vm/env-file.ts";
 
@@ -31,7 +34,7 @@ export interface FileValue {
   readonly kind: ValueKind<unknown, string>;
   readonly schema: JsonObject;
   /** Writes the value as TOML. Reading that gives the same value. */
-  write(value: never): string;
+  write(value: never, objectName?: string): string;
 }
 
 export interface FileKey extends FileValue {
@@ -175,6 +178,28 @@ const variablesValue: FileValue = {
   write: writeVariables,
 };
 
+const mountTexts = oneOrMore(anyText, MAXIMUM_MOUNTS);
+
+const filesValue: FileValue = {
+  schema: mountTexts.schema,
+  kind: {
+    ...mountTexts.kind,
+    fromToml(node, context) {
+      const texts = mountTexts.kind.fromToml(node, context) as readonly string[] | undefined;
+      try {
+        return texts?.map((each) => readMount(each, context.baseDirectory));
+      } catch (error) {
+        return context.fail(messageWithHint(error), { hideText: true });
+      }
+    },
+  },
+  // An export lacks their content. As for user data, it names a place that nobody else can choose.
+  write(mounts: readonly FileMount[], objectName = "vm") {
+    const texts = mounts.map(({ path, readOnly }) => `${objectName}.files${path}:${path}${readOnly ? ":ro" : ""}`);
+    return mountTexts.write(texts as never);
+  },
+};
+
 export const envFileKey = fileKey(
   "env_file",
   oneOrMore(anyText),
@@ -217,6 +242,8 @@ function valueOf(field: PlainField): FileValue {
       return labelsValue;
     case "secrets":
       return secretsValue;
+    case "files":
+      return filesValue;
     case "keys":
       return oneOrMore(word);
     case "words":
@@ -241,6 +268,7 @@ export function keyOfField(name: string, field: PlainField, isSecret: boolean): 
   const key = ("fileKey" in field ? field.fileKey : undefined) ?? plain;
   if (name === "environment") return fileKey(key, variablesValue, describeField(field), name);
   const value = valueOf(field);
+  if (name === "files") return fileKey(key, value, `${describeField(field)} Sources are relative to this file.`, name);
   const note = isSecret ? " It is a secret: `${env:NAME}` and `${file:PATH}` keep it out of the file." : "";
   return fileKey(key, isSecret ? asSecret(value) : value, `${describeField(field)}${note}`, name);
 }

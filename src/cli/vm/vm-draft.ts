@@ -1,6 +1,7 @@
 /** A VM's spec from options or a file, and how to combine both. Pure. */
 import type { VmSpec } from "#model/vm/vm.ts";
 import { vmFieldEntries, type VmFieldName } from "#model/vm/vm-fields.ts";
+import { mergeMounts } from "#model/vm/vm-files.ts";
 import { mergeVariables } from "#model/vm/vm-update.ts";
 import type { PublishedPort, VmNetwork } from "#model/vm/vm-network.ts";
 import { usageError } from "../usage-error.ts";
@@ -41,7 +42,7 @@ export function withPrograms(draft: VmDraft, programs: readonly (VmDraft & { rea
 }
 
 /**
- * Options override the file, and a template its image. Labels, variables and secrets are merged; disks and ports are
+ * Options override the file, and a template its image. Labels, variables, secrets and files are merged; disks and ports are
  * replaced.
  * @throws BlixardError USAGE if settings contradict each other
  */
@@ -57,6 +58,7 @@ export function mergeVmDrafts(options: VmDraft, file: VmDraft, template?: string
     ...merged,
     labels: { ...file.labels, ...options.labels },
     secrets: { ...file.secrets, ...options.secrets },
+    files: mergeMounts(file.files, options.files),
     environment: mergeVariables(mergeVariables([], file.environment), options.environment),
     ...(network && { network }),
   };

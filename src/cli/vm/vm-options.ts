@@ -26,6 +26,7 @@ import { usageError } from "../usage-error.ts";
 import { labelOption, pairsOption, variableOf } from "../values.ts";
 import { PROGRAM_SYNTAX, type ProgramWords, readProgram } from "./program-option.ts";
 import { type NetworkDraft, type VmDraft, withPrograms } from "./vm-draft.ts";
+import { MOUNT_FORM, readMount } from "./read-mount.ts";
 import { excessOfPorts, parseDisk, parsePublishedPorts, readInputFile, readSshKeys } from "./vm-input.ts";
 import { programFieldNames } from "#model/vm/vm-programs.ts";
 
@@ -162,6 +163,8 @@ function optionOf(name: VmFieldName, field: Exclude<VmField, { kind: "network" }
       return labelOption(help);
     case "secrets":
       return pairsOption("VARIABLE|PATH=SECRET", help);
+    case "files":
+      return repeated(MOUNT_FORM, help, readMount, { complete: "file" });
     case "keys":
       return repeated("FILE|KEY", help, readSshKeys, { complete: "file" });
     case "document":

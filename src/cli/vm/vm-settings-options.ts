@@ -16,6 +16,7 @@ const removals = [
   ["removeEnv", "environment", repeated("NAME", "Environment variable to remove.", anyText)],
   ["removeSecret", "secrets", repeated("TARGET", "Variable or file of a secret to remove.", anyText)],
   ["removeProgram", "programs", repeated("NAME", "Further program to remove.", anyText)],
+  ["removeMount", "files", repeated("PATH", "Mounted file or folder to remove.", anyText)],
   ["removeVolume", "volumes", repeated("NAME", "Volume to remove.", anyText, { complete: { kind: "volume" } })],
 ] as const;
 

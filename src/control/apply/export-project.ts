@@ -138,5 +138,6 @@ function specWith(owner: ObjectName, given: GivenVm, sources?: ValueSources) {
     const key = keyOfPair(variable);
     return `${escapeReferences(key)}=${references[`environment.${key}`] ?? variableFor(owner, `env_${key}`)}`;
   });
-  return vmSpecToMessage({ ...given, ...(given.userData && { userData }), environment });
+  const files = given.files?.map((mount) => ({ ...mount, entries: [] }));
+  return vmSpecToMessage({ ...given, ...(given.userData && { userData }), environment, files });
 }

@@ -16,6 +16,7 @@ import type { NetworkService } from "#model/network/network.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { requestFieldName } from "#model/vm/vm-fields.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import { describeFileChanges } from "#model/vm/vm-files.ts";
 import { parseVmSpecValues, secretFields } from "#model/vm/vm-spec.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
@@ -59,6 +60,7 @@ export function differenceOfVms(before: ObjectOf, after: ObjectOf) {
     environment: vmOf(spec)?.environment ?? [],
     sources: metadata.valueSources,
   });
+  const filesOf = ({ spec }: ObjectOf) => readGivenVm(vmOf(spec)).files ?? [];
   const isGroup = isMessage(after, GroupSchema);
   // The file may return to the settings that the members still have.
   const costOfStart = isGroup ? (newVersionOf(before, after) === undefined ? "at-once" : "release") : "next-run";
@@ -69,6 +71,7 @@ export function differenceOfVms(before: ObjectOf, after: ObjectOf) {
       cost: isGroup && !needsRelease(name) ? "at-once" : costOfStart,
       secret: secretFields.includes(name),
       variables: name === "environment" ? changedVariables(variablesOf(before), variablesOf(after)) : [],
+      fileChanges: name === "files" ? [...describeFileChanges(filesOf(before), filesOf(after))] : [],
     })),
     shownOf({ spec }: ObjectOf) {
       const given = readGivenVm(vmOf(spec));

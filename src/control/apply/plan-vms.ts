@@ -21,6 +21,7 @@ import type { Vm, VmIntent, VmSettings, VmSpec } from "#model/vm/vm.ts";
 import { requestFieldName, type VmFieldName, type VmSpecValues } from "#model/vm/vm-fields.ts";
 import { heldSettings, isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
+import { describeFileChanges } from "#model/vm/vm-files.ts";
 import { completeVmSpec, decideVmSpec, guestAgentOf, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { costOf, differingWithImage, findRootChange, hasDataOnRoot } from "#model/vm/vm-update.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
@@ -246,6 +247,7 @@ function planStep(
     fields: [
       ...changed.map((name) => ({
         ...fieldChangeOf(name, vm, immediate.includes(name), settings),
+        ...(name === "files" && { fileChanges: [...describeFileChanges(before.spec.files, settings.spec.files)] }),
         ...(name === "environment" && {
           variables: changedVariables(
             { environment: before.spec.environment, sources: intent.valueSources },

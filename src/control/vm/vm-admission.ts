@@ -243,6 +243,7 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
     removedVolumes,
     removedSecrets: input.removedSecrets,
     removedPrograms: input.removedPrograms,
+    removedFiles: input.removedFiles,
   };
   return operate(options, "update", input, content, signal, (reference, operation, known, requestDigest) =>
     vms.updateSettings(reference, { operation, requestDigest, plan, placementOf, imageOf }, known),

@@ -26,6 +26,8 @@ export const placeholders = {
 type EncryptedSettings = Readonly<Record<keyof typeof placeholders, string | readonly string[]>>;
 type SettingsWithPrograms = EncryptedSettings & {
   readonly programs?: readonly (Partial<EncryptedSettings> & { readonly name: string })[];
+  /** The store encrypts the entries of a mount, so a lost one has none. */
+  readonly files: readonly { readonly path: string; readonly entries: readonly unknown[] }[];
 };
 const names = Object.keys(placeholders) as readonly (keyof EncryptedSettings)[];
 const MAXIMUM_NAMED = 10;
@@ -41,6 +43,7 @@ export function lostSettingsOf(spec: SettingsWithPrograms): readonly string[] {
   const programs = (spec.programs ?? []).filter((program) => names.some((name) => isLost(program, name)));
   return [
     ...variables.map((variable) => `the variable ${variable.slice(0, variable.indexOf("="))}`),
+    ...spec.files.flatMap(({ path, entries }) => (entries.length === 0 ? `the files at ${path}` : [])),
     ...others.map((name) => `the ${name.replace(/[A-Z]/, (letter) => ` ${letter.toLowerCase()}`)}`),
     ...programs.map(({ name }) => `the commands of program ${name}`),
   ];

@@ -9,6 +9,7 @@ import {
   parseUlimit,
 } from "./container-options.ts";
 import { signalNumberOf } from "./signals.ts";
+import { parseVmFiles } from "./vm-files.ts";
 import {
   choiceField,
   durationField,
@@ -129,6 +130,15 @@ const stopSignal = textField({
 
 /** Images that Blixard 0.1 has imported do not know these. */
 export const containerFields = {
+  files: {
+    kind: "files",
+    title: "Files",
+    change: "next-start",
+    summary:
+      "File or folder that a container image gets at a path, such as nginx.conf:/etc/nginx/nginx.conf. With :ro, it is read-only",
+    option: "mount",
+    parse: parseVmFiles,
+  },
   init: switchField({
     title: "Init",
     change: "next-start",

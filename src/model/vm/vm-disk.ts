@@ -63,7 +63,7 @@ const DISK_NAME = /^[a-z][a-z0-9-]{0,19}$/;
 const TAKEN_NAMES: ReadonlySet<string> = new Set(["root", "cidata"]);
 /** The guest gets paths in a list of words, and through an option of QEMU. */
 const MOUNT_PATH = /^(?=.{1,200}$)(?:\/(?!\.\.?(?:\/|$))[\w.@+-]+)+$/;
-const SYSTEM_PATH =
+export const SYSTEM_PATH =
   /^\/(?:(?:proc|sys|dev|run\/blixard|\.blixard)(?:\/|$)|(?:run|etc(?:\/(?:hosts|hostname|resolv\.conf))?)$)/;
 /** On a smaller disk, the journal of ext4 would take much of the space, or be missing. Growth does not add one. */
 const MINIMUM_MOUNTED_BYTES = 64 * 1024 ** 2;

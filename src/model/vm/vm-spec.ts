@@ -168,6 +168,9 @@ function checkDisksAndVolumes(values: VmSpecValues, { isContainerImage }: SpecCo
     if (earlier.some((other) => other.path === path)) {
       throw invalid(own, `two disks have the path ${path}`, "Give every disk its own path.");
     }
+    if (values.files.some((mount) => mount.path === path)) {
+      throw invalid(`${field}.files`, `the files would hide ${name} at ${path}`, "Mount each file inside that folder.");
+    }
   }
 }
 
@@ -293,11 +296,11 @@ export function decideVmSpec(values: VmSpecValues, context: SpecContext): VmSpec
 }
 
 /** `withoutSecrets` removes these fields. */
-export const secretFields: readonly VmFieldName[] = ["userData", "environment"];
+export const secretFields: readonly VmFieldName[] = ["userData", "environment", "files"];
 
 /** Removes what may contain passwords. Viewers can read replies, and some records outlive the VM. */
 export function withoutSecrets(spec: VmSpec): VmSpec {
-  return { ...spec, userData: "", environment: [] };
+  return { ...spec, userData: "", environment: [], files: spec.files.map((mount) => ({ ...mount, entries: [] })) };
 }
 
 const ROOT = "root";

@@ -4,6 +4,7 @@ import { isLost } from "../secret/lost-settings.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { parseVmDisks, type VmDisk, type VmDiskInput, parseVmVolumes, splitVolume } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
+import { type FileMount, mergeMounts } from "./vm-files.ts";
 import type { VmSettings } from "./vm.ts";
 import type { ChangeCost } from "./vm-field-kinds.ts";
 import type { VmNetworkInput } from "./vm-network.ts";
@@ -18,7 +19,7 @@ import { checkSecretReferences, type VmSecrets } from "../secret/vm-secrets.ts";
 import { parseVmPrograms, type VmProgram, withoutItemsOfRemoved } from "./vm-programs.ts";
 
 export interface VmChanges {
-  /** Absent fields stay as they are. Labels, variables, secrets, disks and volumes are added to those of the VM. */
+  /** Absent fields stay as they are. Labels, variables, secrets, files, disks and volumes are added to those of the VM. */
   readonly spec: VmSpecInput;
   /** These are the keys of the labels. */
   readonly removedLabels: readonly string[];
@@ -28,6 +29,8 @@ export interface VmChanges {
   readonly removedSecrets?: readonly string[] | undefined;
   /** These are the names of the programs. */
   readonly removedPrograms?: readonly string[] | undefined;
+  /** These are the paths of the files and folders. */
+  readonly removedFiles?: readonly string[] | undefined;
   /** The network that the caller has read, and from which it made the new one. */
   readonly expectedNetwork?: VmNetworkInput | undefined;
 }
@@ -95,11 +98,12 @@ function changedFields({
   removedLabels,
   removedVolumes = [],
   removedSecrets = [],
+  removedFiles = [],
   removedPrograms = [],
 }: VmChanges): ReadonlySet<VmFieldName> {
   const given = vmFieldEntries.flatMap(([name]) => (isAbsent(spec, name) ? [] : name));
   refuseFixedFields(given);
-  if ([given, removedLabels, removedVolumes, removedSecrets, removedPrograms].flat().length === 0) {
+  if ([given, removedLabels, removedVolumes, removedSecrets, removedFiles, removedPrograms].flat().length === 0) {
     throw invalid("spec", "there is nothing to change", "Give at least one setting.");
   }
   return new Set(removedLabels.length === 0 ? given : [...given, "labels"]);
@@ -140,6 +144,7 @@ export function applyVmChanges({ spec: current, isNodeLossDefault }: VmSettings,
     ),
     secrets: mergeSecrets(current.secrets, changes),
     programs: mergePrograms(current.programs, changes),
+    files: mergeFiles(current.files, changes),
     disks: mergeDisks(current.disks, spec.disks),
     volumes: mergeVolumes(current.volumes, changes),
   });
@@ -165,6 +170,21 @@ function mergePrograms(before: readonly VmProgram[], { spec, removedPrograms = [
   }
   for (const program of parseVmPrograms(spec.programs, "spec.programs")) merged.set(program.name, program);
   return [...merged.values()];
+}
+
+function mergeFiles(before: readonly FileMount[], { spec, removedFiles = [] }: VmChanges): readonly FileMount[] {
+  const paths = before.map(({ path }) => path);
+  const unknown = removedFiles.find((path) => !paths.includes(path));
+  if (unknown !== undefined)
+    throw invalid(
+      "removedFiles",
+      `the VM has no files at ${describe(unknown)}`,
+      `It has ${paths.join(", ") || "none"}.`,
+    );
+  return mergeMounts(
+    before.filter(({ path }) => !removedFiles.includes(path)),
+    spec.files,
+  );
 }
 
 function mergeVolumes(before: readonly string[], { spec, removedVolumes = [] }: VmChanges): readonly string[] {

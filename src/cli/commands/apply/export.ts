@@ -10,7 +10,7 @@ import { connectionOptions } from "../../node-options.ts";
 export const exportCommand = defineCommand({
   summary: "Writes VMs and other objects as a file.",
   description:
-    "The file has the images, templates, VMs and all other objects, without their defaults and without the data on disks. It has only the names of secrets. User data, and variables that no file has had plainly, become references to variables and files, which must exist when it is applied.",
+    "The file has the images, templates, VMs and all other objects, without their defaults and without the data on disks. It has only the names of secrets. User data, mounted files, and variables that no file has had plainly, become references to variables and files, which must exist when it is applied.",
   options: {
     allProjects: flag("Write all projects in which you are an operator.", { short: "A" }),
     ...connectionOptions,

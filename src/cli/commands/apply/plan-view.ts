@@ -61,7 +61,8 @@ function fieldTexts(change: PlannedChange, fieldChange: FieldChange): readonly s
   return texts.length === 0 ? [`${name}: changed`] : texts;
 }
 
-function secretTexts({ variables }: FieldChange): readonly string[] {
+function secretTexts({ variables, fileChanges }: FieldChange): readonly string[] {
+  if (fileChanges.length > 0) return fileChanges;
   if (variables.length === 0) return ["changed, not shown"];
   const show = (value: VariableValue | undefined): string =>
     value === undefined ? "not set" : value.hidden ? "not shown" : JSON.stringify(value.text);

@@ -41,7 +41,7 @@ const sourceOptions = pick(vmSpecOptions, [
   "envFile",
   "user",
   "shmSize",
-  ...["init", "workdir", "stopSignal", "readOnly", "tmpfs", "sysctl", "ulimit", "addHost", "secretMode"],
+  ...["init", "workdir", "stopSignal", "readOnly", "tmpfs", "sysctl", "ulimit", "addHost", "secretMode", "mount"],
   "constraint",
   "guestTelemetry",
 ]);

@@ -13,7 +13,7 @@ import { changeableSpecOptions, containerCommand, readVmDraft } from "../../vm/v
 export const vmUpdate = defineCommand({
   summary: "Changes the settings of a VM.",
   description:
-    "Labels, limits, disks, volumes and rules for the placement change at once. A paused VM gets volumes when it resumes. All other settings, and the disks of a paused or suspended VM, apply when you next start or restart the VM; until then, `vm get` shows them as pending. Another image, host name, user data or other SSH keys need a new root disk; the VM keeps its other disks. Settings that are not given stay as they are. Labels, variables, secrets, programs, disks and volumes are added to those of the VM; ports, keys, constraints and affinities replace them. Disks can only grow.",
+    "Labels, limits, disks, volumes and rules for the placement change at once. A paused VM gets volumes when it resumes. All other settings, and the disks of a paused or suspended VM, apply when you next start or restart the VM; until then, `vm get` shows them as pending. Another image, host name, user data or other SSH keys need a new root disk; the VM keeps its other disks. Settings that are not given stay as they are. Labels, variables, secrets, files, programs, disks and volumes are added to those of the VM; ports, keys, constraints and affinities replace them. Disks can only grow.",
   arguments: { vm: vmArgument, command: containerCommand },
   options: {
     ...changeableSpecOptions,
@@ -21,6 +21,7 @@ export const vmUpdate = defineCommand({
     removeVolume: repeated("NAME", "Detach this volume.", anyText, { complete: { kind: "volume" } }),
     removeSecret: repeated("VARIABLE|PATH", "Remove the secret that the guest gets there.", anyText),
     removeProgram: repeated("NAME", "Remove this further program, with its variables and secrets.", anyText),
+    removeMount: repeated("PATH", "Remove the file or folder that the guest gets there.", anyText),
     unprotect: flag("Allow the deletion of the VM again."),
     replaceRootDisk: flag(
       "Accept that the content of a persistent root disk is lost, if the VM needs a new one. A VM that mounts a volume, or whose image declares one, does not need this.",
@@ -52,6 +53,7 @@ export const vmUpdate = defineCommand({
       removedVolumes,
       removedSecrets,
       removedPrograms: options.removeProgram,
+      removedFiles: options.removeMount,
       expectedNetwork,
       operationId,
       replaceRootDisk,

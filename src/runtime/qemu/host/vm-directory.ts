@@ -28,6 +28,8 @@ export function vmDirectoryOf(vmsDir: string, vmId: string) {
     readyCommand: join(root, "ready-command"),
     /** Environment, command and user for the program of a container image. They may contain secrets. */
     container: join(root, "container"),
+    /** The files that the guest mounts. They may contain secrets. */
+    filesArchive: join(root, "files.tar"),
     /** Data for cloud-init. It may contain secrets. */
     seed: join(root, "seed.iso"),
     /** Exists after the guest has continued from its template once. Its disks have changed since then, so it boots. */

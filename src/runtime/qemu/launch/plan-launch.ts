@@ -118,6 +118,7 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),
     hasReadyCommand: spec.readyCommand !== "",
     hasContainerSettings: containerSettings(spec) !== undefined,
+    ...(spec.files.length > 0 && { hasFiles: true }),
     hasSecrets: hasSecrets(spec),
     guestDisks: spec.disks.map((disk, index) => guestDiskWord(disk, disk.volume?.slot ?? index)),
     hasBaggage: hardware.hasBaggage,

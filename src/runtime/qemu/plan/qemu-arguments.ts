@@ -52,6 +52,7 @@ export function planQemuArguments(plan: QemuPlan): string[] {
     ...plan.disks.flatMap((disk) => (disk.slot === undefined ? rootDiskArguments(plan, disk) : [])),
     ...seedArguments(plan),
     ...(plan.programDisks ?? []).flatMap(programDiskArguments),
+    ...(plan.hasFiles ? readOnlyDiskArguments(plan, "filesArchive", "blixard-files") : []),
     ...deviceArguments(plan.devices),
     ...plan.disks.flatMap((disk) => (disk.slot === undefined ? [] : volumeArguments(plan, disk))),
     ...kernelArguments(plan),
@@ -197,14 +198,18 @@ function guestChannelArguments(plan: QemuPlan): string[] {
 /** Comes after all other disks, so that their names in the guest do not change. */
 function seedArguments(plan: QemuPlan): string[] {
   if (!plan.hasSeed) return [];
-  const file = { driver: "file", filename: openedFile(plan, "seed"), "read-only": true };
-  const node = { driver: "raw", "node-name": "seed", "read-only": true, file };
   // microvm has no such tables.
   const strings = plan.machineType === "q35" ? settingsServiceStrings : [];
   return [
-    ...option("-blockdev", JSON.stringify(node), "-device", "virtio-blk-pci,drive=seed,id=seed,serial=cidata"),
+    ...readOnlyDiskArguments(plan, "seed", "cidata"),
     ...strings.flatMap((text) => option("-smbios", `type=11,value=${text}`)),
   ];
+}
+
+function readOnlyDiskArguments(plan: QemuPlan, id: "seed" | "filesArchive", serial: string): readonly string[] {
+  const file = { driver: "file", filename: openedFile(plan, id), "read-only": true };
+  const node = { driver: "raw", "node-name": id, "read-only": true, file };
+  return option("-blockdev", JSON.stringify(node), "-device", `virtio-blk-pci,drive=${id},id=${id},serial=${serial}`);
 }
 
 function kernelArguments(plan: QemuPlan): string[] {

@@ -49,6 +49,8 @@ export interface QemuPlan {
   readonly hasReadyCommand?: boolean;
   /** One of the opened files contains settings for the program of a container image. */
   readonly hasContainerSettings?: boolean;
+  /** One of the opened files is an archive with the user's files. */
+  readonly hasFiles?: boolean;
   /** The guest waits until its agent has received its secrets. */
   readonly hasSecrets?: boolean;
   /** The disks that the guest has to find or mount when it boots, as `guestDiskWord` writes them. */
@@ -128,6 +130,7 @@ export function planOpenedFiles(plan: QemuPlan) {
     plan.hasReadyCommand && "readyCommand",
     plan.hasContainerSettings && "container",
     plan.hasSeed && "seed",
+    plan.hasFiles && "filesArchive",
     memory?.kind === "private" && "memory",
     memory !== undefined && memory.kind !== "arriving" && "devices",
   ] as const;

@@ -186,8 +186,8 @@ async function shareMemory({ machine, directory, host, signal }: CaptureOptions)
   const { plan, saved } = machine.note.machine;
   const user = host.confinement.userOf(machine.vmId);
   await createSparseFile(join(directory.save, MEMORY), plan.memoryBytes, user);
-  const { baggage, readyCommand, container, seed } = directory;
-  const paths = { devices: join(directory.save, "stream"), baggage, readyCommand, container, seed };
+  const { baggage, readyCommand, container, seed, filesArchive } = directory;
+  const paths = { devices: join(directory.save, "stream"), baggage, readyCommand, container, seed, filesArchive };
   await using files = new AsyncDisposableStack();
   // It needs the devices of the guest. Nothing is connected to its tap, which ends with its namespace.
   const tapName = plan.network?.kind === "tap" ? plan.network.interfaceName : undefined;

@@ -17,7 +17,7 @@ import type { VmSpec } from "#model/vm/vm.ts";
 import { programOf } from "#model/vm/vm-spec.ts";
 import { liveTimeoutOf } from "#model/liveness/liveness.ts";
 import { USUAL_GRACE_PERIOD_MS } from "#model/vm/guest-timeouts.ts";
-import { MAIN_PROGRAM, programNamesOf, splitProgram } from "#model/program-names.ts";
+import { MAIN_PROGRAM, programNamesOf, splitProgram, splitTarget } from "#model/program-names.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import {
   imagesOfPrograms,
@@ -76,7 +76,7 @@ function furtherLines(spec: VmSpec, program: VmProgram): readonly string[] {
 }
 
 function programLines(spec: VmSpec, program: Settings): readonly string[] {
-  return [...startLines(program, variablesOf(spec, program)), ...optionLines(program), ...tmpfsLines(program)];
+  return [...startLines(program, variablesOf(spec, program)), ...optionLines(program), ...tmpfsLines(program), ...fileLines(spec, program)];
 }
 
 function variablesOf(spec: VmSpec, { name }: Settings): readonly string[] {
@@ -133,6 +133,14 @@ function tmpfsLines({ tmpfs, disks }: Settings): readonly string[] {
     ...define("add_tmpfs_before_disks", mounts.filter((mount) => !isOnDisk(mount)).map(commandOf)),
     ...define("add_tmpfs_on_disks", mounts.filter(isOnDisk).map(commandOf)),
   ];
+}
+
+function fileLines({ files }: VmSpec, { name }: Settings): readonly string[] {
+  const commands = files.flatMap(({ path, readOnly }, index) => {
+    const { program = MAIN_PROGRAM, target } = splitTarget(path);
+    return program === name ? `mount_files ${index} ${quoteForShell(target)} ${readOnly ? "ro" : "rw"}` : [];
+  });
+  return define("add_files", commands);
 }
 
 function hostLines({ extraHosts }: VmSpec): readonly string[] {
