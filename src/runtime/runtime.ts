@@ -255,6 +255,8 @@ export interface Machine {
   readonly hardware?: SavedMachine | undefined;
   /** The guest has an agent, or a port that must answer. If it does not report, its boot has failed. */
   readonly mustReport: boolean;
+  /** The health check of its image decides when it is ready. As in Docker, that never ends it. */
+  readonly hasHealthCheck?: boolean | undefined;
   /** Best known source for a guest whose expected source did not report. */
   readonly readinessSoFar: ReadinessSource;
   /** Events since the launch or the recovery, for one consumer. Ends after `exited`. */
@@ -403,6 +405,8 @@ export type MachineEvent =
       readonly timeMs: number;
       readonly copy: Pick<CopyRoute, "nodeId" | "trace">;
     }
+  /** The guest is not ready yet, and knows why. */
+  | { readonly kind: "check_failed"; readonly message: string; readonly timeMs: number }
   /** Something does not work as it should, although the guest runs. */
   | { readonly kind: "warned"; readonly message: string; readonly timeMs: number }
   /** The guest has killed a process for lack of memory, or starts one of several programs again. */

@@ -95,6 +95,7 @@ export function linkTo(stream: Duplex, options: Partial<AgentLinkOptions> = {}):
     onRenewalFailed: () => reports.push("renewal failed"),
     onFault: (fault) => reports.push(fault),
     onNotice: () => undefined,
+    onCheckFailure: () => undefined,
     onWarning: (message) => reports.push(message),
     warn: () => undefined,
     ...options,

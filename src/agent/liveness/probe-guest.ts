@@ -1,11 +1,15 @@
 /** Runs the liveness check of a guest once, through its agent. So a kernel that hangs fails it too. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { LimitedBuffer } from "#base/limited-buffer.ts";
 import { withDeadline } from "#base/waiting.ts";
+import { lastLineOf } from "#model/liveness/check-output.ts";
 import type { LivenessSettings } from "#model/liveness/liveness.ts";
 import { CHECK_USER_AGENT } from "#model/network/network.ts";
 import type { GuestChannel } from "#runtime/guest-channel.ts";
 import type { ProbeFailure } from "./count-failure.ts";
+
+const MAXIMUM_OUTPUT_BYTES = 16 * 1024;
 
 /** Resolves with undefined if the check has passed. */
 export function probeGuest(
@@ -43,9 +47,11 @@ async function askPort(guest: GuestChannel, { livePort: port, livePath }: Livene
 async function runCommand(guest: GuestChannel, { liveCommand }: LivenessSettings, signal: AbortSignal) {
   using command = await guest.run({ argv: ["sh", "-c", liveCommand] }, signal);
   command.stdin.end();
-  command.stdout.resume();
-  command.stderr.resume();
+  const output = new LimitedBuffer(MAXIMUM_OUTPUT_BYTES);
+  for (const stream of [command.stdout, command.stderr]) stream.on("data", (chunk: Buffer) => output.add(chunk));
   const exit = await command.exit;
   if (exit.kind === "killed") return `the command is killed by signal ${exit.signal}`;
-  return exit.code === 0 ? undefined : `the command ends with exit code ${exit.code}`;
+  if (exit.code === 0) return undefined;
+  const line = lastLineOf(guest.secretMask.apply(output.bytes).toString());
+  return `the command ends with exit code ${exit.code}${line && ` (${line})`}`;
 }

@@ -2,7 +2,7 @@
 import type { Moment } from "#base/clock.ts";
 import { exitMeanings, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
 import { limitsOf, type VmLimits } from "#model/vm/vm-limits.ts";
-import { PAUSED, type ReadinessSource, type VmAssignment } from "#model/vm/vm.ts";
+import { CHECK_FAILS, PAUSED, type ReadinessSource, UNHEALTHY, type VmAssignment } from "#model/vm/vm.ts";
 import type { DiskFault, MachineEvent } from "#runtime/runtime.ts";
 import type { LaunchWait } from "../node/launch-gate.ts";
 import { acknowledge, enterState, type NewMachine, type VmObservation } from "./vm-observation.ts";
@@ -90,6 +90,8 @@ export function machineReported(
     case "frozen":
     case "thawed":
       return machineFroze(observed, event.kind === "frozen", now);
+    case "check_failed":
+      return checkFailed(observed, event.message);
     case "warned":
     case "noticed":
       return machineWarned(observed, event.message);
@@ -103,6 +105,19 @@ function machineFroze(observed: VmObservation, isFrozen: boolean, now: Moment): 
   const { machine } = observed;
   if (machine === undefined) return observed;
   return { ...observed, machine: { ...machine, isFrozen, bootUntilMs: now.monotonicMs + machine.bootTimeoutMs } };
+}
+
+function checkFailed(observed: VmObservation, message: string): VmObservation {
+  if (observed.state !== "starting" || observed.message === message) return observed;
+  return { ...observed, reason: observed.reason === UNHEALTHY ? UNHEALTHY : CHECK_FAILS, message };
+}
+
+/** The health check of the image has not passed within the boot timeout. It may still do so. */
+export function machineUnhealthy(observed: VmObservation): VmObservation {
+  const { machine, state, reason } = observed;
+  const waiting = { ...observed, machine: machine && { ...machine, bootUntilMs: Number.POSITIVE_INFINITY } };
+  const message = reason === CHECK_FAILS ? observed.message : "the image's health check has not passed";
+  return state === "starting" && reason !== UNHEALTHY ? { ...waiting, reason: UNHEALTHY, message } : waiting;
 }
 
 /** A guest may be able to cause warnings, and each one is written to the store. */

@@ -235,6 +235,7 @@ function planMachine(
   }
   if (machine.isFrozen === true) return { kind: "none", reason: "frozen until it has a lease again" };
   if (machine.phase === "booting") {
+    if (machine.bootUntilMs === Number.POSITIVE_INFINITY) return { kind: "none", reason: "its health check fails" };
     return nowMs >= machine.bootUntilMs
       ? { kind: "give_up" }
       : { kind: "wait", untilMs: machine.bootUntilMs, reason: "the guest boots" };

@@ -3,7 +3,7 @@ import { momentOf } from "#base/clock.ts";
 import { causeChain, toBlixardError } from "#base/errors.ts";
 import { NOT_NEEDED, succeeds, unlessAborted } from "#base/waiting.ts";
 import { givesUpMemory } from "#model/vm/vm-assignments.ts";
-import type { VmAssignment } from "#model/vm/vm.ts";
+import { CHECK_FAILS, type VmAssignment } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import type { LaunchRequest } from "#runtime/runtime.ts";
 import { completedEarlier, endBeforeLaunch, guestEnded } from "../state/guest-end.ts";
@@ -15,6 +15,7 @@ import {
   machineLimited,
   machinePaused,
   machineResumed,
+  machineUnhealthy,
   previousRootsDeleted,
   stopBegan,
 } from "../state/machine-observation.ts";
@@ -205,7 +206,12 @@ async function stop(
 /** The guest was not ready in time. */
 async function giveUp({ vm, environment }: StepContext): Promise<void> {
   const target = machineOf(vm);
-  if (target.mustReport) return vm.machineEnded(target, await unlessStopped(vm, target.kill("boot_timeout")));
+  if (target.hasHealthCheck === true) return vm.observe(machineUnhealthy(vm.life.observed));
+  if (target.mustReport) {
+    const { reason, message } = vm.life.observed;
+    const exit = await unlessStopped(vm, target.kill("boot_timeout"));
+    return vm.machineEnded(target, reason === CHECK_FAILS ? { ...exit, detail: message } : exit);
+  }
   // Its image may have no program that reports.
   const { readinessSoFar: source } = target;
   vm.onMachineEvent(target, { kind: "ready", source, boot: undefined, timeMs: environment.clock.now() });

@@ -4,7 +4,7 @@ import { isInFuture } from "#base/clock.ts";
 import { BlixardError, isPassing } from "#base/errors.ts";
 import { withCommandsIn } from "#model/project.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
-import { SUSPENDED } from "#model/vm/vm.ts";
+import { SUSPENDED, UNHEALTHY } from "#model/vm/vm.ts";
 import { timestampMs } from "#view/time.ts";
 
 export type Verdict =
@@ -41,6 +41,10 @@ export function judgeState(goal: keyof typeof GOAL_STATES | "deleted", vm: Vm, a
   if (goal === "suspended" && state === VmState.STOPPED && status.reason !== SUSPENDED)
     return failed(vm, `${vm.name} stopped before its memory was saved`);
   if (state === GOAL_STATES[goal]) return { kind: "reached" };
+  if (GOAL_STATES[goal] === VmState.RUNNING && status.reason === UNHEALTHY) {
+    const other = `\`blixard vm update ${vm.name} --ready-command COMMAND\` replaces a check that does not fit, also with \`true\``;
+    return failed(vm, `${vm.name} is not ready${why}`, `Its guest keeps running, and may still pass. ${other}.`);
+  }
   // A failed VM with a scheduled restart has not finally failed.
   if (state === VmState.FAILED && status.nextRestartTime === undefined) return failed(vm, `${vm.name} failed${why}`);
   const exitTimeMs = timestampMs(status.lastExit?.time);

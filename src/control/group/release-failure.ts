@@ -2,7 +2,7 @@
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type GroupSpec, type GroupVersion, Verdict } from "#gen/api/blixard/v1/group_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
-import { failuresOf, STEADY_MS } from "#model/network/serving.ts";
+import { failuresOf, failsCheck, STEADY_MS } from "#model/network/serving.ts";
 import type { ReleaseRun } from "../job/release-run.ts";
 import { exitMeanings, type VmExit } from "#model/vm/vm-exit.ts";
 import { isWorse } from "./judge/gather-evidence.ts";
@@ -69,7 +69,8 @@ export function whyNotServing(member: Member): Reason {
   const reason = member.phase === "unplaced" ? "no_room" : "starting";
   const name = nameOfMember(member);
   // A liveness check with a wrong port or path keeps a member in this phase until the release's deadline.
-  const justStarts = member.phase === "starting" && !member.vm.status.liveness?.message;
+  const { status } = member.vm;
+  const justStarts = member.phase === "starting" && !status.liveness?.message && !failsCheck(status);
   return { reason, message: justStarts ? `${name} starts` : `${name} does not serve: ${member.problem}` };
 }
 

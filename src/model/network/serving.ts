@@ -4,7 +4,7 @@ import { healthOf, NOT_CHECKED_YET, whyNotServing } from "./service-members.ts";
 import { isFaultOfGuest, type VmExit } from "../vm/vm-exit.ts";
 import { exitsOf } from "../vm/vm-history.ts";
 import { isBeingDeleted } from "../vm/vm-intent.ts";
-import type { Vm } from "../vm/vm.ts";
+import { CHECK_FAILS, UNHEALTHY, type Vm, type VmStatus } from "../vm/vm.ts";
 import { failsLiveness, hasLivenessCheck } from "../liveness/liveness.ts";
 
 /** A new VM has proved that it works when it has served for this long. */
@@ -44,11 +44,16 @@ export function standingOf(vm: Vm, services: readonly NetworkService[]): Standin
   if (!staysUp || state === "paused")
     return { phase: "interrupted", problem: `it is ${state === "running" ? "about to stop" : state}` };
   if (!isReady && (state === "stopped" || state === "failed")) return { phase: "down", problem: message };
-  if (!isReady) return { phase: "starting", problem: "it is starting" };
+  if (!isReady) return { phase: "starting", problem: failsCheck(vm.status) ? message : "it is starting" };
   const problems = services.map((service) => whyNotServing(service, vm)).filter((problem) => problem !== "");
   const failure = problems.find((problem) => problem !== NOT_CHECKED_YET);
   if (failure !== undefined) return { phase: "unhealthy", problem: failure };
   return problems.length > 0 ? { phase: "starting", problem: NOT_CHECKED_YET } : standingByLiveness(vm);
+}
+
+/** Returns whether the guest has said why it is not ready. */
+export function failsCheck({ state, reason }: VmStatus): boolean {
+  return state === "starting" && (reason === CHECK_FAILS || reason === UNHEALTHY);
 }
 
 /** Failed probes hold a release up, but only a check whose time is over counts against it. */

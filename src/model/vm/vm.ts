@@ -260,6 +260,10 @@ export const SUSPENDED = "suspended";
 export const PAUSED = "pause_requested";
 /** The reason of a VM that finishes its requests before it is stopped, suspended or paused, or its host shuts down. */
 export const DRAINING = "draining";
+/** The reason of a starting VM whose message says why it is not ready. */
+export const CHECK_FAILS = "check_fails";
+/** The same after the boot timeout, if the check is that of its image. The guest keeps running. */
+export const UNHEALTHY = "unhealthy";
 
 /** status/<node>/<vm>. For VMs without a node, readers create it. */
 export interface VmStatus {

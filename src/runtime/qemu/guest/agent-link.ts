@@ -28,6 +28,7 @@ import { parseFigures, parseReady, parseStatus } from "../channel/guest-reports.
 import { sendSecrets } from "../channel/guest-secrets.ts";
 import { connectSsh } from "../channel/guest-ssh.ts";
 import type { InstanceMachine, InstanceNote } from "../plan/instance-note.ts";
+import { followFailingCheck } from "./failing-check.ts";
 import { GuestAgent } from "./guest-agent.ts";
 import { createGuestClock, type GuestClock } from "./guest-clock.ts";
 import { describeContinuation, renewalRequest } from "./guest-identity.ts";
@@ -54,6 +55,8 @@ export interface AgentLinkOptions {
   /** The agent refused the new identity. */
   readonly onRenewalFailed: (error: unknown) => void;
   readonly onFault: (fault: ChannelFault) => void;
+  /** The guest says why it is not ready yet. */
+  readonly onCheckFailure: (message: string) => void;
   /** The users of the VM see this warning. */
   readonly onWarning: (message: string) => void;
   /** Something has happened in the guest that its users should know, such as a kill for lack of memory. */
@@ -276,6 +279,7 @@ export class AgentLink implements GuestChannel {
 
   async #awaitReadiness(session: AgentSession): Promise<void> {
     const { note, ageSeconds, onReport } = this.#options;
+    this.#inBackground(() => followFailingCheck(session, this.secretMask, this.#options), session.signal);
     const ready = parseReady(await ask(session, "await-ready"), ageSeconds());
     const times = this.#bootTimes();
     const hasBooted = this.#origin === undefined;

@@ -3,6 +3,7 @@ import { encodeSecrets, type GuestCommand, type PowerOff } from "#guardian/proto
 import { mayStartElsewhere } from "#disks/rules/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import { type DiskBase, type MaterializedImage, type SavedMachine, supportsPrograms } from "#model/image/image.ts";
+import { declaresHealthCheck } from "#model/image/container-traits.ts";
 import { stopTimeoutOf, USUAL_GRACE_PERIOD_MS } from "#model/vm/guest-timeouts.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import type { LaunchRequest } from "../../runtime.ts";
@@ -117,6 +118,7 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     devices: planDevices({ ...request, machineType: hardware.machineType, hasVhost, saved }),
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),
     hasReadyCommand: spec.readyCommand !== "",
+    ...(usesHealthCheck(request) && { hasHealthCheck: true }),
     hasContainerSettings: containerSettings(spec) !== undefined,
     ...(spec.files.length > 0 && { hasFiles: true }),
     hasSecrets: hasSecrets(spec),
@@ -247,6 +249,12 @@ export function needsUefi({ kernelPath, disk }: MaterializedImage): boolean {
 /** QEMU itself opens the guest's connections to the outside. */
 export function hasHypervisorEgress({ spec: { network } }: LaunchRequest, host: OfferingHost): boolean {
   return network.kind === "user" && network.egress && !hasOwnNetwork(network, host.privateNetworks);
+}
+
+/** The user's own check replaces it. A job often has the image of a server, whose check it would never pass. */
+function usesHealthCheck({ image, spec, owner }: LaunchRequest): boolean {
+  const hasOwnCheck = spec.readyPort !== 0 || spec.readyCommand !== "";
+  return declaresHealthCheck(image) && !hasOwnCheck && spec.guestAgent !== false && owner?.kind !== "job";
 }
 
 /** A guest with a disk may run cloud-init. Other guests get a seed only if the user gave data for it. */

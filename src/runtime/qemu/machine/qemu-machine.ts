@@ -133,6 +133,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     publishedPorts: note.publishedPorts,
     hardware: note.machine.saved,
     mustReport: note.mustReport,
+    hasHealthCheck: note.machine.plan.hasHealthCheck,
     get readinessSoFar() {
       return bestReadiness(state.signs);
     },
@@ -328,6 +329,7 @@ function createParts(
     onSecrets: (areAccepted) =>
       dispatch(areAccepted ? { kind: "got_secrets" } : { kind: "failed", reason: "secrets_refused" }),
     onFault: createFaultCounter(options.telemetry, attributes),
+    onCheckFailure: (message) => events.push({ kind: "check_failed", message, timeMs: clock.now() }),
     onWarning: (message) => events.push({ kind: "warned", message, timeMs: clock.now() }),
     onNotice: (message) => events.push({ kind: "noticed", message, timeMs: clock.now() }),
     onRenewalFailed(cause) {

@@ -238,6 +238,7 @@ function firmwareArguments(plan: QemuPlan): string[] {
     guestDisks.length > 0 && `volumes,string=${guestDisks.join(" ")}`,
     // So do these, which the guest of a template did not have.
     plan.hasFrequentMetrics && "with-frequent-metrics,string=yes",
+    plan.hasHealthCheck && "with-health-check,string=yes",
     plan.hasSecrets && "with-secrets,string=yes",
   ];
   return entries.flatMap((entry) => (entry ? ["-fw_cfg", `name=opt/org.blixard/${entry}`] : []));

@@ -47,6 +47,8 @@ export interface QemuPlan {
   readonly hasBaggage: boolean;
   /** One of the opened files contains the command that says whether the guest is ready. */
   readonly hasReadyCommand?: boolean;
+  /** The guest is ready when the health check of its container image has passed. */
+  readonly hasHealthCheck?: boolean;
   /** One of the opened files contains settings for the program of a container image. */
   readonly hasContainerSettings?: boolean;
   /** One of the opened files is an archive with the user's files. */

@@ -6,6 +6,7 @@
  *   await_boot            returns when the guest has booted, with its marks in `marks`
  *   announced             is called just before the guest is ready
  *   run_script SCRIPT     runs a user's shell command
+ *   run_health_checks     runs those of a container image once
  *   power_off SECONDS     programs have this time to end; it may be empty
  *   become_another        renews what the agent does not
  *   as_root COMMAND…      runs a tool as root, in the file system that programs see
@@ -14,20 +15,32 @@
  *   await_ssh, describe_ssh, serve_ssh
  */
 export const agentHooksScript = String.raw`
-# The guest is ready when the user's command succeeds. Until then, the log shows why it fails. Viewers read the log,
-# so it does not show the command.
-await_ready_command() {
-	check=/sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard/ready-command/raw
-	[ -e $check ] || return 0
-	check=$(cat $check)
-	reason=
-	until run_script "$check" >"$state/ready-command" 2>&1; do
-		last=$(tail -n 1 "$state/ready-command" | cut -c 1-200)
-		[ "$last" = "$reason" ] || echo "the ready command fails: $last" >/dev/console
-		reason=$last
-		sleep 1
+# await_success NAME COMMAND...: until then, the log shows why it fails. Viewers read the log, so it lacks the command.
+await_success() {
+	what=$1 reason= failures=0
+	shift
+	until "$@" >"$state/check-output" 2>&1; do
+		code=$?
+		last=$(tr '\r' '\n' <"$state/check-output" | grep . | tail -n 1 | cut -c 1-1000)
+		printf '%s\n' "$code $last" >"$state/check-failure"
+		[ "$last" = "$reason" ] || printf '%s\n' "$what fails: $last" >/dev/console
+		reason=$last failures=$((failures + 1))
+		# A health check may fail for ever.
+		if [ $failures -lt 120 ]; then sleep 1; else sleep 10; fi
 	done
-	rm "$state/ready-command"
+	rm -f "$state/check-output" "$state/check-failure"
+}
+
+await_ready_command() {
+	options=/sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard
+	[ ! -e $options/with-health-check ] || await_success "the image's health check" run_health_checks
+	[ ! -e $options/ready-command ] || await_success "the ready command" run_script "$(cat $options/ready-command/raw)"
+}
+
+# 0A is the state of a socket that listens.
+describe_check() {
+	printf '%s\n' "$(cat "$state/check-failure" 2>/dev/null)"
+	grep -hs ':0000 0A ' /proc/net/tcp /proc/net/tcp6 | head -n 64
 }
 
 # Guests that continue from a template share its memory file, and a balloon would let each of them change it. So the
@@ -78,6 +91,7 @@ await-ready)
 	announced
 	echo "$marks agent=$now" >"$state/ready"
 	;;
+describe-check) describe_check ;;
 receive-secrets) receive_secrets ;;
 before-save)
 	# The agent does this again. Most of it is done here, while the programs still run.
