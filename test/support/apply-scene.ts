@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { TestContext } from "node:test";
+import { CONTAINER_WORKLOAD, WITH_PROGRAMS } from "#model/image/image.ts";
 import { runCli } from "#cli/run-cli.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { type ApiFixture, type ApiFixtureOptions, startApi } from "./api-server.ts";
@@ -59,7 +60,7 @@ export async function createApplyScene(context: Pick<TestContext, "after">, opti
 export async function addImages({ manifests, cache }: ApiFixture, project: string): Promise<void> {
   const disk = anImage().files.map((file) => ({ ...file, role: "disk" as const, virtualSizeBytes: 2 ** 20 }));
   const images = [
-    anImage({ project, name: "app", commandLine: "blixard.workload=container" }),
+    anImage({ project, name: "app", commandLine: `${CONTAINER_WORKLOAD} ${WITH_PROGRAMS}` }),
     ...["1", "2"].map((n) => anImage({ project, name: `v${n}`, digest: `sha256:${n.repeat(64)}`, files: disk })),
   ];
   for (const image of images) await cache.waitForRevision((await manifests.create(image)).revision);

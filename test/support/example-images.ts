@@ -1,4 +1,4 @@
-/** Builds the images of `examples/` into the cache. The first build needs the network, so it is a need of their tests. */
+/** Builds the images of `examples/`, and one of nginx, into the cache. The first build needs the network, so it is a need of their tests. */
 import { createHash } from "node:crypto";
 import { globSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -19,6 +19,22 @@ export async function buildShopImage(): Promise<string> {
 /** Resolves with the folder of the OCI layout, in which the image has the tag `postgres`. */
 export function buildPostgresImage(): Promise<string> {
   return buildExample("postgres", []);
+}
+
+/** The packages are only unpacked, so the script adds what their set-up would. */
+const NGINX_SCRIPT = `PATH=$1:$PATH
+mmdebstrap --quiet --variant=extract --include=nginx,dash bookworm root
+echo 'nobody:x:65534:65534::/:/bin/sh' >root/etc/passwd
+echo 'nogroup:x:65534:' >root/etc/group
+umoci init --layout image
+umoci new --image image:nginx
+umoci insert --image image:nginx root /
+umoci config --image image:nginx --config.stopsignal SIGQUIT --config.cmd /usr/sbin/nginx --config.cmd -g --config.cmd 'daemon off;'
+rm -r root`;
+
+/** Resolves with the folder of the OCI layout, in which Debian's nginx has the tag `nginx`. */
+export async function buildNginxImage(): Promise<string> {
+  return join(await buildInCache("nginx", NGINX_SCRIPT, [dirname(findTool("umoci", imageTools.tools))]), "image");
 }
 
 async function buildExample(name: string, programs: readonly string[]): Promise<string> {

@@ -16,6 +16,7 @@ export type Need =
   | "mmdebstrap"
   | "newer-qemu"
   | "pip"
+  | "nginx-image"
   | "postgres-image"
   | "restic"
   | "s3-servers"

@@ -48,6 +48,7 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
   "hardened-host": async (cleanup) => (await import("./kvm-hosts.ts")).provideHardenedHost(cleanup),
   "kvm-hosts": async (cleanup) => (await import("./kvm-hosts.ts")).provideKvmHosts(cleanup),
   "newer-qemu": async () => (await import("./newer-qemu.ts")).provideNewerQemu(),
+  "nginx-image": async () => (await import("#test/support/example-images.ts")).buildNginxImage().then(() => ({})),
   "postgres-image": async () => (await import("#test/support/example-images.ts")).buildPostgresImage().then(() => ({})),
   "shop-image": async () => (await import("#test/support/example-images.ts")).buildShopImage().then(() => ({})),
   "ssh-guest": async () => (await import("#test/support/ssh-guest.ts")).downloadSshGuest().then(() => ({})),
