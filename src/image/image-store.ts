@@ -13,8 +13,13 @@
 import { join } from "node:path";
 import { createShares } from "#base/shares.ts";
 import { imageDelete, imageMaterialize } from "#gen/telemetry/spans.ts";
-import { mayDeclareVolumes } from "#model/image/container-traits.ts";
-import type { ImageFile, ImageManifest, ImageReference, MaterializedImage } from "#model/image/image.ts";
+import {
+  type ImageFile,
+  type ImageManifest,
+  type ImageReference,
+  isContainerImage,
+  type MaterializedImage,
+} from "#model/image/image.ts";
 import { removeTree } from "#process/foreign-folder.ts";
 import { imageImportIo, imageStorageUsage } from "#gen/telemetry/metrics.ts";
 import { succeeds } from "#base/waiting.ts";
@@ -166,7 +171,7 @@ export function toMaterialized(manifest: ImageManifest, pathOf: (file: ImageFile
 /** A stopped VM may have got another image. Its next start still reads the volumes of this one from its root disk. */
 async function listVolumeBases(folder: ImageFolder & ImageStoreOptions): Promise<ReadonlySet<string>> {
   const { manifests } = await listKeptManifests(folder);
-  const digests = new Set(manifests.filter(mayDeclareVolumes).map(({ digest }) => digest));
+  const digests = new Set(manifests.filter(isContainerImage).map(({ digest }) => digest));
   return digests.size === 0 ? digests : digests.intersection((await folder.listRootDigests?.()) ?? new Set());
 }
 

@@ -27,6 +27,7 @@ import type {
   RuntimeDriver,
   VmOwner,
   VmSpec,
+  VmDescription,
 } from "#model/vm/vm.ts";
 import type { DiskBackups } from "./disk-backups.ts";
 import type { GuestChannel } from "./guest-channel.ts";
@@ -80,8 +81,8 @@ export interface LaunchRequest extends ClusterAddressBits {
   readonly hasDisks: boolean;
   /** A root disk from before this time is replaced, if it does not fit the spec. */
   readonly rootResetTimeMs?: number | undefined;
-  /** Provides the image of a root disk that is replaced. It resolves with undefined if that image has no volumes. */
-  readonly findFormerImage?: ((digest: string) => Promise<MaterializedImage | undefined>) | undefined;
+  /** Provides the image of a root disk that is replaced. It resolves with undefined if that disk has no volumes. */
+  readonly findFormerImage?: ((former: VmDescription) => Promise<MaterializedImage | undefined>) | undefined;
   /** Every start begins with the image's root disk, or continues the template again, whatever kind of image it is. */
   readonly startsFresh?: boolean | undefined;
   /** The machine waits for this guest, which another host sends. It runs only after `arrive`. It uses the copy here. */

@@ -45,7 +45,7 @@ test("files and folders from beside the declaring file appear in the guest, and 
   const vm = new ContainerVm(node, "app");
   assert.equal(await vm.shell("cd /srv/site; ./run.sh; cat link; echo $GREETING"), "ran\nfirst\r\ngood day\n");
   assert.equal(await vm.shell("cd /srv/site; printf '%s\\n' *"), `cache\nempty\n${longName}\nlink\nrun.sh\nuploads\n`);
-  assert.equal(await vm.shell("md5sum </srv/site/it*"), `${hash("md5", picture)}  -\n`);
+  assert.equal(await vm.shell("cat /srv/site/it* | md5sum"), `${hash("md5", picture)}  -\n`);
   assert.equal(await vm.shell("stat -c '%u %a' /srv/site/run.sh /etc/app.conf"), "1000 750\n1000 600\n");
   assert.match(await vm.shell("(echo >>/etc/app.conf) 2>&1; echo >>/etc/app.d/extra.conf"), /Read-only/);
   await vm.shell("cd /srv/site; echo kept | tee cache/file uploads/file scratch", "--user", "root");

@@ -1,7 +1,10 @@
 /** The folders that a container image declares with `VOLUME` stay with a VM whose image changes. */
 import assert from "node:assert/strict";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import { test } from "node:test";
 import { hasRoot } from "#test/support/capability.ts";
+import { ContainerVm } from "#test/support/container-vm.ts";
 import { importShellImage } from "#test/support/shell-image.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -44,4 +47,25 @@ test("the data in an image's volumes follows its VM to a new image, and back whe
   await node.cli(["vm", "restart", "db"]);
   const hasReturned = async (): Promise<boolean> => (await run("cat /version /var/data/rows")).startsWith("21\n2\n3\n");
   await waitFor("the earlier image runs with all rows", hasReturned);
+});
+
+test("a further program keeps its volumes, has its own files, and is ready by its own health check", async (context) => {
+  if (!hasRoot(context)) return;
+  await using node = await TestNode.start();
+  for (const name of ["one", "two"]) await importShellImage(node, name, {}, [{ name: "version", content: name }]);
+  const Cmd = ["sh", "-c", "sleep 4; cat /etc/row >>/data/rows; touch /dev/shm/warm; sleep 1000"];
+  const Healthcheck = { Test: ["CMD-SHELL", "ls /dev/shm/warm"] };
+  await importShellImage(node, "store", { Cmd, Healthcheck, Volumes: { "/data": {} } });
+  const row = join(node.directory, "row");
+  await writeFile(row, "row\n");
+  const vm = new ContainerVm(node, "app");
+
+  const program = `db --image store --mount ${row}:/etc/row`;
+  await node.json(["vm", "create", "app", "--image", "one", "--program", program, "--wait"]);
+  assert.equal(await vm.shell("cat /data/rows", "--program", "db"), "row\n");
+  assert.match(await vm.output(), /health check fails: program db: ls: .*warm/);
+  await node.json(["vm", "update", "app", "--image", "two", "--replace-root-disk"]);
+  await node.json(["vm", "restart", "app", "--wait"]);
+  assert.equal(await vm.shell("cat /version; test ! -e /etc/row"), "two");
+  assert.equal(await vm.shell("cat /data/rows", "--program", "db"), "row\nrow\n");
 });

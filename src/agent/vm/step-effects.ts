@@ -21,7 +21,7 @@ import { isSender } from "#model/vm/vm-migration.ts";
 import { outgoingCopyOf } from "#disks/rules/disk-copy.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import { givesUpMemory } from "#model/vm/vm-assignments.ts";
-import type { VmAssignment, VmState } from "#model/vm/vm.ts";
+import type { VmAssignment, VmDescription, VmState } from "#model/vm/vm.ts";
 import type { GuestState, LaunchRequest, Machine } from "#runtime/runtime.ts";
 import { stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import type { LaunchWait } from "../node/launch-gate.ts";
@@ -73,7 +73,11 @@ export async function launchMachine(
     const { commonCpu, commonAddressBits, soleAddressBits, owner } = assignment;
     const ofCluster = { commonCpu, commonAddressBits, soleAddressBits, hasFrequentMetrics: owner?.kind === "group" };
     const startsFresh = assignment.owner !== undefined;
-    const root = { startsFresh, rootResetTimeMs, findFormerImage: (digest: string) => image.findFormer(digest, both) };
+    const root = {
+      startsFresh,
+      rootResetTimeMs,
+      findFormerImage: (former: VmDescription) => image.findFormer(former, both),
+    };
     return runtime.launch({ ...request, ...ofCluster, ...root, project, owner, secrets, ...ofCopy }, both);
   };
   return tracing.run(boot, () => launches.run(signal, launch, assignment, onWait));

@@ -4,7 +4,7 @@ import { BlixardError, isPassing, toBlixardError } from "#base/errors.ts";
 import { retryWhile } from "#base/waiting.ts";
 import { mayDeclareVolumes } from "#model/image/container-traits.ts";
 import { type ImageManifest, imageOfVm, type MaterializedImage } from "#model/image/image.ts";
-import type { VmAssignment } from "#model/vm/vm.ts";
+import type { VmAssignment, VmDescription } from "#model/vm/vm.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { StepTrace } from "./vm-operation.ts";
 
@@ -12,7 +12,7 @@ export interface VmImage {
   /** @throws BlixardError IMAGE_NOT_FOUND, IMAGE_CORRUPT, DISK_FULL; the reason of `signal` */
   materialize(assignment: VmAssignment, trace: StepTrace, signal: AbortSignal): Promise<MaterializedImage>;
   /** See `LaunchRequest.findFormerImage`. @throws as `materialize` */
-  findFormer(digest: string, signal: AbortSignal): Promise<MaterializedImage | undefined>;
+  findFormer(former: VmDescription, signal: AbortSignal): Promise<MaterializedImage | undefined>;
 }
 
 const RESOLVE_RETRY = { initialMs: 100, maximumMs: 2_000 };
@@ -42,9 +42,11 @@ export function createVmImage(environment: VmEnvironment): VmImage {
   }
 
   return {
-    async findFormer(digest, signal) {
-      const manifest = (await images.keptManifests()).find((each) => each.digest === digest);
-      return manifest !== undefined && mayDeclareVolumes(manifest) ? images.materialize(manifest, signal) : undefined;
+    async findFormer({ imageDigest, spec }, signal) {
+      const manifest = (await images.keptManifests()).find(({ digest }) => digest === imageDigest);
+      // The root disk also has the volumes of further programs.
+      const mayHaveVolumes = manifest !== undefined && (mayDeclareVolumes(manifest) || spec.programs.length > 0);
+      return mayHaveVolumes ? images.materialize(manifest, signal) : undefined;
     },
     async materialize(assignment, { operationId }, signal) {
       const startMs = clock.monotonicMs();

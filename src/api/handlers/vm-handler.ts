@@ -72,7 +72,8 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
     scrubVm: ({ vm, repair, ...request }, context) =>
       reply(placements.scrub({ vm, repair, ...requestOf(request, context) }, context.signal)),
     updateVm(request, context) {
-      const { vm, removedLabels, removedVolumes, removedSecrets, removedFiles, removedPrograms, replaceRootDisk } = request;
+      const { vm, removedLabels, removedVolumes, removedSecrets, removedFiles, removedPrograms, replaceRootDisk } =
+        request;
       const spec = vmSpecInputFromMessage(request.spec);
       checkVariableNames(spec.environment, "spec.environment");
       const expectedNetwork = networkInputFromMessage(request.expectedNetwork);

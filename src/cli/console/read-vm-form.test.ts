@@ -13,9 +13,9 @@ import { readVmForm } from "./read-vm-form.ts";
 
 const least = { name: "web", image: "debian" };
 
-test("the form has an input for every setting of a VM", () => {
+test("the form has an input for every setting of a VM, except for the files of this machine", () => {
   const titles = readVmForm({}).inputs.map(({ title }) => title);
-  for (const { title } of Object.values(vmFields)) assert.ok(titles.includes(title), title);
+  for (const { title } of Object.values(vmFields)) assert.equal(titles.includes(title), title !== "Files", title);
 });
 
 test("the command that the form shows creates the same VM when a shell runs it", async () => {

@@ -195,7 +195,10 @@ const filesValue: FileValue = {
   },
   // An export lacks their content. As for user data, it names a place that nobody else can choose.
   write(mounts: readonly FileMount[], objectName = "vm") {
-    const texts = mounts.map(({ path, readOnly }) => `${objectName}.files${path}:${path}${readOnly ? ":ro" : ""}`);
+    const texts = mounts.map(({ path, readOnly }) => {
+      const source = `${objectName}.files${path.replace(/^(.*):/, ".$1")}`;
+      return `${source}:${path}${readOnly ? ":ro" : ""}`;
+    });
     return mountTexts.write(texts as never);
   },
 };

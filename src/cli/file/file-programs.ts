@@ -20,6 +20,7 @@ const keys = [
   keyOfField("environment", vmFields.environment, true),
   envFileKey,
   keyOfField("secrets", vmFields.secrets, false),
+  keyOfField("files", vmFields.files, false),
 ];
 
 const table = tableOf(

@@ -4,6 +4,7 @@ import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { applyVmChanges } from "#model/vm/vm-update.ts";
 import { vmDraftOf, writeValues } from "../file/file-format.ts";
 import { parseFile } from "../file/read-file.ts";
+import { readMount } from "./read-mount.ts";
 import type { VmDraft } from "./vm-draft.ts";
 import { vmDraftFromOptions, vmSpecOptions } from "./vm-options.ts";
 
@@ -79,4 +80,23 @@ test("an update keeps the other programs, and one that is removed takes its vari
   );
   const removed = applyVmChanges(before, { ...changes, removedPrograms: ["worker"] });
   assert.deepEqual([removed.programs.length, removed.environment, removed.secrets], [1, ["Logging:Level=1"], {}]);
+});
+
+test("a program has its own files, which leave with it", () => {
+  const own = import.meta.filename;
+  const draft = ofOptions(`worker --mount '${own}:/etc/jobs:ro'`);
+  const text = `[[vm]]\nname = "shop"\nimage = "shop"\n[vm.programs.worker]\nfiles = "${own}:/etc/jobs:ro"`;
+  const { values, declaration } = parseFile("shop.toml", text, {}).tables[0] ?? assert.fail();
+  assert.deepEqual(vmDraftOf(values).files, draft.files);
+  assert.deepEqual([readMount(`${own}:worker:/etc/jobs:ro`)], draft.files);
+  assert.match(
+    writeValues(declaration)?.texts.get("files") ?? "",
+    /shop\.files\.worker\/etc\/jobs:worker:\/etc\/jobs:ro/,
+  );
+
+  const given = { ...draft, network: undefined, image: "shop" };
+  assert.throws(() => parseVmSpec({ ...given, programs: [] }), { message: /a program that the VM does not have/ });
+  const before = { spec: parseVmSpec(given), imageDigest: "", isImageShared: false, imageDiskBytes: 0 };
+  const changes = { spec: {}, removedLabels: [], removedPrograms: ["worker"] };
+  assert.deepEqual(applyVmChanges({ ...before, isNodeLossDefault: true }, changes).files, []);
 });

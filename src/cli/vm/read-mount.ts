@@ -15,10 +15,14 @@ import { usageError } from "../usage-error.ts";
 
 export const MOUNT_FORM = "SOURCE:PATH[:ro]";
 
-/** Links inside a folder stay links, so nothing outside of it is sent. @throws BlixardError USAGE */
+/**
+ * The path may begin with the name of a further program and a colon. Links inside a folder stay links, so nothing outside
+ * of it is sent.
+ * @throws BlixardError USAGE
+ */
 export function readMount(text: string, directory = "."): FileMount {
   const [, source = "", path = "", access] =
-    /^(.+):(\/[^:]*)(?::(ro|rw))?$/s.exec(text) ??
+    /^(.+?):((?:[a-z][a-z0-9-]*:)?\/[^:]*)(?::(ro|rw))?$/s.exec(text) ??
     usageError(`"${text}" is not ${MOUNT_FORM}`, "Write it like nginx.conf:/etc/nginx/nginx.conf.");
   const root = resolve(directory, source);
   const entries: MountedEntry[] = [];

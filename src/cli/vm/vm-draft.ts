@@ -33,8 +33,12 @@ export function withPrograms(draft: VmDraft, programs: readonly (VmDraft & { rea
   const secrets = programs.flatMap(({ name, secrets: own = {} }) =>
     Object.entries(own).map(([target, secret]) => [forProgram(name, target), secret] as const),
   );
+  const files = programs.flatMap(({ name, files: own = [] }) =>
+    own.map((mount) => ({ ...mount, path: forProgram(name, mount.path) })),
+  );
   return {
     ...draft,
+    ...(files.length > 0 && { files: [...(draft.files ?? []), ...files] }),
     programs: parseVmPrograms(programs, "spec.programs"),
     environment: [...(draft.environment ?? []), ...variables],
     secrets: { ...draft.secrets, ...Object.fromEntries(secrets) },

@@ -181,7 +181,7 @@ function optionOf(name: VmFieldName, field: Exclude<VmField, { kind: "network" }
 }
 
 function programOption(help: string): OptionDefinition {
-  const names = [...programFieldNames, "environment", "secrets"] as const;
+  const names = [...programFieldNames, "environment", "secrets", "files"] as const;
   const options = Object.fromEntries(
     names.flatMap((name) => optionsOfField(name)).filter(([key]) => key !== "envFile"),
   );

@@ -93,7 +93,7 @@ export async function findVolumeCarriage(
   if (formerId === nextId || spec.rootDisk !== "persistent" || !isContainerImage(image)) return undefined;
   const kept = await listKeptRoots(directory);
   const name = kept.find((each) => each.endsWith(formerId));
-  const formerDisk = name === undefined ? undefined : (await findFormerImage?.(before.imageDigest))?.disk;
+  const formerDisk = name === undefined ? undefined : (await findFormerImage?.(before))?.disk;
   if (name === undefined || formerDisk === undefined || image.disk === undefined) return undefined;
   const overlayName = diskFileName(OVERLAY_NAME);
   const ownBase = join(directory.previousRoots, name, basename(directory.base));

@@ -83,7 +83,7 @@ export const startFields = {
     title: "Ready command",
     change: "next-start",
     summary: "Shell command of the guest that must succeed before the VM is running. Blixard's guest agent runs it",
-    otherwise: "the guest reports that it is ready",
+    otherwise: "the HEALTHCHECK of a container image, or else the guest reports that it is ready",
     ...shellCommand,
   }),
   liveCommand: textField({

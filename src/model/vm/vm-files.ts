@@ -2,9 +2,11 @@
 import { formatSize } from "#base/quantity.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { describe, hasControlCharacter, invalid } from "../names.ts";
+import { splitTarget } from "../program-names.ts";
 import { SYSTEM_PATH } from "./vm-disk.ts";
 
 export interface FileMount {
+  /** For a further program, it is `NAME:/path`. */
   readonly path: string;
   readonly readOnly: boolean;
   /**
@@ -75,11 +77,18 @@ function isRelativePath(text: unknown): text is string {
 
 function parseMount(mount: Readonly<Record<string, unknown>>, field: string): FileMount {
   const path = typeof mount["path"] === "string" ? mount["path"].replace(/\/$/, "") : "";
-  if (!path.startsWith("/") || !isRelativePath(path.slice(1)) || hasControlCharacter(path) || path.includes(":")) {
+  const { target } = splitTarget(path);
+  if (
+    !target.startsWith("/") ||
+    !isRelativePath(target.slice(1)) ||
+    hasControlCharacter(path) ||
+    /^\/.*:|:.*:/.test(path)
+  ) {
     const hint = "Use an absolute path such as /etc/nginx/nginx.conf.";
     throw invalid(`${field}.path`, `${describe(mount["path"])} is not a path in the guest`, hint);
   }
-  if (SYSTEM_PATH.test(path)) throw invalid(`${field}.path`, `the guest itself needs ${path}`, "Choose another path.");
+  if (SYSTEM_PATH.test(target))
+    throw invalid(`${field}.path`, `the guest itself needs ${path}`, "Choose another path.");
   const entries = listOf(mount["entries"], `${field}.entries`)
     .map((entry, index) => parseEntry(entry, `${field}.entries[${index}]`))
     .toSorted((left, right) => compare(left.name, right.name));

@@ -90,15 +90,17 @@ interface ProgramsSpec {
   readonly programs: readonly VmProgram[];
   readonly environment: readonly string[];
   readonly secrets: Readonly<Record<string, string>>;
+  readonly files: readonly { readonly path: string }[];
 }
 
-/** Its variables and secrets leave with a program. Otherwise, the main program would get them. */
+/** Its variables, secrets and files leave with a program. Otherwise, the main program would get them. */
 export function withoutItemsOfRemoved<T extends Partial<ProgramsSpec>>(before: Partial<ProgramsSpec>, after: T): T {
   const programs = (before.programs ?? []).filter(({ name }) => !after.programs?.some((kept) => kept.name === name));
   if (programs.length === 0) return after;
   const stays = (text: string): boolean => splitProgram({ programs }, text).program === MAIN_PROGRAM;
   const secrets = Object.entries(after.secrets ?? {}).filter(([target]) => stays(target));
-  return { ...after, environment: after.environment?.filter(stays) ?? [], secrets: Object.fromEntries(secrets) };
+  const files = after.files?.filter(({ path }) => stays(path)) ?? [];
+  return { ...after, environment: after.environment?.filter(stays) ?? [], secrets: Object.fromEntries(secrets), files };
 }
 
 /** Returns each digest once. An empty one stands for the VM's own image. */

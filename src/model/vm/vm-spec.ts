@@ -142,10 +142,12 @@ function checkPrograms(values: VmSpecValues, field: string): void {
   for (const program of programs) checkSecretReferences(program);
   checkProgramMounts(programs, [...disks, ...volumes.map(splitVolume)], field);
   const targets = [...Object.keys(values.secrets), ...values.environment.filter(namesSecret).map(keyOfPair)];
-  const stray = targets.find((text) => splitProgram(values, text).item.includes(":"));
-  if (stray === undefined) return;
-  const hint = "Add the program, or leave out its name and the colon.";
-  throw invalid(`${field}.secrets`, `${describe(stray)} is for a program that the VM does not have`, hint);
+  for (const [key, texts] of Object.entries({ secrets: targets, files: values.files.map(({ path }) => path) })) {
+    const stray = texts.find((text) => splitProgram(values, text).item.includes(":"));
+    if (stray === undefined) continue;
+    const hint = "Add the program, or leave out its name and the colon.";
+    throw invalid(`${field}.${key}`, `${describe(stray)} is for a program that the VM does not have`, hint);
+  }
 }
 
 function checkDisksAndVolumes(values: VmSpecValues, { isContainerImage }: SpecContext, field: string): void {

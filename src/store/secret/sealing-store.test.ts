@@ -133,7 +133,8 @@ test("every setting of a VM that somebody may not see is encrypted", () => {
   const hidden = VmSpecSchema.fields
     .filter((field) => getOption(field, forOperators))
     .map(({ localName }) => localName);
-  assert.deepEqual(Object.keys(placeholders).toSorted(), [...hidden, ...secretFields].toSorted());
+  // The entries of files have the option `secret`.
+  assert.deepEqual([...Object.keys(placeholders), "files"].toSorted(), [...hidden, ...secretFields].toSorted());
 });
 
 test("every record that can have a secret is sealed", () => {

@@ -38,7 +38,8 @@ export function pinSecrets(
   const isNamed = new Set(Object.values(spec.secrets));
   const values = secretValuesOf(spec, (name) => {
     const field = isNamed.has(name) ? FIELD : "spec.environment";
-    const version = pins.getOrInsertComputed(name, () => known.get(name) ?? pinSecret(view, project, name, field));
+    const version = known.get(name) ?? pinSecret(view, project, name, field);
+    pins.set(name, version);
     // The VM's node reports a value that was lost.
     return readSecretForVm(view, project, name, version) ?? new Uint8Array();
   });

@@ -252,9 +252,13 @@ export function hasHypervisorEgress({ spec: { network } }: LaunchRequest, host: 
 }
 
 /** The user's own check replaces it. A job often has the image of a server, whose check it would never pass. */
-function usesHealthCheck({ image, spec, owner }: LaunchRequest): boolean {
-  const hasOwnCheck = spec.readyPort !== 0 || spec.readyCommand !== "";
-  return declaresHealthCheck(image) && !hasOwnCheck && spec.guestAgent !== false && owner?.kind !== "job";
+function usesHealthCheck({ image, programImages, spec, owner }: LaunchRequest): boolean {
+  const further = spec.programs.filter(({ readyCommand }) => readyCommand === "");
+  const images = [
+    ...(spec.readyPort === 0 && spec.readyCommand === "" ? [image] : []),
+    ...further.map(({ imageDigest }) => programImages?.get(imageDigest) ?? image),
+  ];
+  return images.some(declaresHealthCheck) && spec.guestAgent !== false && owner?.kind !== "job";
 }
 
 /** A guest with a disk may run cloud-init. Other guests get a seed only if the user gave data for it. */

@@ -34,6 +34,9 @@ interface Settings extends Omit<ProgramSettings, "image" | "volumes"> {
   readonly disks: readonly Pick<VmDisk, "path">[];
 }
 
+/** A check of the user replaces that of the image. */
+const WITHOUT_HEALTH_CHECK = "with_health_check() { :; }";
+
 /** Undefined: the image decides everything. */
 export function containerSettings(spec: VmSpec): string | undefined {
   const main = programLines(spec, { ...spec, name: MAIN_PROGRAM });
@@ -51,7 +54,9 @@ function linesOfSeveral(spec: VmSpec, main: readonly string[]): readonly string[
     `program_names=${quoteForShell(programNamesOf(spec).join(" "))}`,
     `stop_seconds=${((spec.stopTimeoutMs || USUAL_GRACE_PERIOD_MS) / 1000).toFixed(1)}`,
     "case $program in",
-    ...[`${MAIN_PROGRAM})`, `restart=${spec.restartPolicy}`, ...main, ";;"],
+    ...[`${MAIN_PROGRAM})`, `restart=${spec.restartPolicy}`, ...main],
+    ...(spec.readyPort === 0 && spec.readyCommand === "" ? [] : [WITHOUT_HEALTH_CHECK]),
+    ";;",
     ...spec.programs.flatMap((program) => [`${program.name})`, ...furtherLines(spec, program), ";;"]),
     "esac",
   ];
@@ -66,6 +71,7 @@ function furtherLines(spec: VmSpec, program: VmProgram): readonly string[] {
     `image_id=${imageDigest.replace("sha256:", "") || "own"}`,
     `restart=${restartPolicy}`,
     `ready_command=${quoteForShell(readyCommand)}`,
+    ...(readyCommand === "" ? [] : [WITHOUT_HEALTH_CHECK]),
     `live_command=${quoteForShell(liveCommand)}`,
     `live_seconds=${Math.ceil(liveTimeoutOf(program) / 1000)}`,
     ...(volumes.length === 0
@@ -76,7 +82,12 @@ function furtherLines(spec: VmSpec, program: VmProgram): readonly string[] {
 }
 
 function programLines(spec: VmSpec, program: Settings): readonly string[] {
-  return [...startLines(program, variablesOf(spec, program)), ...optionLines(program), ...tmpfsLines(program), ...fileLines(spec, program)];
+  return [
+    ...startLines(program, variablesOf(spec, program)),
+    ...optionLines(program),
+    ...tmpfsLines(program),
+    ...fileLines(spec, program),
+  ];
 }
 
 function variablesOf(spec: VmSpec, { name }: Settings): readonly string[] {
