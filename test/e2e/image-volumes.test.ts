@@ -52,19 +52,21 @@ test("the data in an image's volumes follows its VM to a new image, and back whe
 test("a further program keeps its volumes, has its own files, and is ready by its own health check", async (context) => {
   if (!hasRoot(context)) return;
   await using node = await TestNode.start();
-  for (const name of ["one", "two"]) await importShellImage(node, name, {}, [{ name: "version", content: name }]);
   const Cmd = ["sh", "-c", "sleep 4; cat /etc/row >>/data/rows; touch /dev/shm/warm; sleep 1000"];
   const Healthcheck = { Test: ["CMD-SHELL", "ls /dev/shm/warm"] };
-  await importShellImage(node, "store", { Cmd, Healthcheck, Volumes: { "/data": {} } });
+  for (const name of ["one", "two"])
+    await importShellImage(node, name, { Cmd, Healthcheck, Volumes: { "/data": {} } }, [
+      { name: "version", content: name },
+    ]);
   const row = join(node.directory, "row");
   await writeFile(row, "row\n");
   const vm = new ContainerVm(node, "app");
 
-  const program = `db --image store --mount ${row}:/etc/row`;
-  await node.json(["vm", "create", "app", "--image", "one", "--program", program, "--wait"]);
+  const options = ["--image", "one", "--ready-command", "true", "--program", `db --mount ${row}:/etc/row`, "--wait"];
+  assert.equal((await node.cli(["vm", "create", "app", ...options, "--", "sleep", "1000"])).exitCode, 0);
   assert.equal(await vm.shell("cat /data/rows", "--program", "db"), "row\n");
   assert.match(await vm.output(), /health check fails: program db: ls: .*warm/);
-  await node.json(["vm", "update", "app", "--image", "two", "--replace-root-disk"]);
+  await node.json(["vm", "update", "app", "--image", "two"]);
   await node.json(["vm", "restart", "app", "--wait"]);
   assert.equal(await vm.shell("cat /version; test ! -e /etc/row"), "two");
   assert.equal(await vm.shell("cat /data/rows", "--program", "db"), "row\nrow\n");
