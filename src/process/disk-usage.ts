@@ -3,21 +3,14 @@ import { lstat } from "node:fs/promises";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { ForeignFolder } from "./foreign-folder.ts";
 
-export interface DiskUsage {
-  readonly bytes: number;
-  /** Files, directories and links. */
-  readonly entries: number;
-}
-
 const BLOCK_BYTES = 512;
 const CONCURRENT_CALLS = 64;
-/** Each level holds a descriptor. Container images may have fewer. */
+/** Each level holds a descriptor. */
 const MAXIMUM_DEPTH = 256;
 
 /** Does not follow links. Ignores what disappears meanwhile. */
-export async function measureDiskUsage(directory: string): Promise<DiskUsage> {
+export async function measureDiskUsage(directory: string): Promise<{ readonly bytes: number }> {
   let blocks = 0;
-  let entries = 0;
 
   async function measure(opening: Promise<ForeignFolder>, depth: number): Promise<void> {
     await using folder = await opening.catch(() => undefined);
@@ -29,10 +22,9 @@ export async function measureDiskUsage(directory: string): Promise<DiskUsage> {
       blocks += facts?.blocks ?? 0;
       if (facts?.isDirectory() === true) below.add(name);
     });
-    entries += names.length;
     for (const name of depth < MAXIMUM_DEPTH ? below : []) await measure(folder.openFolder(name), depth + 1);
   }
 
   await measure(ForeignFolder.open(directory), 0);
-  return { bytes: blocks * BLOCK_BYTES, entries };
+  return { bytes: blocks * BLOCK_BYTES };
 }
