@@ -83,7 +83,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     if (ended !== undefined) return { kind: "ended", placement: ended };
     if (current !== undefined && !needsNextCopy(view, placement)) return undefined;
     const from = view.node(placement.nodeId ?? "");
-    if (from === undefined || placement.isLeaving) return undefined;
+    if (from === undefined || !isAnswering(from) || placement.isLeaving) return undefined;
     // Its copy would end again when the guest starts or moves.
     if (status.state !== "running" || currentMigration(placement) !== undefined) return undefined;
     // Until it has restarted, its guest may have other disks than its settings say.
