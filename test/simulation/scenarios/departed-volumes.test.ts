@@ -6,6 +6,8 @@ import { listItems, restoreOlderDisks, revertVolume } from "./recovery.ts";
 import { contentsOn, type Scene, scenario } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
+/** Only under the rule of release 0.1.0 does a VM without a copy go back before its silent node is removed. */
+const OLD_RULE = { hasOldGuardian: () => true };
 
 const createVolume = (scene: Scene) =>
   scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
@@ -52,7 +54,12 @@ scenario("a node that finishes a detach after its VM has failed over keeps no fi
   await detach(scene);
   delete scene.quirks.beforeRelease;
   first.pauseDaemon(FAILOVER_MS);
+  const heal = scene.cluster.network.cut(
+    [first.id],
+    scene.machines.map(({ id }) => id),
+  );
   await scene.pass(FAILOVER_MS);
+  heal();
   // The API might answer from the cache of the node that is just waking up.
   assert.equal(scene.cluster.view().findVm("db", "default")?.placement?.nodeId, second.id);
 
@@ -65,7 +72,7 @@ scenario("a node that finishes a detach after its VM has failed over keeps no fi
 
 scenario(
   "a node that gets an assignment late makes no file of a volume that was detached meanwhile",
-  { nodes: 4, servers: 1 },
+  { nodes: 4, servers: 1, ...OLD_RULE },
   async (scene) => {
     const server = scene.machine("node-1");
     await scene.nodes.cordonNode({ node: server.id });
@@ -204,7 +211,7 @@ scenario(
 for (const fate of ["lost", "removed"]) {
   scenario(
     `the files of a volume are equal if its VM went back during the detach, and its ${fate} node returns`,
-    { nodes: 2 },
+    { nodes: 2, ...(fate !== "removed" && OLD_RULE) },
     async (scene) => {
       await createVolume(scene);
       const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });

@@ -16,6 +16,8 @@ scenario("a new copy has a snapshot that the previous copy has confirmed late", 
   const heal = scene.cluster.network.cut([second.id], [first.id, third.id, STORE]);
   await scene.until("a new copy", () => copyIn(scene)?.toNodeId === third.id);
   await scene.pass(2500);
+  // The new copy would otherwise give way to this node when it returns.
+  await scene.nodes.cordonNode({ node: second.id });
   heal();
   await scene.settle(snapshot);
   await scene.expectVm("db", { diskCopy: { state: "complete", nodeId: third.id } });
