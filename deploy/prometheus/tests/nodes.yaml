@@ -490,6 +490,16 @@ tests:
           - labels: 'ALERTS{alertname="BlixardCertificateExpiring",alertstate="firing",severity="critical",job="c/blixard",instance="n1",blixard_certificate_role="store_client"}'
             value: 1
 
+  - name: "a daemon is silent for less than a minute"
+    interval: 15s
+    input_series:
+      - series: 'blixard_node_silent{job="c/blixard",instance="n1",blixard_peer_node_id="node-3",blixard_node_verdict="daemon_silent"}'
+        values: 1x3 stale
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardNodeDaemonSilent",alertstate="firing"}
+        eval_time: 1m15s
+        exp_samples: []
+
   - name: "a daemon is silent, is given up, and returns; a dead machine is another matter"
     interval: 15s
     input_series:

@@ -5,6 +5,7 @@ import { createEtcdCheck } from "#control/cluster/voter-nodes.ts";
 import type { Node as NodeMessage, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { joiningNode, type Node } from "#model/cluster/node.ts";
 import { compareClocks } from "#model/cluster/node-link.ts";
+import { isAnswering } from "#model/cluster/node-verdict.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import { hasRole, type Principal } from "#model/access/principal.ts";
 import { joiningNodeToMessage, nodeToMessage } from "#wire/node-message.ts";
@@ -104,8 +105,9 @@ export function createNodeHandler(ports: ServerPorts): ServiceImpl<typeof NodeSe
 }
 
 /** Returns undefined if the node is down. @throws if it does not answer */
-async function readFailingTasks(ports: ServerPorts, { id, alive }: Node, principal: Principal, signal: AbortSignal) {
-  if (!alive && id !== ports.nodeId) return undefined;
+async function readFailingTasks(ports: ServerPorts, node: Node, principal: Principal, signal: AbortSignal) {
+  const { id } = node;
+  if (!isAnswering(node) && id !== ports.nodeId) return undefined;
   const { tasks } = await machineServiceOf(ports, id).listFailingTasks({}, { signal, timeoutMs: NODE_TIMEOUT_MS });
   // Even an error about the node itself may name a VM of any project.
   if (!hasRole(principal, "viewer")) return tasks.map((task) => ({ ...task, subject: "", vmId: "", error: "" }));
