@@ -25,9 +25,14 @@ const START_DATABASE = `[ -s $PGDATA/PG_VERSION ] || {
   initdb --no-locale --auth=trust && echo host all all all trust >>$PGDATA/pg_hba.conf && sync; }
 exec postgres --listen-addresses='*' --jit=off`;
 
-async function blixard({ node }: ClusterMachine, line: string, ...more: readonly string[]): Promise<void> {
-  const { exitCode, stdout, stderr } = await node.cli([...line.split(" "), ...more], { timeoutMs: TIMEOUT_MS });
+/** Commands that read files or have a program of their own need a process. */
+async function runCli({ node }: ClusterMachine, line: string, last: string): Promise<void> {
+  const { exitCode, stdout, stderr } = await node.cli([...line.split(" "), last], { timeoutMs: TIMEOUT_MS });
   assert.equal(exitCode, 0, `${line}: ${stdout}${stderr}`);
+}
+
+async function blixard({ node }: ClusterMachine, line: string): Promise<void> {
+  await node.json(line.split(" "));
 }
 
 /** @param look gets the VMs that run */
@@ -47,7 +52,7 @@ export async function createGuests(cluster: TestCluster): Promise<void> {
   const caller = cluster.machine(1);
   await cluster.network.run(CLIENTS.machine, "ip", "addr", "add", CLIENTS.address, "dev", "bridge");
   await importDemoImage(caller.node);
-  await blixard(caller, "image import postgres", `oci:${await buildPostgresImage()}:postgres`);
+  await runCli(caller, "image import postgres", `oci:${await buildPostgresImage()}:postgres`);
   const ports = `--port ${DATABASE_PORT} --publish 0.0.0.0:${DATABASE_PORT}`;
   const settings = "--memory 384MiB --volume data:/volume --env PGDATA=/volume --ready-command pg_isready";
   for (const line of [
@@ -59,12 +64,12 @@ export async function createGuests(cluster: TestCluster): Promise<void> {
     `group create web --image demo --memory 96MiB --network lab --count ${MEMBER_COUNT} --wait`,
   ])
     await blixard(caller, line);
-  await blixard(
+  await runCli(
     caller,
     `vm create db --image postgres --network lab --label app=db ${settings} --wait -- sh -c`,
     START_DATABASE,
   );
-  await blixard(caller, "vm exec db -- psql --command", "create table commits (id serial)");
+  await runCli(caller, "vm exec db -- psql --command", "create table commits (id serial)");
 }
 
 /** Afterwards, the machine has the database, one member, and the copy of the writer's disk. Resolves with the members. */
