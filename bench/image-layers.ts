@@ -70,7 +70,6 @@ async function compareVersions(): Promise<BenchmarkRow[]> {
   const [server, agent] = [cluster.machine(1), cluster.machine(2)];
   const vms = server.client(VmService, TIMEOUT_MS);
   const path = join(server.node.directory, "app.tar");
-  await server.node.json(["node", "cordon", server.id]);
 
   async function measure(name: string, archive: Buffer): Promise<Cost> {
     await writeFile(path, archive, { flush: true });
@@ -82,7 +81,7 @@ async function compareVersions(): Promise<BenchmarkRow[]> {
     const start = performance.now();
     await succeed(server.node.cli(["image", "import", name, path], { timeoutMs: TIMEOUT_MS }));
     // A simulated guest needs the files of its image, but no time to boot.
-    const ids = await createReady(vms, [name], { spec: { image: name } });
+    const ids = await createReady(vms, [name], { spec: { image: name, constraints: [`machine=${agent.id}`] } });
     const timeMs = performance.now() - start;
     const after = await count();
     await removeAll(vms, ids);
