@@ -9,8 +9,8 @@ import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, withCluster } from "./support/test-cluster.ts";
 
 const FLOATING = "10.77.0.50";
-/** At the client's pace, so many answers take longer than any lease. */
-const ANSWERS_IN_FAULT = 100;
+/** Each fault lasts longer than a lease, and for several requests at each address. */
+const FAULT = { durationMs: 20_000, answers: 20 };
 const ANSWERED = /^\S+( web-v1-\w+)+$/;
 
 async function run({ node }: ClusterMachine, line: string): Promise<string> {
@@ -50,8 +50,8 @@ test("no request fails without a quorum or a daemon, and the last machine serves
       !ANSWERED.test(line) || (line.includes("?web") && line.split(" ").length < 3);
     /** Returns the failures since the last call. */
     async function takeFailures({ answers }: ReturnType<typeof startClient>, what: string): Promise<readonly string[]> {
-      const count = answers.length + ANSWERS_IN_FAULT;
-      await waitFor(`answers ${what}`, () => answers.length >= count);
+      const [count, endMs] = [answers.length + FAULT.answers, performance.now() + FAULT.durationMs];
+      await waitFor(`answers ${what}`, () => answers.length >= count && performance.now() > endMs);
       const all = answers.splice(0);
       context.diagnostic(`${what}: ${all.filter(isFailure).length} of ${all.length} requests failed`);
       return all.filter(isFailure);
