@@ -124,7 +124,7 @@ function changesOf(
 ): readonly Change[] {
   const { vmName, nodeId, phase } = toKnown(member);
   const changes: Change[] = [];
-  const { intent, status } = member.vm;
+  const { status } = member.vm;
   const end = known && findEnd(member, known);
   // A machine that has lost power dates the end of its guests when it is back.
   const mayBeEarlier = end !== undefined && status.lastExit?.cause === "host_rebooted";
@@ -138,14 +138,15 @@ function changesOf(
   }
 
   const hasServed = known?.phase === "serving";
-  if (known === undefined) add("joined", 0, intent.createTimeMs);
+  if (known === undefined) add("joined", 0, nowMs);
+  // A report from before the last event is not the cause. A label or a check may have changed instead.
+  const reportedMs = Math.max(status.stateTimeMs, ...(status.checks ?? []).map(({ timeMs }) => timeMs));
+  const causeMs = reportedMs > earliestMs ? reportedMs : nowMs;
   if (hasServed && (phase !== "serving" || end !== undefined)) {
-    const failedCheck = status.checks?.find(({ isPassing }) => !isPassing);
-    const timeMs = end?.timeMs ?? member.deathTimeMs ?? failedCheck?.timeMs ?? nowMs;
+    const timeMs = end?.timeMs ?? member.deathTimeMs ?? (phase === "unhealthy" ? causeMs : nowMs);
     add("not_serving", -1, timeMs, end?.reason ?? member.problem, known.nodeId);
   } else if (troubles.has(phase) && phase !== known?.phase) add("failing", 0, nowMs, member.problem);
-  if (phase === "serving" && (!hasServed || end !== undefined))
-    add("serving", 1, Math.max(status.stateTimeMs, ...(status.checks ?? []).map(({ timeMs }) => timeMs)));
+  if (phase === "serving" && (!hasServed || end !== undefined)) add("serving", 1, causeMs);
   return changes;
 }
 
