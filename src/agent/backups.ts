@@ -21,7 +21,11 @@ export const IMAGE_PART = "image/";
 /** A template's memory is of no use with later disks. */
 export const imageRoles = ["kernel", "initrd", "layers", "disk"] as const;
 
-/** @param index counts the files with this role. Only layer files occur several times */
-export function imagePartName(role: string, index: number): string {
-  return role === "layers" ? `${IMAGE_PART}${role}-${index}` : `${IMAGE_PART}${role}`;
+/**
+ * @param index counts the files with this role. Only layer files occur several times
+ * @param imageNumber 0 for the VM's own image. Those of further programs follow
+ */
+export function imagePartName(role: string, index: number, imageNumber: number): string {
+  const folder = imageNumber === 0 ? IMAGE_PART : `${IMAGE_PART}${imageNumber}/`;
+  return role === "layers" ? `${folder}${role}-${index}` : `${folder}${role}`;
 }

@@ -1,7 +1,7 @@
 /** Finds the links of an object or a VM: the objects that it uses, and the unique values that it holds. Pure. */
 import { type Claim, isProjectKind, type Kind, type ObjectName, type ObjectOf, PROJECT_KIND, TRASH } from "./kind.ts";
 import { usesOfReferences } from "./secret-references.ts";
-import { imageOfPinned, usesOfVm, vmOf } from "./vm-settings.ts";
+import { allImagesOfPinned, usesOfVm, vmOf } from "./vm-settings.ts";
 
 export interface UsedObject extends ObjectName {
   /** The field of the request that names it. */
@@ -43,5 +43,11 @@ export function linksOf(kind: Kind, object: ObjectOf | undefined): Links {
 
 /** Returns the qualified names of the images and templates from which the object creates VMs. */
 export function imagesOfObject(kind: Kind, object: ObjectOf | undefined): ReadonlySet<string> {
-  return new Set(object && kind.vm?.pinned(object).map((pinned) => imageOfPinned(object.metadata.project, pinned)));
+  return new Set(
+    object &&
+      kind.vm
+        ?.pinned(object)
+        .flatMap((pinned) => allImagesOfPinned(object.metadata.project, pinned))
+        .map(({ name }) => name),
+  );
 }

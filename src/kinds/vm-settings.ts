@@ -10,7 +10,7 @@ import { type VmSpec as VmSpecMessage, VmSpecSchema } from "#gen/api/blixard/v1/
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { type Power, powersOfVm } from "#model/access/host-access.ts";
-import { imageCandidates } from "#model/image/image.ts";
+import { type NamedVersion, programImagesOf, imageCandidates } from "#model/image/image.ts";
 import { checkFitsTemplate } from "#model/image/template.ts";
 import { fitToImage, imageNameOf, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import { describe, invalid, InvalidFieldError, keyOfPair } from "#model/names.ts";
@@ -35,6 +35,7 @@ import type { FixedVmFields, Kind, KindView, ObjectOf, PinnedVm, Use } from "./k
 import { useOfSecret } from "./declared/secret/secret.ts";
 import { pinSecrets } from "./declared/secret/vm-secrets.ts";
 import { withoutItemsOfRemoved } from "#model/vm/vm-programs.ts";
+import { pinPrograms } from "#model/image/program-images.ts";
 
 /** An object keeps several copies of its settings, and must fit into one transaction together with its answer. */
 const MAXIMUM_SETTINGS_BYTES = 96 * 1024;
@@ -181,7 +182,7 @@ export function pinVm(kind: Kind, object: ObjectOf, view: KindView): PinnedVm {
     const image = isExpected ? undefined : (view.images.get(own) ?? view.images.get(shared))?.value;
     if (image === undefined && !isExpected)
       throw template === "" ? imageNotFound(name, "spec.image") : templateNotFound(name, "template");
-    const values = parseNewVmSpec({ spec, template }, image);
+    const values = pinPrograms(view, project, parseNewVmSpec({ spec, template }, image));
     if (image !== undefined) checkFitsTemplate(values, image);
     const { imageDigest, isImageShared } = fitToImage(values, image);
     const secretVersions = pinSecrets(view, project, values) ?? {};
@@ -209,6 +210,11 @@ export function newVmOf({
 /** Returns the qualified name of the image or template. */
 export function imageOfPinned(project: string, { vm, isImageShared }: PinnedVm): string {
   return qualifiedName({ project: isImageShared ? SHARED : project, name: vm?.image ?? "" });
+}
+
+/** Also returns the images of further programs. */
+export function allImagesOfPinned(project: string, pinned: PinnedVm): readonly NamedVersion[] {
+  return [{ name: imageOfPinned(project, pinned), digest: pinned.imageDigest }, ...programImagesOf(project, pinned.vm)];
 }
 
 /** It leaves out volumes, because the only user of a volume is the VM to which it is attached. */
@@ -255,7 +261,8 @@ function withPathsOfObject<T>(check: () => T): T {
   }
 }
 
-/** Returns the version of the image that the settings have pinned, if it still exists. */
+/** Returns the version of the image that the settings have pinned, if it and those of further programs still exist. */
 export function findPinnedImage(view: ImageVersions, project: string, pinned: PinnedVm) {
-  return findImageVersion(view, imageOfPinned(project, pinned), pinned.imageDigest);
+  const found = allImagesOfPinned(project, pinned).map(({ name, digest }) => findImageVersion(view, name, digest));
+  return found.includes(undefined) ? undefined : found[0];
 }

@@ -65,8 +65,6 @@ export interface LaunchRequest extends ClusterAddressBits {
   /** It decides with the spec which lease the guest gets. */
   readonly owner?: VmOwner | undefined;
   readonly image: MaterializedImage;
-  /** The images of the further programs that have one of their own, by their digests. */
-  readonly programImages?: ReadonlyMap<string, MaterializedImage> | undefined;
   /** The values of `spec.secrets`, if there are any. The guest gets them before it is ready. */
   readonly secrets?: SecretValues | undefined;
   /** A guest boots with this processor if its spec names none. Default: the best of this host. */

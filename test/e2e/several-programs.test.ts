@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { hasRoot } from "#test/support/capability.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
-import { ContainerVm } from "#test/support/container-vm.ts";
+import { ContainerVm, importShellImage } from "#test/support/container-vm.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -99,6 +99,22 @@ test("several programs", async (context) => {
     await vm.shell("kill $(cat /tmp/user)", "--program", "cron");
     await waitFor("it has left", async () => (await vm.shell("ls /cache", "--program", "cron")) === "");
     await vm.stop();
+  });
+
+  await context.test("keep the folders of VOLUME through a new image of their own, and one of the VM", async () => {
+    const script = "cat /version >>/state/seen; cat /version >>/seen; exec sleep 1000000";
+    await importShellImage(node, "store", { version: "1", script });
+    const two = await ContainerVm.create(node, "two", ["--program", "db --image store"], serve("web"));
+    const seen = (): Promise<string> => two.shell("echo $(cat /state/seen), $(cat /seen)", "--program", "db");
+    assert.match((await node.cli(["image", "delete", "store"])).stderr, /IMAGE_IN_USE/);
+    await importShellImage(node, "store", { version: "2", script });
+    await node.json(["vm", "update", "two", "--program", "db --image store"]);
+    await node.json(["vm", "restart", "two", "--wait"]);
+    assert.equal(await seen(), "1 2, 2\n");
+    await node.json(["vm", "update", "two", "--hostname", "other", "--replace-root-disk"]);
+    await node.json(["vm", "restart", "two", "--wait"]);
+    assert.equal(await seen(), "1 2 2, 2\n");
+    await two.stop();
   });
 
   await context.test("end their guest if one of them cannot start", async () => {

@@ -1,5 +1,10 @@
 /** A VM with a container image, as a user of the command sees it. */
 import assert from "node:assert/strict";
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { findTool } from "#process/find-tool.ts";
+import { imageTools } from "./image-files.ts";
+import { archiveOfLayers, tarOf } from "./layer-image.ts";
 import type { TestNode } from "./test-node.ts";
 import { waitFor } from "./wait-for.ts";
 
@@ -56,4 +61,21 @@ export class ContainerVm {
     await this.#node.json(["vm", "stop", this.#name, "--wait"]);
     return (await this.status()).lastExit;
   }
+}
+
+/** Imports an image with only a shell, the file `/version` and the declared volume `/state`. It runs the script as root. */
+export async function importShellImage(
+  node: Node & Pick<TestNode, "directory">,
+  name: string,
+  { version, script }: { readonly version: string; readonly script: string },
+): Promise<void> {
+  const shell = await readFile(findTool("busybox", imageTools.tools));
+  const layer = tarOf([
+    { name: "bin/sh", content: shell, mode: 0o755 },
+    { name: "version", content: `${version}\n` },
+  ]);
+  const config = { Cmd: ["/bin/sh", "-c", script], Volumes: { "/state": {} } };
+  const archive = join(node.directory, `${name}.tar`);
+  await writeFile(archive, archiveOfLayers([layer], { fields: { config } }));
+  await node.json(["image", "import", name, archive]);
 }

@@ -22,7 +22,13 @@ import { accessOf } from "#kinds/declared/backup/backup-target.ts";
 import { dataOf, type VolumeObject } from "#kinds/declared/volume.ts";
 import type { BackupPart, PartSource, TargetAccess } from "#model/backup/archive.ts";
 import { isLive } from "#disks/rules/disk-set.ts";
-import { type ImageManifest, imageOfVm, type MaterializedImage } from "#model/image/image.ts";
+import {
+  type NamedVersion,
+  programImagesOf,
+  type ImageManifest,
+  imageOfVm,
+  type MaterializedImage,
+} from "#model/image/image.ts";
 import { diskBytesOfImage } from "#model/image/vm-from-image.ts";
 import { describe, invalid } from "#model/names.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
@@ -113,6 +119,11 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
   const { vmId, vmName, project } = assignment;
   const { manifest, image } = await provideImage(environment, assignment, call.signal);
   if (manifest.digest !== transfer.imageDigest) throw hasNewImage(assignment);
+  const others = await provideProgramImages(
+    environment,
+    programImagesOf(project, transfer.settings?.spec),
+    call.signal,
+  );
   await refuseDamagedCopy(environment, assignment);
   const tracking = { series: job.targetId, backupId: job.backupId };
   await using reading = await telemetry.tracing.span(backupHold, { attributes: vmAttributes(assignment) }, () =>
@@ -123,11 +134,19 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
   if (missing !== undefined) throw lacksVolume(vmName, missing.name);
   requireDescribed(transfer.settings, requireAssignment(environment, vmId));
   requireRequestedVolumes(job, requireAssignment(environment, vmId));
-  const settings = { ...create(BackupSettingsSchema), ...transfer.settings, image: describeImage(manifest) };
+  const settings = {
+    ...create(BackupSettingsSchema),
+    ...transfer.settings,
+    image: describeImage(manifest),
+    programImages: others.flatMap((other) => describeImage(other.manifest) ?? []),
+  };
   const request = {
     description: { ...identify(job, transfer), clusterId, project, vmId, vmName, timeMs, guest },
     settings: toJsonString(BackupSettingsSchema, settings),
-    parts: [...reading.parts, ...partsOfImage(manifest, image)],
+    parts: [
+      ...reading.parts,
+      ...[{ manifest, image }, ...others].flatMap((each, number) => partsOfImage(each.manifest, each.image, number)),
+    ],
     hint,
   };
   const summary = await archive.write(access, request, call).catch(async (error: unknown) => {
@@ -321,6 +340,18 @@ async function provideImage(environment: TransferEnvironment, assignment: VmAssi
   return { manifest, image: await environment.images.materialize(manifest, signal) };
 }
 
+function provideProgramImages(
+  environment: TransferEnvironment,
+  versions: readonly NamedVersion[],
+  signal: AbortSignal,
+) {
+  const names = new Map(versions.map(({ name, digest }) => [digest, name]));
+  return Array.fromAsync(names, async ([digest, name]) => {
+    const manifest = await environment.resolveImage(name, digest);
+    return { manifest, image: await environment.images.materialize(manifest, signal) };
+  });
+}
+
 /**
  * A stopped VM that has lost its node is on its copy, which only a start would check. A truncated file reads as zeros.
  * @throws BlixardError DISK_MISSING
@@ -371,7 +402,7 @@ function describeImage(manifest: ImageManifest) {
   return create(BackupSettingsSchema, { image: value }).image;
 }
 
-function partsOfImage({ files }: ImageManifest, image: MaterializedImage): readonly PartSource[] {
+function partsOfImage({ files }: ImageManifest, image: MaterializedImage, imageNumber: number): readonly PartSource[] {
   const { kernelPath, initrdPath, disk } = image;
   const paths = {
     kernel: [kernelPath],
@@ -383,7 +414,7 @@ function partsOfImage({ files }: ImageManifest, image: MaterializedImage): reado
     files
       .filter((file) => file.role === role)
       .map(({ sizeBytes, sha256 }, index): PartSource => ({
-        name: imagePartName(role, index),
+        name: imagePartName(role, index, imageNumber),
         kind: "file",
         sizeBytes,
         from: { kind: "file", path: paths[role]?.[index] ?? "", sha256 },

@@ -3,7 +3,13 @@ import { vmImage } from "#gen/telemetry/spans.ts";
 import { BlixardError, isPassing, toBlixardError } from "#base/errors.ts";
 import { retryWhile } from "#base/waiting.ts";
 import { mayDeclareVolumes } from "#model/image/container-traits.ts";
-import { type ImageManifest, imageOfVm, type MaterializedImage } from "#model/image/image.ts";
+import {
+  type ImageManifest,
+  imageOfVm,
+  type MaterializedImage,
+  type NamedVersion,
+  programImagesOf,
+} from "#model/image/image.ts";
 import type { VmAssignment, VmDescription } from "#model/vm/vm.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { StepTrace } from "./vm-operation.ts";
@@ -20,25 +26,35 @@ const RESOLVE_RETRY = { initialMs: 100, maximumMs: 2_000 };
 export function createVmImage(environment: VmEnvironment): VmImage {
   const { clock, images, vmTelemetry } = environment;
   const { tracing } = vmTelemetry.telemetry;
-  let known: ImageManifest | undefined;
+  let known = new Map<string, ImageManifest>();
 
   /** Manifest with which the VM was created. */
-  async function resolve(assignment: VmAssignment, signal: AbortSignal): Promise<ImageManifest> {
-    const { imageDigest, spec } = assignment;
-    if (known?.digest === imageDigest) return known;
+  async function resolve({ name, digest }: NamedVersion, signal: AbortSignal): Promise<ImageManifest> {
     // If each attempt without a store were a failed start, the next one could come minutes after its return.
-    const manifest = await retryWhile(
-      { clock, backoff: RESOLVE_RETRY, signal },
-      (error) => isPassing(toBlixardError(error)),
-      () => environment.resolveImage(imageOfVm(assignment), imageDigest),
+    const manifest =
+      known.get(digest) ??
+      (await retryWhile(
+        { clock, backoff: RESOLVE_RETRY, signal },
+        (error) => isPassing(toBlixardError(error)),
+        () => environment.resolveImage(name, digest),
+      ));
+    if (manifest.digest === digest) return manifest;
+    throw new BlixardError("IMAGE_NOT_FOUND", `image ${manifest.name} is not the one the VM was created with`, {
+      hint: `Import the image with digest ${digest} again. The VM keeps its disks meanwhile.`,
+    });
+  }
+
+  async function materializeAll(assignment: VmAssignment, signal: AbortSignal): Promise<MaterializedImage> {
+    const own = await resolve({ name: imageOfVm(assignment), digest: assignment.imageDigest }, signal);
+    const others = await Promise.all(
+      programImagesOf(assignment.project, assignment.spec).map((version) => resolve(version, signal)),
     );
-    if (manifest.digest !== imageDigest) {
-      throw new BlixardError("IMAGE_NOT_FOUND", `image ${spec.image} is not the one the VM was created with`, {
-        hint: `Import the image with digest ${imageDigest} again. The VM keeps its disks meanwhile.`,
-      });
-    }
-    known = manifest;
-    return manifest;
+    known = new Map([own, ...others].map((manifest) => [manifest.digest, manifest]));
+    const image = await images.materialize(own, signal);
+    if (assignment.spec.programs.length === 0) return image;
+    const programImages = new Map([["", image]]);
+    for (const manifest of others) programImages.set(manifest.digest, await images.materialize(manifest, signal));
+    return { ...image, programImages };
   }
 
   return {
@@ -60,9 +76,7 @@ export function createVmImage(environment: VmEnvironment): VmImage {
       try {
         // A node that gets the disks of a moving VM needs its image before any other step of the move.
         const parent = tracing.active() ?? assignment.migration?.trace ?? null;
-        return await tracing.span(vmImage, { attributes, parent }, async () =>
-          images.materialize(await resolve(assignment, signal), signal),
-        );
+        return await tracing.span(vmImage, { attributes, parent }, () => materializeAll(assignment, signal));
       } catch (error) {
         failure = error;
         throw error;

@@ -1,6 +1,6 @@
 /** Decides what a node may do, by the cluster's own records. No lookup grows with the size of the cluster. */
 import { FORMER_SERVER_MS } from "#model/cluster/consensus.ts";
-import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
+import { allImagesOfVm, type ImageManifest } from "#model/image/image.ts";
 import type { ImageVersions } from "#model/image/image-versions.ts";
 import { qualifiedName } from "#model/project.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
@@ -53,7 +53,7 @@ export function spareImagesOf(view: ImageView, nodeId: string): readonly Pick<Sp
 
 /** A node that gives a VM up needs no image for that. */
 export function imagesOfAssignment(assignment: VmAssignment): readonly string[] {
-  return assignment.role === "former" ? [] : [imageOfVm(assignment)];
+  return assignment.role === "former" ? [] : allImagesOfVm(assignment).map(({ name }) => name);
 }
 
 const chunksOfImages = new WeakMap<ImageManifest, ReadonlySet<string>>();

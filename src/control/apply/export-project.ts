@@ -44,7 +44,12 @@ export async function exportProject(
     Array.from(view.objects(kind, { project }), (object) => ({ kind, object })),
   );
   const named = objects.flatMap(({ object: { spec } }) => templateOf(spec) || (vmOf(spec)?.image ?? []));
-  const used = [...kept.map(imageOf), ...named.map((name) => lookUpImage(view, { project, name })?.value)];
+  const specs = [...kept.map(({ spec }) => spec), ...objects.map(({ object }) => vmOf(object.spec))];
+  const ofPrograms = specs.flatMap((spec) => (spec?.programs ?? []).flatMap(({ image }) => image || []));
+  const used = [
+    ...kept.map(imageOf),
+    ...[...named, ...ofPrograms].map((name) => lookUpImage(view, { project, name })?.value),
+  ];
   const images = new Map([...used.filter((image) => image !== undefined), ...own].map((image) => [image.name, image]));
   return [
     ...objects.flatMap(({ kind, object }) => exportObject(kind, object, reader)),

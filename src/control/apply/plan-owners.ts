@@ -45,6 +45,8 @@ export function isOnItsWayOut(view: KindView, vm: Vm): boolean {
 export function useImageAndVolumes(planning: Planning, target: Target, spec: Message): void {
   const template = templateOf(spec);
   findUsedImage(planning, target, template || (vmOf(spec)?.image ?? ""), template ? "template" : "spec.vm.image");
+  for (const { image } of vmOf(spec)?.programs ?? [])
+    if (image !== "") findUsedImage(planning, target, image, "spec.vm.programs");
   for (const name of volumeNamesOf(vmOf(spec)))
     planning.use(target, { kind: volumeKind.name, project: target.project, name, field: "spec.vm.volumes" });
 }

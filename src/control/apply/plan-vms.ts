@@ -46,6 +46,7 @@ import { changedVariables, sourcesOf } from "./variables.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { findWantedVolume, type GivesWay, withVolumes } from "#disks/volumes/volume-changes.ts";
 import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
+import { pinPrograms } from "#model/image/program-images.ts";
 
 interface Wanted {
   readonly declared: VmDeclaration;
@@ -296,7 +297,10 @@ function parseWanted(planning: Planning, target: Target, own: ImageManifest | un
   const named = findUsedImage(planning, target, name, template === "" ? "spec.image" : "template");
   const isOwn = own?.name === name && (named !== undefined || own.project !== target.project);
   const image = isOwn ? own : named;
-  const values = parseNewVmSpec({ spec: input, template }, image);
+  const given = parseNewVmSpec({ spec: input, template }, image);
+  for (const program of given.programs)
+    if (program.image !== "") findUsedImage(planning, target, program.image, "spec.programs");
+  const values = pinPrograms(planning.planned, target.project, given);
   const { uses } = linksOfVm({ project: target.project, spec: values });
   planning.use(target, ...uses);
   const settings = image === undefined ? guessSettings(planning, target, values, own) : fitToImage(values, image);

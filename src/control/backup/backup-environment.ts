@@ -49,6 +49,8 @@ export interface ImageRestore extends ProjectObject {
   readonly access: TargetAccess;
   readonly backup: StoredBackup;
   readonly image: BackupImage;
+  /** 0 for the VM's own image. Those of further programs follow. */
+  readonly imageNumber: number;
 }
 
 /** @param cause the same one gives the same ID, so that no job is created twice */

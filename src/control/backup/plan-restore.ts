@@ -39,6 +39,7 @@ import { pinSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 import { MAXIMUM_SECRET_BYTES } from "#model/secret/secret-value.ts";
 import { MAXIMUM_VM_SECRETS, renameSecrets } from "#model/secret/vm-secrets.ts";
 import { secretNamesOfVm } from "./plan-secrets.ts";
+import { MAXIMUM_PROGRAMS } from "#model/vm/vm-programs.ts";
 
 /** A detached volume names the secrets of all settings that its VM held: the present, the pending and the earlier ones. */
 const MAXIMUM_SECRETS = 3 * MAXIMUM_VM_SECRETS;
@@ -64,8 +65,8 @@ export function readSettings({ id, settings: json }: Pick<StoredBackup, "id" | "
 }
 
 /** A backup has either a VM with its image and its volumes, or one volume. */
-function isConsistent({ spec, image, volumes, secrets }: BackupSettings): boolean {
-  if (!arePossibleSecrets(secrets)) return false;
+function isConsistent({ spec, image, programImages, volumes, secrets }: BackupSettings): boolean {
+  if (!arePossibleSecrets(secrets) || programImages.length > MAXIMUM_PROGRAMS) return false;
   const names = volumes.map(({ name }) => name);
   if (new Set(names).size < names.length || !names.every(isDiskName)) return false;
   return spec === undefined ? names.length === 1 : image !== undefined && names.length <= spec.volumes.length;
@@ -91,10 +92,18 @@ export function hasNoVm(): BlixardError {
   return invalid("backup", "this backup has only a volume, and no VM", "To check its data, verify it without --boot.");
 }
 
+/** The VM's own image comes first. */
+export function imagesOfBackup({ image, programImages }: Settings): readonly BackupImage[] {
+  return [image, ...programImages];
+}
+
 /** The project's image with this content, or else a free name for it. A template is never used: its guest is older. */
-export function planImage(view: StoreView, job: RestoreJob, { spec, image }: Settings) {
+export function planImage(view: StoreView, job: RestoreJob, settings: Settings, imageNumber = 0) {
   const { project } = job;
-  const wanted = parseImageName(spec?.image, "spec.image");
+  const { spec } = settings;
+  const image = imagesOfBackup(settings)[imageNumber] ?? settings.image;
+  const user = imageNumber === 0 ? spec : spec?.programs.find(({ imageDigest }) => imageDigest === image.digest);
+  const wanted = parseImageName(user?.image, "spec.image");
   const candidates = view.images.values().flatMap(({ value }) => {
     const isVisible = [project, SHARED].includes(value.project);
     return isVisible && lookUpImage(view, { project, name: value.name })?.value === value ? [value] : [];
@@ -102,7 +111,7 @@ export function planImage(view: StoreView, job: RestoreJob, { spec, image }: Set
   const same = candidates.filter(({ digest, guest }) => digest === image.digest && guest === undefined).toArray();
   const found = same.find(({ name }) => name === wanted) ?? same.find(({ name }) => !name.startsWith(TEST_IMAGE));
   if (found !== undefined) return { name: found.name, exists: true };
-  const suffix = job.id.slice(0, 8);
+  const suffix = imageNumber === 0 ? job.id.slice(0, 8) : `${job.id.slice(0, 6)}-${imageNumber}`;
   if (job.kind === "test") return { name: `${TEST_IMAGE}${suffix}`, exists: false };
   const isFree = lookUpImage(view, { project, name: wanted }) === undefined;
   return { name: isFree ? wanted : `${wanted.slice(0, 54)}-${suffix}`, exists: false };
@@ -111,19 +120,29 @@ export function planImage(view: StoreView, job: RestoreJob, { spec, image }: Set
 /** It is deleted with the test. */
 const TEST_IMAGE = "restore-test-";
 
-/** @param image name of the image in this cluster. @throws BlixardError INVALID_ARGUMENT */
-export function planSpec(job: RestoreJob, settings: Settings, image: string): VmSpecValues {
-  const stored = parseNewVmSpec({ spec: { ...vmSpecInputFromMessage(settings.spec), image } }, undefined);
+/** @param images have the names in this cluster, in the order of `imagesOfBackup`. @throws BlixardError INVALID_ARGUMENT */
+export function planSpec(job: RestoreJob, settings: Settings, ...images: readonly string[]): VmSpecValues {
+  const stored = parseNewVmSpec({ spec: { ...vmSpecInputFromMessage(settings.spec), image: images[0] } }, undefined);
   const changes = job.kind === "test" ? seal(stored, job.vm) : adapt(stored, job.restore);
-  const volumes = stored.volumes.map(splitVolume).map(({ name, path }) => {
-    // Otherwise, the restore would write to a volume that the project already has.
-    if (!settings.volumes.some((volume) => volume.name === name))
-      throw new BlixardError("BACKUP_DAMAGED", `backup ${job.backupId} lacks volume ${name} of its VM`);
+  // Otherwise, the restore would write to a volume that the project already has.
+  const lacking = stored.volumes
+    .map(splitVolume)
+    .find(({ name }) => !settings.volumes.some((volume) => volume.name === name));
+  if (lacking !== undefined)
+    throw new BlixardError("BACKUP_DAMAGED", `backup ${job.backupId} lacks volume ${lacking.name} of its VM`);
+  const renameVolume = (text: string): string => {
+    const { name, path } = splitVolume(text);
     return `${job.restore.volumes[name] ?? name}${path === undefined ? "" : `:${path}`}`;
+  };
+  const volumes = stored.volumes.map(renameVolume);
+  const programs = stored.programs.map((program) => {
+    const imageNumber = settings.programImages.findIndex(({ digest }) => digest === program.imageDigest) + 1;
+    const image = (imageNumber === 0 ? undefined : images[imageNumber]) ?? program.image;
+    return { ...program, image, imageDigest: "", volumes: program.volumes.map(renameVolume) };
   });
   const renamed = renameSecrets(stored, secretNamesOfVm(job.restore));
   // Nobody restores data to have it deleted again without notice.
-  return parseNewVmSpec({ spec: { ...renamed, ...changes, volumes, lifetimeMs: 0 } }, undefined);
+  return parseNewVmSpec({ spec: { ...renamed, ...changes, volumes, programs, lifetimeMs: 0 } }, undefined);
 }
 
 /** The options of a restore that tests a backup of this VM. */

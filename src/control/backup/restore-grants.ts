@@ -6,7 +6,7 @@ import { BlixardError } from "#base/errors.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { egressRangesOf, publishedPortsOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { planImage, planSpec, type RestoreJob, type Settings } from "./plan-restore.ts";
+import { imagesOfBackup, planImage, planSpec, type RestoreJob, type Settings } from "./plan-restore.ts";
 import { secretNamesOf } from "#model/secret/vm-secrets.ts";
 
 /** An encrypted target needs no list. Viewers see jobs, so commands and secrets are named, but never quoted. */
@@ -16,12 +16,14 @@ export function describeGrants(view: StoreView, job: RestoreJob, settings: Setti
   const spec = planSpec(job, settings, image.name);
   const labels = Object.entries(spec.labels).map(([key, value]) => `${key}=${value}`);
   const commands = [...spec.entrypoint, ...spec.command, spec.readyCommand, spec.liveCommand, spec.renewCommand];
+  const newImages = imagesOfBackup(settings).filter((_, number) => !planImage(view, job, settings, number).exists);
   return [
     ...grantsOfNetwork(spec.network),
     spec.cpu !== "" && `the processor ${spec.cpu}`,
     // Services, rules and policies select by them.
     labels.length > 0 && `the labels ${labels.toSorted().join(",")}`,
-    !image.exists && "a new image from the backup, with its kernel",
+    ...spec.programs.map(({ name }) => `the further program ${name}`),
+    newImages.length > 0 && "a new image from the backup, with its kernel",
     (spec.commandLine !== "" || (!image.exists && settings.image.commandLine !== "")) && "kernel arguments",
     spec.sshKeys.length > 0 && `SSH keys (${spec.sshKeys.length})`,
     spec.userData !== "" && "user data",

@@ -38,6 +38,7 @@ import {
   withProgress,
 } from "./job-run.ts";
 import {
+  imagesOfBackup,
   checkRestore,
   planImage,
   planSpec,
@@ -59,6 +60,7 @@ import {
   mayHaveNewData,
   removeVolumes,
 } from "./restored-volumes.ts";
+import { MAXIMUM_PROGRAMS } from "#model/vm/vm-programs.ts";
 
 export async function restoreBackup(run: JobRun): Promise<void> {
   if (!jobOf(run).restore.isComplete) await (jobOf(run).restore.name === "" ? restoreVolume(run) : restoreVm(run));
@@ -217,17 +219,25 @@ async function createVm(run: JobRun): Promise<void> {
   if (!settings.volumes.every((volume) => Object.hasOwn(job.restore.volumes, volume.name)))
     throw new BlixardError("BACKUP_DAMAGED", `the volumes in backup ${job.backupId} have changed since the request`);
   requireShownGrants(cache.snapshot(), job, settings);
-  const { name, exists } = planImage(cache.snapshot(), job, settings);
-  if (!exists) {
-    const image = { project, name, operationId: stepIdOf(run.job.id, "image"), backup, image: settings.image };
+  const imageNames: string[] = [];
+  for (const [imageNumber, image] of imagesOfBackup(settings).entries()) {
+    const { name, exists } = planImage(cache.snapshot(), job, settings, imageNumber);
+    imageNames.push(name);
+    if (exists) continue;
+    const wanted = { project, name, operationId: imageStepOf(job, imageNumber), backup, image, imageNumber };
     await withProgress(run, `restores the image ${name}`, (access, call) =>
-      run.images.restore({ ...image, access }, call),
+      run.images.restore({ ...wanted, access }, call),
     );
   }
   await createSecrets(run, job, settings);
   await createVolumes(run, job, settings);
   const request = { project, caller: job.created?.caller, principal: principalOf(job) };
-  const vm = { name: job.restore.name, spec: planSpec(job, settings, name), stopped: true, restoreJobId: job.id };
+  const vm = {
+    name: job.restore.name,
+    spec: planSpec(job, settings, ...imageNames),
+    stopped: true,
+    restoreJobId: job.id,
+  };
   await run.vms.createVm({ ...request, ...vm, stepId: stepIdOf(run.job.id, "vm") }, signal);
   await report(run, { message: "waits for a node", totalBytes: 0n, doneBytes: 0n });
 }
@@ -274,12 +284,16 @@ export async function removeRestored(run: JobRun): Promise<void> {
   await waitFor(run, signal, (view) => !isOwn(view.vm(vmId)) || waitsForUser(run) || undefined);
   await removeVolumes(run);
   await removeTemporarySecrets(run, jobOf(run));
-  const image = cache
-    .snapshot()
-    .images.values()
-    .find(({ value }) => value.project === job.project && value.operationId === stepIdOf(run.job.id, "image"))?.value;
-  if (image === undefined || job.kind !== "test") return;
-  await run.images.delete(image, signal).catch(unless("IMAGE_"));
+  if (job.kind !== "test") return;
+  const steps = Array.from({ length: 1 + MAXIMUM_PROGRAMS }, (_, imageNumber) => imageStepOf(job, imageNumber));
+  for (const { value: image } of [...cache.snapshot().images.values()]) {
+    if (image.project === job.project && steps.includes(image.operationId))
+      await run.images.delete(image, signal).catch(unless("IMAGE_"));
+  }
+}
+
+function imageStepOf({ id }: { readonly id: string }, imageNumber: number): string {
+  return stepIdOf(id, imageNumber === 0 ? "image" : `image-${imageNumber}`);
 }
 
 export async function deleteRestoredVm(

@@ -2,8 +2,8 @@
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { assignedOf } from "#kinds/declared/group/versions.ts";
 import { jobKind, settingsOf } from "#kinds/declared/job/job.ts";
-import { imageOfPinned } from "#kinds/vm-settings.ts";
-import { imageCandidates, imageOfVm, versionKey } from "#model/image/image.ts";
+import { allImagesOfPinned } from "#kinds/vm-settings.ts";
+import { allImagesOfVm, imageCandidates, type NamedVersion, programImagesOf, versionKey } from "#model/image/image.ts";
 import { heldSettings } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
@@ -14,24 +14,25 @@ export function findUnusedVersions(view: StoreView): ReadonlySet<string> {
   return unused;
 }
 
+const keyOf = ({ name, digest }: NamedVersion): string => versionKey(name, digest);
+
 function* neededVersions(view: StoreView): Generator<string> {
   for (const { value: intent } of [...view.intents.values(), ...view.trashedVms.values()]) {
-    for (const { spec, isImageShared, imageDigest } of heldSettings(intent)) {
-      yield versionKey(imageOfVm({ project: intent.project, spec, isImageShared }), imageDigest);
-    }
+    for (const settings of heldSettings(intent)) yield* allImagesOfVm({ ...intent, ...settings }).map(keyOf);
   }
   // `group undo` can return to every version in a group's history.
   for (const group of view.objects(groupKind)) {
     for (const pinned of assignedOf(group).versions) {
-      yield versionKey(imageOfPinned(group.metadata.project, pinned), pinned.imageDigest);
+      yield* allImagesOfPinned(group.metadata.project, pinned).map(keyOf);
     }
   }
   for (const job of view.objects(jobKind)) {
-    yield versionKey(imageOfPinned(job.metadata.project, settingsOf(job)), settingsOf(job).imageDigest);
+    yield* allImagesOfPinned(job.metadata.project, settingsOf(job)).map(keyOf);
   }
   for (const { orphan } of view.orphans()) {
     const vm = orphan?.description;
     if (vm === undefined) continue;
+    yield* programImagesOf(vm.project, vm.spec).map(keyOf);
     for (const name of imageCandidates({ project: vm.project, name: vm.spec.image })) {
       yield versionKey(name, vm.imageDigest);
     }

@@ -18,7 +18,7 @@ import { joinVm } from "#model/cluster/join-vm.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { imageCandidates, imageOfVm } from "#model/image/image.ts";
 import { type ProjectObject, projectOrDefault, qualifiedName, SHARED } from "#model/project.ts";
-import { findImageVersion } from "#model/image/image-versions.ts";
+import { type ImageVersions, findImageVersion } from "#model/image/image-versions.ts";
 import type { ImageRepository, ReadOptions } from "#store/repositories/image-repository.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { type ChangeIntentOptions, vmIdOf, type VmRepository } from "#store/repositories/vm-repository.ts";
@@ -40,6 +40,8 @@ import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-
 import { checkUserData } from "./user-data.ts";
 import type { SecretVersions } from "#model/secret/vm-secrets.ts";
 import { secretIdsOf, withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
+import { pinPrograms } from "#model/image/program-images.ts";
+import { parseVmPrograms } from "#model/vm/vm-programs.ts";
 
 export interface CreateVmInput
   extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "valueSources" | "restoreJobId" | "owner"> {
@@ -111,6 +113,20 @@ async function findImage({ cache, images }: VmAdmissionOptions, image: ProjectOb
   return (await images.get(own, options)) ?? images.get(shared, options);
 }
 
+/** Returns the images of the cache, with those of the programs that it does not contain yet. */
+async function withProgramImages(
+  options: VmAdmissionOptions,
+  project: string,
+  { programs }: { readonly programs?: unknown },
+  signal: AbortSignal | undefined,
+): Promise<ImageVersions> {
+  const { images, earlierImages } = options.cache.snapshot();
+  const names = parseVmPrograms(programs, "spec.programs").flatMap(({ image }) => image || []);
+  const found = await Promise.all(names.map((name) => findImage(options, { project, name }, { signal })));
+  const added = found.flatMap((image) => (image ? [[qualifiedName(image.value), image] as const] : []));
+  return { images: added.length === 0 ? images : new Map([...images, ...added]), earlierImages };
+}
+
 async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signal?: AbortSignal): Promise<Vm> {
   const { vms, cache } = options;
   const name = parseVmName(input.name);
@@ -121,7 +137,8 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
     { project: imageProject, name: imageNameOf(input) },
     { signal, digest: input.imageDigest },
   );
-  const spec = parseNewVmSpec(input, image?.value);
+  const given = parseNewVmSpec(input, image?.value);
+  const spec = pinPrograms(await withProgramImages(options, project, given, signal), project, given);
   checkUserData(spec.userData);
   requireHostAccess({ principal: input.principal, view: cache.snapshot() }, spec);
   const desiredState = input.stopped === true ? "stopped" : "running";
@@ -212,6 +229,7 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
   const named = spec.image ? parseImageName(spec.image, "spec.image") : undefined;
   const project = projectOrDefault(input.project);
   const found = named === undefined ? undefined : await findImage(options, { project, name: named }, { signal });
+  const programImages = await withProgramImages(options, project, spec, signal);
   const imageOf = (name: string) =>
     cache.snapshot().images.get(name) ?? (found && name === qualifiedName(found.value) ? found : undefined);
   const plan = (current: VmIntent) => {
@@ -224,7 +242,8 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
     const digest = input.imageDigest ?? (named === undefined ? used?.imageDigest : undefined) ?? "";
     const image = newest && (findImageVersion(cache.snapshot(), qualifiedName(newest), digest) ?? newest);
     if (image === undefined) throw imageNotFound(name, "spec.image");
-    const values = isWhole ? parseNewVmSpec({ spec }, image) : mergeVmChanges(current, input, image);
+    const merged = isWhole ? parseNewVmSpec({ spec }, image) : mergeVmChanges(current, input, image);
+    const values = pinPrograms(programImages, project, merged);
     requireHostAccess({ principal: input.principal, view: cache.snapshot() }, values, wantedSettings(current).spec);
     requireSamePolicies(cache.snapshot(), input.principal, current, values.labels);
     const wanted = { values, image, replaceRootDisk, isWhole, timeMs: clock.now() };

@@ -46,11 +46,11 @@ export function createRestoredImages(
 ): RestoredImages {
   const { images, manifests, cache, clock } = ports;
   return {
-    async restore({ project, name, operationId, access, backup, image }, call) {
+    async restore({ project, name, operationId, access, backup, image, imageNumber }, call) {
       const firmware = image.firmware === "uefi" ? ("uefi" as const) : ("bios" as const);
       const files = imageRoles.flatMap((role) => {
         const places = Array.from({ length: role === "layers" ? MAXIMUM_LAYER_FILES : 1 }, (_, index) =>
-          imagePartName(role, index),
+          imagePartName(role, index, imageNumber),
         );
         const parts = places.flatMap((place) => backup.parts.find((part) => part.name === place) ?? []);
         return parts.map((part) => ({ role, partName: part.name, sizeBytes: part.sizeBytes, firmware }));

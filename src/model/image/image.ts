@@ -6,6 +6,7 @@ import type { ImageSource } from "./image-source.ts";
 import type { LayerContent } from "./layer-files.ts";
 import type { VmAssignment, VmIntent, VmSpec } from "../vm/vm.ts";
 import { heldSettings } from "../vm/vm-intent.ts";
+import type { VmProgram } from "../vm/vm-programs.ts";
 
 /** `layers`: the backing files of a container image's disk, the farthest first. `memory` and `devices`: of a saved guest. */
 export type ImageFileRole = "kernel" | "initrd" | "layers" | "disk" | "memory" | "devices";
@@ -158,6 +159,8 @@ export interface MaterializedImage {
   readonly disk: MaterializedDisk | undefined;
   readonly commandLine: string;
   readonly guestAgent: boolean;
+  /** The images of a VM's further programs, by their digests. An empty one stands for this image, as it was imported. */
+  readonly programImages?: ReadonlyMap<string, MaterializedImage>;
   /** Templates only. */
   readonly guest?: MaterializedGuest | undefined;
 }
@@ -199,7 +202,32 @@ export function imageOfVm({
   return qualifiedName({ project: isImageShared === true ? SHARED : project, name: spec.image });
 }
 
+export interface NamedVersion {
+  /** It is qualified. */
+  readonly name: string;
+  readonly digest: string;
+}
+
+/** Returns the images that further programs have besides the VM's own. */
+export function programImagesOf(
+  project: string,
+  spec: { readonly programs: readonly Pick<VmProgram, "image" | "imageDigest" | "isImageShared">[] } | undefined,
+): readonly NamedVersion[] {
+  return (spec?.programs ?? []).flatMap(({ image: name, imageDigest: digest, isImageShared }) =>
+    name === "" ? [] : { name: qualifiedName({ project: isImageShared ? SHARED : project, name }), digest },
+  );
+}
+
+/** Returns the VM's own image, and then those of its further programs. */
+export function allImagesOfVm(
+  vm: Pick<VmAssignment, "project" | "isImageShared" | "spec" | "imageDigest">,
+): readonly NamedVersion[] {
+  return [{ name: imageOfVm(vm), digest: vm.imageDigest }, ...programImagesOf(vm.project, vm.spec)];
+}
+
 /** Returns the images of all settings that the VM holds. They must not be deleted. */
 export function imagesOf(intent: VmIntent): ReadonlySet<string> {
-  return new Set(heldSettings(intent).map((settings) => imageOfVm({ ...intent, ...settings })));
+  return new Set(
+    heldSettings(intent).flatMap((settings) => allImagesOfVm({ ...intent, ...settings }).map(({ name }) => name)),
+  );
 }

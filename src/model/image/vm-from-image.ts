@@ -88,8 +88,6 @@ export function fitToImage(values: VmSpecValues, image: ImageManifest | undefine
     supportsPrograms: image === undefined || supportsPrograms(image),
     minimumMemoryBytes: image === undefined ? 0 : minimumMemoryBytesOf(image),
   });
-  if (spec.programs.some((program) => program.image !== ""))
-    throw invalid("spec.programs", "a further program has the image of its VM", "Leave out its image.");
   for (const disk of spec.disks) requireMountableSize("disk", disk);
   return {
     spec,

@@ -1,6 +1,6 @@
 /** The images of the VMs that start on another node when theirs is lost, or that a new member replaces. */
 import type { VmIntent } from "#model/vm/vm.ts";
-import { imageOfVm } from "#model/image/image.ts";
+import { allImagesOfVm } from "#model/image/image.ts";
 
 export interface SpareImage {
   /** The name is qualified. */
@@ -16,11 +16,13 @@ export function createSpareImageIndex() {
 
   function count(intent: VmIntent | undefined, amount: 1 | -1): void {
     if (intent === undefined || !mayStartAnywhere(intent)) return;
-    const image = { name: imageOfVm(intent), digest: intent.imageDigest, constraints: intent.spec.constraints };
-    const key = JSON.stringify(image);
-    const vmCount = (images.get(key)?.vmCount ?? 0) + amount;
-    if (vmCount === 0) images.delete(key);
-    else images.set(key, { ...image, vmCount });
+    for (const version of allImagesOfVm(intent)) {
+      const image = { ...version, constraints: intent.spec.constraints };
+      const key = JSON.stringify(image);
+      const vmCount = (images.get(key)?.vmCount ?? 0) + amount;
+      if (vmCount === 0) images.delete(key);
+      else images.set(key, { ...image, vmCount });
+    }
   }
 
   return {

@@ -1,7 +1,7 @@
 /** Writes the intents of VMs, once for each operation ID. The leader removes them (`placement-write.ts`). */
 import { createHash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
-import { imageCandidates, type ImageManifest, imageOfVm, imagesOf } from "#model/image/image.ts";
+import { allImagesOfVm, imageCandidates, type ImageManifest, imageOfVm, imagesOf } from "#model/image/image.ts";
 import { newIntent, type NewVm } from "#model/image/vm-from-image.ts";
 import { vmNotFound } from "#model/not-found.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
@@ -225,7 +225,9 @@ export function putNewVm(intent: VmIntent): readonly StoreOperation[] {
   return [
     putRecord(vmKey(vmId), vmIntentCodec, intent),
     putRecord(vmNameKey(qualifiedName(intent)), vmNameCodec, { vmId }),
-    putRecord(imageUserKey(imageOfVm(intent), vmId), imageUserCodec, { vmId }),
+    ...Array.from(new Set(allImagesOfVm(intent).map(({ name }) => name)), (name) =>
+      putRecord(imageUserKey(name, vmId), imageUserCodec, { vmId }),
+    ),
   ];
 }
 

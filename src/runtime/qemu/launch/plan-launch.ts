@@ -132,9 +132,9 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
 }
 
 /** @throws BlixardError IMAGE_INVALID */
-function planProgramDisks({ spec, image, programImages }: LaunchRequest): readonly DiskBase[] {
+function planProgramDisks({ spec, image }: LaunchRequest): readonly DiskBase[] {
   return imagesOfPrograms(spec).map((digest) => {
-    const disk = (digest === "" ? image : programImages?.get(digest))?.disk;
+    const disk = image.programImages?.get(digest)?.disk;
     if (disk !== undefined) return disk;
     throw new BlixardError("IMAGE_INVALID", `the image of a program has no disk: ${digest || spec.image}`);
   });
@@ -252,11 +252,11 @@ export function hasHypervisorEgress({ spec: { network } }: LaunchRequest, host: 
 }
 
 /** The user's own check replaces it. A job often has the image of a server, whose check it would never pass. */
-function usesHealthCheck({ image, programImages, spec, owner }: LaunchRequest): boolean {
+function usesHealthCheck({ image, spec, owner }: LaunchRequest): boolean {
   const further = spec.programs.filter(({ readyCommand }) => readyCommand === "");
   const images = [
     ...(spec.readyPort === 0 && spec.readyCommand === "" ? [image] : []),
-    ...further.map(({ imageDigest }) => programImages?.get(imageDigest) ?? image),
+    ...further.map(({ imageDigest }) => image.programImages?.get(imageDigest) ?? image),
   ];
   return images.some(declaresHealthCheck) && spec.guestAgent !== false && owner?.kind !== "job";
 }
