@@ -23,7 +23,7 @@ async function runContainers({ cluster, watch, blixard }: SignalScene): Promise<
   await writeContainerImage(directory);
   await blixard("image import app", join(directory, "layers"));
   const options = "--image app --memory 128MiB --restart never --constraint machine=node-1";
-  for (const [name, script] of Object.entries({ exits: "exit 3", killed: "kill -9 $$" })) {
+  for (const [name, script] of Object.entries({ exits: "exit 3", killed: "ulimit -s 256; f() { f; }; f" })) {
     await blixard(`vm create ${name} ${options} --entrypoint sh --entrypoint=-c --entrypoint`, script);
   }
   await watch.expect(["attribute blixard.vm.exit_code", "attribute blixard.vm.exit_signal"]);
