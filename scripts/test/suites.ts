@@ -150,7 +150,7 @@ export const SUITES: readonly Suite[] = [
   { ...KVM, files: ["test/kvm/hardened/*"], level: "package", needs: ["mmdebstrap", "compiler", "hardened-host"] },
   { ...PACKAGE, files: ["test/fresh/**"], slots: Infinity, needs: ["mmdebstrap"] },
 
-  { ...LONG, files: filesIn("test/images", "like-docker"), needs: ["mmdebstrap", "crun"], usesMachineNetwork: true },
+  { ...LONG, files: filesIn("test/images", "like-docker"), needs: ["mmdebstrap", "runc"], usesMachineNetwork: true },
   {
     ...DISTRIBUTIONS,
     files: filesIn("test/images", "sdks"),

@@ -1,4 +1,4 @@
-/** An image of Debian's packages behaves in a guest as it does in a container. crun, the runtime of Podman, is the reference. */
+/** An image of Debian's packages behaves in a guest as it does in a container. runc, the runtime of Docker, is the reference. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
@@ -19,7 +19,8 @@ say user id
 say folder pwd
 say umask umask
 say variables echo "$HOME $PATH $GREETING"
-say streams stat -L -c %F /proc/1/fd/0 /proc/1/fd/1 /proc/1/fd/2
+say input wc -c
+say outputs stat -L -c %F /proc/1/fd/1 /proc/1/fd/2
 say descriptors sh -c 'ls /proc/self/fd'
 say signals sh -c 'exec grep -E "Sig(Ign|Blk)" /proc/self/status'
 say capabilities grep CapEff /proc/1/status
@@ -28,7 +29,7 @@ echo "probe own descriptor: reached" >/proc/1/fd/1
 seq 100 | less | sed 's/^/probe pager: /' | tail -n 1
 seq 30 | sed 's/^/probe line: /' | less
 sh -c 'sleep 30 & echo $! >/tmp/orphan' && say "parent of an orphan" cut -d ' ' -f 4 "/proc/$(cat /tmp/orphan)/stat"
-say "other processes" sh -c 'cat /proc/[0-9]*/comm | grep -v -x -E "sh|cat|grep|tr|probe"'
+say "other processes" sh -c 'cat /proc/[0-9]*/comm | grep -v -x -E "sh|cat|grep|tr|probe|sleep"'
 say limits sh -c 'ulimit -Sn; ulimit -Hn; ulimit -c'
 say sysctl cat /proc/sys/kernel/msgmax
 say tmpfs sh -c 'stat -c %a /tmp; stat -f -c "%T %b" /tmp; cp /bin/true /tmp; /tmp/true'
@@ -105,10 +106,10 @@ const RUNTIME_CONFIG = {
   },
 };
 
-async function probeWithCrun(directory: string): Promise<string> {
+async function probeWithRunc(directory: string): Promise<string> {
   await writeFile(join(directory, "config.json"), JSON.stringify(RUNTIME_CONFIG));
   // The pipe stands for that of Docker's log.
-  const script = `{ crun --root "$0/state" --cgroup-manager disabled run --bundle "$0" probe </dev/null 2>&1; echo "exit code $?"; } | cat`;
+  const script = `{ runc --root "$0/state" run --bundle "$0" "probe-$$" </dev/null 2>&1; echo "exit code $?"; } | cat`;
   return run("sh", "-c", script, directory);
 }
 
@@ -121,8 +122,8 @@ test("an image of Debian's packages", async (context) => {
   await node.json(["image", "import", "debian", join(node.directory, "image")]);
   const create = ["vm", "create", "--image", "debian", "--memory", "128MiB"];
 
-  await context.test("gives the same answers in a guest as with crun", async () => {
-    const reference = await probeWithCrun(node.directory);
+  await context.test("gives the same answers in a guest as with runc", async () => {
+    const reference = await probeWithRunc(node.directory);
     assert.match(reference, /^probe process: 1 0 $.*^exit code 5$/ms);
     await node.json([...create, "probe", "--restart", "never", ...GUEST_OPTIONS, "--", "/probe"]);
     const vm = new ContainerVm(node, "probe");

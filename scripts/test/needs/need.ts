@@ -5,7 +5,6 @@ export type Need =
   | ProgramName
   | "browser"
   | "compiler"
-  | "crun"
   | "disk-tools"
   | "etcd-versions"
   | "go"
@@ -19,6 +18,7 @@ export type Need =
   | "nginx-image"
   | "postgres-image"
   | "restic"
+  | "runc"
   | "s3-servers"
   | "shells"
   | "shop-image"

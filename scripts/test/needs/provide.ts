@@ -16,7 +16,6 @@ type Provider = (cleanup: AsyncDisposableStack) => Promise<Provision>;
 const PROVIDERS: Readonly<Record<Need, Provider>> = {
   browser: fromDebian("chromium"),
   compiler: fromDebian("gcc", "libc6-dev", "binutils"),
-  crun: fromDebian("crun"),
   "disk-tools": fromDebian(
     "grub-pc-bin",
     "grub-efi-amd64-bin",
@@ -32,6 +31,7 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
   mmdebstrap: fromDebian("mmdebstrap"),
   pip: fromDebian("python3-pip"),
   restic: fromDebian("restic"),
+  runc: fromDebian("runc"),
   shells: fromDebian("zsh", "fish"),
   systemd: fromDebian("systemd"),
   "etcd-versions": provideEtcdVersions,
