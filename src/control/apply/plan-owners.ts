@@ -107,9 +107,13 @@ export function releaseNotesOf(planning: Planning, before: ObjectOf, after: Obje
   const secrets = Object.entries(next.secretVersions).filter(
     ([name, number]) => (last.secretVersions[name] ?? number) !== number,
   );
+  const programs = (next.vm?.programs ?? []).filter(({ name, image, imageDigest }) =>
+    last.vm?.programs.some((old) => old.name === name && old.image === image && old.imageDigest !== imageDigest),
+  );
   return [
     ...[...new Set([findSetback(before, after, next) ?? last, last])].flatMap(notesOfEnd),
     ...secrets.map(([name]) => `secret ${name} has a new value`),
+    ...programs.map(({ name, image }) => `image ${image} of program ${name} has a new version`),
     `this starts a release of version ${next.number}`,
     ...notesOfServices(planning, before),
   ];
