@@ -1,0 +1,39 @@
+/** A backup has the images of all programs of its VM. The guests are simulated. */
+import assert from "node:assert/strict";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { test } from "node:test";
+import { KEY_TEXT } from "#test/support/archive-scene.ts";
+import { newTargetFolder } from "#test/support/backup-root.ts";
+import { hasRoot } from "#test/support/capability.ts";
+import { importShellImage } from "#test/support/container-vm.ts";
+import { TestNode } from "#test/support/test-node.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+interface Program {
+  readonly image: string;
+  readonly imageDigest: string;
+}
+
+test("a restore brings back the image of a further program, also if its name has other content now", async (context) => {
+  if (!hasRoot(context)) return;
+  await using node = await TestNode.start({ environment: { BLIXARD_RUNTIME__DRIVER: "simulated" } });
+  const run = (line: string, ...more: readonly string[]) => node.json([...line.split(" "), ...more]);
+  const workerOf = async (name: string): Promise<Program | undefined> =>
+    (await node.json<{ vm: { spec: { programs: readonly Program[] } } }>(["vm", "get", name])).vm.spec.programs[0];
+  for (const name of ["web", "jobs"]) await importShellImage(node, name, { version: name, script: "true" });
+  const key = join(node.directory, "key");
+  await writeFile(key, KEY_TEXT);
+  await run(`backup target create nas ${newTargetFolder()} --key-file ${key}`);
+  await run("vm create shop --image web --wait --program", "worker --image jobs");
+  const before = await workerOf("shop");
+  await run("backup create shop --wait");
+
+  await run("vm delete shop --purge --wait");
+  await waitFor("the image is free", async () => (await node.cli(["image", "delete", "jobs"])).exitCode === 0);
+  await importShellImage(node, "jobs", { version: "later", script: "true" });
+  await run("backup restore shop --wait");
+  const after = await workerOf("shop");
+  assert.match(after?.image ?? "", /^jobs-/);
+  assert.equal(after?.imageDigest, before?.imageDigest ?? assert.fail("the program has no image"));
+});
