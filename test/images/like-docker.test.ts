@@ -125,7 +125,7 @@ test("an image of Debian's packages", async (context) => {
   await context.test("gives the same answers in a guest as with runc", async () => {
     const reference = await probeWithRunc(node.directory);
     assert.match(reference, /^probe process: 1 0 $.*^exit code 5$/ms);
-    await node.json([...create, "probe", "--restart", "never", ...GUEST_OPTIONS, "--", "/probe"]);
+    await node.json([...create, "probe", "--restart", "never", ...GUEST_OPTIONS, "--entrypoint", "/probe"]);
     const vm = new ContainerVm(node, "probe");
     await vm.awaitOutput(/the program ended/);
     assert.deepEqual(answersIn(await vm.output()), answersIn(reference));
