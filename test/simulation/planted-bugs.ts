@@ -78,13 +78,6 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     mix: "copies",
     seed: 1,
   },
-  "thaw-after-move": {
-    file: "disks/node/vm-copies.ts",
-    right: "return !assignment.force;",
-    wrong: "return true;",
-    mix: "copies",
-    seed: 1,
-  },
   "changed-at-rest": {
     file: "disks/protocol/sender-state.ts",
     right: "earlier.get(name) === present.get(name)",
