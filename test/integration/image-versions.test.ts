@@ -13,7 +13,7 @@ import type { ImageManifest } from "#model/image/image.ts";
 import type { ApiFixture } from "#test/support/api-server.ts";
 import { aLayer, archiveOfApp } from "#test/support/app-image.ts";
 import { applied, createApplyScene, groupTable, refused, vmTable } from "#test/support/apply-scene.ts";
-import { aKernel, flattenDisk } from "#test/support/image-files.ts";
+import { aKernel, flattenDisk, openImageStore } from "#test/support/image-files.ts";
 import { tarOf } from "#test/support/layer-image.ts";
 import { startProjects } from "#test/support/project-scene.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
@@ -78,6 +78,26 @@ test("only new layers are sent and stored, from every kind of source, and wherev
   assert.match(await readFromDisk(api, "/same"), /text text/);
   assert.equal(api.cache.snapshot().earlierImages.size, 3);
   assert.ok(usedBytes() - before < wholeBytes / 10, "the quota counts shared files once");
+});
+
+test("another node fetches only what a new version adds", async (context) => {
+  const { api, importShop } = await startImports(context);
+  let fetchedBytes = 0;
+  async function fetchChunk(sha256: string): Promise<Uint8Array> {
+    const chunk = await api.images.readChunk(sha256);
+    fetchedBytes += chunk.length;
+    return chunk;
+  }
+  const other = await openImageStore(join(api.directory, "other-node"), { fetchChunk });
+  context.after(() => other.stop());
+  async function fetchVersion(version: string): Promise<number> {
+    await importShop(archiveOfApp([system, libraries], version));
+    fetchedBytes = 0;
+    await other.materialize(manifestOf(api), never);
+    return fetchedBytes;
+  }
+  const [first, second] = [await fetchVersion("1"), await fetchVersion("2")];
+  assert.ok(second > 0 && second < first / 20, `${second} of ${first} bytes`);
 });
 
 test("the same source is the same version, and its import replaces damaged layers", async (context) => {
