@@ -11,6 +11,7 @@ import type { VmExit } from "#model/vm/vm-exit.ts";
 import { DRAINING, type VmAssignment, type VmState, type VmStatus } from "#model/vm/vm.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { endedAt, guestEnded } from "./guest-end.ts";
+import { machineResumed } from "./machine-observation.ts";
 import {
   acknowledge,
   type MachineObservation,
@@ -36,7 +37,11 @@ export function restoreObservation(
 ): VmObservation {
   const reported = status === undefined ? newObservation(now.timeMs) : fromStatus(status, assignment, now);
   const before = { ...reported, hasDisks: reported.hasDisks || found.kind !== "nothing" };
-  if (found.kind === "machine") return withMachine(before, assignment, status, found.machine, now);
+  if (found.kind === "machine") {
+    const adopted = withMachine(before, assignment, status, found.machine, now);
+    // The last daemon may have let it continue without a report. If its disk still fails, the machine says so again.
+    return adopted.machine?.phase === "blocked" ? machineResumed(adopted, now) : adopted;
+  }
   // The VM of a job has only one guest. So this exit is its result, even if its start was never reported.
   const isUnreported = before.state === "scheduled" || before.state === "preparing";
   if (found.kind === "exit" && assignment.owner?.kind === "job" && assignment.role === "primary" && isUnreported)
