@@ -55,6 +55,8 @@ test("no option of any command drops a value: it adds up, or is refused when it 
     egressRange: ["10.0.0.0/8", "192.168.0.0/16"],
     publish: ["80", "81"],
     disk: ["name=a,size=1GiB", "name=b,size=1GiB"],
+    mount: [`${import.meta.filename}:/a`, `${import.meta.filename}:/b`],
+    program: ["one -- true", "two -- true"],
     sshKey: [key("A"), key("B")],
   };
   for (const { name, words, options, parse } of commands) {

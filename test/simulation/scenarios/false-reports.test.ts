@@ -7,6 +7,7 @@ import { newDiskSetId } from "#disks/rules/disk-set.ts";
 import { imagesOfNode } from "#control/access/node-rights.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import { nameOf } from "#kinds/kind.ts";
 import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import { liveDisksOn } from "#model/vm/move-vm.ts";
@@ -63,6 +64,8 @@ scenario("a node that calls a VM of another node its orphan gets neither its set
   const { id, status } = await scene.createVm("web", {
     userData: "#cloud-config\npassword: marked\n",
     commandLine: "marked=1",
+    // Otherwise, each node that could take the VM over may read its image.
+    onNodeLoss: NodeLossPolicy.HOLD,
   });
   await claimOrphan(scene, "web");
   const assignment = scene.cluster.view().assignment(THIEF, id)?.value;
