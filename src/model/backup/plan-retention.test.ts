@@ -103,7 +103,13 @@ describe("retention", () => {
       const lastOfPeriods = [...right].filter(([day, endDay]) => day < fromDay && endDay > day + 1);
       for (const [day, endDay] of lastOfPeriods) assert.ok((wrong.get(day) ?? Infinity) >= endDay, `day ${day}`);
     });
-    fc.assert(property, { numRuns: 30 });
+    fc.assert(property, {
+      numRuns: 30,
+      examples: [
+        [{ fromDay: 1, forDays: 1, byDays: -2 }, ["daily", 3]],
+        [{ fromDay: 11, forDays: 1, byDays: -2 }, ["weekly", 2]],
+      ],
+    });
   });
 
   it("keeps two months more after a long jump, and only for the backups from before it", () => {
@@ -125,10 +131,10 @@ describe("retention", () => {
   });
 
   it("keeps one more period for each turn of a leader whose clock is ahead", () => {
-    const dates = ["03-01T03:00", "03-02T03:00", "04-01T23:00", "03-02T23:30", "04-02T00:30"];
+    const dates = ["03-01T03:00", "03-02T01:00", "03-02T03:00", "04-01T23:00", "03-02T23:30", "04-02T00:30"];
     const turns = dates.map((date, sequence) => ({ ...at(date), sequence }));
     const present = { nowMs: Date.parse("2026-04-03"), jumps: [{ timeMs: Date.parse("2026-03-03"), leadMs: DAY_MS }] };
-    assert.deepEqual(planExpiry(turns, { ...NONE, daily: 2 }, present), ["03-02T03:00"]);
+    assert.deepEqual(planExpiry(turns, { ...NONE, daily: 2 }, present), ["03-02T01:00"]);
   });
 
   it("removes nothing if all have failed their test", () => {

@@ -46,14 +46,20 @@ export function planExpiry(
   present: Present,
   timeZone = "UTC",
 ): string[] {
-  const groups = Map.groupBy(backups, ({ timeMs }) => isInFuture(timeMs, present.nowMs));
-  return [...groups.values()].flatMap((group) => planGroup(group, retention, present, timeZone));
-}
-
-function planGroup(backups: readonly RetainedBackup[], retention: Retention, present: Present, timeZone: string) {
-  const sorted = backups.toSorted(
+  const all = backups.toSorted(
     (left, right) => right.sequence - left.sequence || right.timeMs - left.timeMs || right.id.localeCompare(left.id),
   );
+  const groups = Map.groupBy(all, ({ timeMs }) => isInFuture(timeMs, present.nowMs));
+  return [...groups.values()].flatMap((sorted) => planGroup({ sorted, all }, retention, present, timeZone));
+}
+
+/** Both lists begin with the newest backup. */
+function planGroup(
+  { sorted, all }: Readonly<Record<"sorted" | "all", readonly RetainedBackup[]>>,
+  retention: Retention,
+  present: Present,
+  timeZone: string,
+): string[] {
   const good = sorted.filter(({ verified }) => verified !== "failed");
   // The test may be at fault. Without any good backup, each one may be the only one that works.
   if (good.length === 0 || Object.values(retention).every((count) => count === 0)) return [];
@@ -70,10 +76,26 @@ function planGroup(backups: readonly RetainedBackup[], retention: Retention, pre
     const newest = [...periods.values()].flatMap((period) => period.slice(0, 1));
     // A backup from a clock that was behind must not displace a period that has its right date.
     const byTime = newest.toSorted((left, right) => right.timeMs - left.timeMs);
-    for (const [index, backup] of [...newest.entries(), ...byTime.entries()])
-      if (index < retention[rule] + stepsBack + addedPeriods(rule, backup, present)) kept.add(backup);
+    for (const [index, backup] of [...newest.entries(), ...byTime.entries()]) {
+      if (index >= retention[rule] + stepsBack + addedPeriods(rule, backup, present)) continue;
+      const period = periods.get(periodOf(rule, localTimeMs(backup.timeMs))) ?? [];
+      for (const each of [backup, ...findDoubtful(period, all)]) kept.add(each);
+    }
   }
   return sorted.filter((backup) => !kept.has(backup)).map(({ id }) => id);
+}
+
+/**
+ * If the clock has left a period between two of its backups, it may have come back by mistake. So the earlier one stays,
+ * and so does a backup that shows this.
+ */
+function findDoubtful(period: readonly RetainedBackup[], all: readonly RetainedBackup[]): readonly RetainedBackup[] {
+  return period.flatMap((later, index) => {
+    const earlier = period[index + 1];
+    const between = earlier === undefined ? [] : all.slice(all.indexOf(later) + 1, all.indexOf(earlier));
+    const proof = between.find(({ timeMs }) => isInFuture(timeMs, later.timeMs));
+    return earlier === undefined || proof === undefined ? [] : [earlier, proof];
+  });
 }
 
 /** However far a clock jumps, it adds at most two periods: the one in which it lands, and the next, which begins early. */
