@@ -52,7 +52,11 @@ test("guests outlast a hanging daemon and a lost quorum, and one that is cut off
 
     await context.test("the other servers have no daemons, so the store has no quorum", async () => {
       for (const other of others) await other.killDaemon();
-      await keepsServing().finally(() => Promise.all(others.map((other) => other.start())));
+      try {
+        await keepsServing();
+      } finally {
+        await Promise.all(others.map((other) => other.start()));
+      }
       for (const one of cluster.machines) await cluster.waitForReturn(one);
     });
 

@@ -56,7 +56,7 @@ export const explainNode = defineCommand({
 });
 
 export const explainService = defineCommand({
-  summary: "Shows what happened to a service and its VMs, and for how long none of them served.",
+  summary: "Shows what happened to the VMs of a service, and for how long none served.",
   arguments: { name: nameArgument(serviceKind) },
   options: nodeOptions,
   examples: { "Was it down last night?": "blixard explain service web" },

@@ -185,8 +185,7 @@ function programOption(help: string): OptionDefinition {
   const options = Object.fromEntries(
     names.flatMap((name) => optionsOfField(name)).filter(([key]) => key !== "envFile"),
   );
-  const listed = Object.keys(options).map((key) => `--${optionName(key)}`);
-  return repeated(PROGRAM_SYNTAX, `${help} Its options are ${listed.join(", ")}.`, (text) =>
+  return repeated(PROGRAM_SYNTAX, `${help} It takes a container's options, such as --image and --env.`, (text) =>
     readProgram(text, options),
   );
 }

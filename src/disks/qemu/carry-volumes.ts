@@ -72,6 +72,7 @@ function diskArguments(name: string, { overlayPath, base }: RootFiles): readonly
 
 function notCarried({ vmName }: LaunchRequest, why: string): BlixardError {
   const message = `the folders that the image declares with VOLUME cannot be copied to the new root disk: ${why}`;
-  const room = `If they do not fit, run \`blixard vm update ${vmName} --disk-size SIZE\`, and restart the VM.`;
-  return new BlixardError("VOLUME_NOT_CARRIED", message, { hint: `The former root disk keeps them. ${room}` });
+  return new BlixardError("VOLUME_NOT_CARRIED", message, {
+    hint: `The former root disk keeps them. If they do not fit, run \`blixard vm update ${vmName} --disk-size SIZE\`, and restart the VM.`,
+  });
 }

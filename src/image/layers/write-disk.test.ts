@@ -20,7 +20,8 @@ test("a disk for a file of 5 GiB, with several blocks of group descriptors, pass
     { ...IMPLIED_FOLDER, path: "device", type: "block", device: [259, 70_000] },
   ];
   writeDisk(buildTree([entries]), [{ firstBlock: 7, blockCount }], Buffer.alloc(16, 1), createQcow2Writer(disk));
-  const run = (tool: string, ...args: readonly string[]): string => execFileSync(tool, args, { encoding: "utf8", stdio: "pipe" });
+  const run = (tool: string, ...args: readonly string[]): string =>
+    execFileSync(tool, args, { encoding: "utf8", stdio: "pipe" });
   run("qemu-img", "check", disk);
   run("qemu-img", "convert", "-O", "raw", disk, raw);
   assert.doesNotMatch(run("e2fsck", "-fn", raw), /\? no/);

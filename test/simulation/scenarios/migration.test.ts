@@ -71,20 +71,23 @@ describe("a running VM", () => {
     await scene.expectVm("web", { message: `it could not move: ${to.id} was lost` });
   });
 
-  scenario("runs on, and can move later, if its own node was lost meanwhile and no other had room", async (scene) => {
-    const { from, to } = await createWeb(scene);
-    await scene.vms.migrateVm({ vm: "web" });
-    from.killDaemon();
-    for (const { id } of [to, scene.otherThan(from, to)]) await scene.nodes.cordonNode({ node: id });
-    await scene.pass(26_000);
-    await scene.expectVm("web", { state: "lost", migration: { failure: `${from.id} was lost` } });
-    from.start();
-    await scene.pass();
-    await scene.expectVm("web", { state: "running", nodeId: from.id });
-    await scene.nodes.uncordonNode({ node: to.id });
-    await migrate(scene, "web");
-    await scene.expectVm("web", { nodeId: to.id });
-  });
+  scenario(
+    "starts there again, and can move later, if its own node was lost meanwhile and no other had room",
+    async (scene) => {
+      const { from, to } = await createWeb(scene);
+      await scene.vms.migrateVm({ vm: "web" });
+      from.powerOff();
+      for (const { id } of [to, scene.otherThan(from, to)]) await scene.nodes.cordonNode({ node: id });
+      await scene.pass(26_000);
+      await scene.expectVm("web", { state: "lost", migration: { failure: `${from.id} was lost` } });
+      from.start();
+      await scene.pass();
+      await scene.expectVm("web", { state: "running", nodeId: from.id });
+      await scene.nodes.uncordonNode({ node: to.id });
+      await migrate(scene, "web");
+      await scene.expectVm("web", { nodeId: to.id });
+    },
+  );
 
   scenario("takes its snapshots along", async (scene) => {
     const { to } = await createWeb(scene, WITH_DISK);

@@ -153,7 +153,7 @@ function chooseTrace(version: GroupVersion, isOfRequest: boolean): string {
 }
 
 export const explainGroup = defineCommand({
-  summary: "Shows what happened to a group and its members, and for how long none of them served.",
+  summary: "Shows what happened to the members of a group, and for how long none served.",
   arguments: { name: nameArgument(groupKind) },
   options: nodeOptions,
   examples: { "What has happened to it?": "blixard explain group web" },
