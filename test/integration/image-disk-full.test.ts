@@ -72,7 +72,8 @@ test("the import of a container image reports a full file system and releases it
   // Its content is far larger than the archive.
   const layer = tarOf([{ name: "bin/app", content: Buffer.alloc(9 * MEBIBYTE, "text") }]);
   const archive = archiveOfLayers([layer], { pack: gzipSync });
-  for (const mebibytes of [5, 14, 19, 21]) await expectDiskFull(context, archive, mebibytes);
+  // During the conversion, and while the result is stored. With twice the content, the import has room.
+  for (const mebibytes of [5, 8, 11, 14]) await expectDiskFull(context, archive, mebibytes);
 });
 
 test("a download that fills the disk is removed", async (context) => {
