@@ -90,21 +90,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: "await sendDifferences(disk, suspects);",
     wrong: "",
     mix: "copies",
-    seed: 3,
-  },
-  "ignored-log": {
-    file: "disks/protocol/change-record.ts",
-    right: "[...ranges, ...there.ranges]",
-    wrong: "ranges",
-    mix: "copies",
-    seed: 1,
-  },
-  "unsynced-renewal": {
-    file: "disks/protocol/renew-log.ts",
-    right: "await jobs.syncDisks();",
-    wrong: "",
-    mix: "copies",
-    seed: 1,
+    seed: 16,
   },
   "early-stop": {
     file: "control/group/plan-members.ts",

@@ -15,7 +15,7 @@ export interface LogStorage {
 export interface ActivityLog {
   /** Resolves when the write may begin. */
   announce(range: ByteRange): Promise<void>;
-  /** Call this before the hypervisor begins to announce all regions anew. */
+  /** Call this before the hypervisor begins to announce all regions again. */
   age(): void;
   /** Drops what was not announced since then. Resolves with false if this relay has not seen that moment. */
   trim(): Promise<boolean>;

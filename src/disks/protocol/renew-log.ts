@@ -1,7 +1,7 @@
 /**
  * Keeps the activity log (`activity-log.ts`) of a guest whose copy is complete, and the baseline that makes it count.
  *
- *   the relay notes the moment ─► the hypervisor announces all regions anew ─► the disks are synced
+ *   the relay notes the moment ─► the hypervisor announces all regions again ─► the disks are synced
  *                              ─► the relay drops the earlier regions ─► the baseline says which copy the log refers to
  *
  * The earlier writes are then durable on both hosts. A crash between two steps only leaves the log longer.
