@@ -12,7 +12,6 @@ import {
   flag,
   option,
   type OptionDefinition,
-  optionName,
   type Options,
   type OptionValues,
   repeated,
