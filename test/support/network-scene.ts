@@ -198,9 +198,13 @@ export async function createNetworkScene(
       ...{ id, machine, runDir, telemetry, plane: await startPlane(), isCutOff: false, overrides: {} },
       async restart(meanwhile) {
         await node.plane.stop();
-        await meanwhile?.();
-        node.plane = await startPlane(node.overrides);
-        if (!node.isCutOff) await node.reconnect();
+        try {
+          await meanwhile?.();
+        } finally {
+          // The tests after one that fails would wait for this node until their limit.
+          node.plane = await startPlane(node.overrides);
+          if (!node.isCutOff) await node.reconnect();
+        }
       },
       async reconnect() {
         node.isCutOff = false;

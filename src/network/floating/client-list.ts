@@ -32,6 +32,8 @@ const CLIENTS =
 const REFRESH_RATE = "limit rate 3/minute burst 1 packets";
 const CLIENT = "ip saddr . tcp sport . ip daddr . tcp dport";
 const IS_LAST = "tcp flags & (fin | rst) != 0";
+/** A client that is still connecting will try again by itself. A knock would make it fail, so it stays off the list. */
+const IS_CONNECTED = "tcp flags & (syn | ack) == ack";
 /** The proxy has the real ports, so each gets a stand-in above those that Linux chooses. */
 const FIRST_KNOCK_PORT = 61_300;
 
@@ -88,7 +90,7 @@ function planTable({ nodeId, addresses, peers }: HolderSettings): string {
       `${isCopy} ${IS_LAST} delete @inherited { ${CLIENT} } drop`,
       `${isCopy} update @inherited { ${CLIENT} } drop`,
       `${isOwn} ${IS_LAST} ${CLIENT} @own ${copy} accept`,
-      `${isOwn} update @own { ${CLIENT} ${REFRESH_RATE} } ${copy}`,
+      `${isOwn} ${IS_CONNECTED} update @own { ${CLIENT} ${REFRESH_RATE} } ${copy}`,
     ];
   });
   const leaving = used.flatMap(({ address, tcpPorts = [] }) =>
