@@ -76,13 +76,15 @@ export async function checkCopy(directory: VmDirectory, onlyDisks?: readonly str
  * @throws as `runQemuImg`
  */
 export async function checkTables(files: VmFiles, onlyDisks?: readonly string[]): Promise<string | undefined> {
-  for (const { name } of select((await readRecord(files.directory)) ?? [], onlyDisks)) {
+  const check = async ({ name }: CopyFile): Promise<string | undefined> => {
     const { code, stderr } = await runQemuImg(files, ["check", "-q", "-U"], name);
     const path = join(files.directory.guest, name);
     if (code === CORRUPT) return `${path} is corrupt`;
-    if (stderr.includes("Could not open")) return `${path} cannot be opened as a disk`;
-  }
-  return undefined;
+    return stderr.includes("Could not open") ? `${path} cannot be opened as a disk` : undefined;
+  };
+  // A failover waits for this, so all disks are checked at the same time.
+  const damages = await Promise.all(select((await readRecord(files.directory)) ?? [], onlyDisks).map(check));
+  return damages.find((damage) => damage !== undefined);
 }
 
 function select(files: readonly CopyFile[], onlyDisks: readonly string[] | undefined): readonly CopyFile[] {
