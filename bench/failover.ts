@@ -30,6 +30,8 @@ const measures = {
   reset: { what: "the client's dead connection to PostgreSQL ends" },
   commit: { what: "the client commits again" },
   commitWithoutBoot: { what: "the same without the boot and the recovery", medianAtMost: 4, atMost: 6 },
+  // Without KVM, the first query after a boot takes a second or more. This row leaves that out.
+  refusalWithoutBoot: { what: "the same until its last refused connection" },
   stall: { what: "longest write of a guest whose copy was there", atMost: 3 },
   slowestRequest: { what: "slowest request through the other nodes" },
 } as const;
@@ -97,6 +99,7 @@ async function losePower(
   const requests = clients.outcomes.filter(
     ({ kind, startTimeMs }) => (kind === "served" || kind === "failed") && startTimeMs > lossTimeMs,
   );
+  const refusal = clients.outcomes.findLast((one) => one.kind === "disconnected" && one.endTimeMs < commit.endTimeMs);
   const bootMs = timeOf(database, "stateTime") - timeOf(database, "startTime");
   return {
     verdict: since(findVerdictTimeMs(cluster, machine, lossTimeMs)),
@@ -105,6 +108,7 @@ async function losePower(
     reset: since(reset.endTimeMs),
     commit: since(commit.endTimeMs),
     commitWithoutBoot: since(commit.endTimeMs - bootMs),
+    refusalWithoutBoot: since((refusal ?? reset).endTimeMs - bootMs),
     slowestRequest: Math.max(...requests.map(({ startTimeMs, endTimeMs }) => (endTimeMs - startTimeMs) / 1000)),
     failedRequests: requests.filter(({ kind }) => kind === "failed").length,
     requests: requests.length,
