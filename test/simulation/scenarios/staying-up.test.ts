@@ -14,8 +14,8 @@ import { saveStore } from "./recovery.ts";
 import { startWeb } from "./release-steps.ts";
 import { type Scene, scenario, WITH_DISK } from "./scene.ts";
 
-/** Every limit of the cluster is shorter, so a day would show nothing else. */
-const LONG_MS = 420_000;
+/** Every limit of the cluster is shorter than the default. A whole day takes minutes to simulate. */
+const LONG_MS = Number(process.env["BLIXARD_TEST_OUTAGE_MINUTES"] ?? 7) * 60_000;
 
 function guestsOf(...machines: readonly SimulatedMachine[]): readonly SimulatedGuest[] {
   return machines.flatMap(({ host }) => [...host.guests.values()]);
