@@ -6,6 +6,7 @@
 import { parseServerAddress } from "#base/url-parts.ts";
 import { type ConfirmedHeartbeat, planFenceDeadline } from "#model/cluster/fencing.ts";
 import { type NodeLease, witnessPortOf } from "#model/cluster/guest-lease.ts";
+import { isOnLoopback } from "#model/cluster/judge-silence.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { isFencing, type NodeRegistration } from "#model/cluster/node.ts";
 import type { Runtime } from "#runtime/runtime.ts";
@@ -19,7 +20,7 @@ export const NO_FENCE: FenceRule = { fenced: false };
 export interface NodeLeaseOptions {
   readonly runtime: Pick<Runtime, "setLease" | "freezesGuests">;
   readonly registration: () => AgentRegistration;
-  /** The guardian of a server answers here. */
+  /** The guardian of a server answers here. That of a node on loopback shows with this port that it lives. */
   readonly witnessBind?: NodeLease["bind"];
   readonly telemetry: { readonly logger: Logger };
 }
@@ -53,14 +54,14 @@ export function createNodeLeaseKeeper(options: NodeLeaseOptions): NodeLeaseKeepe
     async renew(grant, heartbeat, registered) {
       const { id: nodeId, apiAddress = "" } = ownNode();
       const hasDeadline = grant.mustFence || isFencing(registered);
-      const isWitness = grant.witnesses?.includes(apiAddress) === true;
-      if (!hasDeadline && !mayHaveDeadline && !isWitness) return;
+      const listens = grant.witnesses?.includes(apiAddress) === true || (hasDeadline && isOnLoopback(apiAddress));
+      if (!hasDeadline && !mayHaveDeadline && !listens) return;
       const before = silent;
       silent = await runtime.setLease({
         nodeId,
         deadlineMs: hasDeadline ? planFenceDeadline(heartbeat) : undefined,
         witnesses: witnessesFor([registered, ruleFor(grant)]),
-        bind: isWitness ? witnessBind : undefined,
+        bind: listens ? witnessBind : undefined,
       });
       mayHaveDeadline = hasDeadline;
       for (const address of silent.filter((each) => !before.includes(each))) {

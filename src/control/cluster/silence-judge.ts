@@ -10,6 +10,7 @@ import {
   canBeProbed,
   chooseWitnesses,
   isMassSilence,
+  isOnLoopback,
   judgeSilence,
   nodesJudgedBy,
   probeTiming,
@@ -34,6 +35,8 @@ export interface SilenceJudgeOptions {
   /** Probes the node's kernel for at most this long. */
   readonly examine: (node: Node, durationMs: number) => Promise<Testimony>;
   readonly askWitness: (witness: Node, about: Node) => Promise<Testimony>;
+  /** Only for a node on this machine. */
+  readonly hasGuardian: (node: Node) => Promise<boolean>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly tasks: Tasks;
@@ -85,7 +88,7 @@ export async function judgeSilentNodes(options: SilenceJudgeOptions, signal: Abo
 
 /** @param silentIds all watches keep this set of the nodes whose last probe got no answer */
 function startWatch(options: SilenceJudgeOptions, id: string, silentIds: Set<string>): AbortController {
-  const { cache, examine, askWitness, clock, tasks } = options;
+  const { cache, examine, askWitness, hasGuardian, clock, tasks } = options;
   let isSilenceTelling = false;
   /** It is the sum of the pauses and probes, so that a pause of this process does not count. */
   let withoutLeaseMs = 0;
@@ -95,7 +98,8 @@ function startWatch(options: SilenceJudgeOptions, id: string, silentIds: Set<str
 
   /** Undefined: one unanswered probe means nothing yet. */
   async function gather(node: Node): Promise<Pick<SilenceEvidence, "own" | "witnesses"> | undefined> {
-    if (!canBeProbed(node)) return { own: { kernelAnswers: false }, witnesses: [] };
+    if (!canBeProbed(node))
+      return { own: { kernelAnswers: isOnLoopback(node.apiAddress) && (await hasGuardian(node)) }, witnesses: [] };
     if (!silentIds.has(id)) {
       const own = await examine(node, probeTiming.firstProbeMs);
       return own.kernelAnswers ? { own, witnesses: [] } : undefined;

@@ -3,6 +3,7 @@ import { judgeSilentNodes } from "#control/cluster/silence-judge.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { probeTiming } from "#model/cluster/judge-silence.ts";
 import type { Node } from "#model/cluster/node.ts";
+import { hasGuardianOnLoopback } from "#peer/guardian-probe.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
@@ -37,6 +38,7 @@ export function startSilenceJudge(
     unconfirmedMs: link.unconfirmedMs,
     nodes: createNodeRepository(store),
     examine: (node: Node, durationMs: number) => link.examine({ ...probeOf(node), durationMs }),
+    hasGuardian: ({ apiAddress = "" }: Node) => hasGuardianOnLoopback(environment.clock, apiAddress),
     askWitness: async ({ apiAddress = "" }: Node, about: Node) =>
       link.peers.client(MachineService, apiAddress).examineNode(probeOf(about), { timeoutMs: WITNESS_TIMEOUT_MS }),
   };

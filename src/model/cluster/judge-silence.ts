@@ -54,9 +54,13 @@ export function isCloselyWatched(nodeCount: number): boolean {
   return nodeCount > 1 && nodeCount <= MAXIMUM_CLOSELY_WATCHED_NODES;
 }
 
-/** Nodes on loopback share their kernel with the judge, so its answer says nothing about them. They are dead without a lease. */
+/** Such a node shares its kernel with the judge. When its lease has ended, its guardian stands in for its machine. */
+export function isOnLoopback(apiAddress: string | undefined): boolean {
+  return /^(127\.|\[::1\]:|localhost:)/.test(apiAddress ?? "");
+}
+
 export function canBeProbed({ apiAddress }: JudgedNode): boolean {
-  return apiAddress !== undefined && !/^(127\.|\[::1\]:|localhost:)/.test(apiAddress);
+  return apiAddress !== undefined && !isOnLoopback(apiAddress);
 }
 
 /** Several servers judge each node, because one of them may die with it. */
