@@ -100,6 +100,9 @@ export function machineReported(
   }
 }
 
+export const FROZEN_WARNING =
+  "the guest is frozen until its node knows that no other node takes it over; check the node of its copy, and the servers";
+
 /** A guest that boots gets its whole time again. */
 function machineFroze(observed: VmObservation, isFrozen: boolean, now: Moment): VmObservation {
   const { machine } = observed;

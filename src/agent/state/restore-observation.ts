@@ -10,6 +10,7 @@ import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import { DRAINING, type VmAssignment, type VmState, type VmStatus } from "#model/vm/vm.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
+import { FROZEN_WARNING } from "./machine-observation.ts";
 import { endedAt, guestEnded } from "./guest-end.ts";
 import { machineResumed } from "./machine-observation.ts";
 import {
@@ -155,7 +156,7 @@ function withMachine(
       hardware: machine.hardware,
       // The guest may have recovered while no daemon ran, so it is judged again.
       liveness: liveness?.state === "hung" ? { ...liveness, state: "failing" } : liveness,
-      warnings: sameStart ? status.warnings : undefined,
+      warnings: sameStart ? status.warnings?.filter((warning) => warning !== FROZEN_WARNING) : undefined,
       cpuLimitWarning: sameStart ? status.cpuLimitWarning : undefined,
     },
   };

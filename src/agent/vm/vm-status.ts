@@ -1,6 +1,7 @@
 /** Everything that a node knows about one VM, as a value, and the status report made from it. Pure. */
 import { hasSameContent } from "#base/same-content.ts";
 import type { Accelerator, KeptVm, RuntimeDriver, VmCheck, VmStatus } from "#model/vm/vm.ts";
+import { FROZEN_WARNING } from "../state/machine-observation.ts";
 import type { VmGoal } from "../state/plan-vm-step.ts";
 import { isKept, type VmObservation } from "../state/vm-observation.ts";
 import { resourcesOf } from "#model/cluster/vm-resources.ts";
@@ -52,7 +53,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
       cpu: hardware.cpu,
       ...(hardware.addressBits !== undefined && { addressBits: hardware.addressBits }),
     },
-    warnings: machine?.warnings,
+    warnings: machine?.isFrozen === true ? [FROZEN_WARNING, ...(machine.warnings ?? [])] : machine?.warnings,
     cpuLimitWarning: machine?.cpuLimitWarning,
     volumes: volumes.length === 0 ? undefined : volumes,
     migrationPauseMs: observed.migrationPauseMs,

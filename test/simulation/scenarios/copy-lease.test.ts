@@ -73,9 +73,11 @@ describe("writes of a guest with two copies", () => {
     second.host.setStarved(true);
     second.pauseDaemon(10_000);
     await scene.pass(10_000);
+    const readWarnings = async () => (await scene.vms.listVms({})).vms.flatMap(({ status }) => status?.warnings ?? []);
+    assert.match((await readWarnings()).join(), /^the guest is frozen/);
     second.host.setStarved(false);
     await scene.pass();
-    assert.deepEqual([copyOf(scene), scene.boots], [copy, 1]);
+    assert.deepEqual([copyOf(scene), scene.boots, await readWarnings()], [copy, 1, []]);
 
     const stallMs = watchStalls(scene);
     second.host.setStarved(true);
