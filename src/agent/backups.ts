@@ -18,6 +18,11 @@ export interface NodeBackups {
 /** The parts of a backup that are files of its image begin with this. */
 export const IMAGE_PART = "image/";
 
+/** Returns the name of the part with this archive of mounted files. */
+export function archivePartName(digest: string): string {
+  return `${IMAGE_PART}files/${digest.replace("sha256:", "")}`;
+}
+
 /** A template's memory is of no use with later disks. */
 export const imageRoles = ["kernel", "initrd", "layers", "disk"] as const;
 

@@ -1,5 +1,12 @@
 /** Checks the header of an import, so that an impossible image is refused before anything is stored. */
-import type { DiskFirmware, ImageFile, ImageFileRole, ImageManifest } from "#model/image/image.ts";
+import { MAXIMUM_ARCHIVE_BYTES } from "#model/vm/vm-files.ts";
+import {
+  type DiskFirmware,
+  FILE_ARCHIVES,
+  type ImageFile,
+  type ImageFileRole,
+  type ImageManifest,
+} from "#model/image/image.ts";
 import { MAXIMUM_LAYER_FILES } from "#model/image/layer-files.ts";
 import { describe, hasControlCharacter, invalid, parseImageName } from "#model/names.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -70,18 +77,20 @@ export const MAXIMUM_FILE_BYTES: Readonly<Record<ImageFileRole, number>> = {
   disk: 64 * 2 ** 30,
   memory: 64 * 2 ** 30,
   devices: 256 * 2 ** 20,
+  files: MAXIMUM_ARCHIVE_BYTES,
 };
 const MAXIMUM_CONTAINER_NAME_LENGTH = 512;
-const ROLES = ["kernel", "initrd", "layers", "disk"] as const satisfies readonly ImageFileRole[];
+const ROLES = ["kernel", "initrd", "layers", "disk", "files"] as const satisfies readonly ImageFileRole[];
 
 /** Linux reads at most 2,048 characters on x86. Half of them are for the command line of the VM. */
 const MAXIMUM_COMMAND_LINE_LENGTH = 1024;
 
 /** @throws BlixardError INVALID_ARGUMENT, with the field's path below `header` */
 export function parseImageHeader(input: ImageHeaderInput): ImageHeader {
-  const name = parseImageName(input.name, "header.name");
+  const name = parseImportName(input);
   const files = (input.files ?? []).slice(0, ROLES.length + MAXIMUM_LAYER_FILES).map(parseFile);
-  requireBootable(files);
+  if (name !== FILE_ARCHIVES) requireBootable(files);
+  else if (input.needsWholeDisk === true) throw needsUpgrade("mounted files of this size");
   requireUsableLayers(files, input.needsWholeDisk ?? false);
   return {
     project: projectOrDefault(input.project),
@@ -93,6 +102,13 @@ export function parseImageHeader(input: ImageHeaderInput): ImageHeader {
     ...(input.roomBytes !== undefined && { roomBytes: input.roomBytes }),
     ...(input.needsWholeDisk === true && { needsWholeDisk: true }),
   };
+}
+
+/** The archive of a mount comes alone. @throws BlixardError INVALID_ARGUMENT */
+export function parseImportName({ name = "", files = [] }: Pick<ImageHeaderInput, "name" | "files">): string {
+  if (!files.some(({ role }) => role === "files")) return parseImageName(name, "header.name");
+  if (name === "" && files.length === 1) return FILE_ARCHIVES;
+  throw invalid("header.files", "the archive of a mount is not a part of an image", "Import it alone, without a name.");
 }
 
 function parseFile(input: ImageFileInput, index: number): AnnouncedFile {
@@ -149,8 +165,11 @@ function requireUsableLayers(files: readonly AnnouncedFile[], needsWholeDisk: bo
       `Give at most ${MAXIMUM_LAYER_FILES}, and then their disk.`,
     );
   }
-  if (!needsWholeDisk) return;
-  throw new BlixardError("VERSION_UNSUPPORTED", "the image has layer files, which Blixard 0.1.0 cannot use", {
+  if (needsWholeDisk) throw needsUpgrade("the layer files of the image");
+}
+
+function needsUpgrade(what: string): BlixardError {
+  return new BlixardError("VERSION_UNSUPPORTED", `Blixard 0.1.0 cannot use ${what}`, {
     hint: "Upgrade or remove the nodes with that version first. `blixard node list` shows them.",
   });
 }

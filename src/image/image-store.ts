@@ -146,7 +146,9 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
 }
 
 export function toMaterialized(manifest: ImageManifest, pathOf: (file: ImageFile) => string): MaterializedImage {
-  const { kernel, initrd, disk, memory, devices } = Object.fromEntries(manifest.files.map((file) => [file.role, file]));
+  const { kernel, initrd, disk, memory, devices, files } = Object.fromEntries(
+    manifest.files.map((file) => [file.role, file]),
+  );
   const isTemplate = manifest.guest !== undefined && memory !== undefined && devices !== undefined;
   const layerPaths = manifest.files
     .filter(({ role }) => role === "layers")
@@ -162,6 +164,7 @@ export function toMaterialized(manifest: ImageManifest, pathOf: (file: ImageFile
       firmware: disk.firmware ?? "bios",
       ...(layerPaths.length > 0 && { layerPaths }),
     },
+    ...(files && { archivePaths: new Map([[manifest.digest, pathOf(files)]]) }),
     commandLine: manifest.commandLine,
     guestAgent: manifest.guestAgent,
     ...(isTemplate ? { guest: { ...manifest.guest, memoryPath: pathOf(memory), devicesPath: pathOf(devices) } } : {}),

@@ -11,11 +11,16 @@ export function isSha256(text: string): boolean {
   return SHA256.test(text);
 }
 
+type CoveredFile = Pick<ImageFile, "role" | "sizeBytes" | "sha256"> &
+  Partial<Pick<ImageFile, "diskFormat" | "firmware">>;
+
 /**
  * `sha256:` and hex. Covers the roles, formats, checksums and firmware of the files, the command line, the agent
  * flag and the machine of a template.
  */
-export function digestOfImage(image: Pick<ImageManifest, "files" | "commandLine" | "guestAgent" | "guest">): string {
+export function digestOfImage(
+  image: Pick<ImageManifest, "commandLine" | "guestAgent" | "guest"> & { readonly files: readonly CoveredFile[] },
+): string {
   const machine = image.guest?.machine;
   const covered = {
     files: image.files.map((file) => [

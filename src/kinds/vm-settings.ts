@@ -10,7 +10,8 @@ import { type VmSpec as VmSpecMessage, VmSpecSchema } from "#gen/api/blixard/v1/
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { type Power, powersOfVm } from "#model/access/host-access.ts";
-import { type NamedVersion, programImagesOf, imageCandidates } from "#model/image/image.ts";
+import { withoutContent } from "#model/vm/vm-files.ts";
+import { furtherImagesOf, imageCandidates, type NamedVersion } from "#model/image/image.ts";
 import { checkFitsTemplate } from "#model/image/template.ts";
 import { fitToImage, imageNameOf, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import { describe, invalid, InvalidFieldError, keyOfPair } from "#model/names.ts";
@@ -36,6 +37,7 @@ import { useOfSecret } from "./declared/secret/secret.ts";
 import { pinSecrets } from "./declared/secret/vm-secrets.ts";
 import { withoutItemsOfRemoved } from "#model/vm/vm-programs.ts";
 import { pinPrograms } from "#model/image/program-images.ts";
+import { requireArchives } from "#model/image/file-archives.ts";
 
 /** An object keeps several copies of its settings, and must fit into one transaction together with its answer. */
 const MAXIMUM_SETTINGS_BYTES = 96 * 1024;
@@ -183,6 +185,7 @@ export function pinVm(kind: Kind, object: ObjectOf, view: KindView): PinnedVm {
     if (image === undefined && !isExpected)
       throw template === "" ? imageNotFound(name, "spec.image") : templateNotFound(name, "template");
     const values = pinPrograms(view, project, parseNewVmSpec({ spec, template }, image));
+    requireArchives(view, project, values);
     if (image !== undefined) checkFitsTemplate(values, image);
     const { imageDigest, isImageShared } = fitToImage(values, image);
     const secretVersions = pinSecrets(view, project, values) ?? {};
@@ -212,9 +215,9 @@ export function imageOfPinned(project: string, { vm, isImageShared }: PinnedVm):
   return qualifiedName({ project: isImageShared ? SHARED : project, name: vm?.image ?? "" });
 }
 
-/** Also returns the images of further programs. */
+/** Also returns the images of further programs, and the archives of files. */
 export function allImagesOfPinned(project: string, pinned: PinnedVm): readonly NamedVersion[] {
-  return [{ name: imageOfPinned(project, pinned), digest: pinned.imageDigest }, ...programImagesOf(project, pinned.vm)];
+  return [{ name: imageOfPinned(project, pinned), digest: pinned.imageDigest }, ...furtherImagesOf(project, pinned.vm)];
 }
 
 /** It leaves out volumes, because the only user of a volume is the VM to which it is attached. */
@@ -236,7 +239,7 @@ export function powersOfPinned({ vm }: PinnedVm): readonly Power[] {
 export function vmWithoutSecrets(vm: VmSpecMessage): VmSpecMessage {
   const empty: Readonly<Record<string, unknown>> = vmSpecToMessage({});
   const emptied = Object.fromEntries(secretFields.map(requestFieldName).map((name) => [name, empty[name]]));
-  return { ...vm, ...emptied, files: vm.files.map((mount) => ({ ...mount, entries: [] })) };
+  return { ...vm, ...emptied, files: vm.files.map(withoutContent) };
 }
 
 function pathOfField(name: VmFieldName): string {

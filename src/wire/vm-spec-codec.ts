@@ -183,17 +183,22 @@ function toWord(localName: string): string {
 /** The model validates the kinds of a request. */
 function mountFromMessage(message: FileMountMessage) {
   const entries = message.entries.map((entry) => {
-    const { name, kind, mode, content } = entry;
-    return keepUnknown({ name, kind, mode, content: base64Encode(content) }, entry);
+    const { name, kind, mode, content, checksum, sizeBytes } = entry;
+    const described = checksum !== "" && { checksum, sizeBytes: Number(sizeBytes) };
+    return keepUnknown({ name, kind, mode, content: base64Encode(content), ...described }, entry);
   });
-  return keepUnknown({ path: message.path, readOnly: message.readOnly, entries }, message);
+  const { path, readOnly } = message;
+  const archive = message.archive && { digest: message.archive.digest, sizeBytes: Number(message.archive.sizeBytes) };
+  return keepUnknown({ path, readOnly, entries, ...(archive && { archive }) }, message);
 }
 
 function mountToMessage(mount: FileMount): FileMountMessage {
-  const entries = mount.entries.map((entry) =>
-    restoreUnknown(entry, create(MountedEntrySchema, { ...entry, content: base64Decode(entry.content) })),
-  );
-  return restoreUnknown(mount, create(FileMountSchema, { ...mount, entries }));
+  const entries = mount.entries.map((entry) => {
+    const converted = { content: base64Decode(entry.content), sizeBytes: BigInt(entry.sizeBytes ?? 0) };
+    return restoreUnknown(entry, create(MountedEntrySchema, { ...entry, ...converted }));
+  });
+  const archive = mount.archive && { ...mount.archive, sizeBytes: BigInt(mount.archive.sizeBytes) };
+  return restoreUnknown(mount, create(FileMountSchema, { ...mount, entries, archive }));
 }
 
 // --- Converts further programs, whose settings have the names and the kinds of those of a VM.

@@ -29,24 +29,35 @@ test("files and folders from beside the declaring file appear in the guest, and 
   await importShellImage(node, "app", { User: "1000", Volumes: { "/srv/site/uploads": {} } }, own);
   const at = (name: string): string => join(node.directory, name);
   const longName = `it's ${"ü".repeat(100)}`;
-  const picture = randomBytes(60_000);
+  // It would not fit into the free memory of the guest.
+  const picture = randomBytes(60 * 2 ** 20);
   await mkdir(at("site/empty"), { recursive: true });
+  await mkdir(at("site/pages"));
   await writeFile(at(`site/${longName}`), picture);
+  for (let page = 0; page < 500; page++) await writeFile(at(`site/pages/${page}`), `${page}`);
   await writeFile(at("site/run.sh"), "#!/bin/sh\necho ran");
   await chmod(at("site/run.sh"), 0o750);
   await symlink("/etc/app.conf", at("site/link"));
   await writeFile(at("app.conf"), "first\r\n", { mode: 0o600 });
+  await writeFile(at("long.conf"), "line\n".repeat(1000));
   await writeFile(at(".env"), '\uFEFFGREETING="good day"\r\n');
-  const mounts = ["site:/www/site", "app.conf:/etc/app.conf:ro", "./app.conf:/etc/app.d/extra.conf"];
+  const mounts = ["site:/www/site", "app.conf:/etc/app.conf:ro", "./long.conf:/etc/app.d/extra.conf"];
   await writeFile(at("app.toml"), declare(mounts));
   const apply = () => node.json(["apply", "-f", at("app.toml"), "--restart", "--wait"]);
   await apply();
 
   const vm = new ContainerVm(node, "app");
   assert.equal(await vm.shell("cd /srv/site; ./run.sh; cat link; echo $GREETING"), "ran\nfirst\r\ngood day\n");
-  assert.equal(await vm.shell("cd /srv/site; printf '%s\\n' *"), `cache\nempty\n${longName}\nlink\nrun.sh\nuploads\n`);
+  assert.equal(
+    await vm.shell("cd /srv/site; printf '%s\\n' *"),
+    `cache\nempty\n${longName}\nlink\npages\nrun.sh\nuploads\n`,
+  );
   assert.equal(await vm.shell("cat /srv/site/it* | md5sum"), `${hash("md5", picture)}  -\n`);
   assert.equal(await vm.shell("stat -c '%u %a' /srv/site/run.sh /etc/app.conf"), "1000 750\n1000 600\n");
+  assert.equal(
+    await vm.shell("cat /srv/site/pages/499; wc -l </etc/app.d/extra.conf; ls /.blixard/files"),
+    "4991000\n",
+  );
   assert.match(await vm.shell("(echo >>/etc/app.conf) 2>&1; echo >>/etc/app.d/extra.conf"), /Read-only/);
   await vm.shell("cd /srv/site; echo kept | tee cache/file uploads/file scratch", "--user", "root");
 

@@ -63,7 +63,8 @@ test("a further program keeps its volumes, has its own files, and is ready by it
   const vm = new ContainerVm(node, "app");
 
   const options = ["--image", "one", "--ready-command", "true", "--program", `db --mount ${row}:/etc/row`, "--wait"];
-  assert.equal((await node.cli(["vm", "create", "app", ...options, "--", "sleep", "1000"])).exitCode, 0);
+  const created = await node.cli(["vm", "create", "app", ...options, "--", "sh", "-c", "sleep 1000"]);
+  assert.equal(created.exitCode, 0, created.stderr + (await vm.output()));
   assert.equal(await vm.shell("cat /data/rows", "--program", "db"), "row\n");
   assert.match(await vm.output(), /health check fails: program db: ls: .*warm/);
   await node.json(["vm", "update", "app", "--image", "two"]);

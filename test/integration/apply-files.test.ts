@@ -1,10 +1,12 @@
 /** Mounted files, and secrets inside variables, against the real API. test/e2e/container-files.test.ts has the guest. */
 import assert from "node:assert/strict";
-import { chmod, symlink } from "node:fs/promises";
+import { chmod, symlink, truncate, utimes } from "node:fs/promises";
 import { test } from "node:test";
+import { readMount } from "#cli/vm/read-mount.ts";
 import { publicPartOf } from "#store/secret/public-part.ts";
-import { STORE_PREFIX } from "#store/kv/keys.ts";
+import { kindPrefix, STORE_PREFIX } from "#store/kv/keys.ts";
 import { applied, createApplyScene, groupTable, refused, vmTable } from "#test/support/apply-scene.ts";
+import { aCreateVm, aSpec } from "#test/support/store-fixtures.ts";
 
 const FILES = 'files = ["conf:/etc/app:ro"]';
 const JOB = vmTable("task", FILES).replace("[[vm]]", "[[job]]");
@@ -38,29 +40,80 @@ test("a changed file starts a release, and diff names it without showing its con
   assert.match(shown[0] ?? "", /^files = \["vm\.db\.files\/etc\/app:\/etc\/app:ro"\]$/m);
 });
 
-test("updates add, replace and remove single mounts, up to the largest size", async (t) => {
+test("updates add, replace and remove single mounts", async (t) => {
   const scene = await createApplyScene(t);
-  const [small, large] = [await scene.write("small", "a"), await scene.write("large", "a".repeat(65_000))];
+  const [small, large] = [await scene.write("small", "a"), await scene.write("large", "a".repeat(100_000))];
   for (const noun of ["vm", "group"]) {
     await scene.succeed(noun, "create", "web", "--image", "app", "--mount", `${small}:/a`, "--mount", `${large}:/b`);
     await scene.succeed(noun, "update", "web", "--mount", `${small}:/b/:ro`, "--mount", `${large}:/c`);
     await scene.succeed(noun, "update", "web", "--remove-mount", "/a");
     assert.match(await scene.succeed(noun, "get", "web"), /^Files +\/b \(read-only\), \/c$/m);
-    assert.match(
-      (await scene.run(noun, "update", "web", "--mount", `${large}:/d`)).errors,
-      /may have 64 ?KiB together/,
-    );
   }
+});
+
+test("a large folder is sent once and not by a diff, which still names what has changed", async (t) => {
+  const scene = await createApplyScene(t);
+  const page = await scene.write("site/index.html", "hunter2".repeat(300_000));
+  for (let index = 0; index < 300; index++) await scene.write(`site/pictures/${"long".repeat(25)}${index}`, "a");
+  const line = 'files = "site:/srv:ro"';
+  const text = `default_project = "shop"\n[[project]]\nname = "shop"\n${groupTable("web", line)}${vmTable("db", line)}`;
+  await scene.succeed("image", "share", "app");
+  const archives = async () => (await scene.api.store.range(kindPrefix("image-versions"))).entries;
+  assert.equal((await scene.diff(text)).exitCode, 1);
+  assert.deepEqual(await archives(), []);
+  await applied(scene, text);
+  const stored = await archives();
+  assert.equal(stored.length, 1);
+  await utimes(page, 0, 0);
+  assert.match(await applied(scene, text), /3 unchanged/);
+  assert.deepEqual(await archives(), stored);
+  const shown = await scene.succeed("vm", "get", "db", "--project", "shop", "-o", "json");
+  assert.doesNotMatch(shown + (await scene.succeed("image", "list", "-A")), /archive|_files/);
+
+  await scene.write("site/index.html", "new");
+  await scene.write("site/pictures/new", "a");
+  const { output } = await scene.diff(text);
+  assert.deepEqual(
+    [...new Set(output.match(/files: [^(]*/g))],
+    [
+      "files: /srv/index.html: other content, 2100000 → 3 bytes ",
+      "files: /srv/pictures: other content, 300 → 301 bytes ",
+    ],
+  );
+  await applied(scene, text);
+  assert.equal((await archives()).length, 2);
+});
+
+test("mounted files count towards the quota, and another project cannot name them", async (t) => {
+  const scene = await createApplyScene(t);
+  const large = await scene.write("large", "a".repeat(2 ** 21));
+  await scene.succeed("image", "share", "app");
+  await scene.succeed("vm", "create", "web", "--image", "app", "--mount", `${large}:/a`);
+  await scene.succeed("project", "create", "other", "--max-disk", "1MiB");
+  const { errors } = await scene.run(
+    "vm",
+    "create",
+    "web",
+    "--project",
+    "other",
+    "--image",
+    "app",
+    "--mount",
+    `${large}:/a`,
+  );
+  assert.match(errors, /the mounted files.*QUOTA_EXCEEDED/);
+  const spec = aSpec({ image: "app", files: [readMount(`${large}:/a`)] });
+  await assert.rejects(scene.api.vms.create(aCreateVm({ project: "other", spec })), /does not have the archive/);
 });
 
 test("a mount that cannot work is refused with its line", async (t) => {
   const scene = await createApplyScene(t);
   await scene.write("conf/app.conf", "");
-  await scene.write("large/file", "a".repeat(70_000));
+  await truncate(await scene.write("large/file", ""), 2 ** 28 + 1);
   for (const [lines, expected] of [
     [['files = "nowhere:/a"'], /:4:\d+: .*there is no file or folder nowhere/],
     [['files = "conf"'], /:4:\d+: .*is not SOURCE:PATH/],
-    [['files = "large:/a"'], /:4:\d+: .*large is too large/],
+    [['files = "large:/a"'], /:4:\d+: .*large is too large.*256 ?MiB/],
     [['files = "/dev/zero:/a"'], /:4:\d+: .*neither a file nor a folder/],
     [['files = "conf:/a/../proc"'], /:4:1: .*is not a path in the guest/],
     [['files = "conf:/etc"'], /:4:1: .*the guest itself needs \/etc/],

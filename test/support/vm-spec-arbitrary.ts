@@ -48,7 +48,14 @@ function valueOf(field: VmField): fc.Arbitrary<unknown> {
       return fc.array(text, { maxLength: 3 });
     case "files": {
       const entry = fc.record({ name: text, kind: word, mode: fc.nat(0o777), content: fc.constantFrom("", "AP8=") });
-      const mount = fc.record({ path: text, readOnly: fc.boolean(), entries: fc.array(entry, { maxLength: 2 }) });
+      const listed = entry.map((each) => ({ ...each, checksum: "0123abcd", sizeBytes: 5 }));
+      const entries = fc.array(fc.oneof(entry, listed), { maxLength: 2 });
+      const archive = fc.record({ digest: text, sizeBytes: size });
+      const requiredKeys = ["path", "readOnly", "entries"] as const;
+      const mount = fc.record(
+        { path: text, readOnly: fc.boolean(), entries, archive },
+        { requiredKeys: [...requiredKeys] },
+      );
       return fc.array(mount, { maxLength: 2 });
     }
     case "disks":

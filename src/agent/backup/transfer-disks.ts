@@ -23,6 +23,7 @@ import { dataOf, type VolumeObject } from "#kinds/declared/volume.ts";
 import type { BackupPart, PartSource, TargetAccess } from "#model/backup/archive.ts";
 import { isLive } from "#disks/rules/disk-set.ts";
 import {
+  fileArchivesOf,
   type NamedVersion,
   programImagesOf,
   type ImageManifest,
@@ -46,7 +47,7 @@ import {
 import type { Runtime } from "#runtime/runtime.ts";
 import type { ActiveSpan, Telemetry } from "#telemetry/port.ts";
 import type { AgentVm } from "../agent.ts";
-import { IMAGE_PART, imagePartName, imageRoles } from "../backups.ts";
+import { archivePartName, IMAGE_PART, imagePartName, imageRoles } from "../backups.ts";
 import type { ControlPlane } from "../control-plane.ts";
 import type { ImageSource } from "../image-source.ts";
 import { claimForRestore, markDisksAsMade } from "#disks/node/claim-disks.ts";
@@ -119,11 +120,8 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
   const { vmId, vmName, project } = assignment;
   const { manifest, image } = await provideImage(environment, assignment, call.signal);
   if (manifest.digest !== transfer.imageDigest) throw hasNewImage(assignment);
-  const others = await provideProgramImages(
-    environment,
-    programImagesOf(project, transfer.settings?.spec),
-    call.signal,
-  );
+  const others = await provideVersions(environment, programImagesOf(project, transfer.settings?.spec), call.signal);
+  const archives = await provideVersions(environment, fileArchivesOf(project, transfer.settings?.spec), call.signal);
   await refuseDamagedCopy(environment, assignment);
   const tracking = { series: job.targetId, backupId: job.backupId };
   await using reading = await telemetry.tracing.span(backupHold, { attributes: vmAttributes(assignment) }, () =>
@@ -146,6 +144,7 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
     parts: [
       ...reading.parts,
       ...[{ manifest, image }, ...others].flatMap((each, number) => partsOfImage(each.manifest, each.image, number)),
+      ...archives.flatMap((each) => partsOfArchive(each.manifest, each.image)),
     ],
     hint,
   };
@@ -340,11 +339,7 @@ async function provideImage(environment: TransferEnvironment, assignment: VmAssi
   return { manifest, image: await environment.images.materialize(manifest, signal) };
 }
 
-function provideProgramImages(
-  environment: TransferEnvironment,
-  versions: readonly NamedVersion[],
-  signal: AbortSignal,
-) {
+function provideVersions(environment: TransferEnvironment, versions: readonly NamedVersion[], signal: AbortSignal) {
   const names = new Map(versions.map(({ name, digest }) => [digest, name]));
   return Array.fromAsync(names, async ([digest, name]) => {
     const manifest = await environment.resolveImage(name, digest);
@@ -400,6 +395,15 @@ function describeImage(manifest: ImageManifest) {
     diskBytes: BigInt(diskBytesOfImage(manifest)),
   };
   return create(BackupSettingsSchema, { image: value }).image;
+}
+
+function partsOfArchive({ digest, files }: ImageManifest, { archivePaths }: MaterializedImage): readonly PartSource[] {
+  return files.map(({ sizeBytes, sha256 }) => ({
+    name: archivePartName(digest),
+    kind: "file",
+    sizeBytes,
+    from: { kind: "file", path: archivePaths?.get(digest) ?? "", sha256 },
+  }));
 }
 
 function partsOfImage({ files }: ImageManifest, image: MaterializedImage, imageNumber: number): readonly PartSource[] {

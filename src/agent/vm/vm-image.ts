@@ -4,11 +4,11 @@ import { BlixardError, isPassing, toBlixardError } from "#base/errors.ts";
 import { retryWhile } from "#base/waiting.ts";
 import { mayDeclareVolumes } from "#model/image/container-traits.ts";
 import {
+  furtherImagesOf,
   type ImageManifest,
   imageOfVm,
   type MaterializedImage,
   type NamedVersion,
-  programImagesOf,
 } from "#model/image/image.ts";
 import type { VmAssignment, VmDescription } from "#model/vm/vm.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
@@ -47,14 +47,18 @@ export function createVmImage(environment: VmEnvironment): VmImage {
   async function materializeAll(assignment: VmAssignment, signal: AbortSignal): Promise<MaterializedImage> {
     const own = await resolve({ name: imageOfVm(assignment), digest: assignment.imageDigest }, signal);
     const others = await Promise.all(
-      programImagesOf(assignment.project, assignment.spec).map((version) => resolve(version, signal)),
+      furtherImagesOf(assignment.project, assignment.spec).map((version) => resolve(version, signal)),
     );
     known = new Map([own, ...others].map((manifest) => [manifest.digest, manifest]));
     const image = await images.materialize(own, signal);
-    if (assignment.spec.programs.length === 0) return image;
-    const programImages = new Map([["", image]]);
-    for (const manifest of others) programImages.set(manifest.digest, await images.materialize(manifest, signal));
-    return { ...image, programImages };
+    if (assignment.spec.programs.length + others.length === 0) return image;
+    const further = await Array.fromAsync(others, (manifest) => images.materialize(manifest, signal));
+    const programImages = new Map([["", image], ...further.map((each) => [each.digest, each] as const)]);
+    return {
+      ...image,
+      programImages,
+      archivePaths: new Map(further.flatMap((each) => [...(each.archivePaths ?? [])])),
+    };
   }
 
   return {

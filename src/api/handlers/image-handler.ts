@@ -3,12 +3,14 @@ import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { Image, ImageService, ImportImageRequest } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { splitFirst } from "#base/streams.ts";
-import type { ImageManifest } from "#model/image/image.ts";
+import { parseImportName } from "#image/image-header.ts";
+import { projectKind } from "#kinds/declared/project.ts";
+import { FILE_ARCHIVES, type ImageManifest } from "#model/image/image.ts";
 import { parseOrigin } from "#model/applied.ts";
 import { parseImageSource } from "#model/image/image-source.ts";
 import { invalid, parseImageName, parseOperationId } from "#model/names.ts";
 import { imageNotFound } from "#model/not-found.ts";
-import type { ProjectSelection } from "#model/access/principal.ts";
+import { hasRole, type ProjectSelection } from "#model/access/principal.ts";
 import { type ProjectObject, qualifiedName, SHARED } from "#model/project.ts";
 import { checkImport } from "#store/cache/check-quota.ts";
 import { lookUpImage } from "#store/cache/find.ts";
@@ -65,15 +67,18 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
         (sum, { sizeBytes, isStored }) => sum + (isStored ? 0 : Number(sizeBytes)),
         0,
       );
-      const name = parseImageName(header.name, "header.name");
-      const roomBytes = checkImport(cache.snapshot(), { project, name }, sentBytes);
+      const name = parseImportName(announced);
+      const isEarly = name === FILE_ARCHIVES && mayCreateLater(cache.snapshot(), project, context);
+      const roomBytes = isEarly ? undefined : checkImport(cache.snapshot(), { project, name }, sentBytes);
       const origin = {
         source: parseImageSource(header.source, "header.source"),
         appliedFrom: parseOrigin(header.appliedFrom, "header.appliedFrom"),
       };
       const imported = await images.import({ ...announced, roomBytes }, piecesOf(input), signal);
       const written = await registerImage(imported, clock, () =>
-        manifests.create({ ...imported.manifest, ...origin }, withVersions()),
+        isEarly
+          ? manifests.createEarly(imported.manifest)
+          : manifests.create({ ...imported.manifest, ...origin }, withVersions()),
       );
       const { answer, created, repeated, revision } = written;
       await readBack(cache, clock, revision, signal);
@@ -115,6 +120,11 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
         });
       }),
   };
+}
+
+/** An apply sends its mounted files before it creates their project, which only an admin can do. */
+function mayCreateLater(view: StoreView, project: string, { values }: HandlerContext): boolean {
+  return view.object(projectKind, project, project) === undefined && hasRole(principalOf(values), "admin");
 }
 
 export async function deleteImage(

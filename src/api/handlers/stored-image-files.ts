@@ -1,6 +1,9 @@
 /** Lets an import use the files that the cluster has already, instead of sending them again. */
 import type { ListReusableFilesRequest, ImportImageFile } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { findUnusedVersions } from "#control/image/unused-versions.ts";
+import { FILE_ARCHIVES, type ImageManifest, versionKey } from "#model/image/image.ts";
+import { MAXIMUM_MOUNTS } from "#model/vm/vm-files.ts";
 import type { ImageFileInput } from "#image/image-header.ts";
 import { chooseLayerFiles } from "#model/image/layer-files.ts";
 import { MAXIMUM_LAYERS } from "#model/image/oci-image.ts";
@@ -16,13 +19,15 @@ const MAXIMUM_WHOLE_FILES = 2;
 
 export async function listReusableFiles(
   { cache, images }: Pick<ServerPorts, "cache" | "images">,
-  { project, name, sourceDigest, sha256: sums, diffIds }: ListReusableFilesRequest,
+  { project, name, sourceDigest, sha256: sums, diffIds, archiveDigests }: ListReusableFilesRequest,
   signal: AbortSignal,
 ) {
   if (sums.length > MAXIMUM_WHOLE_FILES)
     throw invalid("sha256", "there are too many", "Give those of the kernel and the initrd.");
   if (diffIds.length > MAXIMUM_LAYERS)
     throw invalid("diffIds", "there are too many", `Give at most ${MAXIMUM_LAYERS}.`);
+  if (archiveDigests.length > MAXIMUM_MOUNTS)
+    throw invalid("archiveDigests", "there are too many", `Give at most ${MAXIMUM_MOUNTS}.`);
   const view = cache.snapshot();
   // The import could reach a server of Blixard 0.1.0, which needs every file.
   if (hasNodeWithoutLayers(view)) return { files: [] };
@@ -41,7 +46,22 @@ export async function listReusableFiles(
       diffIds: [...(file.layers?.diffIds ?? [])],
     });
   }
-  return { files };
+  const keptDigests = [];
+  for (const {
+    digest,
+    files: [file],
+  } of findUsedArchives(view, project, archiveDigests)) {
+    if (file !== undefined && (await images.canReuse(file, false, signal))) keptDigests.push(digest);
+  }
+  return { files, archiveDigests: keptDigests };
+}
+
+/** An unused one could be collected before the caller names it. */
+function findUsedArchives(view: StoreView, project: string, digests: readonly string[]): readonly ImageManifest[] {
+  if (digests.length === 0) return [];
+  const unused = findUnusedVersions(view);
+  const keys = digests.map((digest) => versionKey(qualifiedName({ project, name: FILE_ARCHIVES }), digest));
+  return keys.flatMap((key) => (unused.has(key) ? [] : (view.earlierImages.get(key)?.value ?? [])));
 }
 
 /** @throws BlixardError IMAGE_NOT_FOUND */

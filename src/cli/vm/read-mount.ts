@@ -1,23 +1,34 @@
 /** Reads a file or a folder of the user, which a guest gets at a path. */
+import { createHash, hash } from "node:crypto";
 import { lstatSync, readdirSync, readFileSync, readlinkSync, type Stats, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { BlixardError, messageOf } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
+import { createArchiveCipher, type PackedEntry, packEntries } from "#image/formats/mount-archive.ts";
+import { digestOfImage } from "#image/manifest.ts";
+import { costOfEntries, MAXIMUM_LISTING_BYTES, parentOf, shortenListing } from "#model/vm/file-listing.ts";
 import {
-  costOfEntry,
+  type FileArchive,
   type FileMount,
   MAXIMUM_MOUNTED_BYTES,
+  MAXIMUM_MOUNTED_FILES,
   type MountedEntry,
   PERMISSION_BITS,
+  SMALL_MOUNT_BYTES,
   TOO_MUCH_HINT,
 } from "#model/vm/vm-files.ts";
 import { usageError } from "../usage-error.ts";
 
 export const MOUNT_FORM = "SOURCE:PATH[:ro]";
 
+/** These checksums only choose the lines of a diff. That of the whole mount keeps all its digits. */
+const LISTED_CHECKSUM_DIGITS = 8;
+
+type FoundEntry = Pick<MountedEntry, "name" | "kind" | "mode">;
+
 /**
  * The path may begin with the name of a further program and a colon. Links inside a folder stay links, so nothing outside
- * of it is sent.
+ * of it is sent. If the result has an archive, `sendMounts` must send that.
  * @throws BlixardError USAGE
  */
 export function readMount(text: string, directory = "."): FileMount {
@@ -25,37 +36,85 @@ export function readMount(text: string, directory = "."): FileMount {
     /^(.+?):((?:[a-z][a-z0-9-]*:)?\/[^:]*)(?::(ro|rw))?$/s.exec(text) ??
     usageError(`"${text}" is not ${MOUNT_FORM}`, "Write it like nginx.conf:/etc/nginx/nginx.conf.");
   const root = resolve(directory, source);
-  const entries: MountedEntry[] = [];
-  let leftBytes = MAXIMUM_MOUNTED_BYTES;
-
-  function add(name: string, facts: Stats): void {
-    const refuseSize = (): never => usageError(`${source} is too large`, TOO_MUCH_HINT);
-    if (facts.isFile() && facts.size > leftBytes) refuseSize();
-    const entry = readEntry(join(root, name), name, facts);
-    if (entry === undefined) usageError(`${join(source, name)} is neither a file nor a folder`, "Leave it out.");
-    leftBytes -= costOfEntry(entry);
-    if (leftBytes < 0) refuseSize();
-    entries.push(entry);
-    for (const inner of facts.isDirectory() ? readdirSync(join(root, name)) : []) {
-      add(join(name, inner), lstatSync(join(root, name, inner)));
-    }
-  }
-
   try {
-    add("", statSync(root));
+    return { path, readOnly: access === "ro", ...readContent(root, source) };
   } catch (error) {
     if (error instanceof BlixardError) throw error;
-    if (systemCodeOf(error) === "ENOENT" && entries.length === 0)
+    if (systemCodeOf(error) === "ENOENT" && (error as NodeJS.ErrnoException).path === root)
       usageError(`there is no file or folder ${source}`, "Check the path. For data, use a volume.");
-    usageError(`${source} cannot be read: ${messageOf(error)}`, "Check its permissions.");
+    return usageError(`${source} cannot be read: ${messageOf(error)}`, "Check its permissions.");
   }
-  return { path, readOnly: access === "ro", entries };
 }
 
-function readEntry(path: string, name: string, facts: Stats): MountedEntry | undefined {
-  const mode = facts.mode & PERMISSION_BITS;
-  if (facts.isDirectory()) return { name, kind: "folder", mode, content: "" };
-  if (facts.isFile()) return { name, kind: "file", mode, content: readFileSync(path, "base64") };
-  if (!facts.isSymbolicLink()) return undefined;
-  return { name, kind: "link", mode: PERMISSION_BITS, content: readlinkSync(path, "buffer").toString("base64") };
+function readContent(root: string, source: string): Pick<FileMount, "entries" | "archive" | "source"> {
+  const found = findEntries(root, source);
+  const { whole, entries } = describeEntries(root, found);
+  if (costOfEntries(entries) + (whole.sizeBytes ?? 0) <= SMALL_MOUNT_BYTES)
+    return {
+      entries: entries.map((entry) => ({ ...entry, content: readEntry(root, entry).bytes.toString("base64") })),
+    };
+  const archive = describeArchive(packArchive(root, whole, found));
+  return { entries: shortenListing(entries, MAXIMUM_LISTING_BYTES), archive, source: root };
+}
+
+/** It reads no content, so too much is refused quickly. Each folder comes before what is inside it. */
+function findEntries(root: string, source: string): readonly FoundEntry[] {
+  const found: FoundEntry[] = [];
+  let bytes = 0;
+  function add(name: string, facts: Stats): void {
+    const kind = facts.isDirectory() ? "folder" : facts.isFile() ? "file" : facts.isSymbolicLink() ? "link" : undefined;
+    if (kind === undefined) usageError(`${join(source, name)} is neither a file nor a folder`, "Leave it out.");
+    if (kind !== "folder") bytes += facts.size;
+    if (bytes > MAXIMUM_MOUNTED_BYTES) usageError(`${source} is too large`, TOO_MUCH_HINT);
+    if (found.length > MAXIMUM_MOUNTED_FILES) usageError(`${source} has too many files`, TOO_MUCH_HINT);
+    found.push({ name, kind, mode: kind === "link" ? PERMISSION_BITS : facts.mode & PERMISSION_BITS });
+    for (const inner of kind === "folder" ? readdirSync(join(root, name)).toSorted() : [])
+      add(name === "" ? inner : `${name}/${inner}`, lstatSync(join(root, name, inner)));
+  }
+  add("", statSync(root));
+  return found;
+}
+
+function readEntry(root: string, { name, kind, mode }: FoundEntry): PackedEntry {
+  const path = join(root, name);
+  if (kind === "folder") return { name, kind, mode, bytes: Buffer.alloc(0) };
+  return { name, kind, mode, bytes: kind === "file" ? readFileSync(path) : readlinkSync(path, "buffer") };
+}
+
+function describeEntries(root: string, found: readonly FoundEntry[]) {
+  const children = Map.groupBy(found.slice(1), ({ name }) => parentOf(name));
+  const entries: MountedEntry[] = [];
+  function describe(entry: FoundEntry): MountedEntry {
+    const index = entries.push({ ...entry, content: "" }) - 1;
+    const inner = (children.get(entry.name) ?? []).map(describe);
+    if (entry.kind === "folder" && inner.length === 0) return { ...entry, content: "" };
+    const { bytes } = readEntry(root, entry);
+    const checksum = hash("sha256", entry.kind === "folder" ? JSON.stringify(inner) : bytes);
+    const sizeBytes = inner.reduce((sum, each) => sum + (each.sizeBytes ?? 0), bytes.length);
+    const described = { ...entry, content: "", checksum, sizeBytes };
+    entries[index] = index === 0 ? described : { ...described, checksum: checksum.slice(0, LISTED_CHECKSUM_DIGITS) };
+    return described;
+  }
+  return { whole: describe(found[0] as FoundEntry), entries };
+}
+
+/** Returns the encrypted archive in pieces of any size. @param whole is the first entry of the mount */
+export function* packArchive(
+  root: string,
+  whole: Parameters<typeof createArchiveCipher>[0],
+  found = findEntries(root, root),
+): Generator<Buffer> {
+  const cipher = createArchiveCipher(whole);
+  for (const piece of packEntries(found.values().map((entry) => readEntry(root, entry)))) yield cipher.update(piece);
+}
+
+function describeArchive(pieces: Iterable<Buffer>): FileArchive {
+  const sum = createHash("sha256");
+  let sizeBytes = 0;
+  for (const piece of pieces) {
+    sum.update(piece);
+    sizeBytes += piece.length;
+  }
+  const file = { role: "files", sizeBytes, sha256: sum.digest("hex") } as const;
+  return { digest: digestOfImage({ files: [file], commandLine: "", guestAgent: false }), sizeBytes };
 }

@@ -26,6 +26,7 @@ import { labelOption, pairsOption, variableOf } from "../values.ts";
 import { PROGRAM_SYNTAX, type ProgramWords, readProgram } from "./program-option.ts";
 import { type NetworkDraft, type VmDraft, withPrograms } from "./vm-draft.ts";
 import { MOUNT_FORM, readMount } from "./read-mount.ts";
+import { sendMounts } from "./send-mounts.ts";
 import { excessOfPorts, parseDisk, parsePublishedPorts, readInputFile, readSshKeys } from "./vm-input.ts";
 import { programFieldNames } from "#model/vm/vm-programs.ts";
 
@@ -128,16 +129,18 @@ export function vmDraftFromOptions(values: Readonly<Record<string, unknown>>, ow
   return withPrograms({ ...draft, environment, network: networkDraftOf(values) }, programs);
 }
 
-/** Unlike `vmDraftFromOptions`, it also reads the files of variables. @throws BlixardError USAGE */
+/** Unlike `vmDraftFromOptions`, it also reads the files of variables, and sends mounted files. @throws BlixardError USAGE; as `sendMounts` */
 export async function readVmDraft(
   values: Readonly<Record<string, unknown>>,
-  { io, printer }: Pick<CommandContext, "io" | "printer">,
+  context: CommandContext,
 ): Promise<VmDraft> {
+  const { io, printer } = context;
   const draft = vmDraftFromOptions(values, io.environment);
   const warnings: string[] = [];
   const reading = { directory: ".", environment: io.environment, warn: (text: string) => void warnings.push(text) };
   const environment = withEnvFiles(draft.environment ?? [], (values["envFile"] ?? []) as readonly string[], reading);
   await printer.warn(...warnings);
+  await sendMounts(context, draft.files);
   return { ...draft, environment: nonEmpty(environment) };
 }
 

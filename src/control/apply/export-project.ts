@@ -13,6 +13,7 @@ import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import { keyOfPair } from "#model/names.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import type { VmFieldName } from "#model/vm/vm-fields.ts";
+import { withoutContent } from "#model/vm/vm-files.ts";
 import { isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
 import { decideVmSpec, parseVmSpecValues } from "#model/vm/vm-spec.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
@@ -143,6 +144,6 @@ function specWith(owner: ObjectName, given: GivenVm, sources?: ValueSources) {
     const key = keyOfPair(variable);
     return `${escapeReferences(key)}=${references[`environment.${key}`] ?? variableFor(owner, `env_${key}`)}`;
   });
-  const files = given.files?.map((mount) => ({ ...mount, entries: [] }));
+  const files = given.files?.map(withoutContent);
   return vmSpecToMessage({ ...given, ...(given.userData && { userData }), environment, files });
 }

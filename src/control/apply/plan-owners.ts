@@ -16,7 +16,7 @@ import type { NetworkService } from "#model/network/network.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { requestFieldName } from "#model/vm/vm-fields.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
-import { describeFileChanges } from "#model/vm/vm-files.ts";
+import { describeFileChanges } from "#model/vm/file-listing.ts";
 import { parseVmSpecValues, secretFields } from "#model/vm/vm-spec.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";

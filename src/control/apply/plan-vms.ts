@@ -21,7 +21,7 @@ import type { Vm, VmIntent, VmSettings, VmSpec } from "#model/vm/vm.ts";
 import { requestFieldName, type VmFieldName, type VmSpecValues } from "#model/vm/vm-fields.ts";
 import { heldSettings, isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
-import { describeFileChanges } from "#model/vm/vm-files.ts";
+import { describeFileChanges } from "#model/vm/file-listing.ts";
 import { completeVmSpec, decideVmSpec, guestAgentOf, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { costOf, differingWithImage, findRootChange, hasDataOnRoot } from "#model/vm/vm-update.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";

@@ -3,6 +3,7 @@
  * apply declares or deletes holds nothing in it, because `plan-order.ts` decides who gets what, and when.
  */
 import type { ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
+import { FILE_ARCHIVES } from "#model/image/image.ts";
 import {
   type Kind,
   type KindMessage,
@@ -33,7 +34,9 @@ export function createPlannedView(
   const claims = new Map<string, ReadonlyMap<string, ObjectReference>>();
   const view = overrideView(stored, {
     reservedAddresses,
+    // A diff sends no mounted files.
     isImageExpected: (project, name) =>
+      name === FILE_ARCHIVES ||
       ["image", "template"].some((kind) => {
         const target = declared.get(pathOf({ kind, project, name }));
         return target !== undefined && mustBeProvided(stored, target);

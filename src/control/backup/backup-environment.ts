@@ -40,14 +40,25 @@ export interface JobEnvironment extends BackupEnvironment {
 export interface RestoredImages {
   /** Imports the image of a backup. @throws BlixardError as `Archive.restore` and an import */
   restore(image: ImageRestore, call: ArchiveCall): Promise<void>;
+  /** Imports an archive of mounted files from a backup. @throws BlixardError as `restore`, BACKUP_DAMAGED */
+  restoreArchive(archive: ArchiveRestore, call: ArchiveCall): Promise<void>;
   /** @throws BlixardError IMAGE_NOT_FOUND, IMAGE_IN_USE */
   delete(image: ProjectObject, signal: AbortSignal): Promise<unknown>;
 }
 
-export interface ImageRestore extends ProjectObject {
+export interface BackupImport {
+  readonly project: string;
   readonly operationId: string;
   readonly access: TargetAccess;
   readonly backup: StoredBackup;
+}
+
+export interface ArchiveRestore extends BackupImport {
+  readonly digest: string;
+}
+
+export interface ImageRestore extends BackupImport {
+  readonly name: string;
   readonly image: BackupImage;
   /** 0 for the VM's own image. Those of further programs follow. */
   readonly imageNumber: number;

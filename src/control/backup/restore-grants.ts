@@ -27,6 +27,7 @@ export function describeGrants(view: StoreView, job: RestoreJob, settings: Setti
     (spec.commandLine !== "" || (!image.exists && settings.image.commandLine !== "")) && "kernel arguments",
     spec.sshKeys.length > 0 && `SSH keys (${spec.sshKeys.length})`,
     spec.userData !== "" && "user data",
+    spec.files.length > 0 && "mounted files",
     spec.environment.length > 0 && "environment variables",
     ...secretNamesOf(spec).map((name) => `the secret ${name}`),
     commands.some((command) => command !== "") && "commands of its own",

@@ -7,6 +7,7 @@
  * The objects are its secrets and volumes. What a job creates has operation IDs that follow from the job's ID.
  * So nothing is created twice, and all of it is found.
  */
+import { fileArchivesOf } from "#model/image/image.ts";
 import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { BackupCheckSchema } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -227,6 +228,12 @@ async function createVm(run: JobRun): Promise<void> {
     const wanted = { project, name, operationId: imageStepOf(job, imageNumber), backup, image, imageNumber };
     await withProgress(run, `restores the image ${name}`, (access, call) =>
       run.images.restore({ ...wanted, access }, call),
+    );
+  }
+  for (const { digest } of fileArchivesOf(project, settings.spec)) {
+    const wanted = { project, operationId: stepIdOf(job.id, "files"), backup, digest };
+    await withProgress(run, "restores mounted files", (access, call) =>
+      run.images.restoreArchive({ ...wanted, access }, call),
     );
   }
   await createSecrets(run, job, settings);

@@ -4,32 +4,45 @@ import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { planVersionDeletion } from "#store/repositories/image-repository.ts";
 import { joinOutcomes, nothingDone, outcomeOf, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
 import { transactInTerm } from "#store/kv/leader-term.ts";
+import { FILE_ARCHIVES } from "#model/image/image.ts";
 import { findUnusedVersions } from "./unused-versions.ts";
 
 /** A version goes when two sweeps in a row find it unused, because a request that uses it may be on its way. */
 const SWEEP_INTERVAL_MS = 30_000;
+/** A client sends mounted files first, and may then build and import images before it names them. */
+const UNUSED_ARCHIVE_MS = 60 * 60_000;
+
+interface UnusedVersion {
+  readonly revision: bigint;
+  readonly sinceMs: number;
+}
 
 export function createImageReconciler(store: KeyValueStore, clock: Clock): Reconciler {
   let nextSweepMs = 0;
-  /** The revisions of the versions that the last sweep found unused. */
-  let unused = new Map<string, bigint | undefined>();
+  /** The last sweep has found these. */
+  let unused = new Map<string, UnusedVersion>();
 
   return {
     name: "images",
     async reconcile(pass) {
-      if (clock.monotonicMs() < nextSweepMs) return nothingDone;
-      nextSweepMs = clock.monotonicMs() + SWEEP_INTERVAL_MS;
+      const nowMs = clock.monotonicMs();
+      if (nowMs < nextSweepMs) return nothingDone;
+      nextSweepMs = nowMs + SWEEP_INTERVAL_MS;
       const { earlierImages } = pass.view();
       const before = unused;
       unused = new Map(
         findUnusedVersions(pass.view())
           .values()
-          .map((key) => [key, earlierImages.get(key)?.modRevision]),
+          .map((key) => {
+            const [known, revision = 0n] = [before.get(key), earlierImages.get(key)?.modRevision];
+            return [key, known?.revision === revision ? known : { revision, sinceMs: nowMs }];
+          }),
       );
       const outcomes: PassOutcome[] = [];
-      for (const [key, revision] of unused) {
+      for (const [key, { revision, sinceMs }] of unused) {
         const version = earlierImages.get(key);
-        if (version === undefined || before.get(key) !== revision || version.modRevision !== revision) continue;
+        if (version?.modRevision !== revision) continue;
+        if (nowMs - sinceMs < (version.value.name === FILE_ARCHIVES ? UNUSED_ARCHIVE_MS : SWEEP_INTERVAL_MS)) continue;
         const { compare, success } = await planVersionDeletion(store, version, clock.now());
         const written = await transactInTerm(store, pass.term, success, compare);
         if (written !== undefined) outcomes.push(outcomeOf(written, { pruned: 1 }));

@@ -3,7 +3,7 @@ import { groupKind } from "#kinds/declared/group/group.ts";
 import { assignedOf } from "#kinds/declared/group/versions.ts";
 import { jobKind, settingsOf } from "#kinds/declared/job/job.ts";
 import { allImagesOfPinned } from "#kinds/vm-settings.ts";
-import { allImagesOfVm, imageCandidates, type NamedVersion, programImagesOf, versionKey } from "#model/image/image.ts";
+import { allImagesOfVm, imageCandidates, type NamedVersion, furtherImagesOf, versionKey } from "#model/image/image.ts";
 import { heldSettings } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
@@ -29,10 +29,13 @@ function* neededVersions(view: StoreView): Generator<string> {
   for (const job of view.objects(jobKind)) {
     yield* allImagesOfPinned(job.metadata.project, settingsOf(job)).map(keyOf);
   }
+  for (const { value: template } of view.images.values()) {
+    yield* furtherImagesOf(template.project, template.guest?.spec).map(keyOf);
+  }
   for (const { orphan } of view.orphans()) {
     const vm = orphan?.description;
     if (vm === undefined) continue;
-    yield* programImagesOf(vm.project, vm.spec).map(keyOf);
+    yield* furtherImagesOf(vm.project, vm.spec).map(keyOf);
     for (const name of imageCandidates({ project: vm.project, name: vm.spec.image })) {
       yield versionKey(name, vm.imageDigest);
     }

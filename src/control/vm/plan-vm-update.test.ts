@@ -75,7 +75,9 @@ describe("an update of a running VM", () => {
   test("gives a VM with snapshots a new root disk, and says beforehand that they lose the old one", async (t) => {
     const { id, update, change, report } = await withRunningVm(t, { image: "v1" });
     await report(id, "running", "guest_ready", ["monday"]);
-    await assert.rejects(update({ image: "v2" }), { hint: /its snapshots keep only their other disks/ });
+    await assert.rejects(update({ image: "v2" }), {
+      hint: /declares with VOLUME\. Its snapshots keep only their other disks/,
+    });
     await update({ image: "v2" }, true);
     assert.equal((await change("restart")).imageDigest, "sha256:v2");
   });

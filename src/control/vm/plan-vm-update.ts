@@ -148,10 +148,10 @@ export function planSettings(
   }
   const isAccepted = replaceRootDisk || (intent.pending !== undefined && !findRootChange(intent.pending, next));
   if (!isAccepted && hasDataOnRoot(intent)) {
-    const message = `with another value of "${vmFields[field].title}", VM ${intent.name} gets a new root disk, and loses the content of its present one`;
+    const message = `with another value of "${vmFields[field].title}", VM ${intent.name} gets a new root disk, and loses what it has written outside of volumes`;
     throw new BlixardError("DISK_WOULD_BE_LOST", message, {
       field: `spec.${requestFieldName(field)}`,
-      hint: "To accept this, add --replace-root-disk. The VM and its snapshots keep only their other disks.",
+      hint: "To accept this, add --replace-root-disk. The VM keeps its other disks, and the folders that a container image declares with VOLUME. Its snapshots keep only their other disks.",
     });
   }
   return { ...next, rootResetTimeMs: Math.max(Math.ceil(timeMs), (intent.rootResetTimeMs ?? 0) + 1) };

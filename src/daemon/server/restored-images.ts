@@ -2,13 +2,14 @@
 import { createReadStream } from "node:fs";
 import { mkdtempDisposable } from "node:fs/promises";
 import { join } from "node:path";
-import { imagePartName, imageRoles } from "#agent/backups.ts";
+import { archivePartName, imagePartName, imageRoles } from "#agent/backups.ts";
 import { deleteImage } from "#api/handlers/image-handler.ts";
 import { registerImage } from "#api/handlers/register-image.ts";
 import type { ServerPorts } from "#api/ports.ts";
 import type { Archive, ArchiveCall } from "#backup/archive.ts";
-import type { RestoredImages } from "#control/backup/backup-environment.ts";
-import { parseImageHeader } from "#image/image-header.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { BackupImport, RestoredImages } from "#control/backup/backup-environment.ts";
+import { type ImageFileInput, type ImageHeaderInput, parseImageHeader } from "#image/image-header.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import { checkImport } from "#store/cache/check-quota.ts";
 import { hasNodeWithoutLayers } from "#store/cache/find-images.ts";
@@ -39,14 +40,37 @@ export function downloadPartsInto(temporaryDirectory: string): DownloadParts {
   };
 }
 
+interface Content extends Pick<ImageHeaderInput, "name" | "commandLine" | "guestAgent"> {
+  readonly files: readonly (ImageFileInput & { readonly partName: string; readonly sizeBytes: number })[];
+}
+
 export function createRestoredImages(
   ports: ServerPorts,
   archive: Archive,
   downloadParts: DownloadParts,
 ): RestoredImages {
   const { images, manifests, cache, clock } = ports;
+
+  async function importParts(
+    { project, operationId, access, backup }: BackupImport,
+    content: Content,
+    call: ArchiveCall,
+  ) {
+    const header = { ...content, project, operationId, needsWholeDisk: hasNodeWithoutLayers(cache.snapshot()) };
+    // Both refuse again later, but only after the files have taken their room.
+    const { name } = parseImageHeader(header);
+    const diskBytes = content.files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    const roomBytes = checkImport(cache.snapshot(), { project, name }, diskBytes);
+    const names = content.files.map(({ partName }) => partName);
+    await using download = await downloadParts(archive, { access, id: backup.id, names }, call);
+    const imported = await images.import({ ...header, roomBytes }, download.data, call.signal);
+    const { revision } = await registerImage(imported, clock, () => manifests.create(imported.manifest));
+    await readBack(cache, clock, revision, call.signal);
+  }
+
   return {
-    async restore({ project, name, operationId, access, backup, image, imageNumber }, call) {
+    restore(request, call) {
+      const { name, backup, image, imageNumber } = request;
       const firmware = image.firmware === "uefi" ? ("uefi" as const) : ("bios" as const);
       const files = imageRoles.flatMap((role) => {
         const places = Array.from({ length: role === "layers" ? MAXIMUM_LAYER_FILES : 1 }, (_, index) =>
@@ -55,18 +79,16 @@ export function createRestoredImages(
         const parts = places.flatMap((place) => backup.parts.find((part) => part.name === place) ?? []);
         return parts.map((part) => ({ role, partName: part.name, sizeBytes: part.sizeBytes, firmware }));
       });
-      const needsWholeDisk = hasNodeWithoutLayers(cache.snapshot());
-      const { commandLine, guestAgent } = image;
-      const header = { project, name, operationId, files, commandLine, guestAgent, needsWholeDisk };
-      // Both refuse again later, but only after the files have taken their room.
-      parseImageHeader(header);
-      const diskBytes = files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-      const roomBytes = checkImport(cache.snapshot(), { project, name }, diskBytes);
-      const names = files.map(({ partName }) => partName);
-      await using download = await downloadParts(archive, { access, id: backup.id, names }, call);
-      const imported = await images.import({ ...header, roomBytes }, download.data, call.signal);
-      const { revision } = await registerImage(imported, clock, () => manifests.create(imported.manifest));
-      await readBack(cache, clock, revision, call.signal);
+      return importParts(request, { name, files, commandLine: image.commandLine, guestAgent: image.guestAgent }, call);
+    },
+    async restoreArchive(request, call) {
+      const { backup, digest } = request;
+      const part = backup.parts.find(({ name }) => name === archivePartName(digest));
+      if (part === undefined)
+        throw new BlixardError("BACKUP_DAMAGED", `backup ${backup.id} lacks mounted files`, {
+          hint: "Restore an earlier backup.",
+        });
+      await importParts(request, { files: [{ role: "files", partName: part.name, sizeBytes: part.sizeBytes }] }, call);
     },
     delete: ({ project, name }, signal) => deleteImage(ports, { project, name }, signal),
   };

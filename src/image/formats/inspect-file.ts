@@ -32,6 +32,8 @@ export function inspectFile(role: ImageFileRole, start: Buffer, sizeBytes: numbe
     case "initrd":
       requireInitrd(start);
       return notADisk;
+    case "files":
+      return notADisk;
     case "disk":
       return inspectDisk(start, sizeBytes);
     case "layers":

@@ -8,8 +8,11 @@ import type { VmAssignment, VmIntent, VmSpec } from "../vm/vm.ts";
 import { heldSettings } from "../vm/vm-intent.ts";
 import type { VmProgram } from "../vm/vm-programs.ts";
 
-/** `layers`: the backing files of a container image's disk, the farthest first. `memory` and `devices`: of a saved guest. */
-export type ImageFileRole = "kernel" | "initrd" | "layers" | "disk" | "memory" | "devices";
+/**
+ * `layers`: the backing files of a container image's disk, the farthest first. `memory` and `devices`: of a saved guest.
+ * `files`: the archive of a mount.
+ */
+export type ImageFileRole = "kernel" | "initrd" | "layers" | "disk" | "memory" | "devices" | "files";
 export type DiskFormat = "raw" | "qcow2";
 /** Firmware that boots a disk. */
 export type DiskFirmware = "bios" | "uefi";
@@ -161,6 +164,8 @@ export interface MaterializedImage {
   readonly guestAgent: boolean;
   /** The images of a VM's further programs, by their digests. An empty one stands for this image, as it was imported. */
   readonly programImages?: ReadonlyMap<string, MaterializedImage>;
+  /** The paths of archives of mounted files, by their digests. */
+  readonly archivePaths?: ReadonlyMap<string, string>;
   /** Templates only. */
   readonly guest?: MaterializedGuest | undefined;
 }
@@ -208,21 +213,42 @@ export interface NamedVersion {
   readonly digest: string;
 }
 
+interface WithPrograms {
+  readonly programs: readonly Pick<VmProgram, "image" | "imageDigest" | "isImageShared">[];
+}
+
 /** Returns the images that further programs have besides the VM's own. */
-export function programImagesOf(
-  project: string,
-  spec: { readonly programs: readonly Pick<VmProgram, "image" | "imageDigest" | "isImageShared">[] } | undefined,
-): readonly NamedVersion[] {
+export function programImagesOf(project: string, spec: WithPrograms | undefined): readonly NamedVersion[] {
   return (spec?.programs ?? []).flatMap(({ image: name, imageDigest: digest, isImageShared }) =>
     name === "" ? [] : { name: qualifiedName({ project: isImageShared ? SHARED : project, name }), digest },
   );
 }
 
-/** Returns the VM's own image, and then those of its further programs. */
+/** No user can give an image this name. `file-archives.ts` describes its versions. */
+export const FILE_ARCHIVES = "_files";
+
+interface WithFiles {
+  readonly files: readonly { readonly archive?: { readonly digest: string } | undefined }[];
+}
+
+export function fileArchivesOf(project: string, spec: WithFiles | undefined): readonly NamedVersion[] {
+  const digests = new Set(spec?.files.flatMap(({ archive }) => archive?.digest ?? []));
+  return Array.from(digests, (digest) => ({ name: qualifiedName({ project, name: FILE_ARCHIVES }), digest }));
+}
+
+/** Returns what a VM needs from the image store besides its own image. */
+export function furtherImagesOf(
+  project: string,
+  spec: (WithPrograms & WithFiles) | undefined,
+): readonly NamedVersion[] {
+  return [...programImagesOf(project, spec), ...fileArchivesOf(project, spec)];
+}
+
+/** The VM's own image comes first. */
 export function allImagesOfVm(
   vm: Pick<VmAssignment, "project" | "isImageShared" | "spec" | "imageDigest">,
 ): readonly NamedVersion[] {
-  return [{ name: imageOfVm(vm), digest: vm.imageDigest }, ...programImagesOf(vm.project, vm.spec)];
+  return [{ name: imageOfVm(vm), digest: vm.imageDigest }, ...furtherImagesOf(vm.project, vm.spec)];
 }
 
 /** Returns the images of all settings that the VM holds. They must not be deleted. */

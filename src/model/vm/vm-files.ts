@@ -1,8 +1,11 @@
-/** Files and folders of the user that a container image gets at a path. The settings of the VM contain them. Pure. */
+/**
+ * Files and folders of the user that a container image gets at a path. The settings of the VM contain small ones. Larger
+ * ones are an archive in the image store, and the settings only name and describe them. Pure.
+ */
 import { formatSize } from "#base/quantity.ts";
-import { hasSameContent } from "#base/same-content.ts";
 import { describe, hasControlCharacter, invalid } from "../names.ts";
 import { splitTarget } from "../program-names.ts";
+import { costOfEntries, parentOf, shortenListings } from "./file-listing.ts";
 import { SYSTEM_PATH } from "./vm-disk.ts";
 
 export interface FileMount {
@@ -14,6 +17,16 @@ export interface FileMount {
    * settings that were recovered without the cluster's key.
    */
   readonly entries: readonly MountedEntry[];
+  /** With it, the entries have no content, and may leave out what is inside a folder. */
+  readonly archive?: FileArchive;
+  /** Only the client that has read the files knows where they are. */
+  readonly source?: string;
+}
+
+export interface FileArchive {
+  /** Names a version of the image `FILE_ARCHIVES`. */
+  readonly digest: string;
+  readonly sizeBytes: number;
 }
 
 export interface MountedEntry {
@@ -23,28 +36,30 @@ export interface MountedEntry {
   readonly mode: number;
   /** The bytes of a file, or the target of a symbolic link, in base64. */
   readonly content: string;
+  /** It changes with the content, which for a folder is all inside it. An empty folder has none. */
+  readonly checksum?: string;
+  /** Entries with a checksum have the size of their content. */
+  readonly sizeBytes?: number;
 }
 
 const KINDS = ["file", "folder", "link"] as const;
 export const MAXIMUM_MOUNTS = 32;
 /** Every record of a VM has its settings, and a group has those of several versions. */
-export const MAXIMUM_MOUNTED_BYTES = 64 * 1024;
-/** An entry takes about this much besides its name and its content. */
-const ENTRY_BYTES = 16;
+const MAXIMUM_INLINE_BYTES = 64 * 1024;
+/** A client that makes an archive of every larger mount never exceeds `MAXIMUM_INLINE_BYTES`. */
+export const SMALL_MOUNT_BYTES = MAXIMUM_INLINE_BYTES / MAXIMUM_MOUNTS;
+/** The guest unpacks them on its root disk, and the smallest one has twice this room and more inodes. */
+export const MAXIMUM_MOUNTED_BYTES = 256 * 2 ** 20;
+export const MAXIMUM_MOUNTED_FILES = 20_000;
+/** An archive also has the names of its files. */
+export const MAXIMUM_ARCHIVE_BYTES = MAXIMUM_MOUNTED_BYTES + MAXIMUM_MOUNTED_FILES * 4096;
 export const PERMISSION_BITS = 0o777;
 const RELATIVE_PATH = /^(?=.{1,1000}$)(?!\.\.?(?:\/|$))[^/]+(?:\/(?!\.\.?(?:\/|$))[^/]+)*$/s;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
+const CHECKSUM = /^[0-9a-f]{8,64}$/;
+const DIGEST = /^sha256:[0-9a-f]{64}$/;
 
-export const TOO_MUCH_HINT = `All files of a VM may have ${formatSize(MAXIMUM_MOUNTED_BYTES)} together. Put larger ones into the image.`;
-
-export function sizeOfContent({ content }: Pick<MountedEntry, "content">): number {
-  return Math.floor((content.replace(/=+$/, "").length * 3) / 4);
-}
-
-/** Returns how much of `MAXIMUM_MOUNTED_BYTES` it takes. */
-export function costOfEntry(entry: MountedEntry): number {
-  return ENTRY_BYTES + new TextEncoder().encode(entry.name).length + sizeOfContent(entry);
-}
+export const TOO_MUCH_HINT = `A VM may mount ${formatSize(MAXIMUM_MOUNTED_BYTES)} in ${MAXIMUM_MOUNTED_FILES.toLocaleString("en")} files. Put more into the image, or on a volume.`;
 
 const compare = (left: string, right: string): number => (left < right ? -1 : 1);
 
@@ -54,15 +69,34 @@ export function parseVmFiles(value: unknown, field: string): readonly FileMount[
   if (mounts.length > MAXIMUM_MOUNTS) {
     throw invalid(field, `${mounts.length} mounts are too many`, `Use at most ${MAXIMUM_MOUNTS}, or mount a folder.`);
   }
-  const bytes = mounts.flatMap(({ entries }) => entries).reduce((sum, entry) => sum + costOfEntry(entry), 0);
-  if (bytes > MAXIMUM_MOUNTED_BYTES) throw invalid(field, "the files are too large", TOO_MUCH_HINT);
+  checkSizes(mounts, field);
   for (const mount of mounts) {
     const isOuter = (other: FileMount): boolean =>
       other.path === mount.path || (mount.path.startsWith(`${other.path}/`) && other.entries[0]?.kind === "file");
     const other = mounts.find((each) => each !== mount && isOuter(each));
     if (other !== undefined) throw invalid(field, `${other.path} is used twice`, "Give each file its own path.");
   }
-  return mounts.toSorted((left, right) => compare(left.path, right.path));
+  return shortenListings(mounts.toSorted((left, right) => compare(left.path, right.path)));
+}
+
+function checkSizes(mounts: readonly FileMount[], field: string): void {
+  const sumOf = (sizeOf: (mount: FileMount) => number | undefined): number =>
+    mounts.reduce((sum, mount) => sum + (sizeOf(mount) ?? 0), 0);
+  if (
+    sumOf(({ entries }) => entries[0]?.sizeBytes) > MAXIMUM_MOUNTED_BYTES ||
+    sumOf(({ archive }) => archive?.sizeBytes) > MAXIMUM_ARCHIVE_BYTES
+  )
+    throw invalid(field, "the files are too large", TOO_MUCH_HINT);
+  if (sumOf(({ archive, entries }) => (archive ? 0 : costOfEntries(entries))) > MAXIMUM_INLINE_BYTES) {
+    const hint = `The settings may contain ${formatSize(MAXIMUM_INLINE_BYTES)}. Import larger mounts as archives, as \`blixard\` does.`;
+    throw invalid(field, "the files are too large", hint);
+  }
+}
+
+/** A mount without content gives nothing away, not even through a checksum. */
+export function withoutContent<T extends { readonly entries: readonly unknown[] }>(mount: T): T {
+  const { archive: _archive, ...others } = mount as T & Pick<FileMount, "archive">;
+  return { ...(others as T), entries: [] };
 }
 
 function listOf(value: unknown, field: string): readonly Readonly<Record<string, unknown>>[] {
@@ -89,31 +123,44 @@ function parseMount(mount: Readonly<Record<string, unknown>>, field: string): Fi
   }
   if (SYSTEM_PATH.test(target))
     throw invalid(`${field}.path`, `the guest itself needs ${path}`, "Choose another path.");
+  const archive = parseArchive(mount["archive"], `${field}.archive`);
   const entries = listOf(mount["entries"], `${field}.entries`)
-    .map((entry, index) => parseEntry(entry, `${field}.entries[${index}]`))
+    .map((entry, index) => parseEntry(entry, archive !== undefined, `${field}.entries[${index}]`))
     .toSorted((left, right) => compare(left.name, right.name));
   // So nothing is ever written through a link.
   const folders = new Set<string>();
   for (const [index, { name, kind }] of entries.entries()) {
-    const parent = name.slice(0, Math.max(0, name.lastIndexOf("/")));
     const hasPlace =
-      index === 0 ? name === "" && kind !== "link" : folders.has(parent) && entries[index - 1]?.name !== name;
+      index === 0 ? name === "" && kind !== "link" : folders.has(parentOf(name)) && entries[index - 1]?.name !== name;
     if (!hasPlace) {
       const hint = "Give one file or folder without a name, and each further entry once, inside a folder.";
       throw invalid(`${field}.entries`, `${describe(name)} has no place in ${path}`, hint);
     }
     if (kind === "folder") folders.add(name);
   }
-  return { path, readOnly: mount["readOnly"] === true, entries };
+  return { path, readOnly: mount["readOnly"] === true, entries, ...(archive && { archive }) };
+}
+
+const isSize = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
+
+function parseArchive(value: unknown, field: string): FileArchive | undefined {
+  if (value === undefined) return undefined;
+  const { digest, sizeBytes } = Object(value) as Readonly<Record<string, unknown>>;
+  if (typeof digest === "string" && DIGEST.test(digest) && isSize(sizeBytes)) return { digest, sizeBytes };
+  throw invalid(field, "this is not a valid archive", "Give the digest and the size that its import has returned.");
 }
 
 /** The error leaves out the content, which may have passwords. */
-function parseEntry({ name = "", mode, content = "", ...entry }: Readonly<Record<string, unknown>>, field: string) {
+function parseEntry(entry: Readonly<Record<string, unknown>>, isArchived: boolean, field: string): MountedEntry {
+  const { name = "", mode, content = "", checksum, sizeBytes } = entry;
   const kind = KINDS.find((each) => each === entry["kind"]);
   const hasMode = typeof mode === "number" && (mode & PERMISSION_BITS) === mode;
   const hasContent = typeof content === "string" && BASE64.test(content);
   if (kind !== undefined && hasMode && hasContent && (name === "" || isRelativePath(name))) {
-    if (kind === "file" || (kind === "folder") === (content === "")) return { name, kind, mode, content };
+    const hasChecksum = typeof checksum === "string" && CHECKSUM.test(checksum) && isSize(sizeBytes);
+    const fits = isArchived || kind === "folder" ? content === "" : kind === "file" || content !== "";
+    if (fits && (hasChecksum || checksum === undefined))
+      return { name, kind, mode, content, ...(hasChecksum && { checksum, sizeBytes }) };
   }
   const hint = "Give a relative name, the kind file, folder or link, a mode up to 0777, and for a link its target.";
   throw invalid(field, "this is not a valid entry", hint);
@@ -123,33 +170,4 @@ function parseEntry({ name = "", mode, content = "", ...entry }: Readonly<Record
 export function mergeMounts(before: readonly FileMount[] = [], after: readonly FileMount[] = []): readonly FileMount[] {
   const paths = new Set(parseVmFiles(after, "spec.files").map(({ path }) => path));
   return [...before.filter(({ path }) => !paths.has(path.replace(/\/$/, ""))), ...after];
-}
-
-const MAXIMUM_DESCRIBED_CHANGES = 20;
-
-/** Returns a line for each file that differs. Their content is never shown. */
-export function describeFileChanges(before: readonly FileMount[], after: readonly FileMount[]): readonly string[] {
-  const byPath = (mounts: readonly FileMount[]) =>
-    new Map(
-      mounts.flatMap(({ path, readOnly, entries }) =>
-        entries.map(({ name, ...entry }) => {
-          return [name === "" ? path : `${path}/${name}`, { ...entry, readOnly: readOnly && name === "" }] as const;
-        }),
-      ),
-    );
-  const [old, next] = [byPath(before), byPath(after)];
-  const lines = [...new Set([...old.keys(), ...next.keys()])].toSorted().flatMap((path) => {
-    const [one, other] = [old.get(path), next.get(path)];
-    if (one === undefined || other === undefined) return `${path} is ${one === undefined ? "added" : "removed"}`;
-    if (hasSameContent(one, other)) return [];
-    const parts = [
-      one.kind !== other.kind && `${one.kind} → ${other.kind}`,
-      one.content !== other.content && `other content, ${sizeOfContent(one)} → ${sizeOfContent(other)} bytes`,
-      one.mode !== other.mode && `mode ${one.mode.toString(8)} → ${other.mode.toString(8)}`,
-      one.readOnly !== other.readOnly && (other.readOnly ? "read-only" : "writable"),
-    ];
-    return `${path}: ${parts.filter(Boolean).join(", ")}`;
-  });
-  const rest = lines.length - MAXIMUM_DESCRIBED_CHANGES;
-  return rest > 0 ? [...lines.slice(0, MAXIMUM_DESCRIBED_CHANGES), `and ${rest} more`] : lines;
 }

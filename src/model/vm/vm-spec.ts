@@ -6,6 +6,7 @@
  * INVALID_ARGUMENT with the field's JSON path. `vm-fields.ts` declares the fields; this file has the rules between
  * them.
  */
+import { withoutContent } from "./vm-files.ts";
 import { formatSize } from "#base/quantity.ts";
 import { checkLivenessSettings } from "../liveness/liveness.ts";
 import { describe, invalid, keyOfPair } from "../names.ts";
@@ -302,7 +303,7 @@ export const secretFields: readonly VmFieldName[] = ["userData", "environment", 
 
 /** Removes what may contain passwords. Viewers can read replies, and some records outlive the VM. */
 export function withoutSecrets(spec: VmSpec): VmSpec {
-  return { ...spec, userData: "", environment: [], files: spec.files.map((mount) => ({ ...mount, entries: [] })) };
+  return { ...spec, userData: "", environment: [], files: spec.files.map(withoutContent) };
 }
 
 const ROOT = "root";

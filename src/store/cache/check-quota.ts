@@ -3,6 +3,7 @@ import type { ProjectSpec } from "#gen/api/blixard/v1/project_pb.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/declared/project.ts";
 import { usageOfObject, volumeKind } from "#kinds/declared/volume.ts";
+import { FILE_ARCHIVES } from "#model/image/image.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import { type ProjectObject, qualifiedName } from "#model/project.ts";
 import {
@@ -96,7 +97,11 @@ export function checkImport(view: StoreView, image: ProjectObject, sentBytes: nu
   const { project, name } = image;
   const existing = view.images.get(qualifiedName(image))?.value;
   const existingBytes = existing === undefined ? 0 : usageOfImage(existing).diskBytes;
-  const growth = { project, title: `image ${name}`, usage: { ...noUsage, diskBytes: sentBytes - existingBytes } };
+  const growth = {
+    project,
+    title: name === FILE_ARCHIVES ? "the mounted files" : `image ${name}`,
+    usage: { ...noUsage, diskBytes: sentBytes - existingBytes },
+  };
   checkQuota(view, growth);
   if (existing === undefined) checkHolding(view, growth, "objectCount", 1);
   const { diskBytes: limit } = findQuotas(view, project);
@@ -135,6 +140,8 @@ export function* otherHoldersOf(view: StoreView, project: string): Generator<Hol
   }
   const earlier = view.earlierImages.values().flatMap(({ value }) => (value.project === project ? [value] : []));
   const earlierByName = Map.groupBy(earlier, ({ name }) => name);
+  const archives = earlierByName.get(FILE_ARCHIVES);
+  if (archives !== undefined) yield { title: "mounted files", usage: usageOfImage(...archives) };
   for (const { value } of view.images.values()) {
     if (value.project !== project) continue;
     const usage = usageOfImage(value, ...(earlierByName.get(value.name) ?? []));

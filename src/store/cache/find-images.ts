@@ -14,7 +14,8 @@ export function hasNodeWithoutLayers(view: Pick<StoreView, "nodes">): boolean {
 /** A node of Blixard 0.1.0 may be new, or may have been downgraded. @throws BlixardError VERSION_UNSUPPORTED */
 export function requireKnownImages(view: ImageVersions, node: Pick<NodeRegistration, "id" | "knowsImageLayers">): void {
   if (node.knowsImageLayers === true) return;
-  if (!allImageVersions(view).some(({ files }) => files.some(({ role }) => role === "layers"))) return;
+  if (!allImageVersions(view).some(({ files }) => files.some(({ role }) => role === "layers" || role === "files")))
+    return;
   throw new BlixardError("VERSION_UNSUPPORTED", `node ${node.id} cannot use the container images of this cluster`, {
     hint: "Upgrade it to the version of the other nodes.",
   });

@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { useOfProject } from "#kinds/links.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { ImageManifest, ImageReference } from "#model/image/image.ts";
+import { FILE_ARCHIVES, type ImageManifest, type ImageReference } from "#model/image/image.ts";
 import { imageNotFound } from "#model/not-found.ts";
 import { withoutSecrets } from "#model/vm/vm-spec.ts";
 import { qualifiedName, SHARED, splitQualifiedName } from "#model/project.ts";
@@ -26,7 +26,7 @@ import { holderCodec, imageCodec, imageDeletionCodec, imageUserCodec, vmIntentCo
 import { type Answered, digestRequest, findAnswer, type OnceRequest, settleOnce } from "../writes/operations.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { linkKeys } from "../writes/link-writes.ts";
-import { withoutQuotas } from "../writes/quota-gate.ts";
+import { type QuotaGate, withoutQuotas } from "../writes/quota-gate.ts";
 import { deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 /** A repeated request gets the image without the checksums of its chunks. It may have been deleted since. */
@@ -60,6 +60,8 @@ export interface ImageRepository {
    * @throws BlixardError IMAGE_NAME_TAKEN, OPERATION_ID_REUSED, STORE_*
    */
   create(image: ImageManifest, options?: WriteOptions): Promise<ImageWritten>;
+  /** Stores the archive of a mount for a project that does not exist yet, and so has no quota. @throws as `create` */
+  createEarly(archive: ImageManifest): Promise<ImageWritten>;
   /** Stores a shared copy of the manifest. @throws BlixardError IMAGE_NOT_FOUND; like `create` */
   share(request: ImageRequest, options?: WriteOptions): Promise<ImageWritten>;
   /** Each attempt to save a guest has other content, so the request identifies a template. */
@@ -121,8 +123,10 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
   }
 
   return {
+    createEarly: (archive) => putArchive(store, withoutQuotas(store), archive),
     create(image, options) {
       const { name, digest } = image;
+      if (name === FILE_ARCHIVES) return putArchive(store, withinQuota, image, options);
       return createOnce(image, `import image ${name}`, digestRequest("import image", { name, digest }), options);
     },
     share({ project, name, ...request }, options) {
@@ -131,6 +135,7 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
         const key = imageKey(qualifiedName({ project, name }));
         const own = await readRecord(store, key, imageCodec, options);
         if (own === undefined) throw imageNotFound(name, "name");
+        refuseSharedArchives(own.value);
         // If it were deleted in between, its content could be removed.
         return { image: { ...own.value, project: SHARED }, compare: [unchanged(key, own)] };
       });
@@ -160,6 +165,27 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
   };
 }
 
+/** It needs no record of its operation, because a repetition only stores the same again. That delays its collection. */
+async function putArchive(store: KeyValueStore, gate: QuotaGate, archive: ImageManifest, options?: CallOptions) {
+  const [name, { project, digest }] = [qualifiedName(archive), archive];
+  const key = imageVersionKey(name, digest);
+  const existing = await readRecord(store, key, imageCodec, options);
+  const usage = existing === undefined ? usageOfImage(archive) : noUsage;
+  const success = [putRecord(key, imageCodec, archive), deleteKey(imageDeletionKey(name, digest))];
+  const growth = { project, title: "the mounted files", usage, addsRecords: true };
+  const { revision } = await gate(growth, { compare: [], success }, options);
+  return { answer: archive, created: true, repeated: false, revision };
+}
+
+/** An archive belongs to its project. */
+function refuseSharedArchives({ name, guest }: ImageManifest): void {
+  const mount = guest?.spec.files.find(({ archive }) => archive !== undefined);
+  if (mount === undefined) return;
+  throw new BlixardError("TEMPLATE_UNSUPPORTED", `other projects cannot read the files at ${mount.path} of ${name}`, {
+    hint: "Put them into the image of the template.",
+  });
+}
+
 export interface ReadOptions extends CallOptions {
   /** Selects an earlier version, if the image has it. Default: the newest. */
   readonly digest?: string | undefined;
@@ -167,6 +193,8 @@ export interface ReadOptions extends CallOptions {
 
 /** Every version has the revision of the newest, so comparing that also shows that the image was not deleted. */
 export async function readImageVersion(store: KeyValueStore, name: string, options?: ReadOptions) {
+  if (splitQualifiedName(name).name === FILE_ARCHIVES)
+    return readRecord(store, imageVersionKey(name, options?.digest || "none"), imageCodec, options);
   const newest = await readRecord(store, imageKey(name), imageCodec, options);
   if (newest === undefined || !options?.digest || options.digest === newest.value.digest) return newest;
   const earlier = await readRecord(store, imageVersionKey(name, options.digest), imageCodec, options);

@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { beforeEach, describe, test } from "node:test";
 import fc from "fast-check";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
-import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
+import { CONTAINER_WORKLOAD, WITH_PROGRAMS } from "#model/image/image.ts";
+import { parseVmPrograms } from "#model/vm/vm-programs.ts";
 import { assignVm } from "#test/support/assign-vm.ts";
 import {
   aCreateVm,
@@ -113,6 +114,17 @@ describe("a new VM", () => {
     assert.equal(vm.value.imageDiskBytes, 20 * 1024 ** 3);
     await assert.rejects(create("debian", 1024 ** 3), /disks cannot shrink/);
     await assert.rejects(create("demo", 1024 ** 3), /image demo has no disk/);
+  });
+
+  test("a VM is refused if the image of a further program is deleted just before it is written", async () => {
+    const images = createImageRepository(memory);
+    const jobs = anImage({ name: "jobs", operationId: "jobs", commandLine: `${CONTAINER_WORKLOAD} ${WITH_PROGRAMS}` });
+    await images.create(jobs);
+    const programs = parseVmPrograms([{ name: "worker", image: "jobs", imageDigest: jobs.digest }], "programs");
+    await images.create({ ...jobs, name: "web", operationId: "web" });
+    store.interfere(() => images.delete({ ...jobs, operationId: "delete", timeMs: 1 }));
+    await assert.rejects(vms.create(aCreateVm({ spec: aSpec({ image: "web", programs }) })), /no image named jobs/);
+    assert.deepEqual(await images.users("jobs"), []);
   });
 
   test("repeating an operation ID returns the same VM and creates no other", async () => {

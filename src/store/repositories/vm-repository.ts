@@ -1,15 +1,26 @@
 /** Writes the intents of VMs, once for each operation ID. The leader removes them (`placement-write.ts`). */
 import { createHash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
-import { allImagesOfVm, imageCandidates, type ImageManifest, imageOfVm, imagesOf } from "#model/image/image.ts";
+import { archiveNotFound } from "#model/image/file-archives.ts";
+import {
+  allImagesOfVm,
+  FILE_ARCHIVES,
+  furtherImagesOf,
+  imageCandidates,
+  type ImageManifest,
+  imageOfVm,
+  imagesOf,
+  versionKey,
+} from "#model/image/image.ts";
 import { newIntent, type NewVm } from "#model/image/vm-from-image.ts";
-import { vmNotFound } from "#model/not-found.ts";
+import { imageNotFound, vmNotFound } from "#model/not-found.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent, VmOperation } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
-import { imageKey, imageUserKey, placementKey, vmKey, vmNameKey } from "../kv/keys.ts";
+import { imageKey, imageUserKey, imageVersionKey, placementKey, vmKey, vmNameKey } from "../kv/keys.ts";
 import type {
   CallOptions,
+  Compare,
   KeyValueStore,
   StoreOperation,
   Transaction,
@@ -26,8 +37,14 @@ import {
 } from "../writes/operations.ts";
 import { readImageVersion } from "./image-repository.ts";
 import type { Versioned } from "../records/record-codec.ts";
-import { changeSettings, type IntentOperation, planIntentChange, type UpdatedSettings } from "#model/vm/vm-intent.ts";
-import { DEFAULT_PROJECT, inProject, qualifiedName } from "#model/project.ts";
+import {
+  changeSettings,
+  heldSettings,
+  type IntentOperation,
+  planIntentChange,
+  type UpdatedSettings,
+} from "#model/vm/vm-intent.ts";
+import { DEFAULT_PROJECT, inProject, qualifiedName, splitQualifiedName } from "#model/project.ts";
 import type { VmWriteOptions, VmWriter } from "../writes/vm-writer.ts";
 import { absent, deleteKey, getKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
@@ -116,11 +133,12 @@ export function createVmRepository(store: KeyValueStore, writeVm: VmWriter): VmR
       const isChanged = planned !== current.value;
       const next = isChanged ? (options.admit?.(current.value, planned) ?? planned) : planned;
       const images = changeImageUse(current.value, next, imageOf);
+      const further = await requireFurtherImages(store, current.value, next, options);
       const key = vmKey(next.id);
       const placed = placementOf === undefined ? [] : [unchanged(placementKey(next.id), placementOf(next.id))];
       const transactionOf = (intent: VmIntent): Transaction =>
         once(options.view?.(intent) ?? joinVm(intent, undefined, undefined), {
-          compare: [unchanged(key, current), ...placed, ...images.compare],
+          compare: [unchanged(key, current), ...placed, ...images.compare, ...further],
           success: [...(isChanged ? [putRecord(key, vmIntentCodec, intent)] : []), ...images.success],
         });
       return writeVm({ before: current.value, next }, transactionOf, options);
@@ -137,7 +155,8 @@ export function createVmRepository(store: KeyValueStore, writeVm: VmWriter): VmR
         const image = knownImage ?? (await readImage(store, request, options));
         knownImage = undefined;
         const next = newIntent(vmIdOf(request.operationId, request.project), request, image?.value);
-        const transactionOf = (vm: VmIntent) => once(joinVm(vm, undefined, undefined), toCreation(vm, image));
+        const further = await requireFurtherImages(store, undefined, next, options);
+        const transactionOf = (vm: VmIntent) => once(joinVm(vm, undefined, undefined), toCreation(vm, image, further));
         const result = await writeVm({ before: undefined, next }, transactionOf, options);
         if (!result.succeeded) explainFailedCreate(request, result);
         return result;
@@ -209,11 +228,38 @@ async function readImage(
   );
 }
 
-function toCreation(intent: VmIntent, image: Versioned<ImageManifest> | undefined): Transaction {
+/**
+ * Returns the comparisons which show that the images of new programs and the archives of new files still exist.
+ * @throws BlixardError IMAGE_NOT_FOUND
+ */
+async function requireFurtherImages(
+  store: KeyValueStore,
+  before: VmIntent | undefined,
+  next: VmIntent,
+  options: CallOptions | undefined,
+): Promise<readonly Compare[]> {
+  const versionsOf = (intent: VmIntent) =>
+    heldSettings(intent).flatMap(({ spec }) => furtherImagesOf(intent.project, spec));
+  const added = new Map(versionsOf(next).map((version) => [versionKey(version.name, version.digest), version]));
+  for (const { name, digest } of before ? versionsOf(before) : []) added.delete(versionKey(name, digest));
+  return Array.fromAsync(added.values(), async ({ name, digest }) => {
+    const image = await readImageVersion(store, name, { ...options, digest });
+    const plainName = splitQualifiedName(name).name;
+    const isArchive = plainName === FILE_ARCHIVES;
+    if (image?.value.digest !== digest) throw isArchive ? archiveNotFound() : imageNotFound(plainName, "spec.programs");
+    return unchanged(isArchive ? imageVersionKey(name, digest) : imageKey(name), image);
+  });
+}
+
+function toCreation(
+  intent: VmIntent,
+  image: Versioned<ImageManifest> | undefined,
+  further: readonly Compare[],
+): Transaction {
   const keys = [vmKey(intent.id), vmNameKey(qualifiedName(intent))];
   const images = imageCandidates({ project: intent.project, name: intent.spec.image });
   return {
-    compare: [...keys.map(absent), unchanged(imageKey(imageOfVm(intent)), image ?? { modRevision: -1n })],
+    compare: [...keys.map(absent), unchanged(imageKey(imageOfVm(intent)), image ?? { modRevision: -1n }), ...further],
     success: putNewVm(intent),
     failure: [...keys, ...images.map(imageKey)].map(getKey),
   };

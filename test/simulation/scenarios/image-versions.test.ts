@@ -1,6 +1,6 @@
 /** An image gets new versions under its name. What has an earlier one keeps it, and the leader deletes the others. */
 import assert from "node:assert/strict";
-import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { allowNewRoot } from "../workload/permits.ts";
@@ -57,6 +57,28 @@ scenario("a VM in the trash keeps its version", { nodes: 1 }, async (scene) => {
   await scene.expectVm("db", { state: "running" });
   assert.equal(scene.cluster.view().vm(id)?.intent.imageDigest, first);
 });
+
+scenario(
+  "an archive of mounted files stays while it is used, and for an hour without a use",
+  { nodes: 1 },
+  async (scene) => {
+    const send = async (sizeBytes: bigint) => {
+      const value = { files: [{ role: ImageFileRole.FILES, sizeBytes }] };
+      const header = { case: "header", value } as const;
+      const { image } = await scene.client(ImageService).importImage(ReadableStream.from([{ message: header }]));
+      return { digest: image?.digest ?? "", sizeBytes };
+    };
+    await importVersion(scene, "disk", 1);
+    const [used, unused] = [await send(4096n), await send(8192n)];
+    await scene.pass(COLLECTION_MS);
+    assert.deepEqual(earlierOf(scene), [used.digest, unused.digest]);
+    const files = [{ path: "/srv", entries: [{ kind: "folder", mode: 0o755 }], archive: used }];
+    await scene.createVm("web", { image: "disk", files });
+    await scene.expectVm("web", { state: "running" });
+    await scene.pass(60 * 60_000);
+    assert.deepEqual(earlierOf(scene), [used.digest]);
+  },
+);
 
 scenario("a group grows with its version, releases the newest, and can undo that later", async (scene) => {
   const web = await startWeb(scene, { count: 2, canary: { seconds: 0n } });

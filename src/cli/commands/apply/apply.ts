@@ -24,6 +24,7 @@ import { fromRpcError } from "#wire/rpc-error.ts";
 import { defineCommand, flag } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
+import { sendDeclaredMounts } from "../../vm/send-mounts.ts";
 import { startLimit, type TimeLimit, VM_TIMEOUT_MS, waitFor, waitForAnswer, waitOptions } from "../../wait.ts";
 import { awaitFirstChecks, awaitOtherMembers, awaitOtherServices } from "./await-checks.ts";
 import {
@@ -76,6 +77,7 @@ export const apply = defineCommand({
     };
     await context.node.open();
     await compareSources(context, request);
+    await sendDeclaredMounts(context, request);
     const run = createRun(context, request, timeout);
     let plan = await run.apply({ ...header, onlyIfComplete: true });
     const unchanged = run.countUnchanged();

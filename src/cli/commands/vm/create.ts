@@ -18,6 +18,7 @@ import { defineCommand, flag, option, textOption } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../usage-error.ts";
 import { wholeNumber } from "../../values.ts";
+import { sendMounts } from "../../vm/send-mounts.ts";
 import { mergeVmDrafts } from "../../vm/vm-draft.ts";
 import { containerCommand, readVmDraft, vmSpecOptions } from "../../vm/vm-options.ts";
 import type { WaitOptions } from "../../wait.ts";
@@ -85,6 +86,7 @@ export const vmCreate = defineCommand({
       template: template ?? "",
       spec: vmSpecToMessage(mergeVmDrafts(draft, file?.spec ?? {}, template)),
     });
+    await sendMounts(context, file?.spec.files);
     const createVm = async (numbered: CreateVmRequest): Promise<CreateVmResponse> => {
       const vms = context.node.client(VmService);
       return withKnownImage(context, numbered.spec?.image ?? "", () => vms.createVm(numbered));

@@ -18,7 +18,7 @@ import { createSenderFiles } from "#disks/qemu/sender-files.ts";
 import { machineNameOf } from "../plan/qemu-arguments.ts";
 import { buildCloudInitSeed } from "./cloud-init-seed.ts";
 import { containerSettings } from "../seed/container-settings.ts";
-import { buildFilesArchive } from "../seed/files-archive.ts";
+import { readFilesDisk } from "../seed/files-disk.ts";
 import type { QemuDisk, QemuPlan } from "../plan/qemu-plan.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { descriptionOf, readLastDescription, writeVmDescription } from "#disks/qemu/vm-description.ts";
@@ -287,7 +287,7 @@ async function writeGuestFiles({ request, directory, host }: Launch, plan: QemuP
     [directory.baggage, plan.hasBaggage ? (trace?.baggage ?? "") : undefined],
     [directory.readyCommand, plan.hasReadyCommand ? spec.readyCommand : undefined],
     [directory.container, containerSettings(spec)],
-    [directory.filesArchive, plan.hasFiles ? buildFilesArchive(spec.files) : undefined],
+    [directory.filesArchive, plan.hasFiles ? readFilesDisk(spec.files, request.image) : undefined],
     [directory.seed, plan.hasSeed ? buildCloudInitSeed({ ...spec, ...plan, hasTelemetry }) : undefined],
   ] as const;
   const user = host.confinement.userOf(vmId);

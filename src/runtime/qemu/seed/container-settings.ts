@@ -3,6 +3,7 @@
  * after the functions that the import has written (`src/image/convert/convert-oci.ts`), and describes them.
  */
 import { quoteForShell, quoteWordsForShell } from "#base/shell-words.ts";
+import { TAR_BLOCK_BYTES } from "#base/tar-header.ts";
 import { namesSecret } from "#model/secret/vm-secrets.ts";
 import {
   parseExtraHost,
@@ -26,6 +27,7 @@ import {
   type ProgramSettings,
   type VmProgram,
 } from "#model/vm/vm-programs.ts";
+import { packedBytesOf } from "./files-disk.ts";
 
 /** What the main program and further ones have in common. */
 interface Settings extends Omit<ProgramSettings, "image" | "volumes"> {
@@ -146,10 +148,17 @@ function tmpfsLines({ tmpfs, disks }: Settings): readonly string[] {
   ];
 }
 
+/** A guest starts with these even if its root disk is full, and their passwords never reach that disk. */
+const LARGEST_MOUNT_IN_MEMORY_BYTES = 2 ** 20;
+
 function fileLines({ files }: VmSpec, { name }: Settings): readonly string[] {
-  const commands = files.flatMap(({ path, readOnly }, index) => {
-    const { program = MAIN_PROGRAM, target } = splitTarget(path);
-    return program === name ? `mount_files ${index} ${quoteForShell(target)} ${readOnly ? "ro" : "rw"}` : [];
+  let nextBlock = 0;
+  const commands = files.flatMap((mount) => {
+    const { program = MAIN_PROGRAM, target } = splitTarget(mount.path);
+    const [block, bytes] = [nextBlock, packedBytesOf(mount)];
+    nextBlock += Math.ceil(bytes / TAR_BLOCK_BYTES);
+    const how = `${mount.readOnly ? "ro" : "rw"} ${bytes > LARGEST_MOUNT_IN_MEMORY_BYTES ? "disk" : "memory"}`;
+    return program === name ? `mount_files ${block} ${quoteForShell(target)} ${how}` : [];
   });
   return define("add_files", commands);
 }
