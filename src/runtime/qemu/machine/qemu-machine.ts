@@ -210,7 +210,8 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     throttledSeconds: () => readThrottledSeconds(report.identity?.pid),
     ssh: (signal) => agent.ssh(signal),
     async console(signal) {
-      return openConsole({ client: await client(), vmId, instanceId, logDir: directory.root, signal });
+      const addsReturns = note.machine.plan.devices.outputPort === true;
+      return openConsole({ client: await client(), vmId, instanceId, logDir: directory.root, addsReturns, signal });
     },
   };
 }

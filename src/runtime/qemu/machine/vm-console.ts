@@ -6,6 +6,8 @@ import type { MachineConsole } from "../../runtime.ts";
 
 export interface OpenConsoleOptions extends Required<OpenSerialOptions> {
   readonly client: GuardianClient;
+  /** The output of a container's program has passed no terminal, so its lines lack carriage returns. */
+  readonly addsReturns: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -18,7 +20,7 @@ export async function openConsole(options: OpenConsoleOptions): Promise<MachineC
   const listener = addAbortListener(signal, () => socket.destroy());
   socket.once("close", () => listener[Symbol.dispose]());
   return {
-    output: readOutput(stream),
+    output: readOutput(stream, options.addsReturns),
     async write(data) {
       if (!socket.writable || socket.readableEnded) {
         throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the guest of this console is gone");
@@ -29,10 +31,14 @@ export async function openConsole(options: OpenConsoleOptions): Promise<MachineC
   };
 }
 
+function withReturns(data: Uint8Array): Buffer {
+  return Buffer.from(Buffer.from(data).toString("latin1").replace(/\r?\n/g, "\r\n"), "latin1");
+}
+
 /** Ends with the guest or the connection. */
-async function* readOutput({ frames, socket }: SerialStream): AsyncGenerator<Uint8Array> {
+async function* readOutput({ frames, socket }: SerialStream, addsReturns: boolean): AsyncGenerator<Uint8Array> {
   try {
-    for await (const frame of frames) yield frame.data;
+    for await (const frame of frames) yield addsReturns ? withReturns(frame.data) : frame.data;
   } catch (error) {
     if (!socket.destroyed) throw error;
   } finally {
