@@ -64,7 +64,7 @@ export interface Guests {
   runCommand(vmId: string, command: GuestCommand, signal: AbortSignal): Promise<GuestProcess & { readonly id: string }>;
   /** Undefined: the VM has no command with this ID, or it has ended. */
   findCommand(vmId: string, id: string): GuestProcess | undefined;
-  files(vmId: string, user: string | undefined): GuestFiles;
+  files(vmId: string, user: string | undefined, program: string | undefined): GuestFiles;
 }
 
 /** Reads the usage that one node has measured. Histories are oldest first, without the steps that have no figures. */

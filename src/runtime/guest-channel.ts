@@ -34,8 +34,8 @@ export interface GuestChannel {
    * or 126 and a line on stderr. An unknown user or directory is an error. The signal works like disposing.
    */
   run(command: GuestCommand, signal: AbortSignal): Promise<GuestProcess>;
-  /** The files as this user sees them. Default: the user of commands. Relative paths begin where commands do. */
-  files(user?: string): GuestFiles;
+  /** The files as this user of this program sees them. Default: as for commands. Relative paths begin where commands do. */
+  files(user?: string, program?: string): GuestFiles;
   /**
    * Accepts the connections that programs open to the OTLP ports of their `localhost`, at most 64 at once. The guest only
    * relays their bytes. There is one listener; until it is set, connections wait. It must handle their `error` events.

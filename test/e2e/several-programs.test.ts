@@ -1,6 +1,6 @@
 /** Several programs run in one VM. Each has its own root, variables, log, check and restart, and they share its volumes. */
 import assert from "node:assert/strict";
-import { writeFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { hasRoot } from "#test/support/capability.ts";
@@ -24,6 +24,7 @@ memory = "160MiB"
 disks = [{ name = "uploads", size = "64MiB", path = "/uploads", persistent = true }]
 command = ["-c", '${serve("web")}']
 environment = { ROLE = "web" }
+start_after = "worker"
 
 [vm.programs.worker]
 command = ["-c", 'sleep 3; touch /tmp/warm; ${serve("worker")}']
@@ -34,9 +35,10 @@ volumes = ["uploads:/data"]
 ready_command = "test -e /tmp/warm"
 live_command = "test ! -e /tmp/hung"
 live_timeout = "3s"
+start_after = "setup:completed"
 
 [vm.programs.setup]
-command = ["-c", "echo prepared >/uploads/setup"]
+command = ["-c", "sleep 2; echo prepared >/uploads/setup; echo setup ends"]
 `;
 
 test("several programs", async (context) => {
@@ -61,8 +63,18 @@ test("several programs", async (context) => {
     assert.match(await inWorker("cat /proc/1/cmdline"), /worker starts/);
     await vm.shell("echo picture >/uploads/new");
     assert.equal(await inWorker("cat /data/new /data/setup"), "picture\nprepared\n");
+    const copy = async (...words: readonly string[]) => (await node.cli(["vm", "cp", ...words])).exitCode;
+    const back = join(node.directory, "back");
+    assert.equal(await copy("--program", "worker", file, "shop:/copied"), 0);
+    assert.notEqual(await copy("shop:/copied", back), 0);
+    assert.equal(await copy("--program", "worker", "shop:/copied", back), 0);
+    assert.equal(await readFile(back, "utf8"), await readFile(file, "utf8"));
     const unknown = await node.cli(["vm", "exec", "shop", "--program", "other", "--", "true"]);
     assert.match(unknown.stderr, /no program named other/);
+  });
+
+  await context.test("start in their order", async () => {
+    assert.match(await vm.output(), /\| setup ends[^]*\| worker starts[^]*\| web starts/);
   });
 
   await context.test("have their own logs", async () => {

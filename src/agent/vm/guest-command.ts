@@ -33,7 +33,7 @@ export function createGuests(vmTelemetry: VmTelemetry, requireVm: (vmId: string)
       return Object.assign(process, { id });
     },
     findCommand: (vmId, id) => running.get(`${vmId}/${id}`),
-    files: (vmId, user) => requireVm(vmId).guest.files(user),
+    files: (vmId, user, program) => requireVm(vmId).guest.files(user, program),
   };
 }
 

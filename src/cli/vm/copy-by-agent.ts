@@ -14,6 +14,8 @@ import { uploadFiles } from "./upload-files.ts";
 export interface Copy {
   readonly vm: string;
   readonly user: string;
+  /** Default: the main one. */
+  readonly program?: string | undefined;
   readonly direction: "in" | "out";
   readonly sources: readonly string[];
   readonly target: string;
@@ -22,7 +24,7 @@ export interface Copy {
 
 /** Resolves with the exit code. A file that is missing or may not be read does not keep the others from being copied. */
 export async function copyByAgent({ node, io, signal }: CommandContext, copy: Copy): Promise<number> {
-  const { vm, user, sources, target } = copy;
+  const { vm, user, program = "", sources, target } = copy;
   const guests = node.client(GuestService);
   let exitCode: number = exitCodes.done;
 
@@ -33,7 +35,7 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
 
   /** Undefined: it does not exist. */
   async function kindInGuest(path: string): Promise<FileKind | undefined> {
-    const responses = guests.readFiles({ vm, user, path, depth: 0, withoutContent: true });
+    const responses = guests.readFiles({ vm, user, program, path, depth: 0, withoutContent: true });
     const [first] = await Array.fromAsync(responses).catch((error: unknown) => {
       if (fromRpcError(error).code === "GUEST_FILE_NOT_FOUND") return [];
       throw error;
@@ -54,7 +56,7 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
     requireFolderIfNeeded(isFolder, copy);
     for (const source of sources) {
       const path = isFolder ? `${pathInGuest(target).replace(/\/$/, "")}/${nameOfCopy(source)}` : pathInGuest(target);
-      await uploadFiles(guests, { vm, user, source, target: path, onFailure, signal }).catch(failureOf(source));
+      await uploadFiles(guests, { vm, user, program, source, target: path, onFailure, signal }).catch(failureOf(source));
     }
     return exitCode;
   }
@@ -64,7 +66,7 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
     using cleanUp = new DisposableStack();
     const call = cleanUp.adopt(new AbortController(), (each) => each.abort());
     const options = { signal: AbortSignal.any([signal, call.signal]), timeoutMs: 0 };
-    const responses = guests.readFiles({ vm, user, path: pathInGuest(source), rawNames: true }, options);
+    const responses = guests.readFiles({ vm, user, program, path: pathInGuest(source), rawNames: true }, options);
     await downloadFiles(responses, downloadOf(copy, source, io, onFailure)).catch(failureOf(source));
   }
   return exitCode;

@@ -69,6 +69,16 @@ test("a mistake in a program is named", () => {
   );
 });
 
+test("an order in which a program would wait for ever is refused", () => {
+  const parse = (startAfter: readonly string[], ...texts: readonly string[]) =>
+    parseVmSpec({ ...ofOptions(...texts), network: undefined, image: "shop", startAfter });
+  assert.deepEqual(parse(["a", "b:completed"], "a --start-after b", "b", "c --start-after main").startAfter.length, 2);
+  assert.throws(() => parse(["b"], "a"), { field: "spec.startAfter", message: /has no program b/ });
+  assert.throws(() => parse(["a"], "a --start-after b", "b --start-after main"), /main would wait for itself/);
+  assert.throws(() => parse(["a:completed"], "a --restart always"), /a never completes/);
+  assert.throws(() => parse([], "a --start-after main:completed"), { field: "spec.programs[0].startAfter" });
+});
+
 test("an update keeps the other programs, and one that is removed takes its variables and secrets along", () => {
   const spec = parseVmSpec({ ...partsOf(ofOptions(WORKER)), network: undefined, image: "shop" });
   const before = { spec, imageDigest: "", isImageShared: false, imageDiskBytes: 0, isNodeLossDefault: true };

@@ -14,6 +14,8 @@ import { namesToWire } from "#wire/file-entry.ts";
 export interface Upload {
   readonly vm: string;
   readonly user: string;
+  /** Default: the main one. */
+  readonly program?: string;
   /** A path on this machine. If it is a link, the link is followed. */
   readonly source: string;
   /** A path in the guest. */
@@ -30,7 +32,7 @@ const PIECE_BYTES = 120 * 1024;
 const PERMISSIONS = 0o777;
 
 export async function uploadFiles(guests: Client<typeof GuestService>, upload: Upload): Promise<void> {
-  const { vm, user, source, target, onFailure, signal } = upload;
+  const { vm, user, program = "", source, target, onFailure, signal } = upload;
 
   /** Undefined if it fails. */
   function attempt<T>(path: string, work: Promise<T>): Promise<T | undefined> {
@@ -96,7 +98,7 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
   }
 
   async function* requests(): AsyncGenerator<Request> {
-    yield { message: { case: "start", value: { vm, user, path: target, keepModes: true, keepGoing: true } } };
+    yield { message: { case: "start", value: { vm, user, program, path: target, keepModes: true, keepGoing: true } } };
     yield* send("", await attempt("", stat(source)));
   }
 

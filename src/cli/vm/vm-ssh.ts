@@ -166,3 +166,9 @@ export function parseCopyPath(text: string): CopyPath {
   if (!isLocal && colon === 0) usageError(`"${text}" has no VM before the colon`, "Write VM:PATH, or ./PATH.");
   return isLocal ? { vm: undefined, path: text } : { vm: text.slice(0, colon), path: text.slice(colon + 1) };
 }
+
+/** @throws BlixardError USAGE */
+export function refuseProgramWithSsh(program: string | undefined): void {
+  if (program !== undefined)
+    usageError("only Blixard's guest agent can choose a program", "Leave out --ssh and --identity.");
+}

@@ -197,6 +197,15 @@ export const containerFields = {
     },
     parseUlimit,
   ),
+  startAfter: wordsField({
+    title: "Start after",
+    change: "next-start",
+    summary: "Other program of the VM that must be ready first, or with :completed, must have ended successfully",
+    placeholder: "PROGRAM[:completed]",
+    mayBeSingle: true,
+    pattern: /^[a-z][a-z0-9-]{0,31}(?::completed)?$/,
+    expectation: "the name of a program, such as db or migrate:completed",
+  }),
   extraHosts: optionsField(
     {
       title: "Extra hosts",

@@ -8,7 +8,7 @@ import { textField, wordsField } from "./vm-field-kinds.ts";
 /** Each one with another image needs a device of the machine. */
 export const MAXIMUM_PROGRAMS = 7;
 
-const { init, workingDir, stopSignal, readOnly, tmpfs, sysctls, ulimits } = containerFields;
+const { init, workingDir, stopSignal, readOnly, tmpfs, sysctls, ulimits, startAfter } = containerFields;
 
 /** Each has the name and the kind of a field of the VM, so it is read, shown and stored in the same way. */
 export const programFields = {
@@ -25,7 +25,7 @@ export const programFields = {
       value === undefined || value === "" ? "" : parseImageName(value, path),
   },
   ...startFields,
-  ...{ init, workingDir, stopSignal, readOnly, tmpfs, sysctls, ulimits },
+  ...{ init, workingDir, stopSignal, readOnly, tmpfs, sysctls, ulimits, startAfter },
   volumes: {
     ...wordsField({
       title: "Volumes",
@@ -139,4 +139,31 @@ export function checkProgramMounts(programs: readonly VmProgram[], disks: readon
     if (new Set(mounts.map((mount) => mount.path)).size < mounts.length)
       throw invalid(path, `program ${program.name} mounts two volumes at one path`, "Give each its own path.");
   }
+}
+
+type Ordered = Pick<VmProgram, "name" | "startAfter" | "restartPolicy">;
+
+/** Refuses an order in which a program would wait for ever. @throws BlixardError INVALID_ARGUMENT */
+export function checkStartOrder(main: Omit<Ordered, "name">, programs: readonly Ordered[], field: string): void {
+  const all = [{ ...main, name: MAIN_PROGRAM }, ...programs];
+  const checked = new Set<Ordered>();
+  function check(program: Ordered, waiting: readonly Ordered[]): void {
+    if (checked.has(program)) return;
+    const index = programs.indexOf(program);
+    const path = `${index === -1 ? field : `${field}.programs[${index}]`}.startAfter`;
+    for (const [name, mustComplete] of program.startAfter.map((text) => text.split(":"))) {
+      const other = all.find((each) => each.name === name);
+      if (other === undefined)
+        throw invalid(path, `the VM has no program ${name}`, `Use ${all.map((each) => each.name).join(", ")}.`);
+      if (mustComplete !== undefined && (name === MAIN_PROGRAM || other.restartPolicy === "always")) {
+        const hint = `Only a further program without restart = "always" can complete. Write "${name}" to wait until it is ready.`;
+        throw invalid(path, `program ${name} never completes`, hint);
+      }
+      if ([...waiting, program].includes(other))
+        throw invalid(path, `program ${name} would wait for itself`, "Remove one program from the circle.");
+      check(other, [...waiting, program]);
+    }
+    checked.add(program);
+  }
+  for (const program of all) check(program, []);
 }

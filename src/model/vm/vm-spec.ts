@@ -17,7 +17,7 @@ import { MAXIMUM_DISKS, type VmDiskInput, splitVolume } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
 import { publishedPortOf, type VmNetworkInput } from "./vm-network.ts";
 import { splitProgram } from "../program-names.ts";
-import { checkProgramMounts } from "./vm-programs.ts";
+import { checkStartOrder, checkProgramMounts } from "./vm-programs.ts";
 import { checkSecretReferences, hasSecrets, namesSecret } from "../secret/vm-secrets.ts";
 
 /** One command creates at most this many equal VMs with numbered names. */
@@ -141,6 +141,7 @@ function checkPrograms(values: VmSpecValues, field: string): void {
     throw invalid(`${path}.entrypoint`, "it is empty, and there is no command", "Give the command after `--`.");
   }
   for (const program of programs) checkSecretReferences(program);
+  checkStartOrder(values, programs, field);
   checkProgramMounts(programs, [...disks, ...volumes.map(splitVolume)], field);
   const targets = [...Object.keys(values.secrets), ...values.environment.filter(namesSecret).map(keyOfPair)];
   for (const [key, texts] of Object.entries({ secrets: targets, files: values.files.map(({ path }) => path) })) {

@@ -23,6 +23,7 @@ import type { GuestFileInfo, GuestFiles } from "#runtime/guest-channel.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import { namesFromWire, namesToWire } from "#wire/file-entry.ts";
 import { limitData, outOfOrder, readStart } from "../streamed-requests.ts";
+import { parseProgramName } from "#model/program-names.ts";
 
 const MAXIMUM_DEPTH = 256;
 /** Linux has the same limit. */
@@ -51,7 +52,7 @@ export async function* readFiles(
   signal: AbortSignal,
 ): AsyncGenerator<ReadFilesResponse> {
   const root = parseGuestPath(request.path, "path");
-  const files = guests.files(request.vm, parseGuestUser(request.user, "user"));
+  const files = filesOf(guests, request);
   const maximumDepth = Math.min(request.depth ?? MAXIMUM_DEPTH, MAXIMUM_DEPTH);
   const waiting: Found[] = [{ path: "", info: await followLinks(files, root, signal), depth: 0 }];
   let waitingBytes = DIRECTORY_OVERHEAD_BYTES;
@@ -105,7 +106,7 @@ export async function writeFiles(
 ): Promise<WriteFilesResponse> {
   const { start, rest } = await readStart(requests);
   const root = parseGuestPath(start.path, "path");
-  const files = guests.files(start.vm, parseGuestUser(start.user, "user"));
+  const files = filesOf(guests, start);
   const failures: { path: string; message: string }[] = [];
   if (start.createParents) await files.makeDirectory(posix.dirname(root), 0o755, signal);
   for await (const { message } of rest) {
@@ -217,4 +218,8 @@ function tooManyDirectories(root: string): BlixardError {
   return new BlixardError("REQUEST_TOO_LARGE", `${root} has too many directories side by side`, {
     hint: "Read it in parts, or pack it in the guest with tar.",
   });
+}
+
+function filesOf(guests: Guests, { vm, user, program }: Pick<ReadFilesRequest, "vm" | "user" | "program">) {
+  return guests.files(vm, parseGuestUser(user, "user"), parseProgramName(program, "program"));
 }

@@ -2,14 +2,14 @@
 import { existsSync, statSync } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
 import { quoteWordsForShell } from "#base/shell-words.ts";
-import { defineCommand, flag } from "../../command.ts";
+import { defineCommand, flag, textOption } from "../../command.ts";
 import { type Copy, copyByAgent } from "../../vm/copy-by-agent.ts";
 import { lacksAgent } from "../../vm/vm-exec.ts";
 import { copyOutBySsh } from "../../vm/copy-out-by-ssh.ts";
 import { sendFolder } from "../../vm/copy-folder.ts";
 import type { Successor } from "../../io.ts";
 import { usageError } from "../../usage-error.ts";
-import { agentOrSshOptions, connectSshTo, type CopyPath, parseCopyPath } from "../../vm/vm-ssh.ts";
+import { agentOrSshOptions, connectSshTo, type CopyPath, parseCopyPath, refuseProgramWithSsh } from "../../vm/vm-ssh.ts";
 
 export const vmCp = defineCommand({
   summary: "Copies files and folders into a VM, or out of it.",
@@ -25,6 +25,7 @@ export const vmCp = defineCommand({
   options: {
     recursive: flag("Has no effect: folders are always copied whole.", { short: "r" }),
     allLinks: flag("Also copy links that lead out of a folder from the guest. Use it only for guests that you trust."),
+    program: textOption("NAME", "Program of a VM with several, whose files are meant (default: main)."),
     ...agentOrSshOptions,
   },
   examples: {
@@ -43,6 +44,7 @@ export const vmCp = defineCommand({
     const copy: Copy = {
       vm,
       user: options.user ?? "",
+      program: options.program,
       direction: target.vm === undefined ? "out" : "in",
       sources: sources.map(({ path }) => path),
       target: target.path,
@@ -55,6 +57,7 @@ export const vmCp = defineCommand({
         if (!lacksAgent(error)) throw error;
       }
     }
+    refuseProgramWithSsh(options.program);
     const ssh = await connectSshTo(vm, options, context);
     if (copy.direction === "out") return copyOutBySsh(context, copy, ssh);
     // Below a folder that does not exist, nothing can be created.

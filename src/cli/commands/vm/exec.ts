@@ -7,7 +7,7 @@ import { reportFailure } from "../../run-command.ts";
 import { usageError } from "../../usage-error.ts";
 import { durationMs, variablesOption } from "../../values.ts";
 import { execInGuest } from "../../vm/vm-exec.ts";
-import { agentOrSshOptions, connectSshTo } from "../../vm/vm-ssh.ts";
+import { agentOrSshOptions, connectSshTo, refuseProgramWithSsh } from "../../vm/vm-ssh.ts";
 
 /** These are the exit codes of timeout(1) and of ssh, because commands use the small numbers themselves. */
 const TIMED_OUT = 124;
@@ -54,8 +54,7 @@ export const vmExec = defineCommand({
         return reportFailure(outcome.error, "table", context.io, exitCode);
       }
     }
-    if (program !== undefined)
-      usageError("only Blixard's guest agent can choose a program", "Leave out --ssh and --identity.");
+    refuseProgramWithSsh(program);
     const pairs = Object.entries(env).map(([name, value]) => `${name}=${value}`);
     const variables = pairs.length === 0 ? [] : ["env", ...pairs];
     const line = [...(workdir === undefined ? [] : [["cd", "--", workdir]]), [...variables, ...command]]

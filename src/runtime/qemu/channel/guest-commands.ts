@@ -12,6 +12,16 @@ export type OpenStream = (request: StreamRequest, signal: AbortSignal) => Promis
 
 const LAST_SIGNAL = 64;
 
+/** A request about a further program begins with these. */
+export function wordsForProgram(program: string | undefined): readonly string[] {
+  return program === undefined || program === MAIN_PROGRAM ? [] : ["program", program];
+}
+
+/** Errors of the guest name these. */
+export function subjectsOf(user: string, program: string | undefined): Readonly<Record<string, string>> {
+  return { ...(user !== "" && { user, group: user }), ...(program && { program }) };
+}
+
 export async function runCommand(open: OpenStream, command: GuestCommand, signal: AbortSignal): Promise<GuestProcess> {
   const { argv, user = "", directory = "", environment = {}, terminal, isOutsideContainer = false, program } = command;
   const variables = Object.entries(environment).map(([name, value]) => {
@@ -20,10 +30,9 @@ export async function runCommand(open: OpenStream, command: GuestCommand, signal
   });
   const { columns, rows } = terminal === undefined ? { columns: 0, rows: 0 } : limitSize(terminal);
   const settings = [user, directory, isOutsideContainer ? "outside" : "", columns, rows, variables.length].map(String);
-  const subjects = { directory, ...(user === "" ? {} : { user, group: user }), ...(program && { program }) };
-  const request = program === undefined || program === MAIN_PROGRAM ? ["run"] : ["program", program, "run"];
+  const subjects = { directory, ...subjectsOf(user, program) };
   const stream = await open(
-    { kind: "process", words: [...request, ...settings, ...variables, ...argv], subjects },
+    { kind: "process", words: [...wordsForProgram(program), "run", ...settings, ...variables, ...argv], subjects },
     signal,
   );
   await stream.started;

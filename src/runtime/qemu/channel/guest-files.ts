@@ -6,7 +6,7 @@ import type { GuestFileInfo, GuestFiles } from "../../guest-channel.ts";
 import type { AgentStream } from "./agent-stream.ts";
 import { interrupted } from "./channel-errors.ts";
 import { encodeNumber } from "./frames.ts";
-import { type OpenStream, requireSuccess } from "./guest-commands.ts";
+import { type OpenStream, requireSuccess, subjectsOf, wordsForProgram } from "./guest-commands.ts";
 
 type Entry = GuestFileInfo & { readonly name: string };
 
@@ -15,10 +15,10 @@ const WORDS_OF_ENTRY = 5;
 /** A name, a link's target and three numbers. */
 const MAXIMUM_ENTRY_LENGTH = 8 * 1024;
 
-export function createGuestFiles(open: OpenStream, user = ""): GuestFiles {
+export function createGuestFiles(open: OpenStream, user = "", program?: string): GuestFiles {
   async function begin(operation: string, path: string, words: string[], signal: AbortSignal): Promise<AgentStream> {
-    const subjects = { file: path.toWellFormed(), ...(user === "" ? {} : { user, group: user }) };
-    return open({ kind: "process", words: ["file", operation, user, path, ...words], subjects }, signal);
+    const subjects = { file: path.toWellFormed(), ...subjectsOf(user, program) };
+    return open({ kind: "process", words: [...wordsForProgram(program), "file", operation, user, path, ...words], subjects }, signal);
   }
 
   const finish = (stream: AgentStream): Promise<void> => requireSuccess(stream, "the guest's process for the file");

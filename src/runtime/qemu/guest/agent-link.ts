@@ -194,7 +194,7 @@ export class AgentLink implements GuestChannel {
 
   readonly run: GuestChannel["run"] = (command, signal) => runCommand(this.#open, command, signal);
 
-  readonly files: GuestChannel["files"] = (user) => createGuestFiles(this.#open, user);
+  readonly files: GuestChannel["files"] = (user, program) => createGuestFiles(this.#open, user, program);
 
   readonly probe: GuestChannel["probe"] = (probe, signal) => probePort(this.#open, probe, this.#options.clock, signal);
 

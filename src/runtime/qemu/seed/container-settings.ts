@@ -56,7 +56,7 @@ function linesOfSeveral(spec: VmSpec, main: readonly string[]): readonly string[
     `program_names=${quoteForShell(programNamesOf(spec).join(" "))}`,
     `stop_seconds=${((spec.stopTimeoutMs || USUAL_GRACE_PERIOD_MS) / 1000).toFixed(1)}`,
     "case $program in",
-    ...[`${MAIN_PROGRAM})`, `restart=${spec.restartPolicy}`, ...main],
+    ...[`${MAIN_PROGRAM})`, ...supervisionLines(spec), ...main],
     ...(spec.readyPort === 0 && spec.readyCommand === "" ? [] : [WITHOUT_HEALTH_CHECK]),
     ";;",
     ...spec.programs.flatMap((program) => [`${program.name})`, ...furtherLines(spec, program), ";;"]),
@@ -64,15 +64,22 @@ function linesOfSeveral(spec: VmSpec, main: readonly string[]): readonly string[
   ];
 }
 
+function supervisionLines(program: Pick<Settings, "restartPolicy" | "readyCommand" | "startAfter">): readonly string[] {
+  return [
+    `restart=${program.restartPolicy}`,
+    `ready_command=${quoteForShell(program.readyCommand)}`,
+    `start_after=${quoteForShell(program.startAfter.join(" "))}`,
+  ];
+}
+
 function furtherLines(spec: VmSpec, program: VmProgram): readonly string[] {
-  const { imageDigest, restartPolicy, readyCommand, liveCommand, volumes } = program;
+  const { imageDigest, readyCommand, liveCommand, volumes } = program;
   const mounts = ownMountsOf(program, spec.disks);
   const paths = mounts.map(({ name, path = "" }) => `${name}) path=${quoteForShell(path)} ;;`);
   return [
     `image_disk=${programDiskName(imagesOfPrograms(spec).indexOf(imageDigest))}`,
     `image_id=${imageDigest.replace("sha256:", "") || "own"}`,
-    `restart=${restartPolicy}`,
-    `ready_command=${quoteForShell(readyCommand)}`,
+    ...supervisionLines(program),
     ...(readyCommand === "" ? [] : [WITHOUT_HEALTH_CHECK]),
     `live_command=${quoteForShell(liveCommand)}`,
     `live_seconds=${Math.ceil(liveTimeoutOf(program) / 1000)}`,
