@@ -45,8 +45,9 @@ interface NumberedInode {
 
 /** @param below the data blocks of the layer files. @throws BlixardError IMAGE_INVALID */
 export function writeDisk(root: Folder, below: readonly BlockRange[], uuid: Buffer, disk: Qcow2Writer): void {
-  const used = new Map<number, GroupUsage>();
-  const usageOf = (group: number): GroupUsage => used.getOrInsertComputed(group, createGroupUsage);
+  // Each block asks for its group twice. With a map, that takes half of the time for a small change of an image.
+  const used: GroupUsage[] = [];
+  const usageOf = (group: number): GroupUsage => (used[group] ??= createGroupUsage());
   const groupOf = (place: number): GroupUsage => usageOf(Math.floor(place / BLOCKS_PER_GROUP));
   const write = (place: number, block: Buffer): void => disk.map(place, disk.append(block));
   const claim = (place: number): void => markUsed(groupOf(place), place % BLOCKS_PER_GROUP);
@@ -89,7 +90,7 @@ export function writeDisk(root: Folder, below: readonly BlockRange[], uuid: Buff
       if (!isUsed(groupOf(place), place % BLOCKS_PER_GROUP)) disk.hide(place);
     }
   }
-  const usedBlocks = used.values().reduce((sum, { blocks }) => sum + blocks, 0);
+  const usedBlocks = used.reduce((sum, { blocks }) => sum + blocks, 0);
   const length = planGroupCount({ usedBlocks, endBlock, inodes: inodes.length });
   const groups = Array.from({ length }, (_, group) => usageOf(group));
   writeGroups(groups, uuid, write);
