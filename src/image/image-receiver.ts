@@ -180,18 +180,24 @@ async function inspectStored(
   return { ...facts, firmware: firmware ?? needed };
 }
 
-/** Reads a file from its stored chunks. Consecutive reads use the same chunk. */
+/** Each read of a qcow2 disk goes to two tables and the data, which may all be in different chunks. */
+const KEPT_CHUNKS = 3;
+
+/** Reads a file from its stored chunks. */
 function createChunkReader(folder: ImageFolder, sums: readonly string[]): ReadFileAt {
-  let loadedIndex = -1;
-  let loaded: Buffer = Buffer.alloc(0);
+  let kept: readonly { readonly sha256: string; readonly data: Buffer }[] = [];
+  async function load(sha256: string): Promise<Buffer> {
+    const chunk = kept.find((each) => each.sha256 === sha256) ?? { sha256, data: await readChunk(folder, sha256) };
+    kept = [chunk, ...kept.filter((each) => each !== chunk)].slice(0, KEPT_CHUNKS);
+    return chunk.data;
+  }
   return async (offset, length) => {
     const pieces: Buffer[] = [];
     for (let position = offset; position < offset + length;) {
       const index = Math.floor(position / CHUNK_SIZE_BYTES);
       const sha256 = sums[index];
       if (sha256 === undefined) break;
-      if (index !== loadedIndex) loaded = await readChunk(folder, sha256);
-      loadedIndex = index;
+      const loaded = await load(sha256);
       const begin = position - index * CHUNK_SIZE_BYTES;
       const piece = loaded.subarray(begin, begin + offset + length - position);
       if (piece.length === 0) break;
