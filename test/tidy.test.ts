@@ -50,8 +50,8 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   ],
   guardian: ["telemetry/system-clock.ts", "model", "process", ...SIGNALS],
   network: ["model", "trace", "process", "telemetry/system-clock.ts", ...SIGNALS],
-  runtime: ["model", "trace", "process", "nbd", "guardian", "network", "image/formats/mount-archive.ts", ...SIGNALS],
   image: ["model", "process", ...SIGNALS],
+  runtime: ["model", "trace", "process", "nbd", "guardian", "network", "image/formats/mount-archive.ts", ...SIGNALS],
   backup: ["model", "process", "nbd", "telemetry/system-clock.ts"],
   trust: ["model", "process"],
   agent: [

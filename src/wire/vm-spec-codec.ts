@@ -9,6 +9,7 @@ import {
   type Disk as DiskMessage,
   DiskSchema,
   type FileMount as FileMountMessage,
+  FileArchiveSchema,
   FileMountSchema,
   MountedEntrySchema,
   type VmSpec as VmSpecMessage,
@@ -184,11 +185,11 @@ function toWord(localName: string): string {
 function mountFromMessage(message: FileMountMessage) {
   const entries = message.entries.map((entry) => {
     const { name, kind, mode, content, checksum, sizeBytes } = entry;
-    const described = checksum !== "" && { checksum, sizeBytes: Number(sizeBytes) };
+    const described = (checksum !== "" || sizeBytes !== 0n) && { checksum, sizeBytes: Number(sizeBytes) };
     return keepUnknown({ name, kind, mode, content: base64Encode(content), ...described }, entry);
   });
-  const { path, readOnly } = message;
-  const archive = message.archive && { digest: message.archive.digest, sizeBytes: Number(message.archive.sizeBytes) };
+  const { path, readOnly, archive: stored } = message;
+  const archive = stored && keepUnknown({ digest: stored.digest, sizeBytes: Number(stored.sizeBytes) }, stored);
   return keepUnknown({ path, readOnly, entries, ...(archive && { archive }) }, message);
 }
 
@@ -197,7 +198,9 @@ function mountToMessage(mount: FileMount): FileMountMessage {
     const converted = { content: base64Decode(entry.content), sizeBytes: BigInt(entry.sizeBytes ?? 0) };
     return restoreUnknown(entry, create(MountedEntrySchema, { ...entry, ...converted }));
   });
-  const archive = mount.archive && { ...mount.archive, sizeBytes: BigInt(mount.archive.sizeBytes) };
+  const { archive: given } = mount;
+  const archive =
+    given && restoreUnknown(given, create(FileArchiveSchema, { ...given, sizeBytes: BigInt(given.sizeBytes) }));
   return restoreUnknown(mount, create(FileMountSchema, { ...mount, entries, archive }));
 }
 

@@ -15,7 +15,14 @@ test("the data of a VOLUME and a mounted file outlast a new image and then a fai
   withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
     let caller = cluster.machine(1);
     const run = (line: string) => caller.node.json(line.split(" "));
-    const getVm = () => caller.client(VmService).getVm({ vm: "db" }).then(({ vm }) => vm, () => undefined);
+    const getVm = () =>
+      caller
+        .client(VmService)
+        .getVm({ vm: "db" })
+        .then(
+          ({ vm }) => vm,
+          () => undefined,
+        );
     const untilCopied = () =>
       waitFor("it runs with both copies", async () => {
         const vm = await getVm();

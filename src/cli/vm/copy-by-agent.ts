@@ -56,7 +56,9 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
     requireFolderIfNeeded(isFolder, copy);
     for (const source of sources) {
       const path = isFolder ? `${pathInGuest(target).replace(/\/$/, "")}/${nameOfCopy(source)}` : pathInGuest(target);
-      await uploadFiles(guests, { vm, user, program, source, target: path, onFailure, signal }).catch(failureOf(source));
+      await uploadFiles(guests, { vm, user, program, source, target: path, onFailure, signal }).catch(
+        failureOf(source),
+      );
     }
     return exitCode;
   }

@@ -6,13 +6,18 @@ import { BlixardError, messageOf } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { createArchiveCipher, type PackedEntry, packEntries } from "#image/formats/mount-archive.ts";
 import { digestOfImage } from "#image/manifest.ts";
-import { costOfEntries, MAXIMUM_LISTING_BYTES, parentOf, shortenListing } from "#model/vm/file-listing.ts";
+import {
+  costOfEntries,
+  MAXIMUM_LISTING_BYTES,
+  type MountedEntry,
+  parentOf,
+  shortenListing,
+} from "#model/vm/file-listing.ts";
 import {
   type FileArchive,
   type FileMount,
   MAXIMUM_MOUNTED_BYTES,
   MAXIMUM_MOUNTED_FILES,
-  type MountedEntry,
   PERMISSION_BITS,
   SMALL_MOUNT_BYTES,
   TOO_MUCH_HINT,

@@ -4,15 +4,19 @@ import { BlixardError } from "#base/errors.ts";
 import { type FileMount, MAXIMUM_MOUNTS } from "#model/vm/vm-files.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../context.ts";
-import type { LoadedFiles } from "../file/read-file.ts";
 import { waitForAnswer } from "../wait.ts";
 import { packArchive } from "./read-mount.ts";
 
 /** The node takes at most this much in a message. */
 const PIECE_BYTES = 2 ** 20;
 
+interface Table {
+  readonly declaration: { readonly project: string };
+  readonly values: Readonly<Record<string, unknown>>;
+}
+
 /** @throws as `sendMounts` */
-export async function sendDeclaredMounts(context: CommandContext, { tables }: LoadedFiles): Promise<void> {
+export async function sendDeclaredMounts(context: CommandContext, tables: readonly Table[]): Promise<void> {
   for (const [project, own] of Map.groupBy(tables, ({ declaration }) => declaration.project)) {
     await using node = project === "" ? undefined : context.node.inProject(project);
     const mounts = own.flatMap(({ values }) => (values["files"] ?? []) as readonly FileMount[]);

@@ -4,7 +4,7 @@
  */
 import { type Cipheriv, createCipheriv, hash } from "node:crypto";
 import { formatTarHeader, TAR_BLOCK_BYTES, type TarHeader, tarPaddingBytes } from "#base/tar-header.ts";
-import type { MountedEntry } from "#model/vm/vm-files.ts";
+import type { MountedEntry } from "#model/vm/file-listing.ts";
 
 export interface PackedEntry extends Pick<MountedEntry, "name" | "kind" | "mode"> {
   readonly bytes: Buffer;

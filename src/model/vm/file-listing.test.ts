@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { costOfEntries, describeFileChanges, MAXIMUM_LISTING_BYTES } from "./file-listing.ts";
-import { type FileMount, type MountedEntry, parseVmFiles } from "./vm-files.ts";
+import { costOfEntries, describeFileChanges, MAXIMUM_LISTING_BYTES, type MountedEntry } from "./file-listing.ts";
+import { type FileMount, parseVmFiles } from "./vm-files.ts";
 
 function entryOf(name: string, kind: MountedEntry["kind"], checksum = "00000000"): MountedEntry {
   return { name, kind, mode: 0o755, content: "", checksum, sizeBytes: 1 };

@@ -2,7 +2,28 @@
  * The entries of a mount tell a user which files differ between two settings. An archive may have more than the settings
  * can list. A folder is then listed without what is inside it, and its checksum shows whether that differs. Pure.
  */
-import type { FileMount, MountedEntry } from "./vm-files.ts";
+
+export interface MountedEntry {
+  /** The path below the mount. It is empty for the mounted file or folder itself. */
+  readonly name: string;
+  readonly kind: (typeof ENTRY_KINDS)[number];
+  readonly mode: number;
+  /** The bytes of a file, or the target of a symbolic link, in base64. */
+  readonly content: string;
+  /** It changes with the content, which for a folder is all inside it. An empty folder has none. */
+  readonly checksum?: string;
+  /** Entries with a checksum have the size of their content. */
+  readonly sizeBytes?: number;
+}
+
+export const ENTRY_KINDS = ["file", "folder", "link"] as const;
+
+interface ListedMount {
+  readonly path: string;
+  readonly readOnly: boolean;
+  readonly entries: readonly MountedEntry[];
+  readonly archive?: object;
+}
 
 /** The archives of a VM share this much of its settings, which is enough for about 700 files. */
 export const MAXIMUM_LISTING_BYTES = 32 * 1024;
@@ -44,11 +65,11 @@ export function shortenListing(entries: readonly MountedEntry[], maximumBytes: n
 }
 
 /** Each archive gets an equal share of `MAXIMUM_LISTING_BYTES`, and what shorter listings leave of theirs. */
-export function shortenListings(mounts: readonly FileMount[]): readonly FileMount[] {
+export function shortenListings<T extends ListedMount>(mounts: readonly T[]): readonly T[] {
   const archived = mounts
     .filter(({ archive }) => archive !== undefined)
     .toSorted((left, right) => costOfEntries(left.entries) - costOfEntries(right.entries));
-  const shortened = new Map<FileMount, FileMount>();
+  const shortened = new Map<T, T>();
   let leftBytes = MAXIMUM_LISTING_BYTES;
   for (const [index, mount] of archived.entries()) {
     const entries = shortenListing(mount.entries, leftBytes / (archived.length - index));
@@ -64,7 +85,7 @@ interface ListedFile extends MountedEntry {
   readonly isClosed: boolean;
 }
 
-function listByPath(mounts: readonly FileMount[]): ReadonlyMap<string, ListedFile> {
+function listByPath(mounts: readonly ListedMount[]): ReadonlyMap<string, ListedFile> {
   const files = mounts.flatMap(({ path, readOnly, entries }) => {
     const parents = new Set(entries.slice(1).map(({ name }) => parentOf(name)));
     return entries.map((entry) => {
@@ -98,7 +119,7 @@ function describeDifferences(one: ListedFile, other: ListedFile): readonly strin
 }
 
 /** Returns a line for each file that differs. Their content is never shown. */
-export function describeFileChanges(before: readonly FileMount[], after: readonly FileMount[]): readonly string[] {
+export function describeFileChanges(before: readonly ListedMount[], after: readonly ListedMount[]): readonly string[] {
   const [old, next] = [listByPath(before), listByPath(after)];
   const lines = [...new Set([...old.keys(), ...next.keys()])].toSorted().flatMap((path) => {
     const [one, other] = [old.get(path), next.get(path)];

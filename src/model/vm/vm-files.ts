@@ -5,7 +5,7 @@
 import { formatSize } from "#base/quantity.ts";
 import { describe, hasControlCharacter, invalid } from "../names.ts";
 import { splitTarget } from "../program-names.ts";
-import { costOfEntries, parentOf, shortenListings } from "./file-listing.ts";
+import { costOfEntries, ENTRY_KINDS, type MountedEntry, parentOf, shortenListings } from "./file-listing.ts";
 import { SYSTEM_PATH } from "./vm-disk.ts";
 
 export interface FileMount {
@@ -29,20 +29,6 @@ export interface FileArchive {
   readonly sizeBytes: number;
 }
 
-export interface MountedEntry {
-  /** The path below the mount. It is empty for the mounted file or folder itself. */
-  readonly name: string;
-  readonly kind: (typeof KINDS)[number];
-  readonly mode: number;
-  /** The bytes of a file, or the target of a symbolic link, in base64. */
-  readonly content: string;
-  /** It changes with the content, which for a folder is all inside it. An empty folder has none. */
-  readonly checksum?: string;
-  /** Entries with a checksum have the size of their content. */
-  readonly sizeBytes?: number;
-}
-
-const KINDS = ["file", "folder", "link"] as const;
 export const MAXIMUM_MOUNTS = 32;
 /** Every record of a VM has its settings, and a group has those of several versions. */
 const MAXIMUM_INLINE_BYTES = 64 * 1024;
@@ -153,7 +139,7 @@ function parseArchive(value: unknown, field: string): FileArchive | undefined {
 /** The error leaves out the content, which may have passwords. */
 function parseEntry(entry: Readonly<Record<string, unknown>>, isArchived: boolean, field: string): MountedEntry {
   const { name = "", mode, content = "", checksum, sizeBytes } = entry;
-  const kind = KINDS.find((each) => each === entry["kind"]);
+  const kind = ENTRY_KINDS.find((each) => each === entry["kind"]);
   const hasMode = typeof mode === "number" && (mode & PERMISSION_BITS) === mode;
   const hasContent = typeof content === "string" && BASE64.test(content);
   if (kind !== undefined && hasMode && hasContent && (name === "" || isRelativePath(name))) {

@@ -68,12 +68,12 @@ scenario(
       const { image } = await scene.client(ImageService).importImage(ReadableStream.from([{ message: header }]));
       return { digest: image?.digest ?? "", sizeBytes };
     };
-    await importVersion(scene, "disk", 1);
+    await importVersion(scene, "app", 1);
     const [used, unused] = [await send(4096n), await send(8192n)];
     await scene.pass(COLLECTION_MS);
     assert.deepEqual(earlierOf(scene), [used.digest, unused.digest]);
     const files = [{ path: "/srv", entries: [{ kind: "folder", mode: 0o755 }], archive: used }];
-    await scene.createVm("web", { image: "disk", files });
+    await scene.createVm("web", { image: "app", files });
     await scene.expectVm("web", { state: "running" });
     await scene.pass(60 * 60_000);
     assert.deepEqual(earlierOf(scene), [used.digest]);

@@ -11,7 +11,7 @@ import { certificateKind } from "#kinds/declared/certificate/certificate.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import type { Kind } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/declared/project.ts";
-import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
+import { WITH_PROGRAMS, CONTAINER_WORKLOAD } from "#model/image/image.ts";
 import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { jobKind } from "#kinds/declared/job/job.ts";
 import type { Request } from "./calls.ts";
@@ -174,7 +174,7 @@ export function importRequests(
 ): Request<typeof ImageService.method.importImage>[] {
   const kernel = { role: ImageFileRole.KERNEL, sizeBytes: 4096n * BigInt(version) };
   const files = name === "small" ? [kernel] : [kernel, { role: ImageFileRole.DISK, sizeBytes: MEBIBYTE }];
-  const commandLine = name === "disk" ? CONTAINER_WORKLOAD : "";
+  const commandLine = { disk: CONTAINER_WORKLOAD, app: `${CONTAINER_WORKLOAD} ${WITH_PROGRAMS}` }[name] ?? "";
   return [{ project, message: { case: "header", value: { name, files, commandLine, guestAgent: name !== "silent" } } }];
 }
 

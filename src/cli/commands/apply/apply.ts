@@ -77,7 +77,7 @@ export const apply = defineCommand({
     };
     await context.node.open();
     await compareSources(context, request);
-    await sendDeclaredMounts(context, request);
+    await sendDeclaredMounts(context, request.tables);
     const run = createRun(context, request, timeout);
     let plan = await run.apply({ ...header, onlyIfComplete: true });
     const unchanged = run.countUnchanged();

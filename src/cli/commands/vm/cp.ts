@@ -9,7 +9,13 @@ import { copyOutBySsh } from "../../vm/copy-out-by-ssh.ts";
 import { sendFolder } from "../../vm/copy-folder.ts";
 import type { Successor } from "../../io.ts";
 import { usageError } from "../../usage-error.ts";
-import { agentOrSshOptions, connectSshTo, type CopyPath, parseCopyPath, refuseProgramWithSsh } from "../../vm/vm-ssh.ts";
+import {
+  agentOrSshOptions,
+  connectSshTo,
+  type CopyPath,
+  parseCopyPath,
+  refuseProgramWithSsh,
+} from "../../vm/vm-ssh.ts";
 
 export const vmCp = defineCommand({
   summary: "Copies files and folders into a VM, or out of it.",

@@ -18,7 +18,10 @@ const MAXIMUM_ENTRY_LENGTH = 8 * 1024;
 export function createGuestFiles(open: OpenStream, user = "", program?: string): GuestFiles {
   async function begin(operation: string, path: string, words: string[], signal: AbortSignal): Promise<AgentStream> {
     const subjects = { file: path.toWellFormed(), ...subjectsOf(user, program) };
-    return open({ kind: "process", words: [...wordsForProgram(program), "file", operation, user, path, ...words], subjects }, signal);
+    return open(
+      { kind: "process", words: [...wordsForProgram(program), "file", operation, user, path, ...words], subjects },
+      signal,
+    );
   }
 
   const finish = (stream: AgentStream): Promise<void> => requireSuccess(stream, "the guest's process for the file");
