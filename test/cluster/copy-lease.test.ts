@@ -1,41 +1,24 @@
 /** A real guest with two copies writes all the time, while the store, the daemons, its copy and its own node fail. */
 import assert from "node:assert/strict";
-import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
-import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import { readSerialTail } from "#guardian/serial-log.ts";
+import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { readProcessStat } from "#process/identity.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { pidsMentioning } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { awaitWrites, createWriter, expectAllWrites, findGuest, type Guest } from "./support/copied-writer.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
 
-/** It continues from the number on its disk, and prints each one when the write is confirmed. */
-const WRITER = [
-  "i=$(head -c 8 /dev/sda | tr -dc 0-9); i=${i:-0}; echo found=$i.",
-  "while sleep 0.2; do i=$((i+1)); printf %8d $i | dd of=/dev/sda conv=fsync 2>/dev/null; echo at=$i.; done",
-].join("; ");
 /** These take longer than the lease of a node lasts. */
 const MANY_WRITES = 80;
 const SLOW_MS = 2_000;
-
-/** The guest of `db`, at a moment at which its copy is complete. */
-interface Guest {
-  readonly vm: Vm;
-  readonly own: ClusterMachine;
-  readonly keeper: ClusterMachine;
-  readonly third: ClusterMachine;
-  readonly pid: number;
-}
 
 test("a guest with two copies depends only on its copy, and is taken over without losing a write", (context) =>
   withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
     const { node } = cluster.machine(1);
     await importDemoImage(node);
-    const settings =
-      "--image demo --memory 128MiB --network user --disk name=data,size=16MiB,persistent --disk-copies 2 --wait";
-    await node.json(["vm", "create", "db", ...settings.split(" "), "--ready-command", `(${WRITER}) >/dev/console &`]);
+    await createWriter(node);
     for (const story of [loseStoreAndDaemons, cutFromCopy, starveCopy, loseCopy, restart, cutOff]) {
       await story(cluster, await findGuest(cluster), context);
       await cluster.waitForVoters();
@@ -91,7 +74,7 @@ async function restart(cluster: TestCluster, { vm, own }: Guest): Promise<void> 
 }
 
 async function cutOff(cluster: TestCluster, guest: Guest, context: TestContext): Promise<void> {
-  const { vm, own, keeper } = guest;
+  const { own, keeper } = guest;
   await awaitWrites(guest, 2);
   await cluster.network.unplug(own.number);
   const startMs = performance.now();
@@ -103,26 +86,13 @@ async function cutOff(cluster: TestCluster, guest: Guest, context: TestContext):
   );
   await awaitCarrier(keeper);
   assert.equal(isFrozen(guest), true);
-  const confirmed = await readLastWrite(guest);
-  const { stdout } = await keeper.node.cli(["vm", "logs", vm.name]);
-  const found = Number([...stdout.matchAll(/found=(\d+)\./g)].at(-1)?.[1]);
-  assert.ok(found >= confirmed, `write ${confirmed} was confirmed, and the new guest has found ${found}`);
+  await expectAllWrites(guest);
 
   const logLength = own.node.output.length;
   await cluster.network.plug(own.number);
   await waitFor("the end of the old guest", () => readProcessStat(guest.pid) === undefined);
   assert.doesNotMatch(own.node.output.slice(logLength), /blixard\.vm\.thawed/);
   assert.ok(cluster.machines.some(({ node }) => node.output.includes("blixard.vm.takeover")));
-}
-
-async function findGuest(cluster: TestCluster): Promise<Guest> {
-  const isCopied = ({ status, diskCopy }: Vm): boolean =>
-    status?.state === VmState.RUNNING && diskCopy?.state === "complete";
-  const vm = await cluster.machine(1).waitForVm("db to run with a copy", isCopied);
-  const [own, keeper] = [cluster.machineOf(vm.status?.nodeId ?? ""), cluster.machineOf(vm.diskCopy?.nodeId ?? "")];
-  const third = cluster.others(own).find((machine) => machine !== keeper) ?? assert.fail("there are three nodes");
-  const [pid = assert.fail("the guest has no hypervisor")] = await own.hypervisorPids();
-  return { vm, own, keeper, third, pid };
 }
 
 async function expectSameCopy(cluster: TestCluster, before: Guest): Promise<void> {
@@ -133,17 +103,6 @@ async function expectSameCopy(cluster: TestCluster, before: Guest): Promise<void
 }
 
 const isFrozen = ({ pid }: Guest): boolean => readProcessStat(pid)?.state === "T";
-
-/** It reads the serial log itself, because no daemon may be running. */
-async function readLastWrite({ vm, own }: Guest): Promise<number> {
-  const tail = await readSerialTail(join(own.node.dataDirectory, "vms", vm.id));
-  return Number([...tail.matchAll(/at=(\d+)\./g)].at(-1)?.[1] ?? 0);
-}
-
-async function awaitWrites(guest: Guest, count: number, check = (): void => {}): Promise<void> {
-  const wanted = (await readLastWrite(guest)) + count;
-  await waitFor(`write ${wanted}`, async () => (check(), (await readLastWrite(guest)) >= wanted));
-}
 
 async function awaitCarrier({ node }: ClusterMachine): Promise<void> {
   const read = ["vm", "exec", "db", "--", "cat", "/sys/class/net/eth0/carrier"];
