@@ -1,6 +1,6 @@
 /** Nodes of release 0.1.0 work beside those of this commit, and are upgraded under load. */
 import assert from "node:assert/strict";
-import { resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
@@ -8,6 +8,7 @@ import { startEdgeClient } from "#test/support/edge-client.ts";
 import { buildFirstRelease } from "#test/support/first-release.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { awaitWrites, createWriter, expectAllWrites, findGuest } from "./support/copied-writer.ts";
+import type { MachineNetwork } from "./support/machine-network.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
 
 const LAUNCHER = resolve(import.meta.dirname, "../../bin/blixard");
@@ -15,7 +16,11 @@ const HOST = "shop.example.com";
 
 test("a cluster of 0.1.0 loses no request in its upgrade, and no write in failovers between the releases", async (context) => {
   await using old = await buildFirstRelease();
-  const prepare = async ({ node }: ClusterMachine): Promise<void> => void (node.launcher = old.launcher);
+  async function prepare({ node, number }: ClusterMachine, network: MachineNetwork): Promise<void> {
+    node.launcher = old.launcher;
+    // The upgrade fills a segment of etcd's log, to erase plain records, so the member needs room for a third one.
+    await network.run(number, "mount", "-o", "remount,size=320m", join(node.dataDirectory, "etcd"));
+  }
   await withCluster(context, { nodes: 3, driver: "qemu", prepare }, async (cluster) => {
     const { node } = cluster.machine(1);
     await cluster.network.run(0, "ip", "addr", "add", "10.77.0.200/16", "dev", "bridge");

@@ -406,8 +406,9 @@ export class TestCluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    // A namespace that stays would keep a failed test from ending.
+    await using _network = this.network;
     await Promise.all(this.machines.map(({ node }) => node[Symbol.asyncDispose]()));
-    await this.network[Symbol.asyncDispose]();
   }
 }
 
