@@ -53,11 +53,11 @@ test("a backup brings large mounted files to another cluster", async (context) =
   const page = join(first.directory, "page");
   await writeFile(page, "hunter2".repeat(100_000));
   await first.json(["vm", "create", "shop", "--image", "web", "--mount", `${page}:/page`, "--wait"]);
-  const { job } = await first.json<{ job: { backupId: string } }>(["backup", "create", "shop", "--wait"]);
+  const { backupId } = await first.json<{ backupId: string }>(["backup", "create", "shop", "--wait"]);
 
   await using second = await startCluster();
   await waitFor("it has the backup", async () => (await second.cli(["backup", "list"])).stdout.includes("shop"));
-  await second.json(["backup", "restore", job.backupId, "--wait"]);
+  await second.json(["backup", "restore", backupId, "--wait"]);
   const filesOf = async ({ dataDirectory }: TestNode) => {
     const paths = await readdir(join(dataDirectory, "images", "files"));
     return Promise.all(paths.toSorted().map((name) => readFile(join(dataDirectory, "images", "files", name))));
