@@ -17,7 +17,7 @@ import { fullConfiguration, liveFully, fullEnvironment } from "#test/support/ful
 import { imageTools } from "#test/support/image-files.ts";
 import { registeredNames } from "#test/support/live-check.ts";
 import { clientOf, logInAt } from "#test/support/open-calls.ts";
-import { TestNode } from "#test/support/test-node.ts";
+import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 import { clusterSteps } from "./support/signals/cluster-steps.ts";
 import { diskSteps } from "./support/signals/disk-steps.ts";
 import { guestSteps } from "./support/signals/guest-steps.ts";
@@ -38,6 +38,7 @@ test("real nodes emit every signal of the registry, and no other", { concurrency
   await Promise.all([
     context.test("a lone node lives through everything", () => liveAlone(watch)),
     context.test("an agent passes a user's call on", () => callThroughAgent(watch)),
+    context.test("a command makes more calls than it keeps spans", () => makeManyCalls(watch)),
     context.test("a cluster does what one node cannot", (own) => liveTogether(own, watch)),
   ]);
 
@@ -77,6 +78,13 @@ async function callThroughAgent(watch: SignalWatch): Promise<void> {
   await logInAt(agent, server);
   await (await clientOf(agent, NetworkService)).createNetwork({ name: "shop" });
   await watch.expect(["attribute blixard.audit.forwarded_by"]);
+}
+
+async function makeManyCalls(watch: SignalWatch): Promise<void> {
+  const environment = { OTEL_EXPORTER_OTLP_ENDPOINT: (await watch.addReceiver()).grpcEndpoint };
+  await using node = await TestNode.start({ toml: SIMULATED_NODE, environment });
+  await node.cli(["vm", "stop", ...Array.from({ length: 300 }, (_, index) => `nobody-${index}`)]);
+  await watch.expect(["attribute blixard.cli.dropped_span_count"]);
 }
 
 function liveTogether(context: TestContext, watch: SignalWatch): Promise<void> {
