@@ -6,6 +6,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
+import { readBootId } from "#process/identity.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { isRunning, listRuns, printStatus, type Run, startRun, stopRun } from "./runs.ts";
 
@@ -105,6 +106,7 @@ describe("a long run", () => {
   });
 
   it("does not take another process with the worker's number for the worker", () => {
-    assert.equal(isRunning({ commit: "abc", seed: 1, names: [], directory: "/nowhere", pid: process.pid }), false);
+    const worker = { pid: process.pid, startTicks: 1, bootId: readBootId() };
+    assert.equal(isRunning({ commit: "abc", seed: 1, names: [], directory: "/nowhere", ...worker }), false);
   });
 });

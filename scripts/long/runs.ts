@@ -10,12 +10,13 @@ import { spawn } from "node:child_process";
 import { closeSync, existsSync, globSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
+import { isAlive, type ProcessIdentity, readIdentity } from "#process/identity.ts";
 import { SUMMARY_START } from "../test/report.ts";
 import type { RunPlan } from "./plan-run.ts";
 
-export interface Run extends RunPlan {
+/** The process is the worker. */
+export interface Run extends RunPlan, ProcessIdentity {
   readonly directory: string;
-  readonly pid: number;
 }
 
 const RUNS_FOLDER = ".cache/long";
@@ -40,18 +41,15 @@ export function startRun(repositoryDir: string, plan: RunPlan): Run {
   const worker = spawn(process.execPath, args, { detached: true, stdio: ["ignore", output, output] });
   closeSync(output);
   worker.unref();
-  if (worker.pid === undefined) throw new Error(`${process.execPath} did not start. Run \`npm run setup\`.`);
-  writeFileSync(join(directory, "run.json"), JSON.stringify({ ...plan, pid: worker.pid }), { flush: true });
-  return { ...plan, directory, pid: worker.pid };
+  const identity = worker.pid === undefined ? undefined : readIdentity(worker.pid);
+  if (identity === undefined) throw new Error(`${process.execPath} did not start. Run \`npm run setup\`.`);
+  writeFileSync(join(directory, "run.json"), JSON.stringify({ ...plan, ...identity }), { flush: true });
+  return { ...plan, ...identity, directory };
 }
 
-/** Another process may have got the worker's number, for example after a reboot. Only the worker names the folder. */
-export function isRunning({ pid, directory }: Run): boolean {
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0").includes(directory);
-  } catch {
-    return false;
-  }
+/** Its command line would not do, because that is empty for a moment after its start. */
+export function isRunning(run: Run): boolean {
+  return isAlive(run);
 }
 
 /** The signal goes to the worker's whole group, like Ctrl-C in a terminal. */
