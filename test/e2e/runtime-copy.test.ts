@@ -238,7 +238,11 @@ describe("a copy of a VM's disks", () => {
     }
     async function fillAndRenew(): Promise<void> {
       await runInGuest(here, machine, "dd if=/dev/zero of=/dev/sda bs=1M count=48; sync");
-      const isShort = async () => (await loggedRanges())?.every(({ length }) => length <= 16 * MEBIBYTE);
+      // A log of up to 32 MiB stays. If the renewal comes while the guest still writes, that much can follow it.
+      async function isShort(): Promise<boolean> {
+        const ranges = await loggedRanges();
+        return ranges !== undefined && ranges.reduce((sum, { length }) => sum + length, 0) <= 32 * MEBIBYTE;
+      }
       await waitFor("a short log", isShort);
       await runInGuest(here, machine, "echo mark | dd of=/dev/sda bs=1M seek=1 conv=fsync");
       assert.deepEqual((await loggedRanges())?.[0], { offset: MEBIBYTE, length: 2 ** 16 });
