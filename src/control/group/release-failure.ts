@@ -2,11 +2,12 @@
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type GroupSpec, type GroupVersion, Verdict } from "#gen/api/blixard/v1/group_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
-import { failuresOf, failsCheck, STEADY_MS } from "#model/network/serving.ts";
+import { failsCheck, STEADY_MS } from "#model/network/serving.ts";
 import type { ReleaseRun } from "../job/release-run.ts";
 import { exitMeanings, type VmExit } from "#model/vm/vm-exit.ts";
 import { isWorse } from "./judge/gather-evidence.ts";
 import { isServing, isSteady, type Member, nameOfMember } from "./members.ts";
+import { failuresOf } from "#model/vm/crash-loop.ts";
 
 export interface Reason {
   /** A word for programs. `docs/explanation/releases.md` lists them. */

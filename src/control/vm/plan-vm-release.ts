@@ -16,7 +16,7 @@ import { formatDuration } from "#base/quantity.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { healthOf } from "#model/network/service-members.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
-import { failuresOf, PROVING_MS, type Standing } from "#model/network/serving.ts";
+import { PROVING_MS, type Standing } from "#model/network/serving.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { describeExit, isCleanExit, type VmExit } from "#model/vm/vm-exit.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
@@ -25,6 +25,7 @@ import { fixedAddressOf } from "#model/vm/vm-network.ts";
 import { differingSettings, findRootChange } from "#model/vm/vm-update.ts";
 import type { Vm, VmIntent, VmRelease, VmSettings } from "#model/vm/vm.ts";
 import type { ChangeKind } from "./operation-legality.ts";
+import { failuresOf } from "#model/vm/crash-loop.ts";
 
 /** Returns the release that the VM has after a user's operation. */
 export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmRelease | undefined {

@@ -1,8 +1,6 @@
 /** Decides whether a VM serves, and whose fault it is if not. Releases of groups and of single VMs use this rule. Pure. */
 import type { NetworkService } from "./network.ts";
 import { healthOf, NOT_CHECKED_YET, whyNotServing } from "./service-members.ts";
-import { isFaultOfGuest, type VmExit } from "../vm/vm-exit.ts";
-import { exitsOf } from "../vm/vm-history.ts";
 import { isBeingDeleted } from "../vm/vm-intent.ts";
 import { CHECK_FAILS, UNHEALTHY, type Vm, type VmStatus } from "../vm/vm.ts";
 import { failsLiveness, hasLivenessCheck } from "../liveness/liveness.ts";
@@ -73,9 +71,4 @@ function standingByLiveness({ intent, status }: Vm): Standing {
  */
 export function hasServedOf(vm: Vm, phase: ServingPhase, hadServed: boolean): boolean {
   return phase === "serving" || (hadServed && (phase === "unhealthy" || failsLiveness(vm.status)));
-}
-
-/** Returns the known exits that the guest itself has caused, on any node. The newest comes first. */
-export function failuresOf({ status, placement }: Vm): readonly VmExit[] {
-  return [...exitsOf(status), ...(placement?.exits ?? [])].filter(isFaultOfGuest);
 }

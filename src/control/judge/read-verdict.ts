@@ -1,0 +1,43 @@
+/**
+ * Reads the verdicts that the loops of groups and of single VMs have stored. Those loops do all the timing, so a verdict
+ * that is pending always ends. A good one turns bad while a guest is in a crash loop. Pure.
+ */
+import { type Group, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
+import { releaseReason } from "#kinds/declared/group/group-texts.ts";
+import { isInProgress, versionOf } from "#kinds/declared/group/versions.ts";
+import type { KindView, ObjectOf } from "#kinds/kind.ts";
+import { findCrashLoop } from "#model/vm/crash-loop.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import type { Verdict } from "./verdict.ts";
+
+/** For this long after its success, a crash loop takes an apply back. */
+export const PROBATION_MS = 5 * 60_000;
+
+export function verdictOfGroup(view: KindView, group: ObjectOf<Group>, number: number, nowMs: number): Verdict {
+  const version = versionOf(group, number);
+  if (version?.release === undefined)
+    return { kind: "bad", reason: "replaced", message: `newer versions have replaced version ${number}` };
+  const stored = { reason: version.release.reason, message: releaseReason(version) };
+  if (isInProgress(version)) return { kind: "pending", ...stored };
+  if (version.release.state !== ReleaseState.SUCCEEDED) return { kind: "bad", ...stored };
+  const members = view.vmsOwnedBy(group.metadata.id).filter(({ intent }) => intent.owner?.version === number);
+  return judgeLoops(members, nowMs) ?? { kind: "good", ...stored };
+}
+
+export function verdictOfVm(vm: Vm, nowMs: number): Verdict {
+  const { release, pending } = vm.intent;
+  if (release?.state === "waiting" || release?.state === "proving")
+    return { kind: "pending", reason: "observing", message: release.reason || "it has yet to prove itself" };
+  const isRejected = release?.state === "failed" || (release?.state === "undone" && pending !== undefined);
+  if (isRejected && vm.intent.desiredState === "running")
+    return { kind: "bad", reason: "failed", message: release.reason };
+  return judgeLoops([vm], nowMs) ?? { kind: "good", reason: "serving", message: "" };
+}
+
+function judgeLoops(vms: readonly Vm[], nowMs: number): Verdict | undefined {
+  for (const vm of vms) {
+    const loop = findCrashLoop(vm, nowMs);
+    if (loop !== undefined) return { kind: "bad", reason: "crash_loop", message: `${vm.intent.name} has ${loop}` };
+  }
+  return undefined;
+}
