@@ -46,3 +46,13 @@ export function parseOrigin(text: string, field: string, maximumLength = MAXIMUM
   if (text.length <= maximumLength && !hasControlCharacter(text)) return text;
   throw invalid(field, `${describe(text)} cannot be used`, `Use at most ${maximumLength} characters on one line.`);
 }
+
+/** Each request of an apply has such an operation ID, which no caller can choose. Records thus show which apply wrote them. */
+export function stepIdOfApply(applyId: string, step: string): string {
+  return `apply+${applyId}+${step}`;
+}
+
+/** Returns undefined if the request was not made by an apply. */
+export function applyIdOf(operationId: string | undefined): string | undefined {
+  return operationId?.startsWith("apply+") === true ? operationId.split("+", 2)[1] : undefined;
+}

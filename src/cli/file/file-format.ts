@@ -19,6 +19,7 @@ import { excessOfPorts, formatPublishedPort, parsePublishedPorts } from "../vm/v
 import { networkOf } from "../vm/vm-options.ts";
 import * as keys from "./file-keys.ts";
 import { anyText, type FileKey, fileKey, flagValue } from "./file-keys.ts";
+import { afterKey } from "./file-after.ts";
 import { programsKey } from "./file-programs.ts";
 import { MAXIMUM_EGRESS_RANGES } from "#model/vm/egress-ranges.ts";
 import { vmOf } from "#kinds/vm-settings.ts";
@@ -174,6 +175,7 @@ const vmFormat: TableFormat = {
     fileKey("template", anyText, "Template whose guest the VM continues, instead of an image."),
     ...keysOfFields.flatMap(({ own }) => own),
     fileKey("stopped", flagValue, "The VM should be stopped (default: it should run)."),
+    afterKey,
   ],
   toContent: (values) => ({ case: "vm", value: vmContentOf(values) }),
   fromContent: (content) => (content.case === "vm" ? vmValuesOf(content.value) : undefined),
@@ -258,6 +260,7 @@ function formatOfKind(kind: Kind): TableFormat {
       ...(isProjectKind(kind) ? [nameKey] : commonKeys),
       fileKey("labels", keys.labelsValue, `Labels of the ${kind.name}${vm ? " and of its VMs" : ""}.`),
       ...own.values(),
+      ...(vm === undefined ? [] : [afterKey]),
       ...vmKeys,
     ],
     toContent(values) {
@@ -293,11 +296,12 @@ export const tableFormats: readonly TableFormat[] = [
 ];
 
 /** The values of a declaration as TOML, by key. Undefined: its kind is unknown, because the node is newer. */
-export function writeValues({ name, project, content }: Declaration = create(DeclarationSchema)) {
+export function writeValues({ name, project, content, after }: Declaration = create(DeclarationSchema)) {
   for (const format of tableFormats) {
     const own = format.fromContent(content);
     if (own === undefined) continue;
-    const values: TableValues = { ...own, name: name || undefined, project: project || undefined };
+    const order = Object.keys(after).length === 0 ? {} : { after };
+    const values: TableValues = { ...own, ...order, name: name || undefined, project: project || undefined };
     const given = format.keys.filter((key) => values[key.name] !== undefined);
     const objectName = [project, format.kind, name].filter(Boolean).join(".");
     return { format, texts: new Map(given.map((key) => [key.name, key.write(values[key.name] as never, objectName)])) };

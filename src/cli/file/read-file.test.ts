@@ -262,3 +262,12 @@ test("a TOML file finds its env files beside itself, and plans may show only its
   assert.deepEqual([tables[0]?.declaration.literalVariables, warnings], [["A"], []]);
   assert.partialDeepStrictEqual(parse("missing").problems, [{ place: { line: 3 } }]);
 });
+
+test("after is a name, a list of names, or a table with conditions", () => {
+  const read = (text: string) => parseFile("shop.toml", `[[group]]\nname = "web"\nafter = ${text}`, {});
+  const afterOf = (text: string) => ({ ...read(text).tables[0]?.declaration.after });
+  assert.deepEqual(afterOf('"db"'), { db: "" });
+  assert.deepEqual(afterOf('["db", "migrate"]'), { db: "", migrate: "" });
+  assert.deepEqual(afterOf('{ db = "ready", migrate = "completed" }'), { db: "ready", migrate: "completed" });
+  assert.match(read('{ db = "healthy" }').problems[0]?.message ?? "", /started.*ready.*completed/);
+});

@@ -127,13 +127,14 @@ export function parseFile(file: string, text: string, environment: Environment):
     try {
       const warn = (warning: string): void => void (warnings.includes(warning) || warnings.push(warning));
       const values = withAllVariables(own, { directory: baseDirectory, environment, warn });
-      const { name = "", project = defaultProject ?? "" } = values as Partial<Declaration>;
+      const { name = "", project = defaultProject ?? "", after = {} } = values as Partial<Declaration>;
       const content = format.toContent(values, baseDirectory);
       const variables = [...variablesOf(node, own), ...variablesOfPrograms(node, own)];
       const declaration = create(DeclarationSchema, {
         name,
         project,
         content,
+        after,
         file: basename(file),
         secretReferences: secretReferencesOf(node, variables),
         literalVariables: variables.filter(({ isLiteral }) => isLiteral).map((variable) => variable.name),
