@@ -126,6 +126,8 @@ void fail_stream(struct stream *stream, long error, const char *step);
 void close_all_streams(void);
 // False: the frame breaks the protocol.
 bool handle_frame(const struct header *header, char *payload);
+// The socket must not block. If it is a negative error, the stream fails at this step.
+void begin_connection(struct stream *stream, int connection, const char *step);
 void listen_for_telemetry(void);
 // A program has connected to a telemetry port. Unlike the node, the agent still knows that after a move.
 extern bool has_relayed_telemetry;
@@ -246,6 +248,7 @@ void serve_file(uint32_t stream, char **words);
 // --- probe.c
 
 void probe_port(uint32_t stream, char **words);
+void connect_to_port(uint32_t stream, char **words);
 
 // --- hosts.c
 
@@ -256,6 +259,7 @@ bool write_own_name(int file, const char *name, const char *address, const char 
 // --- mounts.c
 
 void report_figures(uint32_t stream, char **words);
+void measure_disks(uint32_t stream, char **words);
 void freeze_file_systems(uint32_t stream, char **words);
 // If it fails, it writes the reason to the standard error.
 bool grow_file_system(const char *directory, const char *device);

@@ -61,7 +61,7 @@ const request = fc.oneof(
     fc
       .constantFrom(
         ...["status", "step-clock", "await-ready", "accept", "hook", "power-off", "run", "file", "probe", "figures"],
-        ...["freeze-file-systems", "freeze", "thaw", "renew", "unknown"],
+        ...["measure-disks", "freeze-file-systems", "freeze", "thaw", "renew", "unknown"],
       )
       .map((name) => [name]),
     fc.array(word, { maxLength: 12 }),

@@ -55,6 +55,16 @@ test("a probe gets the first line of an answer that does not end, and says why a
   await assert.rejects(guest.probe({ port: echo, request: "" }, never), /port \d+: connection refused/);
 });
 
+test("a connection to a port carries every byte in both directions, which end one by one", async () => {
+  const server = createServer({ allowHalfOpen: true }, (socket) => socket.pipe(socket)).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port: echo } = server.address() as AddressInfo;
+  const sent = randomBytes(2 ** 20);
+  assert.deepEqual(await buffer((await guest.connectPort(echo, never)).end(sent)), sent);
+  await server[Symbol.asyncDispose]();
+  await assert.rejects(guest.connectPort(echo, never), /port \d+: connection refused/);
+});
+
 describe("a command", () => {
   test("has its arguments as they are, two outputs and an exit code", async () => {
     const argv = ["sh", "-c", 'printf "[%s]" "$@"; echo wrong >&2; exit 137', "sh", "a b", "", "$HOME", "ü\n"];

@@ -10,6 +10,8 @@
 #define EXT4_IOC_RESIZE_FS _IOW('f', 16, uint64_t)
 
 enum { MAXIMUM_MOUNTS = 64, MAXIMUM_REPORTED = 16, MAXIMUM_REPORTED_PATH = 256 };
+// The page of SCSI with the serial number has a header.
+enum { SERIAL_OFFSET = 4 };
 
 struct mount {
   const char *device, *path, *type;
@@ -67,6 +69,25 @@ void report_figures(uint32_t stream, char **) {
                          decimal(space.f_blocks * space.f_frsize).text, decimal(space.f_bfree * space.f_frsize).text,
                          decimal(space.f_bavail * space.f_frsize).text));
     reported++;
+  }
+  send_frame(RESULT, 0, stream, length);
+}
+
+// measure-disks → for each file system on a whole SCSI disk: SERIAL USED_BYTES USED_INODES
+// Unlike `figures`, it finds a volume behind a link, and in the root of any program.
+void measure_disks(uint32_t stream, char **) {
+  char *payload = next_payload();
+  size_t length = pack(payload, MAXIMUM_DATA, WORDS("done"));
+  struct mount mounts[MAXIMUM_MOUNTS];
+  size_t count = list_mounts(mounts);
+  for (struct mount *mount = mounts; mount < mounts + count; mount++) {
+    char path[PATH_MAX], page[64];
+    struct statfs space;
+    JOIN(path, "/sys/block/", after(mount->device, "/dev/"), "/device/vpd_pg80");
+    if (read_text(path, page, sizeof page) <= SERIAL_OFFSET || sys(statfs, mount->path, &space) != 0) continue;
+    length += pack(payload + length, MAXIMUM_DATA - length,
+                   WORDS(page + SERIAL_OFFSET, decimal((space.f_blocks - space.f_bfree) * space.f_frsize).text,
+                         decimal(space.f_files - space.f_ffree).text));
   }
   send_frame(RESULT, 0, stream, length);
 }

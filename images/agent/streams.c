@@ -204,7 +204,17 @@ bool handle_frame(const struct header *header, char *payload) {
   }
 }
 
-// --- Connections of programs that send telemetry
+// --- Connections
+
+void begin_connection(struct stream *stream, int connection, const char *step) {
+  int yes = 1;
+  stream->kind = CONNECTION;
+  stream->outputs[0].file = connection;
+  stream->input.file = connection < 0 ? connection : sys(fcntl, connection, F_DUPFD_CLOEXEC, 0);
+  if (stream->input.file < 0) return fail_stream(stream, stream->input.file, step);
+  sys(setsockopt, connection, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
+  send_frame(STARTED, 0, stream->id, 0);
+}
 
 void listen_for_telemetry(void) {
   char ports[32], *rest = JOIN(ports, settings.telemetry);
@@ -227,15 +237,10 @@ void listen_for_telemetry(void) {
 }
 
 static void accept_connection(struct stream *stream, int listener) {
-  int yes = 1, connection = sys(accept4, listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+  int connection = sys(accept4, listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
   if (connection == -EAGAIN || connection == -ECONNABORTED) return;
   has_relayed_telemetry = true;
-  stream->kind = CONNECTION;
-  stream->outputs[0].file = connection;
-  stream->input.file = connection < 0 ? connection : sys(fcntl, connection, F_DUPFD_CLOEXEC, 0);
-  if (stream->input.file < 0) return fail_stream(stream, stream->input.file, "accept");
-  sys(setsockopt, connection, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
-  send_frame(STARTED, 0, stream->id, 0);
+  begin_connection(stream, connection, "accept");
 }
 
 // --- Processes

@@ -341,8 +341,9 @@ function createVmAccess(
     openConsole: async (vmId, signal) => requireMachine(vmId).console(signal),
     openSsh: async (vmId, signal) => requireActiveMachine(vmId).ssh(signal),
     ...createGuests(environment.vmTelemetry, (vmId) => {
-      const { vmName, project, guestSignals } = requireVm(vmId);
-      return { vmId, vmName, project, guest: requireActiveMachine(vmId).guest, onBegin: guestSignals.beginCommand };
+      const { vmName, project, guestSignals, assignment } = requireVm(vmId);
+      const { guest } = requireActiveMachine(vmId);
+      return { vmId, vmName, project, guest, disks: assignment?.spec.disks ?? [], onBegin: guestSignals.beginCommand };
     }),
     receiveGuest: async (vmId, epoch, state) => requireVm(vmId).receive(epoch, state),
     async openChannel(vmId, fromNodeId, channel) {

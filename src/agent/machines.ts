@@ -8,6 +8,8 @@ import type { EarlierStay, LogPosition } from "#model/vm/vm-log.ts";
 import type { SnapshotChange, VmSnapshot } from "#disks/rules/vm-snapshot.ts";
 import type { GuestCommand, GuestFiles, GuestProcess } from "#runtime/guest-channel.ts";
 import type { GuestSave, MachineConsole } from "#runtime/runtime.ts";
+import type { Duplex } from "node:stream";
+import type { DiskUse } from "#disks/rules/volume-growth.ts";
 
 export interface Machines {
   /** The stored serial log and, with `follow`, new output. */
@@ -58,13 +60,15 @@ export interface NodeLogs {
   readonly countUnsentLogs: () => number;
 }
 
-/** Commands and files in the guests of one node. `runCommand` and `files` throw VM_NOT_ON_NODE, VM_STATE_CONFLICT, and as `GuestChannel`. */
+/** Reaches into the guests of one node. All but `findCommand` throw VM_NOT_ON_NODE, VM_STATE_CONFLICT, and as `GuestChannel`. */
 export interface Guests {
   /** The command gets a span in the active trace, and that span as TRACEPARENT. */
   runCommand(vmId: string, command: GuestCommand, signal: AbortSignal): Promise<GuestProcess & { readonly id: string }>;
   /** Undefined: the VM has no command with this ID, or it has ended. */
   findCommand(vmId: string, id: string): GuestProcess | undefined;
   files(vmId: string, user: string | undefined): GuestFiles;
+  connectPort(vmId: string, port: number, signal: AbortSignal): Promise<Duplex>;
+  measureDisks(vmId: string, signal: AbortSignal): Promise<readonly DiskUse[]>;
 }
 
 /** Reads the usage that one node has measured. Histories are oldest first, without the steps that have no figures. */

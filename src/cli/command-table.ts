@@ -159,6 +159,7 @@ export const commandTable: CommandTable = {
   diff: async () => (await import("./commands/apply/apply.ts")).diff,
   export: async () => (await import("./commands/apply/export.ts")).exportCommand,
   logs: async () => (await import("./commands/logs.ts")).logs,
+  forward: async () => (await import("./commands/forward.ts")).forward,
   ui: async () => (await import("./commands/ui.ts")).ui,
   login: async () => (await import("./commands/login.ts")).login,
   completion: async () => (await import("./commands/completion.ts")).completion,

@@ -198,6 +198,8 @@ interface KindRules<T extends KindMessage> {
    * @throws BlixardError INVALID_ARGUMENT
    */
   normalize?(spec: SpecOf<T>): SpecOf<T>;
+  /** Returns the spec of a file with what the cluster has changed by itself since, which an apply must not take back. */
+  carryOver?(before: SpecOf<T>, declared: SpecOf<T>): SpecOf<T>;
   /** A recovery without the cluster's key has emptied the secret fields. This removes what is useless without them. */
   afterKeyLoss?(object: ObjectOf<T>): ObjectOf<T>;
   /** These secret fields can name a secret of this purpose instead of a value: see `secret-references.ts`. */

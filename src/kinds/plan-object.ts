@@ -169,7 +169,8 @@ function planSpec<T extends KindMessage>(
   const { name, spec: given, replace: isComplete = false } = changes;
   const written = isComplete || before === undefined ? given : mergeSpec(kind, withReferences(kind, before), changes);
   const resolved = resolveReferences(view, kind, before?.metadata.project ?? projectOf(kind, changes), written);
-  const spec = parseSpec(kind, resolved.spec);
+  const parsed = parseSpec(kind, resolved.spec);
+  const spec = (isComplete && before && kind.carryOver?.(before.spec, parsed)) || parsed;
   if (!isMessage(spec, SecretSpecSchema)) return { ...resolved, spec };
   const request = {
     name,

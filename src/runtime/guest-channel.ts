@@ -12,10 +12,11 @@
  *   GUEST_STREAM_INTERRUPTED   it is unknown how much was done
  *   GUEST_FILE_NOT_FOUND       a path does not exist
  *   GUEST_REQUEST_FAILED       the guest refused, for example with "permission denied"
- *   TOO_MANY_REQUESTS          128 commands, file operations and ssh connections are in progress
+ *   TOO_MANY_REQUESTS          128 commands, file operations and connections are in progress
  */
 import type { Duplex, Readable, Writable } from "node:stream";
 import type { SecretMask } from "#model/secret/secret-mask.ts";
+import type { DiskUse } from "#disks/rules/volume-growth.ts";
 
 export interface GuestChannel {
   /**
@@ -46,7 +47,14 @@ export interface GuestChannel {
    * empty request waits for no answer.
    */
   probe(probe: PortProbe, signal: AbortSignal): Promise<string>;
+  /**
+   * Connects to a TCP port of the guest. Each direction ends by itself, and the signal ends both. The caller must handle
+   * the `error` event.
+   */
+  connectPort(port: number, signal: AbortSignal): Promise<Duplex>;
   figures(signal: AbortSignal): Promise<GuestFigures>;
+  /** Says how full the mounted disks are. */
+  measureDisks(signal: AbortSignal): Promise<readonly DiskUse[]>;
   /**
    * Writes out and freezes the file systems on the guest's disks. The guest thaws them by itself after `timeoutMs`, and
    * when it loses the node. One freeze at a time.

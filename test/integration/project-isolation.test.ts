@@ -83,6 +83,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["GuestService/SignalCommand", aboutVm({ commandId: "1", signal: "SIGINT" })],
   ["GuestService/ReadFiles", aboutVm({ path: "/etc" })],
   ...withNames("GuestService", "Exec WriteFiles", ({ vm }) => [[{ message: { case: "start", value: { vm } } }]]),
+  ["GuestService/ConnectPort", ({ vm }) => [[{ message: { case: "start", value: { vm, port: 80 } } }]]],
   ["NodeBackupService", DENIED],
   ...withNames(
     "MembershipService",

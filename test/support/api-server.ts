@@ -133,6 +133,8 @@ export const noMachines: NodePorts["localMachines"] = {
 export const noGuests: Guests = {
   runCommand: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   findCommand: () => undefined,
+  connectPort: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
+  measureDisks: async () => [],
   files() {
     throw new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node");
   },

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { posix } from "node:path";
 import { vmExec } from "#gen/telemetry/spans.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { programOfCommand } from "#base/shell-words.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { exitCodeOf } from "#model/vm/guest-command.ts";
@@ -10,11 +10,14 @@ import type { GuestChannel, GuestCommand, GuestProcess, GuestProcessExit } from 
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import type { Guests } from "../machines.ts";
 import type { VmTelemetry } from "./vm-telemetry.ts";
+import type { DiskUse } from "#disks/rules/volume-growth.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
 
 const MAXIMUM_NAME_LENGTH = 64;
 
 type ActiveVm = Parameters<VmTelemetry["identify"]>[0] & {
   readonly guest: GuestChannel;
+  readonly disks: readonly VmDisk[];
   /** Called at the start of a command. Returns what to call at its end. */
   readonly onBegin: (context: TraceContext) => () => void;
 };
@@ -34,7 +37,21 @@ export function createGuests(vmTelemetry: VmTelemetry, requireVm: (vmId: string)
     },
     findCommand: (vmId, id) => running.get(`${vmId}/${id}`),
     files: (vmId, user) => requireVm(vmId).guest.files(user),
+    connectPort: async (vmId, port, signal) => requireVm(vmId).guest.connectPort(port, signal),
+    measureDisks: async (vmId, signal) => measureDisks(requireVm(vmId), signal),
   };
+}
+
+/** An image keeps the agent that it was imported with. An older one only knows the bytes at each path. */
+async function measureDisks({ guest, disks }: ActiveVm, signal: AbortSignal): Promise<readonly DiskUse[]> {
+  try {
+    return await guest.measureDisks(signal);
+  } catch (error) {
+    if (toBlixardError(error).code !== "GUEST_AGENT_MISSING") throw error;
+    return (await guest.figures(signal)).fileSystems.flatMap(({ mountPoint, usedBytes }) =>
+      disks.filter(({ path }) => path === mountPoint).map(({ name }) => ({ name, usedBytes, usedInodes: 0 })),
+    );
+  }
 }
 
 /** The span lasts as long as the command, and is the parent of the command's own spans. */

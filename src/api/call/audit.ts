@@ -120,6 +120,8 @@ function detailOf(request: MessageShape<DescMessage>): string | undefined {
     case "blixard.v1.ExecRequest":
     case "blixard.v1.RunCommandRequest":
       return textOf(programOfCommand((fieldsOf(request)["command"] as Command | undefined)?.arguments ?? []));
+    case "blixard.v1.ConnectPortRequest":
+      return `port ${Number(fieldsOf(request)["port"])}`;
     case "blixard.v1.SignalCommandRequest":
       return textOf(fieldsOf(request)["signal"]);
     case "blixard.v1.ReadFilesRequest":

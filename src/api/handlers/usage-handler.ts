@@ -38,6 +38,7 @@ import { principalOf } from "../call/call.ts";
 import type { NodePorts, ServerPorts } from "../ports.ts";
 import { askNodes, localClient, NODE_TIMEOUT_MS } from "./ask-nodes.ts";
 import { readLocalMembers } from "./group/read-members.ts";
+import { measureLocalDisks } from "./disks/measure-disks.ts";
 
 interface HistoryRequest {
   readonly history?: Duration | undefined;
@@ -75,6 +76,7 @@ export function createNodeUsageHandler(ports: NodePorts): ServiceImpl<typeof Nod
     async getServiceTraffic(request) {
       return trafficToMessage(localPlane.readTraffic(request.service, parseHistoryMs(request)));
     },
+    measureDisks: ({ vmIds }) => measureLocalDisks(ports, vmIds),
     readMembers: (request) => readLocalMembers(ports, request),
     async getNodeUsage(request) {
       const node = usage.currentNode();

@@ -1,24 +1,25 @@
 /** Finds the declared disks and volumes that lack their second copy. Pure. */
 import type { KindView } from "#kinds/kind.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
-import { isInVm, statusOfVolume, userOf, volumeKind, whyVmHasNoCopy } from "#kinds/declared/volume.ts";
+import { isInVm, isSingleMachine, userOf, volumeKind, whyVmHasNoCopy } from "#kinds/declared/volume.ts";
 import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { effectiveSpecOf } from "#disks/rules/vm-volumes.ts";
 import type { Target } from "./steps.ts";
+import { doesWithoutCopy, whyCopyIsAwaited } from "#disks/volumes/optional-copy.ts";
 
 /** See `ApplyPlan.missing_copies`. A VM that does not run gets no copy, and neither does anything on a single node. */
 export function findMissingCopies(view: KindView, targets: readonly Target[], vms: readonly Vm[]): string[] {
-  if (view.nodes().filter(({ removed }) => !removed).length < 2) return [];
+  if (isSingleMachine(view)) return [];
   const ofVms = vms
     .filter(({ intent, status }) => intent.desiredState === "running" && status.state === "running")
     .filter((vm) => effectiveSpecOf(vm).diskCopies > 1 && completeDiskCopy(vm.placement) === undefined)
+    .filter((vm) => !doesWithoutCopy(view, vm))
     .map((vm) => describe(`the disks of VM ${vm.intent.name}`, whyVmHasNoCopy(vm, [])));
   const ofVolumes = targets.flatMap((target) => {
     const volume = target.kind === volumeKind.name ? view.object(volumeKind, target.project, target.name) : undefined;
-    if (volume === undefined || volume.spec.copies === 1 || isInVm(userOf(view, volume))) return [];
-    const { hasAllCopies, message } = statusOfVolume(view, volume);
-    return hasAllCopies ? [] : describe(titleOfObject(target), message);
+    const reason = volume && !isInVm(userOf(view, volume)) ? whyCopyIsAwaited(view, volume) : undefined;
+    return reason === undefined ? [] : describe(titleOfObject(target), reason);
   });
   return [...ofVms, ...ofVolumes];
 }

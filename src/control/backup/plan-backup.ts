@@ -120,6 +120,7 @@ function settingsOf(view: StoreView, intent: VmIntent): BackupSettings {
   return create(BackupSettingsSchema, { spec: vmSpecToMessage({ ...spec, onNodeLoss }), volumes });
 }
 
-function describeVolume({ metadata: { name, labels }, spec: { sizeBytes, copies, protect } }: VolumeObject) {
-  return { name, labels, sizeBytes, copies, protect };
+function describeVolume({ metadata: { name, labels }, spec }: VolumeObject) {
+  const { sizeBytes, maxSizeBytes, copies, minCopies, protect } = spec;
+  return { name, labels, sizeBytes, maxSizeBytes, copies, minCopies, protect };
 }

@@ -32,11 +32,13 @@ export async function createVolumes(run: JobRun, job: RestoreJob, { volumes }: B
     const { spec = stored, metadata } = replaced === undefined ? {} : await makeWay(run, replaced);
     const sizeBytes = spec.sizeBytes > stored.sizeBytes ? spec.sizeBytes : stored.sizeBytes;
     const isTest = job.kind === "test";
+    const { maxSizeBytes, copies, minCopies, protect } = spec;
+    const settings = { copies, minCopies, protect, ...(maxSizeBytes >= sizeBytes && { maxSizeBytes }) };
     const volume = {
       name,
       labels: isTest ? {} : (metadata ?? stored).labels,
       appliedFrom: metadata?.appliedFrom,
-      spec: create(VolumeSpecSchema, { sizeBytes, ...(!isTest && { copies: spec.copies, protect: spec.protect }) }),
+      spec: create(VolumeSpecSchema, { sizeBytes, ...(!isTest && settings) }),
     };
     const request = { project, caller: job.created?.caller, stepId: stepIdOf(job.id, `volume-${index}`) };
     await run.objects.create(volumeKind, { ...request, ...volume }, run.signal);

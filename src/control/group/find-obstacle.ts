@@ -7,7 +7,7 @@ import { readSecretForVm } from "#kinds/declared/secret/secret.ts";
 import { servicesOfPinned } from "#kinds/declared/network/vm-services.ts";
 import { findPinnedImage, newVmOf } from "#kinds/vm-settings.ts";
 import { withVolumes } from "#disks/volumes/volume-changes.ts";
-import { statusOfVolume, volumeKind } from "#kinds/declared/volume.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 import { fitToImage, newIntent, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import { growthOfVm } from "#model/quota.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
@@ -23,6 +23,7 @@ import { createRoomCheck } from "../vm/plan-vm-update.ts";
 import { isCounted, isServing, isSteady, isStopping, type Member, nodeOf } from "./members.ts";
 import { splitByVersion } from "./plan-members.ts";
 import type { Obstacle, Reason } from "./release-failure.ts";
+import { whyCopyIsAwaited } from "#disks/volumes/optional-copy.ts";
 
 const UNNAMED = {
   name: "",
@@ -115,8 +116,8 @@ function isDown(member: Member): boolean {
 function whyVolumeStays(view: StoreView, members: readonly Member[]): Obstacle | undefined {
   const ids = members.flatMap((member) => (isDown(member) ? [] : volumesOf(member.vm).map(({ volume }) => volume.id)));
   for (const volume of ids.flatMap((id) => view.objectById(volumeKind, id) ?? [])) {
-    const { hasAllCopies, message } = statusOfVolume(view, volume);
-    if (hasAllCopies || volume.spec.copies === 1) continue;
+    const message = whyCopyIsAwaited(view, volume);
+    if (message === undefined) continue;
     const need = `volume ${volume.metadata.name} needs both copies to go to a new member`;
     return { reason: "copy_missing", message: `${need}, but ${message}` };
   }

@@ -76,6 +76,7 @@ import { startSilenceJudge } from "./start-silence-judge.ts";
 import { startFollower } from "./start-follower.ts";
 import type { ServerAccess } from "./server-access.ts";
 import type { NodeStore } from "./start-store.ts";
+import { createVolumeGrowth } from "./volume-growth.ts";
 
 export interface ServerOptions extends Pick<BackupParts, "archive" | "downloadParts"> {
   readonly link: ServerLink;
@@ -138,8 +139,14 @@ export async function startServer(
   const groups = createGroupReconciler({ ...environment, ownerWrites, readMembers: members.read });
   const scaling = createScaleReconciler({ ...environment, ownerWrites, readMembers: members.read });
   const jobs = createJobReconciler({ ownerWrites, clock, expiry, telemetry });
+  const growth = createVolumeGrowth(environment);
   const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler, groups, scaling, jobs];
-  const controlLoops = startControl(environment, nodeStore, { timekeeper, others: reconcilers }, duties);
+  const controlLoops = startControl(
+    environment,
+    nodeStore,
+    { timekeeper, others: [...reconcilers, growth.reconciler] },
+    duties,
+  );
   duties.start("silent servers", watchSilentServers({ ...environment, nodes: createNodeRepository(store), view }));
   startSilenceJudge(environment, { link, cache, store: nodeStore.heartbeatStore }, duties);
   const figures = telemetry.tracing.run(undefined, () => observeCluster(cache, telemetry));
@@ -149,7 +156,17 @@ export async function startServer(
   startFollower(environment, duties, "objects", (until) => objects.follow(until));
   startFollower(environment, duties, "images", (until) => replicateImages({ ...environment, cache, images }, until));
 
-  const parts = { ...options, requestStore, withinQuota, view, controlPlaneFor, controlLoops, backups, members };
+  const parts = {
+    ...options,
+    requestStore,
+    withinQuota,
+    view,
+    controlPlaneFor,
+    controlLoops,
+    backups,
+    members,
+    growth,
+  };
   return {
     controlPlane: controlPlaneFor(nodeId, instanceId),
     view,
@@ -214,6 +231,7 @@ interface ServerParts extends ServerOptions {
   readonly controlLoops: () => readonly LoopPass[];
   readonly backups: ServerBackups;
   readonly members: ReturnType<typeof createMemberReader>;
+  readonly growth: ReturnType<typeof createVolumeGrowth>;
 }
 
 function createServices(
@@ -302,6 +320,7 @@ function createServices(
   };
   backups.connect(services);
   parts.members.connect(services);
+  parts.growth.connect(services);
   return createApiServices(services);
 }
 

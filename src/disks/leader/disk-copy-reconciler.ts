@@ -17,12 +17,15 @@ import {
   type ReconcilerOptions,
 } from "#control/loop/reconciler.ts";
 import { createVmGauge } from "./vm-gauge.ts";
+import { isSingleMachine } from "#kinds/declared/volume.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { isCopyOptional } from "../volumes/optional-copy.ts";
 
 export function createDiskCopyReconciler(options: ReconcilerOptions): Reconciler {
   const { placements, clock, telemetry, maximumVmsPerNode } = options;
   const missing = createVmGauge(
     (attributes) => telemetry.metrics.bind(vmDiskCopyMissing, attributes),
-    (vm) => (wantsDiskCopy(vm) && completeDiskCopy(vm.placement) === undefined ? 1 : 0),
+    (vm, view) => Number(lacksCopy(vm) && !(isSingleMachine(view) && isCopyOptional(view, vm))),
   );
   const differing = createVmGauge(
     (attributes) => telemetry.metrics.bind(vmDiskCopyDiffering, attributes),
@@ -33,14 +36,14 @@ export function createDiskCopyReconciler(options: ReconcilerOptions): Reconciler
     ({ placement }) => olderDisksOf(placement).length,
   );
   const gauges = [missing, differing, older];
-  const drainedVmIds = new Set<string>();
+  const waitingVmIds = new Set<string>();
 
   return {
     name: "disk_copy",
-    waitingVmIds: () => [...missing.vmIds(), ...drainedVmIds],
+    waitingVmIds: () => waitingVmIds,
     termEnded() {
       for (const gauge of gauges) gauge.clear();
-      drainedVmIds.clear();
+      waitingVmIds.clear();
     },
     async reconcile(pass) {
       const { term, view, vmIds } = pass;
@@ -48,8 +51,9 @@ export function createDiskCopyReconciler(options: ReconcilerOptions): Reconciler
       const plan = createDiskCopyPlanner(maximumVmsPerNode);
       const plans = await planEach(pass, vmIds ?? [...view().intents.keys()], (vmId) => {
         for (const gauge of gauges) gauge.follow(view(), vmId);
-        if (needsNextCopy(view(), view().vm(vmId)?.placement)) drainedVmIds.add(vmId);
-        else drainedVmIds.delete(vmId);
+        const vm = view().vm(vmId);
+        if (vm !== undefined && (lacksCopy(vm) || needsNextCopy(view(), vm.placement))) waitingVmIds.add(vmId);
+        else waitingVmIds.delete(vmId);
         const timeMs = clock.now();
         const planned = plan(view(), vmId, timeMs);
         if (planned === undefined) return [];
@@ -62,4 +66,8 @@ export function createDiskCopyReconciler(options: ReconcilerOptions): Reconciler
       return joinOutcomes(steps);
     },
   };
+}
+
+function lacksCopy(vm: Vm): boolean {
+  return wantsDiskCopy(vm) && completeDiskCopy(vm.placement) === undefined;
 }

@@ -6,8 +6,6 @@ import type { GaugeCell } from "#telemetry/port.ts";
 
 export interface VmGauge {
   follow(view: StoreView, vmId: string): void;
-  /** Returns the VMs that have a series. */
-  vmIds(): Iterable<string>;
   /** A pass over everything does not look at VMs that were deleted. */
   forgetDeleted(view: StoreView): void;
   clear(): void;
@@ -15,7 +13,7 @@ export interface VmGauge {
 
 export function createVmGauge(
   bind: (attributes: ReturnType<typeof intentAttributes>) => GaugeCell,
-  valueOf: (vm: Vm) => number,
+  valueOf: (vm: Vm, view: StoreView) => number,
 ): VmGauge {
   const cells = new Map<string, GaugeCell>();
 
@@ -27,12 +25,11 @@ export function createVmGauge(
   return {
     follow(view, vmId) {
       const vm = view.vm(vmId);
-      const value = vm === undefined ? 0 : valueOf(vm);
+      const value = vm === undefined ? 0 : valueOf(vm, view);
       if (vm === undefined || value === 0) return remove(vmId);
       const attributes = intentAttributes(vm.intent);
       cells.getOrInsertComputed(vmId, () => bind(attributes)).set(value);
     },
-    vmIds: () => cells.keys(),
     forgetDeleted({ intents }) {
       for (const vmId of cells.keys()) if (!intents.has(vmId)) remove(vmId);
     },

@@ -16,13 +16,14 @@ import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { unreadable } from "#runtime/qemu/monitor/qmp-query.ts";
 import { inspectDisk, qemuImgOnDisk, type VmFiles } from "./confined-qemu-img.ts";
 import { createDisk, diskFileName, replaceFile } from "./vm-disks.ts";
+import { BYTES_PER_INODE } from "../rules/volume-growth.ts";
 
 /** The superblock of ext2, ext3 and ext4 has this number. Source: the kernel's documentation of ext4. */
 const EXT_MAGIC = { offset: 1080, value: 0xef53 };
 /** The guest grows it to the size of its disk. Some hosts cannot have a larger file. */
 const MAXIMUM_FORMATTED_BYTES = 2 ** 40;
 /** Growth adds groups with as many inodes as the first ones have, so a partial group gets those of a whole one. */
-const BLOCK_GROUP = { bytes: 128 * 2 ** 20, inodes: 8192 };
+const BLOCK_GROUP_BYTES = 128 * 2 ** 20;
 const TIMEOUT_MS = 10 * 60_000;
 
 const extents = z.array(
@@ -86,7 +87,7 @@ export async function formatIfBlank(
     try {
       await writeFile(config, MKE2FS_CONFIG);
       const bytes = Math.min(sizeBytes, MAXIMUM_FORMATTED_BYTES);
-      const inodes = Math.ceil(bytes / BLOCK_GROUP.bytes) * BLOCK_GROUP.inodes;
+      const inodes = Math.ceil(bytes / BLOCK_GROUP_BYTES) * (BLOCK_GROUP_BYTES / BYTES_PER_INODE);
       await createDisk({ findQemuImg: () => findTool("qemu-img", tools), signal }, target, [], sizeBytes);
       if (user !== undefined) for (const path of [config, folder, target]) await chown(path, user.uid, user.gid);
       await run("mkfs.ext4", ["-q", "-m", "0", "-N", String(inodes), "-L", name.slice(0, 16), raw, `${bytes / 1024}K`]);

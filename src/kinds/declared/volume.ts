@@ -39,7 +39,7 @@ import { projectKind } from "./project.ts";
 import { diskSetMapping } from "#wire/disk-set-codec.ts";
 
 export type VolumeObject = ObjectOf<Volume>;
-type VolumeView = Pick<KindView, "usersOf" | "vm" | "node">;
+type VolumeView = Pick<KindView, "usersOf" | "vm" | "node" | "nodes">;
 
 export const volumeKind: Kind<Volume> = defineKind({
   name: "volume",
@@ -55,6 +55,13 @@ export const volumeKind: Kind<Volume> = defineKind({
       ...diskSizeLimits,
       default: 0,
     }),
+    maxSizeBytes: sizeField({
+      title: "Max size",
+      summary: "Let it grow by itself up to this size, before it is full",
+      otherwise: "it keeps its size",
+      ...diskSizeLimits,
+      default: 0,
+    }),
     copies: integerField({
       title: "Copies",
       summary: "Number of nodes that store it. With 2, its data and its VM survive the loss of a node",
@@ -62,10 +69,26 @@ export const volumeKind: Kind<Volume> = defineKind({
       maximum: 2,
       default: 1,
     }),
+    minCopies: integerField({
+      title: "Min copies",
+      summary: "With 1, it has its second copy only where the cluster has room for that",
+      otherwise: "all its copies",
+      minimum: 1,
+      maximum: 2,
+      default: 0,
+    }),
     protect: flagField({ title: "Protected", summary: "Refuse to delete the volume", default: false }),
   },
   required: ["sizeBytes"],
-  changeable: ["sizeBytes", "copies", "protect"],
+  changeable: ["sizeBytes", "maxSizeBytes", "copies", "minCopies", "protect"],
+  normalize(spec) {
+    if (spec.minCopies <= spec.copies) return spec;
+    throw invalid("spec.minCopies", "the minimum is more than the number of copies", "Give the volume two copies.");
+  },
+  carryOver: (before, declared) =>
+    declared.maxSizeBytes > 0n && before.sizeBytes > declared.sizeBytes
+      ? { ...declared, sizeBytes: before.sizeBytes }
+      : declared,
   assign(volume, view) {
     const { name, id } = volume.metadata;
     if (!isDiskName(name)) {
@@ -74,7 +97,8 @@ export const volumeKind: Kind<Volume> = defineKind({
       throw invalid("name", `"${name}" cannot be the serial number of a disk`, hint);
     }
     const before = view.objectById(volumeKind, id);
-    if (before !== undefined) checkUpdate(view, before, volume);
+    if (before === undefined) checkMaximumSize(volume);
+    else checkUpdate(view, before, volume);
     return volume.assigned ?? create(VolumeAssignedSchema);
   },
   readsOthers: (before, after) => after.spec.sizeBytes > before.spec.sizeBytes,
@@ -109,11 +133,11 @@ export const volumeKind: Kind<Volume> = defineKind({
     { title: "Nodes", text: ({ status }) => status?.nodeIds.join(", ") ?? "" },
     { title: "Redundancy", text: redundancyText },
   ],
-  explain({ status, spec }) {
+  explain({ status }) {
     const { state = "", vm = "", nodeIds = [], hasAllCopies = false } = status ?? {};
     const use = vm === "" ? state : `${state} (VM ${vm})`;
     const where = nodeIds.length === 0 ? "" : `, and its data is on ${nodeIds.join(" and ")}`;
-    const survives = spec.copies > 1 && hasAllCopies;
+    const survives = nodeIds.length > 1 && hasAllCopies;
     return `It is ${use}${where}.${where && ` It ${survives ? "survives" : "does not survive"} the loss of a node.`}`;
   },
   warnings({ status }) {
@@ -129,6 +153,13 @@ export const volumeKind: Kind<Volume> = defineKind({
 export function usageOfObject(object: ObjectOf | undefined): Usage {
   if (!isMessage(object?.spec, VolumeSpecSchema) || object.metadata.project === TRASH) return noUsage;
   return { ...noUsage, diskBytes: Number(object.spec.sizeBytes) * object.spec.copies };
+}
+
+/** Later, a user may make the volume larger than it would grow by itself. */
+function checkMaximumSize({ spec: { sizeBytes, maxSizeBytes } }: VolumeObject): void {
+  if (maxSizeBytes === 0n || maxSizeBytes >= sizeBytes) return;
+  const hint = `Use at least ${approximateSize(Number(sizeBytes))}, or leave it out.`;
+  throw invalid("spec.maxSizeBytes", "the maximum is less than the size", hint);
 }
 
 function checkUpdate(view: KindView, before: VolumeObject, { spec, metadata }: VolumeObject): void {
@@ -148,12 +179,20 @@ function checkUpdate(view: KindView, before: VolumeObject, { spec, metadata }: V
 export function requireRoomToGrow(view: KindView, volume: VolumeObject, sizeBytes: bigint): void {
   const growthBytes = Number(sizeBytes - volume.spec.sizeBytes);
   if (growthBytes <= 0) return;
-  for (const { id, capacity } of statusOfVolume(view, volume).nodeIds.flatMap((nodeId) => view.node(nodeId) ?? [])) {
-    const freeBytes = capacity.diskBytes - view.allocation(id).diskBytes - (volumeBytesBesideVms(view).get(id) ?? 0);
-    if (growthBytes <= freeBytes) continue;
-    const problem = `${id} has no room for ${approximateSize(growthBytes)} more of volume ${volume.metadata.name}`;
-    throw invalid("spec.sizeBytes", problem, "Choose a smaller size, or move the VM to a node with more free space.");
-  }
+  const [nodeId] = freeBytesAround(view, volume).find(([, freeBytes]) => freeBytes < growthBytes) ?? [];
+  if (nodeId === undefined) return;
+  const problem = `${nodeId} has no room for ${approximateSize(growthBytes)} more of volume ${volume.metadata.name}`;
+  throw invalid("spec.sizeBytes", problem, "Choose a smaller size, or move the VM to a node with more free space.");
+}
+
+/** Returns the disk space that nothing has reserved on each node with the volume's data. */
+export function freeBytesAround(view: KindView, volume: VolumeObject): readonly (readonly [string, number])[] {
+  return statusOfVolume(view, volume)
+    .nodeIds.flatMap((nodeId) => view.node(nodeId) ?? [])
+    .map(({ id, capacity }) => [
+      id,
+      capacity.diskBytes - view.allocation(id).diskBytes - (volumeBytesBesideVms(view).get(id) ?? 0),
+    ]);
 }
 
 /**
@@ -178,7 +217,8 @@ export function volumeBytesBesideVms(view: KindView): ReadonlyMap<string, number
 export function redundancyText({ spec, status }: Volume): string {
   if (status === undefined || status.nodeIds.length === 0) return "";
   if (spec?.copies === 1) return "none (one copy)";
-  return status.hasAllCopies ? "protected by a copy" : "NOT protected by a copy";
+  if (!status.hasAllCopies) return "NOT protected by a copy";
+  return status.nodeIds.length > 1 ? "protected by a copy" : "none (one machine)";
 }
 
 /** Says where the data of a volume is. */
@@ -274,6 +314,11 @@ export function isInVm(
   return user?.disk.volume.state === "attached" || user?.disk.volume.state === "leaving";
 }
 
+export function isSingleMachine(view: Pick<KindView, "nodes">): boolean {
+  const present = Iterator.from(view.nodes()).filter(({ removed }) => !removed);
+  return present.drop(1).next().done === true;
+}
+
 export function statusOfVolume(view: VolumeView, volume: VolumeObject) {
   const data = dataOf(volume);
   const user = userOf(view, volume);
@@ -283,7 +328,8 @@ export function statusOfVolume(view: VolumeView, volume: VolumeObject) {
       ? completeFilesOf(data).map(({ nodeId }) => nodeId)
       : [placement.nodeId, completeDiskCopy(placement)?.toNodeId].filter((nodeId) => nodeId !== undefined);
   const silent = nodeIds.filter((nodeId) => view.node(nodeId)?.alive !== true);
-  const hasAllCopies = !data.hasData || nodeIds.length - silent.length >= volume.spec.copies;
+  const dueCopies = volume.spec.minCopies === 1 && isSingleMachine(view) ? 1 : volume.spec.copies;
+  const hasAllCopies = !data.hasData || nodeIds.length - silent.length >= dueCopies;
   const known = {
     vm: user?.vm.intent.name ?? "",
     path: user?.disk.path ?? "",

@@ -48,6 +48,7 @@ export class Guest implements SimulatedGuest {
   hasBegun = false;
   hasLeft = false;
   isHung = false;
+  diskUse: SimulatedGuest["diskUse"] = [];
   isNetworkHeld: boolean;
   /** All its memory has come from the other host. */
   hasArrived = false;

@@ -31,13 +31,10 @@ export function createMachine(daemon: Daemon, guest: Guest): SimulatedMachine {
   const { clock, host } = daemon;
   const { vmId, instanceId, spec } = guest.request;
   const stream = createMachineEvents();
-  const channel = createSimulatedChannel(
-    clock,
-    spec.memoryBytes,
-    guest.lifetime,
-    guest.request.secrets,
-    () => guest.isHung || hindranceOf(guest) !== undefined,
-  );
+  const channel = createSimulatedChannel(clock, spec.memoryBytes, guest.lifetime, guest.request.secrets, {
+    isSilent: () => guest.isHung || hindranceOf(guest) !== undefined,
+    measureDisks: () => guest.diskUse,
+  });
   const ports = publishedPortsOf(spec.network);
   const stopped = new AbortController();
   /** Resolves when the guest is not being saved, and no snapshot is being taken. */

@@ -1,9 +1,9 @@
 /**
- * The inside of a simulated guest: files in memory, and a few commands that only imitate their namesakes. Nothing runs
- * on the host.
+ * The inside of a simulated guest: files in memory, and a few commands that only imitate their namesakes. Every port
+ * echoes. Nothing runs on the host.
  */
 import { posix } from "node:path";
-import { type Duplex, duplexPair, PassThrough } from "node:stream";
+import { addAbortSignal, type Duplex, duplexPair, PassThrough } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
@@ -18,10 +18,16 @@ import type {
 } from "../guest-channel.ts";
 import { SecretMask } from "#model/secret/secret-mask.ts";
 import { isFileTarget, type SecretValues } from "#model/secret/vm-secrets.ts";
+import type { DiskUse } from "#disks/rules/volume-growth.ts";
 
 export interface SimulatedChannel extends GuestChannel {
   /** The program's end of a connection to an OTLP port. Undefined: nobody accepts it. */
   connectTelemetry(): Duplex | undefined;
+}
+
+interface GuestBehaviour {
+  readonly isSilent: () => boolean;
+  readonly measureDisks: () => readonly DiskUse[];
 }
 
 const MAXIMUM_COMMANDS = 128;
@@ -32,7 +38,7 @@ export function createSimulatedChannel(
   memoryBytes: number,
   lifetime: AbortSignal,
   secrets: SecretValues = {},
-  isSilent = (): boolean => false,
+  { isSilent, measureDisks }: GuestBehaviour = { isSilent: () => false, measureDisks: () => [] },
 ): SimulatedChannel {
   const files = createFiles(clock, secrets);
   const variables = Object.entries(secrets).flatMap(([target, value]) =>
@@ -80,6 +86,8 @@ export function createSimulatedChannel(
       accept(node);
       return program;
     },
+    connectPort: async (_port, signal) => addAbortSignal(AbortSignal.any([signal, lifetime]), new PassThrough()),
+    measureDisks: async () => measureDisks(),
     figures: async () => ({
       load: [0, 0, 0],
       memory: { totalBytes: memoryBytes, availableBytes: memoryBytes },

@@ -12,6 +12,7 @@ import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import type { MemoryLogFiles } from "../log-files.ts";
 import type { DiskFault, LaunchRequest, Runtime } from "../runtime.ts";
 import type { Tasks } from "#base/tasks.ts";
+import type { DiskUse } from "#disks/rules/volume-growth.ts";
 
 /** A new disk has this content. */
 export const EMPTY = 0;
@@ -101,6 +102,8 @@ export interface SimulatedGuest {
   readonly isNetworkHeld: boolean;
   /** Its ports and its shell do not answer. Otherwise, every port answers with the status 200. */
   isHung: boolean;
+  /** It reports this about its file systems. */
+  diskUse: readonly DiskUse[];
   /** The guest ends by itself. */
   end(cause: VmExitCause): void;
   /** It is halted because it was sent to another host, where it may run already. */

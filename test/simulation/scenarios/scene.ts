@@ -42,6 +42,8 @@ import { type Hypervisor, withHardware } from "./hardware.ts";
 interface SceneOptions extends Pick<ClusterOptions, "servers" | "hasOldGuardian" | "scheduler" | "store"> {
   /** Default: 3. */
   readonly nodes?: number;
+  /** Only so many machines have started. A story lets the others join. Default: all. */
+  readonly started?: number;
   /** Each node gets one of these. */
   readonly hypervisors?: readonly Hypervisor[];
 }
@@ -112,7 +114,7 @@ export function scenario(name: string, ...rest: [Story] | [SceneOptions, Story])
 export async function play(options: SceneOptions, story: Story): Promise<void> {
   const scene = await createScene(options);
   const { scheduler, history } = scene.cluster;
-  await scheduler.run(Promise.race([setUp(scene).then(() => story(scene)), history.violated]));
+  await scheduler.run(Promise.race([setUp(scene, options.started).then(() => story(scene)), history.violated]));
   if (history.violations.length > 0) assert.fail(history.explain().join("\n"));
 }
 
@@ -383,10 +385,11 @@ function withQuirks(runtime: Runtime, quirks: Quirks, nodeId: string): Runtime {
   };
 }
 
-async function setUp(scene: Scene): Promise<void> {
+async function setUp(scene: Scene, started = scene.machines.length): Promise<void> {
   const { cluster, machines, ledger } = scene;
-  for (const machine of machines) machine.start();
-  await scene.until("all daemons", () => machines.every(({ daemon }) => daemon !== undefined));
+  const first = machines.slice(0, started);
+  for (const machine of first) machine.start();
+  await scene.until("all daemons", () => first.every(({ daemon }) => daemon !== undefined));
   await scene.pass(5000);
   await scene.importImage();
   cluster.scheduler.after(0, function write(): void {

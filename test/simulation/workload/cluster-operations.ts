@@ -56,6 +56,7 @@ export const guestOperations: readonly Operation[] = [
   inGuest(GuestService.method.runCommand, (vm) => [{ vm, command }]),
   inGuest(GuestService.method.exec, (vm) => [{ message: { case: "start", value: { vm, command } } }]),
   inGuest(GuestService.method.signalCommand, (vm) => [{ vm, commandId: "unknown", signal: "SIGTERM" }]),
+  inGuest(GuestService.method.connectPort, (vm) => [{ message: { case: "start", value: { vm, port: 80 } } }]),
   inGuest(GuestService.method.readFiles, (vm) => [{ vm, path: "/note" }]),
   inGuest(GuestService.method.writeFiles, (vm) => [
     { message: { case: "start", value: { vm, path: "/note" } } },

@@ -25,7 +25,7 @@ const run: GuestChannel["run"] = async (_command, signal) => ({
 async function statusAfter(reason: unknown): Promise<string | undefined> {
   const telemetry = createMemoryTelemetry();
   const guest = Object.assign(aMachine({ vmId: "a" }).guest, { run });
-  const vm = { vmId: "a", vmName: "a", project: "default", guest, onBegin: () => () => undefined };
+  const vm = { vmId: "a", vmName: "a", project: "default", guest, disks: [], onBegin: () => () => undefined };
   const guests = createGuests(createVmTelemetry(telemetry, "node-1"), () => vm);
   const value = { vm: "a", terminal: { columns: 80, rows: 24 } };
   const requests = Readable.from([create(ExecRequestSchema, { message: { case: "start", value } })]);

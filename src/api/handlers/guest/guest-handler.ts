@@ -10,6 +10,8 @@ import { streamOf } from "#base/streams.ts";
 import { NodeGuestService } from "#gen/api/blixard/node/v1/guest_pb.ts";
 import {
   type CommandExit,
+  type ConnectPortRequest,
+  type ConnectPortResponse,
   type ExecRequest,
   ExecRequestSchema,
   type ExecResponse,
@@ -31,6 +33,8 @@ import type { NodePorts, ServerPorts } from "../../ports.ts";
 import { limitData, readStart } from "../streamed-requests.ts";
 import { execCommand, signalCommand } from "./exec-command.ts";
 import { readFiles, writeFiles } from "./transfer-files.ts";
+import { findPortTarget } from "#control/network/find-port-target.ts";
+import { connectPort } from "./connect-port.ts";
 
 interface CallContext {
   /** Aborted when the call ends, in whatever way. */
@@ -43,6 +47,7 @@ interface GuestCalls {
   signalCommand(request: SignalCommandRequest, context: CallContext): Promise<object>;
   readFiles(request: ReadFilesRequest, context: CallContext): AsyncIterable<ReadFilesResponse>;
   writeFiles(requests: AsyncIterable<WriteFilesRequest>, context: CallContext): Promise<WriteFilesResponse>;
+  connectPort(requests: AsyncIterable<ConnectPortRequest>, context: CallContext): AsyncIterable<ConnectPortResponse>;
 }
 
 export function createNodeGuestHandler(ports: NodePorts): GuestCalls {
@@ -54,6 +59,7 @@ export function createNodeGuestHandler(ports: NodePorts): GuestCalls {
     },
     readFiles: (request, { signal }) => readFiles(ports.guests, request, signal),
     writeFiles: (requests, { signal }) => writeFiles(ports.guests, requests, signal),
+    connectPort: (requests, { signal }) => connectPort(ports.guests, requests, signal),
   };
 }
 
@@ -93,6 +99,14 @@ export function createGuestHandler(ports: ServerPorts): ServiceImpl<typeof Guest
       const { vmId, calls, context } = locate(start.vm, first.project, signal);
       const message = { case: "start", value: { ...start, vm: vmId } } as const;
       return translateRpcErrors(() => calls.writeFiles(streamOf({ ...first, message }, rest), context));
+    },
+    async *connectPort(requests, { signal }) {
+      const { first, start, rest } = await readStart(requests);
+      const { vm, port } = findPortTarget(ports.cache.snapshot(), { ...start, project: first.project });
+      if (start.checkOnly) return;
+      const { vmId, calls, context } = locate(vm.intent.id, first.project, signal);
+      const message = { case: "start", value: { ...start, vm: vmId, port } } as const;
+      yield* withOwnErrors(calls.connectPort(streamOf({ ...first, message }, rest), context), signal);
     },
   };
 }

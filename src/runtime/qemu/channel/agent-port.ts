@@ -281,6 +281,6 @@ function encodeRequest(words: readonly string[]): Buffer {
 
 function tooMany(kind: StreamRequest["kind"]): BlixardError {
   if (kind !== "process") return unavailable("the guest's agent leaves too many requests unanswered");
-  const message = `the guest already has ${streamLimits.process} commands, file operations and ssh connections`;
+  const message = `the guest already has ${streamLimits.process} commands, file operations and connections`;
   return new BlixardError("TOO_MANY_REQUESTS", message, { hint: "Wait until one of them has ended." });
 }

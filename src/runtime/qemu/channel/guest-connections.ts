@@ -1,7 +1,4 @@
-/**
- * Accepts the connections that programs in the guest open to the agent's OTLP ports. The node asks for one at a time,
- * so a guest cannot make it hold more than it wants. The others wait in the guest's kernel.
- */
+/** Carries TCP connections of the guest: those to its own ports, and those that its programs open to the OTLP ports. */
 import { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { createSlots } from "#base/slots.ts";
@@ -9,11 +6,23 @@ import { pause } from "#base/waiting.ts";
 import { type AgentSession, streamLimits } from "./agent-port.ts";
 import type { AgentStream } from "./agent-stream.ts";
 import { interrupted } from "./channel-errors.ts";
+import type { OpenStream } from "./guest-commands.ts";
 
 /** Limits what a guest costs that connects without end. */
 const ACCEPT_INTERVAL_MS = 5;
 
-/** Resolves when the session has ended. */
+/** It counts among the guest's commands, because a user has asked for it. */
+export async function connectPort(open: OpenStream, port: number, signal: AbortSignal): Promise<Duplex> {
+  const words = ["connect", String(port)];
+  const stream = await open({ kind: "process", words, subjects: { port: `port ${port}` } }, signal);
+  await stream.started;
+  return toDuplex(stream);
+}
+
+/**
+ * The node asks for one connection at a time, so a guest cannot make it hold more than it wants. The others wait in the
+ * guest's kernel. It resolves when the session has ended.
+ */
 export async function acceptConnections(
   session: AgentSession,
   listener: (connection: Duplex) => void,

@@ -4,6 +4,7 @@ import { parseTraceparent } from "#trace/w3c-trace-context.ts";
 import type { GuestFigures, GuestFileSystem } from "../../guest-channel.ts";
 import type { GuestBoot } from "../../runtime.ts";
 import { unavailable } from "./channel-errors.ts";
+import type { DiskUse } from "#disks/rules/volume-growth.ts";
 
 export type GuestReady = Pick<GuestBoot, "bootId" | "uptimeSeconds" | "marks" | "traceparent" | "baggage">;
 
@@ -13,6 +14,7 @@ const MAXIMUM_BAGGAGE_LENGTH = 1024;
 const MAXIMUM_LOAD = 1e6;
 const MAXIMUM_FILE_SYSTEMS = 16;
 const WORDS_OF_FILE_SYSTEM = 6;
+const WORDS_OF_DISK = 3;
 const MAXIMUM_NAME_LENGTH = 256;
 
 /** @throws BlixardError GUEST_CHANNEL_UNAVAILABLE, as all functions here */
@@ -60,6 +62,14 @@ export function parseFigures(
       network: parseNetwork(interfaces),
     },
   };
+}
+
+export function parseDiskUse(words: readonly string[]): readonly DiskUse[] {
+  const length = Math.min(Math.floor(words.length / WORDS_OF_DISK), MAXIMUM_FILE_SYSTEMS);
+  return Array.from({ length }, (_, index) => {
+    const [name, bytes, inodes] = words.slice(index * WORDS_OF_DISK);
+    return { name: parseName(name), usedBytes: parseCount(bytes), usedInodes: parseCount(inodes) };
+  });
 }
 
 /** Only network cards, because a guest's own bridges and tunnels would count packets again. */

@@ -20,11 +20,11 @@ import type { GuestBoot, MachineConsole } from "../../runtime.ts";
 import type { AgentSession, ChannelFault } from "../channel/agent-port.ts";
 import { unavailable, withoutAgent } from "../channel/channel-errors.ts";
 import { type OpenStream, requireSuccess, runCommand } from "../channel/guest-commands.ts";
-import { acceptConnections } from "../channel/guest-connections.ts";
+import { acceptConnections, connectPort } from "../channel/guest-connections.ts";
 import { createGuestFiles } from "../channel/guest-files.ts";
 import { followNotices } from "../channel/guest-notices.ts";
 import { probePort } from "../channel/guest-probe.ts";
-import { parseFigures, parseReady, parseStatus } from "../channel/guest-reports.ts";
+import { parseDiskUse, parseFigures, parseReady, parseStatus } from "../channel/guest-reports.ts";
 import { sendSecrets } from "../channel/guest-secrets.ts";
 import { connectSsh } from "../channel/guest-ssh.ts";
 import type { InstanceMachine, InstanceNote } from "../plan/instance-note.ts";
@@ -198,6 +198,8 @@ export class AgentLink implements GuestChannel {
 
   readonly probe: GuestChannel["probe"] = (probe, signal) => probePort(this.#open, probe, this.#options.clock, signal);
 
+  readonly connectPort: GuestChannel["connectPort"] = (port, signal) => connectPort(this.#open, port, signal);
+
   acceptTelemetry(listener: (connection: Duplex) => void): void {
     const isFirst = this.#listener === undefined;
     this.#listener = listener;
@@ -216,6 +218,12 @@ export class AgentLink implements GuestChannel {
     this.#clock.measure(timeMs, askedMs);
     return figures;
   }
+
+  readonly measureDisks: GuestChannel["measureDisks"] = async (signal) => {
+    if (!this.#isAllowed) throw withoutAgent();
+    if (this.#options.isHalted()) throw unavailable("the guest is halted");
+    return parseDiskUse(await this.#agent.ask(["measure-disks"], FIGURES_TIMEOUT_MS, signal));
+  };
 
   readonly freezeFileSystems: GuestChannel["freezeFileSystems"] = async (timeoutMs, signal) => {
     if (!this.#isAllowed) throw withoutAgent();

@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/guest.proto.
  */
 export const file_blixard_v1_guest: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2d1ZXN0LnByb3RvEgpibGl4YXJkLnYxIukBCgdDb21tYW5kEhEKCWFyZ3VtZW50cxgBIAMoCRI5CgtlbnZpcm9ubWVudBgCIAMoCzIkLmJsaXhhcmQudjEuQ29tbWFuZC5FbnZpcm9ubWVudEVudHJ5EgwKBHVzZXIYAyABKAkSEQoJZGlyZWN0b3J5GAQgASgJEioKB3RpbWVvdXQYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDwoHcHJvZ3JhbRgGIAEoCRoyChBFbnZpcm9ubWVudEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiLQoMVGVybWluYWxTaXplEg8KB2NvbHVtbnMYASABKA0SDAoEcm93cxgCIAEoDSIrCgtDb21tYW5kRXhpdBIMCgRjb2RlGAEgASgNEg4KBnNpZ25hbBgCIAEoCSLHAQoLRXhlY1JlcXVlc3QSJgoFc3RhcnQYASABKAsyFS5ibGl4YXJkLnYxLkV4ZWNTdGFydEgAEg8KBXN0ZGluGAIgASgMSAASFQoLY2xvc2Vfc3RkaW4YAyABKAhIABIQCgZzaWduYWwYBCABKAlIABIqCgZyZXNpemUYBSABKAsyGC5ibGl4YXJkLnYxLlRlcm1pbmFsU2l6ZUgAEg8KB3Byb2plY3QYDyABKAkSDgoFcHJvb2YY6AcgASgMQgkKB21lc3NhZ2UiaQoJRXhlY1N0YXJ0EgoKAnZtGAEgASgJEiQKB2NvbW1hbmQYAiABKAsyEy5ibGl4YXJkLnYxLkNvbW1hbmQSKgoIdGVybWluYWwYAyABKAsyGC5ibGl4YXJkLnYxLlRlcm1pbmFsU2l6ZSKQAQoMRXhlY1Jlc3BvbnNlEioKB3N0YXJ0ZWQYASABKAsyFy5ibGl4YXJkLnYxLkV4ZWNTdGFydGVkSAASEAoGc3Rkb3V0GAIgASgMSAASEAoGc3RkZXJyGAMgASgMSAASJwoEZXhpdBgEIAEoCzIXLmJsaXhhcmQudjEuQ29tbWFuZEV4aXRIAEIHCgVldmVudCIhCgtFeGVjU3RhcnRlZBISCgpjb21tYW5kX2lkGAEgASgJIlcKFFNpZ25hbENvbW1hbmRSZXF1ZXN0EgoKAnZtGAEgASgJEhIKCmNvbW1hbmRfaWQYAiABKAkSDgoGc2lnbmFsGAMgASgJEg8KB3Byb2plY3QYDyABKAkiFwoVU2lnbmFsQ29tbWFuZFJlc3BvbnNlIoABChFSdW5Db21tYW5kUmVxdWVzdBIKCgJ2bRgBIAEoCRIkCgdjb21tYW5kGAIgASgLMhMuYmxpeGFyZC52MS5Db21tYW5kEg0KBXN0ZGluGAMgASgMEhkKEW91dHB1dF9hdF90aW1lb3V0GAQgASgIEg8KB3Byb2plY3QYDyABKAkigQEKElJ1bkNvbW1hbmRSZXNwb25zZRIlCgRleGl0GAEgASgLMhcuYmxpeGFyZC52MS5Db21tYW5kRXhpdBIOCgZzdGRvdXQYAiABKAwSDgoGc3RkZXJyGAMgASgMEhEKCXRydW5jYXRlZBgEIAEoCBIRCgl0aW1lZF9vdXQYBSABKAgi1AEKCUZpbGVFbnRyeRIMCgRwYXRoGAEgASgJEiIKBGtpbmQYAiABKA4yFC5ibGl4YXJkLnYxLkZpbGVLaW5kEhEKBG1vZGUYAyABKA1IAIgBARIOCgZ0YXJnZXQYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIvCgttb2RpZnlfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIcmF3X3BhdGgYByABKAwSEgoKcmF3X3RhcmdldBgIIAEoDEIHCgVfbW9kZSKVAQoQUmVhZEZpbGVzUmVxdWVzdBIKCgJ2bRgBIAEoCRIMCgRwYXRoGAIgASgJEgwKBHVzZXIYAyABKAkSEgoFZGVwdGgYBCABKA1IAIgBARIXCg93aXRob3V0X2NvbnRlbnQYBSABKAgSEQoJcmF3X25hbWVzGAYgASgIEg8KB3Byb2plY3QYDyABKAlCCAoGX2RlcHRoIoABChFSZWFkRmlsZXNSZXNwb25zZRImCgVlbnRyeRgBIAEoCzIVLmJsaXhhcmQudjEuRmlsZUVudHJ5SAASDgoEZGF0YRgCIAEoDEgAEioKB2ZhaWx1cmUYAyABKAsyFy5ibGl4YXJkLnYxLkZpbGVGYWlsdXJlSABCBwoFZXZlbnQiLAoLRmlsZUZhaWx1cmUSDAoEcGF0aBgBIAEoCRIPCgdtZXNzYWdlGAIgASgJItMBChFXcml0ZUZpbGVzUmVxdWVzdBIsCgVzdGFydBgBIAEoCzIbLmJsaXhhcmQudjEuV3JpdGVGaWxlc1N0YXJ0SAASJgoFZW50cnkYAiABKAsyFS5ibGl4YXJkLnYxLkZpbGVFbnRyeUgAEg4KBGRhdGEYAyABKAxIABIVCgtlbmRfb2ZfZmlsZRgEIAEoCEgAEhUKC2NhbmNlbF9maWxlGAUgASgISAASDwoHcHJvamVjdBgPIAEoCRIOCgVwcm9vZhjoByABKAxCCQoHbWVzc2FnZSJ5Cg9Xcml0ZUZpbGVzU3RhcnQSCgoCdm0YASABKAkSDAoEcGF0aBgCIAEoCRIMCgR1c2VyGAMgASgJEhYKDmNyZWF0ZV9wYXJlbnRzGAQgASgIEhIKCmtlZXBfbW9kZXMYBSABKAgSEgoKa2VlcF9nb2luZxgGIAEoCCI/ChJXcml0ZUZpbGVzUmVzcG9uc2USKQoIZmFpbHVyZXMYASADKAsyFy5ibGl4YXJkLnYxLkZpbGVGYWlsdXJlKnsKCEZpbGVLaW5kEhkKFUZJTEVfS0lORF9VTlNQRUNJRklFRBAAEhIKDkZJTEVfS0lORF9GSUxFEAESFwoTRklMRV9LSU5EX0RJUkVDVE9SWRACEhIKDkZJTEVfS0lORF9MSU5LEAMSEwoPRklMRV9LSU5EX09USEVSEAQyyQMKDEd1ZXN0U2VydmljZRJJCgRFeGVjEhcuYmxpeGFyZC52MS5FeGVjUmVxdWVzdBoYLmJsaXhhcmQudjEuRXhlY1Jlc3BvbnNlIgr6yhgGCAMQASABKAEwARJgCg1TaWduYWxDb21tYW5kEiAuYmxpeGFyZC52MS5TaWduYWxDb21tYW5kUmVxdWVzdBohLmJsaXhhcmQudjEuU2lnbmFsQ29tbWFuZFJlc3BvbnNlIgr6yhgGCAMQATABElkKClJ1bkNvbW1hbmQSHS5ibGl4YXJkLnYxLlJ1bkNvbW1hbmRSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SdW5Db21tYW5kUmVzcG9uc2UiDPrKGAgIAxABIAEwARJWCglSZWFkRmlsZXMSHC5ibGl4YXJkLnYxLlJlYWRGaWxlc1JlcXVlc3QaHS5ibGl4YXJkLnYxLlJlYWRGaWxlc1Jlc3BvbnNlIgr6yhgGCAMQASABMAESWQoKV3JpdGVGaWxlcxIdLmJsaXhhcmQudjEuV3JpdGVGaWxlc1JlcXVlc3QaHi5ibGl4YXJkLnYxLldyaXRlRmlsZXNSZXNwb25zZSIK+soYBggDEAEwASgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL2d1ZXN0LnByb3RvEgpibGl4YXJkLnYxIukBCgdDb21tYW5kEhEKCWFyZ3VtZW50cxgBIAMoCRI5CgtlbnZpcm9ubWVudBgCIAMoCzIkLmJsaXhhcmQudjEuQ29tbWFuZC5FbnZpcm9ubWVudEVudHJ5EgwKBHVzZXIYAyABKAkSEQoJZGlyZWN0b3J5GAQgASgJEioKB3RpbWVvdXQYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDwoHcHJvZ3JhbRgGIAEoCRoyChBFbnZpcm9ubWVudEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiLQoMVGVybWluYWxTaXplEg8KB2NvbHVtbnMYASABKA0SDAoEcm93cxgCIAEoDSIrCgtDb21tYW5kRXhpdBIMCgRjb2RlGAEgASgNEg4KBnNpZ25hbBgCIAEoCSLHAQoLRXhlY1JlcXVlc3QSJgoFc3RhcnQYASABKAsyFS5ibGl4YXJkLnYxLkV4ZWNTdGFydEgAEg8KBXN0ZGluGAIgASgMSAASFQoLY2xvc2Vfc3RkaW4YAyABKAhIABIQCgZzaWduYWwYBCABKAlIABIqCgZyZXNpemUYBSABKAsyGC5ibGl4YXJkLnYxLlRlcm1pbmFsU2l6ZUgAEg8KB3Byb2plY3QYDyABKAkSDgoFcHJvb2YY6AcgASgMQgkKB21lc3NhZ2UiaQoJRXhlY1N0YXJ0EgoKAnZtGAEgASgJEiQKB2NvbW1hbmQYAiABKAsyEy5ibGl4YXJkLnYxLkNvbW1hbmQSKgoIdGVybWluYWwYAyABKAsyGC5ibGl4YXJkLnYxLlRlcm1pbmFsU2l6ZSKQAQoMRXhlY1Jlc3BvbnNlEioKB3N0YXJ0ZWQYASABKAsyFy5ibGl4YXJkLnYxLkV4ZWNTdGFydGVkSAASEAoGc3Rkb3V0GAIgASgMSAASEAoGc3RkZXJyGAMgASgMSAASJwoEZXhpdBgEIAEoCzIXLmJsaXhhcmQudjEuQ29tbWFuZEV4aXRIAEIHCgVldmVudCIhCgtFeGVjU3RhcnRlZBISCgpjb21tYW5kX2lkGAEgASgJIlcKFFNpZ25hbENvbW1hbmRSZXF1ZXN0EgoKAnZtGAEgASgJEhIKCmNvbW1hbmRfaWQYAiABKAkSDgoGc2lnbmFsGAMgASgJEg8KB3Byb2plY3QYDyABKAkiFwoVU2lnbmFsQ29tbWFuZFJlc3BvbnNlIoABChFSdW5Db21tYW5kUmVxdWVzdBIKCgJ2bRgBIAEoCRIkCgdjb21tYW5kGAIgASgLMhMuYmxpeGFyZC52MS5Db21tYW5kEg0KBXN0ZGluGAMgASgMEhkKEW91dHB1dF9hdF90aW1lb3V0GAQgASgIEg8KB3Byb2plY3QYDyABKAkigQEKElJ1bkNvbW1hbmRSZXNwb25zZRIlCgRleGl0GAEgASgLMhcuYmxpeGFyZC52MS5Db21tYW5kRXhpdBIOCgZzdGRvdXQYAiABKAwSDgoGc3RkZXJyGAMgASgMEhEKCXRydW5jYXRlZBgEIAEoCBIRCgl0aW1lZF9vdXQYBSABKAgi1AEKCUZpbGVFbnRyeRIMCgRwYXRoGAEgASgJEiIKBGtpbmQYAiABKA4yFC5ibGl4YXJkLnYxLkZpbGVLaW5kEhEKBG1vZGUYAyABKA1IAIgBARIOCgZ0YXJnZXQYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIvCgttb2RpZnlfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIcmF3X3BhdGgYByABKAwSEgoKcmF3X3RhcmdldBgIIAEoDEIHCgVfbW9kZSKVAQoQUmVhZEZpbGVzUmVxdWVzdBIKCgJ2bRgBIAEoCRIMCgRwYXRoGAIgASgJEgwKBHVzZXIYAyABKAkSEgoFZGVwdGgYBCABKA1IAIgBARIXCg93aXRob3V0X2NvbnRlbnQYBSABKAgSEQoJcmF3X25hbWVzGAYgASgIEg8KB3Byb2plY3QYDyABKAlCCAoGX2RlcHRoIoABChFSZWFkRmlsZXNSZXNwb25zZRImCgVlbnRyeRgBIAEoCzIVLmJsaXhhcmQudjEuRmlsZUVudHJ5SAASDgoEZGF0YRgCIAEoDEgAEioKB2ZhaWx1cmUYAyABKAsyFy5ibGl4YXJkLnYxLkZpbGVGYWlsdXJlSABCBwoFZXZlbnQiLAoLRmlsZUZhaWx1cmUSDAoEcGF0aBgBIAEoCRIPCgdtZXNzYWdlGAIgASgJItMBChFXcml0ZUZpbGVzUmVxdWVzdBIsCgVzdGFydBgBIAEoCzIbLmJsaXhhcmQudjEuV3JpdGVGaWxlc1N0YXJ0SAASJgoFZW50cnkYAiABKAsyFS5ibGl4YXJkLnYxLkZpbGVFbnRyeUgAEg4KBGRhdGEYAyABKAxIABIVCgtlbmRfb2ZfZmlsZRgEIAEoCEgAEhUKC2NhbmNlbF9maWxlGAUgASgISAASDwoHcHJvamVjdBgPIAEoCRIOCgVwcm9vZhjoByABKAxCCQoHbWVzc2FnZSJ5Cg9Xcml0ZUZpbGVzU3RhcnQSCgoCdm0YASABKAkSDAoEcGF0aBgCIAEoCRIMCgR1c2VyGAMgASgJEhYKDmNyZWF0ZV9wYXJlbnRzGAQgASgIEhIKCmtlZXBfbW9kZXMYBSABKAgSEgoKa2VlcF9nb2luZxgGIAEoCCI/ChJXcml0ZUZpbGVzUmVzcG9uc2USKQoIZmFpbHVyZXMYASADKAsyFy5ibGl4YXJkLnYxLkZpbGVGYWlsdXJlIn8KEkNvbm5lY3RQb3J0UmVxdWVzdBItCgVzdGFydBgBIAEoCzIcLmJsaXhhcmQudjEuQ29ubmVjdFBvcnRTdGFydEgAEg4KBGRhdGEYAiABKAxIABIPCgdwcm9qZWN0GA8gASgJEg4KBXByb29mGOgHIAEoDEIJCgdtZXNzYWdlIkAKEENvbm5lY3RQb3J0U3RhcnQSCgoCdm0YASABKAkSDAoEcG9ydBgCIAEoDRISCgpjaGVja19vbmx5GAMgASgIIj0KE0Nvbm5lY3RQb3J0UmVzcG9uc2USDgoEZGF0YRgBIAEoDEgAEg0KA2VuZBgCIAEoCEgAQgcKBWV2ZW50KnsKCEZpbGVLaW5kEhkKFUZJTEVfS0lORF9VTlNQRUNJRklFRBAAEhIKDkZJTEVfS0lORF9GSUxFEAESFwoTRklMRV9LSU5EX0RJUkVDVE9SWRACEhIKDkZJTEVfS0lORF9MSU5LEAMSEwoPRklMRV9LSU5EX09USEVSEAQyqQQKDEd1ZXN0U2VydmljZRJJCgRFeGVjEhcuYmxpeGFyZC52MS5FeGVjUmVxdWVzdBoYLmJsaXhhcmQudjEuRXhlY1Jlc3BvbnNlIgr6yhgGCAMQASABKAEwARJgCg1TaWduYWxDb21tYW5kEiAuYmxpeGFyZC52MS5TaWduYWxDb21tYW5kUmVxdWVzdBohLmJsaXhhcmQudjEuU2lnbmFsQ29tbWFuZFJlc3BvbnNlIgr6yhgGCAMQATABElkKClJ1bkNvbW1hbmQSHS5ibGl4YXJkLnYxLlJ1bkNvbW1hbmRSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SdW5Db21tYW5kUmVzcG9uc2UiDPrKGAgIAxABIAEwARJWCglSZWFkRmlsZXMSHC5ibGl4YXJkLnYxLlJlYWRGaWxlc1JlcXVlc3QaHS5ibGl4YXJkLnYxLlJlYWRGaWxlc1Jlc3BvbnNlIgr6yhgGCAMQASABMAESWQoKV3JpdGVGaWxlcxIdLmJsaXhhcmQudjEuV3JpdGVGaWxlc1JlcXVlc3QaHi5ibGl4YXJkLnYxLldyaXRlRmlsZXNSZXNwb25zZSIK+soYBggDEAEwASgBEl4KC0Nvbm5lY3RQb3J0Eh4uYmxpeGFyZC52MS5Db25uZWN0UG9ydFJlcXVlc3QaHy5ibGl4YXJkLnYxLkNvbm5lY3RQb3J0UmVzcG9uc2UiCvrKGAYIAxABIAEoATABYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Command
@@ -756,6 +756,115 @@ export const WriteFilesResponseSchema: GenMessage<WriteFilesResponse> = /*@__PUR
   messageDesc(file_blixard_v1_guest, 17);
 
 /**
+ * @generated from message blixard.v1.ConnectPortRequest
+ */
+export type ConnectPortRequest = Message<"blixard.v1.ConnectPortRequest"> & {
+  /**
+   * @generated from oneof blixard.v1.ConnectPortRequest.message
+   */
+  message: {
+    /**
+     * @generated from field: blixard.v1.ConnectPortStart start = 1;
+     */
+    value: ConnectPortStart;
+    case: "start";
+  } | {
+    /**
+     * One message carries at most 1 MiB.
+     *
+     * @generated from field: bytes data = 2;
+     */
+    value: Uint8Array;
+    case: "data";
+  } | { case: undefined; value?: undefined };
+
+  /**
+   * The project is read only from the first message. See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
+
+  /**
+   * Blixard's own clients sign each message, so that an agent can pass it on. Others leave it empty.
+   *
+   * @generated from field: bytes proof = 1000;
+   */
+  proof: Uint8Array;
+};
+
+/**
+ * Describes the message blixard.v1.ConnectPortRequest.
+ * Use `create(ConnectPortRequestSchema)` to create a new message.
+ */
+export const ConnectPortRequestSchema: GenMessage<ConnectPortRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_guest, 18);
+
+/**
+ * @generated from message blixard.v1.ConnectPortStart
+ */
+export type ConnectPortStart = Message<"blixard.v1.ConnectPortStart"> & {
+  /**
+   * The name or the ID of a VM. A group, a service or a further name stands for one of its VMs that serves.
+   *
+   * @generated from field: string vm = 1;
+   */
+  vm: string;
+
+  /**
+   * For a service, this is a port of the service.
+   *
+   * @generated from field: uint32 port = 2;
+   */
+  port: number;
+
+  /**
+   * The call only checks the name and the caller's rights, and ends without a response.
+   *
+   * @generated from field: bool check_only = 3;
+   */
+  checkOnly: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.ConnectPortStart.
+ * Use `create(ConnectPortStartSchema)` to create a new message.
+ */
+export const ConnectPortStartSchema: GenMessage<ConnectPortStart> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_guest, 19);
+
+/**
+ * @generated from message blixard.v1.ConnectPortResponse
+ */
+export type ConnectPortResponse = Message<"blixard.v1.ConnectPortResponse"> & {
+  /**
+   * @generated from oneof blixard.v1.ConnectPortResponse.event
+   */
+  event: {
+    /**
+     * @generated from field: bytes data = 1;
+     */
+    value: Uint8Array;
+    case: "data";
+  } | {
+    /**
+     * The guest has closed its direction.
+     *
+     * @generated from field: bool end = 2;
+     */
+    value: boolean;
+    case: "end";
+  } | { case: undefined; value?: undefined };
+};
+
+/**
+ * Describes the message blixard.v1.ConnectPortResponse.
+ * Use `create(ConnectPortResponseSchema)` to create a new message.
+ */
+export const ConnectPortResponseSchema: GenMessage<ConnectPortResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_guest, 20);
+
+/**
  * @generated from enum blixard.v1.FileKind
  */
 export const FileKind = {
@@ -801,7 +910,7 @@ export const FileKindSchema: GenEnum<FileKind> = /*@__PURE__*/
   enumDesc(file_blixard_v1_guest, 0);
 
 /**
- * Commands and files in the guest of a running VM. They use the VM's own channel, so the VM needs no network. Without
+ * Commands, files and ports in the guest of a running VM. They use the VM's own channel, so the VM needs no network. Without
  * Blixard's guest agent, the calls fail with GUEST_AGENT_MISSING.
  *
  * Nothing is repeated: if the VM moves or its node restarts, a call goes on or ends with an error. All output comes
@@ -864,6 +973,17 @@ export const GuestService: GenService<{
     methodKind: "client_streaming";
     input: typeof WriteFilesRequestSchema;
     output: typeof WriteFilesResponseSchema;
+  },
+  /**
+   * Carries one TCP connection to a port of the guest, which sees it come from its own address. So the rules of networks
+   * do not apply. Closing the request stream closes that direction. The call ends when both are closed. Needs HTTP/2.
+   *
+   * @generated from rpc blixard.v1.GuestService.ConnectPort
+   */
+  connectPort: {
+    methodKind: "bidi_streaming";
+    input: typeof ConnectPortRequestSchema;
+    output: typeof ConnectPortResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_v1_guest, 0);

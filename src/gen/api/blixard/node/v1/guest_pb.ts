@@ -4,7 +4,7 @@
 
 import type { GenFile, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
-import type { ExecRequestSchema, ExecResponseSchema, ReadFilesRequestSchema, ReadFilesResponseSchema, SignalCommandRequestSchema, SignalCommandResponseSchema, WriteFilesRequestSchema, WriteFilesResponseSchema } from "../../v1/guest_pb.ts";
+import type { ConnectPortRequestSchema, ConnectPortResponseSchema, ExecRequestSchema, ExecResponseSchema, ReadFilesRequestSchema, ReadFilesResponseSchema, SignalCommandRequestSchema, SignalCommandResponseSchema, WriteFilesRequestSchema, WriteFilesResponseSchema } from "../../v1/guest_pb.ts";
 import { file_blixard_v1_guest } from "../../v1/guest_pb.ts";
 import { file_blixard_v1_method_rules } from "../../v1/method_rules_pb.ts";
 
@@ -12,7 +12,7 @@ import { file_blixard_v1_method_rules } from "../../v1/method_rules_pb.ts";
  * Describes the file blixard/node/v1/guest.proto.
  */
 export const file_blixard_node_v1_guest: GenFile = /*@__PURE__*/
-  fileDesc("ChtibGl4YXJkL25vZGUvdjEvZ3Vlc3QucHJvdG8SD2JsaXhhcmQubm9kZS52MTLmAgoQTm9kZUd1ZXN0U2VydmljZRJHCgRFeGVjEhcuYmxpeGFyZC52MS5FeGVjUmVxdWVzdBoYLmJsaXhhcmQudjEuRXhlY1Jlc3BvbnNlIgj6yhgECAYgASgBMAESXAoNU2lnbmFsQ29tbWFuZBIgLmJsaXhhcmQudjEuU2lnbmFsQ29tbWFuZFJlcXVlc3QaIS5ibGl4YXJkLnYxLlNpZ25hbENvbW1hbmRSZXNwb25zZSIG+soYAggGElQKCVJlYWRGaWxlcxIcLmJsaXhhcmQudjEuUmVhZEZpbGVzUmVxdWVzdBodLmJsaXhhcmQudjEuUmVhZEZpbGVzUmVzcG9uc2UiCPrKGAQIBiABMAESVQoKV3JpdGVGaWxlcxIdLmJsaXhhcmQudjEuV3JpdGVGaWxlc1JlcXVlc3QaHi5ibGl4YXJkLnYxLldyaXRlRmlsZXNSZXNwb25zZSIG+soYAggGKAFiBnByb3RvMw", [file_blixard_v1_guest, file_blixard_v1_method_rules]);
+  fileDesc("ChtibGl4YXJkL25vZGUvdjEvZ3Vlc3QucHJvdG8SD2JsaXhhcmQubm9kZS52MTLEAwoQTm9kZUd1ZXN0U2VydmljZRJHCgRFeGVjEhcuYmxpeGFyZC52MS5FeGVjUmVxdWVzdBoYLmJsaXhhcmQudjEuRXhlY1Jlc3BvbnNlIgj6yhgECAYgASgBMAESXAoNU2lnbmFsQ29tbWFuZBIgLmJsaXhhcmQudjEuU2lnbmFsQ29tbWFuZFJlcXVlc3QaIS5ibGl4YXJkLnYxLlNpZ25hbENvbW1hbmRSZXNwb25zZSIG+soYAggGElQKCVJlYWRGaWxlcxIcLmJsaXhhcmQudjEuUmVhZEZpbGVzUmVxdWVzdBodLmJsaXhhcmQudjEuUmVhZEZpbGVzUmVzcG9uc2UiCPrKGAQIBiABMAESVQoKV3JpdGVGaWxlcxIdLmJsaXhhcmQudjEuV3JpdGVGaWxlc1JlcXVlc3QaHi5ibGl4YXJkLnYxLldyaXRlRmlsZXNSZXNwb25zZSIG+soYAggGKAESXAoLQ29ubmVjdFBvcnQSHi5ibGl4YXJkLnYxLkNvbm5lY3RQb3J0UmVxdWVzdBofLmJsaXhhcmQudjEuQ29ubmVjdFBvcnRSZXNwb25zZSII+soYBAgGIAEoATABYgZwcm90bzM", [file_blixard_v1_guest, file_blixard_v1_method_rules]);
 
 /**
  * This service works like blixard.v1.GuestService, for the guests of the node that is called. Requests name their VM by
@@ -52,6 +52,14 @@ export const NodeGuestService: GenService<{
     methodKind: "client_streaming";
     input: typeof WriteFilesRequestSchema;
     output: typeof WriteFilesResponseSchema;
+  },
+  /**
+   * @generated from rpc blixard.node.v1.NodeGuestService.ConnectPort
+   */
+  connectPort: {
+    methodKind: "bidi_streaming";
+    input: typeof ConnectPortRequestSchema;
+    output: typeof ConnectPortResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_node_v1_guest, 0);

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/usage.proto.
  */
 export const file_blixard_node_v1_usage: GenFile = /*@__PURE__*/
-  fileDesc("ChtibGl4YXJkL25vZGUvdjEvdXNhZ2UucHJvdG8SD2JsaXhhcmQubm9kZS52MSJnCg5SYW5rVm1zUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSJQoFb3JkZXIYAiABKA4yFi5ibGl4YXJkLnYxLlVzYWdlT3JkZXISDQoFbGltaXQYAyABKA0SDwoHbWluaW11bRgEIAEoASJCCg9SYW5rVm1zUmVzcG9uc2USIAoDdm1zGAEgAygLMhMuYmxpeGFyZC52MS5WbVVzYWdlEg0KBXRvdGFsGAIgASgNIk8KElJlYWRNZW1iZXJzUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSFQoNaXNfY29tcGFyaXNvbhgCIAEoCBISCgpuZXdfdm1faWRzGAMgAygJIkYKE1JlYWRNZW1iZXJzUmVzcG9uc2USLwoHbWVtYmVycxgBIAMoCzIeLmJsaXhhcmQubm9kZS52MS5NZW1iZXJSZWFkaW5nIn8KDU1lbWJlclJlYWRpbmcSDQoFdm1faWQYASABKAkSEAoDY3B1GAIgASgBSACIAQESFAoMaXNfZGlzdHVyYmVkGAMgASgIEi8KB3NvdXJjZXMYBCADKAsyHi5ibGl4YXJkLm5vZGUudjEuU291cmNlUmVhZGluZ0IGCgRfY3B1IocCCg1Tb3VyY2VSZWFkaW5nEg4KBnNvdXJjZRgBIAEoCRIQCghyZXF1ZXN0cxgCIAEoARIQCghmYWlsdXJlcxgDIAEoARIRCglkdXJhdGlvbnMYBCADKAESGwoTcmVxdWVzdHNfcGVyX3NlY29uZBgFIAEoARIPCgd3YWl0aW5nGAYgASgBEjQKDmZhaWxlZF9leGFtcGxlGAcgASgLMhwuYmxpeGFyZC5ub2RlLnYxLkV4YW1wbGVTcGFuEjIKDHNsb3dfZXhhbXBsZRgIIAEoCzIcLmJsaXhhcmQubm9kZS52MS5FeGFtcGxlU3BhbhIXCg9kdXJhdGlvbl9zdW1fbXMYCSABKAEiMAoLRXhhbXBsZVNwYW4SEAoIdHJhY2VfaWQYASABKAkSDwoHc3Bhbl9pZBgCIAEoCTLuAwoQTm9kZVVzYWdlU2VydmljZRJVCgpHZXRWbVVzYWdlEh0uYmxpeGFyZC52MS5HZXRWbVVzYWdlUmVxdWVzdBoeLmJsaXhhcmQudjEuR2V0Vm1Vc2FnZVJlc3BvbnNlIgj6yhgECAYYARJWCgdSYW5rVm1zEh8uYmxpeGFyZC5ub2RlLnYxLlJhbmtWbXNSZXF1ZXN0GiAuYmxpeGFyZC5ub2RlLnYxLlJhbmtWbXNSZXNwb25zZSII+soYBAgGGAESagoRR2V0U2VydmljZVRyYWZmaWMSJC5ibGl4YXJkLnYxLkdldFNlcnZpY2VUcmFmZmljUmVxdWVzdBolLmJsaXhhcmQudjEuR2V0U2VydmljZVRyYWZmaWNSZXNwb25zZSII+soYBAgGGAESYgoLUmVhZE1lbWJlcnMSIy5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlcnNSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJzUmVzcG9uc2UiCPrKGAQIBhgBElsKDEdldE5vZGVVc2FnZRIfLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVxdWVzdBogLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVzcG9uc2UiCPrKGAQIBhgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_usage]);
+  fileDesc("ChtibGl4YXJkL25vZGUvdjEvdXNhZ2UucHJvdG8SD2JsaXhhcmQubm9kZS52MSJnCg5SYW5rVm1zUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSJQoFb3JkZXIYAiABKA4yFi5ibGl4YXJkLnYxLlVzYWdlT3JkZXISDQoFbGltaXQYAyABKA0SDwoHbWluaW11bRgEIAEoASJCCg9SYW5rVm1zUmVzcG9uc2USIAoDdm1zGAEgAygLMhMuYmxpeGFyZC52MS5WbVVzYWdlEg0KBXRvdGFsGAIgASgNIiUKE01lYXN1cmVEaXNrc1JlcXVlc3QSDgoGdm1faWRzGAEgAygJIj8KFE1lYXN1cmVEaXNrc1Jlc3BvbnNlEicKBWRpc2tzGAEgAygLMhguYmxpeGFyZC5ub2RlLnYxLkRpc2tVc2UiTwoHRGlza1VzZRINCgV2bV9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKCnVzZWRfYnl0ZXMYAyABKAESEwoLdXNlZF9pbm9kZXMYBCABKAEiTwoSUmVhZE1lbWJlcnNSZXF1ZXN0Eg4KBnZtX2lkcxgBIAMoCRIVCg1pc19jb21wYXJpc29uGAIgASgIEhIKCm5ld192bV9pZHMYAyADKAkiRgoTUmVhZE1lbWJlcnNSZXNwb25zZRIvCgdtZW1iZXJzGAEgAygLMh4uYmxpeGFyZC5ub2RlLnYxLk1lbWJlclJlYWRpbmcifwoNTWVtYmVyUmVhZGluZxINCgV2bV9pZBgBIAEoCRIQCgNjcHUYAiABKAFIAIgBARIUCgxpc19kaXN0dXJiZWQYAyABKAgSLwoHc291cmNlcxgEIAMoCzIeLmJsaXhhcmQubm9kZS52MS5Tb3VyY2VSZWFkaW5nQgYKBF9jcHUihwIKDVNvdXJjZVJlYWRpbmcSDgoGc291cmNlGAEgASgJEhAKCHJlcXVlc3RzGAIgASgBEhAKCGZhaWx1cmVzGAMgASgBEhEKCWR1cmF0aW9ucxgEIAMoARIbChNyZXF1ZXN0c19wZXJfc2Vjb25kGAUgASgBEg8KB3dhaXRpbmcYBiABKAESNAoOZmFpbGVkX2V4YW1wbGUYByABKAsyHC5ibGl4YXJkLm5vZGUudjEuRXhhbXBsZVNwYW4SMgoMc2xvd19leGFtcGxlGAggASgLMhwuYmxpeGFyZC5ub2RlLnYxLkV4YW1wbGVTcGFuEhcKD2R1cmF0aW9uX3N1bV9tcxgJIAEoASIwCgtFeGFtcGxlU3BhbhIQCgh0cmFjZV9pZBgBIAEoCRIPCgdzcGFuX2lkGAIgASgJMtUEChBOb2RlVXNhZ2VTZXJ2aWNlElUKCkdldFZtVXNhZ2USHS5ibGl4YXJkLnYxLkdldFZtVXNhZ2VSZXF1ZXN0Gh4uYmxpeGFyZC52MS5HZXRWbVVzYWdlUmVzcG9uc2UiCPrKGAQIBhgBElYKB1JhbmtWbXMSHy5ibGl4YXJkLm5vZGUudjEuUmFua1Ztc1JlcXVlc3QaIC5ibGl4YXJkLm5vZGUudjEuUmFua1Ztc1Jlc3BvbnNlIgj6yhgECAYYARJqChFHZXRTZXJ2aWNlVHJhZmZpYxIkLmJsaXhhcmQudjEuR2V0U2VydmljZVRyYWZmaWNSZXF1ZXN0GiUuYmxpeGFyZC52MS5HZXRTZXJ2aWNlVHJhZmZpY1Jlc3BvbnNlIgj6yhgECAYYARJiCgtSZWFkTWVtYmVycxIjLmJsaXhhcmQubm9kZS52MS5SZWFkTWVtYmVyc1JlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlcnNSZXNwb25zZSII+soYBAgGGAESZQoMTWVhc3VyZURpc2tzEiQuYmxpeGFyZC5ub2RlLnYxLk1lYXN1cmVEaXNrc1JlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuTWVhc3VyZURpc2tzUmVzcG9uc2UiCPrKGAQIBhgBElsKDEdldE5vZGVVc2FnZRIfLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVxdWVzdBogLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVzcG9uc2UiCPrKGAQIBhgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_usage]);
 
 /**
  * @generated from message blixard.node.v1.RankVmsRequest
@@ -76,6 +76,74 @@ export const RankVmsResponseSchema: GenMessage<RankVmsResponse> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_usage, 1);
 
 /**
+ * @generated from message blixard.node.v1.MeasureDisksRequest
+ */
+export type MeasureDisksRequest = Message<"blixard.node.v1.MeasureDisksRequest"> & {
+  /**
+   * @generated from field: repeated string vm_ids = 1;
+   */
+  vmIds: string[];
+};
+
+/**
+ * Describes the message blixard.node.v1.MeasureDisksRequest.
+ * Use `create(MeasureDisksRequestSchema)` to create a new message.
+ */
+export const MeasureDisksRequestSchema: GenMessage<MeasureDisksRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_usage, 2);
+
+/**
+ * @generated from message blixard.node.v1.MeasureDisksResponse
+ */
+export type MeasureDisksResponse = Message<"blixard.node.v1.MeasureDisksResponse"> & {
+  /**
+   * The disks of guests that do not answer are left out.
+   *
+   * @generated from field: repeated blixard.node.v1.DiskUse disks = 1;
+   */
+  disks: DiskUse[];
+};
+
+/**
+ * Describes the message blixard.node.v1.MeasureDisksResponse.
+ * Use `create(MeasureDisksResponseSchema)` to create a new message.
+ */
+export const MeasureDisksResponseSchema: GenMessage<MeasureDisksResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_usage, 3);
+
+/**
+ * @generated from message blixard.node.v1.DiskUse
+ */
+export type DiskUse = Message<"blixard.node.v1.DiskUse"> & {
+  /**
+   * @generated from field: string vm_id = 1;
+   */
+  vmId: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * @generated from field: double used_bytes = 3;
+   */
+  usedBytes: number;
+
+  /**
+   * @generated from field: double used_inodes = 4;
+   */
+  usedInodes: number;
+};
+
+/**
+ * Describes the message blixard.node.v1.DiskUse.
+ * Use `create(DiskUseSchema)` to create a new message.
+ */
+export const DiskUseSchema: GenMessage<DiskUse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_usage, 4);
+
+/**
  * @generated from message blixard.node.v1.ReadMembersRequest
  */
 export type ReadMembersRequest = Message<"blixard.node.v1.ReadMembersRequest"> & {
@@ -102,7 +170,7 @@ export type ReadMembersRequest = Message<"blixard.node.v1.ReadMembersRequest"> &
  * Use `create(ReadMembersRequestSchema)` to create a new message.
  */
 export const ReadMembersRequestSchema: GenMessage<ReadMembersRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_usage, 2);
+  messageDesc(file_blixard_node_v1_usage, 5);
 
 /**
  * @generated from message blixard.node.v1.ReadMembersResponse
@@ -121,7 +189,7 @@ export type ReadMembersResponse = Message<"blixard.node.v1.ReadMembersResponse">
  * Use `create(ReadMembersResponseSchema)` to create a new message.
  */
 export const ReadMembersResponseSchema: GenMessage<ReadMembersResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_usage, 3);
+  messageDesc(file_blixard_node_v1_usage, 6);
 
 /**
  * src/model/group/request-counts.ts describes the fields of this message and the next.
@@ -155,7 +223,7 @@ export type MemberReading = Message<"blixard.node.v1.MemberReading"> & {
  * Use `create(MemberReadingSchema)` to create a new message.
  */
 export const MemberReadingSchema: GenMessage<MemberReading> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_usage, 4);
+  messageDesc(file_blixard_node_v1_usage, 7);
 
 /**
  * @generated from message blixard.node.v1.SourceReading
@@ -212,7 +280,7 @@ export type SourceReading = Message<"blixard.node.v1.SourceReading"> & {
  * Use `create(SourceReadingSchema)` to create a new message.
  */
 export const SourceReadingSchema: GenMessage<SourceReading> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_usage, 5);
+  messageDesc(file_blixard_node_v1_usage, 8);
 
 /**
  * @generated from message blixard.node.v1.ExampleSpan
@@ -234,7 +302,7 @@ export type ExampleSpan = Message<"blixard.node.v1.ExampleSpan"> & {
  * Use `create(ExampleSpanSchema)` to create a new message.
  */
 export const ExampleSpanSchema: GenMessage<ExampleSpan> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_usage, 6);
+  messageDesc(file_blixard_node_v1_usage, 9);
 
 /**
  * Returns the usage that the called node has measured.
@@ -279,6 +347,16 @@ export const NodeUsageService: GenService<{
     methodKind: "unary";
     input: typeof ReadMembersRequestSchema;
     output: typeof ReadMembersResponseSchema;
+  },
+  /**
+   * Asks the guests now, because a volume can fill between two measurements.
+   *
+   * @generated from rpc blixard.node.v1.NodeUsageService.MeasureDisks
+   */
+  measureDisks: {
+    methodKind: "unary";
+    input: typeof MeasureDisksRequestSchema;
+    output: typeof MeasureDisksResponseSchema;
   },
   /**
    * @generated from rpc blixard.node.v1.NodeUsageService.GetNodeUsage
