@@ -97,6 +97,7 @@ export const SUITES: readonly Suite[] = [
   { ...UNITS, files: ["test/simulation/**"], sharedProcess: "simulations" },
   { ...UNITS, files: ["test/*", "{bench,images,scripts}/**", "test/**/support/**"], sharedProcess: "tools" },
   { ...QUICK, files: filesIn("test/integration", ...QUICK_INTEGRATION) },
+  { ...CI, files: filesIn("test/integration", "image-builds"), needs: ["buildah"] },
   { ...CI, files: ["test/integration/**"] },
 
   { ...CI, files: filesIn("test/docs", "tutorial") },

@@ -2,7 +2,7 @@
 import { describe, hasControlCharacter, invalid } from "./names.ts";
 
 const MAXIMUM_LENGTH = 300;
-const MAXIMUM_REFERENCES = 257;
+const MAXIMUM_REFERENCES = 512;
 
 /** Says where an apply has got the settings of VMs that may be secrets. */
 export interface ValueSources {
@@ -12,11 +12,17 @@ export interface ValueSources {
   readonly references: Readonly<Record<string, string>>;
   /** Digests of the variables that the file had without a reference. */
   readonly plainVariables: readonly string[];
+  /** Digests of the texts in commands that a file had with a reference. */
+  readonly hiddenTexts: readonly string[];
 }
 
 /** Text that looks like a reference gets a second `$`, so that a file has it literally. */
 export function escapeReferences(text: string): string {
   return text.replaceAll(/\$\{(?:env|file):[^}]*\}/g, (reference) => `$${reference}`);
+}
+
+export function hasReference(text: string): boolean {
+  return /(?<!\$)\$\{(?:env|file):[^}]*\}/.test(text);
 }
 
 /** Returns whether the whole text stands for a variable or a file. It then contains no secret. */

@@ -4,6 +4,7 @@ import type { ProgramName } from "../../stack/programs.ts";
 export type Need =
   | ProgramName
   | "browser"
+  | "buildah"
   | "compiler"
   | "disk-tools"
   | "etcd-versions"

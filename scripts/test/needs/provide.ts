@@ -15,6 +15,7 @@ type Provider = (cleanup: AsyncDisposableStack) => Promise<Provision>;
 
 const PROVIDERS: Readonly<Record<Need, Provider>> = {
   browser: fromDebian("chromium"),
+  buildah: fromDebian("buildah"),
   compiler: fromDebian("gcc", "libc6-dev", "binutils"),
   "disk-tools": fromDebian(
     "grub-pc-bin",

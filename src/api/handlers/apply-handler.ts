@@ -38,6 +38,7 @@ import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { ServerPorts } from "../ports.ts";
 import { deleteImage } from "./image-handler.ts";
 import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
+import { hideCommands } from "#control/apply/variables.ts";
 
 const MAXIMUM_REQUEST_BYTES = 16 * 2 ** 20;
 const DECLARATIONS_PER_MESSAGE = 100;
@@ -56,7 +57,7 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
       ...targets.flatMap(({ kind, name, project }) => (kind === "vm" ? (view.findVm(name, project) ?? []) : [])),
       ...prunedVmIds.flatMap((id) => view.vm(id) ?? []).filter(({ intent }) => isBeingDeleted(intent)),
     ].map((vm) => ({ ...vm, intent: withNewestSecrets(view, vm.intent) }));
-    const unsettledVms = await flatMapInTurns(vms.filter(isUnsettled), createTurns(clock, signal), listedVmToMessage);
+    const unsettledVms = await flatMapInTurns(vms.filter(isUnsettled), createTurns(clock, signal), toPlannedVm);
     const changes = steps.map(({ change }) => change);
     const notes = { problems: [...problems], waits: [...waits], warnings: [...warnings], restartReason };
     const missingCopies = findMissingCopies(view, targets, vms);
@@ -82,6 +83,14 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
       }
     },
   };
+}
+
+/** Plans end up in the logs of pipelines, also as JSON. */
+function toPlannedVm(vm: Vm) {
+  const message = listedVmToMessage(vm);
+  const hide = (spec: typeof message.spec) => spec && hideCommands(spec, vm.intent.valueSources);
+  const pending = message.pending && { ...message.pending, spec: hide(message.pending.spec) };
+  return { ...message, spec: hide(message.spec), pending };
 }
 
 function isUnsettled(vm: Vm): boolean {

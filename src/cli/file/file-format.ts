@@ -23,6 +23,10 @@ import { afterKey } from "./file-after.ts";
 import { programsKey } from "./file-programs.ts";
 import { MAXIMUM_EGRESS_RANGES } from "#model/vm/egress-ranges.ts";
 import { vmOf } from "#kinds/vm-settings.ts";
+import { commandTextsOf } from "#model/vm/command-texts.ts";
+import { buildKey } from "./file-build.ts";
+import { keepReferences } from "./hidden-texts.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 
 /** The values of a table by key. A value that was not given is absent or undefined. */
 export type TableValues = Readonly<Record<string, unknown>>;
@@ -53,6 +57,11 @@ export const fileKeys: readonly FileKey[] = [
     "set",
     anyText,
     "Name by which `--prune` recognises the objects that this file or folder has created, also after it was renamed.",
+  ),
+  fileKey(
+    "env_file",
+    keys.oneOrMore(anyText),
+    "File with variables for `${env:NAME}`, such as `.env`: a path from this file's folder. Those of your shell come first.",
   ),
 ];
 
@@ -229,8 +238,12 @@ const imageFormat: TableFormat = {
   kind: "image",
   description:
     "An image, which is imported if it is missing or its source has changed. Without a source or a kernel, it is `demo` or from `image catalog`.",
-  keys: [...commonKeys, ...imageKeys],
+  keys: [...commonKeys, ...imageKeys, buildKey],
   toContent(values, directory) {
+    if (values["build"] !== undefined && (values["source"] ?? values["digest"]) !== undefined) {
+      const hint = "Leave out `source` and `digest`, or `build`.";
+      throw new BlixardError("USAGE", "an image that is built has no other source", { hint, field: "build" });
+    }
     const given = imageKeys.map(({ name, field }) => {
       const value = values[name];
       const isFile = typeof value === "string" && ["source", "kernel", "initrd"].includes(name);
@@ -247,6 +260,12 @@ const imageFormat: TableFormat = {
 
 // --- Declared kinds
 
+const volumeSourceKey = fileKey(
+  "source",
+  anyText,
+  "Folder whose files move in once, with their owners and modes, if the volume has no data yet: a path from this file's folder. It may be missing.",
+);
+
 function formatOfKind(kind: Kind): TableFormat {
   const own = new Map(kind.fields.map((each) => [each, keys.keyOfField(each.name, each.field, each.isSecret)]));
   const { vm } = kind;
@@ -262,6 +281,7 @@ function formatOfKind(kind: Kind): TableFormat {
       ...own.values(),
       ...(vm === undefined ? [] : [afterKey]),
       ...vmKeys,
+      ...(kind.name === volumeKind.name ? [volumeSourceKey] : []),
     ],
     toContent(values) {
       const settings = vm && vmContentOf({ ...values, labels: undefined }).spec;
@@ -296,15 +316,17 @@ export const tableFormats: readonly TableFormat[] = [
 ];
 
 /** The values of a declaration as TOML, by key. Undefined: its kind is unknown, because the node is newer. */
-export function writeValues({ name, project, content, after }: Declaration = create(DeclarationSchema)) {
+export function writeValues({ name, project, content, hiddenTexts }: Declaration = create(DeclarationSchema)) {
   for (const format of tableFormats) {
     const own = format.fromContent(content);
     if (own === undefined) continue;
-    const order = Object.keys(after).length === 0 ? {} : { after };
-    const values: TableValues = { ...own, ...order, name: name || undefined, project: project || undefined };
+    const values: TableValues = { ...own, name: name || undefined, project: project || undefined };
     const given = format.keys.filter((key) => values[key.name] !== undefined);
     const objectName = [project, format.kind, name].filter(Boolean).join(".");
-    return { format, texts: new Map(given.map((key) => [key.name, key.write(values[key.name] as never, objectName)])) };
+    const references = hiddenTexts.flatMap((key) => commandTextsOf(vmDraftOf(own)).get(key) ?? []);
+    const write = (key: FileKey): string =>
+      keepReferences(key.write(values[key.name] as never, objectName), references);
+    return { format, texts: new Map(given.map((key) => [key.name, write(key)])) };
   }
   return undefined;
 }

@@ -3,7 +3,7 @@ import { readdir, stat } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
-import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { BlixardError, messageWithHint, toBlixardError } from "#base/errors.ts";
 import type { Environment } from "#config/paths.ts";
 import { ConfigError, formatProblem, type Place, type Problem } from "#config/problem.ts";
 import { readTable } from "#config/read-section.ts";
@@ -15,13 +15,14 @@ import { keyOfPair } from "#model/names.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
-import { type EnvFileContext, withEnvFiles } from "../vm/env-file.ts";
+import { type EnvFileContext, readEnvFiles, withEnvFiles } from "../vm/env-file.ts";
 import { fileKeys, type TableFormat, tableFormats, type TableValues } from "./file-format.ts";
 import type { FileKey } from "./file-keys.ts";
 import { writtenVariables } from "./file-variables.ts";
 import type { ProgramValues } from "./file-programs.ts";
 import { withPrograms } from "../vm/vm-draft.ts";
 import { forProgram } from "#model/program-names.ts";
+import { findHiddenTexts } from "./hidden-texts.ts";
 
 /** One `[[table]]`. */
 export interface Table {
@@ -95,14 +96,16 @@ async function listFolder(path: string): Promise<readonly string[]> {
 }
 
 /** Never throws because of the text's content. */
-export function parseFile(file: string, text: string, environment: Environment): ParsedFile {
+export function parseFile(file: string, text: string, shell: Environment): ParsedFile {
   const document = parseTomlDocument(file, text);
   const problems = [...document.problems];
   const warnings = document.warnings.map(formatProblem);
   const baseDirectory = dirname(resolve(file));
-  const reading = { file, baseDirectory, environment, readSubstitute: readSubstituteOrGzip, subject: "", problems };
+  const warn = (warning: string): void => void (warnings.includes(warning) || warnings.push(warning));
+  let environment = shell;
+  const reading = { file, baseDirectory, readSubstitute: readSubstituteOrGzip, subject: "", problems };
   const read = (node: TomlTable, keys: SectionKeys, where: string): TableValues => {
-    const values = readTable(node, keys, { ...reading, where, warnings: [] });
+    const values = readTable(node, keys, { ...reading, environment, where, warnings: [] });
     return Object.fromEntries(values.entries().map(([key, { value }]) => [key, value]));
   };
   const entries = document.structureKnown ? [...document.root.entries] : [];
@@ -111,6 +114,12 @@ export function parseFile(file: string, text: string, environment: Environment):
   const kinds = tableFormats.map(({ kind }) => `[[${kind}]]`).join(", ");
   const topValues = read(top, sectionOf(fileKeys), `outside of ${kinds}`);
   const { set, default_project: defaultProject } = topValues as Partial<Record<string, string>>;
+  const envFiles = topValues["env_file"] as readonly string[] | undefined;
+  try {
+    environment = { ...readEnvFiles(envFiles ?? [], { directory: baseDirectory, environment, warn }), ...shell };
+  } catch (error) {
+    problems.push({ place: at(file, top.entries.get("env_file")?.keyAt ?? top.at), message: messageWithHint(error) });
+  }
 
   function readObject(format: TableFormat, node: TomlTable): readonly Table[] {
     const count = format.kind === "vm" ? node.entries.get("count") : undefined;
@@ -125,21 +134,22 @@ export function parseFile(file: string, text: string, environment: Environment):
     const own = read(node, sections.get(format) ?? {}, `in [[${format.kind}]]`);
     if (problems.length > known) return [];
     try {
-      const warn = (warning: string): void => void (warnings.includes(warning) || warnings.push(warning));
       const values = withAllVariables(own, { directory: baseDirectory, environment, warn });
       const { name = "", project = defaultProject ?? "", after = {} } = values as Partial<Declaration>;
       const content = format.toContent(values, baseDirectory);
       const variables = [...variablesOf(node, own), ...variablesOfPrograms(node, own)];
+      const hiddenTexts = findHiddenTexts(node, format.keys);
       const declaration = create(DeclarationSchema, {
         name,
         project,
         content,
         after,
         file: basename(file),
-        secretReferences: secretReferencesOf(node, variables),
+        secretReferences: secretReferencesOf(node, variables, hiddenTexts),
+        hiddenTexts: [...hiddenTexts.keys()],
         literalVariables: variables.filter(({ isLiteral }) => isLiteral).map((variable) => variable.name),
       });
-      if (variables.some(({ isLiteral }) => !isLiteral))
+      if (envFiles === undefined && variables.some(({ isLiteral }) => !isLiteral))
         warnings.push(formatProblem({ place: placeOf({ file, format, node }, "environment"), message: USE_A_SECRET }));
       return [{ file, format, node, values, declaration }];
     } catch (error) {
@@ -209,11 +219,16 @@ function at(file: string, position: Position): Place {
 }
 
 /** Returns only values that are one whole reference, because text around a reference may be a secret too. */
-function secretReferencesOf(table: TomlTable, variables: readonly Variable[]): Record<string, string> {
+function secretReferencesOf(
+  table: TomlTable,
+  variables: readonly Variable[],
+  hiddenTexts: ReadonlyMap<string, string>,
+): Record<string, string> {
   const named = variables.filter(({ name, text }) => text.startsWith(`${name}=`));
   const all = [
     ["userData", written(table.entries.get("user_data")?.node)] as const,
     ...named.map(({ name, text }) => [`environment.${name}`, text.slice(name.length + 1)] as const),
+    ...hiddenTexts,
   ];
   return Object.fromEntries(all.filter(([, value]) => isSecretReference(value)));
 }

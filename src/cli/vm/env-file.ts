@@ -31,11 +31,26 @@ const ESCAPED: Readonly<Record<string, string>> = { a: "\x07", b: "\b", f: "\f",
  */
 export function withEnvFiles(given: readonly string[], paths: readonly string[], context: EnvFileContext): string[] {
   const own = new Map(given.map((variable) => [keyOfPair(variable), variable.slice(variable.indexOf("=") + 1)]));
+  const found = parseEnvFiles(paths, context, own, MAXIMUM_WORDS);
+  return [...given, ...found.entries().flatMap(([name, value]) => (own.has(name) ? [] : [`${name}=${value}`]))];
+}
+
+/** Returns variables for the references of a file. No guest gets all of them, so only the size of the files limits them. */
+export function readEnvFiles(paths: readonly string[], context: EnvFileContext): Environment {
+  return Object.fromEntries(parseEnvFiles(paths, context, new Map(), Infinity));
+}
+
+function parseEnvFiles(
+  paths: readonly string[],
+  context: EnvFileContext,
+  own: ReadonlyMap<string, string>,
+  maximumCount: number,
+): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
   const { environment, warn } = context;
   const outerValueOf = (name: string) => (Object.hasOwn(environment, name) ? environment[name] : own.get(name));
-  for (const path of paths) parseEnvFile(path, readEnvFile(path, context), found, { outerValueOf, warn });
-  return [...given, ...found.entries().flatMap(([name, value]) => (own.has(name) ? [] : [`${name}=${value}`]))];
+  for (const path of paths) parseEnvFile(path, readEnvFile(path, context), found, { outerValueOf, warn, maximumCount });
+  return found;
 }
 
 function readEnvFile(path: string, { directory }: EnvFileContext): string {
@@ -49,6 +64,7 @@ function readEnvFile(path: string, { directory }: EnvFileContext): string {
 interface Surroundings extends Pick<EnvFileContext, "warn"> {
   /** These values come before those of the file when a value names a variable. */
   readonly outerValueOf: (name: string) => string | undefined;
+  readonly maximumCount: number;
 }
 
 /** Adds the file's variables to `found`. Errors leave out the text, which may be a password. @throws BlixardError USAGE */
@@ -78,7 +94,8 @@ function parseEnvFile(path: string, saved: string, found: Map<string, string>, a
               }),
             );
       if (value !== undefined) found.set(name, value);
-      if (found.size > MAXIMUM_WORDS) usageError("there are too many variables", `Use at most ${MAXIMUM_WORDS}.`);
+      if (found.size > around.maximumCount)
+        usageError("there are too many variables", `Use at most ${around.maximumCount}.`);
     } catch (error) {
       if (!(error instanceof BlixardError)) throw error;
       usageError(`${place}: ${error.message}`, error.hint);

@@ -23,7 +23,7 @@ import { type GivenVm, readGivenVm, templateOf, vmOf } from "#kinds/vm-settings.
 import { escapeReferences, type ValueSources } from "#model/applied.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { declareObject } from "./plan-objects.ts";
-import { isPlain } from "./variables.ts";
+import { hideCommands, isPlain } from "./variables.ts";
 
 /**
  * The reader's apply sends the variables and files that the export names to the project. So nobody else may choose those
@@ -86,7 +86,7 @@ function exportObject(kind: Kind, object: ObjectOf, reader: Principal): readonly
     const mayBeLeftOut = !each.isRequired && !each.descriptor.proto.proto3Optional;
     return mayBeLeftOut && value === each.field.default ? undefined : value;
   };
-  return [declareObject(kind, object, valueOf, vm)];
+  return [{ ...declareObject(kind, object, valueOf, vm?.spec), hiddenTexts: vm?.hiddenTexts ?? [] }];
 }
 
 function exportImage(project: string, { name, source, guest }: ImageManifest): Declaration {
@@ -102,7 +102,7 @@ function exportImage(project: string, { name, source, guest }: ImageManifest): D
     project,
     content: {
       case: "template",
-      value: { spec: specWith({ kind: "template", project, name }, pick(guest.spec, fields)) },
+      value: { spec: specWith({ kind: "template", project, name }, pick(guest.spec, fields)).spec },
     },
   });
 }
@@ -118,12 +118,10 @@ function exportVm(vm: VmIntent, image: ImageManifest | undefined, reader: Princi
     ...differingFields(defaults, spec).filter((field) => field !== "onNodeLoss"),
     ...(isNodeLossDefault || spec.diskCopies > 1 ? [] : ["onNodeLoss" as const]),
   ];
-  const value = {
-    spec: specWith({ kind: "vm", project, name }, pick(spec, fields), sourcesFor(reader, valueSources)),
-    template,
-    stopped: vm.desiredState === "stopped",
-  };
-  return create(DeclarationSchema, { name, project, content: { case: "vm", value } });
+  const sources = sourcesFor(reader, valueSources);
+  const { spec: given, hiddenTexts } = specWith({ kind: "vm", project, name }, pick(spec, fields), sources);
+  const value = { spec: given, template, stopped: vm.desiredState === "stopped" };
+  return create(DeclarationSchema, { name, project, hiddenTexts, content: { case: "vm", value } });
 }
 
 function pick(spec: VmSpec, fields: readonly VmFieldName[]): GivenVm {
@@ -144,5 +142,11 @@ function specWith(owner: ObjectName, given: GivenVm, sources?: ValueSources) {
     return `${escapeReferences(key)}=${references[`environment.${key}`] ?? variableFor(owner, `env_${key}`)}`;
   });
   const files = given.files?.map((mount) => ({ ...mount, entries: [] }));
-  return vmSpecToMessage({ ...given, ...(given.userData && { userData }), environment, files });
+  const hiddenTexts: string[] = [];
+  const commands = hideCommands(given, sources, (key) => {
+    hiddenTexts.push(key);
+    return references[key] ?? variableFor(owner, key);
+  });
+  const spec = vmSpecToMessage({ ...commands, ...(given.userData && { userData }), environment, files });
+  return { spec, hiddenTexts };
 }

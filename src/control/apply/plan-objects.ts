@@ -30,6 +30,7 @@ import { growthBetween } from "./pools.ts";
 import { type Attempt, LEAVES_SET, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
 import { differenceOfVms, releaseNotesOf, useImageAndVolumes, withMembers } from "./plan-owners.ts";
 import { sourcesOf } from "./variables.ts";
+import { notesOfPorts } from "./port-notes.ts";
 
 /** @throws BlixardError INVALID_ARGUMENT */
 function inputOf({ project, name, declaration: { content } }: Target) {
@@ -105,9 +106,10 @@ export function planObject(
   planning.use(target, ...uses);
   const vm = vmOf(given.spec);
   if (vm !== undefined) useImageAndVolumes(planning, target, given.spec);
-  const input = { ...given, valueSources: vm && sourcesOf(planning.principal, target.declaration, vm.environment) };
   if (uses.some((used) => !planned.object(kindNamed(used.kind) ?? kind, used.project, used.name))) return undefined;
   const before = view.object(kind, target.project, target.name);
+  const valueSources = vm && sourcesOf(planning.principal, target.declaration, vm, before?.metadata.valueSources);
+  const input = { ...given, valueSources };
   const { after, ...steps } =
     before === undefined
       ? planCreation(planning, target, kind, input)
@@ -138,7 +140,7 @@ function planCreation(planning: Planning, target: Target, kind: Kind, input: Inp
   // Any UUID will do, because the object gets another one when it is written.
   const identity = { id: vmIdOf(pathOf(target)), change: changeAt(planning) };
   const after = checkPowers(kind, planning, planCreate(planning.planned, kind, created, identity)).after as ObjectOf;
-  const details = { warnings: [...(kind.warnings?.(after) ?? [])] };
+  const details = { notes: notesOfPorts(kind.powers?.(after.spec)), warnings: [...(kind.warnings?.(after) ?? [])] };
   const stepWith = (spec: Message): Step =>
     stepFor("create", target, { verb: "create", kind, input: { ...created, spec } }, details);
   const untilPruning = kind.withoutClaims && { step: stepWith(kind.withoutClaims(after.spec)) };
@@ -172,7 +174,10 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
     after,
     step: stepFor("update", target, writing(input.spec), {
       ...difference,
-      notes: releaseNotesOf(planning, before, after),
+      notes: [
+        ...releaseNotesOf(planning, before, after),
+        ...notesOfPorts(kind.powers?.(after.spec), kind.powers?.(before.spec)),
+      ],
       warnings: [...(kind.warnings?.(after) ?? [])],
     }),
     borrowed:

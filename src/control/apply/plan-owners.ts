@@ -23,7 +23,7 @@ import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts"
 import { findUsedImage } from "./plan-images.ts";
 import { type Amounts, growthBetween } from "./pools.ts";
 import type { Planning, Target, Transition } from "./steps.ts";
-import { changedVariables } from "./variables.ts";
+import { changedVariables, hideCommands } from "./variables.ts";
 
 export function ownsVms({ kind }: Pick<ObjectName, "kind">): boolean {
   return kindNamed(kind)?.vm !== undefined;
@@ -75,8 +75,8 @@ export function differenceOfVms(before: ObjectOf, after: ObjectOf) {
       variables: name === "environment" ? changedVariables(variablesOf(before), variablesOf(after)) : [],
       fileChanges: name === "files" ? [...describeFileChanges(filesOf(before), filesOf(after))] : [],
     })),
-    shownOf({ spec }: ObjectOf) {
-      const given = readGivenVm(vmOf(spec));
+    shownOf({ spec, metadata }: ObjectOf) {
+      const given = hideCommands(readGivenVm(vmOf(spec)), metadata.valueSources);
       const shown = changed.filter((name) => !secretFields.includes(name));
       return vmSpecToMessage(Object.fromEntries(shown.map((name) => [name, given[name]])));
     },

@@ -11,7 +11,7 @@ import { refuseBusyVolumes } from "#disks/volumes/busy-volumes.ts";
 import { type ObjectName, pathOf } from "#kinds/kind.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { linksOfVm, withAddress } from "#kinds/declared/vm-links.ts";
-import { requireHostAccess } from "#model/access/host-access.ts";
+import { powersOfVm, requireHostAccess } from "#model/access/host-access.ts";
 import type { ValueSources } from "#model/applied.ts";
 import { type ImageManifest, imageOfVm, isContainerImage, minimumMemoryBytesOf } from "#model/image/image.ts";
 import { checkFitsTemplate } from "#model/image/template.ts";
@@ -42,11 +42,12 @@ import { heldByVm, wantedByVm } from "./claims.ts";
 import { findOwnNeeds, waysOfVm } from "./give-way.ts";
 import { growthBetween } from "./pools.ts";
 import { LEAVES_SET, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
-import { changedVariables, sourcesOf } from "./variables.ts";
+import { changedVariables, hideCommands, sourcesOf } from "./variables.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { findWantedVolume, type GivesWay, withVolumes } from "#disks/volumes/volume-changes.ts";
 import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
 import { pinPrograms } from "#model/image/program-images.ts";
+import { notesOfPorts } from "./port-notes.ts";
 
 interface Wanted {
   readonly declared: VmDeclaration;
@@ -159,7 +160,9 @@ function planCreation(
   };
   return {
     ...target,
-    step: stepFor("create", target, ({ vms }, request, signal) => vms.createVm({ ...request, ...vm }, signal)),
+    step: stepFor("create", target, ({ vms }, request, signal) => vms.createVm({ ...request, ...vm }, signal), {
+      notes: notesOfPorts(powersOfVm(values)),
+    }),
     uses,
     held: [],
     wanted: claimsOf(planning, undefined, next),
@@ -259,9 +262,10 @@ function planStep(
       ...(leavesSet ? [LEAVES_SET] : []),
       ...(wasStopped === declared.stopped ? [] : [{ name: "stopped", cost: "at-once" }]),
     ],
-    before: showFields(before.spec, changed, wasStopped),
-    after: showFields(settings.spec, changed, declared.stopped),
+    before: showFields(hideCommands(before.spec, intent.valueSources), changed, wasStopped),
+    after: showFields(hideCommands(settings.spec, valueSources), changed, declared.stopped),
     lostDisks: losesRootDisk(intent, settings) ? ["root"] : [],
+    notes: notesOfPorts(powersOfVm(settings.spec), powersOfVm(before.spec)),
     swapsVolume: findSwap(intent.spec, settings.spec) !== undefined,
   });
 }
@@ -304,7 +308,8 @@ function parseWanted(planning: Planning, target: Target, own: ImageManifest | un
   const { uses } = linksOfVm({ project: target.project, spec: values });
   planning.use(target, ...uses);
   const settings = image === undefined ? guessSettings(planning, target, values, own) : fitToImage(values, image);
-  const valueSources = sourcesOf(planning.principal, target.declaration, values.environment);
+  const earlier = planning.view.findVm(target.name, target.project)?.intent.valueSources;
+  const valueSources = sourcesOf(planning.principal, target.declaration, values, earlier);
   return { declared, input, values, image, settings, uses, valueSources };
 }
 

@@ -5,6 +5,8 @@
  * as an update, an undo or a restore, is hidden without further rules.
  *
  * A guess from names and values would hide most harmless variables, and still miss some passwords.
+ *
+ * Commands are the other way round: they are shown, except for the texts that a file has had with a reference.
  */
 import { hash } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
@@ -13,6 +15,7 @@ import type { Declaration } from "#gen/api/blixard/v1/apply_pb.ts";
 import { describePrincipal, type Principal } from "#model/access/principal.ts";
 import { parseSecretReferences, type ValueSources } from "#model/applied.ts";
 import { keyOfPair } from "#model/names.ts";
+import { commandTextsOf, mapCommandTexts, type WithCommands } from "#model/vm/command-texts.ts";
 
 interface Variables {
   /** `NAME=value` each. */
@@ -20,14 +23,39 @@ interface Variables {
   readonly sources: ValueSources | undefined;
 }
 
-/** @throws BlixardError INVALID_ARGUMENT */
-export function sourcesOf(author: Principal, declaration: Declaration, environment: readonly string[]) {
+const MAXIMUM_HIDDEN_TEXTS = 256;
+
+/**
+ * @param earlier a release may go back to the commands of earlier files, so their texts stay hidden
+ * @throws BlixardError INVALID_ARGUMENT
+ */
+export function sourcesOf(
+  author: Principal,
+  declaration: Declaration,
+  settings: WithCommands & Pick<Variables, "environment">,
+  earlier: ValueSources | undefined,
+) {
   const literal = new Set(declaration.literalVariables);
+  const texts = commandTextsOf(settings);
+  const hidden = declaration.hiddenTexts.flatMap((key) => texts.get(key) ?? []).map(digestOf);
+  const former = new Set(earlier?.hiddenTexts).difference(new Set(texts.values().map(digestOf)));
   return create(ValueSourcesSchema, {
     author: describePrincipal(author),
     references: parseSecretReferences(declaration.secretReferences),
-    plainVariables: environment.filter((variable) => literal.has(keyOfPair(variable))).map(digestOf),
+    plainVariables: settings.environment.filter((variable) => literal.has(keyOfPair(variable))).map(digestOf),
+    hiddenTexts: [...new Set(hidden), ...former.values().take(MAXIMUM_HIDDEN_TEXTS)],
   });
+}
+
+/** @param replace gets the key of each hidden text */
+export function hideCommands<T extends WithCommands>(
+  settings: T,
+  sources: ValueSources | undefined,
+  replace: (key: string) => string = () => "(not shown)",
+): T {
+  const hidden = new Set(sources?.hiddenTexts);
+  if (hidden.size === 0) return settings;
+  return mapCommandTexts(settings, (text, key) => (hidden.has(digestOf(text)) ? replace(key) : text));
 }
 
 export function isPlain(variable: string, sources: ValueSources | undefined): boolean {

@@ -21,7 +21,7 @@ export interface Power {
   /** Names exactly what is taken from the host. Another value needs the right again. */
   readonly value: string;
   /** The hosts listen at this port. */
-  readonly port?: HostPort | undefined;
+  readonly port?: (HostPort & { readonly hostAddress: string }) | undefined;
   /** A host gets this address. */
   readonly floatingAddress?: string | undefined;
 }
@@ -49,7 +49,7 @@ export function requirePowers({ principal, view }: Requester, wanted: readonly P
   }
 }
 
-function addedPowers(wanted: readonly Power[], held: readonly Power[]): readonly Power[] {
+export function addedPowers(wanted: readonly Power[], held: readonly Power[]): readonly Power[] {
   const unused = new Set(held);
   return wanted.filter(({ right, value }) => {
     if (right === "private-ranges" && held.some((each) => each.right === right && isWithin(value, each.value)))

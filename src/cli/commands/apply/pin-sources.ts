@@ -9,8 +9,14 @@ import type { CommandContext } from "../../context.ts";
 import type { LoadedFiles } from "../../file/read-file.ts";
 import { findSourceDigest } from "../image/image-source.ts";
 
-/** Changes the declarations. @throws the signal's reason */
-export async function pinSources(context: CommandContext, { tables }: LoadedFiles): Promise<void> {
+/** Builds images first. It changes the declarations. @throws as `buildImages`; the signal's reason */
+export async function pinSources(context: CommandContext, files: LoadedFiles): Promise<void> {
+  const { tables } = files;
+  if (tables.some(({ values }) => values["build"] !== undefined)) {
+    // A long build would be in vain if no node answered.
+    await context.node.open();
+    await (await import("./build-images.ts")).buildImages(context, files);
+  }
   const lists = new Map<string, Promise<readonly Image[]>>();
   for (const { declaration } of tables) {
     const { content, name, project } = declaration;

@@ -58,7 +58,7 @@ function fieldTexts(change: PlannedChange, fieldChange: FieldChange): readonly s
     if (old === next) return [];
     return `${old}${next}`.includes("-----BEGIN ") ? `${key}: changed` : `${key}: ${old} → ${next}`;
   });
-  return texts.length === 0 ? [`${name}: changed`] : texts;
+  return texts.length === 0 ? [`${keys.length === 1 ? keys[0] : name}: changed`] : texts;
 }
 
 function secretTexts({ variables, fileChanges }: FieldChange): readonly string[] {

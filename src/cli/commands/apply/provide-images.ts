@@ -82,7 +82,7 @@ export async function takeBack({ node }: CommandContext, done: readonly PlannedC
   return deletions;
 }
 
-function inFile(files: LoadedFiles, declaration: number | undefined, error: unknown): BlixardError {
+export function inFile(files: LoadedFiles, declaration: number | undefined, error: unknown): BlixardError {
   const { code, field = "", message, hint, cause } = fromRpcError(error);
   return new BlixardError(code, problemText(files, { declaration, field, message }), { hint, cause });
 }

@@ -32,6 +32,7 @@ const PRIVATE_FIELDS = new Set<DescField>([
   ServiceSpecSchema.field.check,
   // A weak password can be guessed from its digest.
   ValueSourcesSchema.field.plainVariables,
+  ValueSourcesSchema.field.hiddenTexts,
   TraceContextSchema.field.baggage,
   TraceContextSchema.field.traceState,
 ]);
