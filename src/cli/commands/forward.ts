@@ -41,8 +41,7 @@ export const forward = defineCommand({
     using listeners = new DisposableStack();
     const lines: string[] = [];
     for (const { localPort, port } of pairs) {
-      const check = { message: { case: "start", value: { vm, port, checkOnly: true } } } as const;
-      await Array.fromAsync(node.client(GuestService).connectPort(ReadableStream.from([check])));
+      await Array.fromAsync(node.client(GuestService).connectPort(requestsOf({ vm, port, checkOnly: true }, [])));
       const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
         carry(context, { vm, port }, socket).catch(() => socket.destroy());
       });
@@ -73,18 +72,22 @@ async function listen(server: Server, localPort: number, { vm, port }: Target): 
   return (server.address() as AddressInfo).port;
 }
 
+async function* requestsOf(
+  start: Target & { readonly checkOnly?: boolean },
+  data: AsyncIterable<Buffer> | readonly Buffer[],
+) {
+  yield { message: { case: "start", value: start } } as const;
+  for await (const value of data) yield { message: { case: "data", value } } as const;
+}
+
 /** A failure resets the connection, so that its program does not take a part of an answer for all of it. */
 async function carry({ node, printer, signal }: CommandContext, target: Target, socket: Socket): Promise<void> {
   const failed = new AbortController();
   const until = AbortSignal.any([signal, failed.signal]);
   socket.on("error", (error) => failed.abort(error));
-  async function* requests() {
-    yield { message: { case: "start", value: target } } as const;
-    for await (const value of socket.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>)
-      yield { message: { case: "data", value } } as const;
-  }
+  const requests = requestsOf(target, socket.iterator({ destroyOnReturn: false }));
   try {
-    for await (const { event } of node.client(GuestService).connectPort(requests(), { signal: until, timeoutMs: 0 })) {
+    for await (const { event } of node.client(GuestService).connectPort(requests, { signal: until, timeoutMs: 0 })) {
       if (event.case === "end") socket.end();
       if (event.case === "data" && !socket.write(event.value)) await once(socket, "drain", { signal: until });
     }
