@@ -57,7 +57,7 @@ const stack = (names: readonly string[], ...backends: readonly Need[]): Suite =>
 const SLOW_UNITS = [
   ...filesIn("src", "backup/direct-archive", "cli/vm/copy-folder", "image/image-store", "store/kv/store-trouble"),
   ...filesIn("src", "telemetry/otlp/outage"),
-  ...filesIn("test/simulation/scenarios", "replace-copy", "staying-up"),
+  ...filesIn("test/simulation/scenarios", "release-speed", "replace-copy", "staying-up"),
 ];
 
 /** Each takes less than ten seconds. Other integration tests, also new ones, run in CI. */

@@ -51,7 +51,7 @@ import type { TrustMaterial } from "#trust/trust-material.ts";
 export interface NodePorts extends MachinePorts {
   readonly guests: Guests;
   readonly usage: UsageReader;
-  readonly memberCounts: Pick<MemberCounts, "read">;
+  readonly memberCounts: Pick<MemberCounts, "read" | "recall">;
   readonly localPlane: Pick<
     NetworkPlane,
     "inspect" | "probePath" | "probePort" | "probeChallenges" | "readTraffic" | "usesOf" | "readAddressDrains"

@@ -6,7 +6,13 @@
  */
 import type { httpServer } from "#gen/telemetry/spans.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import type { CountSource, ExampleSpan, MemberReading, RequestCounts } from "#model/group/request-counts.ts";
+import type {
+  CountSource,
+  ExampleSpan,
+  MemberReading,
+  PastPeriod,
+  RequestCounts,
+} from "#model/group/request-counts.ts";
 import type { OwnerIdentity, VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import type { LogRecord } from "#model/log/log-query.ts";
 import type { AttributesOf } from "./port.ts";
@@ -31,12 +37,13 @@ export interface GuestTelemetry {
   readonly members: MemberCounts;
 }
 
-/** The requests of the members of groups, as far as this node sees them. */
+/** The requests of members of groups and of single VMs, as far as this node sees them. */
 export interface MemberCounts {
   /** Do not keep the counter: that of an idle member is removed. */
   counterOf(vmId: string, source: CountSource): RequestCounter;
   /** @param role its part in a comparison, which takes its counts. Undefined: only its load is read */
   read(vmId: string, role: "new" | "old" | undefined): Pick<MemberReading, "isDisturbed" | "sources">;
+  recall(vmId: string, period: PastPeriod): Pick<MemberReading, "isDisturbed" | "sources">;
 }
 
 export interface RequestCounter {

@@ -190,7 +190,7 @@ export function releaseText({ release }: Vm): string {
   if (release === undefined) return "";
   const { state, reason, mayReturn } = release;
   if (state === "proving")
-    return `its new settings have yet to prove themselves${mayReturn ? ", or the earlier ones return" : ""}`;
+    return `its new settings have yet to prove themselves${mayReturn ? ", or the earlier ones return" : ""}${reason && `; ${reason}`}`;
   return `its new settings failed${state === "undone" ? ", so it has returned to the earlier ones" : ""}: ${reason}`;
 }
 

@@ -22,6 +22,54 @@ describe("the rule of releases", () => {
     const rejected = results.filter(({ rejectedAfterSeconds }) => rejectedAfterSeconds < Infinity);
     context.diagnostic(`${rejected.length} were rejected`);
     assert.ok(rejected.length <= 20, rejected.map(({ evidence }) => evidence.message).join("\n"));
+    const afterWait = rejected.filter(({ rejectedAfterSeconds }) => rejectedAfterSeconds > 360);
+    assert.ok(afterWait.length <= 6, `waiting for more requests has rejected ${afterWait.length}`);
+  });
+
+  test("rejects at most 2 % of 500 good versions that replace their predecessor in place", async (context) => {
+    const story = () => ({ ...aGoodRelease(random, false), canarySeconds: 60, predecessorSeconds: 120 });
+    const results = await Array.fromAsync({ length: 500 }, () => playRelease(story(), random));
+    const rejected = results.filter(({ rejectedAfterSeconds }) => rejectedAfterSeconds < Infinity);
+    context.diagnostic(`${rejected.length} were rejected`);
+    assert.ok(rejected.length <= 10, rejected.map(({ evidence }) => evidence.message).join("\n"));
+  });
+
+  for (const [where, story] of [
+    ["beside old members", { oldMembers: 2 }],
+    ["after its predecessor", { predecessorSeconds: 300 }],
+  ] as const) {
+    test(`${where}, no version with failures that the old one lacks passes for want of traffic`, async () => {
+      for (let run = 0; run < 150; run++) {
+        const failing = random.pick([1, 0.5, 0.2, 0.05]);
+        const behave = (member: number, second: number) => ({
+          failing: member === 0 && second >= 20 ? failing : 0,
+          medianMs: 20,
+        });
+        const quiet = { requestsPerSecond: random.pick([0.05, 0.2, 0.5]), canarySeconds: 60, behave };
+        const { evidence, rejectedAfterSeconds } = await play({}, { ...quiet, ...story });
+        const { failures = 0, requests = 0 } = evidence.sources[0]?.newTotal ?? {};
+        const isOutweighed = failures === 0 || (requests >= 100 && failures <= requests / 5);
+        assert.ok(rejectedAfterSeconds < Infinity || isOutweighed, evidence.message);
+      }
+    });
+  }
+
+  test("finds errors and slowness by the requests of a predecessor", async () => {
+    const inPlace = { predecessorSeconds: 120, canarySeconds: 60 };
+    const [failing, slow] = [await play({ failing: 0.3 }, inPlace), await play({ medianMs: 400 }, inPlace)];
+    assert.deepEqual([failing.evidence.verdict, failing.rejectedAfterSeconds], [Verdict.MORE_ERRORS, 30]);
+    assert.equal(slow.evidence.verdict, Verdict.SLOWER);
+  });
+
+  test("a version without one good answer waits, also if the old one has none, and passes after the outage", async () => {
+    const outage = (seconds: number): Partial<ReleaseStory> => ({
+      requestsPerSecond: 1,
+      canarySeconds: 60,
+      behave: (_, second) => ({ failing: second < seconds ? 1 : 0, medianMs: 20 }),
+    });
+    const [endless, short] = [await play({}, outage(Infinity)), await play({}, outage(120))];
+    assert.deepEqual([endless.evidence.verdict, endless.rejectedAfterSeconds >= 600], [Verdict.UNPROVED, true]);
+    assert.deepEqual([short.second > 120, short.rejectedAfterSeconds], [true, Infinity]);
   });
 
   for (const source of ["edge", "metrics", "spans"] as const) {

@@ -147,7 +147,8 @@ export const noUsage: UsageReader = {
   nodeHistory: () => [],
 };
 
-export const noMemberCounts = { read: () => ({ isDisturbed: false, sources: [] }) };
+const noReading = () => ({ isDisturbed: false, sources: [] });
+export const noMemberCounts = { read: noReading, recall: noReading };
 
 const noNodes: NodeClients = () => {
   throw new BlixardError("NODE_UNREACHABLE", "there are no other nodes");

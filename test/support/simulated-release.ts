@@ -1,6 +1,9 @@
 /** Plays random requests of one canary and its old members through a node's counters and the leader's rule. */
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
-import { gatherEvidence, isInDoubt, isWorse } from "#control/group/judge/gather-evidence.ts";
+import { gatherEvidence, recallRequests } from "#control/judge/gather-evidence.ts";
+import { judgeRequests } from "#control/judge/judge-requests.ts";
+import { DEFAULT_DEADLINE_MS } from "#control/judge/judge-version.ts";
+import { beginEvidence } from "#control/judge/plan-evidence.ts";
 import { type Evidence, EvidenceSchema } from "#gen/api/blixard/v1/group_pb.ts";
 import { bucketOfDuration, type CountSource, type ReadMembers, sumCounts } from "#model/group/request-counts.ts";
 import { createMemberCounts } from "#telemetry/guest/group/member-counts.ts";
@@ -20,6 +23,8 @@ export interface ReleaseStory {
   readonly requestsPerSecond: number;
   readonly sources: readonly CountSource[];
   readonly oldMembers?: number;
+  /** The only old member has run for so long, and stops before the new one starts. */
+  readonly predecessorSeconds?: number;
   readonly exportSeconds?: number;
   readonly canarySeconds?: number;
   /** @param member 0 is the canary, which begins at second 0 */
@@ -29,8 +34,10 @@ export interface ReleaseStory {
 const SPAN_EXPORT_SECONDS = 5;
 
 export async function playRelease(story: ReleaseStory, random: SeededRandom) {
-  const { sources, oldMembers = 3, exportSeconds = 10, canarySeconds = 300 } = story;
-  let second = -40;
+  const { sources, predecessorSeconds, exportSeconds = 10, canarySeconds = 300 } = story;
+  const isInPlace = predecessorSeconds !== undefined;
+  const oldMembers = isInPlace ? 1 : (story.oldMembers ?? 3);
+  let second = -(predecessorSeconds ?? 40);
   const clock = { now: () => 1e12 + second * 1000, monotonicMs: () => 1e6 + second * 1000 };
   const counts = createMemberCounts(clock);
   const members = Array.from({ length: oldMembers + 1 }, (_, index) => ({
@@ -39,11 +46,12 @@ export async function playRelease(story: ReleaseStory, random: SeededRandom) {
     spans: [] as [failures: number, durationMs: number][],
   }));
   const [canary = "", ...oldVmIds] = members.map(({ vmId }) => vmId);
-  const readMembers: ReadMembers = async ({ vmIds }) => ({
-    members: new Map(vmIds.map((vmId) => [vmId, { vmId, ...counts.read(vmId, vmId === canary ? "new" : "old") }])),
-    isComplete: true,
-  });
-  const gap = (): number => (-Math.log(1 - random.next()) * members.length) / story.requestsPerSecond;
+  const readMembers: ReadMembers = async ({ vmIds, period }) => {
+    const read = (vmId: string) =>
+      period ? counts.recall(vmId, period) : counts.read(vmId, vmId === canary ? "new" : "old");
+    return { members: new Map(vmIds.map((vmId) => [vmId, { vmId, ...read(vmId) }])), isComplete: true };
+  };
+  const gap = (): number => (-Math.log(1 - random.next()) * (isInPlace ? 1 : members.length)) / story.requestsPerSecond;
 
   function serve(member: (typeof members)[number]): void {
     const { failing, medianMs, hanging = 0, stalling = 0 } = story.behave(member.index, second);
@@ -77,24 +85,33 @@ export async function playRelease(story: ReleaseStory, random: SeededRandom) {
     member.histogram = sumCounts([]);
   }
 
-  const comparison = { newVersion: 7, oldVersion: 6, newVmIds: [canary], oldVmIds };
+  const ports = { readMembers, clock };
+  const sides = {
+    newName: "version 7",
+    oldName: "version 6",
+    newVmIds: [canary],
+    oldVmIds: isInPlace ? undefined : oldVmIds,
+  };
   for (let evidence: Evidence | undefined; ; second++) {
+    if (second === 0 && isInPlace)
+      evidence = beginEvidence({ newMembers: [], oldMembers: await recallRequests(ports, "vm-1", { startTimeMs: 0 }) });
     if (second >= 0 && second % 10 === 0) {
-      evidence = await gatherEvidence({ readMembers, clock }, comparison, evidence);
+      evidence = await gatherEvidence(ports, sides, evidence);
       // A new leader has only what was stored.
       if (second === 20) evidence = fromBinary(EvidenceSchema, toBinary(EvidenceSchema, evidence));
-      const isOver = second >= canarySeconds + (isInDoubt(evidence) ? 60 : 0);
-      if (isWorse(evidence) || isOver) return { evidence, rejectedAfterSeconds: isWorse(evidence) ? second : Infinity };
+      const times = { observedMs: 1000 * second, wantedMs: 1000 * canarySeconds, patienceMs: DEFAULT_DEADLINE_MS };
+      const { kind } = judgeRequests({ evidence, ...times });
+      if (kind !== "pending") return { evidence, second, rejectedAfterSeconds: kind === "bad" ? second : Infinity };
     }
-    for (const member of members) if (second >= 0 || member.index > 0) serve(member);
+    for (const member of members) if (member.index === 0 ? second >= 0 : second < 0 || !isInPlace) serve(member);
   }
 }
 
 /** The canary is as good as the old members, and meets all that could make it look worse. */
-export function aGoodRelease(random: SeededRandom): ReleaseStory {
+export function aGoodRelease(random: SeededRandom, sharesTrouble = true): ReleaseStory {
   const background = random.pick([0, 0.001, 0.005, 0.02, 0.1]);
   const medianMs = random.pick([2, 20, 50, 200, 600]);
-  const sharedFrom = (): number => (random.chance(0.3) ? random.below(300) : Infinity);
+  const sharedFrom = (): number => (random.chance(0.3) && sharesTrouble ? random.below(300) : Infinity);
   const [outage, slowdown] = [sharedFrom(), sharedFrom()];
   const members = Array.from({ length: 1 + random.pick([1, 2, 3, 3, 5]) }, () => ({
     speed: random.between(0.8, 1.25),

@@ -25,6 +25,7 @@ import { type Candidates, searchVms, summarizeVms } from "./search-vms.ts";
 import { candidatesOf, parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
 import { watchVms } from "./watch-vms.ts";
 import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
+import { withCrashWarning } from "#model/vm/crash-loop.ts";
 
 interface VmRequest {
   /** Name or ID. */
@@ -36,7 +37,7 @@ type VmMethods = Partial<ServiceImpl<typeof VmService>>;
 
 export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmService> {
   const { admission, placements } = ports;
-  const reply = async (changed: Promise<Vm>) => ({ vm: vmToMessage(asShown(ports.cache, await changed)) });
+  const reply = async (changed: Promise<Vm>) => ({ vm: vmToMessage(asShown(ports, await changed)) });
 
   const change =
     (kind: ChangeKind) =>
@@ -85,12 +86,13 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
   };
 }
 
-function asShown(cache: ServerPorts["cache"], vm: Vm): Vm {
-  return { ...vm, intent: withNewestSecrets(cache.snapshot(), vm.intent) };
+function asShown({ cache, clock }: ServerPorts, vm: Vm): Vm {
+  return withCrashWarning({ ...vm, intent: withNewestSecrets(cache.snapshot(), vm.intent) }, clock.now());
 }
 
 /** The cache answers these methods. */
-function createVmReads({ trash, cache, clock }: ServerPorts) {
+function createVmReads(ports: ServerPorts) {
+  const { trash, cache, clock } = ports;
   const find = ({ vm, project }: VmRequest): Vm => findVm(cache.snapshot(), vm, project);
 
   function readVms(filter: VmFilter, request: PageRequest): Page<Vm> {
@@ -109,14 +111,16 @@ function createVmReads({ trash, cache, clock }: ServerPorts) {
       view.backups.jobsOfVm(intent).some(({ failure }) => failure !== undefined)
         ? summarizeBackups(view.backups, intent)
         : undefined;
-    return { vms: candidatesOf(view, filter), matches: filter.matches, backupsOf, turns: createTurns(clock, signal) };
+    const nowMs = clock.now();
+    const vms = candidatesOf(view, filter).map((vm) => withCrashWarning(vm, nowMs));
+    return { vms, matches: filter.matches, backupsOf, turns: createTurns(clock, signal) };
   }
 
   return {
     getVm(request) {
       const vm = find(request);
       return {
-        vm: { ...vmToMessage(asShown(cache, vm)), backups: summarizeBackups(cache.snapshot().backups, vm.intent) },
+        vm: { ...vmToMessage(asShown(ports, vm)), backups: summarizeBackups(cache.snapshot().backups, vm.intent) },
       };
     },
     async listVms(request, { signal, values }) {
@@ -124,7 +128,7 @@ function createVmReads({ trash, cache, clock }: ServerPorts) {
       const page = readVms(parseVmFilter(request, principal, cache.snapshot()), parsePageRequest(request));
       const orphanCount = trash.countOrphans(principal);
       const vms = await flatMapInTurns(page.items, createTurns(clock, signal), (vm) =>
-        listedVmToMessage(asShown(cache, vm)),
+        listedVmToMessage(asShown(ports, vm)),
       );
       return { vms, nextPageToken: page.nextToken, orphanCount };
     },
@@ -136,7 +140,7 @@ function createVmReads({ trash, cache, clock }: ServerPorts) {
       const matches = (vm: Vm): boolean => (onlyVmId === undefined || vm.intent.id === onlyVmId) && filter.matches(vm);
       const toMessage = onlyVmId === undefined ? listedVmToMessage : vmToMessage;
       for await (const event of watchVms(cache, matches, context.signal)) {
-        yield { event: event.case === "changed" ? { ...event, value: toMessage(asShown(cache, event.value)) } : event };
+        yield { event: event.case === "changed" ? { ...event, value: toMessage(asShown(ports, event.value)) } : event };
         // IDs are never reused, so there will be no more changes.
         if (onlyVmId !== undefined && cache.snapshot().vm(onlyVmId) === undefined) return;
       }

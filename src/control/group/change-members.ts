@@ -10,9 +10,9 @@ import { newVmOf } from "#kinds/vm-settings.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
 import { reasonOfRefusal } from "./find-obstacle.ts";
 import type { Work } from "./group-watch.ts";
-import type { Member } from "./members.ts";
+import type { Member } from "../judge/members.ts";
 import type { GroupPlan } from "./plan-group.ts";
-import type { Reason } from "./release-failure.ts";
+import type { Reason } from "../judge/verdict.ts";
 
 export interface MemberEffects {
   readonly vms: VmAdmission;

@@ -20,10 +20,11 @@ import { isRefusal } from "../owner/owner-writes.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { createRoomCheck } from "../vm/plan-vm-update.ts";
-import { isCounted, isServing, isSteady, isStopping, type Member, nodeOf } from "./members.ts";
+import { isCounted, isServing, isSteady, isStopping, type Member, nodeOf } from "../judge/members.ts";
 import { splitByVersion } from "./plan-members.ts";
-import type { Obstacle, Reason } from "./release-failure.ts";
 import { whyCopyIsAwaited } from "#disks/volumes/optional-copy.ts";
+import type { Reason } from "../judge/verdict.ts";
+import type { Obstacle } from "./plan-release.ts";
 
 const UNNAMED = {
   name: "",

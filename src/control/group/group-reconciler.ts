@@ -34,7 +34,7 @@ import {
   recordRefusal,
   watchGroup,
 } from "./group-watch.ts";
-import type { EvidencePorts } from "./judge/gather-evidence.ts";
+import type { EvidencePorts } from "../judge/gather-evidence.ts";
 import { planGroup, type Round } from "./plan-group.ts";
 import { takeRound } from "./take-round.ts";
 

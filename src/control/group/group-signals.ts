@@ -13,7 +13,7 @@ import type { ObjectOf } from "#kinds/kind.ts";
 import { groupAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { Metrics, Telemetry, Tracing } from "#telemetry/port.ts";
 import { timeFromMessage, traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
-import { isServing, type Member } from "./members.ts";
+import { isServing, type Member } from "../judge/members.ts";
 
 const RESULT = "blixard.release.result";
 
@@ -28,6 +28,7 @@ const verdictWords: Partial<Record<Verdict, string>> = {
   [Verdict.NOT_WORSE]: "not_worse",
   [Verdict.MORE_ERRORS]: "more_errors",
   [Verdict.SLOWER]: "slower",
+  [Verdict.UNPROVED]: "unproved",
 };
 
 /** Returns whether no leader has reported the start or the end of the release yet. */

@@ -16,8 +16,9 @@ import { standingOf } from "#model/network/serving.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { awaitsSuccessor } from "../moves/successor.ts";
 import { findMemberInTheWay, findObstacle, mustMakeRoom } from "./find-obstacle.ts";
-import { followMember, isServing, type Member } from "./members.ts";
-import type { Obstacle, Reason } from "./release-failure.ts";
+import { followMember, isServing, MAXIMUM_STEP_MS, type Member } from "../judge/members.ts";
+import type { Reason } from "../judge/verdict.ts";
+import type { Obstacle } from "./plan-release.ts";
 
 /** A number stands for the creation of members with that version. */
 export type Work = number | "remove" | "restart" | "update";
@@ -46,8 +47,6 @@ export interface GroupWatch {
 
 export const LOOK_INTERVALS_MS = { releasing: 1000, healing: 2000, settled: 15_000 };
 const RETRY = { initialMs: 1000, maximumMs: 15_000 };
-/** After a longer pause, the leader itself was halted or cut off, and nodes may not have been able to report. */
-const MAXIMUM_STEP_MS = 5000;
 
 export function watchGroup(
   earlier: GroupWatch | undefined,
@@ -87,7 +86,7 @@ export function watchGroup(
     stateMs: same === undefined ? 0 : same.stateMs + elapsedMs,
     blockedMs: staysBlocked ? same.blockedMs + elapsedMs : 0,
     seenAtMs: nowMs,
-    judgedAtMs: earlier?.judgedAtMs ?? -Infinity,
+    judgedAtMs: earlier !== undefined && before?.number === newest?.number ? earlier.judgedAtMs : -Infinity,
   };
 }
 

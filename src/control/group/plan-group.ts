@@ -7,6 +7,7 @@ import {
   type GroupVersion,
   type Release,
   ReleaseState,
+  Verdict,
 } from "#gen/api/blixard/v1/group_pb.ts";
 import { surgeOf } from "#kinds/declared/group/group-spec.ts";
 import {
@@ -21,10 +22,11 @@ import type { ObjectOf } from "#kinds/kind.ts";
 import { restartDelayMs } from "#model/vm/restart-policy.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
-import { isCounted, isServing, isStaying, isSteady, type Member } from "./members.ts";
+import { isAboutRequests } from "../judge/judge-requests.ts";
+import { hasProved } from "../judge/judge-version.ts";
+import { isCounted, isServing, isStaying, type Member } from "../judge/members.ts";
 import { type MemberChanges, type MemberGoal, planMembers, splitByVersion } from "./plan-members.ts";
-import { describeProgress, observedMsOf, planRelease } from "./plan-release.ts";
-import type { ReleaseFacts } from "./release-failure.ts";
+import { describeProgress, isJudged, observedMsOf, planRelease, type ReleaseFacts } from "./plan-release.ts";
 
 export interface GroupFacts extends Pick<
   ReleaseFacts,
@@ -125,7 +127,7 @@ function withNextState(facts: GroupFacts): GroupAssigned {
   if (version === undefined || version.number === goodVersion) return assigned;
   const { number, release } = version;
   const { own: fresh, others: old } = splitByVersion(members, number);
-  const servesAfterAll = count > 0 && fresh.filter(isSteady).length >= count;
+  const servesAfterAll = count > 0 && hasProved(fresh, count) && !isAboutRequests(release?.reason);
   const late = { state: ReleaseState.SUCCEEDED, reason: "serving", message: describeProgress(number, fresh, count) };
   const step =
     planRelease({ ...facts, spec: group.spec, count, version, base: base?.number, fresh, old }) ??
@@ -146,12 +148,13 @@ function goalOf({ group, members, makesRoom }: GroupFacts): MemberGoal {
   const state = newest?.release?.state;
   if (newest === undefined || (state !== ReleaseState.CANARY && state !== ReleaseState.ROLLING))
     return { count, base, surge: baseVersion === undefined ? 1 : surgeOf(group.spec, baseVersion) };
-  const chosen = surgeOf(group.spec, newest);
+  const chosen = surgeOf(group.spec, newest, count);
   const surge = newest.cause === "undo" && chosen > 0 ? Math.max(chosen, count) : chosen;
   const isCanary = state === ReleaseState.CANARY;
   // Nothing that serves is at stake, so all members start at once.
   if (base === undefined && !isCanary) return { count, surge, base: newest.number };
-  return { count, base, surge: makesRoom ? 0 : surge, release: { version: newest.number, isCanary } };
+  const isHeld = isJudged(group.spec, newest) && newest.release?.evidence?.verdict === Verdict.UNPROVED;
+  return { count, base, surge: makesRoom ? 0 : surge, release: { version: newest.number, isCanary, isHeld } };
 }
 
 /** A node starts a member again after every exit, unless its guest cannot boot at all. */

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { newIntent, parseNewVmSpec } from "#model/image/vm-from-image.ts";
-import { isServing, isStaying, isWrittenOff, type Member } from "./members.ts";
+import { isServing, isStaying, isWrittenOff, type Member } from "../judge/members.ts";
 import { type MemberGoal, planMembers } from "./plan-members.ts";
 
 const [GOOD, FAILED, NEW] = [1, 2, 3];

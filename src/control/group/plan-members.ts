@@ -5,15 +5,24 @@
  */
 import { addCount } from "#base/maps.ts";
 import type { ServingPhase } from "#model/network/serving.ts";
-import { isCounted, isServing, isStaying, isSteady, isStopping, isWrittenOff, type Member, nodeOf } from "./members.ts";
+import {
+  isCounted,
+  isServing,
+  isStaying,
+  isSteady,
+  isStopping,
+  isWrittenOff,
+  type Member,
+  nodeOf,
+} from "../judge/members.ts";
 
 export interface MemberGoal {
   readonly count: number;
   readonly surge: number;
   /** The group heals and grows with this version. Undefined: it has none that it could rely on. */
   readonly base: number | undefined;
-  /** This version gets one member, or replaces all others. */
-  readonly release?: { readonly version: number; readonly isCanary: boolean } | undefined;
+  /** This version gets one member, or replaces all others. While it is held, it replaces no further ones. */
+  readonly release?: { readonly version: number; readonly isCanary: boolean; readonly isHeld?: boolean } | undefined;
   /** The releases of these versions have ended at their canary. */
   readonly rejected?: readonly number[];
 }
@@ -62,12 +71,15 @@ function planBase(goal: MemberGoal, members: readonly Member[]): MemberChanges {
 
 function planReplacement(
   goal: MemberGoal,
-  { version, isCanary }: NonNullable<MemberGoal["release"]>,
+  { version, isCanary, isHeld = false }: NonNullable<MemberGoal["release"]>,
   members: readonly Member[],
 ): MemberChanges {
   const { count, surge, base } = goal;
   const { own: fresh, others: old } = splitByVersion(members, version);
-  const proven = isCanary ? 0 : fresh.filter(isSteady).length;
+  // One steady member speaks for the version, so the others replace old ones as soon as they serve.
+  const ready = !isCanary && fresh.some(isSteady) ? fresh.filter(isServing).length : 0;
+  const replaced = Math.max(0, count - old.length - (surge === 0 ? 1 : 0));
+  const proven = isHeld ? Math.min(ready, replaced) : ready;
   const wantedFresh = Math.min(count, isCanary ? 1 : proven + Math.max(surge, 1));
   const wantedOld = count - (surge === 0 ? wantedFresh : proven);
   const hasCanary = isCanary && members.some((each) => each.version === version && isStaying(each));

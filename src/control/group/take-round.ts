@@ -1,9 +1,12 @@
-/** Decides when the members of a release are compared, and which ones. `judge/` has the comparison. */
+/** Decides when the members of a release are compared, and which ones. `../judge/` has the comparison. */
+import { ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import type { Clock } from "#base/clock.ts";
+import { surgeOf } from "#kinds/declared/group/group-spec.ts";
 import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
+import { type EvidencePorts, gatherEvidence, JUDGE_INTERVAL_MS, recallRequests } from "../judge/gather-evidence.ts";
+import { isCounted, isServing } from "../judge/members.ts";
+import { beginEvidence } from "../judge/plan-evidence.ts";
 import type { GroupWatch } from "./group-watch.ts";
-import { type EvidencePorts, gatherEvidence, JUDGE_INTERVAL_MS } from "./judge/gather-evidence.ts";
-import { isCounted, isServing } from "./members.ts";
 import { baseOf, type Round } from "./plan-group.ts";
 import { isJudged } from "./plan-release.ts";
 
@@ -13,26 +16,33 @@ export async function takeRound(
   watch: GroupWatch,
 ): Promise<Round | undefined> {
   const { group, members } = watch;
-  const [version] = assignedOf(group).versions;
-  if (version === undefined || !isInProgress(version) || !isJudged(group.spec, version)) return undefined;
+  const { count, versions } = assignedOf(group);
+  const [version] = versions;
+  if (version?.release === undefined || !isInProgress(version) || !isJudged(group.spec, version)) return undefined;
+  const { number, release } = version;
+  const base = baseOf(group, members)?.number;
+  const membersOf = (wanted?: number) => members.filter((member) => member.version === wanted && isCounted(member));
+  const [predecessor] = membersOf(base);
+  const stopsFirst = count === 1 && surgeOf(group.spec, version) === 0;
+  if (stopsFirst && predecessor && release.state === ReleaseState.PREPARING && release.evidence === undefined) {
+    const { id, createTimeMs } = predecessor.vm.intent;
+    const oldMembers = await recallRequests(ports, id, { startTimeMs: createTimeMs });
+    return { version: number, evidence: beginEvidence({ newMembers: [], oldMembers }), elapsedMs: 0 };
+  }
+
   const elapsedMs = ports.clock.monotonicMs() - watch.judgedAtMs;
-  const membersOf = (number: number) => members.filter((member) => member.version === number && isCounted(member));
-  if (elapsedMs < JUDGE_INTERVAL_MS || !membersOf(version.number).some(isServing)) return undefined;
+  if (elapsedMs < JUDGE_INTERVAL_MS || !membersOf(number).some(isServing)) return undefined;
   watch.judgedAtMs = ports.clock.monotonicMs();
-  const round = {
-    version: version.number,
-    evidence: version.release?.evidence,
-    elapsedMs: Math.min(elapsedMs, 2 * JUDGE_INTERVAL_MS),
-  };
-  const oldVersion = baseOf(group, members)?.number;
-  if (oldVersion === undefined) return round;
-  const idsOf = (number: number) => membersOf(number).map(({ vm }) => vm.intent.id);
-  const comparison = {
-    newVersion: version.number,
-    oldVersion,
-    newVmIds: idsOf(version.number),
+  const idsOf = (wanted?: number) => membersOf(wanted).map(({ vm }) => vm.intent.id);
+  const sides = {
+    newName: `version ${number}`,
+    oldName: base === undefined ? undefined : `version ${base}`,
+    newVmIds: idsOf(number),
     // Members that get no requests would look good in an outage of what both versions need.
-    oldVmIds: membersOf(oldVersion).some(isServing) ? idsOf(oldVersion) : [],
+    oldVmIds: predecessor && (membersOf(base).some(isServing) ? idsOf(base) : []),
   };
-  return { ...round, evidence: await gatherEvidence(ports, comparison, round.evidence) };
+  const evidence = await gatherEvidence(ports, sides, release.evidence);
+  // Most first versions get no requests, and that is not worth a write.
+  if (base === undefined && evidence.sources.length === 0) return undefined;
+  return { version: number, evidence, elapsedMs: Math.min(elapsedMs, 2 * JUDGE_INTERVAL_MS) };
 }

@@ -1,6 +1,6 @@
 /**
  * Reads the verdicts that the loops of groups and of single VMs have stored. Those loops do all the timing, so a verdict
- * that is pending always ends. A good one turns bad while a guest is in a crash loop. Pure.
+ * that is pending ends, unless a guest is paused or has no node. A good one turns bad during a crash loop. Pure.
  */
 import { type Group, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { releaseReason } from "#kinds/declared/group/group-texts.ts";
@@ -9,6 +9,7 @@ import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { findCrashLoop } from "#model/vm/crash-loop.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { Verdict } from "./verdict.ts";
+import { standingOf } from "#model/network/serving.ts";
 
 /** For this long after its success, a crash loop takes an apply back. */
 export const PROBATION_MS = 5 * 60_000;
@@ -26,11 +27,14 @@ export function verdictOfGroup(view: KindView, group: ObjectOf<Group>, number: n
 
 export function verdictOfVm(vm: Vm, nowMs: number): Verdict {
   const { release, pending } = vm.intent;
+  const { phase, problem } = standingOf(vm, []);
   if (release?.state === "waiting" || release?.state === "proving")
-    return { kind: "pending", reason: "observing", message: release.reason || "it has yet to prove itself" };
+    return { kind: "pending", reason: "observing", message: problem || release.reason || "it has yet to prove itself" };
   const isRejected = release?.state === "failed" || (release?.state === "undone" && pending !== undefined);
   if (isRejected && vm.intent.desiredState === "running")
-    return { kind: "bad", reason: "failed", message: release.reason };
+    return { kind: "bad", reason: release.fault ?? "failed", message: release.reason };
+  const lacksNode = vm.intent.desiredState === "running" && (phase === "lost" || phase === "unplaced");
+  if (lacksNode) return { kind: "pending", reason: phase === "lost" ? "lost" : "no_room", message: problem };
   return judgeLoops([vm], nowMs) ?? { kind: "good", reason: "serving", message: "" };
 }
 

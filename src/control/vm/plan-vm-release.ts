@@ -1,24 +1,19 @@
 /**
- * Decides about the release of a single VM, which begins when a user starts it with other settings. Pure.
+ * Decides about the release of a single VM, which begins when an apply creates or starts it, or a user starts it with other
+ * settings. `vm-trial.ts` has the verdict. Pure.
  *
  *   waiting ─► the apply that has stopped it starts it ─► proving
- *   proving ─► it serves for `PROVING_MS` ─► no release: the earlier settings are free
- *           └► it ends, or does not serve ─► undone: it restarts with the earlier settings, and the new ones are pending
- *                                         └► failed: it did not serve before either, so it keeps the new ones
+ *   proving ─► good ─► no release: the earlier settings are free
+ *           └► bad ──► undone: it restarts with the earlier settings, and the new ones are pending
+ *                   └► failed: it did not serve before either, so it keeps the new ones
  *   failed ──► it serves for `PROVING_MS` after all ─► no release
  *           └► a user starts it again ─► proving
  *
- * The earlier settings are part of the VM's record, so the same transactions keep their image, secrets, ports and
- * quota. The leader stores no progress, because a new one only has to watch again.
+ * The earlier settings are part of the VM's record, so the same transactions keep their image, secrets, ports and quota.
  */
-import { isPassing } from "#base/errors.ts";
-import { formatDuration } from "#base/quantity.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { healthOf } from "#model/network/service-members.ts";
-import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
-import { PROVING_MS, type Standing } from "#model/network/serving.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
-import { describeExit, isCleanExit, type VmExit } from "#model/vm/vm-exit.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { needsStop, planIntentChange, settingsOf, wantedSettings, withRoomOf } from "#model/vm/vm-intent.ts";
 import { fixedAddressOf } from "#model/vm/vm-network.ts";
@@ -26,6 +21,8 @@ import { differingSettings, findRootChange } from "#model/vm/vm-update.ts";
 import type { Vm, VmIntent, VmRelease, VmSettings } from "#model/vm/vm.ts";
 import type { ChangeKind } from "./operation-legality.ts";
 import { failuresOf } from "#model/vm/crash-loop.ts";
+import type { Reason } from "../judge/verdict.ts";
+import { applyIdOf } from "#model/applied.ts";
 
 /** Returns the release that the VM has after a user's operation. */
 export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmRelease | undefined {
@@ -37,12 +34,14 @@ export function releaseAfter(kind: ChangeKind, vm: Vm, next: VmIntent): VmReleas
   if (next.desiredState !== "running") return isProving ? undefined : release;
   const oldFailureTimeMs = failuresOf(vm)[0]?.timeMs;
   const takesPending = intent.pending !== undefined && next.restartGeneration > intent.restartGeneration;
-  const { timeMs } = newestOperation(next);
+  const { timeMs, operationId } = newestOperation(next);
   // Settings that have not proved themselves are never the ones to return to.
-  if (isProving) return kind === "restart" || takesPending ? { ...release, oldFailureTimeMs, timeMs } : release;
+  if (isProving)
+    return kind === "restart" || takesPending ? { ...release, reason: "", oldFailureTimeMs, timeMs } : release;
   const hasChangedWhileStopped = intent.desiredState === "stopped" && intent.operations[0]?.kind === "update";
   const isNew = takesPending || (hasChangedWhileStopped && intent.suspension === undefined);
-  const isRepeated = release?.state === "failed" && (kind === "restart" || intent.desiredState === "stopped");
+  const mustProve = release?.state === "failed" || applyIdOf(operationId) !== undefined;
+  const isRepeated = mustProve && (kind === "restart" || intent.desiredState === "stopped");
   if (!(isNew || isRepeated) || intent.owner !== undefined) return release;
   return beginRelease(vm, timeMs, isNew);
 }
@@ -79,56 +78,17 @@ function beginRelease(vm: Vm, timeMs: number, isNew: boolean): VmRelease {
   } as const;
   if (!isNew || (!serves && !isReturning && !needsStop(vm))) return begun;
   const earlierAddress = fixedAddressOf(intent.spec.network) === undefined ? undefined : intent.networkAddress;
-  return { ...begun, earlier: settingsOf(intent), earlierAddress };
+  const predecessor = { startTimeMs: vm.status.startTimeMs ?? timeMs, endTimeMs: timeMs };
+  return { ...begun, earlier: settingsOf(intent), earlierAddress, predecessor };
 }
 
-/** The leader has seen the VM in this phase for so long. */
-export interface Observation extends Standing {
-  readonly durationMs: number;
-  /** It has served with its present guest. */
-  readonly hasServed: boolean;
-}
-
-export type Verdict = { readonly kind: "open" | "good" } | { readonly kind: "bad"; readonly reason: string };
-
-export function judgeRelease(vm: Vm, { phase, problem, durationMs, hasServed }: Observation): Verdict {
-  const { intent, status } = vm;
-  if (phase === "lost" || phase === "interrupted") return { kind: "open" };
-  if (intent.release?.state === "failed") {
-    const isDone = status.completion !== undefined && status.lastExit !== undefined && isCleanExit(status.lastExit);
-    return { kind: isDone || (phase === "serving" && durationMs >= PROVING_MS) ? "good" : "open" };
-  }
-  const failure = findNewFailure(vm);
-  if (failure !== undefined) {
-    const mayEnd = intent.spec.restartPolicy === "never" || intent.release?.earlier === undefined;
-    const isDone = mayEnd && status.completion !== undefined && isCleanExit(failure);
-    return isDone ? { kind: "good" } : { kind: "bad", reason: describeExit(failure) };
-  }
-  if (phase === "serving") return { kind: durationMs < PROVING_MS ? "open" : "good" };
-  if (phase === "unhealthy" && hasServed) return { kind: "bad", reason: problem };
-  // The node ends a boot that takes too long, and knows more about it. But it does not limit the wait for an image.
-  const limitMs =
-    phase === "starting" ? 2 * bootTimeoutOf(intent, status.accelerator) : bootTimeoutOf(intent, undefined);
-  return durationMs < limitMs
-    ? { kind: "open" }
-    : { kind: "bad", reason: `after ${formatDuration(limitMs)}, ${problem}` };
-}
-
-/** A start that fails counts at once, because no other VM serves in the meantime. */
-function findNewFailure(vm: Vm): VmExit | undefined {
-  const { state, lastExit, errorCode = "" } = vm.status;
-  if (state === "failed" && lastExit?.cause === "start_failed" && !isPassing({ code: errorCode })) return lastExit;
-  const [failure] = failuresOf(vm);
-  return failure?.timeMs === vm.intent.release?.oldFailureTimeMs ? undefined : failure;
-}
-
-export function withFailedRelease(intent: VmIntent, reason: string, timeMs: number): VmIntent {
-  const { ignoredServiceIds = [] } = intent.release ?? {};
-  return { ...intent, release: { ...endedRelease("failed", reason, timeMs), ignoredServiceIds } };
+export function withFailedRelease(intent: VmIntent, failure: Reason, timeMs: number): VmIntent {
+  const { ignoredServiceIds = [], oldFailureTimeMs } = intent.release ?? {};
+  return { ...intent, release: { ...endedRelease("failed", failure, timeMs), ignoredServiceIds, oldFailureTimeMs } };
 }
 
 /** The restart continues the trace of the request that has begun the release. */
-export function withUndoneRelease(intent: VmIntent, earlier: VmSettings, reason: string, timeMs: number): VmIntent {
+export function withUndoneRelease(intent: VmIntent, earlier: VmSettings, failure: Reason, timeMs: number): VmIntent {
   const { operationId, trace } = newestOperation(intent);
   const restart = { kind: "restart", operationId, trace, timeMs, caller: "leader", force: false } as const;
   const returned = following(intent, returnedSettings(intent, earlier), timeMs);
@@ -137,12 +97,12 @@ export function withUndoneRelease(intent: VmIntent, earlier: VmSettings, reason:
     ...planIntentChange(intent, restart),
     ...returned,
     pending: hasSameContent(wanted, returned) ? undefined : wanted,
-    release: endedRelease("undone", reason, timeMs),
+    release: endedRelease("undone", failure, timeMs),
   };
 }
 
-function endedRelease(state: VmRelease["state"], reason: string, timeMs: number): VmRelease {
-  return { state, reason, timeMs, ignoredServiceIds: [] };
+function endedRelease(state: VmRelease["state"], { reason, message }: Reason, timeMs: number): VmRelease {
+  return { state, fault: reason, reason: message, timeMs, ignoredServiceIds: [] };
 }
 
 /** What changes without a start is no part of a release, so it stays. So does all that protects the VM's data. */

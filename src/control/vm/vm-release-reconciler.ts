@@ -1,6 +1,6 @@
 /**
  * Ends the releases of single VMs (`plan-vm-release.ts`). It needs no term, because a transaction holds only if the VM's
- * record is unchanged. It measures times with its own monotonic clock, so a new leader only watches for longer.
+ * record is unchanged. It measures times with its own monotonic clock, so a new leader only trials for longer.
  */
 import type { Clock } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
@@ -8,74 +8,69 @@ import { BlixardError } from "#base/errors.ts";
 import { vmReleaseFailed } from "#gen/telemetry/events.ts";
 import { servicesOf } from "#kinds/declared/network/vm-services.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
-import { hasServedOf, type Standing, standingOf } from "#model/network/serving.ts";
 import { isUnproved } from "#model/vm/vm-intent.ts";
-import type { Vm, VmIntent } from "#model/vm/vm.ts";
+import { standingOf } from "#model/network/serving.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
 import type { VmRepository } from "#store/repositories/vm-repository.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { outcomeOf, planEach, type Reconciler } from "../loop/reconciler.ts";
-import { judgeRelease, type Observation, withFailedRelease, withUndoneRelease } from "./plan-vm-release.ts";
+import type { EvidencePorts } from "../judge/gather-evidence.ts";
+import { isAboutRequests } from "../judge/judge-requests.ts";
+import { isServing } from "../judge/members.ts";
+import type { Reason, Verdict } from "../judge/verdict.ts";
+import { withFailedRelease, withUndoneRelease } from "./plan-vm-release.ts";
+import { followVm, judgeVm, type VmTrial, withRound } from "./vm-trial.ts";
 
-export interface VmReleaseOptions {
+export interface VmReleaseOptions extends EvidencePorts {
   readonly vms: Pick<VmRepository, "replace">;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-interface Watch extends Pick<Observation, "phase" | "hasServed"> {
-  /** It tells one guest of the VM from the next. */
-  readonly guest: string;
-  readonly sinceMs: number;
-}
-
-const CONCURRENT_WRITES = 16;
+const CONCURRENT_VMS = 16;
 const INTERVAL_MS = 1000;
 
-export function createVmReleaseReconciler({ vms, clock, logger }: VmReleaseOptions): Reconciler {
-  const watches = new Map<string, Watch>();
+export function createVmReleaseReconciler(options: VmReleaseOptions): Reconciler {
+  const { vms, clock, logger } = options;
+  const trials = new Map<string, VmTrial>();
 
-  function observe(vm: Vm, standing: Standing): Observation {
-    const { intent, status } = vm;
-    const { phase } = standing;
-    const guest = `${intent.restartGeneration} ${status.startTimeMs}`;
-    const known = watches.get(intent.id);
-    const before = known?.guest === guest ? known : undefined;
-    const sinceMs = before?.phase === phase ? before.sinceMs : clock.monotonicMs();
-    const hasServed = hasServedOf(vm, phase, before?.hasServed === true);
-    watches.set(intent.id, { phase, guest, sinceMs, hasServed });
-    return { ...standing, hasServed, durationMs: clock.monotonicMs() - sinceMs };
-  }
-
-  function plan(view: StoreView, vmId: string) {
+  function look(view: StoreView, vmId: string) {
     const vm = view.vm(vmId);
     const stored = view.intents.get(vmId);
     if (stored === undefined || vm?.intent.release === undefined || !isUnproved(vm.intent)) {
-      watches.delete(vmId);
+      trials.delete(vmId);
       return [];
     }
-    const { state, ignoredServiceIds } = vm.intent.release;
+    const { ignoredServiceIds } = vm.intent.release;
     const services = servicesOf(view, vm).filter(({ id }) => !ignoredServiceIds.includes(id));
-    const standing = standingOf(vm, services);
-    const verdict = judgeRelease(vm, observe(vm, standing));
-    // This can last for ever, and no time has to be measured until the VM changes.
-    if (state === "failed" && standing.phase !== "serving") watches.delete(vmId);
-    return verdict.kind === "open" ? [] : [{ stored, verdict }];
+    return [{ stored, seen: followVm(trials.get(vmId), vm, standingOf(vm, services), clock.monotonicMs()) }];
   }
 
-  async function goBack(stored: Versioned<VmIntent>, reason: string, signal: AbortSignal) {
+  /** Undefined: there is nothing to store. */
+  async function follow(stored: Versioned<VmIntent>, verdict: Verdict, signal: AbortSignal) {
+    const { release } = stored.value;
+    if (verdict.kind === "bad") return goBack(stored, verdict, signal);
+    if (verdict.kind === "good") return vms.replace(stored, { ...stored.value, release: undefined }, { signal });
+    const reason = isAboutRequests(verdict.reason) ? verdict.message : "";
+    if (release?.state !== "proving" || release.reason === reason) return undefined;
+    return vms.replace(stored, { ...stored.value, release: { ...release, reason } }, { signal });
+  }
+
+  async function goBack(stored: Versioned<VmIntent>, failure: Reason, signal: AbortSignal) {
     const { value: intent } = stored;
-    const stay = (why: string) => vms.replace(stored, withFailedRelease(intent, why, clock.now()), { signal });
-    if (intent.release?.earlier === undefined) return stay(reason);
+    const stay = (message: string) =>
+      vms.replace(stored, withFailedRelease(intent, { ...failure, message }, clock.now()), { signal });
+    if (intent.release?.earlier === undefined) return stay(failure.message);
     try {
-      return await vms.replace(stored, withUndoneRelease(intent, intent.release.earlier, reason, clock.now()), {
+      return await vms.replace(stored, withUndoneRelease(intent, intent.release.earlier, failure, clock.now()), {
         signal,
       });
     } catch (error) {
       // For example, its earlier network has become full.
       if (!(error instanceof BlixardError && error.fault === "user")) throw error;
-      return stay(`${reason}; the earlier settings cannot return, because ${error.message}`);
+      return stay(`${failure.message}; the earlier settings cannot return, because ${error.message}`);
     }
   }
 
@@ -83,25 +78,29 @@ export function createVmReleaseReconciler({ vms, clock, logger }: VmReleaseOptio
     name: "vm-release",
     async reconcile(pass) {
       const { signal } = pass.term;
-      const vmIds = pass.vmIds ?? new Set([...pass.view().unprovedVmIds, ...watches.keys()]);
-      const decided = await planEach(pass, vmIds, (vmId) => plan(pass.view(), vmId));
-      const changes = { good: 0, bad: 0 };
+      const vmIds = pass.vmIds ?? new Set([...pass.view().unprovedVmIds, ...trials.keys()]);
+      const unproved = await planEach(pass, vmIds, (vmId) => look(pass.view(), vmId));
+      const changes = { good: 0, bad: 0, pending: 0 };
       let newest: bigint | undefined;
-      await forEachConcurrently(decided, CONCURRENT_WRITES, async ({ stored, verdict }) => {
-        const { succeeded, revision } = await (verdict.kind === "bad"
-          ? goBack(stored, verdict.reason, signal)
-          : vms.replace(stored, { ...stored.value, release: undefined }, { signal }));
+      await forEachConcurrently(unproved, CONCURRENT_VMS, async ({ stored, seen }) => {
+        const trial = await withRound(options, seen);
+        // A failed release can last for ever, and no time has to be measured until the VM changes.
+        const { state, fault } = stored.value.release ?? {};
+        if (state === "failed" && (!isServing(trial.member) || isAboutRequests(fault))) trials.delete(stored.value.id);
+        else trials.set(stored.value.id, trial);
+        const verdict = judgeVm(trial);
+        const { succeeded = false, revision = 0n } = (await follow(stored, verdict, signal)) ?? {};
         if (revision > (newest ?? 0n)) newest = revision;
         if (!succeeded) return;
-        changes[verdict.kind === "bad" ? "bad" : "good"]++;
+        changes[verdict.kind]++;
         if (verdict.kind !== "bad") return;
         const { id: vmId, name: vmName, project } = stored.value;
-        const message = `the new settings of VM ${vmName} have failed: ${verdict.reason}`;
+        const message = `the new settings of VM ${vmName} have failed: ${verdict.message}`;
         logger.event(vmReleaseFailed, message, vmAttributes({ vmId, vmName, project }));
       });
       return outcomeOf(newest, changes);
     },
-    lookAgainAfterMs: () => (watches.size > 0 ? INTERVAL_MS : undefined),
-    termEnded: () => watches.clear(),
+    lookAgainAfterMs: () => (trials.size > 0 ? INTERVAL_MS : undefined),
+    termEnded: () => trials.clear(),
   };
 }

@@ -77,6 +77,7 @@ import { startFollower } from "./start-follower.ts";
 import type { ServerAccess } from "./server-access.ts";
 import type { NodeStore } from "./start-store.ts";
 import { createVolumeGrowth } from "./volume-growth.ts";
+import type { ReadMembers } from "#model/group/request-counts.ts";
 
 export interface ServerOptions extends Pick<BackupParts, "archive" | "downloadParts"> {
   readonly link: ServerLink;
@@ -144,7 +145,7 @@ export async function startServer(
   const controlLoops = startControl(
     environment,
     nodeStore,
-    { timekeeper, others: [...reconcilers, growth.reconciler] },
+    { timekeeper, others: [...reconcilers, growth.reconciler], readMembers: members.read },
     duties,
   );
   duties.start("silent servers", watchSilentServers({ ...environment, nodes: createNodeRepository(store), view }));
@@ -351,7 +352,11 @@ function createNodeCalls({ link, view }: Pick<ServerParts, "link" | "view">, loc
 function startControl(
   environment: StartEnvironment,
   { store, electionStore, cache, own }: ServerStore,
-  { timekeeper, others }: { readonly timekeeper: Timekeeper; readonly others: readonly Reconciler[] },
+  {
+    timekeeper,
+    others,
+    readMembers,
+  }: { readonly timekeeper: Timekeeper; readonly others: readonly Reconciler[]; readonly readMembers: ReadMembers },
   lifecycle: Lifecycle,
 ): () => readonly LoopPass[] {
   const { clock, telemetry, config, newId } = environment;
@@ -372,7 +377,7 @@ function startControl(
     reconcilers: [
       ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms }, timekeeper),
       ...others,
-      createVmReleaseReconciler({ vms, clock, logger: telemetry.logger }),
+      createVmReleaseReconciler({ vms, clock, readMembers, logger: telemetry.logger }),
       createLifetimeReconciler({ admission, clock, timekeeper, logger: telemetry.logger }),
       createOwnerReconciler(admission),
       ...(own === undefined

@@ -1,4 +1,4 @@
-/** Declares what nodes count for the members of groups, so that the leader can compare versions and scale. Pure. */
+/** Declares what nodes count for each VM, so that the leader can compare versions and scale. Pure. */
 import { durationBoundsMs } from "../network/traffic.ts";
 
 /**
@@ -41,10 +41,18 @@ export interface MemberReading {
   readonly sources: readonly SourceReading[];
 }
 
+/** It began and ended so long ago. */
+export interface PastPeriod {
+  readonly startAgeMs: number;
+  readonly endAgeMs: number;
+}
+
 export interface MemberQuestion {
   readonly vmIds: readonly string[];
   /** Present for a comparison: the nodes hand over their counts, and keep examples of the requests of these VMs. */
   readonly newVmIds?: readonly string[];
+  /** The nodes return what they remember of this period, with the most requests that waited in it. */
+  readonly period?: PastPeriod;
   /** Only the VMs' own nodes are asked. */
   readonly isOnlyCpu?: boolean;
 }

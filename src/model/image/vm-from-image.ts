@@ -25,6 +25,7 @@ import { requireMountableSize } from "../vm/vm-disk.ts";
 import { declaresVolumes } from "./container-traits.ts";
 import { type ImageManifest, isContainerImage, minimumMemoryBytesOf, supportsPrograms } from "./image.ts";
 import { checkFitsTemplate, fillFromTemplate } from "./template.ts";
+import { applyIdOf } from "../applied.ts";
 
 export interface NewVmSpecInput {
   readonly spec: VmSpecInput;
@@ -103,6 +104,8 @@ export function fitToImage(values: VmSpecValues, image: ImageManifest | undefine
 export function newIntent(id: string, request: NewVm, image: ImageManifest | undefined): VmIntent {
   const { project, name, desiredState, operationId, timeMs, trace, caller } = request;
   if (image !== undefined) checkFitsTemplate(request.spec, image);
+  // An apply succeeds only if what it has started works.
+  const mustProve = applyIdOf(operationId) !== undefined && desiredState === "running";
   return {
     id,
     project,
@@ -118,6 +121,7 @@ export function newIntent(id: string, request: NewVm, image: ImageManifest | und
     createOperationId: operationId,
     ...(request.secretVersions && { secretVersions: request.secretVersions }),
     ...(request.appliedFrom && { appliedFrom: request.appliedFrom }),
+    ...(mustProve && { release: { state: "proving", timeMs, reason: "", ignoredServiceIds: [] } }),
     ...(request.valueSources && { valueSources: request.valueSources }),
     ...(request.restoreJobId && { restoreJobId: request.restoreJobId }),
     ...(request.owner && { owner: request.owner }),

@@ -5,7 +5,7 @@ import { describeExit, isFaultOfGuest, type VmExit } from "./vm-exit.ts";
 import { exitsOf } from "./vm-history.ts";
 import type { Vm, VmOperationKind } from "./vm.ts";
 
-export const CRASH_LOOP = { exits: 3, withinMs: 5 * 60_000 } as const;
+const CRASH_LOOP = { exits: 3, withinMs: 5 * 60_000 } as const;
 
 /** After these, the guest may have other settings. */
 const freshStarts: ReadonlySet<VmOperationKind> = new Set(["start", "restart"]);
@@ -25,4 +25,12 @@ export function findCrashLoop(vm: Vm, nowMs: number): string | undefined {
   );
   if (recent[0] === undefined || recent.length < CRASH_LOOP.exits) return undefined;
   return `ended ${recent.length} times in ${formatDuration(CRASH_LOOP.withinMs)}: ${describeExit(recent[0])}`;
+}
+
+/** Returns the VM as users see it. The warning about a member is that of its group. */
+export function withCrashWarning(vm: Vm, nowMs: number): Vm {
+  const loop = vm.intent.owner === undefined ? findCrashLoop(vm, nowMs) : undefined;
+  if (loop === undefined) return vm;
+  const warning = `it has ${loop}; \`blixard vm logs ${vm.intent.name}\` shows why`;
+  return { ...vm, status: { ...vm.status, warnings: [warning, ...(vm.status.warnings ?? [])] } };
 }

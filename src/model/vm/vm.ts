@@ -107,8 +107,12 @@ export interface VmRelease {
   readonly state: "waiting" | "proving" | "undone" | "failed";
   /** It has its state since this time. */
   readonly timeMs: number;
-  /** Says why it has failed. */
+  /** Says why it has failed, or why it has not proved itself in the usual time. */
   readonly reason: string;
+  /** Names the kind of failure for programs, such as "member_exited". */
+  readonly fault?: string | undefined;
+  /** The guest before ran in this period. The requests of the new one are compared with its requests. */
+  readonly predecessor?: { readonly startTimeMs: number; readonly endTimeMs: number } | undefined;
   /** The VM has served with these. They are kept only while the new ones prove themselves. */
   readonly earlier?: VmSettings | undefined;
   /** `earlier` names this fixed address. */

@@ -1,4 +1,4 @@
-/** Counts what the edge sees of the members of groups, for their releases and their scaling. */
+/** Counts what the edge sees of each VM, for releases and for the scaling of groups. */
 import { addCount } from "#base/maps.ts";
 import { memberFailures } from "#model/network/traffic.ts";
 import type { MemberCounts } from "#telemetry/guest-port.ts";
@@ -25,13 +25,13 @@ const UNRECORDED: RequestKind = {
 };
 
 export function createMemberRequests(counts: MemberCounts | undefined, spans: RequestSpans) {
-  const counterOf = ({ group, subject }: Tally, source: "edge" | "connections") =>
-    group && counts?.counterOf(subject["blixard.vm.id"] ?? "", source);
+  const counterOf = ({ subject: { "blixard.vm.id": vmId } }: Tally, source: "edge" | "connections") =>
+    vmId === undefined ? undefined : counts?.counterOf(vmId, source);
 
   return {
-    /** Returns what makes the spans of such requests. For a member of a group, it also counts them. */
+    /** Returns what makes the spans of such requests. If a VM got them, it also counts them. */
     prepare(kind: RequestKind, tally: Tally, showsSpeed: boolean): RequestSpans["offer"] {
-      if (tally.group === undefined || kind.result === "refused") return spans.offer;
+      if (tally.subject["blixard.vm.id"] === undefined || kind.result === "refused") return spans.offer;
       const isFault = memberFailures.some((result) => result === kind.result);
       // Most clients give up long before the route's timeout, so this is what a request that hangs looks like.
       const isUnanswered = kind.result === "abandoned" && kind.status === undefined;

@@ -78,7 +78,7 @@ const broken: Target = {
 const ANSWER_TIMEOUT_MS = 3000;
 
 export function createProcessCounters(options: ProcessCountersOptions) {
-  const { clock, metrics, tallies, members: ofGroups, processes, onOverflow } = options;
+  const { clock, metrics, tallies, members: ofMembers, processes, onOverflow } = options;
   const readings = new Map<string, Readings[string]>();
   let lastRead: Promise<unknown> = Promise.resolve();
 
@@ -167,9 +167,9 @@ export function createProcessCounters(options: ProcessCountersOptions) {
       const metric = isTcp ? edgeConnectionActive : edgeRequestActive;
       const ofMember = levels.open.getOrInsert(member, new Map());
       ofMember.set(metric, (ofMember.get(metric) ?? 0) + (Number(row["scur"]) || 0));
-      if (counted === undefined || member.group === undefined) continue;
-      if (brokenCount !== undefined) ofGroups.addUnrecorded(counted, member, brokenCount, clock.now());
-      if (isTcp) ofGroups.addConnections(member, changes);
+      if (counted === undefined) continue;
+      if (brokenCount !== undefined) ofMembers.addUnrecorded(counted, member, brokenCount, clock.now());
+      if (isTcp) ofMembers.addConnections(member, changes);
       else levels.waiting.set(member, (levels.waiting.get(member) ?? 0) + waitingOf(row));
     }
   }
@@ -202,7 +202,7 @@ export function createProcessCounters(options: ProcessCountersOptions) {
       for (const { members } of tallies.services.values()) {
         for (const member of members.values()) member.setLevels(levels.open.get(member) ?? new Map());
       }
-      ofGroups.setWaiting(levels.waiting);
+      ofMembers.setWaiting(levels.waiting);
       const living = new Set(processes().map(({ id }) => id));
       for (const id of readings.keys()) if (!living.has(id)) readings.delete(id);
     },

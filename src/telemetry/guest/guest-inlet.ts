@@ -97,7 +97,10 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
   const identity = { ...vmAttributes(source), ...ownerAttributes(source.owner), "blixard.node.id": environment.nodeId };
   const group = source.owner?.kind === "group" ? source.owner : undefined;
   const counters = createCounters(environment.metrics, source);
-  const application = group && openApplicationCounter(environment.members, source, clock, counters.notCompared);
+  const isJob = source.owner !== undefined && group === undefined;
+  const application = isJob
+    ? undefined
+    : openApplicationCounter(environment.members, source, clock, counters.notCompared);
   const writer = environment.traces.open(source);
   const rate = createTokenBucket(BURST_SECONDS * bytesPerSecond, bytesPerSecond, () => clock.monotonicMs());
   const admitSeries = createSeriesLimit(environment.maximumSeries, () => clock.monotonicMs());

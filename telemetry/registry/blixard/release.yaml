@@ -21,7 +21,7 @@ groups:
         type: string
         stability: development
         brief: The result of the comparison of new and old members.
-        examples: ["too_little_traffic", "not_worse", "more_errors", "slower"]
+        examples: ["too_little_traffic", "not_worse", "more_errors", "slower", "unproved"]
       - id: blixard.release.evidence
         type: string
         stability: development

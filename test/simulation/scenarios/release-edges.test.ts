@@ -120,7 +120,7 @@ scenario("a release with a volume of two copies outlasts the loss of the canary'
   await scene.pass(15_000);
   scene.machine(web.member(2).node).powerOff();
   await web.expectSuccess();
-  assert.match(web.newest?.evidence?.message ?? "", /^nothing to compare with: /);
+  assert.match(web.newest?.evidence?.message ?? "", /^version 2 failed none of \d+ requests, version 1 none of \d+$/);
   assert.notEqual(scene.foundOn("data"), EMPTY);
 });
 

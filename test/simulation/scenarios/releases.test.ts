@@ -97,13 +97,13 @@ scenario("an outage that old and new members share does not fail a release", ALO
   await web.expectSuccess();
 });
 
-scenario("a version that fails late goes back at once, without a gap", ALONE, async (scene) => {
+scenario("a version that fails late goes back at once, and lacks only the member that has ended", ALONE, async (scene) => {
   const web = await startWeb(scene, { count: 5, ...NO_CANARY });
   await web.release("good");
   await web.untilServing(2, 4);
   await scene.endGuest(web.member(2).name, "program_failed");
   await scene.pass(5000);
-  assert.deepEqual([web.members(1).length, web.members(2).length, web.fewestServing], [5, 0, 5]);
+  assert.deepEqual([web.members(1).length, web.members(2).length, web.fewestServing], [5, 0, 4]);
 });
 
 scenario("a second release replaces the first, and the count can change meanwhile", ALONE, async (scene) => {
@@ -155,7 +155,8 @@ scenario("a first version that never serves fails, keeps trying, and gives way t
   await web.expectFailure("check_failed", /^version 1 did not serve/);
   await scene.pass();
   assert.equal(web.members(1).length, 3);
-  await scene.settle(web.release("good"));
+  await web.release("good");
+  await web.expectSuccess();
   assert.equal(web.assigned.goodVersion, 2);
 });
 
@@ -163,7 +164,8 @@ scenario("a first version that serves after its deadline becomes the good one", 
   await scene.nodes.cordonNode({ node: "node-1" });
   const web = await startWeb(scene);
   await web.expectFailure("no_room", /cordoned/);
-  await scene.settle(scene.nodes.uncordonNode({ node: "node-1" }));
+  await scene.nodes.uncordonNode({ node: "node-1" });
+  await scene.pass(25_000);
   assert.equal(web.assigned.goodVersion, 1);
 });
 

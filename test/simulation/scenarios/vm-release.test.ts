@@ -23,6 +23,15 @@ async function release(scene: Scene, spec: Spec): Promise<void> {
   await scene.expectVm("db", { release: { state: "proving" } });
 }
 
+/** Without earlier settings, only the fifth exit fails a release. */
+async function keepCrashing(scene: Scene): Promise<void> {
+  for (let exits = 0; exits < 5; exits++) {
+    await scene.until("its next guest", async () => (await scene.vm("db")).state === "running");
+    await scene.endGuest("db", "program_failed");
+    await scene.pass(500);
+  }
+}
+
 const crash = (scene: Scene) => scene.settle(scene.endGuest("db", "program_failed"));
 
 scenario("after a crash, the old image returns with its root disk and the volume's data", ONE, async (scene) => {
@@ -106,10 +115,9 @@ scenario("a VM that its user has stopped keeps the new settings, also if they fa
   await scene.change("stop", "db");
   await scene.expectVm("db", { state: "stopped", spec: { vcpus: 2 } });
   await release(scene, { vcpus: 3 });
-  await scene.endGuest("db", "program_failed");
-  await scene.pass(10_000);
+  await keepCrashing(scene);
   await scene.expectVm("db", { spec: { vcpus: 3 }, release: { state: "failed" } });
-  await scene.pass(30_000);
+  await scene.pass(50_000);
   assert.equal((await scene.vm("db")).release, undefined, "it has served after all");
 });
 
@@ -212,8 +220,8 @@ for (const [what, file, state] of [
     const isApplied = async () => (await call("apply", file, { replaceRootDisk: true })).waits.length === 0;
     await scene.until("the apply", isApplied, { stepMs: 1000 });
     await scene.pass(13_000);
-    await scene.endGuest("db", "program_failed");
-    await scene.pass(10_000);
+    await (state === "undone" ? scene.endGuest("db", "program_failed") : keepCrashing(scene));
+    await scene.pass(25_000);
     const spec = state === "undone" ? { image: "disk", volumes: ["data"] } : BAD;
     await scene.expectVm("db", { state: "running", spec, release: { state } });
   });

@@ -3,6 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import {
   NodeUsageService,
   type ReadMembersRequest,
+  ReadMembersRequestSchema,
   ReadMembersResponseSchema,
 } from "#gen/api/blixard/node/v1/usage_pb.ts";
 import {
@@ -22,12 +23,14 @@ const VMS_PER_CALL = 2000;
 
 export function readLocalMembers(
   { usage, memberCounts }: LocalPorts,
-  { vmIds, newVmIds, isComparison }: Omit<ReadMembersRequest, "$typeName">,
+  { vmIds, newVmIds, isComparison, period }: ReadMembersRequest,
 ) {
   const young = new Set(newVmIds);
   const members = vmIds.flatMap((vmId) => {
     const role = young.has(vmId) ? "new" : "old";
-    const { isDisturbed, sources } = memberCounts.read(vmId, isComparison ? role : undefined);
+    const { isDisturbed, sources } = period
+      ? memberCounts.recall(vmId, period)
+      : memberCounts.read(vmId, isComparison ? role : undefined);
     const cpus = usage.vmHistory(vmId, CPU_HISTORY_MS).flatMap(({ cpu }) => cpu ?? []);
     if (cpus.length + sources.length === 0 && !isDisturbed) return [];
     const cpu = cpus.length === 0 ? undefined : cpus.reduce((sum, each) => sum + each) / cpus.length;
@@ -45,7 +48,7 @@ export function createMemberReader(): { readonly read: ReadMembers; connect(port
   };
 }
 
-async function readMembers(ports: ServerPorts, { vmIds, newVmIds, isOnlyCpu = false }: MemberQuestion) {
+async function readMembers(ports: ServerPorts, { vmIds, newVmIds, period, isOnlyCpu = false }: MemberQuestion) {
   const view = ports.cache.snapshot();
   const homes = new Map(vmIds.map((vmId) => [vmId, view.placements.get(vmId)?.value.nodeId]));
   const ownVmIds = Map.groupBy(vmIds, (vmId) => homes.get(vmId));
@@ -58,7 +61,12 @@ async function readMembers(ports: ServerPorts, { vmIds, newVmIds, isOnlyCpu = fa
     const wanted = isOnlyCpu ? (ownVmIds.get(nodeId) ?? []) : vmIds;
     for (let start = 0; start < wanted.length; start += VMS_PER_CALL) {
       const some = wanted.slice(start, start + VMS_PER_CALL);
-      const request = { vmIds: some, newVmIds: [...(newVmIds ?? [])], isComparison: newVmIds !== undefined };
+      const request = create(ReadMembersRequestSchema, {
+        vmIds: some,
+        newVmIds: [...(newVmIds ?? [])],
+        isComparison: newVmIds !== undefined,
+        ...(period && { period }),
+      });
       const answer =
         nodeId === ports.nodeId
           ? readLocalMembers(ports, request)

@@ -8,6 +8,8 @@ import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
 import { refuseSingleValues, templateField } from "../../vm-settings.ts";
 
 const DEFAULT_CANARY_MS = 300_000;
+/** So a large group needs no more steps than one of four. */
+const DEFAULT_SURGE_SHARE = 0.25;
 const DAY_MS = 86_400_000;
 const MAXIMUM_SCALINGS = 10;
 
@@ -57,7 +59,7 @@ export const groupFields = {
   surge: integerField({
     title: "Surge",
     summary: "Additional members during a release. With 0, a member stops before its successor starts",
-    otherwise: "1, or 0 with a volume or without overlap",
+    otherwise: "a quarter of the count, or 0 with a volume or without overlap",
     minimum: 0,
     maximum: MAXIMUM_COUNT,
     default: 0,
@@ -125,8 +127,10 @@ export function scalesItself({ max }: GroupSpec): boolean {
   return max > 0;
 }
 
-export function surgeOf({ surge = 1, overlap }: GroupSpec, version: GroupVersion): number {
-  return hasVolume(version) || overlap === false ? 0 : surge;
+/** @param count it does not decide whether there is a surge */
+export function surgeOf({ surge, overlap }: GroupSpec, version: GroupVersion, count = 1): number {
+  if (hasVolume(version) || overlap === false) return 0;
+  return surge ?? Math.max(1, Math.ceil(count * DEFAULT_SURGE_SHARE));
 }
 
 /** A member keeps what this says at its creation, because its guest starts with a lease or without. */

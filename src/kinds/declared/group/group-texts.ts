@@ -34,7 +34,7 @@ export function releaseReason({ release }: GroupVersion): string {
 /** Says how the comparison stands. Empty: there was none, or the release has failed before it could say anything. */
 export function verdictText({ release }: Pick<GroupVersion, "release">): string {
   const { verdict, message = "" } = release?.evidence ?? {};
-  if (verdict !== Verdict.TOO_LITTLE_TRAFFIC) return message;
+  if (verdict !== Verdict.TOO_LITTLE_TRAFFIC || message === "") return message;
   if (release?.state === ReleaseState.FAILED) return "";
   return release?.state === ReleaseState.SUCCEEDED ? `only the checks have judged it, with ${message}` : message;
 }
@@ -89,7 +89,8 @@ export function explainGroup(group: Group): string {
 export function warningsOfGroup(group: ObjectOf<Group>): readonly string[] {
   const { problem } = assignedOf(group);
   const stuck = problem === "" ? undefined : `The group cannot get the members that it needs: ${problem}.`;
-  return [warnOfVersion(group), stuck, warnOfMembers(group), warnOfCounts(group)].filter((text) => text !== undefined);
+  const members = warnOfCrashLoop(group) ?? warnOfMembers(group);
+  return [warnOfVersion(group), stuck, members, warnOfCounts(group)].filter((text) => text !== undefined);
 }
 
 function warnOfVersion(group: ObjectOf<Group>): string | undefined {
@@ -106,6 +107,13 @@ function warnOfVersion(group: ObjectOf<Group>): string | undefined {
   if (good === undefined || unreleased.length === 0) return undefined;
   const titles = vmFieldEntries.flatMap(([field, { title }]) => (unreleased.includes(field) ? `"${title}"` : []));
   return `The group runs version ${good.number}, which differs from its settings in ${titles.join(", ")}. Correct them, because the next apply or update releases them again.`;
+}
+
+function warnOfCrashLoop({ metadata, status }: ObjectOf<Group>): string | undefined {
+  const [member, ...others] = status?.members.filter(({ crashLoop }) => crashLoop !== "") ?? [];
+  if (member === undefined) return undefined;
+  const who = others.length === 0 ? "A member keeps" : `${others.length + 1} members keep`;
+  return `${who} ending. ${member.name} has ${member.crashLoop}. \`blixard logs group/${metadata.name}\` shows why.`;
 }
 
 function warnOfMembers(group: ObjectOf<Group>): string | undefined {

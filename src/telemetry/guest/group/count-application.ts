@@ -1,4 +1,4 @@
-/** Counts the requests that the application in one member of a group reports about itself. */
+/** Counts the requests that the application in one VM reports about itself. */
 import type { Clock } from "#base/clock.ts";
 import type { Steps } from "#base/turns.ts";
 import type { GuestSignal, GuestSource } from "../../guest-port.ts";

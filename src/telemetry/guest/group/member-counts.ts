@@ -1,8 +1,10 @@
 /**
- * Counts the requests of the members of groups until the leader takes the counts.
+ * Counts the requests of VMs until the leader takes the counts.
  *
  * The leader's questions divide the time into rounds. So no clocks have to agree, and a new leader needs no earlier
  * totals. If an answer is lost or the node restarts, one round is missing, and nothing is counted twice.
+ *
+ * A VM that stops before its successor starts cannot be compared in rounds, so each counter also has a short history.
  */
 import type { Clock } from "#base/clock.ts";
 import {
@@ -11,6 +13,7 @@ import {
   type ExampleSpan,
   LEAST_SLOW_MS,
   noDurations,
+  type PastPeriod,
   type RequestCounts,
   type SourceReading,
   sumCounts,
@@ -29,6 +32,9 @@ const COMPARISON_MS = 60_000;
 const FORGET_MS = 10 * 60_000;
 const RATE_STEP_MS = 5000;
 const RATE_STEPS = 6;
+const HISTORY_STEP_MS = 10_000;
+/** Steps without requests are left out, so the history of a quiet VM reaches further back. */
+const HISTORY_STEPS = 60;
 const WAITING_VALID_MS = 15_000;
 /** SDKs export every minute by default. */
 const REPORTED_RATE_VALID_MS = 75_000;
@@ -73,8 +79,16 @@ export function createMemberCounts(clock: Time): MemberLedger {
     read(vmId, role) {
       const member = role === undefined ? (members.get(vmId) ?? newMember()) : memberOf(vmId);
       const sources = Array.from(member.counters, ([source, counter]) => ({ source, ...counter.read(role) }));
+      // A single VM keeps its ID, and its new guest is as cold as a new member.
+      if (role === "new" && clock.monotonicMs() - member.comparedAtMs > COMPARISON_MS)
+        for (const counter of member.counters.values()) counter.coolDown();
       if (role !== undefined) Object.assign(member, { comparedAtMs: clock.monotonicMs(), isNew: role === "new" });
       return { isDisturbed: member.wasHalted?.() ?? false, sources };
+    },
+    recall(vmId, period) {
+      const { counters } = members.get(vmId) ?? newMember();
+      const sources = Array.from(counters, ([source, counter]) => ({ source, ...counter.recall(period) }));
+      return { isDisturbed: false, sources };
     },
   };
 }
@@ -83,10 +97,28 @@ function newMember(): Member {
   return { counters: new Map(), usedAtMs: 0, comparedAtMs: -Infinity, isNew: false };
 }
 
+type Counts = ReturnType<typeof sumCounts>;
+
+interface HistoryStep {
+  readonly startMs: number;
+  counts: Counts;
+  mostWaiting: number;
+}
+
+function addRequests(counts: Counts, requests: number, failures: number, durationMs: number | undefined): void {
+  counts.requests += requests;
+  counts.failures += failures;
+  if (durationMs === undefined) return;
+  counts.durationSumMs += requests * durationMs;
+  const bucket = bucketOfDuration(durationMs);
+  counts.durations[bucket] = (counts.durations[bucket] ?? 0) + requests;
+}
+
 class Counter implements RequestCounter {
   readonly #member: Member;
   readonly #clock: Time;
   #counts = sumCounts([]);
+  readonly #history: HistoryStep[] = [];
   #firstAtMs = Infinity;
   /** The requests of the last steps, oldest first. */
   readonly #steps: { readonly step: number; requests: number }[] = [];
@@ -107,23 +139,26 @@ class Counter implements RequestCounter {
     if (last?.step === step) last.requests += requests;
     else if (this.#steps.push({ step, requests }) > RATE_STEPS + 1) this.#steps.shift();
     if (requests > 0) this.#firstAtMs = Math.min(this.#firstAtMs, nowMs);
-    this.#counts.requests += requests;
-    this.#counts.failures += failures;
-    if (durationMs === undefined || !this.#isWarm(nowMs)) return;
-    this.#counts.durationSumMs += requests * durationMs;
-    const bucket = bucketOfDuration(durationMs);
-    this.#counts.durations[bucket] = (this.#counts.durations[bucket] ?? 0) + requests;
+    const warmMs = this.#isWarm(nowMs) ? durationMs : undefined;
+    addRequests(this.#counts, requests, failures, warmMs);
+    if (requests > 0) addRequests(this.#stepAt(nowMs).counts, requests, failures, warmMs);
   }
 
   addExport(counts: RequestCounts, requestsPerSecond: number): void {
     const nowMs = this.#clock.monotonicMs();
     if (counts.requests > 0) this.#firstAtMs = Math.min(this.#firstAtMs, nowMs);
-    this.#counts = sumCounts([this.#counts, this.#isWarm(nowMs) ? counts : { ...counts, ...noDurations }]);
+    const warm = this.#isWarm(nowMs) ? counts : { ...counts, ...noDurations };
+    this.#counts = sumCounts([this.#counts, warm]);
+    const step = counts.requests > 0 ? this.#stepAt(nowMs) : undefined;
+    if (step !== undefined) step.counts = sumCounts([step.counts, warm]);
     this.#reportedRate = { value: requestsPerSecond, untilMs: nowMs + REPORTED_RATE_VALID_MS };
   }
 
   setWaiting(value: number): void {
-    this.#waiting = { value, untilMs: this.#clock.monotonicMs() + WAITING_VALID_MS };
+    const nowMs = this.#clock.monotonicMs();
+    this.#waiting = { value, untilMs: nowMs + WAITING_VALID_MS };
+    const step = value > 0 ? this.#stepAt(nowMs) : undefined;
+    if (step !== undefined) step.mostWaiting = Math.max(step.mostWaiting, value);
   }
 
   wantsExample(isFailed: boolean, durationMs: number): boolean {
@@ -150,6 +185,25 @@ class Counter implements RequestCounter {
     const counted = recent.reduce((sum, { requests }) => sum + requests, 0) / ((RATE_STEPS * RATE_STEP_MS) / 1000);
     const requestsPerSecond = counted + current(this.#reportedRate);
     return { ...counts, ...this.#examples, requestsPerSecond, waiting: current(this.#waiting) };
+  }
+
+  coolDown(): void {
+    if (this.#firstAtMs < Infinity) this.#firstAtMs = this.#clock.monotonicMs();
+  }
+
+  recall({ startAgeMs, endAgeMs }: PastPeriod): Omit<SourceReading, "source"> {
+    const nowMs = this.#clock.monotonicMs();
+    const steps = this.#history.filter(({ startMs }) => nowMs - startMs <= startAgeMs && nowMs - startMs >= endAgeMs);
+    const waiting = Math.max(0, ...steps.map(({ mostWaiting }) => mostWaiting));
+    return { ...sumCounts(steps.map(({ counts }) => counts)), requestsPerSecond: 0, waiting };
+  }
+
+  #stepAt(nowMs: number): HistoryStep {
+    const last = this.#history.at(-1);
+    if (last !== undefined && nowMs - last.startMs < HISTORY_STEP_MS) return last;
+    const step = { startMs: nowMs, counts: sumCounts([]), mostWaiting: 0 };
+    if (this.#history.push(step) > HISTORY_STEPS) this.#history.shift();
+    return step;
   }
 
   #isWarm(nowMs: number): boolean {

@@ -1284,7 +1284,7 @@ export type VmRelease = Message<"blixard.v1.VmRelease"> & {
   time?: Timestamp | undefined;
 
   /**
-   * Says why it has failed.
+   * Says why it has failed, or why it has not proved itself in the usual time.
    *
    * @generated from field: string reason = 3;
    */

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/usage.proto.
  */
 export const file_blixard_node_v1_usage: GenFile = /*@__PURE__*/
-  fileDesc("ChtibGl4YXJkL25vZGUvdjEvdXNhZ2UucHJvdG8SD2JsaXhhcmQubm9kZS52MSJnCg5SYW5rVm1zUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSJQoFb3JkZXIYAiABKA4yFi5ibGl4YXJkLnYxLlVzYWdlT3JkZXISDQoFbGltaXQYAyABKA0SDwoHbWluaW11bRgEIAEoASJCCg9SYW5rVm1zUmVzcG9uc2USIAoDdm1zGAEgAygLMhMuYmxpeGFyZC52MS5WbVVzYWdlEg0KBXRvdGFsGAIgASgNIiUKE01lYXN1cmVEaXNrc1JlcXVlc3QSDgoGdm1faWRzGAEgAygJIj8KFE1lYXN1cmVEaXNrc1Jlc3BvbnNlEicKBWRpc2tzGAEgAygLMhguYmxpeGFyZC5ub2RlLnYxLkRpc2tVc2UiTwoHRGlza1VzZRINCgV2bV9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKCnVzZWRfYnl0ZXMYAyABKAESEwoLdXNlZF9pbm9kZXMYBCABKAEiTwoSUmVhZE1lbWJlcnNSZXF1ZXN0Eg4KBnZtX2lkcxgBIAMoCRIVCg1pc19jb21wYXJpc29uGAIgASgIEhIKCm5ld192bV9pZHMYAyADKAkiRgoTUmVhZE1lbWJlcnNSZXNwb25zZRIvCgdtZW1iZXJzGAEgAygLMh4uYmxpeGFyZC5ub2RlLnYxLk1lbWJlclJlYWRpbmcifwoNTWVtYmVyUmVhZGluZxINCgV2bV9pZBgBIAEoCRIQCgNjcHUYAiABKAFIAIgBARIUCgxpc19kaXN0dXJiZWQYAyABKAgSLwoHc291cmNlcxgEIAMoCzIeLmJsaXhhcmQubm9kZS52MS5Tb3VyY2VSZWFkaW5nQgYKBF9jcHUihwIKDVNvdXJjZVJlYWRpbmcSDgoGc291cmNlGAEgASgJEhAKCHJlcXVlc3RzGAIgASgBEhAKCGZhaWx1cmVzGAMgASgBEhEKCWR1cmF0aW9ucxgEIAMoARIbChNyZXF1ZXN0c19wZXJfc2Vjb25kGAUgASgBEg8KB3dhaXRpbmcYBiABKAESNAoOZmFpbGVkX2V4YW1wbGUYByABKAsyHC5ibGl4YXJkLm5vZGUudjEuRXhhbXBsZVNwYW4SMgoMc2xvd19leGFtcGxlGAggASgLMhwuYmxpeGFyZC5ub2RlLnYxLkV4YW1wbGVTcGFuEhcKD2R1cmF0aW9uX3N1bV9tcxgJIAEoASIwCgtFeGFtcGxlU3BhbhIQCgh0cmFjZV9pZBgBIAEoCRIPCgdzcGFuX2lkGAIgASgJMtUEChBOb2RlVXNhZ2VTZXJ2aWNlElUKCkdldFZtVXNhZ2USHS5ibGl4YXJkLnYxLkdldFZtVXNhZ2VSZXF1ZXN0Gh4uYmxpeGFyZC52MS5HZXRWbVVzYWdlUmVzcG9uc2UiCPrKGAQIBhgBElYKB1JhbmtWbXMSHy5ibGl4YXJkLm5vZGUudjEuUmFua1Ztc1JlcXVlc3QaIC5ibGl4YXJkLm5vZGUudjEuUmFua1Ztc1Jlc3BvbnNlIgj6yhgECAYYARJqChFHZXRTZXJ2aWNlVHJhZmZpYxIkLmJsaXhhcmQudjEuR2V0U2VydmljZVRyYWZmaWNSZXF1ZXN0GiUuYmxpeGFyZC52MS5HZXRTZXJ2aWNlVHJhZmZpY1Jlc3BvbnNlIgj6yhgECAYYARJiCgtSZWFkTWVtYmVycxIjLmJsaXhhcmQubm9kZS52MS5SZWFkTWVtYmVyc1JlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuUmVhZE1lbWJlcnNSZXNwb25zZSII+soYBAgGGAESZQoMTWVhc3VyZURpc2tzEiQuYmxpeGFyZC5ub2RlLnYxLk1lYXN1cmVEaXNrc1JlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuTWVhc3VyZURpc2tzUmVzcG9uc2UiCPrKGAQIBhgBElsKDEdldE5vZGVVc2FnZRIfLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVxdWVzdBogLmJsaXhhcmQudjEuR2V0Tm9kZVVzYWdlUmVzcG9uc2UiCPrKGAQIBhgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_usage]);
+  fileDesc("ChtibGl4YXJkL25vZGUvdjEvdXNhZ2UucHJvdG8SD2JsaXhhcmQubm9kZS52MSJnCg5SYW5rVm1zUmVxdWVzdBIOCgZ2bV9pZHMYASADKAkSJQoFb3JkZXIYAiABKA4yFi5ibGl4YXJkLnYxLlVzYWdlT3JkZXISDQoFbGltaXQYAyABKA0SDwoHbWluaW11bRgEIAEoASJCCg9SYW5rVm1zUmVzcG9uc2USIAoDdm1zGAEgAygLMhMuYmxpeGFyZC52MS5WbVVzYWdlEg0KBXRvdGFsGAIgASgNIiUKE01lYXN1cmVEaXNrc1JlcXVlc3QSDgoGdm1faWRzGAEgAygJIj8KFE1lYXN1cmVEaXNrc1Jlc3BvbnNlEicKBWRpc2tzGAEgAygLMhguYmxpeGFyZC5ub2RlLnYxLkRpc2tVc2UiTwoHRGlza1VzZRINCgV2bV9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKCnVzZWRfYnl0ZXMYAyABKAESEwoLdXNlZF9pbm9kZXMYBCABKAEifAoSUmVhZE1lbWJlcnNSZXF1ZXN0Eg4KBnZtX2lkcxgBIAMoCRIVCg1pc19jb21wYXJpc29uGAIgASgIEhIKCm5ld192bV9pZHMYAyADKAkSKwoGcGVyaW9kGAQgASgLMhsuYmxpeGFyZC5ub2RlLnYxLlBhc3RQZXJpb2QiNgoKUGFzdFBlcmlvZBIUCgxzdGFydF9hZ2VfbXMYASABKAESEgoKZW5kX2FnZV9tcxgCIAEoASJGChNSZWFkTWVtYmVyc1Jlc3BvbnNlEi8KB21lbWJlcnMYASADKAsyHi5ibGl4YXJkLm5vZGUudjEuTWVtYmVyUmVhZGluZyJ/Cg1NZW1iZXJSZWFkaW5nEg0KBXZtX2lkGAEgASgJEhAKA2NwdRgCIAEoAUgAiAEBEhQKDGlzX2Rpc3R1cmJlZBgDIAEoCBIvCgdzb3VyY2VzGAQgAygLMh4uYmxpeGFyZC5ub2RlLnYxLlNvdXJjZVJlYWRpbmdCBgoEX2NwdSKHAgoNU291cmNlUmVhZGluZxIOCgZzb3VyY2UYASABKAkSEAoIcmVxdWVzdHMYAiABKAESEAoIZmFpbHVyZXMYAyABKAESEQoJZHVyYXRpb25zGAQgAygBEhsKE3JlcXVlc3RzX3Blcl9zZWNvbmQYBSABKAESDwoHd2FpdGluZxgGIAEoARI0Cg5mYWlsZWRfZXhhbXBsZRgHIAEoCzIcLmJsaXhhcmQubm9kZS52MS5FeGFtcGxlU3BhbhIyCgxzbG93X2V4YW1wbGUYCCABKAsyHC5ibGl4YXJkLm5vZGUudjEuRXhhbXBsZVNwYW4SFwoPZHVyYXRpb25fc3VtX21zGAkgASgBIjAKC0V4YW1wbGVTcGFuEhAKCHRyYWNlX2lkGAEgASgJEg8KB3NwYW5faWQYAiABKAky1QQKEE5vZGVVc2FnZVNlcnZpY2USVQoKR2V0Vm1Vc2FnZRIdLmJsaXhhcmQudjEuR2V0Vm1Vc2FnZVJlcXVlc3QaHi5ibGl4YXJkLnYxLkdldFZtVXNhZ2VSZXNwb25zZSII+soYBAgGGAESVgoHUmFua1ZtcxIfLmJsaXhhcmQubm9kZS52MS5SYW5rVm1zUmVxdWVzdBogLmJsaXhhcmQubm9kZS52MS5SYW5rVm1zUmVzcG9uc2UiCPrKGAQIBhgBEmoKEUdldFNlcnZpY2VUcmFmZmljEiQuYmxpeGFyZC52MS5HZXRTZXJ2aWNlVHJhZmZpY1JlcXVlc3QaJS5ibGl4YXJkLnYxLkdldFNlcnZpY2VUcmFmZmljUmVzcG9uc2UiCPrKGAQIBhgBEmIKC1JlYWRNZW1iZXJzEiMuYmxpeGFyZC5ub2RlLnYxLlJlYWRNZW1iZXJzUmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5SZWFkTWVtYmVyc1Jlc3BvbnNlIgj6yhgECAYYARJlCgxNZWFzdXJlRGlza3MSJC5ibGl4YXJkLm5vZGUudjEuTWVhc3VyZURpc2tzUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5NZWFzdXJlRGlza3NSZXNwb25zZSII+soYBAgGGAESWwoMR2V0Tm9kZVVzYWdlEh8uYmxpeGFyZC52MS5HZXROb2RlVXNhZ2VSZXF1ZXN0GiAuYmxpeGFyZC52MS5HZXROb2RlVXNhZ2VSZXNwb25zZSII+soYBAgGGAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_usage]);
 
 /**
  * @generated from message blixard.node.v1.RankVmsRequest
@@ -163,6 +163,13 @@ export type ReadMembersRequest = Message<"blixard.node.v1.ReadMembersRequest"> &
    * @generated from field: repeated string new_vm_ids = 3;
    */
   newVmIds: string[];
+
+  /**
+   * The node returns the counts that it remembers of this period, and keeps them.
+   *
+   * @generated from field: blixard.node.v1.PastPeriod period = 4;
+   */
+  period?: PastPeriod | undefined;
 };
 
 /**
@@ -171,6 +178,30 @@ export type ReadMembersRequest = Message<"blixard.node.v1.ReadMembersRequest"> &
  */
 export const ReadMembersRequestSchema: GenMessage<ReadMembersRequest> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_usage, 5);
+
+/**
+ * It began and ended so long ago. Times would depend on the clocks of two nodes.
+ *
+ * @generated from message blixard.node.v1.PastPeriod
+ */
+export type PastPeriod = Message<"blixard.node.v1.PastPeriod"> & {
+  /**
+   * @generated from field: double start_age_ms = 1;
+   */
+  startAgeMs: number;
+
+  /**
+   * @generated from field: double end_age_ms = 2;
+   */
+  endAgeMs: number;
+};
+
+/**
+ * Describes the message blixard.node.v1.PastPeriod.
+ * Use `create(PastPeriodSchema)` to create a new message.
+ */
+export const PastPeriodSchema: GenMessage<PastPeriod> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_usage, 6);
 
 /**
  * @generated from message blixard.node.v1.ReadMembersResponse
@@ -189,7 +220,7 @@ export type ReadMembersResponse = Message<"blixard.node.v1.ReadMembersResponse">
  * Use `create(ReadMembersResponseSchema)` to create a new message.
  */
 export const ReadMembersResponseSchema: GenMessage<ReadMembersResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_usage, 6);
+  messageDesc(file_blixard_node_v1_usage, 7);
 
 /**
  * src/model/group/request-counts.ts describes the fields of this message and the next.
@@ -223,7 +254,7 @@ export type MemberReading = Message<"blixard.node.v1.MemberReading"> & {
  * Use `create(MemberReadingSchema)` to create a new message.
  */
 export const MemberReadingSchema: GenMessage<MemberReading> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_usage, 7);
+  messageDesc(file_blixard_node_v1_usage, 8);
 
 /**
  * @generated from message blixard.node.v1.SourceReading
@@ -280,7 +311,7 @@ export type SourceReading = Message<"blixard.node.v1.SourceReading"> & {
  * Use `create(SourceReadingSchema)` to create a new message.
  */
 export const SourceReadingSchema: GenMessage<SourceReading> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_usage, 8);
+  messageDesc(file_blixard_node_v1_usage, 9);
 
 /**
  * @generated from message blixard.node.v1.ExampleSpan
@@ -302,7 +333,7 @@ export type ExampleSpan = Message<"blixard.node.v1.ExampleSpan"> & {
  * Use `create(ExampleSpanSchema)` to create a new message.
  */
 export const ExampleSpanSchema: GenMessage<ExampleSpan> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_usage, 9);
+  messageDesc(file_blixard_node_v1_usage, 10);
 
 /**
  * Returns the usage that the called node has measured.

@@ -53,14 +53,45 @@ const LEAST_TIMED_REQUESTS = 10;
 /** Requests hang if a new member has many more of them waiting than an old one ever had, in several rounds in a row. */
 const HANGING = { least: 4, factor: 4, rounds: 3, leastShareOfRound: 0.1 };
 
-export function compareRound(before: SourceEvidence, ofNew: Side, ofOld: Side): SourceEvidence {
+/** With so many requests of each version, the rule finds one that fails a fifth of them. */
+export const ENOUGH_REQUESTS = 100;
+/** A share of failures that is this far above the tolerated one needs more requests. */
+const UNEXPLAINED_SHARE = 0.02;
+/** With so many requests, the suspicion decides alone. */
+const PLENTY_OF_REQUESTS = 1000;
+/** A predecessor weighs as much as ten old members. No failure in few requests says little, so it gets two more. */
+const PREDECESSOR = { weight: 10, addedFailures: 2, addedRequests: 4 };
+
+/** @param ofOld undefined if the old version has no members. Its totals then stand in */
+export function compareRound(before: SourceEvidence, ofNew: Side, ofOld: Side | undefined): SourceEvidence {
+  if (ofOld !== undefined) return compareSides(before, ofNew, ofOld, sumCounts([before.oldTotal, ofOld]));
+  const oldTotal = sumCounts([before.oldTotal]);
+  const factor = oldTotal.requests === 0 ? 0 : (PREDECESSOR.weight * ofNew.requests) / oldTotal.requests;
+  const requests = factor * oldTotal.requests;
+  const standIn = {
+    requests,
+    failures:
+      (requests * (oldTotal.failures + PREDECESSOR.addedFailures)) / (oldTotal.requests + PREDECESSOR.addedRequests),
+    durations: oldTotal.durations.map((count) => factor * count),
+    durationSumMs: factor * oldTotal.durationSumMs,
+    waiting: [0],
+  };
+  return compareSides(before, ofNew, standIn, oldTotal);
+}
+
+function compareSides(
+  before: SourceEvidence,
+  ofNew: Side,
+  ofOld: Side,
+  oldTotal: ReturnType<typeof sumCounts>,
+): SourceEvidence {
   const [newOpen, oldOpen] = [sumCounts([before.newOpen, ofNew]), sumCounts([before.oldOpen, ofOld])];
   const { $typeName: _, ...known } = before;
   const next = create(SourceEvidenceSchema, {
     ...known,
     ...compareWaiting(before, ofNew, ofOld),
     newTotal: sumCounts([before.newTotal, ofNew]),
-    oldTotal: sumCounts([before.oldTotal, ofOld]),
+    oldTotal,
     newOpen,
     oldOpen,
   });
@@ -113,6 +144,27 @@ export function findWorse(evidence: SourceEvidence): Finding | undefined {
     if (isLarger(slow)) return { kind: "slow", limitMs, ...slow };
   }
   return undefined;
+}
+
+/** Such a version has not shown that it works, even if the old one fails as often. */
+export function failsMost({ source, newTotal }: SourceEvidence): boolean {
+  const { bad, all } = failedShare(newTotal);
+  return canOutweigh(source) && bad > all / 2;
+}
+
+/** The new version has failures that those of the old one do not explain, and too few requests for a proof. */
+export function hasUnexplainedFailures({ source, newTotal, oldTotal }: SourceEvidence): boolean {
+  const [ofNew, ofOld] = [failedShare(newTotal), failedShare(oldTotal)];
+  if (!canOutweigh(source) || ofNew.all >= PLENTY_OF_REQUESTS) return false;
+  if (ofOld.bad === 0 && ofNew.all < ENOUGH_REQUESTS) return ofNew.bad > 0;
+  // The old version may have been lucky, and a predecessor gets no further requests that would show it.
+  const explained = (TOLERATED * (ofOld.bad + 1)) / (ofOld.all + 2) + UNEXPLAINED_SHARE;
+  return ofNew.bad > explained * ofNew.all;
+}
+
+/** A client that was refused a few times while the program started may keep its next connection for days. */
+function canOutweigh(source: string): boolean {
+  return source !== "connections";
 }
 
 export function isSuspect({ errorSuspicion, slowSuspicion, tailSuspicion, hangingRounds }: SourceEvidence): boolean {

@@ -1,5 +1,5 @@
 /**
- * The members of a group as the leader sees them: whether they serve, and for how long that has been so. Pure.
+ * The members of a group, or a single VM, as the leader sees them: whether they serve, and for how long that has been so. Pure.
  *
  * The leader measures these times itself, because stored ones come from other clocks, which can jump. A new leader
  * begins at zero. That delays a release a little, and never fails one.
@@ -11,6 +11,8 @@ import type { Vm } from "#model/vm/vm.ts";
 
 /** When a whole cluster starts, some nodes start later than the leader. */
 const START_GRACE_MS = PLANNED_ABSENCE_MS;
+/** After a longer pause, the leader itself was halted or cut off, and nodes may not have been able to report. */
+export const MAXIMUM_STEP_MS = 5000;
 
 export interface Member extends Standing {
   readonly vm: Vm;
