@@ -137,6 +137,10 @@ export interface KindView {
     kind: Kind<T>,
     range?: { readonly project?: string | undefined; readonly after?: string | undefined },
   ): IteratorObject<ObjectOf<T>>;
+  /** Returns the objects with this `indexKey`, in any order. */
+  objectsWithKey<T extends KindMessage>(kind: Kind<T>, key: string): Iterable<ObjectOf<T>>;
+  /** Returns the VMs in private networks that have this one of the `keysOfLabels`. */
+  vmIdsWithKey(key: string): ReadonlySet<string>;
   /** Objects and VMs that use the object, by their ID. */
   usersOf(used: ObjectName): ReadonlyMap<string, ObjectReference>;
   /** Returns the holder of each value in the scope. */
@@ -172,7 +176,15 @@ export interface KindView {
 
 /** A copy would not do, because the properties of a view may be getters. */
 export function overrideView<View extends KindView>(view: View, own: Partial<NoInfer<View>>): View {
-  return Object.create(view, Object.getOwnPropertyDescriptors(own)) as View;
+  const { objects } = own;
+  // The index knows only the stored objects.
+  const scanned: Partial<KindView> | undefined = objects && {
+    objectsWithKey: (kind, key) => objects(kind).filter((object) => kind.indexKey?.(object) === key),
+  };
+  return Object.create(view, {
+    ...Object.getOwnPropertyDescriptors(scanned ?? {}),
+    ...Object.getOwnPropertyDescriptors(own),
+  }) as View;
 }
 
 /**
@@ -200,6 +212,8 @@ interface KindRules<T extends KindMessage> {
   normalize?(spec: SpecOf<T>): SpecOf<T>;
   /** Returns the spec of a file with what the cluster has changed by itself since, which an apply must not take back. */
   carryOver?(before: SpecOf<T>, declared: SpecOf<T>): SpecOf<T>;
+  /** `objectsWithKey` finds the object by this text. */
+  indexKey?(object: ObjectOf<T>): string;
   /** A recovery without the cluster's key has emptied the secret fields. This removes what is useless without them. */
   afterKeyLoss?(object: ObjectOf<T>): ObjectOf<T>;
   /** These secret fields can name a secret of this purpose instead of a value: see `secret-references.ts`. */

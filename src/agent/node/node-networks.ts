@@ -35,6 +35,7 @@ import type { VmCheck } from "#model/vm/vm.ts";
 import type { Changed, MemberUses, NetworkChange, NetworkPlane } from "#network/network-plane.ts";
 import { createMemberDrains, type MemberDrains } from "./drain-members.ts";
 import { changesOf, type NodeObjects, type ObjectChange } from "./node-objects.ts";
+import { createServiceDirectory } from "./service-directory.ts";
 
 /** The part that the VMs of this node have in services. */
 export interface NodeServices extends Pick<MemberDrains, "drainOf"> {
@@ -60,7 +61,7 @@ export interface NodeNetworksOptions {
 }
 
 export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: NodeNetworksOptions): NodeNetworks {
-  let servicesByNetwork = new Map<string, NetworkService[]>();
+  const directory = createServiceDirectory();
   /** The services of each member, as the plane has them. Members without any have no entry. */
   const servedIds = new Map<string, string>();
   /** The members that fail a check only by a timeout. */
@@ -115,19 +116,17 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
     ]);
     if (changesOf(peerKind, changes).some(({ id }) => id === nodeId))
       for (const [id, publication] of objects.list(publicationKind)) services.set(id, ofVm(publication));
-    const earlier = servicesByNetwork;
-    if (services.size > 0) {
-      const ofVms = [...objects.list(publicationKind).values()].flatMap((publication) => ofVm(publication) ?? []);
-      const ofGroups = objects.list(groupKind).values().map(serviceOfGroup);
-      const all = [...objects.list(serviceKind).values().map(serviceOf), ...ofGroups, ...ofVms];
-      servicesByNetwork = Map.groupBy(all, ({ networkId }) => networkId);
-    }
+    const [all, changed] = [objects.list(memberKind), changesOf(memberKind, changes)];
+    for (const { id, before, after } of changed) directory.setMember(id, before, after);
+    const replaced = new Map(services.keys().map((id) => [id, directory.service(id)]));
+    const selectedIds = [...services].flatMap(([id, service]) => directory.setService(id, service));
     const byOwnHealth = (message: MemberMessage): NetworkMember => {
       const ids = servedIds.get(message.vmId)?.split(",") ?? [];
-      const served = earlier.get(message.networkId)?.filter(({ id }) => ids.includes(id));
-      return toMember(withReport(message), servicesByNetwork.get(message.networkId), served);
+      const served = ids
+        .flatMap((id) => (replaced.has(id) ? replaced.get(id) : directory.service(id)) ?? [])
+        .filter(({ networkId }) => networkId === message.networkId);
+      return toMember(withReport(message), directory.candidatesOf(message), served);
     };
-    const [all, changed] = [objects.list(memberKind), changesOf(memberKind, changes)];
     for (const { id, after } of changed) {
       if (after !== undefined && withReport(after).busyServiceIds.length > 0) busyIds.add(id);
       else busyIds.delete(id);
@@ -135,7 +134,7 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
     const withMembers = new Set(busyIds.size > 0 ? all.values().flatMap((each) => byOwnHealth(each).serviceIds) : []);
     const memberOf = (message: MemberMessage): NetworkMember => {
       const member = byOwnHealth(message);
-      const candidates = busyIds.has(member.id) ? (servicesByNetwork.get(member.networkId) ?? []) : [];
+      const candidates = busyIds.has(member.id) ? directory.candidatesOf(message) : [];
       const inNeed = candidates.filter(
         (service) => !withMembers.has(service.id) && isLastResort(service, withReport(message)),
       );
@@ -143,7 +142,7 @@ export function createNodeNetworks({ nodeId, plane, objects, clock, askPeer }: N
     };
     const members = new Map(convert(changed, memberOf));
     // A VM that has not changed can join or leave when a service changes, and a busy one when another VM does.
-    const affected = services.size > 0 ? [...all.values()] : [...busyIds].flatMap((id) => all.get(id) ?? []);
+    const affected = [...new Set([...selectedIds, ...busyIds])].flatMap((id) => all.get(id) ?? []);
     for (const member of affected.map(memberOf)) {
       if (member.serviceIds.join() !== (servedIds.get(member.id) ?? "")) members.set(member.id, member);
     }
@@ -196,7 +195,9 @@ function changedRoutes(objects: Pick<NodeObjects, "list">, changes: readonly Obj
   const routes = new Map<string, NetworkRoute | undefined>(
     changesOf(routeKind, changes).map(({ id }) => [id, undefined]),
   );
-  if (routes.size === 0 && changesOf(serviceKind, changes).length === 0) return routes;
+  const changed = changesOf(serviceKind, changes).flatMap(({ before, after }) => [before ?? [], after ?? []].flat());
+  const names = new Set(changed.map(({ metadata }) => metadata.name));
+  if (routes.size + names.size === 0) return routes;
   const services = new Map(
     objects
       .list(serviceKind)
@@ -204,6 +205,8 @@ function changedRoutes(objects: Pick<NodeObjects, "list">, changes: readonly Obj
       .map((each) => [qualifiedName(each.metadata), each]),
   );
   for (const [id, stored] of objects.list(routeKind)) {
+    if (!routes.has(id) && !names.has(stored.spec.service) && !names.has(stored.assigned?.former?.service ?? ""))
+      continue;
     const findService = (name: string) => services.get(qualifiedName({ project: stored.metadata.project, name }));
     const route = asServed(stored, findService);
     const service = findService(route.spec.service);

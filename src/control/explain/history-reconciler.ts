@@ -2,12 +2,10 @@
 import type { Clock } from "#base/clock.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { assignedOf } from "#kinds/declared/group/versions.ts";
-import { findNetwork, objectsIn, vmsIn } from "#kinds/declared/network/network.ts";
-import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
-import { membersWithServices } from "#kinds/declared/network/vm-services.ts";
+import { serviceKind, serviceOf, vmsOf } from "#kinds/declared/network/service.ts";
+import { membersWithServices, servicesOf } from "#kinds/declared/network/vm-services.ts";
 import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import { NO_HISTORY, type Observation, type ObservedMember, observeMembers } from "#model/group/serving-history.ts";
-import { selects } from "#model/network/plan-connection.ts";
 import { whyNotServing } from "#model/network/service-members.ts";
 import { type Standing, standingOf } from "#model/network/serving.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -43,18 +41,12 @@ function scopeOf(view: StoreView, { vmIds, objectIds }: ReconcilePass): Readonly
     return new Set([...view.servingHistories.keys(), ...objects.map(({ metadata }) => metadata.id)]);
   }
   const ids = new Set(objectIds);
-  const networks = new Map<string, { readonly project: string; readonly name: string }>();
-  for (const { owner, project, spec } of [...vmIds].flatMap((id) => view.intents.get(id)?.value ?? [])) {
-    if (owner !== undefined) ids.add(owner.id);
-    if (spec.network.kind === "private")
-      networks.set(`${project}/${spec.network.network}`, { project, name: spec.network.network });
+  for (const vm of [...vmIds].flatMap((id) => view.vm(id) ?? [])) {
+    if (vm.intent.owner !== undefined) ids.add(vm.intent.owner.id);
+    for (const { id } of servicesOf(view, vm)) ids.add(id);
   }
-  for (const network of networks.values())
-    for (const { metadata } of objectsIn(view, serviceKind, network)) ids.add(metadata.id);
-  // A VM that is gone no longer says where it belonged.
-  const goneIds = new Set(vmIds.values().filter((id) => !view.intents.has(id)));
-  for (const [id, { value }] of goneIds.size > 0 ? view.servingHistories : [])
-    if (value.members.some(({ vmId }) => goneIds.has(vmId))) ids.add(id);
+  // A VM that is gone, or has other labels, no longer says where it belonged.
+  for (const vmId of vmIds) for (const id of view.historyIdsOf(vmId)) ids.add(id);
   return ids;
 }
 
@@ -77,11 +69,10 @@ function observe(view: StoreView, objectId: string, nowMs: number): Observation 
   const stored = view.objectById(serviceKind, objectId);
   if (stored === undefined) return undefined;
   const service = serviceOf(stored);
-  const members = vmsIn(view, findNetwork(view, stored.metadata.project, stored.spec.network))
-    .filter(({ intent }) => selects(service.selector, intent.spec.labels))
+  const members = vmsOf(view, service)
     // A service does not ask for the liveness check.
     .map((vm) =>
       memberOf(vm, whyNotServing(service, vm) === "" ? { phase: "serving", problem: "" } : standingOf(vm, [service])),
     );
-  return { members: [...members], isWanted: true, nowMs };
+  return { members, isWanted: true, nowMs };
 }

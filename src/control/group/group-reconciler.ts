@@ -16,7 +16,7 @@ import { followNetwork } from "#kinds/declared/group/group-address.ts";
 import { assignedOf, followSecrets, isInProgress } from "#kinds/declared/group/versions.ts";
 import { jobKind } from "#kinds/declared/job/job.ts";
 import { runForRelease } from "../job/release-run.ts";
-import type { ObjectOf } from "#kinds/kind.ts";
+import { nameOf, type ObjectOf } from "#kinds/kind.ts";
 import { secretKind } from "#kinds/declared/secret/secret.ts";
 import { groupAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -54,13 +54,17 @@ const TRACED_REQUEST_MS = 10_000;
 export function createGroupReconciler(options: GroupReconcilerOptions): Reconciler {
   const { ownerWrites, clock, telemetry } = options;
   const watches = new Map<string, GroupWatch>();
-  /** Each pass checks these, because the view cannot name the owner of a VM that is gone. */
+  /** The view cannot name the owner of a VM that is gone. */
+  const groupIdsByVm = new Map<string, string>();
+  /** The timer's pass looks at all groups, so it comes sooner while there are some. */
   const unsettledIds = new Set<string>();
   let metrics: Disposable | undefined;
 
   function look(view: StoreView, id: string): GroupWatch | undefined {
     const group = view.objectById(groupKind, id);
     const watch = group && watchGroup(watches.get(id), view, group, clock.monotonicMs());
+    for (const { vm } of watches.get(id)?.members ?? []) groupIdsByVm.delete(vm.intent.id);
+    for (const { vm } of watch?.members ?? []) groupIdsByVm.set(vm.intent.id, id);
     if (watch === undefined) watches.delete(id);
     else watches.set(id, watch);
     if (watch !== undefined && lookIntervalMsOf(watch) < LOOK_INTERVALS_MS.settled) unsettledIds.add(id);
@@ -75,16 +79,21 @@ export function createGroupReconciler(options: GroupReconcilerOptions): Reconcil
   }
 
   function scopeOf({ view, vmIds, objectIds }: ReconcilePass): ReadonlySet<string> {
-    const hasNewSecret = objectIds?.values().some((id) => view().objectById(secretKind, id) !== undefined);
-    if (vmIds === undefined || objectIds === undefined || hasNewSecret === true)
+    if (vmIds === undefined || objectIds === undefined)
       return new Set([
         ...watches.keys(),
         ...view()
           .objects(groupKind)
           .map(({ metadata }) => metadata.id),
       ]);
-    const ownerIds = [...vmIds].flatMap((vmId) => view().intents.get(vmId)?.value.owner?.id ?? []);
-    return new Set([...objectIds, ...ownerIds, ...unsettledIds]);
+    const ownerIds = [...vmIds].flatMap((id) => groupIdsByVm.get(id) ?? view().intents.get(id)?.value.owner?.id ?? []);
+    const secrets = [...objectIds].flatMap((id) => view().objectById(secretKind, id) ?? []);
+    const users = secrets.flatMap((secret) => [...view().usersOf(nameOf(secretKind, secret)).values()]);
+    return new Set([
+      ...objectIds,
+      ...ownerIds,
+      ...users.flatMap(({ kind, id }) => (kind === groupKind.name ? id : [])),
+    ]);
   }
 
   return {
@@ -110,6 +119,7 @@ export function createGroupReconciler(options: GroupReconcilerOptions): Reconcil
     lookAgainAfterMs: () => (unsettledIds.size > 0 ? LOOK_INTERVALS_MS.releasing : undefined),
     termEnded() {
       watches.clear();
+      groupIdsByVm.clear();
       unsettledIds.clear();
       metrics?.[Symbol.dispose]();
       metrics = undefined;

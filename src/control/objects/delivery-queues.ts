@@ -1,6 +1,6 @@
 /** Holds the encoded objects by group, and queues their changes for the nodes that watch the group. */
 import type { Clock } from "#base/clock.ts";
-import { addIn, deleteIn } from "#base/maps.ts";
+import { addCount, addIn, deleteIn } from "#base/maps.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
 import { type DeliveredObject, isSameValue, keyOf, type ObjectUpdate } from "#kinds/delivered-object.ts";
@@ -28,7 +28,8 @@ export type DeliveryQueues = ReturnType<typeof createDeliveryQueues>;
 export function createDeliveryQueues(clock: Clock) {
   const items = new Map<string, Item>();
   const itemsOfGroup = new Map<string, Set<Item>>();
-  const itemsEverywhere = new Set<Item>();
+  /** So many items make every node need each of these groups. */
+  const countsEverywhere = new Map<string, number>();
   const watchers = new Set<Watcher>();
   const watchersOfGroup = new Map<string, Set<Watcher>>();
 
@@ -38,7 +39,7 @@ export function createDeliveryQueues(clock: Clock) {
     if (isSameValue(before?.value, next?.value) && hasSameContent(before?.groups, next?.groups)) return;
     if (before !== undefined) {
       items.delete(key);
-      itemsEverywhere.delete(before);
+      for (const group of before.everywhere) addCount(countsEverywhere, group, -1);
       for (const group of before.groups) {
         deleteIn(itemsOfGroup, group, before);
         for (const watcher of watchersOfGroup.get(group) ?? []) queue(watcher, before, false);
@@ -47,7 +48,7 @@ export function createDeliveryQueues(clock: Clock) {
     if (next === undefined) return;
     const item = { kind, id, ...next };
     items.set(key, item);
-    if (item.everywhere.length > 0) itemsEverywhere.add(item);
+    for (const group of item.everywhere) addCount(countsEverywhere, group, 1);
     for (const group of item.groups) {
       addIn(itemsOfGroup, group, item);
       for (const watcher of watchersOfGroup.get(group) ?? []) queue(watcher, item, true);
@@ -95,7 +96,7 @@ export function createDeliveryQueues(clock: Clock) {
   return {
     watch,
     setItem,
-    groupsEverywhere: (): Groups => new Set(itemsEverywhere.values().flatMap(({ everywhere }) => everywhere)),
+    groupsEverywhere: (): Groups => new Set(countsEverywhere.keys()),
     idsOf: ({ name }: { readonly name: string }) =>
       [...items.values()].filter(({ kind }) => kind === name).map(({ id }) => id),
     /** Sends the queued changes. @param newGroupsOf returns undefined if the node needs the same groups as before */

@@ -23,6 +23,7 @@ import type { StoreChange, StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
 import { createDeliveryQueues, type DeliveryQueues } from "./delivery-queues.ts";
+import { setIn, setOrDelete } from "#base/maps.ts";
 
 export interface ObjectDelivery {
   /** Yields a snapshot, then every change. Ends when the signal is aborted. @throws BlixardError STORE_* */
@@ -170,8 +171,10 @@ function scopeOf({ objectIds, vmIds, nodeIds }: StoreChange, view: StoreView, ki
 function createNodeNeeds(cache: Pick<WatchCache, "snapshot">, stored: readonly Kind[], queues: DeliveryQueues) {
   const grouped = stored.filter(({ delivery }) => delivery !== undefined && delivery.ignoresUsers !== true);
   const isUsable = (path: string): boolean => grouped.some(({ name }) => path.startsWith(`${name}/`));
-  /** Each VM that uses a group has an entry with its nodes, and a text that changes when their needs may change. */
-  const needs = new Map<string, { readonly nodeIds: readonly string[]; readonly text: string }>();
+  /** Each VM that uses a group has an entry with what its nodes need for it. */
+  const needs = new Map<string, readonly (readonly [nodeId: string, group: string])[]>();
+  /** So many VMs of each node need each group. */
+  const counts = new Map<string, Map<string, number>>();
 
   function groupsOfVm(vmId: string): readonly string[] {
     const view = cache.snapshot();
@@ -188,13 +191,7 @@ function createNodeNeeds(cache: Pick<WatchCache, "snapshot">, stored: readonly K
   }
 
   function groupsOf(nodeId: string): ReadonlySet<string> {
-    const assignments = cache.snapshot().assignmentsOf(nodeId);
-    const vmIds = [...assignments.keys().filter((id) => needs.has(id))];
-    const groups = new Set([
-      ...queues.groupsEverywhere(),
-      ...vmIds.filter((id) => needsObjects(assignments.get(id))).flatMap(groupsOfVm),
-      ...vmIds.filter((id) => hasGuest(assignments.get(id))).flatMap(destinationOfVm),
-    ]);
+    const groups = new Set([...queues.groupsEverywhere(), ...(counts.get(nodeId)?.keys() ?? [])]);
     if (groups.values().some(isUsable)) groups.add(NODES);
     return groups.add(EVERYWHERE).add(groupOfNode(nodeId));
   }
@@ -202,17 +199,24 @@ function createNodeNeeds(cache: Pick<WatchCache, "snapshot">, stored: readonly K
   /** Returns the nodes whose needs may have changed. */
   function refresh(vmId: string): readonly string[] {
     const view = cache.snapshot();
-    const before = needs.get(vmId);
+    const before = needs.get(vmId) ?? [];
     const [groups, destination] = [groupsOfVm(vmId), destinationOfVm(vmId)];
-    const nodeIdsThat = (matches: typeof hasGuest): readonly string[] =>
-      view.nodeIdsHolding(vmId).filter((id) => matches(view.assignment(id, vmId)));
-    const users = groups.length === 0 ? [] : nodeIdsThat(needsObjects);
-    const exporters = destination.length === 0 ? [] : nodeIdsThat(hasGuest);
-    const nodeIds = [...users, ...exporters];
-    const text = [...users, ...groups, ...exporters, ...destination].join(" ");
-    if (text === "") needs.delete(vmId);
-    else needs.set(vmId, { nodeIds, text });
-    return text === before?.text ? [] : [...(before?.nodeIds ?? []), ...nodeIds];
+    const after = view.nodeIdsHolding(vmId).flatMap((nodeId) => {
+      const assignment = view.assignment(nodeId, vmId);
+      const needed = [...(needsObjects(assignment) ? groups : []), ...(hasGuest(assignment) ? destination : [])];
+      return needed.map((group) => [nodeId, group] as const);
+    });
+    setOrDelete(needs, vmId, after.length === 0 ? undefined : after);
+    // Adding comes first, so that a group which stays never seems to go.
+    const added = after.filter(([nodeId, group]) => count(nodeId, group, 1) === 1);
+    const removed = before.filter(([nodeId, group]) => count(nodeId, group, -1) === 0);
+    return [...added, ...removed].map(([nodeId]) => nodeId);
+  }
+
+  function count(nodeId: string, group: string, change: 1 | -1): number {
+    const next = (counts.get(nodeId)?.get(group) ?? 0) + change;
+    setIn(counts, nodeId, group, next === 0 ? undefined : next);
+    return next;
   }
 
   return { groupsOf, refresh, vmIds: () => needs.keys() };

@@ -14,12 +14,11 @@ import {
   projectVmUsage,
   networkServiceMemberCount,
 } from "#gen/telemetry/metrics.ts";
-import { addressScope, networkKind, networkOf, vmsIn } from "#kinds/declared/network/network.ts";
+import { addressScope, networkKind, networkOf } from "#kinds/declared/network/network.ts";
 import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/declared/project.ts";
-import { serviceKind, serviceOf } from "#kinds/declared/network/service.ts";
+import { serviceKind, serviceOf, vmsOf } from "#kinds/declared/network/service.ts";
 import { addressCountOf } from "#model/network/plan-address.ts";
-import { selects } from "#model/network/plan-connection.ts";
-import { healthOf, serves } from "#model/network/service-members.ts";
+import { whyNotServing } from "#model/network/service-members.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { Observer, Telemetry } from "#telemetry/port.ts";
@@ -99,11 +98,9 @@ function observeNetworks(observer: Observer, view: StoreView): void {
     const { id, name, project, range } = networkOf(network);
     const attributes = { "blixard.project.name": project, "blixard.network.name": name };
     observer.observe(networkAddressUtilization, view.claims(addressScope(id)).size / addressCountOf(range), attributes);
-    if (!services.has(id)) continue;
-    const members = Array.from(vmsIn(view, network), (vm) => ({ ...healthOf(vm), labels: vm.intent.spec.labels }));
     for (const service of services.get(id) ?? []) {
-      const selected = members.filter(({ labels }) => selects(service.selector, labels));
-      const serving = selected.filter((member) => serves(service, member)).length;
+      const selected = vmsOf(view, service);
+      const serving = selected.filter((vm) => whyNotServing(service, vm) === "").length;
       const own = { ...attributes, "blixard.service.name": service.name };
       observer.observe(networkServiceMemberCount, serving, { ...own, "blixard.service.member.state": "serving" });
       observer.observe(networkServiceMemberCount, selected.length - serving, {

@@ -1,6 +1,6 @@
 /** The cache's tables for all kinds: objects by path and by ID, who uses them, and who holds which unique value. */
 import { create } from "@bufbuild/protobuf";
-import { addIn, deleteIn, setIn } from "#base/maps.ts";
+import { addIn, deleteIn, setIn, setOrDelete } from "#base/maps.ts";
 import { MetadataSchema, type ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { projectKind } from "#kinds/declared/project.ts";
@@ -11,7 +11,7 @@ import type { ServingHistory } from "#model/group/serving-history.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { holderCodec, objectCodec, servingHistoryCodec } from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
-import { recordsIn, type SomeTables, valueOf } from "./record-table.ts";
+import { type SomeTables, valueOf } from "./record-table.ts";
 import { compareStrings, createSortedSet } from "./sorted-set.ts";
 import type { StoreView } from "./store-view.ts";
 
@@ -24,16 +24,23 @@ export function createObjectIndex() {
   /** The key is `kind/id`. */
   const byId = new Map<string, ObjectOf>();
   const paths = createSortedSet(compareStrings);
+  /** The keys are `kind/indexKey`, and then paths. */
+  const byKey = new Map<string, Map<string, ObjectOf>>();
   const users = new Map<string, Map<string, ObjectReference>>();
   const usedPaths = new Map<string, Set<string>>();
   const claims = new Map<string, Map<string, ObjectReference>>();
   const claimRevisions = new Map<string, bigint>();
   const servingHistories = new Map<string, Versioned<ServingHistory>>();
+  const historyIds = new Map<string, Set<string>>();
   const holderOf = valueOf(holderCodec);
   let changeCount = 0;
 
   function replace(kind: Kind, path: string, next: Versioned<ObjectOf> | undefined): readonly string[] {
     const before = byPath.get(path)?.value.metadata.id;
+    for (const object of kind.indexKey === undefined ? [] : [byPath.get(path)?.value, next?.value]) {
+      const kept = object === next?.value ? object : undefined;
+      if (object !== undefined) setIn(byKey, `${kind.name}/${kind.indexKey?.(object)}`, path, kept);
+    }
     // It may have got another path in the same transaction.
     if (byId.get(`${kind.name}/${before}`) === byPath.get(path)?.value) byId.delete(`${kind.name}/${before}`);
     if (next === undefined) {
@@ -66,7 +73,10 @@ export function createObjectIndex() {
           if (path !== after) yield byPath.get(path)?.value as ObjectOf<T>;
         }
       },
+      objectsWithKey: <T extends KindMessage>(kind: Kind<T>, key: string) =>
+        (byKey.get(`${kind.name}/${key}`)?.values() ?? []) as Iterable<ObjectOf<T>>,
       servingHistories,
+      historyIdsOf: (vmId) => historyIds.get(vmId) ?? noPaths,
       objectRevision: (object) => byPath.get(pathOf(object))?.modRevision,
       usersOf: (used) => users.get(pathOf(used)) ?? noHolders,
       pathsUsedBy: (id) => usedPaths.get(id) ?? noPaths,
@@ -83,7 +93,11 @@ export function createObjectIndex() {
         changeCount++;
         return { kind: "object", of, ids: replace(kind, `${of}/${rest}`, entry && objectCodec(kind).decode(entry)) };
       },
-      "serving-history": recordsIn(servingHistories, servingHistoryCodec.decode),
+      "serving-history"(id, _rest, entry) {
+        for (const { vmId } of servingHistories.get(id)?.value.members ?? []) deleteIn(historyIds, vmId, id);
+        setOrDelete(servingHistories, id, entry && servingHistoryCodec.decode(entry));
+        for (const { vmId } of servingHistories.get(id)?.value.members ?? []) addIn(historyIds, vmId, id);
+      },
       uses(kind, rest, entry) {
         const [project = "", name = "", userId = ""] = rest.split("/");
         const path = pathOf({ kind, project, name });

@@ -57,6 +57,8 @@ export interface StoreView extends KindView {
   pathsUsedBy(id: string): ReadonlySet<string>;
   /** The keys are the IDs of groups and services. */
   readonly servingHistories: ReadonlyMap<string, Versioned<ServingHistory>>;
+  /** Returns the groups and services whose history has the VM as a member. */
+  historyIdsOf(vmId: string): ReadonlySet<string>;
 
   readonly intents: ReadonlyMap<string, Versioned<VmIntent>>;
   readonly placements: ReadonlyMap<string, Versioned<VmPlacement>>;

@@ -17,6 +17,7 @@ import { createSpareImageIndex } from "./spare-images.ts";
 import type { StoreView } from "./store-view.ts";
 import { DEFAULT_PROJECT, qualifiedName } from "#model/project.ts";
 import { holdsQuota, keptBytesOfVm, noUsage, usageOfVm } from "#model/quota.ts";
+import { keysOfLabels } from "#model/network/selector-keys.ts";
 
 const startingStates: ReadonlySet<VmState> = new Set(["scheduled", "preparing", "starting"]);
 const noVms: ReadonlySet<string> = new Set();
@@ -30,6 +31,7 @@ export function createVmIndex() {
   const joined = new Map<string, Vm>();
   const names = createNameIndex(joined);
   const owners = createOwnerIndex(joined);
+  const labels = createLabelIndex();
   const spareImages = createSpareImageIndex();
   const places = createPlaceIndex();
   const totals = createTotals();
@@ -50,6 +52,7 @@ export function createVmIndex() {
     if (before?.intent !== after?.intent) {
       names.replace(before?.intent, after?.intent);
       owners.replace(before?.intent, after?.intent);
+      labels.replace(before?.intent, after?.intent);
       spareImages.replace(before?.intent, after?.intent);
     }
     totals.replace(before, after);
@@ -72,6 +75,7 @@ export function createVmIndex() {
     view: {
       ...names.view,
       ...owners.view,
+      ...labels.view,
       ...places.view,
       ...totals.view,
       intents,
@@ -146,6 +150,19 @@ function createOwnerIndex(joined: ReadonlyMap<string, Vm>) {
     replace(before: VmIntent | undefined, after: VmIntent | undefined): void {
       if (before?.owner !== undefined) deleteIn(idsByOwner, before.owner.id, before.id);
       if (after?.owner !== undefined) addIn(idsByOwner, after.owner.id, after.id);
+    },
+  };
+}
+
+function createLabelIndex() {
+  const idsByKey = new Map<string, Set<string>>();
+  const keysOf = ({ networkAddress, spec }: VmIntent): readonly string[] =>
+    networkAddress === undefined ? [] : keysOfLabels(networkAddress.networkId, spec.labels);
+  return {
+    view: { vmIdsWithKey: (key) => idsByKey.get(key) ?? noVms } satisfies Partial<StoreView>,
+    replace(before: VmIntent | undefined, after: VmIntent | undefined): void {
+      if (before !== undefined) for (const key of keysOf(before)) deleteIn(idsByKey, key, before.id);
+      if (after !== undefined) for (const key of keysOf(after)) addIn(idsByKey, key, after.id);
     },
   };
 }

@@ -97,14 +97,18 @@ scenario("an outage that old and new members share does not fail a release", ALO
   await web.expectSuccess();
 });
 
-scenario("a version that fails late goes back at once, and lacks only the member that has ended", ALONE, async (scene) => {
-  const web = await startWeb(scene, { count: 5, ...NO_CANARY });
-  await web.release("good");
-  await web.untilServing(2, 4);
-  await scene.endGuest(web.member(2).name, "program_failed");
-  await scene.pass(5000);
-  assert.deepEqual([web.members(1).length, web.members(2).length, web.fewestServing], [5, 0, 4]);
-});
+scenario(
+  "a version that fails late goes back at once, and lacks only the member that has ended",
+  ALONE,
+  async (scene) => {
+    const web = await startWeb(scene, { count: 5, ...NO_CANARY });
+    await web.release("good");
+    await web.untilServing(2, 4);
+    await scene.endGuest(web.member(2).name, "program_failed");
+    await scene.pass(5000);
+    assert.deepEqual([web.members(1).length, web.members(2).length, web.fewestServing], [5, 0, 4]);
+  },
+);
 
 scenario("a second release replaces the first, and the count can change meanwhile", ALONE, async (scene) => {
   const web = await startWeb(scene);

@@ -2,10 +2,8 @@
 import type { Route, RouteSpec } from "#gen/api/blixard/v1/route_pb.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import { whyNotServing } from "#model/network/service-members.ts";
-import { selects } from "#model/network/plan-connection.ts";
 import type { KindView, ObjectOf } from "../../kind.ts";
-import { networkKind, vmsIn } from "./network.ts";
-import { serviceKind, serviceOf } from "./service.ts";
+import { serviceKind, serviceOf, vmsOf } from "./service.ts";
 
 /** Returns `former` if its service must still get the requests. */
 export function planFormer(
@@ -15,12 +13,9 @@ export function planFormer(
 ): RouteSpec | undefined {
   function hasServingVm(name: string): boolean {
     const object = view.object(serviceKind, project, name);
-    const network = object && view.object(networkKind, project, object.spec.network);
-    if (object === undefined || network === undefined) return false;
+    if (object === undefined) return false;
     const service = serviceOf(object);
-    return vmsIn(view, network).some(
-      (vm) => selects(service.selector, vm.intent.spec.labels) && whyNotServing(service, vm) === "",
-    );
+    return vmsOf(view, service).some((vm) => whyNotServing(service, vm) === "");
   }
 
   if (former === undefined || former.service === spec.service) return undefined;

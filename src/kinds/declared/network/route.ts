@@ -8,19 +8,26 @@ import { invalid } from "#model/names.ts";
 import { MAXIMUM_HOST_LENGTH, MAXIMUM_PATH_LENGTH, parseHostName, parseRoutePath } from "#model/network/host-name.ts";
 import type { NetworkRoute, RouteEntrance, RouteListener, RouteRedirect, ServicePort } from "#model/network/network.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
-import { planConnection, selects } from "#model/network/plan-connection.ts";
+import { planConnection } from "#model/network/plan-connection.ts";
 import { whyNotServing } from "#model/network/service-members.ts";
 import { choiceField, durationField, flagField, integerField, textField } from "#model/vm/vm-field-kinds.ts";
 import { certificateKind, claimOfCoverage, namesOf } from "../certificate/certificate.ts";
 import { stateForHost } from "../certificate/certificate-schedule.ts";
 import { type Claim, defineKind, type Kind, type KindView, type ObjectOf } from "../../kind.ts";
-import { findNetwork, objectsIn, useOfNetwork, vmsIn } from "./network.ts";
+import { findNetwork, objectsIn, useOfNetwork } from "./network.ts";
 import { objectNotFound } from "../../object-errors.ts";
 import { claimOfFloatingAddress, claimOfHost, claimOfListener } from "../ingress-claims.ts";
 import { asServedIn, planFormer } from "./route-move.ts";
 import { hostsOf, normalizeOptions, optionFields, optionNames, requireUpgradedNodes } from "./route-options.ts";
 import { ruleKind, ruleOf } from "./rule.ts";
-import { claimOfServicePort, floatingAddressField, requireOutsideOf, serviceKind, serviceOf } from "./service.ts";
+import {
+  claimOfServicePort,
+  floatingAddressField,
+  requireOutsideOf,
+  serviceKind,
+  serviceOf,
+  vmsOf,
+} from "./service.ts";
 
 const DEFAULT_TIMEOUT_MS = 60_000;
 const DEFAULT_SAMPLING = "1%";
@@ -288,7 +295,7 @@ function statusOf(route: ObjectOf<Route>, view: KindView, nowMs: number) {
   const network = findNetwork(view, route.metadata.project, object.spec.network);
   const targetPort = portOf(route.spec, object)?.targetPort ?? 0;
   const rules = objectsIn(view, ruleKind, network.metadata).map(ruleOf);
-  const selected = [...vmsIn(view, network)].filter(({ intent }) => selects(service.selector, intent.spec.labels));
+  const selected = vmsOf(view, service);
   const allowed = selected.filter(
     ({ intent }) =>
       planConnection(rules, { from: OUTSIDE, to: intent.spec.labels, protocol: "tcp", port: targetPort }).kind !==

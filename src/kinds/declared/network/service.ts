@@ -32,7 +32,7 @@ import {
 import type { Vm } from "#model/vm/vm.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { WHOLE } from "../../claims.ts";
-import { type Claim, defineKind, type Kind, type ObjectOf } from "../../kind.ts";
+import { type Claim, defineKind, type Kind, type KindView, type ObjectOf } from "../../kind.ts";
 import { claimOfFloatingAddress, claimOfPort } from "../ingress-claims.ts";
 import {
   claimOfAddress,
@@ -44,8 +44,8 @@ import {
   planAddress,
   requireRoomFor,
   useOfNetwork,
-  vmsIn,
 } from "./network.ts";
+import { keyOfSelector } from "#model/network/selector-keys.ts";
 
 const MAXIMUM_MEMBERS_SHOWN = 100;
 const DEFAULT_DRAIN_TIMEOUT_MS = 30_000;
@@ -169,6 +169,7 @@ export const serviceKind: Kind<Service> = defineKind({
   ],
   normalize,
   uses: ({ network }) => [useOfNetwork(network)],
+  indexKey: ({ spec, assigned }) => keyOfSelector(assigned?.networkId ?? "", readSelector(spec.select)),
   powers,
   validate(service, view) {
     requireOutsideOf(findNetwork(view, service.metadata.project, service.spec.network), service.spec.address);
@@ -200,9 +201,7 @@ export const serviceKind: Kind<Service> = defineKind({
       const isNew = changesMs.some((timeMs) => isWithinLast(FIRST_CHECK_MS, timeMs, nowMs));
       return isNew ? problem : "its node reports no result of its check";
     };
-    const selected = vmsIn(view, findNetwork(view, object.metadata.project, object.spec.network))
-      .filter(({ intent }) => selects(service.selector, intent.spec.labels))
-      .toArray();
+    const selected = vmsOf(view, service);
     const receivers = new Set(receiversOf(service, selected));
     const members = selected
       .map((vm) => ({
@@ -246,11 +245,18 @@ export const serviceKind: Kind<Service> = defineKind({
   },
 });
 
-export function serviceOf({
-  metadata,
-  spec,
-  assigned,
-}: ObjectOf<Service>): NetworkService & { readonly address: string } {
+type ServiceWithAddress = NetworkService & { readonly address: string };
+
+/** Each look at a VM needs its services, and parsing them would be most of that work. Objects never change. */
+const parsedServices = new WeakMap<ObjectOf<Service>, ServiceWithAddress>();
+
+export function serviceOf(object: ObjectOf<Service>): ServiceWithAddress {
+  const service = parsedServices.get(object) ?? parseService(object);
+  parsedServices.set(object, service);
+  return service;
+}
+
+function parseService({ metadata, spec, assigned }: ObjectOf<Service>): ServiceWithAddress {
   const ports = parseServicePorts(spec);
   const check = readCheck(spec.check, checkPortOf(spec, ports), spec.checkHost || undefined);
   return {
@@ -265,6 +271,12 @@ export function serviceOf({
     check: check && { ...check, ...(spec.checkTimeout && { timeoutMs: durationMs(spec.checkTimeout) }) },
     drainTimeoutMs: spec.drainTimeout === undefined ? DEFAULT_DRAIN_TIMEOUT_MS : durationMs(spec.drainTimeout),
   };
+}
+
+/** Returns the VMs that the service selects. */
+export function vmsOf(view: KindView, { networkId, selector }: NetworkService): readonly Vm[] {
+  const ids = [...view.vmIdsWithKey(keyOfSelector(networkId, selector))];
+  return ids.flatMap((id) => view.vm(id) ?? []).filter(({ intent }) => selects(selector, intent.spec.labels));
 }
 
 /** Routes have this claim, so that their service keeps the port. @param port 0: any TCP port */

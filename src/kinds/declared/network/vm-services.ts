@@ -3,8 +3,9 @@ import type { NetworkService } from "#model/network/network.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { KindView, PinnedVm } from "../../kind.ts";
-import { objectsIn } from "./network.ts";
+import { networkKind } from "./network.ts";
 import { serviceKind, serviceOf } from "./service.ts";
+import { keysOfLabels } from "#model/network/selector-keys.ts";
 
 /** Returns the services that select the VM. */
 export function servicesOf(view: KindView, { intent: { project, spec } }: Vm): readonly NetworkService[] {
@@ -28,7 +29,10 @@ export function servicesOfPinned(view: KindView, project: string, { vm }: Pinned
 }
 
 function selecting(view: KindView, project: string, network: string, labels: Readonly<Record<string, string>>) {
-  return objectsIn(view, serviceKind, { project, name: network })
+  const networkId = view.object(networkKind, project, network)?.metadata.id;
+  return (networkId === undefined ? [] : keysOfLabels(networkId, labels))
+    .flatMap((key) => [...view.objectsWithKey(serviceKind, key)])
     .map(serviceOf)
-    .filter(({ selector }) => selects(selector, labels));
+    .filter(({ selector }) => selects(selector, labels))
+    .toSorted((left, right) => (left.name < right.name ? -1 : 1));
 }
