@@ -5,7 +5,7 @@
  */
 import { formatPlace, shorten, type Place, type Problem } from "../problem.ts";
 import type { Position } from "../toml-document.ts";
-import type { YamlMap, YamlNode } from "./yaml-tree.ts";
+import type { YamlMap, YamlNode } from "../yaml-documents.ts";
 
 export interface Report {
   readonly place: (at: Position) => Place;

@@ -19,7 +19,8 @@ import {
   readMeterProvider,
   readTracerProvider,
 } from "./providers.ts";
-import { parseYaml, type YamlNode } from "./yaml-tree.ts";
+import type { YamlNode } from "../yaml-documents.ts";
+import { parseYaml } from "./yaml-tree.ts";
 import { parseAttributes, PROPAGATORS } from "../otel-conversions.ts";
 import type { AttributeValue } from "../value-kinds.ts";
 

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Problem } from "../problem.ts";
-import { parseYaml, type YamlNode } from "./yaml-tree.ts";
+import type { YamlNode } from "../yaml-documents.ts";
+import { parseYaml } from "./yaml-tree.ts";
 
 const environment = {
   STRING_VALUE: "value",
