@@ -39,7 +39,9 @@ async function main(argv: readonly string[]): Promise<number> {
   const { generateConfigurationReference } = await import("./generate/configuration-reference.ts");
   const { generateCliReference } = await import("./generate/cli-reference.ts");
   const { generateFileReference } = await import("./generate/file-reference.ts");
+  const { generateComposeReference } = await import("./generate/compose-reference.ts");
   const references = new Map([
+    ...generateComposeReference(),
     ...generateFileReference(),
     ...generateConfigurationReference(),
     ...(await generateCliReference()),

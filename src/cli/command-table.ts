@@ -157,6 +157,7 @@ export const commandTable: CommandTable = {
 
   apply: async () => (await import("./commands/apply/apply.ts")).apply,
   diff: async () => (await import("./commands/apply/apply.ts")).diff,
+  convert: async () => (await import("./commands/apply/convert.ts")).convert,
   export: async () => (await import("./commands/apply/export.ts")).exportCommand,
   logs: async () => (await import("./commands/logs.ts")).logs,
   forward: async () => (await import("./commands/forward.ts")).forward,

@@ -75,7 +75,7 @@ export function shorten(text: string): string {
 
 const PLACE_ORDER = { file: 0, environment: 1, flag: 2 } as const;
 
-function byPlace(left: Problem, right: Problem): number {
+export function byPlace(left: Problem, right: Problem): number {
   if (left.place.kind === "file" && right.place.kind === "file") {
     if (left.place.file !== right.place.file) return left.place.file < right.place.file ? -1 : 1;
     return left.place.line - right.place.line || left.place.column - right.place.column;

@@ -135,7 +135,7 @@ function elsewhere(name: string, keys: SectionKeys): string | undefined {
 }
 
 const SUBSTITUTION = /\$(\$?)\{(env|file):([^}]*)\}/g;
-const MAXIMUM_SUBSTITUTIONS = 16;
+export const MAXIMUM_SUBSTITUTIONS = 16;
 
 interface Expansion {
   readonly text: string;

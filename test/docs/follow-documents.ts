@@ -11,6 +11,7 @@
  *   sh parse            needs something that a test cannot use (a terminal, the network, an installation,
  *                       the whole suite): it is valid shell, and our commands in it exist
  *   yaml [prometheus]   parses, and promtool accepts it
+ *   yaml compose        a Compose file: it converts
  *   json                parses
  *   text                not checked
  */
@@ -23,6 +24,7 @@ import { join, resolve } from "node:path";
 import { after, test } from "node:test";
 import { parse as parseYaml } from "yaml";
 import { allCommands } from "#cli/all-commands.ts";
+import { convertCompose } from "#cli/compose/convert.ts";
 import { parseFile } from "#cli/file/read-file.ts";
 import { parseConfig } from "#config/config.ts";
 import { hasRoot } from "#test/support/capability.ts";
@@ -39,6 +41,7 @@ export const documents = [
   "CONTRIBUTING.md",
   ...globSync("docs/{tutorials,how-to,how-to/integrations,explanation}/*.md", { cwd: repositoryDir }).toSorted(),
   "docs/reference/api.md",
+  "docs/reference/compose.md",
   "docs/reference/file.md",
   "docs/reference/node.md",
 ].filter(
@@ -131,6 +134,10 @@ export async function follow({ info, text }: Snippet, session: DocumentSession |
     case "yaml":
       parseYaml(text);
       return;
+    case "yaml compose": {
+      const request = { files: [{ path: "compose.yaml", text }], environment: {}, envFiles: [], profiles: [] } as const;
+      return void convertCompose(request, { isPrinted: true, reachesLan: true });
+    }
     case "yaml prometheus":
       await checkPrometheusConfig(text);
       return;

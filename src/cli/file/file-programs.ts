@@ -60,7 +60,8 @@ const programsValue: FileValue = {
   write: (programs: readonly VmProgram[]) => `{ ${programs.map(writeProgram).join(", ")} }`,
 };
 
-const listed = keys.map(({ name }) => `\`${name}\``).join(", ");
+export const programKeyNames = keys.map(({ name }) => name);
+const listed = programKeyNames.map((name) => `\`${name}\``).join(", ");
 
 export const programsKey = fileKey(
   "programs",

@@ -32,6 +32,8 @@ export interface Table {
   readonly values: TableValues;
   /** Its name is empty if the table has none. */
   readonly declaration: Declaration;
+  /** A table that was made from a Compose file has its places there. */
+  readonly placeAt?: (position: Position) => Place;
 }
 
 export interface ParsedFile {
@@ -46,6 +48,8 @@ export interface LoadedFiles {
   /** The path as the user wrote it. */
   readonly path: string;
   readonly isFolder: boolean;
+  /** As `docker compose up` does, an apply of Compose files restarts what has changed. */
+  readonly impliesRestart?: boolean;
   readonly files: readonly ParsedFile[];
   readonly tables: readonly Table[];
 }
@@ -209,9 +213,9 @@ export function keyOf({ format, node }: Pick<Table, "format" | "node">, field: s
 }
 
 /** Returns the place of the field's key, or else that of the table. */
-export function placeOf(table: Pick<Table, "file" | "format" | "node">, field: string): Place {
-  const { file, node } = table;
-  return at(file, node.entries.get(keyOf(table, field)?.name ?? "")?.keyAt ?? node.at);
+export function placeOf(table: Pick<Table, "file" | "format" | "node" | "placeAt">, field: string): Place {
+  const { file, node, placeAt = (position) => at(file, position) } = table;
+  return placeAt(node.entries.get(keyOf(table, field)?.name ?? "")?.keyAt ?? node.at);
 }
 
 function at(file: string, position: Position): Place {

@@ -23,7 +23,8 @@ export function parseYaml(source: YamlSource, problems: Problem[]): YamlNode | u
     { ...source, maximumNodes: MAXIMUM_NODES, readScalar: (scalar, refuse) => readScalar(source, scalar, refuse) },
     problems,
   );
-  if (second !== undefined) problems.push({ place: source.place(second.at), message: "not YAML: expected one document" });
+  if (second !== undefined)
+    problems.push({ place: source.place(second.at), message: "not YAML: expected one document" });
   return problems.length === 0 ? (tree ?? { at: { line: 1, column: 1 }, kind: "null" }) : undefined;
 }
 

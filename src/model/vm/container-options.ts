@@ -57,7 +57,7 @@ const RESOURCES = [
 ];
 const UNLIMITED = "-1";
 /** The kernel refuses more than its setting fs.nr_open. */
-const MAXIMUM_OPEN_FILES = 1_048_576;
+export const MAXIMUM_OPEN_FILES = 1_048_576;
 
 export const parseUlimit: OptionParser<Ulimit> = (text, field = "ulimits") => {
   const [, name = "", soft = "", hard = soft] = /^(\w+)=(-1|\d{1,18})(?::(-1|\d{1,18}))?$/.exec(text) ?? [];

@@ -64,8 +64,9 @@ export const apply = defineCommand({
     "Apply a folder, and delete what was removed from it": "blixard apply -f shop/ --prune",
   },
   run: async (context, _arguments, options) => {
-    const { wait, restart, timeout = VM_TIMEOUT_MS, replaceRootDisk, deleteDisks, swapVolumes } = options;
+    const { wait, timeout = VM_TIMEOUT_MS, replaceRootDisk, deleteDisks, swapVolumes } = options;
     const request = await readRequest(context, options);
+    const restart = options.restart || request.impliesRestart === true;
     const header = {
       ...request.header,
       replaceRootDisk,

@@ -8,13 +8,15 @@ import {
   ApplyHeaderSchema,
   type ApplyPlan,
   type ApplyProblem,
+  ApplyService,
   type Declaration,
   DeclarationSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import { formatPlace, MAXIMUM_SHOWN_PROBLEMS } from "#config/problem.ts";
 import { countText } from "#view/counts.ts";
-import { flag, type OptionValues, textOption } from "../../command.ts";
+import { anyText, flag, type OptionValues, repeated } from "../../command.ts";
+import { composeOptions, findComposeFiles } from "../../compose/find-files.ts";
 import type { CommandContext } from "../../context.ts";
 import {
   fileError,
@@ -30,10 +32,13 @@ import { nodeOptions } from "../../node-options.ts";
 import { usageError } from "../../usage-error.ts";
 
 export const fileOptions = {
-  file: textOption("PATH", "A file, a folder with .toml files, or `-` for standard input.", {
-    short: "f",
-    complete: "file",
-  }),
+  file: repeated(
+    "PATH",
+    "A TOML file, a Compose file, their folder, or `-` for TOML on standard input. Compose files can be repeated (default: the Compose file of this folder).",
+    anyText,
+    { short: "f", complete: "file" },
+  ),
+  ...composeOptions,
   prune: flag("Delete what an earlier apply of this file or folder created, and what it no longer declares."),
   ...nodeOptions,
 };
@@ -48,10 +53,14 @@ const BATCH_BYTES = 16_000;
 /** @throws BlixardError USAGE, CONFIG_UNREADABLE; ConfigError */
 export async function readRequest(
   context: CommandContext,
-  { file, prune, project }: OptionValues<typeof fileOptions>,
+  options: OptionValues<typeof fileOptions>,
 ): Promise<FileRequest> {
-  if (file === undefined) usageError("there is no file", "Give a file or a folder with -f.");
-  const loaded = await loadFiles(file, context);
+  const {
+    file: [file],
+    prune,
+    project,
+  } = options;
+  const loaded = await loadAnyFiles(context, options);
   const { path, files, tables, isFolder } = loaded;
   const nameless = tables.filter(({ declaration }) => declaration.name === "");
   if (nameless.length > 0) {
@@ -83,12 +92,30 @@ export async function readRequest(
   return { ...loaded, header };
 }
 
+async function loadAnyFiles(context: CommandContext, options: OptionValues<typeof fileOptions>): Promise<LoadedFiles> {
+  const { file, profile, envFile } = options;
+  const composeFiles = findComposeFiles(file, context.io.environment);
+  if (composeFiles.length > 0) {
+    const { loadCompose } = await import("../../compose/load-compose.ts");
+    return loadCompose(context, { ...options, file: composeFiles }, async (tables) => {
+      const header = create(ApplyHeaderSchema);
+      return (await context.node.client(ApplyService).diff(messagesOf({ tables }, header))).plan?.problems ?? [];
+    });
+  }
+  if (profile.length + envFile.length > 0)
+    usageError(
+      "--profile and --env-file are for Compose files",
+      "Leave them out, or give a file such as compose.yaml.",
+    );
+  return loadFiles(file[0] ?? usageError("there is no file", "Give a file or a folder with -f."), context);
+}
+
 function shortHash(text: string): string {
   return hash("sha256", text).slice(0, 12);
 }
 
 /** The messages of a request. */
-export async function* messagesOf({ tables }: LoadedFiles, header: ApplyHeader) {
+export async function* messagesOf({ tables }: Pick<LoadedFiles, "tables">, header: ApplyHeader) {
   yield { message: { case: "header", value: header } } as const;
   const batchOf = (items: Declaration[]) => ({ message: { case: "declarations", value: { items } } }) as const;
   let items: Declaration[] = [];

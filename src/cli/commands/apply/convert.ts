@@ -1,0 +1,32 @@
+/** `blixard convert` */
+import { anyText, defineCommand, repeated } from "../../command.ts";
+import { convertCompose } from "../../compose/convert.ts";
+import { composeOptions, expandComposeFiles } from "../../compose/find-files.ts";
+import { readComposeFiles } from "../../compose/load-compose.ts";
+
+export const convert = defineCommand({
+  summary: "Prints the TOML that a Compose file stands for.",
+  description:
+    "It needs no cluster, no registry and no builder. `apply` and `diff` read Compose files themselves, and make the same objects. Paths in the output begin in the folder of the first file, so save it there. Variables from .env and from the shell stay references. Notes go to the standard error.",
+  options: {
+    file: repeated(
+      "PATH",
+      "A Compose file, its folder, or `-` for standard input. Later files override earlier ones (default: the Compose file of this folder, and its override file).",
+      anyText,
+      { short: "f", complete: "file" },
+    ),
+    ...composeOptions,
+  },
+  examples: {
+    "See what a Compose file becomes": "blixard convert -f compose.yaml",
+    "Continue with TOML": "blixard convert -f compose.yaml -f compose.prod.yaml > shop.toml",
+  },
+  readOnly: true,
+  run: async (context, _arguments, options) => {
+    const file = expandComposeFiles(options.file, context.io.environment);
+    const request = await readComposeFiles(context, { ...options, file });
+    const { toml, notes } = convertCompose(request, { isPrinted: true, reachesLan: true });
+    await context.printer.warn(...notes);
+    await context.io.stdout.write(toml);
+  },
+});

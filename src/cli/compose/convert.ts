@@ -1,0 +1,57 @@
+/**
+ * Makes the TOML of Compose files, and reads it like any other file. So `apply` does exactly what `convert` prints, and
+ * problems of the TOML or of the cluster name the lines of the Compose file.
+ */
+import { byPlace, formatProblem, type Problem } from "#config/problem.ts";
+import { MAXIMUM_CONFIG_BYTES } from "#config/text-files.ts";
+import type { Position } from "#config/toml-document.ts";
+import { fileError, type ParsedFile, parseFile } from "../file/read-file.ts";
+import { loadProject, type ProjectRequest } from "./read/load-project.ts";
+import { Report } from "./read/value.ts";
+import type { Line } from "./translate/tables.ts";
+import { translate } from "./translate/translate.ts";
+import { Translation, type TranslationOptions } from "./translate/translation.ts";
+
+export interface Conversion {
+  /** Its paths begin in the folder of the first Compose file. */
+  readonly toml: string;
+  readonly file: ParsedFile;
+  readonly notes: readonly string[];
+}
+
+/** @throws ConfigError with all problems */
+export function convertCompose(request: ProjectRequest, options: TranslationOptions): Conversion {
+  const [{ path }] = request.files;
+  const report = new Report();
+  const project = loadProject(request, report);
+  // After a mistake in the YAML, everything would be missing.
+  if (project.root.entries?.size === 0 && report.problems.length > 0) throw fileError(path, report.problems);
+  const translation = new Translation(project, report, options);
+  const lines: Line[] = [];
+  let length = 0;
+  for (const line of translate(translation)) {
+    length += line.text.length + 1;
+    if (length > MAXIMUM_CONFIG_BYTES) {
+      report.refuse(line.origin, "the project needs more than 1 MiB as TOML. Use several projects.");
+      throw fileError(path, report.problems);
+    }
+    lines.push(line);
+  }
+  const toml = lines.map(({ text }) => `${text}\n`).join("");
+  const originAt = ({ line }: Position) => lines[line - 1]?.origin ?? project.root;
+  const file = parseFile(path, toml, { ...project.variables, ...Object.fromEntries(translation.madeVariables) });
+  const relocated = (problem: Problem): Problem => {
+    const { place, key } = problem.place.kind === "file" ? originAt(problem.place) : project.root;
+    return { ...problem, place, ...(key !== "" && { key }) };
+  };
+  const problems = [...report.problems, ...file.problems.map(relocated)];
+  if (problems.length > 0) throw fileError(path, problems);
+  const tables = file.tables.map((table) => ({ ...table, placeAt: (position: Position) => originAt(position).place }));
+  // The others advise on the TOML, which the user has not written.
+  const warnings = file.warnings.filter((warning) => !warning.startsWith(`${path}:`));
+  return {
+    toml,
+    file: { ...file, tables },
+    notes: [...report.notes.toSorted(byPlace).map(formatProblem), ...warnings],
+  };
+}

@@ -1,0 +1,55 @@
+/** Reads the Compose files that a command names. */
+import type { ApplyProblem } from "#gen/api/blixard/v1/apply_pb.ts";
+import { readTextFile } from "#config/text-files.ts";
+import type { CommandContext } from "../context.ts";
+import { type LoadedFiles, STANDARD_INPUT, type Table } from "../file/read-file.ts";
+import { usageError } from "../usage-error.ts";
+import { readVmFileInput } from "../vm/vm-input.ts";
+import { convertCompose } from "./convert.ts";
+import type { ProjectRequest, SourceFile } from "./read/load-project.ts";
+
+export interface ComposeChoice {
+  readonly file: readonly string[];
+  readonly profile: readonly string[];
+  readonly envFile: readonly string[];
+}
+
+const NO_LAN =
+  "unlike in Compose, the services cannot reach private addresses outside the cluster, because you lack the right private-ranges";
+
+/** @throws BlixardError USAGE, CONFIG_UNREADABLE */
+export async function readComposeFiles({ io, signal }: CommandContext, choice: ComposeChoice): Promise<ProjectRequest> {
+  const files: SourceFile[] = [];
+  for (const path of choice.file) {
+    files.push(
+      path === "-"
+        ? { path: STANDARD_INPUT, text: await readVmFileInput(io.stdin, signal) }
+        : { path, text: await readTextFile(path, { expected: "a Compose file", signal }) },
+    );
+  }
+  const [first = usageError("there is no compose.yaml", "Give a Compose file with -f."), ...others] = files;
+  return { files: [first, ...others], environment: io.environment, envFiles: choice.envFile, profiles: choice.profile };
+}
+
+/**
+ * Prints the notes.
+ * @param validate returns what the cluster has against some of the tables
+ * @throws BlixardError USAGE, CONFIG_UNREADABLE; ConfigError
+ */
+export async function loadCompose(
+  context: CommandContext,
+  choice: ComposeChoice,
+  validate: (tables: readonly Table[]) => Promise<readonly ApplyProblem[]>,
+): Promise<LoadedFiles> {
+  const request = await readComposeFiles(context, choice);
+  const withLan = convertCompose(request, { isPrinted: false, reachesLan: true });
+  // The right is only needed to add ranges. So a colleague who lacks it does not take them from a network that has them.
+  const networks = withLan.file.tables.filter(
+    ({ format, values }) => format.kind === "network" && values["egress_ranges"],
+  );
+  const problems = networks.length === 0 ? [] : await validate(networks);
+  const isDenied = problems.some(({ code, field }) => code === "PERMISSION_DENIED" && field.includes("egressRanges"));
+  const { file, notes } = isDenied ? convertCompose(request, { isPrinted: false, reachesLan: false }) : withLan;
+  await context.printer.warn(...notes, ...(isDenied ? [NO_LAN] : []));
+  return { path: request.files[0].path, isFolder: false, impliesRestart: true, files: [file], tables: file.tables };
+}

@@ -1,0 +1,282 @@
+/**
+ * Reads Compose files into one tree, as `docker compose config` does:
+ *
+ *   each document: long forms and variables ─► include ─► extends ─► merged into the earlier ones ─► profiles
+ */
+import { existsSync } from "node:fs";
+import { basename, dirname, join, relative, resolve } from "node:path";
+import type { YAMLError } from "yaml";
+import { messageOf, messageWithHint } from "#base/errors.ts";
+import type { Environment } from "#config/paths.ts";
+import type { Problem } from "#config/problem.ts";
+import { readSmallText } from "#config/text-files.ts";
+import type { Position } from "#config/toml-document.ts";
+import { parseYamlDocuments, type YamlNode } from "#config/yaml-documents.ts";
+
+import { readEnvFiles } from "../../vm/env-file.ts";
+import { topKeys } from "./keys.ts";
+import { readScalar } from "./scalars.ts";
+import { isAddress, type Keys, read, type Reading, section, text as textShape } from "./shapes.ts";
+import { interpolateText, plain } from "./text.ts";
+import { entriesOf, itemsOf, mergeValues, type Origin, Report, textOf, textsOf, type Value, valueAt } from "./value.ts";
+
+export const MAXIMUM_VALUES = 100_000;
+export const MAXIMUM_SERVICES = 500;
+export const MAXIMUM_FILES = 100;
+
+export interface SourceFile {
+  /** Messages show it as it is. */
+  readonly path: string;
+  readonly text: string;
+}
+
+export interface ProjectRequest {
+  /** Relative paths begin in the folder of the first one. */
+  readonly files: readonly [SourceFile, ...SourceFile[]];
+  readonly environment: Environment;
+  /** Without any, `.env` is read if it exists. */
+  readonly envFiles: readonly string[];
+  readonly profiles: readonly string[];
+}
+
+export interface Project {
+  readonly name: string;
+  readonly directory: string;
+  /** It has only the services of the chosen profiles. */
+  readonly root: Value;
+  /** Those of the shell and of `envFiles`. */
+  readonly variables: Environment;
+  readonly envFiles: readonly string[];
+}
+
+interface Scope {
+  readonly directory: string;
+  readonly variables: Environment;
+  /** The files that have led here. */
+  readonly includers: readonly string[];
+}
+
+const CHARACTERS_PER_VALUE = 64;
+const NAME_VARIABLE = "COMPOSE_PROJECT_NAME";
+const SECTIONS_WITH_SERVICES = ["services", "jobs"];
+
+/** Never throws because of the files' content. */
+export function loadProject(request: ProjectRequest, report: Report): Project {
+  const { files, environment } = request;
+  const directory = dirname(resolve(files[0].path));
+  const top: Origin = { place: placeIn(files[0].path, { line: 1, column: 1 }), key: "" };
+  const envFiles = orDefaultEnvFile(request.envFiles, directory);
+  // The TOML names these files too, and reading it reports what is wrong with them.
+  const variables = readVariables(environment, envFiles, top, new Report());
+  const loader = new Loader(report);
+  const named = variables[NAME_VARIABLE] || loader.findName(files, { directory, variables, includers: [] });
+  const name = (named || basename(directory)).toLowerCase().replaceAll(/[^a-z0-9_-]/g, "");
+  const merged = loader.merge(files, { directory, variables: { ...variables, [NAME_VARIABLE]: name }, includers: [] });
+  const profiles = request.profiles.length > 0 ? request.profiles : (variables["COMPOSE_PROFILES"] ?? "").split(",");
+  const chosen = new Set(profiles.map((profile) => profile.trim()));
+  const isActive = (service: Value): boolean => {
+    const own = textsOf(service, "profiles");
+    return own.length === 0 || chosen.has("*") || own.some((profile) => chosen.has(profile));
+  };
+  const root = mapServices(merged ?? top, (services) => services.filter(([, service]) => isActive(service)));
+  reportFates(root, topKeys, report);
+  return { name, directory, root, variables, envFiles };
+}
+
+function placeIn(file: string, position: Position) {
+  return { kind: "file", file, ...position } as const;
+}
+
+function orDefaultEnvFile(given: readonly string[], directory: string): readonly string[] {
+  return given.length > 0 ? given.map((path) => resolve(path)) : [join(directory, ".env")].filter(existsSync);
+}
+
+function readVariables(outer: Environment, paths: readonly string[], origin: Origin, report: Report): Environment {
+  try {
+    const context = { directory: ".", environment: outer, warn: (text: string) => report.note(origin, text) };
+    return { ...readEnvFiles(paths.map(shownPath), context), ...outer };
+  } catch (error) {
+    report.refuse(origin, messageWithHint(error));
+    return outer;
+  }
+}
+
+function shownPath(path: string): string {
+  const short = relative(".", path);
+  return short.length < path.length ? short : path;
+}
+
+type Services = readonly (readonly [string, Value])[];
+
+function mapServices(root: Value, change: (services: Services, sectionName: string) => Services): Value {
+  const entries = new Map(root.entries);
+  for (const name of SECTIONS_WITH_SERVICES) {
+    const services = valueAt(root, name);
+    if (services?.entries) entries.set(name, { ...services, entries: new Map(change([...services.entries], name)) });
+  }
+  return { ...root, entries };
+}
+
+/** Docker's parser needs no space between a quote and a comment. */
+function isTolerated({ code, message }: YAMLError): boolean {
+  return code === "MISSING_CHAR" && message.startsWith("Comments must be separated");
+}
+
+class Loader {
+  readonly #report: Report;
+  readonly #documents = new Map<string, readonly YamlNode[]>();
+  #filesLeft = MAXIMUM_FILES;
+
+  constructor(report: Report) {
+    this.#report = report;
+  }
+
+  /** Other values may use the name, so it is read before them. The last one counts. */
+  findName(files: readonly SourceFile[], scope: Scope): string {
+    const names = files.flatMap((file) =>
+      this.#parse(file).map((document) => {
+        const node = document.kind === "map" ? document.entries.get("name")?.node : undefined;
+        const reading = readingOf(file, scope, new Report());
+        return node && textOf(read(textShape, node, { place: reading.placeAt(node.at), key: "name" }, reading));
+      }),
+    );
+    return names.findLast(Boolean) ?? "";
+  }
+
+  merge(files: readonly SourceFile[], scope: Scope): Value | undefined {
+    let merged: Value | undefined;
+    for (const file of files) {
+      for (const own of this.#read(file, scope)) {
+        const inner = { ...scope, includers: [...scope.includers, resolve(file.path)] };
+        const included = itemsOf(own, "include").flatMap((entry) => this.#include(entry, inner) ?? []);
+        const whole = [...included, own].reduce(mergeValues);
+        merged = mergeValues(merged, this.#extendAll(whole, scope));
+      }
+    }
+    return merged;
+  }
+
+  #parse({ path, text }: SourceFile): readonly YamlNode[] {
+    return this.#documents.getOrInsertComputed(path, () => {
+      const problems: Problem[] = [];
+      const place = (position: Position) => placeIn(path, position);
+      const source = { place, text: text.replaceAll(/\r\n?/g, "\n"), maximumNodes: MAXIMUM_VALUES };
+      const documents = parseYamlDocuments({ ...source, readScalar, isTolerated }, problems);
+      for (const problem of problems) this.#report.add(problem);
+      return documents;
+    });
+  }
+
+  #read(file: SourceFile, scope: Scope): readonly Value[] {
+    const reading = readingOf(file, scope, this.#report);
+    return this.#parse(file).flatMap(
+      (document) => read(section(topKeys), document, { place: reading.placeAt(document.at), key: "" }, reading) ?? [],
+    );
+  }
+
+  #open(path: string, origin: Origin): SourceFile | undefined {
+    if (isAddress(path)) return this.#report.refuse(origin, "only local files can be included. Download it first.");
+    if (this.#filesLeft-- <= 0)
+      return this.#report.refuse(origin, `more than ${MAXIMUM_FILES} files are included or extended. Use fewer.`);
+    try {
+      return { path: shownPath(path), text: readSmallText(path) };
+    } catch (error) {
+      return this.#report.refuse(origin, `${shownPath(path)} cannot be read: ${messageOf(error)}`);
+    }
+  }
+
+  /** An included file has its own folder and its own `.env`. */
+  #include(entry: Value, scope: Scope): Value | undefined {
+    const paths = textsOf(entry, "path");
+    if (paths.some((path) => scope.includers.includes(path)))
+      return this.#report.refuse(entry, "the files include each other in a circle");
+    const files = paths.flatMap((path) => this.#open(path, entry) ?? []);
+    const directory = textOf(entry, "project_directory") || dirname(paths[0] ?? "");
+    const envFiles = orDefaultEnvFile(textsOf(entry, "env_file"), directory);
+    const variables = readVariables(scope.variables, envFiles, entry, this.#report);
+    return this.merge(files, { ...scope, directory, variables });
+  }
+
+  #extendAll(root: Value, scope: Scope): Value {
+    const others = new Map<string, Value | undefined>();
+    const otherFile = (path: string, origin: Origin) =>
+      others.getOrInsertComputed(path, () => {
+        const file = this.#open(path, origin);
+        const documents = file === undefined ? [] : this.#read(file, { ...scope, directory: dirname(path) });
+        return documents.length === 0 ? undefined : documents.reduce(mergeValues);
+      });
+    const extended = new Map<Value, Value>();
+    const begun = new Set<Value>();
+
+    const extend = (service: Value, home: Value, sectionName: string): Value => {
+      const reference = valueAt(service, "extends");
+      if (reference?.entries === undefined) return service;
+      if (begun.has(service) && !extended.has(service))
+        return this.#report.refuse(reference, "the services extend each other in a circle") ?? service;
+      begun.add(service);
+      return extended.getOrInsertComputed(service, () => {
+        const [path, name] = [textOf(reference, "file"), textOf(reference, "service")];
+        const file = path === "" ? home : otherFile(path, reference);
+        if (file === undefined) return service;
+        const base = valueAt(file, sectionName, name);
+        if (base === undefined) return this.#report.refuse(reference, `there is no service "${name}"`) ?? service;
+        const merged = mergeValues(extend(base, file, sectionName), service);
+        // A file that includes this one must not resolve it again.
+        return { ...merged, entries: new Map(merged.entries?.entries().filter(([key]) => key !== "extends")) };
+      });
+    };
+
+    let valuesLeft = MAXIMUM_VALUES;
+    return mapServices(root, (services, sectionName) => {
+      const refuse = (problem: string): Services =>
+        this.#report.refuse(valueAt(root, sectionName) ?? root, `${problem}. Use several projects.`) ?? [];
+      if (services.length > MAXIMUM_SERVICES) return refuse(`there are more than ${MAXIMUM_SERVICES}`);
+      const result: (readonly [string, Value])[] = [];
+      for (const [name, service] of services) {
+        const whole = extend(service, root, sectionName);
+        valuesLeft -= weightOf(whole);
+        if (valuesLeft < 0) return refuse("they are too large with what they extend, and with their variables");
+        result.push([name, whole]);
+      }
+      return result;
+    });
+  }
+}
+
+/** Returns the number of values, of which a long text counts as several. */
+function weightOf({ text, items, entries }: Value): number {
+  const length = text?.parts.reduce((sum, part) => sum + part.text.length, 0) ?? 0;
+  const inner = [...(items ?? entries?.values() ?? [])];
+  return inner.reduce((sum, value) => sum + weightOf(value), 1 + Math.floor(length / CHARACTERS_PER_VALUE));
+}
+
+function readingOf({ path }: SourceFile, { directory, variables }: Scope, report: Report): Reading {
+  return {
+    report,
+    directory,
+    placeAt: (position) => placeIn(path, position),
+    interpolate: (template, origin) =>
+      interpolateText(template, {
+        valueOf: (name) => (Object.hasOwn(variables, name) ? variables[name] : undefined),
+        isHidden: (name) => name !== NAME_VARIABLE,
+        onUnset: (name) => report.note(origin, `the variable ${name} is not set, so it stands for an empty text`),
+      }),
+  };
+}
+
+/** It looks at the merged files, because a later file or a profile may have removed a key. */
+function reportFates(value: Value, keys: Keys, report: Report): void {
+  for (const [name, entry] of entriesOf(value)) {
+    const key = Object.hasOwn(keys, name) ? keys[name] : undefined;
+    if (key === undefined || !isSet(entry)) continue;
+    if (key.fate === "ignored") report.note(entry, `it is ignored. ${key.text}`);
+    if (key.fate === "refused") report.refuse(entry, `it cannot be used. ${key.text}`);
+    if (key.inner === undefined) continue;
+    const members = key.isCollection ? (entry.items ?? entriesOf(entry).map(([, member]) => member)) : [entry];
+    for (const member of members) reportFates(member, key.inner, report);
+  }
+}
+
+function isSet({ text, items, entries }: Value): boolean {
+  return text === undefined ? (items?.length ?? entries?.size ?? 0) > 0 : !/^(?:false)?$/.test(plain(text));
+}

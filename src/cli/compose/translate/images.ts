@@ -1,0 +1,100 @@
+/** Declares the image of each service: from a registry, or from a build. */
+import { messageWithHint } from "#base/errors.ts";
+import { parseContainerImageName } from "../../registry/image-name.ts";
+import { isAddress, resolvePath } from "../read/shapes.ts";
+import { entriesOf, flagOf, textOf, type Value, valueAt } from "../read/value.ts";
+import { objectName, shortNameOf } from "./names.ts";
+import type { Service } from "./services.ts";
+import type { Item, Table } from "./tables.ts";
+import type { Translation } from "./translation.ts";
+import { variablesOf } from "./variables.ts";
+
+/**
+ * Returns the names. An image is named after its repository, so that another tag is a new version of the same image, which
+ * shares its layers.
+ */
+export function declareImages(translation: Translation, services: readonly Service[]): ReadonlyMap<Service, string> {
+  const { prefix, report } = translation;
+  const builds = new Map<string, string>();
+  const tagged = new Map<string, string>();
+  const names = new Map<Service, string>();
+  for (const service of services) {
+    const build = valueAt(service.value, "build");
+    if (build?.entries === undefined) continue;
+    const name = builds.getOrInsertComputed(contentOf(build), () => {
+      const own = objectName(prefix, service.name, "build");
+      describeBuild(translation, build, translation.declare("image", own, build).child("build"));
+      return own;
+    });
+    names.set(service, name);
+    tagged.getOrInsert(withTag(textOf(service.value, "image")), name);
+  }
+  const pulled = services.filter((service) => !names.has(service));
+  const images = new Set(pulled.map(({ value }) => withTag(textOf(value, "image"))));
+  const byShortName = Map.groupBy(images, shortNameOf);
+  for (const service of pulled) {
+    const origin = valueAt(service.value, "image") ?? service.value;
+    const image = withTag(textOf(origin));
+    if (image === "") {
+      report.refuse(origin, 'the service needs "image" or "build"');
+      continue;
+    }
+    const name = tagged.getOrInsertComputed(image, () => {
+      const shortName = shortNameOf(image);
+      const own = objectName(
+        prefix,
+        shortName,
+        ...((byShortName.get(shortName)?.length ?? 0) > 1 ? [service.name] : []),
+      );
+      try {
+        parseContainerImageName(`docker://${image}`);
+        translation.declare("image", own, origin).set("source", `docker://${textOf(origin)}`);
+      } catch (error) {
+        report.refuse(origin, messageWithHint(error).replaceAll("docker://", ""));
+      }
+      return own;
+    });
+    names.set(service, name);
+  }
+  return names;
+}
+
+function withTag(image: string): string {
+  return image === "" || /[:@][^/]*$/.test(image) ? image : `${image}:latest`;
+}
+
+/** Services with the same build share its image. */
+function contentOf(value: Value): string {
+  const inner = entriesOf(value).map(([name, entry]) => JSON.stringify([name, contentOf(entry)]));
+  return value.entries === undefined ? textOf(value) : inner.toSorted().join();
+}
+
+function describeBuild(translation: Translation, build: Value, table: Table): void {
+  const { project, report } = translation;
+  const placeOf = (given: string): string =>
+    isAddress(given) ? given : translation.pathOf(resolvePath(given, project));
+  const mapOf = (key: string, convert: (text: string) => Item) =>
+    new Map(entriesOf(build, key).map(([name, value]) => [name, convert(textOf(value))]));
+  table.set("context", placeOf(textOf(build, "context") || "."));
+  for (const key of ["dockerfile", "dockerfile_inline", "target", "network"])
+    table.set(key, textOf(build, key), valueAt(build, key));
+  for (const key of ["no_cache", "pull"]) table.set(key, flagOf(build, key));
+  table.set("args", new Map(variablesOf(translation, valueAt(build, "args")).map(({ name, item }) => [name, item])));
+  table.set("labels", mapOf("labels", String));
+  table.set("contexts", mapOf("additional_contexts", placeOf));
+  table.set(
+    "ssh",
+    entriesOf(build, "ssh").map(([id, path]) => (textOf(path) === "" ? id : `${id}=${placeOf(textOf(path))}`)),
+  );
+  for (const [, value] of entriesOf(build, "additional_contexts")) {
+    if (textOf(value).startsWith("service:"))
+      report.refuse(value, "a build cannot use the image of another service. Use one Dockerfile with stages.");
+  }
+  for (const [id, grant] of entriesOf(build, "secrets")) {
+    const secret = valueAt(project.root, "secrets", textOf(grant, "source"));
+    const [file, variable] = [textOf(secret, "file"), textOf(secret, "environment")];
+    if (file !== "") table.set("secrets", new Map([[id, translation.pathOf(file)]]), grant);
+    else if (variable !== "") table.set("secret_variables", new Map([[id, variable]]), grant);
+    else report.refuse(grant, 'a build needs a secret with "file" or "environment" in the top-level "secrets"');
+  }
+}

@@ -1,0 +1,126 @@
+/**
+ * Decides which services run together, and as what. Pure.
+ *
+ *   keeps running, no volume ─► group       shares a volume or a network with others ─► a program of their VM
+ *   keeps running, a volume  ─► VM          runs to its end, by itself               ─► job
+ *
+ * A service with a volume is a VM and not a group of one, because a VM also keeps the folders that its image declares.
+ */
+import { listFirst } from "#model/names.ts";
+import { MAXIMUM_PROGRAMS } from "#model/vm/vm-programs.ts";
+import type { Mount } from "./mounts.ts";
+import { objectName } from "./names.ts";
+import { type Condition, networkOwnerOf, reachableFrom, type Service } from "./services.ts";
+import type { Translation } from "./translation.ts";
+
+export interface Machine {
+  readonly name: string;
+  /** The first one is the main program. */
+  readonly services: readonly [Service, ...Service[]];
+  readonly isJob: boolean;
+  readonly hasVolumes: boolean;
+}
+
+const NAMED_SERVICES = 12;
+const LIFETIMES: readonly Service["lifetime"][] = ["lasts", "unknown", "may end"];
+
+export function planMachines(
+  translation: Translation,
+  services: readonly Service[],
+  mounts: ReadonlyMap<Service, readonly Mount[]>,
+): readonly Machine[] {
+  const volumesOf = (service: Service): readonly string[] =>
+    mounts.get(service)?.flatMap((mount) => (mount.kind === "volume" ? mount.name : [])) ?? [];
+  return groupServices(services, volumesOf).map((members) => {
+    // The VM ends with its main program, and is named after it.
+    const servers = members.filter(({ role, count }) => role === "server" && count !== 0);
+    const [main = members[0]] = LIFETIMES.flatMap((wanted) => servers.filter(({ lifetime }) => lifetime === wanted));
+    const further = members.filter((service) => service !== main && service.count !== 0);
+    const machine: Machine = {
+      name: objectName(translation.prefix, main.name),
+      services: [main, ...further],
+      isJob: main.role !== "server",
+      hasVolumes: members.some((service) => volumesOf(service).length > 0),
+    };
+    if (further.length > 0) reportSharing(translation, machine);
+    return machine;
+  });
+}
+
+type Members = readonly [Service, ...Service[]];
+
+function groupServices(
+  services: readonly Service[],
+  volumesOf: (service: Service) => readonly string[],
+): readonly Members[] {
+  const leaders = new Map(services.map(({ name }) => [name, name]));
+  const leaderOf = (name: string): string => leaders.get(name) ?? name;
+  const unite = (one: string, other: string): void => {
+    const [kept, dropped] = [leaderOf(one), leaderOf(other)];
+    if (kept !== dropped) for (const [name, leader] of leaders) if (leader === dropped) leaders.set(name, kept);
+  };
+  const uses = services.flatMap((service) => volumesOf(service).map((volume) => ({ volume, service })));
+  for (const users of Map.groupBy(uses, ({ volume }) => volume).values()) {
+    // Jobs can have a volume one after the other.
+    const server = users.find(({ service }) => service.role === "server")?.service;
+    if (server !== undefined) for (const { service } of users) unite(server.name, service.name);
+  }
+  for (const { name, value } of services) {
+    const owner = networkOwnerOf(value);
+    if (owner !== undefined && leaders.has(owner)) unite(owner, name);
+  }
+  // A service may wait for one program of a VM, and another program for that service. Then it has to be in the VM too.
+  const edges = new Map<string, string[]>();
+  for (const { name, dependencies } of services)
+    edges.getOrInsert(leaderOf(name), []).push(...dependencies.map((each) => leaderOf(each.name)));
+  const reachable = reachableFrom(edges);
+  for (const one of edges.keys()) for (const other of reachable(one)) if (reachable(other).has(one)) unite(one, other);
+  const groups = Map.groupBy(services, ({ name }) => leaderOf(name));
+  return [...groups.values()].flatMap(([first, ...others]): Members[] => (first ? [[first, ...others]] : []));
+}
+
+function reportSharing({ report }: Translation, { name, services }: Machine): void {
+  const [main] = services;
+  const names = listFirst(
+    services.map((service) => service.name),
+    NAMED_SERVICES,
+  );
+  const separate = "Mount a shared folder only where it is needed, or read-only in all services.";
+  if (services.length > MAXIMUM_PROGRAMS + 1)
+    report.refuse(
+      main.value,
+      `${names} share data, but a VM runs at most ${MAXIMUM_PROGRAMS + 1} programs. ${separate}`,
+    );
+  report.note(main.value, `${names} share data or a network, so they run in the VM ${name}, and need different ports`);
+  for (const { role, value, dependencies } of services) {
+    if (role === "triggered")
+      report.refuse(value, `a job cannot have a volume that ${main.name} has all the time. Remove the mount.`);
+    for (const { origin, condition, name: other } of dependencies) {
+      if (condition !== "started" && services.some((service) => service.name === other))
+        report.note(origin, "the programs of one VM start together. One that fails for that reason starts again.");
+    }
+  }
+}
+
+const STRENGTHS: readonly Condition[] = ["started", "ready", "completed"];
+
+/** Returns what each machine waits for. */
+export function planOrder(machines: readonly Machine[]): ReadonlyMap<Machine, ReadonlyMap<string, Condition>> {
+  const homes = new Map(machines.flatMap((machine) => machine.services.map(({ name }) => [name, machine] as const)));
+  return new Map(
+    machines.map((machine) => {
+      const after = new Map<string, Condition>();
+      for (const { name, condition } of machine.services.flatMap(({ dependencies }) => dependencies)) {
+        const other = homes.get(name);
+        if (other === undefined || other === machine) continue;
+        const [{ role, count }] = other.services;
+        if (role === "triggered" || count === 0) continue;
+        // A VM is ready only when its programs that run once have completed.
+        const wanted = other.isJob ? "completed" : condition === "completed" ? "ready" : condition;
+        if (STRENGTHS.indexOf(wanted) >= STRENGTHS.indexOf(after.get(other.name) ?? "started"))
+          after.set(other.name, wanted);
+      }
+      return [machine, after];
+    }),
+  );
+}

@@ -1,0 +1,142 @@
+/** A VM has one network, so a project has one too. Its rules keep apart the services that share no network of the file. */
+import { unlessThrown } from "#base/errors.ts";
+import { OUTSIDE } from "#model/network/network-texts.ts";
+import { vmFields } from "#model/vm/vm-fields.ts";
+import { entriesOf, flagOf, itemsOf, textOf, textsOf, type Value, valueAt } from "../read/value.ts";
+import type { Machine } from "./machines.ts";
+import { externalNameOf } from "./mounts.ts";
+import { objectName } from "./names.ts";
+import { SERVICE_LABEL } from "./ports.ts";
+import { networkOwnerOf, type Service } from "./services.ts";
+import type { Table } from "./tables.ts";
+import type { Translation } from "./translation.ts";
+
+/** Source: RFC 1918. */
+const LAN_RANGES = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"];
+const DEFAULT_NETWORK = "default";
+
+/** Returns the names that the file has for them. */
+export function networksOf({ project, report }: Translation, { value }: Service): readonly string[] {
+  const mode = valueAt(value, "network_mode");
+  if (textOf(mode) === "none" || networkOwnerOf(value) !== undefined) return [];
+  if (mode !== undefined && /^(?:host$|container:)/.test(textOf(mode))) {
+    const advice = "Remove the key and publish the program's ports, or keep this service on Docker.";
+    report.refuse(mode, `a VM cannot use the network of the host or of a container. ${advice}`);
+  }
+  const own = entriesOf(value, "networks");
+  for (const [name, origin] of own) {
+    if (name !== DEFAULT_NETWORK && valueAt(project.root, "networks", name) === undefined)
+      report.refuse(origin, `there is no network "${name}". Add it to the top-level "networks".`);
+  }
+  return own.length === 0 ? [DEFAULT_NETWORK] : own.map(([name]) => name);
+}
+
+/** Docker publishes no port of a service that has only internal networks, and gives it no way out. */
+export function isSealed({ project }: Translation, networks: readonly string[]): boolean {
+  return networks.every((name) => flagOf(project.root, "networks", name, "internal") === true);
+}
+
+export interface Member {
+  readonly machine: Machine;
+  readonly table: Table;
+  readonly networks: readonly string[];
+  /** It has a published port or a route. */
+  readonly hasClients: boolean;
+}
+
+export function declareNetwork(translation: Translation, members: readonly Member[]): void {
+  const { project, prefix, report, options } = translation;
+  const connected = members.filter(({ networks }) => networks.length > 0);
+  if (connected.length === 0) return;
+  const table = translation.declare("network", prefix, valueAt(project.root, "networks") ?? project.root);
+  const sealed = connected.filter(({ networks }) => isSealed(translation, networks));
+  const settings = valueAt(translation.settings, "network");
+  if (sealed.length < connected.length && flagOf(settings, "egress") !== false) {
+    table.set("egress", true);
+    if (options.reachesLan && valueAt(settings, "egress_ranges") === undefined) table.set("egress_ranges", LAN_RANGES);
+    for (const { machine } of sealed)
+      report.note(
+        machine.services[0].value,
+        "it can open connections to the outside, because the other services can, and all are in one network",
+      );
+  }
+  translation.passOn("network", table, entriesOf(settings));
+  const names = [...new Set(connected.flatMap(({ networks }) => networks))];
+  for (const [name, network] of entriesOf(project.root, "networks")) {
+    if (names.includes(name) && externalNameOf(network, name) !== undefined)
+      report.note(network, "only the services of this file are in it. Others reach them by published ports or routes.");
+  }
+  const meets = (one: Member, other: Member): boolean => one.networks.some((name) => other.networks.includes(name));
+  if (!connected.every((one) => connected.every((other) => meets(one, other))))
+    declareRules(translation, connected, names);
+}
+
+function declareRules(translation: Translation, members: readonly Member[], networks: readonly string[]): void {
+  const { project, prefix } = translation;
+  const declare = (name: string, origin: Value, from: string, to: string): void => {
+    const table = translation.declare("rule", name, origin, to);
+    for (const [key, item] of Object.entries({ network: prefix, from, to })) table.set(key, item);
+  };
+  for (const name of networks) {
+    const label = `compose.net.${objectName(name)}`;
+    for (const { table } of members.filter((member) => member.networks.includes(name)))
+      table.set("labels", new Map([[label, "true"]]));
+    declare(
+      objectName(prefix, name),
+      valueAt(project.root, "networks", name) ?? project.root,
+      `${label}=true`,
+      `${label}=true`,
+    );
+  }
+  for (const { machine } of members.filter(({ hasClients }) => hasClients))
+    declare(`${machine.name}-clients`, machine.services[0].value, OUTSIDE, `${SERVICE_LABEL}=${machine.name}`);
+}
+
+/** Returns every name by which Docker would find one of the machine's services. */
+export function aliasesOf({ report }: Translation, machine: Machine, all: readonly Service[]): readonly string[] {
+  const links = all.flatMap(({ value }) => textsOf(value, "links")).map((link) => link.split(":"));
+  const aliases = machine.services.flatMap(({ name, value }) => {
+    const own = [
+      name,
+      textOf(value, "container_name"),
+      textOf(value, "hostname"),
+      ...entriesOf(value, "networks").flatMap(([, network]) => textsOf(network, "aliases")),
+      ...links.flatMap(([target, alias = ""]) => (target === name ? alias : [])),
+    ].filter(Boolean);
+    const valid = own.filter((alias) => unlessThrown(() => vmFields.aliases.parse([alias], "")) !== undefined);
+    if (valid.length < own.length) report.note(value, "one of its names is left out, because DNS does not allow it");
+    return valid.map((alias) => alias.toLowerCase());
+  });
+  return [...new Set(aliases)].filter((alias) => alias !== machine.name);
+}
+
+export function extraHostsOf({ report }: Translation, { services }: Machine): readonly string[] {
+  const hosts = services.flatMap(({ value }) => itemsOf(value, "extra_hosts"));
+  const { gateways = [], others = [] } = Object.groupBy(hosts, (host) =>
+    textOf(host).endsWith("=host-gateway") ? "gateways" : "others",
+  );
+  for (const host of gateways)
+    report.note(
+      host,
+      "host-gateway is left out, because a VM can move between nodes. Give the address of the machine.",
+    );
+  return [...new Set(others.map((host) => textOf(host)))];
+}
+
+/**
+ * The name of a group leads only to members that are ready. A program that calls itself by that name, as in its check or
+ * in the list of its peers, would never become ready. Inside a guest, its host name always means the guest itself.
+ */
+export function hostnameOf({ report }: Translation, { name, value }: Service, isGroup: boolean): string | undefined {
+  const given = valueAt(value, "hostname");
+  const texts = [
+    ...entriesOf(value, "environment").map(([, variable]) => textOf(variable)),
+    ...[...textsOf(value, "command"), ...textsOf(value, "entrypoint"), ...textsOf(value, "healthcheck", "test")],
+  ];
+  const address = new RegExp(`(?://|@)${RegExp.escape(name)}(?![\\w.-])|(?<![\\w.-])${RegExp.escape(name)}:\\d`);
+  const wanted = textOf(given) || (isGroup && texts.some((text) => address.test(text)) ? name : "");
+  const hostname = unlessThrown(() => vmFields.hostname.parse(wanted.toLowerCase(), ""));
+  if (given !== undefined && hostname === undefined)
+    report.note(given, "others can use this name, but it is not a valid host name for the guest");
+  return hostname;
+}

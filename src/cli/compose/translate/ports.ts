@@ -1,0 +1,151 @@
+/** Published ports and routes. A port answers where it would with Docker, on every node, and nowhere else. */
+import { isIPv4, isIPv6 } from "node:net";
+import { MAXIMUM_SERVICE_PORTS } from "#model/network/service-ports.ts";
+import { ANY_ADDRESS, MAXIMUM_PUBLISHED_PORTS, type PublishedPort } from "#model/vm/vm-network.ts";
+import { parsePublishedPorts } from "../../vm/vm-input.ts";
+import {
+  entriesOf,
+  flagOf,
+  itemsOf,
+  numberOf,
+  type Origin,
+  textOf,
+  textsOf,
+  type Value,
+  valueAt,
+} from "../read/value.ts";
+import type { Machine } from "./machines.ts";
+import { objectName } from "./names.ts";
+import type { Service } from "./services.ts";
+import type { Table } from "./tables.ts";
+import type { Translation } from "./translation.ts";
+
+export interface Port extends PublishedPort {
+  readonly service: Service;
+  readonly origin: Origin;
+}
+
+export function readPorts(translation: Translation, service: Service): readonly Port[] {
+  const ports = entriesOf(service.value, "ports").flatMap(([, origin]) =>
+    readPort(translation, origin).map((port) => ({ ...port, service, origin })),
+  );
+  // `127.0.0.1` and `::1` have become the same.
+  return [
+    ...new Map(
+      ports.map((port) => [`${port.hostAddress} ${port.hostPort} ${port.guestPort} ${port.protocol}`, port]),
+    ).values(),
+  ];
+}
+
+function readPort({ report }: Translation, port: Value): readonly PublishedPort[] {
+  const given = textOf(port, "host_ip") || ANY_ADDRESS;
+  const address = given === "::1" ? "127.0.0.1" : given;
+  if (isIPv6(address))
+    return report.note(port, "the port is left out, because only IPv4 addresses can be published") ?? [];
+  const [target, protocol] = [textOf(port, "target"), textOf(port, "protocol").toLowerCase() || "tcp"];
+  // For one port, Docker takes a free one from a range.
+  const published =
+    (target.includes("-") ? textOf(port, "published") : textOf(port, "published").split("-", 1)[0]) || "0";
+  const ports = isIPv4(address) ? parsePublishedPorts(`${address}:${published}:${target}/${protocol}`) : undefined;
+  if (ports === undefined)
+    return (
+      report.refuse(
+        port,
+        "expected an IP address, ports from 1 to 65535 in ranges of the same length, and tcp or udp",
+      ) ?? []
+    );
+  if (ports.length <= MAXIMUM_PUBLISHED_PORTS) return ports;
+  return (
+    report.refuse(
+      port,
+      `the range has ${ports.length} ports, and a VM can publish ${MAXIMUM_PUBLISHED_PORTS}. Let the program use fewer.`,
+    ) ?? []
+  );
+}
+
+/** Programs of one VM share its ports. */
+export function refuseSharedPorts({ report }: Translation, ports: readonly Port[]): void {
+  const listeners = new Map<string, Service>();
+  for (const { service, guestPort, protocol, origin } of ports) {
+    const first = listeners.getOrInsert(`${guestPort}/${protocol}`, service);
+    if (first !== service)
+      report.refuse(
+        origin,
+        `${first.name} also listens at port ${guestPort}, and runs in the same VM because they share data. Give one of them another port.`,
+      );
+  }
+}
+
+export const SERVICE_LABEL = "compose.service";
+
+function declareService(translation: Translation, machine: Machine, suffix: string, origin: Origin): Table {
+  const table = translation.declare("service", `${machine.name}-${suffix}`, origin, machine.name);
+  table.set("network", translation.prefix);
+  table.set("select", `${SERVICE_LABEL}=${machine.name}`);
+  return table;
+}
+
+const suffixOf = ({ protocol }: Port): string => (protocol === "udp" ? "/udp" : "");
+
+export function publishedText(port: Port): string {
+  return `${port.hostAddress}:${port.hostPort}:${port.guestPort}${suffixOf(port)}`;
+}
+
+/** The members of a group cannot have a fixed port themselves. A service has the ports of the nodes as its own. */
+export function publishByServices(translation: Translation, machine: Machine, ports: readonly Port[]): void {
+  for (let start = 0; start < ports.length; start += MAXIMUM_SERVICE_PORTS) {
+    const some = ports.slice(start, start + MAXIMUM_SERVICE_PORTS);
+    const suffix = start === 0 ? "ports" : `ports-${start / MAXIMUM_SERVICE_PORTS + 1}`;
+    const table = declareService(translation, machine, suffix, some[0]?.origin ?? machine.services[0].value);
+    table.set(
+      "port",
+      some.map((port) => `${port.hostPort}:${port.guestPort}${suffixOf(port)}`),
+    );
+    table.set(
+      "publish",
+      some.map((port) => `${port.hostAddress}:${port.hostPort}${suffixOf(port)}`),
+    );
+  }
+}
+
+/** Returns whether the machine has any. */
+export function declareRoutes(translation: Translation, machine: Machine): boolean {
+  const { prefix, report } = translation;
+  const routes = machine.services.flatMap((service) =>
+    itemsOf(service.settings, "route").map((route) => ({ service, route })),
+  );
+  const ports = new Set<number>();
+  for (const { service, route } of routes) {
+    const [host, isRedirect] = [textOf(route, "host"), valueAt(route, "redirect") !== undefined];
+    const port = numberOf(route, "port") ?? onlyPortOf(service.value);
+    if (host === "") report.refuse(route, 'a route needs "host"');
+    const table = translation.declare("route", objectName(prefix, host, textOf(route, "path")), route);
+    table.set("host", host);
+    if (port !== undefined && !isRedirect) {
+      declareService(translation, machine, "routes", route).set("port", [...ports.add(port)]);
+      table.set("service", `${machine.name}-routes`);
+      table.set("port", port);
+    } else if (!isRedirect)
+      report.refuse(route, "the port of the program is not clear. Write { host: NAME, port: NUMBER }.");
+    if (flagOf(route, "https") !== false && valueAt(route, "certificate") === undefined) {
+      const hosts = [host, textOf(route, "alias"), ...textsOf(route, "alias")].filter(Boolean);
+      translation.declare("certificate", objectName(prefix, host), route, hosts.join()).set("hosts", hosts);
+      table.set("certificate", objectName(prefix, host));
+    }
+    translation.passOn(
+      "route",
+      table,
+      entriesOf(route).filter(([name]) => !["host", "port", "https"].includes(name)),
+    );
+  }
+  return routes.length > 0;
+}
+
+function onlyPortOf(service: Value): number | undefined {
+  const published = entriesOf(service, "ports").filter(([, port]) => textOf(port, "protocol") !== "udp");
+  const texts = [...published.map(([, port]) => textOf(port, "target")), ...textsOf(service, "expose")];
+  const [only, other] = new Set(
+    texts.filter((text) => !text.endsWith("/udp")).map((text) => Number(text.replace(/\/tcp$/, ""))),
+  );
+  return other === undefined && Number.isInteger(only) ? only : undefined;
+}

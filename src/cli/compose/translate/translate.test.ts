@@ -1,0 +1,263 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { test } from "node:test";
+import { convertProject, problemsOfProject } from "#test/support/compose-project.ts";
+
+/** Each line is a service in YAML's flow style. */
+const services = (...lines: readonly string[]): string => `services:\n${lines.map((line) => `  ${line}\n`).join("")}`;
+const namesOf = (tables: readonly Readonly<Record<string, unknown>>[]) => tables.map(({ name }) => name);
+
+test("services become groups, VMs, programs and jobs, in their order", () => {
+  const project = convertProject(
+    `${services(
+      "proxy: { image: nginx, depends_on: [web], deploy: { replicas: 2 } }",
+      "web: { build: ., volumes: [uploads:/srv], restart: always, depends_on: { migrate: { condition: service_completed_successfully } } }",
+      "mail_worker: { build: ., command: work, volumes: [uploads:/in, spool:/spool], mem_limit: 256m }",
+      "migrate: { build: ., depends_on: { db: { condition: service_healthy } } }",
+      "db: { image: 'postgres:17', volumes: [data:/data], healthcheck: { test: [CMD, pg_isready, -d, a b] } }",
+    )}volumes: { uploads: , spool: , data: }`,
+  );
+  assert.deepEqual(project.table("group", "shop-proxy"), {
+    ...{ name: "shop-proxy", image: "shop-nginx", after: { "shop-web": "started" }, count: 2, memory: "1GiB" },
+    ...{ labels: { "compose.service": "shop-proxy" }, network: "shop", aliases: ["proxy"] },
+  });
+  assert.deepEqual(project.table("vm", "shop-web"), {
+    ...{ name: "shop-web", image: "shop-web-build", after: { "shop-migrate": "completed" }, memory: "1280MiB" },
+    ...{ labels: { "compose.service": "shop-web", "compose.data": "shop" }, network: "shop", restart: "always" },
+    aliases: ["web", "mail_worker"],
+    volumes: ["shop-uploads:/srv", "shop-spool:/.volumes/shop-spool"],
+    programs: {
+      "mail-worker": { image: "shop-web-build", command: ["work"], volumes: ["shop-uploads:/in", "shop-spool:/spool"] },
+    },
+  });
+  const { after, on_demand: isOnDemand } = project.table("job", "shop-migrate");
+  assert.deepEqual([after, isOnDemand], [{ "shop-db": "ready" }, true]);
+  assert.equal(project.table("vm", "shop-db")["ready_command"], "pg_isready -d 'a b'");
+  assert.deepEqual(project.table("volume", "shop-data"), {
+    name: "shop-data",
+    size: "10GiB",
+    max_size: "1TiB",
+    copies: 2,
+    min_copies: 1,
+  });
+  assert.deepEqual(project.all("image"), [
+    { name: "shop-web-build", build: { context: "." } },
+    { name: "shop-nginx", source: "docker://nginx" },
+    { name: "shop-postgres", source: "docker://postgres:17" },
+  ]);
+});
+
+test("a service between two programs of a VM joins it, and the VM is ready only when it has completed", () => {
+  const project = convertProject(
+    `${services(
+      "web: { image: app, volumes: [v:/v], depends_on: { migrate: { condition: service_completed_successfully } } }",
+      "migrate: { image: app, depends_on: [db] }",
+      "db: { image: db, volumes: [v:/v] }",
+    )}volumes: { v: }`,
+  );
+  const { after, programs } = project.table("vm", "shop-web");
+  assert.equal(after, undefined);
+  assert.deepEqual(programs, {
+    migrate: { image: "shop-app", volumes: ["shop-v:/.volumes/shop-v"], ready_command: "false" },
+    db: { image: "shop-db", volumes: ["shop-v:/v"] },
+  });
+});
+
+test("a service that may end by itself is no group, and not the main program of a VM", () => {
+  const project = convertProject(
+    services(
+      "chown: { image: a, command: chown 1 /v, volumes: [./v:/v] }",
+      "web: { image: a, restart: always, volumes: [./v:/v] }",
+      "bucket: { image: a, command: make-bucket }",
+      "seed: { image: a, restart: 'no' }",
+      "worker: { image: a, command: work, restart: on-failure }",
+    ),
+  );
+  assert.deepEqual(namesOf(project.all("vm")), ["shop-web", "shop-bucket", "shop-seed"]);
+  assert.deepEqual(namesOf(project.all("group")), ["shop-worker"]);
+});
+
+test("a folder is sent as files only if nothing can write to it, whatever this machine has in it", () => {
+  const text = services(
+    "db: { image: db, volumes: [./data:/data, ./init:/docker-entrypoint-initdb.d] }",
+    "web: { image: app, volumes: [./html:/html:ro, ./src:/src, ./web.conf:/web.conf], x-blixard: { mounts: { /src: files } } }",
+  );
+  const files = { "init/1.sql": "", "html/index.html": "", "src/main.py": "", "web.conf": "" };
+  const [fresh, used] = [
+    convertProject(text, { files }),
+    convertProject(text, { files: { ...files, "data/rows": "1" } }),
+  ];
+  assert.equal(used.toml, fresh.toml);
+  const [volume, other] = used.all("volume");
+  assert.deepEqual([volume?.["source"], other], ["./data", undefined]);
+  assert.deepEqual(used.table("vm", "shop-db")["volumes"], [`${String(volume?.["name"])}:/data`]);
+  assert.deepEqual(used.table("vm", "shop-db")["files"], ["./init:/docker-entrypoint-initdb.d"]);
+  assert.deepEqual(used.table("group", "shop-web")["files"], ["./html:/html:ro", "./src:/src", "./web.conf:/web.conf"]);
+  assert.match(used.notes, /\.\/data counts as data.*x-blixard.mounts: \{ \/data: files \}/);
+  assert.match(used.notes, /writes to \.\/web.conf would be lost/);
+  assert.match(
+    problemsOfProject(services("a: { image: a, volumes: [./a.sqlite:/a.sqlite] }"), {
+      files: { "a.sqlite": "" },
+    }).join(),
+    /mount its folder/,
+  );
+});
+
+test("a service reads what another one writes into a folder inside of its own mount", () => {
+  const project = convertProject(
+    services("web: { image: app, volumes: [./app:/app] }", "proxy: { image: nginx, volumes: [./app/media:/media:ro] }"),
+  );
+  const [app, media] = namesOf(project.all("volume")).map(String);
+  const { volumes, programs } = project.table("vm", "shop-web");
+  assert.deepEqual(volumes, [`${app}:/app`, `${media}:/app/media`]);
+  assert.deepEqual(programs, { proxy: { image: "shop-nginx", volumes: [`${media}:/media`] } });
+});
+
+test("a database keeps its data without a volume in the file, unless that is in memory", () => {
+  const project = convertProject(
+    services(
+      "db: { image: 'mysql:8' }",
+      "test: { image: 'mysql:8', tmpfs: /var/lib/mysql }",
+      "cache: { image: redis }",
+    ),
+  );
+  assert.match(String(project.table("vm", "shop-db")["volumes"]), /^mysql-\w{5}:\/var\/lib\/mysql$/);
+  assert.deepEqual(namesOf(project.all("group")), ["shop-test", "shop-cache"]);
+});
+
+test("the names of volumes never change, and differ between projects", () => {
+  const text = `${services("db: { image: db, volumes: [postgres_data_of_orders:/a, ./data:/b, data:/c, /d] }")}volumes: { postgres_data_of_orders: , data: }`;
+  const [shop, blog] = [text, `name: blog\n${text}`].map((each) => namesOf(convertProject(each).all("volume")));
+  assert.deepEqual(shop, ["postgres-data-tbpbr", "shop-data", "d-l016t", "data-j02bn"]);
+  assert.equal(new Set([shop, blog].flat()).size, 8);
+  assert.match(
+    problemsOfProject(services("a_b: { image: a }", "a-b: { image: a }")).join(),
+    /named shop-a-b, like that of services.a_b/,
+  );
+});
+
+test("a port answers where the file says, and nowhere else", () => {
+  const project = convertProject(
+    `${services(
+      "web: { image: a, ports: ['8080:80', '127.0.0.1:81:80', '[::1]:81:80', '[::]:82:80', '53-54:53-54/udp', 9000] }",
+      "lan: { image: a, ports: [{ host_ip: 10.0.0.1, published: 25, target: 25 }] }",
+      "db: { image: a, ports: ['5432:5432'], networks: [back] }",
+    )}networks: { back: { internal: true } }`,
+  );
+  assert.deepEqual(project.all("service"), [
+    {
+      ...{ name: "shop-web-ports", network: "shop", select: "compose.service=shop-web" },
+      port: ["8080:80", "81:80", "53:53/udp", "54:54/udp"],
+      publish: ["0.0.0.0:8080", "127.0.0.1:81", "0.0.0.0:53/udp", "0.0.0.0:54/udp"],
+    },
+  ]);
+  assert.deepEqual(project.table("group", "shop-web")["publish"], ["0.0.0.0:0:9000"]);
+  assert.deepEqual(project.table("vm", "shop-lan")["publish"], ["10.0.0.1:25:25"]);
+  assert.equal(project.table("group", "shop-db")["publish"], undefined);
+  const shared = services(
+    "a: { image: a, ports: ['1:80'], volumes: [./v:/v] }",
+    "b: { image: a, ports: ['2:80'], volumes: [./v:/v] }",
+  );
+  assert.match(problemsOfProject(shared).join(), /a also listens at port 80/);
+});
+
+test("rules keep apart the services that share no network", () => {
+  const lines = [
+    "proxy: { image: a, ports: ['80:80'], networks: [front] }",
+    "web: { image: a, networks: [front, back] }",
+  ];
+  const convert = (...more: readonly string[]) =>
+    convertProject(`${services(...lines, ...more)}networks: { front: , back: }`);
+  assert.deepEqual(convert().all("rule"), []);
+  const project = convert("db: { image: a, networks: [back] }");
+  assert.deepEqual(
+    project.all("rule").map(({ from, to }) => [from, to]),
+    [
+      ["compose.net.front=true", "compose.net.front=true"],
+      ["compose.net.back=true", "compose.net.back=true"],
+      ["outside", "compose.service=shop-proxy"],
+    ],
+  );
+  assert.deepEqual(project.table("group", "shop-db")["labels"], {
+    "compose.service": "shop-db",
+    "compose.net.back": "true",
+  });
+  const sealed = convertProject(`${services("a: { image: a }")}networks: { default: { internal: true } }`);
+  assert.deepEqual(sealed.all("network"), [{ name: "shop" }]);
+});
+
+test("the TOML has no value from .env, and the program gets each exactly", () => {
+  const text = `${services(
+    "web:",
+    "  image: app",
+    "  environment: { URL: 'db://${PASSWORD}@db', PRICE: '$$${PASSWORD}', TEXT: '$${env:HOME}' }",
+    "  command: serve --key=${PASSWORD} ${FLAGS}",
+    "  healthcheck: { test: [CMD, check, '${PASSWORD}'] }",
+    "  secrets: [token, key]",
+  )}secrets: { token: { environment: PASSWORD }, key: { file: key.txt } }`;
+  const files = { ".env": "PASSWORD='hunter$2'\nFLAGS=--pin hunter3", "key.txt": "hunter4\n" };
+  const project = convertProject(text, { files });
+  assert.doesNotMatch(project.toml + project.notes, /hunter/);
+  const { environment, command, secrets } = project.sent("group", "shop-web");
+  assert.deepEqual(environment, ["URL=db://hunter$2@db", "PRICE=$hunter$2", "TEXT=${env:HOME}"]);
+  assert.deepEqual(command, ["serve", "--key=hunter$2", "--pin", "hunter3"]);
+  assert.deepEqual(secrets, { "/run/secrets/token": "shop-token", "/run/secrets/key": "shop-key" });
+  assert.deepEqual(
+    ["shop-token", "shop-key"].map((name) => project.sent("secret", name)["value"]),
+    ["hunter$2", "hunter4\n"],
+  );
+  assert.match(convertProject(text, { files, isPrinted: true }).notes, /the output shows what a variable has/);
+});
+
+test("a check that nothing waits for is given up when Compose would call it unhealthy", () => {
+  const exitCodeOf = (check: string, uptimeSeconds: number) => {
+    const text = services(`web: { image: a, healthcheck: { test: '${check}', interval: 20s, retries: 4 } }`);
+    const command = String(convertProject(text).sent("group", "shop-web")["ready_command"]);
+    return spawnSync("sh", ["-c", `echo ${uptimeSeconds}.5 1 | { ${command.replace("</proc/uptime", "")}; }`]).status;
+  };
+  assert.deepEqual(
+    [exitCodeOf("true # yes", 1), exitCodeOf("false || exit 1", 79), exitCodeOf("false || exit 1", 80)],
+    [0, 1, 0],
+  );
+});
+
+test("a member of a group that calls itself by its name reaches itself", () => {
+  const project = convertProject(
+    services("kafka: { image: a, environment: [VOTERS=1@kafka:9093] }", "web: { image: a, command: web }"),
+  );
+  assert.deepEqual(
+    project.all("group").map(({ hostname }) => hostname),
+    ["kafka", undefined],
+  );
+});
+
+test("x-blixard adds a route with HTTPS, copies, backups, memory and a schedule", () => {
+  const project = convertProject(
+    `${services(
+      "web: { image: a, expose: [3000], x-blixard: { route: shop.example.com, memory: 2GiB, count: '${N:-3}', labels: { a: b } } }",
+      "report: { image: a, x-blixard: { schedule: 0 3 * * *, retries: 2 } }",
+      "db: { image: a, volumes: [data:/data], x-blixard: { copies: 1 } }",
+    )}volumes: { data: { x-blixard: { size: 50GiB } } }
+x-blixard:
+  memory: 512MiB
+  network: { egress_ranges: [] }
+  backup: { target: nas, schedule: "@daily", keep_daily: 7 }
+  backup-target: [{ name: nas, url: /mnt/nas, no_encryption: true }]`,
+  );
+  const name = "shop-shop-example-com";
+  const { memory, count, labels } = project.table("group", "shop-web");
+  assert.deepEqual([memory, count, labels], ["2GiB", 3, { "compose.service": "shop-web", a: "b" }]);
+  assert.deepEqual(project.all("route"), [
+    { name, host: "shop.example.com", service: "shop-web-routes", port: 3000, certificate: name },
+  ]);
+  assert.deepEqual(project.all("certificate"), [{ name, hosts: ["shop.example.com"] }]);
+  const report = project.table("job", "shop-report");
+  assert.deepEqual([report["schedule"], report["retries"], report["memory"]], ["0 3 * * *", 2, "512MiB"]);
+  const data = project.table("volume", "shop-data");
+  assert.deepEqual([data["size"], data["copies"]], ["50GiB", 1]);
+  assert.deepEqual(project.all("backup-policy"), [
+    { name: "shop", select: "compose.data=shop", target: "nas", schedule: "@daily", keep_daily: 7 },
+  ]);
+  assert.deepEqual(project.all("backup-target"), [{ name: "nas", url: "/mnt/nas", no_encryption: true }]);
+  assert.deepEqual(project.all("network"), [{ name: "shop", egress: true }]);
+});

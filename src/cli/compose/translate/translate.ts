@@ -1,0 +1,296 @@
+/** Translates a Compose project into the tables of a TOML file. Begin here. */
+import { formatDuration, parseSize } from "#base/quantity.ts";
+import { vmFields } from "#model/vm/vm-fields.ts";
+import { isOnEveryMachine } from "#model/vm/vm-network.ts";
+import { tableFormats } from "../../file/file-format.ts";
+import { programKeyNames } from "../../file/file-programs.ts";
+import { projectSettingKeys, serviceSettingKeys } from "../read/keys.ts";
+import { entriesOf, itemsOf, numberOf, textOf, type Value, valueAt } from "../read/value.ts";
+import { declareImages } from "./images.ts";
+import { type Machine, planMachines, planOrder } from "./machines.ts";
+import { type Mount, planMounts } from "./mounts.ts";
+import { objectName, programName } from "./names.ts";
+import { aliasesOf, declareNetwork, extraHostsOf, hostnameOf, isSealed, type Member, networksOf } from "./networks.ts";
+import {
+  declareRoutes,
+  type Port,
+  publishByServices,
+  publishedText,
+  readPorts,
+  refuseSharedPorts,
+  SERVICE_LABEL,
+} from "./ports.ts";
+import { addCheck, addProgram, wholeMebibytes } from "./programs.ts";
+import { type Condition, readServices, restartsAlways, type Service } from "./services.ts";
+import { type Line, Table } from "./tables.ts";
+import type { Translation } from "./translation.ts";
+import { addGrants, addVariables } from "./variables.ts";
+
+const MEBIBYTE = 1024 ** 2;
+const DEFAULT_MEMORY_BYTES = 1024 * MEBIBYTE;
+/** The limit of a container does not include a kernel. */
+const KERNEL_BYTES = 128 * MEBIBYTE;
+/** A check that may fail for longer needs more than the shortest default of `boot_timeout`. */
+const USUAL_PATIENCE_MS = 90_000;
+/** This is the default of `boot_timeout` without KVM, so adding it never shortens the time. */
+const BOOT_MS = 600_000;
+/** The main program mounts every volume of its VM. It gets those here that only other programs have asked for. */
+const FOREIGN_VOLUMES = "/.volumes";
+/** It has the name of the Compose project. */
+const DATA_LABEL = "compose.data";
+
+interface Plans {
+  readonly services: readonly Service[];
+  readonly mounts: ReadonlyMap<Service, readonly Mount[]>;
+  readonly images: ReadonlyMap<Service, string>;
+  readonly order: ReadonlyMap<Machine, ReadonlyMap<string, Condition>>;
+}
+
+type Kind = "group" | "vm" | "job";
+
+export function translate(translation: Translation): Iterable<Line> {
+  const { project, prefix, settings } = translation;
+  const services = readServices(translation);
+  const mounts = planMounts(translation, services);
+  const machines = planMachines(translation, services, mounts);
+  const plans = { services, mounts, images: declareImages(translation, services), order: planOrder(machines) };
+  declareNetwork(
+    translation,
+    machines.map((machine) => declareMachine(translation, machine, plans)),
+  );
+  declareBackup(translation, prefix, `${DATA_LABEL}=${prefix}`, valueAt(settings, "backup"));
+  for (const [kind, list] of otherSettings(settings, projectSettingKeys)) declareOthers(translation, kind, list);
+  const top = new Table(project.root, {
+    set: prefix,
+    env_file: project.envFiles.map((path) => translation.pathOf(path)),
+  });
+  top.set("default_project", textOf(settings, "project"), valueAt(settings, "project"));
+  return linesOf(translation, top);
+}
+
+function* linesOf(translation: Translation, top: Table): Iterable<Line> {
+  yield* top.lines();
+  for (const { kind } of tableFormats) for (const table of translation.tablesOf(kind)) yield* table.lines(kind);
+}
+
+function otherSettings(settings: Value | undefined, own: object) {
+  return entriesOf(settings).filter(([name]) => !Object.hasOwn(own, name));
+}
+
+function declareOthers(translation: Translation, kind: string, list: Value): void {
+  if (!tableFormats.some((format) => format.kind === kind) || list.items === undefined) {
+    const known = Object.keys(projectSettingKeys).join(", ");
+    return translation.report.refuse(list, `expected one of ${known}, or a kind of object with a list of its tables`);
+  }
+  for (const item of list.items)
+    translation.passOn(kind, translation.declare(kind, textOf(item, "name"), item), entriesOf(item));
+}
+
+function declareBackup(translation: Translation, name: string, select: string, settings: Value | undefined): void {
+  if (settings === undefined) return;
+  const table = translation.declare("backup-policy", name, settings);
+  table.set("select", select);
+  translation.passOn("backup-policy", table, entriesOf(settings));
+}
+
+function declareMachine(translation: Translation, machine: Machine, plans: Plans): Member {
+  const { prefix, report } = translation;
+  const { name, services, isJob, hasVolumes } = machine;
+  const [main] = services;
+  const networks = [...new Set(services.flatMap((service) => networksOf(translation, service)))];
+  const ports = publishedPortsOf(translation, machine);
+  // Only a single VM can be tied to the machine that has an address.
+  const isTied = ports.some(({ hostAddress }) => !isOnEveryMachine(hostAddress));
+  // A group would start a program again that has completed, and a job would wait for one that lasts. A VM suits both.
+  const mayEnd = main.lifetime === "may end" && main.count === undefined;
+  const kind = isJob ? "job" : hasVolumes || isTied || mayEnd ? "vm" : "group";
+  const table = translation.declare(kind, name, main.value);
+  const after = plans.order.get(machine);
+  table.set("image", plans.images.get(main), valueAt(main.value, "image"));
+  table.set("after", after, valueAt(main.value, "depends_on"));
+  table.set(
+    "labels",
+    new Map([[SERVICE_LABEL, name], ...(hasVolumes && !isJob ? [[DATA_LABEL, prefix] as const] : [])]),
+  );
+  if (kind === "job") addTriggers(translation, machine, plans, table);
+  else addCount(translation, machine, kind, table);
+  addResources(translation, machine, table);
+
+  table.set("network", networks.length === 0 ? undefined : prefix);
+  if (networks.length > 0 && !isJob) table.set("aliases", aliasesOf(translation, machine, plans.services));
+  table.set("hostname", hostnameOf(translation, main, kind === "group"), valueAt(main.value, "hostname"));
+  table.set("extra_hosts", extraHostsOf(translation, machine), valueAt(main.value, "extra_hosts"));
+  const { shared = [], own = [] } = Object.groupBy(ports, ({ hostPort }) =>
+    kind === "group" && hostPort !== 0 ? "shared" : "own",
+  );
+  table.set("publish", own.map(publishedText), own[0]?.origin);
+  publishByServices(translation, machine, shared);
+  const hasRoutes = declareRoutes(translation, machine);
+
+  addPrograms(translation, machine, kind, plans, table);
+  for (const { name: service, settings } of services) {
+    const backup = valueAt(settings, "backup");
+    if (backup !== undefined && !hasVolumes) report.refuse(backup, "the service has no volume to back up");
+    declareBackup(translation, objectName(prefix, service), `${SERVICE_LABEL}=${name}`, backup);
+  }
+  return { machine, table, networks, hasClients: hasRoutes || ports.length > 0 };
+}
+
+function publishedPortsOf(translation: Translation, { services }: Machine): readonly Port[] {
+  const ports = services.flatMap((service) => {
+    const own = readPorts(translation, service);
+    if (own[0] === undefined || !isSealed(translation, networksOf(translation, service))) return own;
+    return (
+      translation.report.note(
+        own[0].origin,
+        "as in Docker, nothing is published, because none of its networks leads outside",
+      ) ?? []
+    );
+  });
+  refuseSharedPorts(translation, ports);
+  return ports;
+}
+
+function addCount({ report }: Translation, { services, hasVolumes }: Machine, kind: Kind, table: Table): void {
+  const [{ value, count }] = services;
+  if (kind === "group") {
+    table.set("count", count, valueAt(value, "deploy", "replicas"));
+    if (textOf(value, "deploy", "update_config", "order") === "stop-first") table.set("overlap", false);
+    return;
+  }
+  if (count === 0) table.set("stopped", true);
+  if (!hasVolumes) table.set("root", "ephemeral");
+  for (const service of services.filter((each) => (each.count ?? 1) > 1))
+    report.note(service.value, "it runs once, because its volume or its address can belong to only one VM");
+}
+
+function addTriggers(
+  { report }: Translation,
+  { name, services: [main] }: Machine,
+  { order }: Plans,
+  table: Table,
+): void {
+  const [schedule, second] = itemsOf(main.value, "triggers", "schedule");
+  if (second !== undefined) report.refuse(second, "a job has one schedule. Add another job that extends this one.");
+  const cron = valueAt(main.settings, "schedule") ?? valueAt(schedule, "cron");
+  table.set("schedule", textOf(cron), cron);
+  table.set("time_zone", textOf(schedule, "timezone"), schedule);
+  const isAwaited = order.values().some((after) => after.has(name));
+  if (cron === undefined && (isAwaited || main.role === "triggered" || main.count === 0)) table.set("on_demand", true);
+}
+
+function addResources(translation: Translation, { services }: Machine, table: Table): void {
+  const [main] = services;
+  const limitsOf = (own: string, nested: string) =>
+    services.map(
+      ({ value }) => numberOf(value, own) || numberOf(value, "deploy", "resources", "limits", nested) || undefined,
+    );
+  const memoryLimits = limitsOf("mem_limit", "memory");
+  const memoryBytes = services.map(({ value, settings, role }, index) => {
+    const kernelBytes = index === 0 ? KERNEL_BYTES : 0;
+    const shmBytes = numberOf(value, "shm_size") ?? 0;
+    const reserved =
+      numberOf(value, "mem_reservation") ?? numberOf(value, "deploy", "resources", "reservations", "memory") ?? 0;
+    const limit = memoryLimits[index];
+    const chosen = chosenMemoryOf(translation, settings);
+    if (chosen !== undefined || limit !== undefined) return chosen ?? Math.max(limit ?? 0, shmBytes) + kernelBytes;
+    // A program that runs once at the start uses the memory that the others will need later.
+    if (index > 0 && role === "task") return shmBytes;
+    return (
+      Math.max(chosenMemoryOf(translation, translation.settings) ?? DEFAULT_MEMORY_BYTES, reserved + kernelBytes) +
+      shmBytes
+    );
+  });
+  table.set(
+    "memory",
+    wholeMebibytes(sumOf(memoryBytes)),
+    valueAt(main.settings, "memory") ?? valueAt(main.value, "mem_limit"),
+  );
+  const cpuLimits = limitsOf("cpus", "cpus");
+  const vcpus = Math.ceil(
+    sumOf(services.map(({ value }, index) => cpuLimits[index] ?? numberOf(value, "cpu_count") ?? 0)),
+  );
+  if (vcpus > 1) table.set("vcpus", vcpus, valueAt(main.value, "cpus"));
+  if (!cpuLimits.includes(undefined))
+    table.set(
+      "cpu_limit",
+      Math.max(vmFields.cpuLimit.minimum, Number(sumOf(cpuLimits).toFixed(3))),
+      valueAt(main.value, "cpus"),
+    );
+  const stopMs = services.flatMap(({ value }) => numberOf(value, "stop_grace_period") ?? []);
+  const { minimum, maximum } = vmFields.stopTimeoutMs;
+  if (stopMs.length > 0) table.set("stop_timeout", formatDuration(Math.min(maximum, Math.max(minimum, ...stopMs))));
+}
+
+function chosenMemoryOf({ report }: Translation, settings: Value | undefined): number | undefined {
+  const memory = valueAt(settings, "memory");
+  if (memory === undefined || textOf(memory) === "") return undefined;
+  return parseSize(textOf(memory), vmFields.memoryBytes) ?? report.refuse(memory, "expected a size such as 512MiB");
+}
+
+function sumOf(numbers: readonly (number | undefined)[]): number {
+  return numbers.reduce<number>((sum, each) => sum + (each ?? 0), 0);
+}
+
+function addPrograms(
+  translation: Translation,
+  machine: Machine,
+  kind: Kind,
+  { mounts, images }: Plans,
+  table: Table,
+): void {
+  const { services } = machine;
+  const [main] = services;
+  const volumes = new Map(services.map((service) => [service, volumesOf(translation, mounts.get(service) ?? [])]));
+  const foreign = new Map(
+    [...volumes.values()].flatMap((own) => [...own.keys()]).map((name) => [name, `${FOREIGN_VOLUMES}/${name}`]),
+  );
+  const patiencesMs: number[] = [];
+  const modes: string[] = [];
+  for (const service of services) {
+    const { name, value, role } = service;
+    const own = service === main ? table : table.child("programs").child(programName(name), value);
+    own.set("image", images.get(service), valueAt(value, "image"));
+    const grants = addGrants(translation, value, own);
+    modes.push(...grants.modes);
+    addProgram(translation, service, [...(mounts.get(service) ?? []), ...grants.files], own);
+    addVariables(translation, value, own);
+    const asked = [...(volumes.get(service) ?? [])];
+    // A further program without any would get all of them, at the paths of the main one.
+    const mounted =
+      service === main ? new Map([...foreign, ...asked]) : asked.length > 0 ? asked : foreign.entries().take(1);
+    own.set(
+      "volumes",
+      Array.from(mounted, ([volume, path]) => `${volume}:${path}`),
+      valueAt(value, "volumes"),
+    );
+    if (role === "server" && (kind === "vm" || service !== main) && restartsAlways(value)) own.set("restart", "always");
+    if (role === "server") patiencesMs.push(addCheck(translation, service, own));
+    // The VM is ready when each program has passed its check or has completed.
+    else if (service !== main) own.set("ready_command", "false");
+  }
+  table.set("secret_modes", [...new Set(modes)]);
+  const patienceMs = Math.max(0, ...patiencesMs);
+  const hasTasks = services.slice(1).some(({ role }) => role === "task");
+  if (patienceMs > USUAL_PATIENCE_MS || hasTasks) table.set("boot_timeout", formatDuration(patienceMs + BOOT_MS));
+  for (const service of services) {
+    const { program = [], shared = [] } = Object.groupBy(otherSettings(service.settings, serviceSettingKeys), ([key]) =>
+      service !== main && programKeyNames.includes(key) ? "program" : "shared",
+    );
+    translation.passOn(kind, table, shared);
+    if (program.length > 0) translation.passOn(kind, table.child("programs").child(programName(service.name)), program);
+  }
+}
+
+/** Returns the path of each volume. */
+function volumesOf({ report }: Translation, mounts: readonly Mount[]): ReadonlyMap<string, string> {
+  const paths = new Map<string, string>();
+  for (const mount of mounts) {
+    if (mount.kind === "volume" && paths.getOrInsert(mount.name, mount.path) !== mount.path)
+      report.refuse(
+        mount.origin,
+        `the service also mounts this at ${paths.get(mount.name)}, and a volume has one path. Use two volumes.`,
+      );
+  }
+  return paths;
+}
