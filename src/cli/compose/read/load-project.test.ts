@@ -158,6 +158,10 @@ test("one run reports every problem with its line, also those that only the TOML
   for (const [index, pattern] of expected.entries()) assert.match(problems[index] ?? "", pattern);
 });
 
+test("a project whose name has only other scripts is refused", () => {
+  assert.match(problemsOfProject(`name: 商店\n${web()}`).join(), /no Latin letter and no digit/);
+});
+
 test("an ignored key has one note for all its places, and none if it is turned off", () => {
   const { notes } = convertProject(
     `${web("tty: true", "privileged: false", "devices: []")}  other: { image: app, tty: true }`,

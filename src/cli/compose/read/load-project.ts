@@ -71,6 +71,9 @@ export function loadProject(request: ProjectRequest, report: Report): Project {
   const loader = new Loader(report);
   const named = variables[NAME_VARIABLE] || loader.findName(files, { directory, variables, includers: [] });
   const name = (named || basename(directory)).toLowerCase().replaceAll(/[^a-z0-9_-]/g, "");
+  // All projects with such a name would share their volumes.
+  if (!/[a-z0-9]/.test(name))
+    report.refuse(top, "the name of the project has no Latin letter and no digit. Give it one, such as `name: shop`.");
   const merged = loader.merge(files, { directory, variables: { ...variables, [NAME_VARIABLE]: name }, includers: [] });
   const profiles = request.profiles.length > 0 ? request.profiles : (variables["COMPOSE_PROFILES"] ?? "").split(",");
   const chosen = new Set(profiles.map((profile) => profile.trim()));
