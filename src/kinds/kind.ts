@@ -139,6 +139,8 @@ export interface KindView {
   ): IteratorObject<ObjectOf<T>>;
   /** Returns the objects with this `indexKey`, in any order. */
   objectsWithKey<T extends KindMessage>(kind: Kind<T>, key: string): Iterable<ObjectOf<T>>;
+  /** Returns the sum of their `sizeOf`. */
+  sizeWithKey(kind: Kind, key: string): number;
   /** Returns the VMs in private networks that have this one of the `keysOfLabels`. */
   vmIdsWithKey(key: string): ReadonlySet<string>;
   /** Objects and VMs that use the object, by their ID. */
@@ -180,6 +182,8 @@ export function overrideView<View extends KindView>(view: View, own: Partial<NoI
   // The index knows only the stored objects.
   const scanned: Partial<KindView> | undefined = objects && {
     objectsWithKey: (kind, key) => objects(kind).filter((object) => kind.indexKey?.(object) === key),
+    sizeWithKey: (kind, key) =>
+      objects(kind).reduce((sum, each) => sum + (kind.indexKey?.(each) === key ? (kind.sizeOf?.(each) ?? 0) : 0), 0),
   };
   return Object.create(view, {
     ...Object.getOwnPropertyDescriptors(scanned ?? {}),
@@ -214,6 +218,8 @@ interface KindRules<T extends KindMessage> {
   carryOver?(before: SpecOf<T>, declared: SpecOf<T>): SpecOf<T>;
   /** `objectsWithKey` finds the object by this text. */
   indexKey?(object: ObjectOf<T>): string;
+  /** `sizeWithKey` sums this. */
+  sizeOf?(object: ObjectOf<T>): number;
   /** A recovery without the cluster's key has emptied the secret fields. This removes what is useless without them. */
   afterKeyLoss?(object: ObjectOf<T>): ObjectOf<T>;
   /** These secret fields can name a secret of this purpose instead of a value: see `secret-references.ts`. */

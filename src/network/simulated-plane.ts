@@ -4,7 +4,7 @@ import { BlixardError } from "#base/errors.ts";
 import { setOrDelete } from "#base/maps.ts";
 import type { EdgeCertificate, TunnelEndpoint } from "#model/network/network.ts";
 import { selects } from "#model/network/plan-connection.ts";
-import type { NetworkPlane } from "./network-plane.ts";
+import type { NetworkChange, NetworkPlane } from "./network-plane.ts";
 import { createNetworkState } from "./plan/network-state.ts";
 import { planMemberDrain } from "./plan/plan-member-drain.ts";
 
@@ -14,7 +14,7 @@ const SIMULATED = "The node's guests are simulated, and so is the network. It ca
 export const SIMULATED_KEY = Buffer.alloc(32, "simulated").toString("base64");
 
 export interface SimulatedPlane extends NetworkPlane {
-  /** Checks run by themselves only when the network changes. */
+  /** Checks run by themselves only when their VM or their service changes. */
   repeatChecks(): void;
 }
 
@@ -56,6 +56,16 @@ export function createSimulatedPlane(
       );
   }
 
+  /** Returns the VMs of this node that may get or lose a check. */
+  function affectedBy({ isComplete, networks, services }: NetworkChange): readonly string[] {
+    if (isComplete || networks.size > 0) return [...reported.keys()];
+    return [...services].flatMap(([id, service]) => {
+      const isSelected = (vmId: string): boolean =>
+        service?.check !== undefined && selects(service.selector, state.member(vmId)?.labels ?? {});
+      return [...reported.keys()].filter((vmId) => reported.get(vmId)?.includes(id) === true || isSelected(vmId));
+    });
+  }
+
   return {
     repeatChecks() {
       for (const vmId of reported.keys()) check(vmId);
@@ -63,7 +73,7 @@ export function createSimulatedPlane(
     start: () => Promise.resolve({ kind: "supported", endpoint }),
     update(change) {
       state.apply(change);
-      for (const vmId of new Set([...reported.keys(), ...change.members.keys()])) check(vmId);
+      for (const vmId of new Set([...affectedBy(change), ...change.members.keys()])) check(vmId);
       if (change.isComplete) certificates.clear();
       for (const [id, certificate] of change.certificates) {
         if (certificate === undefined) certificates.delete(id);

@@ -12,6 +12,7 @@ import {
   overrideView,
   pathOf,
 } from "#kinds/kind.ts";
+import { createKeyIndex } from "#kinds/key-index.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { mustBeProvided } from "./plan-images.ts";
 import type { Target } from "./steps.ts";
@@ -24,11 +25,14 @@ export function createPlannedView(
 ) {
   const byPath = new Map<string, ObjectOf>();
   const lists = new Map<string, Map<string, ObjectOf>>();
+  const byKey = createKeyIndex<ObjectOf>();
   const listOf = <T extends KindMessage>(kind: Kind<T>) =>
     lists.getOrInsertComputed(kind.name, () => {
       // Only objects that use others compete with their own kind. A pruned network still has its range.
       const kept = stored.objects(kind).filter((object) => kind.uses === undefined || !isInApply(nameOf(kind, object)));
-      return new Map(kept.map((object) => [object.metadata.id, object]));
+      const list = new Map(kept.map((object) => [object.metadata.id, object]));
+      for (const object of list.values()) byKey.replace(kind, undefined, object);
+      return list;
     }) as Map<string, ObjectOf<T>>;
   const claims = new Map<string, ReadonlyMap<string, ObjectReference>>();
   const view = overrideView(stored, {
@@ -46,6 +50,14 @@ export function createPlannedView(
       listOf(kind)
         .values()
         .filter(({ metadata }) => (range?.project ?? metadata.project) === metadata.project),
+    objectsWithKey<T extends KindMessage>(kind: Kind<T>, key: string) {
+      listOf(kind);
+      return byKey.objects(kind, key) as Iterable<ObjectOf<T>>;
+    },
+    sizeWithKey(kind, key) {
+      listOf(kind);
+      return byKey.size(kind, key);
+    },
     claims: (scope) =>
       claims.getOrInsertComputed(
         scope,
@@ -62,6 +74,7 @@ export function createPlannedView(
     view,
     add(kind: Kind, object: ObjectOf): void {
       byPath.set(pathOf(nameOf(kind, object)), object);
+      byKey.replace(kind, listOf(kind).get(object.metadata.id), object);
       listOf(kind).set(object.metadata.id, object);
     },
   };

@@ -30,9 +30,17 @@ export async function replicateImages(options: ReplicateImagesOptions, signal: A
   const warning = "this server does not have a copy of every image yet";
   const task = { name: "image_copies", warning, clock, backoff: RETRY_MS, signal } as const;
   const done: Copies = new Map();
+  /** The digests of the images that groups need. */
+  const ofGroups = new Set<string>();
   for await (const change of cache.subscribe(signal)) {
     if (!change.everything && change.images.size === 0 && !change.objectIds.has(groupKind.name)) continue;
-    await tasks.retry(task, () => replicateMissing(options, done, signal)).catch(() => undefined);
+    const view = cache.snapshot();
+    const isFull = change.everything || change.images.size > 0;
+    if (isFull) ofGroups.clear();
+    const changedIds = [...(change.objectIds.get(groupKind.name) ?? [])];
+    const groups = isFull ? view.objects(groupKind) : changedIds.flatMap((id) => view.objectById(groupKind, id) ?? []);
+    for (const group of groups) for (const { imageDigest } of neededVersionsOf(group)) ofGroups.add(imageDigest);
+    await tasks.retry(task, () => replicateMissing(options, done, ofGroups, signal)).catch(() => undefined);
   }
 }
 
@@ -40,16 +48,11 @@ export async function replicateImages(options: ReplicateImagesOptions, signal: A
 async function replicateMissing(
   { cache, images }: ReplicateImagesOptions,
   done: Copies,
+  ofGroups: ReadonlySet<string>,
   signal: AbortSignal,
 ): Promise<void> {
   const view = cache.snapshot();
   const manifests = allImageVersions(view);
-  const ofGroups = new Set(
-    view
-      .objects(groupKind)
-      .flatMap(neededVersionsOf)
-      .map(({ imageDigest }) => imageDigest),
-  );
   // The digest alone would not do: each project's manifest is stored, so that it can be registered again if the store
   // is lost.
   const keys = new Set(manifests.map(keyOfImage));

@@ -5,6 +5,7 @@ import { MetadataSchema, type ObjectReference } from "#gen/api/blixard/v1/object
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { type Kind, type KindMessage, type ObjectOf, pathOf } from "#kinds/kind.ts";
+import { createKeyIndex } from "#kinds/key-index.ts";
 import { useOfProject } from "#kinds/links.ts";
 import { parseSpec } from "#kinds/spec.ts";
 import type { ServingHistory } from "#model/group/serving-history.ts";
@@ -24,8 +25,7 @@ export function createObjectIndex() {
   /** The key is `kind/id`. */
   const byId = new Map<string, ObjectOf>();
   const paths = createSortedSet(compareStrings);
-  /** The keys are `kind/indexKey`, and then paths. */
-  const byKey = new Map<string, Map<string, ObjectOf>>();
+  const byKey = createKeyIndex<ObjectOf>();
   const users = new Map<string, Map<string, ObjectReference>>();
   const usedPaths = new Map<string, Set<string>>();
   const claims = new Map<string, Map<string, ObjectReference>>();
@@ -37,10 +37,7 @@ export function createObjectIndex() {
 
   function replace(kind: Kind, path: string, next: Versioned<ObjectOf> | undefined): readonly string[] {
     const before = byPath.get(path)?.value.metadata.id;
-    for (const object of kind.indexKey === undefined ? [] : [byPath.get(path)?.value, next?.value]) {
-      const kept = object === next?.value ? object : undefined;
-      if (object !== undefined) setIn(byKey, `${kind.name}/${kind.indexKey?.(object)}`, path, kept);
-    }
+    byKey.replace(kind, byPath.get(path)?.value, next?.value);
     // It may have got another path in the same transaction.
     if (byId.get(`${kind.name}/${before}`) === byPath.get(path)?.value) byId.delete(`${kind.name}/${before}`);
     if (next === undefined) {
@@ -74,7 +71,8 @@ export function createObjectIndex() {
         }
       },
       objectsWithKey: <T extends KindMessage>(kind: Kind<T>, key: string) =>
-        (byKey.get(`${kind.name}/${key}`)?.values() ?? []) as Iterable<ObjectOf<T>>,
+        byKey.objects(kind, key) as Iterable<ObjectOf<T>>,
+      sizeWithKey: byKey.size,
       servingHistories,
       historyIdsOf: (vmId) => historyIds.get(vmId) ?? noPaths,
       objectRevision: (object) => byPath.get(pathOf(object))?.modRevision,

@@ -66,6 +66,10 @@ export const secretKind: Kind<Secret> = defineKind({
   },
   changeable: ["value", "valueBase64", "generate"],
   assign,
+  // A secret in the trash still counts for its project.
+  indexKey: ({ metadata, assigned }) =>
+    metadata.project === TRASH ? (assigned?.deletion?.project ?? "") : metadata.project,
+  sizeOf: storedBytes,
   afterKeyLoss: (secret) => withoutOlderValues(secret, secret.assigned?.deletion),
   remains(secret, { time }, view) {
     if (!hasValue(secret.spec)) return undefined;
@@ -223,11 +227,8 @@ function requireRoom(secret: StoredSecret, view: KindView): void {
       hint: "An older value is removed a minute after its last use. Restart the VMs that have one, and try again then.",
     });
   }
-  const others = view.objects(secretKind, { project }).filter(({ metadata }) => metadata.name !== name);
-  const deleted = view
-    .objects(secretKind, { project: TRASH })
-    .filter((each) => each.assigned?.deletion?.project === project);
-  const bytes = [secret, ...others, ...deleted].reduce((sum, each) => sum + storedBytes(each), 0);
+  const before = view.object(secretKind, project, name);
+  const bytes = view.sizeWithKey(secretKind, project) - (before ? storedBytes(before) : 0) + storedBytes(secret);
   if (bytes <= secretLimits.bytesOfProject) return;
   const message = `the secrets of project ${project} would be larger than ${formatSize(secretLimits.bytesOfProject)}`;
   throw new BlixardError("QUOTA_EXCEEDED", message, {
