@@ -94,8 +94,7 @@ async function measure(node: TestNode, count: number): Promise<Costs> {
   );
   const rounds = Math.ceil(LISTED_GROUPS / count);
   const listMs = await cpuMsOfEach(async () => {
-    for (let round = 0; round < rounds; round++)
-      for (const list of Object.values(lists)) await listAll(list);
+    for (let round = 0; round < rounds; round++) for (const list of Object.values(lists)) await listAll(list);
   });
   const prune = await cpuMsOfEach(async () => {
     await applyText(KEPT);
