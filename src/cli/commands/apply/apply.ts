@@ -26,6 +26,7 @@ import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
 import { startLimit, type TimeLimit, VM_TIMEOUT_MS, waitFor, waitForAnswer, waitOptions } from "../../wait.ts";
 import { awaitFirstChecks, awaitOtherMembers, awaitOtherServices } from "./await-checks.ts";
+import { memoryLines } from "./memory-sum.ts";
 import {
   changeLines,
   neededOptionLines,
@@ -79,6 +80,7 @@ export const apply = defineCommand({
     await compareSources(context, request);
     const run = createRun(context, request, timeout);
     let plan = await run.apply({ ...header, onlyIfComplete: true });
+    await context.printer.note(...memoryLines(request.tables, plan.changes));
     const unchanged = run.countUnchanged();
     const missing = plan.changes.filter(isMissingImage);
     if (missing.length > 0) {
@@ -284,6 +286,7 @@ export const diff = defineCommand({
       ...pendingLines(plan),
       ...neededOptionLines(plan),
     ]);
+    await printer.note(...memoryLines(request.tables, plan.changes));
     await printer.warn(...plan.changes.flatMap((change) => warningLines(change)), ...plan.warnings.map(printable));
     return plan.changes.length === 0 ? undefined : DIFFERENT;
   },
