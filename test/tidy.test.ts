@@ -137,6 +137,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "process/journal.ts",
     "process/run.ts",
     "process/spawn.ts",
+    "process/user-program.ts",
     "image/formats/byte-reader.ts",
     "image/formats/compression.ts",
     "image/formats/container-archive.ts",
