@@ -69,8 +69,7 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
     ...(await bundleAlone("src/image/layers/main.ts", join(partialDir, "layer-converter.js"))),
     ...(await bundleAlone("src/disks/qemu/relay-main.ts", join(partialDir, "copy-relay.js"))),
   ];
-  await mkdir(join(partialDir, "web"));
-  for (const [name, content] of await bundlePages()) await writeFile(join(partialDir, "web", name), content);
+  await writePages(partialDir);
   // The launcher compares this time with the sources. If a file changes during the build, the bundle is outdated.
   await utimes(join(partialDir, "main.js"), startedAt, startedAt);
   await rm(outDir, { recursive: true, force: true });
@@ -78,14 +77,31 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
   return files;
 }
 
-async function bundleProgram(dir: string): Promise<BundleFile[]> {
+const withoutDaemon: Plugin = {
+  name: "without-daemon",
+  resolveId: (id) => (id.startsWith("#daemon/") ? join(repositoryDir, "src/cli/without-daemon.ts") : null),
+};
+
+/** Writes the program for machines that only call a cluster: `main.js` without the daemon, its parts, and `web/`. */
+export async function buildCliBundle(outDir: string): Promise<BundleFile[]> {
+  const files = await bundleProgram(outDir, [withoutDaemon]);
+  await writePages(outDir);
+  return files;
+}
+
+async function writePages(dir: string): Promise<void> {
+  await mkdir(join(dir, "web"));
+  for (const [name, content] of await bundlePages()) await writeFile(join(dir, "web", name), content);
+}
+
+async function bundleProgram(dir: string, plugins: readonly Plugin[] = []): Promise<BundleFile[]> {
   // What most commands need is in one file. In the sixty files that rolldown would choose, it takes a fifth longer.
   const common = await sourcesLoadedAtOnce(
     "src/cli/run-cli.ts",
     "src/cli/client/open-connection.ts",
     "src/cli/commands/vm/list.ts",
   );
-  await using bundle = await rolldown({ ...OPTIONS, input: "src/main.ts" });
+  await using bundle = await rolldown({ ...OPTIONS, input: "src/main.ts", plugins: [...plugins, builtinsWhenUsed] });
   const output = await bundle.write({
     dir,
     chunkFileNames: "chunks/[name]-[hash].js",

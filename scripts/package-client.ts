@@ -3,16 +3,13 @@
 //   npm run package:client                      blixard-client-VERSION.tgz in the checkout
 //   npm run package:client -- --out=DIRECTORY
 
-import { copyFile, mkdir, mkdtempDisposable, readFile, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { copyFile, readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { rolldown } from "rolldown";
 import { version } from "#cli/version.ts";
-import { renderLicences } from "./package/copyright.ts";
+import { describePackage, packFolder } from "./package/pack-folder.ts";
 import { listBundledParts } from "./package/parts.ts";
-import { renderSbom, SBOM_FILE } from "./package/sbom.ts";
-import { runCommand } from "./setup/run-command.mjs";
 
 const repositoryDir = join(import.meta.dirname, "..");
 const sourceDir = join(repositoryDir, "src/sdk");
@@ -49,23 +46,13 @@ export async function buildClient(dir: string): Promise<void> {
     ...["connect", "BlixardError"].map((name) => `export declare const ${name}: Exports["${name}"];`),
   ];
   await writeFile(join(dir, "client.d.ts"), `${declarations.join("\n")}\n`);
-  await writeFile(join(dir, "package.json"), `${JSON.stringify(manifest, undefined, 2)}\n`);
-  const parts = listBundledParts(output[0].moduleIds);
-  await writeFile(join(dir, "THIRD-PARTY-LICENSES"), renderLicences(parts));
-  await writeFile(join(dir, SBOM_FILE), renderSbom({ type: "library", name: manifest.name, version }, parts));
-  await copyFile(join(repositoryDir, "LICENSE"), join(dir, "LICENSE"));
+  await describePackage(dir, "library", manifest, listBundledParts(output[0].moduleIds));
   await copyFile(join(sourceDir, "README.md"), join(dir, "README.md"));
 }
 
 /** Resolves with the path of the archive. */
-export async function packClient(outDir: string): Promise<string> {
-  await using folder = await mkdtempDisposable(join(tmpdir(), "blixard-client-"));
-  await buildClient(folder.path);
-  // The umask must not matter.
-  await runCommand(["chmod", "--recursive", "u=rwX,go=rX", folder.path]);
-  await mkdir(outDir, { recursive: true });
-  await runCommand(["npm", "pack", "--pack-destination", resolve(outDir)], { cwd: folder.path });
-  return resolve(outDir, `${manifest.name}-${version}.tgz`);
+export function packClient(outDir: string): Promise<string> {
+  return packFolder(manifest.name, outDir, buildClient);
 }
 
 if (import.meta.main) {

@@ -2,6 +2,7 @@
 import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { packCli } from "./package-cli.ts";
 import { packClient } from "./package-client.ts";
 import { auditPackages } from "./package/audit.ts";
 import { buildPackage, DOCUMENTS } from "./package/build-package.ts";
@@ -14,7 +15,7 @@ const OUT_DIR = "release";
 
 const HELP = `Usage: npm run release -- [--without-audit]
 
-Replaces the folder ${OUT_DIR}/ with the Debian package, the client's package, a list of the software in each, and their
+Replaces the folder ${OUT_DIR}/ with the Debian package, the two npm packages, a list of the software in each, and their
 checksums. It refuses if a change is not committed, or if \`npm audit\` reports something that is not explained.
 
   --without-audit  Do not run \`npm audit\`. Use this to compare a build with a published release.`;
@@ -38,7 +39,7 @@ async function main(): Promise<void> {
   rmSync(OUT_DIR, { recursive: true, force: true });
   const debian = await buildPackage({ outDir: OUT_DIR });
   await copySbom(debian, `dpkg-deb --fsys-tarfile "$0" | tar -xO ./${DOCUMENTS}/${SBOM_FILE}`);
-  await copySbom(await packClient(OUT_DIR), `tar -xzOf "$0" package/${SBOM_FILE}`);
+  for (const pack of [packCli, packClient]) await copySbom(await pack(OUT_DIR), `tar -xzOf "$0" package/${SBOM_FILE}`);
   // The checksums come last, so a folder that has them is complete.
   const checksums = await runCommand(["sha256sum", ...readdirSync(OUT_DIR).toSorted()], { cwd: OUT_DIR });
   writeFileSync(join(OUT_DIR, "SHA256SUMS"), checksums);

@@ -133,6 +133,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "trust",
     "process/durable-file.ts",
     "process/find-tool.ts",
+    "process/path-folder.ts",
     "process/foreign-folder.ts",
     "process/journal.ts",
     "process/run.ts",

@@ -2,6 +2,7 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 import { fileKeys, type TableFormat, tableFormats } from "#cli/file/file-format.ts";
 import type { FileKey } from "#cli/file/file-keys.ts";
+import { variantKeys } from "#cli/file/project-variants.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { requestFieldName, vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { needsRelease } from "#kinds/declared/group/versions.ts";
@@ -56,7 +57,9 @@ export function generateFileReference(): GeneratedFiles {
     (format) =>
       `## \`[[${format.kind}]]\`\n\n${format.description}\n\n${keyTable(format.keys, (key) => costOf(format, key))}`,
   );
-  const page = [INTRODUCTION, `## At the top\n\n${keyTable(fileKeys, () => "")}`, ...chapters].join("\n");
+  const variantLines = Object.entries(variantKeys).map(([name, description]) => `- \`${name}\`: ${description}\n`);
+  const everywhere = `## In every table\n\nThese let one file serve [production and staging](../how-to/staging.md).\n\n${variantLines.join("")}`;
+  const page = [INTRODUCTION, `## At the top\n\n${keyTable(fileKeys, () => "")}`, everywhere, ...chapters].join("\n");
   return new Map([
     ["docs/reference/file.md", page],
     ["docs/reference/file.schema.json", `${JSON.stringify(schemaOfFile(), undefined, 2)}\n`],
@@ -85,12 +88,22 @@ function costOf({ kind }: TableFormat, { field }: FileKey): string {
   return costTexts[declared.fields.find(({ name }) => name === field)?.isChangeable === false ? "never" : "at-once"];
 }
 
+const VARIANT_SCHEMAS = {
+  in: { description: variantKeys.in, type: "object", additionalProperties: { type: "object" } },
+  only_in: { description: variantKeys.only_in, type: ["string", "array"], items: { type: "string" } },
+};
+
 function schemaOfFile(): JsonObject {
   const tables = tableFormats.map(({ kind, description, keys }) => {
     const required = keys.filter(
       ({ field }) => field === "name" || kindNamed(kind)?.fields.some((each) => each.name === field && each.isRequired),
     );
-    const items = { ...schemaOfTable(keys), required: required.map(({ name }) => name) };
+    const own = schemaOfTable(keys);
+    const items = {
+      ...own,
+      properties: { ...own.properties, ...VARIANT_SCHEMAS },
+      required: required.map(({ name }) => name),
+    };
     return [kind, { description, type: "array", items }] as const;
   });
   const { properties, ...others } = schemaOfTable(fileKeys);

@@ -68,6 +68,7 @@ export const commandTable: CommandTable = {
   "volume get": async () => (await import("./commands/volume/show.ts")).volumeGet,
   "volume attach": async () => (await import("./commands/volume/attach.ts")).volumeAttach,
   "volume detach": async () => (await import("./commands/volume/attach.ts")).volumeDetach,
+  "volume fill": async () => (await import("./commands/volume/fill.ts")).volumeFill,
   "volume delete": async () => (await import("./commands/volume/delete.ts")).volumeDelete,
 
   "network allow": async () => (await import("./commands/network.ts")).networkAllow,

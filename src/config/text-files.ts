@@ -54,8 +54,7 @@ async function readBytes(path: string, signal: AbortSignal | undefined): Promise
     await using file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
     const buffer = Buffer.alloc(MAXIMUM_CONFIG_BYTES + 1);
     const isPipe = (await file.stat()).isFIFO();
-    // Pipes between processes, also `<(…)`, have no name, so nobody else can write to them later.
-    const isNamed = isPipe && !(await readlink(`/proc/self/fd/${file.fd}`)).startsWith("pipe:");
+    const isNamed = isPipe && (await hasName(file, path));
     let length = 0;
     while (length <= MAXIMUM_CONFIG_BYTES) {
       const bytesRead = isPipe
@@ -69,6 +68,12 @@ async function readBytes(path: string, signal: AbortSignal | undefined): Promise
     signal?.throwIfAborted();
     throw unreadable(path, error);
   }
+}
+
+/** Pipes between processes, also `<(…)`, have no name, so nobody else can write to them later. */
+async function hasName(pipe: FileHandle, path: string): Promise<boolean> {
+  if (process.platform !== "linux") return !path.startsWith("/dev/");
+  return !(await readlink(`/proc/self/fd/${pipe.fd}`)).startsWith("pipe:");
 }
 
 /** Returns 0 at the end of the input. */
@@ -142,6 +147,7 @@ export function readSmallText(path: string): string {
 
 /** Opened again, because others may have made it non-blocking. */
 function openStandardInput(): number {
+  if (process.platform === "win32") return 0;
   try {
     return openSync("/dev/stdin", constants.O_RDONLY);
   } catch (error) {

@@ -64,7 +64,7 @@ export function findTool(name: string, { path, cacheDir }: FindToolOptions): str
     : [
         ...path.split(delimiter).filter((folder) => isAbsolute(folder)),
         ...(cacheDir === undefined ? [] : cacheFolders.map((folder) => join(cacheDir, folder))),
-      ].map((folder) => join(folder, name));
+      ].map((folder) => join(folder, process.platform === "win32" ? `${name}.exe` : name));
   const found = candidates.find(isExecutable);
   if (found !== undefined) return found;
   throw new BlixardError("TOOL_MISSING", `${name} is missing or cannot be executed`, { hint: hintFor(name, cacheDir) });

@@ -55,7 +55,8 @@ export class ForeignFolder implements AsyncDisposable {
    * a link at the end of a path: lstat, readlink, mkdir, symlink, rename, unlink, and open with "wx".
    */
   async at<T>(name: string, work: (path: string) => Promise<T>): Promise<T> {
-    if (name === "" || name === ".." || /[/\0]/.test(name)) throw refuse(this.name, "has no entry with such a name");
+    if (name === "" || name === ".." || /[/\0]/.test(name))
+      throw refuseEntry(this.name, "has no entry with such a name");
     const path = `/proc/self/fd/${this.#handle.fd}/${name}`;
     try {
       return await work(path);
@@ -135,10 +136,10 @@ export class ForeignFolder implements AsyncDisposable {
     const handle = await this.atBytes(name, (path) => open(path, flags));
     try {
       const facts = await handle.stat();
-      if (facts.isSymbolicLink()) throw refuse(shown, "is a symbolic link");
-      if (!isKind(facts)) throw refuse(shown, `is not a ${kind}`);
+      if (facts.isSymbolicLink()) throw refuseEntry(shown, "is a symbolic link");
+      if (!isKind(facts)) throw refuseEntry(shown, `is not a ${kind}`);
       if (!facts.isDirectory() && facts.nlink > 1 && !(await this.#isOwnLink(facts)))
-        throw refuse(shown, "is a hard link that another user may have made");
+        throw refuseEntry(shown, "is a hard link that another user may have made");
       return handle;
     } catch (error) {
       await handle.close();
@@ -166,7 +167,7 @@ async function removeEntry(path: Buffer, depth: number): Promise<void> {
     (error: unknown) => unless("ENOENT", "EISDIR")(error) ?? systemCodeOf(error) === "EISDIR",
   );
   if (!isFolder) return;
-  if (depth > MAXIMUM_DEPTH) throw refuse("a folder", `has more than ${MAXIMUM_DEPTH} levels`);
+  if (depth > MAXIMUM_DEPTH) throw refuseEntry("a folder", `has more than ${MAXIMUM_DEPTH} levels`);
   await using folder = await open(path, O_PATH | constants.O_NOFOLLOW | constants.O_DIRECTORY).catch(unless("ENOENT"));
   if (folder === undefined) return;
   const inside = Buffer.from(`/proc/self/fd/${folder.fd}/`);
@@ -181,7 +182,7 @@ function unless(...codes: readonly string[]): (error: unknown) => undefined {
   };
 }
 
-function refuse(path: string, problem: string): BlixardError {
+export function refuseEntry(path: string, problem: string): BlixardError {
   return new BlixardError("FILE_UNUSABLE", `${path} ${problem}`, {
     hint: "Blixard uses only plain files and folders here, because a link could lead anywhere. Remove it, or use the real path.",
   });

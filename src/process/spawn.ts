@@ -60,7 +60,7 @@ export interface SpawnOptions {
   readonly umask?: number;
   /**
    * The kernel sends this signal to the child when this process ends. It is cleared if the child changes its UID, so
-   * set it afterwards. A program in a sandbox always gets SIGKILL.
+   * set it afterwards. A program in a sandbox always gets SIGKILL. Only Linux has this.
    */
   readonly parentDeathSignal?: "KILL" | "TERM";
   readonly niceness?: number;
@@ -137,12 +137,17 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
   if (child.pid !== undefined) for (const descriptor of covered) ownEnd(child, descriptor)?.destroy();
   options.onChannel?.(child);
   // Read synchronously: a child that has already ended still exists as a zombie.
-  const identity = child.pid === undefined ? undefined : readIdentity(child.pid);
+  const identity = child.pid === undefined ? undefined : identifyChild(child.pid);
   const handle = identity && toHandle(child, identity, options);
   await started(child, command);
   if (handle === undefined) throw new BlixardError("INTERNAL", `${options.command} has no pid`);
   if (options.beforeStart !== undefined) openGate(handle, options.beforeStart);
   return options.jail?.sandbox === undefined ? handle : enterSandbox(child, handle, options);
+}
+
+/** Other systems run only commands, which signal a child through its handle and never look for it again. */
+function identifyChild(pid: number): ProcessIdentity | undefined {
+  return process.platform === "linux" ? readIdentity(pid) : { pid, startTicks: 0, bootId: "" };
 }
 
 function openGate({ identity, stdin }: ChildHandle, beforeStart: (launcher: ProcessIdentity) => void): void {
@@ -208,7 +213,7 @@ function unwrap(status: ExitStatus): ExitStatus {
 
 function wrapCommand(options: SpawnOptions): [string, ...string[]] {
   const wrapped: string[] = [];
-  if (options.parentDeathSignal !== undefined) {
+  if (options.parentDeathSignal !== undefined && process.platform === "linux") {
     wrapped.push("setpriv", "--pdeathsig", options.parentDeathSignal, "--");
   }
   if (options.beforeStart !== undefined) wrapped.push(...GATE);

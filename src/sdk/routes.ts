@@ -62,6 +62,8 @@ export function createRoutes(address: NodeAddress, host: FindNodeHost, closed: A
 
 /** The CLI may have renewed the certificate, or learned of other servers. */
 export async function readLoginAgain(login: Login, host: FindNodeHost): Promise<Login> {
+  // A credential has no files.
+  if (login.context === undefined) return login;
   const now = await findNode({ context: login.context }, host);
   return now.kind === "cluster" && now.clusterId === login.clusterId ? now : login;
 }

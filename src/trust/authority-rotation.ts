@@ -23,6 +23,21 @@ export function signingAuthority<A extends TrustedAuthority>(authorities: readon
   return authority;
 }
 
+/**
+ * Until this time, a holder who never renews is accepted, and knows the authority of every node. It is at least one
+ * overlap away if the list is up to date.
+ */
+export function endOfPresentTrust(authorities: readonly TrustedAuthority[], nowMs: number): number {
+  const signer = signingAuthority(authorities, nowMs);
+  const successor = authorities[authorities.indexOf(signer) + 1];
+  return Math.min(endOfAuthority(signer), (successor?.signFromMs ?? agingTimeOf(signer)) + OVERLAP_MS);
+}
+
+/** The authority gets a successor at this time. */
+function agingTimeOf(authority: TrustedAuthority): number {
+  return endOfAuthority(authority) - AUTHORITY_LIFETIME_MS * (1 - REPLACE_AFTER_SHARE);
+}
+
 /** All trusted authorities as one PEM text. */
 export function bundleAuthorities(authorities: readonly TrustedAuthority[]): string {
   return authorities.map(({ certificatePem }) => certificatePem).join("");
@@ -50,8 +65,7 @@ export function planAuthorities<A extends TrustedAuthority>(
     const successor = authorities[index + 1];
     return successor === undefined || nowMs < successor.signFromMs + OVERLAP_MS;
   });
-  const isAged = nowMs >= endOfAuthority(newest) - AUTHORITY_LIFETIME_MS * (1 - REPLACE_AFTER_SHARE);
-  return { keep, newSignFromMs: isAged ? nowMs + OVERLAP_MS : undefined };
+  return { keep, newSignFromMs: nowMs >= agingTimeOf(newest) ? nowMs + OVERLAP_MS : undefined };
 }
 
 export interface UpdateAuthorities {

@@ -67,6 +67,6 @@ export function principalOf(identity: PeerIdentity, role: KeyAccess | undefined)
   }
   if (typeof role === "object") return { ...identity, ...role };
   throw new BlixardError("CERTIFICATE_INVALID", `access of user ${identity.name} was revoked`, {
-    hint: `An admin can give a new token: \`blixard access create ${identity.name} --role ROLE\`.`,
+    hint: `An admin can give a new token: \`blixard access create ${identity.name} --role ROLE\`. A pipeline needs --credential.`,
   });
 }

@@ -76,6 +76,7 @@ export function listedVmToMessage(vm: Vm): VmMessage {
       .filter((disk) => !isOwn(disk))
       .map(({ volume, ...disk }) => volumeToMessage({ ...disk, ...volume })),
     effectiveDiskCopies: effective.diskCopies,
+    secretNames: Object.keys(intent.secretVersions ?? {}),
     needsItsDisks: effective.onNodeLoss === "hold",
     pending: pendingToMessage(vm),
     release: intent.release && releaseToMessage(intent.release),

@@ -8,6 +8,7 @@
  *   sh node             runs against the document's node, a real one with real guests
  *   sh cloud            the same, with a small guest as the cloud image debian-13
  *   sh network          the same, on the document's own node in a network namespace, for private networks; needs root
+ *   sh admin, runner    integration/pipelines.test.ts runs it on a node, or with only a credential
  *   sh parse            needs something that a test cannot use (a terminal, the network, an installation,
  *                       the whole suite): it is valid shell, and our commands in it exist
  *   yaml [prometheus]   parses, and promtool accepts it
@@ -128,6 +129,8 @@ export async function follow({ info, text }: Snippet, session: DocumentSession |
       await session?.importCloudImage("debian-13");
       await session?.run(text);
       return;
+    case "sh admin":
+    case "sh runner":
     case "sh parse":
       checkShell(text);
       return;

@@ -13,6 +13,7 @@ import { listFiles, repositoryDir } from "../../scripts/test/repository.ts";
 
 const ADVISORY = { id: 1, url: "https://advisories.example/1", title: "A fault", severity: "low" };
 const DEBIAN = `blixard_${version.replace("-", "~")}-1_amd64.deb`;
+const CLI = `blixard-cli-${version}.tgz`;
 const CLIENT = `blixard-client-${version}.tgz`;
 
 /** The package with the advisory. Undefined: the registry refuses audits. */
@@ -85,7 +86,7 @@ test("two builds of one commit are equal, whatever their folder, time, time zone
     assert.equal(code, 0, stderr);
   }
   const checked = await sh(join(second, "release"), `sha256sum --check '${first}/release/SHA256SUMS'`);
-  const files = [CLIENT, `${CLIENT}.cdx.json`, DEBIAN, `${DEBIAN}.cdx.json`];
+  const files = [CLI, `${CLI}.cdx.json`, CLIENT, `${CLIENT}.cdx.json`, DEBIAN, `${DEBIAN}.cdx.json`];
   assert.equal(checked, files.map((name) => `${name}: OK\n`).join(""));
   assert.deepEqual(readdirSync(join(second, "release")).toSorted(), ["SHA256SUMS", ...files]);
 });

@@ -18,6 +18,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { digestOfImage } from "#image/manifest.ts";
+import { projectOfTarget } from "#kinds/declared/backup/backup-records.ts";
 import { accessOf } from "#kinds/declared/backup/backup-target.ts";
 import { dataOf, type VolumeObject } from "#kinds/declared/volume.ts";
 import type { BackupPart, PartSource, TargetAccess } from "#model/backup/archive.ts";
@@ -102,7 +103,7 @@ export async function transferDisks(
       telemetry.tracing.recordSpan(backupProgress, { attributes: progress, parent: span.context, ...times });
       step = { number, startTimeMs: times.endTimeMs };
     };
-    const work = { job, access: accessOf(target, job.project), call: { signal, onProgress }, span };
+    const work = { job, access: accessOf(target, projectOfTarget(job)), call: { signal, onProgress }, span };
     report({ message: `${job.kind === "backup" ? "reads" : "writes"} the disks on ${nodeId}` });
     if (job.kind === "backup")
       return volume === undefined

@@ -47,18 +47,24 @@ export function createAccessHandler(ports: ServerPorts): ServiceImpl<typeof Acce
       await access.revokeToken(tokenId, { operationId, signal });
       return {};
     },
-    async createUser({ name, role, projects, rights, tokenLifetime, operationId }, { signal }) {
+    async createUser({ name, role, projects, rights, tokenLifetime, credential: asked, operationId }, { signal }) {
       const lifetimeMs = tokenLifetime && durationMs(tokenLifetime);
+      const credential = asked && {
+        requestPem: asked.certificateRequest,
+        lifetimeMs: asked.lifetime && durationMs(asked.lifetime),
+      };
       const hadAdmin = hasAdmin();
       const created = await access.createUser(
-        { name, role: parseUserRole(role), projects, rights, lifetimeMs },
+        { name, role: parseUserRole(role), projects, rights, lifetimeMs, credential },
         { operationId, signal },
       );
       await readBack(cache, clock, created.revision, signal);
       return {
         user: userToMessage(created.user),
         token: toTokenMessage(created.token),
-        secret: secretOf(created.text),
+        ...(created.credential === undefined
+          ? { secret: secretOf(created.text) }
+          : { credential: { ...welcomeMessage(ports, created.credential), servers: serversForUsers() } }),
         wasLastAdmin: hadAdmin && !hasAdmin(),
       };
     },

@@ -9,7 +9,7 @@
  */
 import { readFileSync } from "node:fs";
 import { mkdir, readdir, rm, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { isAbsolute, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import { type Environment, homeDirectory } from "#config/paths.ts";
@@ -148,10 +148,10 @@ async function clearSetting(path: string): Promise<void> {
   if (readOptional(path) !== undefined) await replaceLinkedFile(path, "");
 }
 
-/** `$XDG_CONFIG_HOME/blixard`, else `~/.config/blixard`. */
+/** `$XDG_CONFIG_HOME/blixard`, else `~/.config/blixard`, on every system. */
 function configDirectory(environment: Environment): string {
-  const base = environment["XDG_CONFIG_HOME"];
-  return join(base?.startsWith("/") === true ? base : join(homeDirectory(environment), ".config"), "blixard");
+  const base = environment["XDG_CONFIG_HOME"] ?? "";
+  return join(isAbsolute(base) ? base : join(homeDirectory(environment), ".config"), "blixard");
 }
 
 function parseContext(name: string, text: string): ClusterContext | undefined {
@@ -180,9 +180,13 @@ function readOptional(path: string): string | undefined {
   }
 }
 
-/** Finds the variable that overrides `blixard context use`. It has no context if it has the address of a node. */
+export const CREDENTIAL_VARIABLE = "BLIXARD_CREDENTIAL";
+
+/** Finds the variable that overrides `blixard context use`. It has no context if it has an address of its own. */
 export function findOverride(environment: Environment) {
   const overrides = [
+    // It comes first, so that a pipeline never acts with the wider rights of a login or a node on its runner.
+    { variable: CREDENTIAL_VARIABLE, context: undefined },
     { variable: "BLIXARD_CONTEXT", context: environment["BLIXARD_CONTEXT"] },
     { variable: "BLIXARD_ENDPOINT", context: undefined },
     { variable: "BLIXARD_DATA_DIR", context: LOCAL_CONTEXT },

@@ -5,6 +5,8 @@
  *   --data-dir     a node of this machine: data directory → run directory → `endpoints.json`
  *   --context      a cluster that was logged in to; `local` is the node of this machine
  *   --project      for all requests; a context can remember one
+ *
+ * A pipeline has a whole login in BLIXARD_CREDENTIAL, and needs none of these.
  */
 import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
@@ -28,7 +30,7 @@ import { fingerprintOf } from "#trust/key-pair.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { usageError } from "../usage-error.ts";
 import type { ClusterServers } from "./cluster-socket.ts";
-import { findOverride, LOCAL_CONTEXT, openContextFiles } from "./contexts.ts";
+import { CREDENTIAL_VARIABLE, findOverride, LOCAL_CONTEXT, openContextFiles } from "./contexts.ts";
 
 export type NodeAddress = Endpoint & {
   /** The project of requests that name none. Without it, the node chooses the caller's default. */
@@ -85,7 +87,7 @@ export async function findNode(target: NodeTarget, host: FindNodeHost, warn?: Wa
   return project === undefined ? address : { ...address, project };
 }
 
-/** Returns undefined if the user has given an endpoint instead. */
+/** Returns undefined if the user has given an endpoint or a credential instead. */
 async function chooseContext(target: NodeTarget, environment: Environment): Promise<string | undefined> {
   if (target.context !== undefined && (target.endpoint ?? target.dataDir) !== undefined) {
     usageError("--context cannot be combined with --endpoint or --data-dir", "Each of them says which node to call.");
@@ -128,6 +130,11 @@ function dataDirectoryOf(environment: Environment): string | undefined {
 }
 
 async function findEndpoint(target: NodeTarget, host: FindNodeHost, warn?: Warn): Promise<NodeAddress> {
+  const credential = target.endpoint === undefined ? host.environment[CREDENTIAL_VARIABLE] : undefined;
+  if (credential !== undefined) {
+    const { readCredential } = await import("./read-credential.ts");
+    return { kind: "cluster", ...(await readCredential(credential, CREDENTIAL_VARIABLE, Date.now(), warn)) };
+  }
   const endpoint = target.endpoint ?? host.environment["BLIXARD_ENDPOINT"] ?? "";
   const token = await readToken(target, host, warn);
   const unixPath = /^unix:(?:\/\/)?(.+)$/.exec(endpoint)?.[1];
@@ -178,6 +185,10 @@ async function readToken(target: NodeTarget, host: FindNodeHost, warn: Warn | un
 }
 
 async function findByDataDirectory(target: NodeTarget, host: FindNodeHost): Promise<NodeAddress> {
+  if (process.platform !== "linux")
+    throw new BlixardError("NODE_UNREACHABLE", "no cluster is chosen, and a node of its own would need Linux", {
+      hint: "Run `blixard login TOKEN@HOST:PORT`, or choose an earlier login with `blixard context use`. A pipeline sets BLIXARD_CREDENTIAL.",
+    });
   const userId = host.userId ?? currentUserId();
   const { environment, workingDirectory } = host;
   const given = target.dataDir ?? dataDirectoryOf(environment);

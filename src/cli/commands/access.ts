@@ -4,6 +4,7 @@ import {
   AccessService,
   type CreateTokenResponse,
   CreateTokenResponseSchema,
+  type CreateUserResponse,
   CreateUserResponseSchema,
   ListTokensResponseSchema,
   ListUsersResponseSchema,
@@ -38,14 +39,18 @@ const scopeOptions = {
 export const accessCreate = defineCommand({
   summary: "Adds a user, or changes a user's role.",
   description:
-    "Prints a token for `blixard login`. If the user exists already, the command changes their role at once, and the token is for one more device. With --project, the user keeps the roles in other projects, and loses that in the whole cluster. The rights are always those of --allow.",
+    "Prints a token for `blixard login`, or a credential for a pipeline. If the user exists already, the command changes their role at once, and the token is for one more device. With --project, the user keeps the roles in other projects, and loses that in the whole cluster. The rights are always those of --allow.",
   arguments: { name: { description: "Name of the user." } },
   options: {
     role: choiceOption(
       userRoles,
       "Role of the user. A viewer can see VMs, images, nodes, logs and traces; an operator can also run VMs; an admin can also change the cluster.",
     ),
-    lifetime: lifetimeOption,
+    credential: flag("Print a credential for BLIXARD_CREDENTIAL, which many runners can use at once without a login."),
+    lifetime: {
+      ...lifetimeOption,
+      description: `${lifetimeOption.description} A credential can have more, and by default lasts for years.`,
+    },
     ...changeOptions,
     ...scopeOptions,
   },
@@ -54,14 +59,17 @@ export const accessCreate = defineCommand({
     "Limit Bob to looking": "blixard access create bob --role viewer",
     "Let Eve run the VMs of one project, and publish their ports":
       "blixard access create eve --role operator --project shop --allow host-ports",
+    "Let a pipeline deploy one project": "blixard access create shop-ci --role operator --project shop --credential",
   },
   run: async ({ node, printer, io }, { name }, options) => {
     const { role, project: projects, allow: rights, lifetime, operationId = "" } = options;
     if (role === undefined) return usageError("--role is missing", `Use one of ${userRoles.join(", ")}.`);
-    const user = { name, role: tokenRoleCodec.toWire(role), projects, rights, tokenLifetime: lifetime, operationId };
-    const response = await node.client(AccessService).createUser(user);
+    const user = { name, role: tokenRoleCodec.toWire(role), projects, rights, operationId };
+    const { response, expireTime } = options.credential
+      ? await (await import("../client/create-credential.ts")).createCredential(node, user, lifetime)
+      : { response: await node.client(AccessService).createUser({ ...user, tokenLifetime: lifetime }) };
     await printer.message(CreateUserResponseSchema, response, () => [response.secret]);
-    await explainToken(response, printer, io.now());
+    await (expireTime ? explainCredential(response, expireTime, printer) : explainToken(response, printer, io.now()));
     if (response.wasLastAdmin) await printer.warn(lastAdminWarning(name));
   },
 });
@@ -203,7 +211,22 @@ async function explainToken({ token, secret }: CreatedToken, printer: Printer, n
     `Use it on the other machine: ${isForNode ? join : "blixard login TOKEN"}`,
   );
   if (isForNode) await printer.note("To invite a person instead: blixard access create NAME --role ROLE");
-  if (!/@(127\.|localhost:|\[::1\])/.test(secret)) return;
+  await warnOfLoopback(secret, printer);
+}
+
+async function explainCredential({ user, secret }: CreateUserResponse, expireTime: Date, printer: Printer) {
+  if (printer.format !== "table" || user === undefined) return;
+  const day = expireTime.toISOString().slice(0, "YYYY-MM-DD".length);
+  await printer.note(
+    `This credential acts as user ${user.name} (${rolesText(user)}), and expires on ${day}. It is not shown again.`,
+    `Store it as the secret variable BLIXARD_CREDENTIAL of your pipeline. To end it: blixard access revoke ${user.name}`,
+  );
+  await warnOfLoopback(secret, printer);
+}
+
+async function warnOfLoopback(secret: string, printer: Printer): Promise<void> {
+  const [, ...addresses] = secret.split("@");
+  if (!addresses.every((address) => /^(127\.|localhost:|\[::1\])/.test(address))) return;
   await printer.note(
     "This node can only be reached from its own machine: set [node] bind to an address that others can reach.",
   );

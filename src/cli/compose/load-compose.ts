@@ -2,6 +2,7 @@
 import type { ApplyProblem } from "#gen/api/blixard/v1/apply_pb.ts";
 import { readTextFile } from "#config/text-files.ts";
 import type { CommandContext } from "../context.ts";
+import { moveToProject } from "../file/move-to-project.ts";
 import { type LoadedFiles, STANDARD_INPUT, type Table } from "../file/read-file.ts";
 import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
@@ -38,18 +39,24 @@ export async function readComposeFiles({ io, signal }: CommandContext, choice: C
  */
 export async function loadCompose(
   context: CommandContext,
-  choice: ComposeChoice,
+  choice: ComposeChoice & { readonly project?: string | undefined },
   validate: (tables: readonly Table[]) => Promise<readonly ApplyProblem[]>,
 ): Promise<LoadedFiles> {
   const request = await readComposeFiles(context, choice);
-  const withLan = convertCompose(request, { isPrinted: false, reachesLan: true });
+  const { path } = request.files[0];
+  function convert(reachesLan: boolean) {
+    const { file, notes } = convertCompose(request, { isPrinted: false, reachesLan });
+    if (file.variantProjects.length > 0)
+      usageError("`in` and `only_in` are for TOML files", "Put what differs into a second Compose file.");
+    const { files, movedTo } = moveToProject(path, [file], choice.project, context.io.environment);
+    return { notes, files, movedTo, tables: files.flatMap(({ tables }) => tables) };
+  }
+  const withLan = convert(true);
   // The right is only needed to add ranges. So a colleague who lacks it does not take them from a network that has them.
-  const networks = withLan.file.tables.filter(
-    ({ format, values }) => format.kind === "network" && values["egress_ranges"],
-  );
+  const networks = withLan.tables.filter(({ format, values }) => format.kind === "network" && values["egress_ranges"]);
   const problems = networks.length === 0 ? [] : await validate(networks);
   const isDenied = problems.some(({ code, field }) => code === "PERMISSION_DENIED" && field.includes("egressRanges"));
-  const { file, notes } = isDenied ? convertCompose(request, { isPrinted: false, reachesLan: false }) : withLan;
+  const { notes, ...loaded } = isDenied ? convert(false) : withLan;
   await context.printer.warn(...notes, ...(isDenied ? [NO_LAN] : []));
-  return { path: request.files[0].path, isFolder: false, impliesRestart: true, files: [file], tables: file.tables };
+  return { path, isFolder: false, impliesRestart: true, ...loaded };
 }

@@ -51,7 +51,7 @@ export const fileKeys: readonly FileKey[] = [
   fileKey(
     "default_project",
     anyText,
-    "Project of the objects in this file that name none (default: that of the command).",
+    "Project of the objects in this file that name none. `--project` replaces it, also in `project` and `[[project]]` (default: that of the command).",
   ),
   fileKey(
     "set",

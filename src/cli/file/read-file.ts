@@ -19,6 +19,8 @@ import { type EnvFileContext, readEnvFiles, withEnvFiles } from "../vm/env-file.
 import { fileKeys, type TableFormat, tableFormats, type TableValues } from "./file-format.ts";
 import type { FileKey } from "./file-keys.ts";
 import { writtenVariables } from "./file-variables.ts";
+import { moveToProject } from "./move-to-project.ts";
+import { createVariantReader } from "./project-variants.ts";
 import type { ProgramValues } from "./file-programs.ts";
 import { withPrograms } from "../vm/vm-draft.ts";
 import { forProgram } from "#model/program-names.ts";
@@ -39,6 +41,8 @@ export interface Table {
 export interface ParsedFile {
   readonly set: string | undefined;
   readonly defaultProject: string | undefined;
+  /** `in` and `only_in` name these. */
+  readonly variantProjects: readonly string[];
   readonly tables: readonly Table[];
   readonly problems: readonly Problem[];
   readonly warnings: readonly string[];
@@ -50,6 +54,8 @@ export interface LoadedFiles {
   readonly isFolder: boolean;
   /** As `docker compose up` does, an apply of Compose files restarts what has changed. */
   readonly impliesRestart?: boolean;
+  /** It is set if the files were written for another project. */
+  readonly movedTo?: string | undefined;
   readonly files: readonly ParsedFile[];
   readonly tables: readonly Table[];
 }
@@ -65,22 +71,29 @@ const sections = new Map(tableFormats.map((format) => [format, sectionOf(format.
 
 /**
  * Reads a file, the `.toml` files directly in a folder, or the standard input (`-`). Prints warnings.
+ * @param project that of `--project`
  * @throws BlixardError CONFIG_UNREADABLE, USAGE; ConfigError
  */
-export async function loadFiles(path: string, { io, printer, signal }: CommandContext): Promise<LoadedFiles> {
+export async function loadFiles(
+  path: string,
+  { io, printer, signal }: CommandContext,
+  project?: string,
+): Promise<LoadedFiles> {
   const isFolder = path !== "-" && (await stat(path).catch(() => undefined))?.isDirectory() === true;
-  const files: ParsedFile[] = [];
-  if (path === "-") files.push(parseFile(STANDARD_INPUT, await readVmFileInput(io.stdin, signal), io.environment));
+  const parsed: ParsedFile[] = [];
+  const parse = (file: string, text: string): void => void parsed.push(parseFile(file, text, io.environment, project));
+  if (path === "-") parse(STANDARD_INPUT, await readVmFileInput(io.stdin, signal));
   else {
     for (const file of isFolder ? await listFolder(path) : [path]) {
-      files.push(parseFile(file, await readTextFile(file, { expected: "a TOML file", signal }), io.environment));
+      parse(file, await readTextFile(file, { expected: "a TOML file", signal }));
     }
   }
   const shown = path === "-" ? STANDARD_INPUT : path;
-  const problems = files.flatMap((file) => file.problems);
+  const problems = parsed.flatMap((file) => file.problems);
   if (problems.length > 0) throw fileError(shown, problems);
-  await printer.warn(...files.flatMap((file) => file.warnings));
-  return { path: shown, isFolder, files, tables: files.flatMap((file) => file.tables) };
+  const { files, movedTo, warnings } = moveToProject(shown, parsed, project, io.environment);
+  await printer.warn(...files.flatMap((file) => file.warnings), ...warnings);
+  return { path: shown, isFolder, movedTo, files, tables: files.flatMap((file) => file.tables) };
 }
 
 export function fileError(path: string, problems: readonly Problem[]): ConfigError {
@@ -99,8 +112,8 @@ async function listFolder(path: string): Promise<readonly string[]> {
   return names.toSorted().map((name) => join(path, name));
 }
 
-/** Never throws because of the text's content. */
-export function parseFile(file: string, text: string, shell: Environment): ParsedFile {
+/** Never throws because of the text's content. @param chosenProject that of `--project` */
+export function parseFile(file: string, text: string, shell: Environment, chosenProject?: string): ParsedFile {
   const document = parseTomlDocument(file, text);
   const problems = [...document.problems];
   const warnings = document.warnings.map(formatProblem);
@@ -163,17 +176,19 @@ export function parseFile(file: string, text: string, shell: Environment): Parse
     }
   }
 
+  const variants = createVariantReader(chosenProject ?? defaultProject ?? shell["BLIXARD_PROJECT"], file, problems);
   const tables = entries.flatMap(([name, { keyAt, node }]) => {
     const format = formatOf(name);
     if (format === undefined) return [];
     const items = node.kind === "array" ? node.items : undefined;
-    if (items?.every((item) => item.kind === "table")) return items.flatMap((item) => readObject(format, item));
+    if (items?.every((item) => item.kind === "table"))
+      return variants.choose(items, format.keys).flatMap((item) => readObject(format, item));
     const other =
       name === "project" && node.kind === "string" ? ". For the project of all objects, write default_project" : "";
     problems.push({ place: at(file, keyAt), message: `expected [[${name}]], one table for each ${name}${other}` });
     return [];
   });
-  return { set, defaultProject, tables, problems, warnings };
+  return { set, defaultProject, variantProjects: [...variants.projects], tables, problems, warnings };
 }
 
 function programsOf(values: TableValues): readonly (readonly [string, ProgramValues])[] {

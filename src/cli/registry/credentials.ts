@@ -1,26 +1,17 @@
-/**
- * Finds the user's credentials for a registry, where `docker login`, `podman login` and `skopeo login` store them.
- * Credential helpers are programs, and are not run.
- */
+/** Finds the user's credentials for a registry, where `docker login`, `podman login` and `skopeo login` store them. */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { omittable, parseJson } from "#base/json.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { type Environment, homeDirectory } from "#config/paths.ts";
+import { askHelper, type RegistryCredentials } from "./credential-helper.ts";
 import { type ContainerImageName, isDockerHub } from "./image-name.ts";
 import * as z from "zod/mini";
 
-export interface RegistryCredentials {
-  readonly username: string;
-  readonly password: string;
-  /** Exchanged for an access token instead of the password. */
-  readonly identityToken: string | undefined;
-}
-
 export interface FoundCredentials {
   readonly credentials: RegistryCredentials | undefined;
-  /** Program that has the credentials instead, if the file says so. */
+  /** The file names this program for the credentials, and it was asked. */
   readonly helper: string | undefined;
 }
 
@@ -50,7 +41,7 @@ export async function findCredentials(
     if (found !== undefined) return { credentials: found, helper: undefined };
     helper ??= content.credHelpers?.[image.registry] ?? content.credsStore;
   }
-  return { credentials: undefined, helper };
+  return { credentials: helper ? await askHelper(helper, image.registry, environment) : undefined, helper };
 }
 
 function usualFiles(environment: Environment): readonly string[] {

@@ -50,10 +50,10 @@ function invalidName(source: string, part: string, hint?: string): BlixardError 
   });
 }
 
-/** Makes the path in a source absolute, also in `oci:DIRECTORY:TAG`. Addresses stay as they are. */
+/** Makes the path in a source absolute, also in `oci:DIRECTORY:TAG` with a drive letter. Addresses stay as they are. */
 export function resolveSource(directory: string, source: string): string {
   if (/^[a-z][a-z0-9+.-]*:\/\//i.test(source)) return source;
   const [, transport = "", path = source, tag = ""] =
-    /^((?:oci|oci-archive|docker-archive):)([^:]+)(:.+)?$/.exec(source) ?? [];
+    /^((?:oci|oci-archive|docker-archive):)((?:[A-Za-z]:[\\/])?[^:]+)(:.+)?$/.exec(source) ?? [];
   return `${transport}${resolve(directory, path)}${tag}`;
 }

@@ -11,7 +11,7 @@ import {
   sha256OfDigest,
 } from "#model/image/oci-image.ts";
 import { invalidOciImage } from "#model/image/oci-errors.ts";
-import { ForeignFolder } from "#process/foreign-folder.ts";
+import { openLocalFolder } from "../local-files.ts";
 import {
   type ArchiveLayer,
   type ContainerArchive,
@@ -33,7 +33,7 @@ export async function openLayoutDirectory(
   /** Somebody else may have made the directory, and a link in it would send a file of this machine to the node. */
   async function openPart(path: string): Promise<FileHandle> {
     try {
-      await using folder = await ForeignFolder.open(directory);
+      await using folder = await openLocalFolder(directory);
       return await folder.openFile(path);
     } catch (cause) {
       throw invalidOciImage("a part of it is missing", cause);

@@ -211,7 +211,7 @@ test("the credentials of `docker login` and `podman login` are used", async (con
   await write(".docker/config.json", { credsStore: "desktop" });
   await assert.rejects(
     pullContainerImage(source, options),
-    failsWith("DOWNLOAD_REFUSED", /refuses access/, /helper "desktop", which Blixard does not run.*REGISTRY_AUTH_FILE/),
+    failsWith("DOWNLOAD_REFUSED", /refuses access/, /docker-credential-desktop has given no login/),
   );
   await write(".docker/config.json", { auths: { [`https://${registry.host}/v1/`]: { auth } } });
   await pullContainerImage(source, options);

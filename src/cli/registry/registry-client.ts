@@ -192,5 +192,5 @@ function hintFor(registry: string, { credentials, helper }: FoundCredentials): s
   if (helper === undefined) {
     return `Check the name. If the image is private, log in first, for example with \`docker login ${registry}\`.`;
   }
-  return `The credentials may be in the helper "${helper}", which Blixard does not run. Write them to a file with \`skopeo login --authfile FILE ${registry}\`, and set the variable REGISTRY_AUTH_FILE to that file.`;
+  return `The program docker-credential-${helper} has given no login. Check the name, that this program is on the PATH, and \`docker login ${registry}\`.`;
 }

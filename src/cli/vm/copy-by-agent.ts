@@ -7,6 +7,7 @@ import type { CommandContext } from "../context.ts";
 import { exitCodes } from "../failure.ts";
 import type { CliIo } from "../io.ts";
 import { printable } from "../output/text.ts";
+import { withSlashes } from "../local-files.ts";
 import { nameOfCopy, pathInGuest } from "./copy-folder.ts";
 import { type Download, downloadFiles, isLocalFolder } from "./download-files.ts";
 import { uploadFiles } from "./upload-files.ts";
@@ -53,7 +54,9 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
     const isFolder = (await kindInGuest(pathInGuest(target))) === FileKind.DIRECTORY;
     requireFolderIfNeeded(isFolder, copy);
     for (const source of sources) {
-      const path = isFolder ? `${pathInGuest(target).replace(/\/$/, "")}/${nameOfCopy(source)}` : pathInGuest(target);
+      const path = isFolder
+        ? `${pathInGuest(target).replace(/\/$/, "")}/${nameOfCopy(withSlashes(source))}`
+        : pathInGuest(target);
       await uploadFiles(guests, { vm, user, source, target: path, onFailure, signal }).catch(failureOf(source));
     }
     return exitCode;

@@ -14,10 +14,11 @@ import { unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { type FileEntry, FileKind, type ReadFilesResponse } from "#gen/api/blixard/v1/guest_pb.ts";
 import { isPathBelow } from "#model/vm/guest-command.ts";
-import { ForeignFolder } from "#process/foreign-folder.ts";
+import type { CheckedFolder } from "#process/path-folder.ts";
 import { namesFromWire } from "#wire/file-entry.ts";
 import { OutputClosedError } from "../failure.ts";
 import type { OutputStream } from "../io.ts";
+import { openLocalFolder } from "../local-files.ts";
 import { copyAttributes } from "../output/copy-attributes.ts";
 import { openOutputFile, type OutputFile } from "../output/output-file.ts";
 
@@ -60,7 +61,7 @@ export async function downloadFiles(
   const real = await realpath(target).catch(() => target);
   const top = isInto ? name : basename(real);
   const failAll = (cause: unknown) => Promise.reject(cannotWrite(isInto ? join(target, name) : target, cause));
-  await using root = await ForeignFolder.open(isInto ? target : dirname(real)).catch(failAll);
+  await using root = await openLocalFolder(isInto ? target : dirname(real)).catch(failAll);
   const folders = new Set<string>();
   const files = new Set<string>();
   let file: ArrivingFile | undefined;
@@ -70,13 +71,13 @@ export async function downloadFiles(
     const isInside = path === "" ? folders.size === 0 : isPathBelow(path) && folders.has(posix.dirname(path));
     if (!isInside) throw new Error("it is not in a folder of this copy");
     if (files.has(path)) throw new Error("another file of this copy has the same name");
-    const local = join(top, path);
+    const local = posix.join(top, path);
     if (kind === FileKind.FILE) {
       const modifiedTime = entry.modifyTime && timestampDate(entry.modifyTime);
-      const named = path !== "" ? undefined : isInto ? await findNamedFile(real, name) : target;
+      const named = path !== "" ? undefined : isInto ? await root.at(name, () => findNamedFile(real, name)) : target;
       if (named !== undefined)
         return { path, ...(await openOutputFile(named, { stdout, signal, mode: mode & PERMISSIONS, modifiedTime })) };
-      return openFile(entry, await root.openFolder(dirname(local)), basename(local), mode & PERMISSIONS);
+      return openFile(entry, await root.openFolder(posix.dirname(local)), posix.basename(local), mode & PERMISSIONS);
     }
     if (kind === FileKind.DIRECTORY) {
       // Its owner must be able to fill it.
@@ -91,7 +92,7 @@ export async function downloadFiles(
 
   async function fillFrom(earlier: string, arriving: ArrivingFile): Promise<true> {
     if (!files.has(earlier)) throw new Error("it is a hard link to a file outside this copy");
-    await using source = await root.openFile(join(top, earlier));
+    await using source = await root.openFile(posix.join(top, earlier));
     for await (const piece of source.createReadStream({ autoClose: false })) await arriving.write(piece as Buffer);
     return true;
   }
@@ -156,17 +157,19 @@ async function findNamedFile(folder: string, name: string): Promise<string | und
 
 /** `..` is accepted only at the beginning. After a name, which may be a link itself, it could lead anywhere. */
 function leadsOutside({ path, target }: FileEntry): boolean {
+  // Windows would take these for separators and drives.
+  if (process.platform === "win32" && /[\\:]/.test(target)) return true;
   const parts = target.split("/").filter((part) => part !== "" && part !== ".");
   const ups = parts.lastIndexOf("..") + 1;
   return target.startsWith("/") || ups >= path.split("/").length || parts.slice(0, ups).some((part) => part !== "..");
 }
 
-async function makeLink(root: ForeignFolder, path: string, target: string): Promise<void> {
-  await using folder = await root.openFolder(dirname(path));
+async function makeLink(root: CheckedFolder, path: string, target: string): Promise<void> {
+  await using folder = await root.openFolder(posix.dirname(path));
   await folder.at(temporaryName(), async (temporary) => {
     await symlink(bytesOfName(target), temporary);
     try {
-      await folder.atBytes(basename(path), (local) => rename(temporary, local));
+      await folder.atBytes(posix.basename(path), (local) => rename(temporary, local));
     } finally {
       await rm(temporary, { force: true });
     }
@@ -174,7 +177,7 @@ async function makeLink(root: ForeignFolder, path: string, target: string): Prom
 }
 
 /** A file gets its name when it is complete. Renaming replaces a link, and does not follow it. It closes `folder`. */
-async function openFile(entry: FileEntry, folder: ForeignFolder, name: string, mode: number): Promise<ArrivingFile> {
+async function openFile(entry: FileEntry, folder: CheckedFolder, name: string, mode: number): Promise<ArrivingFile> {
   await using opening = new AsyncDisposableStack();
   opening.use(folder);
   const existing: Stats | undefined = await folder.atBytes(name, (path) => lstat(path)).catch(() => undefined);

@@ -1,6 +1,6 @@
 /** Reads a file or a folder of the user, which a guest gets at a path. */
 import { lstatSync, readdirSync, readFileSync, readlinkSync, type Stats, statSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { join, posix, resolve } from "node:path";
 import { BlixardError, messageOf } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import {
@@ -11,6 +11,7 @@ import {
   PERMISSION_BITS,
   TOO_MUCH_HINT,
 } from "#model/vm/vm-files.ts";
+import { permissionsOf } from "../local-files.ts";
 import { usageError } from "../usage-error.ts";
 
 export const MOUNT_FORM = "SOURCE:PATH[:ro]";
@@ -37,7 +38,7 @@ export function readMount(text: string, directory = "."): FileMount {
     if (leftBytes < 0) refuseSize();
     entries.push(entry);
     for (const inner of facts.isDirectory() ? readdirSync(join(root, name)) : []) {
-      add(join(name, inner), lstatSync(join(root, name, inner)));
+      add(posix.join(name, inner), lstatSync(join(root, name, inner)));
     }
   }
 
@@ -53,7 +54,7 @@ export function readMount(text: string, directory = "."): FileMount {
 }
 
 function readEntry(path: string, name: string, facts: Stats): MountedEntry | undefined {
-  const mode = facts.mode & PERMISSION_BITS;
+  const mode = permissionsOf(facts);
   if (facts.isDirectory()) return { name, kind: "folder", mode, content: "" };
   if (facts.isFile()) return { name, kind: "file", mode, content: readFileSync(path, "base64") };
   if (!facts.isSymbolicLink()) return undefined;

@@ -1,15 +1,16 @@
 /** Copies a file or a folder of this machine into a guest, in one call. */
 import type { Stats } from "node:fs";
 import { lstat, open, readdir, readlink, stat } from "node:fs/promises";
-import { basename, join } from "node:path";
+import { join, posix } from "node:path";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { Client } from "@connectrpc/connect";
 import { BlixardError, messageOf } from "#base/errors.ts";
 import { nameOfBytes } from "#base/file-names.ts";
-import { ForeignFolder } from "#process/foreign-folder.ts";
+import type { CheckedFolder } from "#process/path-folder.ts";
 import { FileKind, type GuestService, type WriteFilesRequestSchema } from "#gen/api/blixard/v1/guest_pb.ts";
 import { namesToWire } from "#wire/file-entry.ts";
+import { openLocalFolder, permissionsOf, withSlashes } from "../local-files.ts";
 
 export interface Upload {
   readonly vm: string;
@@ -27,7 +28,6 @@ type Request = MessageInitShape<typeof WriteFilesRequestSchema>;
 
 /** Pieces stay below the size at which `bin/blixard` lets the C library map each buffer by itself. */
 const PIECE_BYTES = 120 * 1024;
-const PERMISSIONS = 0o777;
 
 export async function uploadFiles(guests: Client<typeof GuestService>, upload: Upload): Promise<void> {
   const { vm, user, source, target, onFailure, signal } = upload;
@@ -41,27 +41,30 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
   }
 
   /** @param parent undefined for the source itself. Others may replace what is below it with links at any time */
-  async function* send(path: string, facts: Stats | undefined, parent?: ForeignFolder): AsyncGenerator<Request> {
+  async function* send(path: string, facts: Stats | undefined, parent?: CheckedFolder): AsyncGenerator<Request> {
     if (facts === undefined) return;
     const local = path === "" ? source : `${source}/${path}`;
-    const name = basename(path);
+    const name = posix.basename(path);
     const names = namesToWire({ path, target: "" });
-    const mode = facts.mode & PERMISSIONS;
+    const mode = permissionsOf(facts);
     if (facts.isDirectory()) {
       // Its owner must be able to fill it.
       yield { message: { case: "entry", value: { ...names, kind: FileKind.DIRECTORY, mode: mode | 0o700 } } };
-      await using folder = await attempt(path, parent?.openFolder(name) ?? ForeignFolder.open(source));
+      await using folder = await attempt(path, parent?.openFolder(name) ?? openLocalFolder(source));
       if (folder === undefined) return;
       const entries = folder.at(".", (each) => readdir(each, "buffer"));
       for (const entry of (await attempt(path, entries)) ?? []) {
-        const child = join(path, nameOfBytes(entry));
+        const child = posix.join(path, nameOfBytes(entry));
         const childFacts = folder.atBytes(nameOfBytes(entry), (each) => lstat(each));
         yield* send(child, await attempt(child, childFacts), folder);
       }
     } else if (facts.isSymbolicLink() && parent !== undefined) {
       const linkTarget = await attempt(
         path,
-        parent.atBytes(name, (each) => readlink(each, "buffer")).then(nameOfBytes),
+        parent
+          .atBytes(name, (each) => readlink(each, "buffer"))
+          .then(nameOfBytes)
+          .then(withSlashes),
       );
       if (linkTarget === undefined) return;
       yield {

@@ -68,6 +68,10 @@ export async function connectSshTo(
   { node, io, signal }: CommandContext,
   command = "",
 ): Promise<readonly string[]> {
+  if (process.platform === "win32")
+    throw new BlixardError("TOOL_MISSING", "SSH into a guest needs Linux or macOS", {
+      hint: `Run the command in WSL. If the guest has Blixard's agent, \`blixard vm exec -t ${vm} -- sh\` gives you a shell.`,
+    });
   requireIdentity(options.identity);
   const vms = node.client(VmService);
   // Ends after the first reply, before the guest would start a session.
@@ -159,10 +163,11 @@ export interface CopyPath {
   readonly path: string;
 }
 
-/** `web:/var/www` is a path in the VM web. `./a:b` and `/a:b` are local paths. */
+/** `web:/var/www` is a path in the VM web. `./a:b` and `/a:b` are local paths, and on Windows `C:\a` too. */
 export function parseCopyPath(text: string): CopyPath {
   const colon = text.indexOf(":");
-  const isLocal = colon === -1 || text.slice(0, colon).includes("/");
+  const isOnWindows = process.platform === "win32" && /^[a-z]:[\\/]|^[^:]*\\/i.test(text);
+  const isLocal = colon === -1 || text.slice(0, colon).includes("/") || isOnWindows;
   if (!isLocal && colon === 0) usageError(`"${text}" has no VM before the colon`, "Write VM:PATH, or ./PATH.");
   return isLocal ? { vm: undefined, path: text } : { vm: text.slice(0, colon), path: text.slice(colon + 1) };
 }

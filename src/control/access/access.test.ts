@@ -72,6 +72,47 @@ async function join(token: string, nodeId: string, requestPem?: string) {
   return membership.join({ ...node, token, requestPem: requestPem ?? (await newRequest()) });
 }
 
+describe("a credential", () => {
+  beforeEach(openStore);
+  const DAY_MS = 86_400_000;
+
+  async function createCredential(lifetimeMs?: number, requestPem?: string, operationId?: string) {
+    const credential = { requestPem: requestPem ?? (await newRequest()), lifetimeMs };
+    const created = await access.createUser({ name: "ci", role: "operator", credential }, { operationId });
+    await cache.waitForRevision(created.revision, new AbortController().signal);
+    const { fingerprint } = created.user.keys.at(-1) ?? assert.fail();
+    const certificate = new X509Certificate(created.credential?.certificatePem ?? "");
+    const key = { identity: { kind: "user", name: "ci" }, fingerprint } as const;
+    const isAcceptedAfter = (days: number): boolean => {
+      const nowMs = clock.now() + days * DAY_MS;
+      const isOnRecord = roleOfKey(cache.snapshot(), key, nowMs) !== undefined;
+      assert.equal(certificate.validToDate.getTime() > nowMs, isOnRecord, "the certificate and the record agree");
+      return isOnRecord;
+    };
+    return { ...created, fingerprint, isAcceptedAfter };
+  }
+
+  it("needs no renewal until the next authority begins to sign", async () => {
+    const { isAcceptedAfter } = await createCredential();
+    assert.deepEqual([7 * 365, 8 * 365].map(isAcceptedAfter), [true, false]);
+  });
+
+  it("ends with its lifetime, which neither a renewal nor its token can extend", async () => {
+    const { isAcceptedAfter, fingerprint, text } = await createCredential(2 * DAY_MS);
+    await assert.rejects(access.renew("ci", fingerprint, await newRequest()), { code: "PERMISSION_DENIED" });
+    await assert.rejects(logIn(text.reveal()), { code: "TOKEN_INVALID" });
+    assert.deepEqual([1, 3].map(isAcceptedAfter), [true, false]);
+    await assert.rejects(createCredential(1_000), { code: "INVALID_ARGUMENT" });
+  });
+
+  it("is created once by a repeated request", async () => {
+    const requestPem = await newRequest();
+    const first = await createCredential(DAY_MS, requestPem, "again");
+    assert.deepEqual((await createCredential(DAY_MS, requestPem, "again")).user.keys, first.user.keys);
+    await assert.rejects(createCredential(DAY_MS, undefined, "again"), { code: "OPERATION_ID_REUSED" });
+  });
+});
+
 describe("a person with a token", () => {
   beforeEach(openStore);
 

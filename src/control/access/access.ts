@@ -3,11 +3,13 @@
  *
  *   createToken ─► token ─► login (logins.ts) ─► users/<name> with the laptop's key, and a certificate for it
  *   createUser  ─► user with a role and a token for that name
+ *   createUser with a credential ─► the same, but the token is used at once, for a key that is never renewed
  *   revokeUser  ─► no user: certificates for that name count for nothing from then on
  */
 import {
   accessLimits,
   type AccessToken,
+  addKey,
   DEFAULT_TOKEN_LIFETIME_MS,
   grantRole,
   type TokenRole,
@@ -26,6 +28,7 @@ import { type AccessRepository, tokenNotFound } from "#store/repositories/access
 import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";
 import type { RecordChange } from "#store/writes/transaction-parts.ts";
+import type { IssuedCertificate } from "#trust/certificate-renewer.ts";
 import {
   deriveJoinToken,
   fingerprintOfAuthority,
@@ -34,6 +37,7 @@ import {
   type JoinToken,
   newTokenId,
 } from "#trust/join-token.ts";
+import { type CredentialInput, readCredentialRequest } from "./credential-request.ts";
 import { checkUserCount, createLogins, type Logins, type LoginsOptions } from "./logins.ts";
 import { beginOperation, type OperationSource, type RequestOptions } from "../request.ts";
 
@@ -49,6 +53,19 @@ export interface CreateTokenInput {
   readonly name?: string | undefined;
   /** Default: one hour. */
   readonly lifetimeMs?: number | undefined;
+}
+
+export interface CreateUserInput extends CreateTokenInput {
+  readonly name: string;
+  readonly role: UserRole;
+  readonly credential?: CredentialInput | undefined;
+}
+
+export interface CreatedUser extends CreatedToken {
+  readonly user: User;
+  readonly revision: bigint;
+  /** It is there if the request has asked for one. The token is then used up. */
+  readonly credential?: IssuedCertificate | undefined;
 }
 
 export interface CreatedToken {
@@ -68,10 +85,7 @@ export interface Access extends Logins {
    * Creates a user or changes the role of an existing one. Returns a token for one more device.
    * @throws BlixardError INVALID_ARGUMENT, TOO_MANY_REQUESTS, STORE_*
    */
-  createUser(
-    input: CreateTokenInput & { readonly name: string; readonly role: UserRole },
-    options?: RequestOptions,
-  ): Promise<CreatedToken & { readonly user: User; readonly revision: bigint }>;
+  createUser(input: CreateUserInput, options?: RequestOptions): Promise<CreatedUser>;
   listUsers(): readonly User[];
   /**
    * With `projects`, removes only the roles in them. A user without any role is removed.
@@ -123,23 +137,7 @@ export function createAccess(accessOptions: AccessOptions): Access {
       await repository.deleteToken(operation, id, request);
     },
 
-    async createUser(input, request) {
-      const name = parseUserName(input.name);
-      const { role } = input;
-      if (!userRoles.includes(role))
-        throw invalid("role", "the role is missing", `Use one of ${userRoles.join(", ")}.`);
-      const planUser = async (createTimeMs: number): Promise<RecordChange<User>> => {
-        const previous = await repository.user(name, request);
-        if (previous === undefined) checkUserCount(cache);
-        const grants = grantRole(previous?.value, role, parseScope(input));
-        checkProjectCount(grants.projects?.size ?? 0);
-        return { previous, next: withGrants({ createTimeMs, keys: [], ...previous?.value, name, role }, grants) };
-      };
-      const created = await writeToken(accessOptions, `create user ${name}`, { ...input, name }, planUser, request);
-      const { user } = created;
-      if (user === undefined) throw new Error("a user was created, and the answer has none");
-      return { ...created, user };
-    },
+    createUser: (input, request) => createUser(accessOptions, input, request),
     listUsers: () => [...cache.snapshot().users.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1)),
     async revokeUser(reference, request) {
       const name = parseUserName(reference);
@@ -152,16 +150,45 @@ export function createAccess(accessOptions: AccessOptions): Access {
   };
 }
 
+async function createUser(
+  accessOptions: AccessOptions,
+  input: CreateUserInput,
+  request?: RequestOptions,
+): Promise<CreatedUser> {
+  const { repository, cache, issuer } = accessOptions;
+  const name = parseUserName(input.name);
+  const { role } = input;
+  if (!userRoles.includes(role)) throw invalid("role", "the role is missing", `Use one of ${userRoles.join(", ")}.`);
+  const asked = input.credential && (await readCredentialRequest(accessOptions, input.credential, request));
+  const planUser = async (createTimeMs: number): Promise<RecordChange<User>> => {
+    const previous = await repository.user(name, request);
+    if (previous === undefined) checkUserCount(cache);
+    const grants = grantRole(previous?.value, role, parseScope(input));
+    checkProjectCount(grants.projects?.size ?? 0);
+    const earlier = previous?.value.keys ?? [];
+    const keys = asked === undefined ? earlier : addKey(earlier, asked.key);
+    return { previous, next: withGrants({ createTimeMs, ...previous?.value, keys, name, role }, grants) };
+  };
+  const token = { ...input, name, usedByKey: asked?.key.fingerprint };
+  const created = await writeToken(accessOptions, `create user ${name}`, token, planUser, request);
+  const { user } = created;
+  if (user === undefined) throw new Error("a user was created, and the answer has none");
+  if (asked === undefined) return { ...created, user };
+  // A repeated request gets the expiry of the first one.
+  const key = user.keys.find(({ fingerprint }) => fingerprint === asked.key.fingerprint) ?? asked.key;
+  return { ...created, user, credential: await issuer.forUser({ ...asked, key }, name, request) };
+}
+
 /** `planUser`: determines the user that the token is for, if the user is written with it. */
 async function writeToken(
   accessOptions: AccessOptions,
   what: string,
-  input: CreateTokenInput,
+  input: CreateTokenInput & { readonly usedByKey?: string | undefined },
   planUser: (nowMs: number) => Promise<RecordChange<User> | undefined>,
   request?: RequestOptions,
 ): Promise<TokenAnswer & CreatedToken & { readonly revision: bigint }> {
   const { repository, issuer, cache, authorityFingerprint } = accessOptions;
-  const { role, name } = input;
+  const { role, name, usedByKey } = input;
   const scope = parseScope(input);
   const lifetimeMs = checkLifetime(input.lifetimeMs ?? DEFAULT_TOKEN_LIFETIME_MS);
   const { nodes: authorities, replacement, removedServers } = await issuer.authorities(request);
@@ -175,7 +202,8 @@ async function writeToken(
   const authority = authorities.find((each) => fingerprintOfAuthority(each) === known) ?? authorities[0];
   if (authority === undefined) throw new Error("the cluster has no certificate authority");
   const id = newTokenId();
-  const operation = beginOperation(accessOptions, request?.operationId, what, { role, name, lifetimeMs, ...scope });
+  const content = { role, name, lifetimeMs, ...scope, ...(usedByKey !== undefined && { usedByKey }) };
+  const operation = beginOperation(accessOptions, request?.operationId, what, content);
   const createTimeMs = operation.timeMs;
   const token: AccessToken = {
     id,
@@ -185,7 +213,7 @@ async function writeToken(
     name: name === undefined ? undefined : role === "node" ? parseNodeId(name, "name") : parseUserName(name),
     createTimeMs,
     expireTimeMs: createTimeMs + lifetimeMs,
-    use: undefined,
+    use: usedByKey === undefined ? undefined : { timeMs: createTimeMs, name: name ?? "", keyFingerprint: usedByKey },
   };
   const plan = async (): Promise<RecordChange<User> | undefined> => {
     await checkTokenCount(repository, request);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { X509Certificate } from "node:crypto";
 import { test } from "node:test";
 import { createTurns } from "#base/turns.ts";
 import { hasPrivateKey } from "#model/access/authority.ts";
@@ -200,6 +201,23 @@ test("a removed server leaves the consensus at once, and is named until a later 
   assert.deepEqual((await view()).serverAddresses(), ["one:7001", "two:7001"]);
   await finish();
   assert.deepEqual(await named(), ["three"], "it has seen the new keys");
+});
+
+test("a credential moves with each use, keeps its expiry, and still counts as not moved", async () => {
+  await using scene = createCacheScene();
+  const { leader, access, stored, view, finish } = await createCluster(scene);
+  const { privateKeyPem } = createKeyPair();
+  const credential = { requestPem: await createCertificateRequest(privateKeyPem), lifetimeMs: 3_600_000 };
+  const created = await access.createUser({ name: "ci", role: "operator", credential });
+  await leader.begin();
+  await finish();
+
+  const [authority = assert.fail()] = (await stored()).nodes;
+  const moved = await access.move("ci", proveKey(privateKeyPem, authority));
+  const expiryOf = (pem = "") => new X509Certificate(pem).validTo;
+  assert.equal(expiryOf(moved.certificatePem), expiryOf(created.credential?.certificatePem));
+  assert.equal(moved.revision, created.revision, "many runners at once write nothing");
+  assert.deepEqual(pendingUsers(await stored(), await view(), 0), ["ci"]);
 });
 
 test("all tokens end, and only a key on record moves to the new authority", async () => {

@@ -39,6 +39,7 @@ export interface CertificateIssuer {
    * @throws BlixardError REPLACEMENT_IN_PROGRESS if only another server has its key
    */
   forPeer(request: CertificateRequest, node: NodeSubject, options?: CallOptions): Promise<IssuedCertificate>;
+  /** The certificate expires when the request's key does. */
   forUser(request: CertificateRequest, name: string, options?: CallOptions): Promise<IssuedCertificate>;
 }
 
@@ -127,7 +128,12 @@ export function createCertificateIssuer(options: CertificateIssuerOptions): Cert
         options,
       ),
     forUser: (request, name, options) =>
-      issue("user", request, (common) => issueUserCertificate({ ...common, name }), options),
+      issue(
+        "user",
+        request,
+        (common) => issueUserCertificate({ ...common, name, lifetimeMs: request.key.expireTimeMs - common.nowMs }),
+        options,
+      ),
   };
 }
 

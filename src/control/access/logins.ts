@@ -1,6 +1,6 @@
 /** Exchanges tokens for personal certificates, and renews these. access.ts creates the tokens. */
 import type { KeyObject } from "node:crypto";
-import { accessLimits, addKey, type CertifiedKey, grantRole, hasKey, type User } from "#model/access/access.ts";
+import { accessLimits, addKey, type CertifiedKey, grantRole, type User } from "#model/access/access.ts";
 import type { Succession } from "#model/access/authority.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -33,7 +33,7 @@ export interface Logins {
   /**
    * Issues another certificate for an existing user.
    * @param heldKey fingerprint of the caller's key. A later user with the same name does not have it
-   * @throws BlixardError TOKEN_INVALID if the user was revoked; STORE_*
+   * @throws BlixardError TOKEN_INVALID if the user was revoked; PERMISSION_DENIED for a credential; STORE_*
    */
   renew(userName: string, heldKey: string, key: string | KeyObject, options?: CallOptions): Promise<Login>;
   /**
@@ -100,7 +100,9 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
       const request = await issuer.readRequest(key, "user");
       const renewed = await settle("renew a login", async () => {
         const previous = await repository.user(userName, options);
-        if (previous === undefined || !hasKey(previous.value, heldKey)) throw wasRevoked(userName);
+        const held = previous?.value.keys.find(({ fingerprint }) => fingerprint === heldKey);
+        if (previous === undefined || held === undefined) throw wasRevoked(userName);
+        if (held.isCredential === true) throw cannotRenew(userName);
         const user = { ...previous.value, keys: addKey(previous.value.keys, request.key) };
         const revision = await repository.apply({ user: { previous, next: user } }, options);
         return revision === undefined ? undefined : { value: { user, revision } };
@@ -115,14 +117,18 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
       const request = await issuer.readRequest(publicKey, "user");
       const isOnRecord = ({ fingerprint, expireTimeMs }: CertifiedKey): boolean =>
         fingerprint === request.key.fingerprint && expireTimeMs > clock.now();
-      const moved = await settle("move a login", async () => {
+      const { key, ...moved } = await settle("move a login", async () => {
         const previous = await repository.user(name, options);
-        if (previous?.value.keys.some(isOnRecord) !== true) throw cannotMove();
+        const held = previous?.value.keys.find(isOnRecord);
+        if (previous === undefined || held === undefined) throw cannotMove();
+        // A credential moves again with each command, so it still counts as one that has not moved.
+        if (held.isCredential === true)
+          return { value: { user: previous.value, revision: previous.modRevision, key: held } };
         const user = { ...previous.value, keys: addKey(previous.value.keys, request.key) };
         const revision = await repository.apply({ user: { previous, next: user } }, options);
-        return revision === undefined ? undefined : { value: { user, revision } };
+        return revision === undefined ? undefined : { value: { user, revision, key: request.key } };
       });
-      return { ...moved, successions, ...(await issuer.forUser(request, name, options)) };
+      return { ...moved, successions, ...(await issuer.forUser({ publicKey, key }, name, options)) };
     },
   };
 }
@@ -139,6 +145,13 @@ export function checkUserCount(cache: Pick<WatchCache, "snapshot">): void {
 function cannotMove(): BlixardError {
   return new BlixardError("CERTIFICATE_INVALID", "this login cannot move to a new certificate authority", {
     hint: "Log in again with a new token: `blixard login TOKEN@HOST:PORT`.",
+  });
+}
+
+/** Otherwise, a thief could outlast the lifetime that an admin has chosen. */
+function cannotRenew(name: string): BlixardError {
+  return new BlixardError("PERMISSION_DENIED", "a credential cannot be renewed", {
+    hint: `An admin can create another one: \`blixard access create ${name} --role ROLE --project PROJECT --credential\`.`,
   });
 }
 

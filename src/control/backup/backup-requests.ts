@@ -1,26 +1,22 @@
 /** Accepts users' requests about backups. Each one becomes a job, which the leader runs. */
 import { create } from "@bufbuild/protobuf";
-import type { BackupSettings } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import {
   type Backup,
   type BackupJob,
   type BackupReference,
   BackupReferenceSchema,
-  type BackupRestore,
-  BackupRestoreSchema,
-  type RestoreBackupRequest,
 } from "#gen/api/blixard/v1/backup_pb.ts";
 import { backupAdmit } from "#gen/telemetry/spans.ts";
-import { BlixardError, toBlixardError } from "#base/errors.ts";
-import { atMost } from "#base/waiting.ts";
-import { accessOf } from "#kinds/declared/backup/backup-target.ts";
+import { BlixardError } from "#base/errors.ts";
 import { type BackupJobKind, hasEnded, isOfVolume, nextSequence } from "#kinds/declared/backup/backup-records.ts";
 import { statusOfVolume, userOf } from "#kinds/declared/volume.ts";
-import { allRights, hasRight, requireRight } from "#model/access/principal.ts";
-import { describe, invalid, isObjectId, parseVmName } from "#model/names.ts";
-import { projectOption } from "#model/project.ts";
+import { requireRight, requireRole } from "#model/access/principal.ts";
+import { describe, invalid, isObjectId } from "#model/names.ts";
+import { projectNotFound } from "#model/not-found.ts";
+import { parseProjectName, projectOption } from "#model/project.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
+import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import { admit } from "../admission.ts";
@@ -29,26 +25,16 @@ import type { OperationSource, Request } from "../request.ts";
 import { refuseWhileRestored } from "../vm/operation-legality.ts";
 import type { BackupCatalog } from "./backup-catalog.ts";
 import { type BackupEnvironment, jobIdOf, newJob } from "./backup-environment.ts";
+import { type BackupFinder, createFinder } from "./backup-finder.ts";
 import { findVolume } from "./detached-volumes.ts";
-import {
-  findBackup,
-  findNamedVolume,
-  findTarget,
-  findTargets,
-  findUnreadableRival,
-  findVmWithDisks,
-  listUnreadable,
-} from "./find-backup.ts";
+import { findNamedVolume, findTarget, findVmWithDisks, listUnreadable } from "./find-backup.ts";
 import { subjectOfVm, subjectOfVolume } from "./plan-backup.ts";
-import { describeChanges, type NameChoices, planNames } from "./plan-names.ts";
-import { checkRestore, hasNoVm, readSettings, requireVmSettings, type Settings, testOf } from "./plan-restore.ts";
-import { planSecrets } from "./plan-secrets.ts";
-import { describeGrants } from "./restore-grants.ts";
+import { planRequestedRestore, type RestoreOptions } from "./plan-requested-restore.ts";
+import { hasNoVm, readSettings, testOf } from "./plan-restore.ts";
 import { failureOf } from "./run-job.ts";
 
 type InProject = Request & { readonly project: string; readonly signal: AbortSignal };
 type WithBackup = InProject & { readonly backup?: BackupReference | undefined };
-type RestoreOptions = Pick<RestoreBackupRequest, "name" | "stopped" | "network" | "anywhere" | "volume"> & NameChoices;
 
 /** Every method throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, BACKUP_*, OPERATION_ID_REUSED, STORE_*. */
 export interface BackupRequests {
@@ -78,7 +64,8 @@ const MAXIMUM_ACTIVE_JOBS = 200;
 
 export function createBackupRequests(options: BackupRequestsOptions): BackupRequests {
   const { cache, repository } = options;
-  const { find, read, refresh } = createFinder(options);
+  const finder = createFinder(options);
+  const { find, refresh } = finder;
   const view = (): StoreView => cache.snapshot();
 
   return {
@@ -88,21 +75,7 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
         const { metadata } = findTarget(view(), request.project, request.target);
         return { ...subject, target: metadata.name, targetId: metadata.id };
       }),
-    restore(request) {
-      const { name, stopped, network, anywhere, volume, volumeNames, replaceVolumes, signal } = request;
-      const renamed = Object.entries(volumeNames).map(String).toSorted();
-      const choices = { renamed, replaceVolumes, ...(request.replaceSecrets && { replaceSecrets: true }) };
-      const content = { ...contentOf(request), name, stopped, network, anywhere, volume, ...choices };
-      const plan = async (): Promise<JobFields> => fieldsOf(await find(request));
-      return submit(options, "restore", request, content, plan, async (job) => {
-        const settings = readSettings(await read(job, job.backupId, signal));
-        const hasVm = volume === "" && settings.spec !== undefined;
-        const restore = hasVm
-          ? planVmRestore(view(), job, requireVmSettings(settings), request)
-          : planVolumeRestore(view(), job, settings, request);
-        return { ...job, restore: { ...restore, changes: describeChanges(view(), { ...job, restore }, settings) } };
-      });
-    },
+    restore: (request) => restore(options, finder, request),
     verify: (request) =>
       submit(options, request.boot ? "test" : "verify", request, contentOf(request), async (jobId) => {
         const backup = await find(request);
@@ -158,6 +131,57 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
   };
 }
 
+async function restore(
+  options: BackupRequestsOptions,
+  finder: BackupFinder,
+  request: WithBackup & RestoreOptions,
+): Promise<BackupJob> {
+  const { project, name, stopped, network, anywhere, volume, volumeNames, replaceVolumes, keptSecrets, signal } =
+    request;
+  const source = { ...request, project: chooseSource(options.cache.snapshot(), request) };
+  const sourceProject = source.project === project ? "" : source.project;
+  async function plan(): Promise<JobFields> {
+    const isByVolume = volume !== "" && (request.backup?.name ?? "") === "";
+    return {
+      ...fieldsOf(await (isByVolume ? finder.findWithVolume(source, volume) : finder.find(source))),
+      sourceProject,
+    };
+  }
+  async function complete(job: BackupJob): Promise<BackupJob> {
+    const settings = readSettings(await finder.read({ ...job, project: source.project }, job.backupId, signal));
+    return { ...job, restore: planRequestedRestore(options.cache.snapshot(), job, settings, request) };
+  }
+  if (request.preview) return complete(newJob({ ...(await plan()), project, kind: "restore" }));
+  const renamed = Object.entries(volumeNames).map(String).toSorted();
+  // Options that release 0.1.0 lacks count only if they are used, so that its requests can be repeated.
+  const newer = {
+    ...(request.replaceSecrets && { replaceSecrets: true }),
+    ...(keptSecrets.length > 0 && { keptSecrets }),
+    ...(sourceProject !== "" && { sourceProject }),
+  };
+  const content = {
+    ...contentOf(request),
+    name,
+    stopped,
+    network,
+    anywhere,
+    volume,
+    renamed,
+    replaceVolumes,
+    ...newer,
+  };
+  return submit(options, "restore", request, content, plan, complete);
+}
+
+/** An operator of a project can read its data and secrets anyway, so this role also allows a copy of them. */
+function chooseSource(view: StoreView, { project, sourceProject, principal }: InProject & RestoreOptions): string {
+  if (sourceProject === "") return project;
+  const source = parseProjectName(sourceProject, "sourceProject");
+  if (principal !== undefined) requireRole(principal, "operator", source);
+  if (!projectDirectoryOf(view).has(source)) throw projectNotFound(source);
+  return source;
+}
+
 async function submit(
   options: BackupRequestsOptions,
   kind: BackupJobKind,
@@ -190,54 +214,6 @@ async function submit(
   });
 }
 
-/** Finds backups in the store's copy of the lists, and reads the targets where that is not enough. */
-function createFinder({ archive, cache, catalog, clock }: BackupRequestsOptions) {
-  const view = (): StoreView => cache.snapshot();
-
-  async function refresh(project: string, name: string, signal: AbortSignal, patienceMs?: number) {
-    const problems = findTargets(view(), project, name).map(async (target) => {
-      const done = catalog.refresh(target, signal).then(() => true);
-      const isDone = await (patienceMs === undefined ? done : atMost(clock, patienceMs, done));
-      const { problem = "", unreadable = [] } = view().backups.listings.get(target.metadata.id) ?? {};
-      const why = isDone ? problem : "it is still being read";
-      const texts = [
-        ...(why ? [`its list may be out of date: ${why}`] : []),
-        ...unreadable.map((text) => `backup ${text}`),
-      ];
-      return texts.map((text) => `target ${target.metadata.name}: ${text}`);
-    });
-    return (await Promise.all(problems)).flat();
-  }
-
-  async function find({ project, signal, backup = create(BackupReferenceSchema) }: WithBackup): Promise<Backup> {
-    // Only the target knows which backup of a VM is the newest.
-    const isKnown = findTargets(view(), project, backup.target).some(({ metadata }) =>
-      view().backups.inTargets.get(metadata.id)?.has(backup.name),
-    );
-    const problems = isKnown ? [] : await refresh(project, backup.target, signal);
-    const unreadable = listUnreadable(view(), project, backup.target).find(({ id }) => id === backup.name);
-    // Only the target has the exact error.
-    if (unreadable !== undefined) await read(unreadable, unreadable.id, signal);
-    const found = findBackup(view(), project, backup, problems);
-    const rival = findUnreadableRival(view(), backup, found);
-    if (rival === undefined) return found;
-    await read(rival, rival.id, signal).catch((cause: unknown) => {
-      const message = `the newest backup of ${found.vm} may be ${rival.id}, which cannot be read`;
-      const hint = `To use the newest one that can be read, give its ID: ${found.id}.`;
-      throw new BlixardError(toBlixardError(cause).code, message, { cause, hint });
-    });
-    throw new BlixardError("BACKUP_NOT_FOUND", `the newest backup of ${found.vm} may be one that is not listed`, {
-      hint: `\`blixard backup target get ${rival.target}\` says why. To use the newest listed one, give its ID: ${found.id}.`,
-    });
-  }
-
-  function read({ project, target }: Pick<Backup, "project" | "target">, id: string, signal: AbortSignal) {
-    return archive.get(accessOf(findTarget(view(), project, target).spec, project), id, { signal });
-  }
-
-  return { find, read, refresh };
-}
-
 function planSubject(view: StoreView, name: string, project: string): JobFields {
   const volume = findNamedVolume(view, name, project);
   if (volume !== undefined && userOf(view, volume) === undefined) {
@@ -253,37 +229,6 @@ function planSubject(view: StoreView, name: string, project: string): JobFields 
   const { intent } = findVmWithDisks(view, name, project);
   refuseWhileRestored("back up", intent);
   return subjectOfVm(intent);
-}
-
-function planVmRestore(
-  view: StoreView,
-  job: BackupJob,
-  settings: Settings,
-  request: InProject & RestoreOptions,
-): BackupRestore {
-  const { project, stopped, network, anywhere, principal } = request;
-  const name = parseVmName(request.name || job.vm);
-  const rights = allRights.filter((right) => principal === undefined || hasRight(principal, right));
-  const besideOriginal = [job.vmId, job.vm].some((vm) => view.findVm(vm, project) !== undefined);
-  const secrets = planSecrets(view, job, settings, request.replaceSecrets);
-  const asked = create(BackupRestoreSchema, { name, stopped, network, anywhere, rights, besideOriginal, ...secrets });
-  checkRestore(view, { ...job, restore: asked }, settings);
-  const restore = { ...asked, ...planNames(view, { ...job, restore: asked }, settings, request) };
-  return { ...restore, grants: describeGrants(view, { ...job, restore }, settings) };
-}
-
-function planVolumeRestore(
-  view: StoreView,
-  job: BackupJob,
-  settings: BackupSettings,
-  request: RestoreOptions,
-): BackupRestore {
-  const original = request.volume || job.vm;
-  const volumeNames = { [original]: request.name || original, ...request.volumeNames };
-  if (Object.keys(volumeNames).length > 1)
-    throw invalid("volumeNames", `only volume ${describe(original)} is restored`, "Give its new name with --as.");
-  const restore = create(BackupRestoreSchema, planSecrets(view, job, settings, request.replaceSecrets));
-  return { ...restore, ...planNames(view, { ...job, restore }, settings, { ...request, volumeNames }) };
 }
 
 function contentOf({ backup }: WithBackup): object {

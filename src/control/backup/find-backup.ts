@@ -91,31 +91,44 @@ export function findUnreadableRival(view: KindView, reference: Reference, found:
  */
 export function findBackup(view: KindView, project: string, reference: Reference, problems: readonly string[]): Backup {
   const { name, time } = reference;
-  const targets = findTargets(view, project, reference.target);
-  const all = targets.flatMap(({ metadata }) => [...(view.backups.inTargets.get(metadata.id)?.values() ?? [])]);
+  const all = listBackups(view, project, reference.target);
   const byId = all.find(({ id }) => id === name);
   if (byId !== undefined && time !== undefined)
     throw invalid("backup.time", "the ID already names one backup", "Give the name of the VM, or leave the time out.");
   const named = all.filter(({ vm }) => vm === name);
   // A VM comes before a volume with the same name.
   const ofVm = named.every(isOfVolume) ? named : named.filter((backup) => !isOfVolume(backup));
-  const found =
-    byId ??
-    chooseNewest(ofVm.filter((backup) => time === undefined || timeFromMessage(backup.time) <= timeFromMessage(time)));
+  const found = byId ?? chooseNewest(ofVm, time);
   if (found !== undefined) return found;
-  const before = ofVm.length > 0 ? ` from ${minuteText(time)} or earlier` : "";
-  throw new BlixardError("BACKUP_NOT_FOUND", `there is no backup of ${describe(name)}${before}`, {
+  throw backupNotFound(view, project, { ...reference, time: ofVm.length > 0 ? time : undefined }, problems);
+}
+
+/** @param target empty: all of the project */
+export function listBackups(view: KindView, project: string, target: string): readonly Backup[] {
+  const targets = findTargets(view, project, target);
+  return targets.flatMap(({ metadata }) => [...(view.backups.inTargets.get(metadata.id)?.values() ?? [])]);
+}
+
+export function backupNotFound(
+  view: KindView,
+  project: string,
+  { name, target, time }: Reference,
+  problems: readonly string[],
+): BlixardError {
+  const before = time === undefined ? "" : ` from ${minuteText(time)} or earlier`;
+  return new BlixardError("BACKUP_NOT_FOUND", `there is no backup of ${describe(name)}${before}`, {
     field: "backup",
     cause: problems[0],
     hint:
-      targets.length === 0
+      findTargets(view, project, target).length === 0
         ? CREATE_A_TARGET
         : `\`blixard backup list${projectOption(project)}\` shows those that exist.`,
   });
 }
 
 /** Another cluster's VM with the same name may have other data, or be the same VM after a restore. Only the user knows. */
-function chooseNewest(backups: readonly Backup[]): Backup | undefined {
+export function chooseNewest(all: readonly Backup[], time: Reference["time"]): Backup | undefined {
+  const backups = all.filter((backup) => time === undefined || timeFromMessage(backup.time) <= timeFromMessage(time));
   const found = newest(backups);
   const origins = Map.groupBy(backups, originText);
   if (found?.foreign !== true || origins.size === 1) return found;

@@ -12,7 +12,7 @@ import { isGone } from "#model/cluster/node.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
-import { nextSequence } from "#kinds/declared/backup/backup-records.ts";
+import { nextSequence, projectOfTarget } from "#kinds/declared/backup/backup-records.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
@@ -68,7 +68,7 @@ export function succeed(run: JobRun, message: string, more: Omit<JobChange, "job
 export function targetOf({ cache, job }: JobRun): Target {
   const target = cache.snapshot().objectById(backupTargetKind, job.targetId);
   if (target !== undefined) return target;
-  throw objectNotFound({ kind: backupTargetKind.name, project: job.project, name: job.target }, "target");
+  throw objectNotFound({ kind: backupTargetKind.name, project: projectOfTarget(job), name: job.target }, "target");
 }
 
 /** Lets the leader itself work on the job's target, and reports the progress. */
@@ -84,7 +84,7 @@ export async function withProgress<T>(
     writing ??= succeeds(report(run, progress)).finally(() => (writing = undefined));
   };
   try {
-    return await work(accessOf(targetOf(run).spec, run.job.project), { signal: run.signal, onProgress });
+    return await work(accessOf(targetOf(run).spec, projectOfTarget(run.job)), { signal: run.signal, onProgress });
   } finally {
     await writing;
   }

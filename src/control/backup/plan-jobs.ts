@@ -125,7 +125,9 @@ const HISTORY = { jobs: 3, minimumMs: 600_000, maximumMs: 30 * 24 * 3_600_000 };
 /** IDs of jobs that nobody needs. The last one of each sort stays with its VM: it has the result, and a policy's turn. */
 export function planForgottenJobs(view: KindView, present: Present): readonly string[] {
   const ended = view.backups.jobs.values().filter(hasEnded);
-  const sorts = Map.groupBy(ended, ({ targetId, vmId, kind, policy }) => [targetId, vmId, kind, policy].join());
+  const sorts = Map.groupBy(ended, ({ project, targetId, vmId, kind, policy }) =>
+    [project, targetId, vmId, kind, policy].join(),
+  );
   return [...sorts.values()].flatMap((jobs) =>
     jobs
       .toSorted((a, b) => oldestFirst(b, a))

@@ -24,7 +24,9 @@ import { hasData } from "./detached-volumes.ts";
 import { planImage, requireVmSettings, type RestoreJob } from "./plan-restore.ts";
 import { describeSecrets } from "./plan-secrets.ts";
 
-export type NameChoices = Pick<RestoreBackupRequest, "volumeNames" | "replaceVolumes" | "replaceSecrets">;
+export type NameChoices = Pick<RestoreBackupRequest, "volumeNames" | "replaceVolumes" | "preview">;
+
+const KEEP_BOTH = "To keep both, choose another name with --rename-volume OLD=NEW";
 
 /** @throws BlixardError INVALID_ARGUMENT, OBJECT_IN_USE, OBJECT_NAME_TAKEN, DELETION_PROTECTED */
 export function planNames(
@@ -56,8 +58,11 @@ export function planNames(
   const replaced: ReplacedVolume[] = [];
   for (const [original, name] of wanted) {
     const existing = view.object(volumeKind, project, name);
-    const refusal =
-      whyBusy(view, project, name) ?? (existing && whyNotReplaced(view, existing, choices.replaceVolumes));
+    const whyKept = (volume: VolumeObject): BlixardError | undefined =>
+      choices.preview
+        ? whyDataStays(volume, choices.replaceVolumes)
+        : whyNotReplaced(view, volume, choices.replaceVolumes);
+    const refusal = whyBusy(view, project, name) ?? (existing && whyKept(existing));
     if (refusal !== undefined && (!isCopy || given.has(original))) throw refusal;
     volumes[original] = refusal === undefined ? name : takeFreeName(name, "2");
     if (refusal !== undefined || existing === undefined) continue;
@@ -87,22 +92,24 @@ function whyBusy(view: StoreView, project: string, name: string): BlixardError |
 
 export function whyNotReplaced(view: StoreView, volume: VolumeObject, mayHaveData: boolean): BlixardError | undefined {
   const { name } = volume.metadata;
-  const keepBoth = "To keep both, choose another name with --rename-volume OLD=NEW";
   const user = userOf(view, volume);
-  if (user !== undefined) {
-    return new BlixardError("OBJECT_IN_USE", `VM ${user.vm.intent.name} uses volume ${name}`, {
-      hint: `To replace it, run \`blixard volume detach ${name} --wait\` first. ${keepBoth}.`,
-    });
-  }
+  if (user === undefined) return whyDataStays(volume, mayHaveData);
+  return new BlixardError("OBJECT_IN_USE", `VM ${user.vm.intent.name} uses volume ${name}`, {
+    hint: `To replace it, run \`blixard volume detach ${name} --wait\` first. ${KEEP_BOTH}.`,
+  });
+}
+
+function whyDataStays(volume: VolumeObject, mayHaveData: boolean): BlixardError | undefined {
+  const { name } = volume.metadata;
   if (!hasData(volume)) return undefined;
   if (!mayHaveData) {
     return new BlixardError("OBJECT_NAME_TAKEN", `volume ${name} exists, and has data`, {
-      hint: `With --replace-volumes, it goes to the trash when the restore is complete. ${keepBoth}.`,
+      hint: `With --replace-volumes, it goes to the trash when the restore is complete. ${KEEP_BOTH}.`,
     });
   }
   if (!volume.spec.protect) return undefined;
   return new BlixardError("DELETION_PROTECTED", `volume ${name} is protected, so it cannot be replaced`, {
-    hint: `To allow it, run \`blixard volume update ${name} --unprotect\`. ${keepBoth}.`,
+    hint: `To allow it, run \`blixard volume update ${name} --unprotect\`. ${KEEP_BOTH}.`,
   });
 }
 

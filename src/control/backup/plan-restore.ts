@@ -123,7 +123,7 @@ const TEST_IMAGE = "restore-test-";
 /** @param images have the names in this cluster, in the order of `imagesOfBackup`. @throws BlixardError INVALID_ARGUMENT */
 export function planSpec(job: RestoreJob, settings: Settings, ...images: readonly string[]): VmSpecValues {
   const stored = parseNewVmSpec({ spec: { ...vmSpecInputFromMessage(settings.spec), image: images[0] } }, undefined);
-  const changes = job.kind === "test" ? seal(stored, job.vm) : adapt(stored, job.restore);
+  const changes = job.kind === "test" ? seal(stored, job.vm) : adapt(stored, job);
   // Otherwise, the restore would write to a volume that the project already has.
   const lacking = stored.volumes
     .map(splitVolume)
@@ -152,13 +152,13 @@ export function testOf(jobId: string, vmName: string): BackupRestore {
 
 const anywhere = { constraints: [], affinity: [], antiAffinity: [], cpu: "" } as const;
 
-function adapt(spec: VmSpecValues, restore: BackupRestore): VmSpecInput {
+function adapt(spec: VmSpecValues, { restore, sourceProject }: RestoreJob): VmSpecInput {
   const chosen = networkInputFromMessage(restore.network);
   return {
     ...(restore.anywhere && anywhere),
     // Half of the original's clients would otherwise reach the old data.
     ...(restore.besideOriginal && { aliases: [] }),
-    network: chosen ?? (restore.besideOriginal ? withoutAddresses(spec) : spec.network),
+    network: chosen ?? (restore.besideOriginal || sourceProject !== "" ? withoutAddresses(spec) : spec.network),
     ...(chosen !== undefined && chosen.kind !== "private" && { readyPort: 0 }),
   };
 }

@@ -8,7 +8,7 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { type BackupSecret, BackupSecretSchema, type BackupSettings } from "#gen/api/blixard/node/v1/backup_pb.ts";
-import type { BackupJob, BackupRestore } from "#gen/api/blixard/v1/backup_pb.ts";
+import type { BackupJob, BackupRestore, RestoreBackupRequest } from "#gen/api/blixard/v1/backup_pb.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { chooseName } from "#kinds/free-name.ts";
 import { readSecretForVm, secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts";
@@ -17,6 +17,7 @@ import { dataOf, volumeKind } from "#kinds/declared/volume.ts";
 import { NO_SECRETS, secretNamesOf } from "#model/secret/vm-secrets.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
+export type SecretChoices = Pick<RestoreBackupRequest, "replaceSecrets" | "keptSecrets">;
 type Job = Pick<BackupJob, "id" | "kind" | "project" | "targetId" | "vmId">;
 
 /** A target without a key gets no secret. Everybody who can write to it could also choose the values that it returns. */
@@ -64,8 +65,8 @@ export function planSecrets(
   view: StoreView,
   job: Job,
   settings: BackupSettings,
-  mayReplace: boolean,
-): Pick<BackupRestore, "secrets" | "replacedSecrets"> {
+  { replaceSecrets: mayReplace = false, keptSecrets: kept = [] }: Partial<SecretChoices> = {},
+): Pick<BackupRestore, "secrets" | "replacedSecrets" | "keptSecrets"> {
   const { project } = job;
   const carried = secretsInBackup(view, job, settings);
   const taken = new Set([...carried.map(({ name }) => name), ...secretNamesOf(settings.spec ?? NO_SECRETS)]);
@@ -90,8 +91,11 @@ export function planSecrets(
     return chosen;
   }
 
-  const secrets = Object.fromEntries(carried.map((secret, index) => [secret.name, findName(secret, index)]));
-  return { secrets, replacedSecrets };
+  const keptSecrets = carried.map(({ name }) => name).filter((name) => kept.includes(name));
+  const names = carried.flatMap((secret, index) =>
+    keptSecrets.includes(secret.name) ? [] : [[secret.name, findName(secret, index)] as const],
+  );
+  return { secrets: Object.fromEntries(names), replacedSecrets, keptSecrets };
 }
 
 function temporaryName({ id }: Job, stem: string, index: number): string {
@@ -103,9 +107,12 @@ export function secretNamesOfVm({ secrets, replacedSecrets }: BackupRestore): Re
   return new Map(Object.entries(secrets).filter(([name]) => !replacedSecrets.includes(name)));
 }
 
-export function describeSecrets({ secrets, replacedSecrets }: BackupRestore, { spec }: BackupSettings): string[] {
+export function describeSecrets(restore: BackupRestore, { spec }: BackupSettings): string[] {
+  const { secrets, replacedSecrets, keptSecrets } = restore;
   const renamed = Object.entries(secrets).filter(([original, name]) => original !== name);
-  const lacking = secretNamesOf(spec ?? NO_SECRETS).filter((name) => !Object.hasOwn(secrets, name));
+  const lacking = secretNamesOf(spec ?? NO_SECRETS).filter(
+    (name) => !Object.hasOwn(secrets, name) && !keptSecrets.includes(name),
+  );
   return [
     ...renamed.map(([original, name]) =>
       replacedSecrets.includes(original)

@@ -204,7 +204,7 @@ async function createVm(run: JobRun): Promise<void> {
   const settings = requireVmSettings(readSettings(backup));
   if (run.job.kind === "test")
     await report(run, {
-      restore: { ...jobOf(run).restore, ...planSecrets(cache.snapshot(), run.job, settings, false) },
+      restore: { ...jobOf(run).restore, ...planSecrets(cache.snapshot(), run.job, settings) },
     });
   // The job's own volumes take quota, so the check would fail when it is repeated.
   if (createdVolumes(run).length === 0) checkRestore(cache.snapshot(), jobOf(run), settings);

@@ -42,6 +42,8 @@ export interface CertifiedKey {
   readonly expireTimeMs: number;
   /** `AuthorityState.generation` when its certificate was signed. Absent: 0. */
   readonly generation?: number | undefined;
+  /** The key is in a credential, which cannot store a new certificate. So this record never changes. Absent: false. */
+  readonly isCredential?: boolean | undefined;
 }
 
 export interface User extends Grants {

@@ -197,7 +197,9 @@ function requireOciPlatform({ os, architecture }: Platform): void {
   throw new BlixardError(
     "IMAGE_INVALID",
     `the container image is for ${os || "linux"}/${architecture || "amd64"}, and guests are linux/amd64`,
-    { hint: "Use the variant for linux/amd64, for example with `docker pull --platform linux/amd64`." },
+    {
+      hint: "Use the variant for linux/amd64, for example with `docker pull --platform linux/amd64`. `docker build` takes the same option.",
+    },
   );
 }
 

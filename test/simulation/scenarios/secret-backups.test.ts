@@ -1,7 +1,9 @@
 /** A backup brings back the secrets that open its data, and never gives them to a target without encryption. */
 import assert from "node:assert/strict";
+import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { hasEnded } from "#kinds/declared/backup/backup-records.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { addTarget } from "./backup-steps.ts";
 import { listTrash, restoreFromTrash } from "./recovery.ts";
@@ -98,6 +100,39 @@ scenario("the backup of a detached volume has the secrets of its last VM", ONE, 
   await scene.createVm("reader", { secrets });
   assert.deepEqual(passwordsIn(scene), [RIGHT]);
 });
+
+scenario(
+  "another project gets a volume from the newest backup with it, but no secret that it keeps",
+  ONE,
+  async (scene) => {
+    const backups = await addTarget(scene, { key: KEY });
+    await setPassword(scene, "create", RIGHT);
+    await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+    await scene.createVm("db", { volumes: ["data"], secrets });
+    await backups.make("db");
+    const newest = await backups.make("db");
+    // This backup is newer, but its disk with the same name is not the volume.
+    await scene.createVm("other", {
+      disks: [{ name: "data", sizeBytes: MEBIBYTE, kind: { case: "persistent", value: {} } }],
+    });
+    await backups.make("other");
+    const project = "staging";
+    await scene.client(ProjectService).createProject({ name: project });
+    const request = { project, sourceProject: "default", volume: "data", keptSecrets: ["password"] };
+    const listJobs = async () => (await backups.api.listBackupJobs({ project })).jobs;
+    assert.equal((await backups.api.restoreBackup({ ...request, preview: true })).backupId, newest.id);
+    assert.deepEqual(await listJobs(), []);
+
+    await backups.api.restoreBackup(request);
+    await scene.until("the end of the restore", async () => (await listJobs()).some(hasEnded));
+    assert.match(
+      (await listJobs())[0]?.message ?? "",
+      new RegExp(`^volume data is restored from backup ${newest.id}[^;]*$`),
+    );
+    assert.equal((await scene.volumes.getVolume({ project, name: "data" })).status?.state, "detached");
+    assert.deepEqual((await scene.client(SecretService).listSecrets({ project })).items, []);
+  },
+);
 
 scenario("a target without encryption gets no secret, says so, and cannot plant one", ONE, async (scene) => {
   const { made, stored, ...backups } = await backUpAndLoseAll(scene, "");

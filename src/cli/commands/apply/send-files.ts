@@ -56,11 +56,7 @@ export async function readRequest(
   context: CommandContext,
   options: OptionValues<typeof fileOptions>,
 ): Promise<FileRequest> {
-  const {
-    file: [file],
-    prune,
-    project,
-  } = options;
+  const { prune } = options;
   const loaded = await loadAnyFiles(context, options);
   const { path, files, tables, isFolder } = loaded;
   const nameless = tables.filter(({ declaration }) => declaration.name === "");
@@ -72,19 +68,14 @@ export async function readRequest(
   }
   const [set = "", otherSet] = new Set(files.flatMap((each) => each.set ?? []));
   if (otherSet !== undefined) usageError(`${path} has the sets "${set}" and "${otherSet}"`, "Give a folder one set.");
-  const other = files.find(({ defaultProject = project }) => project !== undefined && defaultProject !== project);
-  if (other !== undefined) {
-    usageError(
-      `${path} is for project ${other.defaultProject}, not for ${project}`,
-      "Remove default_project from the file, or leave out --project.",
-    );
-  }
-  const isInput = path === STANDARD_INPUT && file === "-";
+  const isInput = path === STANDARD_INPUT && options.file[0] === "-";
   if (isInput && prune && set === "") {
     usageError("--prune cannot know what the standard input has created before", 'Begin it with `set = "NAME"`.');
   }
   const name = isInput ? path : `${basename(resolve(path))}${isFolder ? "/" : ""}`;
-  const locate = (place: string): string => (isInput ? "" : shortHash(`${hostname()}:${place}`));
+  // In another project, the file counts as another one, so that neither prunes what the other has created.
+  const origin = loaded.movedTo === undefined ? hostname() : `${hostname()}:${loaded.movedTo}`;
+  const locate = (place: string): string => (isInput ? "" : shortHash(`${origin}:${place}`));
   const location = locate(resolve(path));
   const folderLocation = isFolder ? "" : locate(dirname(resolve(path)));
   const inRepository = isInput ? undefined : await findRepositoryPath(resolve(path), isFolder);
@@ -95,7 +86,7 @@ export async function readRequest(
 }
 
 async function loadAnyFiles(context: CommandContext, options: OptionValues<typeof fileOptions>): Promise<LoadedFiles> {
-  const { file, profile, envFile } = options;
+  const { file, profile, envFile, project } = options;
   const composeFiles = findComposeFiles(file, context.io.environment);
   if (composeFiles.length > 0) {
     const { loadCompose } = await import("../../compose/load-compose.ts");
@@ -109,7 +100,7 @@ async function loadAnyFiles(context: CommandContext, options: OptionValues<typeo
       "--profile and --env-file are for Compose files",
       "Leave them out, or give a file such as compose.yaml.",
     );
-  return loadFiles(file[0] ?? usageError("there is no file", "Give a file or a folder with -f."), context);
+  return loadFiles(file[0] ?? usageError("there is no file", "Give a file or a folder with -f."), context, project);
 }
 
 /** The volume would begin empty, and could never get those files afterwards. */

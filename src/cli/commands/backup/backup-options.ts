@@ -1,6 +1,6 @@
 /** Arguments and options that several commands about backups have. */
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
-import { option, textOption } from "../../command.ts";
+import { anyText, option, repeated, textOption } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 
 export const backupArgument = {
@@ -20,6 +20,16 @@ export const choiceOptions = {
     "Use the newest backup up to this time, such as 2026-12-24 or '2026-12-24 18:00'. Without Z or an offset, it is local time.",
     endOfTimeMs,
   ),
+};
+
+/** Both `backup restore` and `volume fill` have these. */
+export const sourceOptions = {
+  from: textOption("PROJECT", "Project that has the backups. You must be an operator there too (default: this one).", {
+    complete: { kind: "project" },
+  }),
+  keepSecret: repeated("NAME", "Do not restore this secret, such as the key of a payment service.", anyText, {
+    complete: { kind: "secret" },
+  }),
 };
 
 export function referenceOf(name: string, { target = "", at }: { target: string | undefined; at: number | undefined }) {

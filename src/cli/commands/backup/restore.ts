@@ -9,7 +9,7 @@ import { networkOf } from "../../vm/vm-options.ts";
 import { waitForVm } from "../../vm/wait-for-vm.ts";
 import { startLimit, VM_TIMEOUT_MS, waitForAnswer } from "../../wait.ts";
 import { operationOptions } from "../vm/vm-operation.ts";
-import { backupArgument, choiceOptions, referenceOf } from "./backup-options.ts";
+import { backupArgument, choiceOptions, referenceOf, sourceOptions } from "./backup-options.ts";
 import { followJob, printJob } from "./jobs.ts";
 
 export const backupRestore = defineCommand({
@@ -23,6 +23,7 @@ export const backupRestore = defineCommand({
       "Name of the new VM, or of the volume if only one is restored (default: the name in the backup).",
     ),
     ...choiceOptions,
+    ...sourceOptions,
     volume: textOption("NAME", "Restore only this volume of the backup, and no VM."),
     renameVolume: repeatedByKey("OLD=NEW", "Give a volume of the backup another name.", parseRenaming),
     replaceVolumes: flag("Replace detached volumes that have data. They go to the trash when the restore is complete."),
@@ -55,6 +56,8 @@ export const backupRestore = defineCommand({
       volumeNames,
       replaceVolumes,
       replaceSecrets,
+      sourceProject: options.from ?? "",
+      keptSecrets: options.keepSecret,
       operationId,
     };
     const backups = context.node.client(BackupService);

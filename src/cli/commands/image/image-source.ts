@@ -208,7 +208,9 @@ async function findLocalFile(source: string, options: SavedImageOptions): Promis
 /** A path, or a container image as skopeo and podman name it: `oci:DIRECTORY:TAG`, `docker-archive:FILE:NAME`. */
 function parseLocalSource(source: string): { readonly path: string; readonly tag: string | undefined } {
   const [, transport, path = source, tag] =
-    /^(oci|oci-archive|docker-archive|docker-daemon|containers-storage):([^:]+)(?::(.+))?$/.exec(source) ?? [];
+    /^(oci|oci-archive|docker-archive|docker-daemon|containers-storage):((?:[A-Za-z]:[\\/])?[^:]+)(?::(.+))?$/.exec(
+      source,
+    ) ?? [];
   if (transport !== "docker-daemon" && transport !== "containers-storage") return { path, tag };
   const tool = transport === "docker-daemon" ? "docker" : "podman";
   throw new BlixardError("IMAGE_INVALID", `images of ${tool} on this machine cannot be read directly`, {

@@ -62,7 +62,7 @@ export const vmCreate = defineCommand({
   },
   run: async (given, { name, command }, options) => {
     const { io, trace } = given;
-    const file = await loadFile(options.file, given);
+    const file = await loadFile(options, given);
     await using node = file?.project && options.project === undefined ? given.node.inProject(file.project) : undefined;
     const context = { ...given, node: node ?? given.node };
     const chosenName = name ?? file?.name ?? "";
@@ -121,11 +121,14 @@ async function importDemoImage(context: CommandContext): Promise<void> {
   await sendImage(context, { name: "demo", image: findDemoImage(), operationId: context.io.randomHex(16) });
 }
 
-async function loadFile(path: string | undefined, context: CommandContext) {
+async function loadFile(
+  { file: path, project: chosen }: Readonly<Record<"file" | "project", string | undefined>>,
+  context: CommandContext,
+) {
   if (path === undefined) return undefined;
   const { loadFiles } = await import("../../file/read-file.ts");
   const { vmDraftOf } = await import("../../file/file-format.ts");
-  const { tables, path: shown } = await loadFiles(path, context);
+  const { tables, path: shown } = await loadFiles(path, context, chosen);
   const [table] = tables;
   if (table?.declaration.content.case !== "vm" || tables.length > 1) {
     return usageError(

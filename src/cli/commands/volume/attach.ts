@@ -6,7 +6,7 @@ import { splitVolume } from "#model/vm/vm-disk.ts";
 import { defineCommand } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { vmArgument } from "../../node-options.ts";
-import { startLimit, type Unfinished, VM_TIMEOUT_MS, waitFor, type WaitOptions } from "../../wait.ts";
+import { startLimit, type TimeLimit, type Unfinished, VM_TIMEOUT_MS, waitFor, type WaitOptions } from "../../wait.ts";
 import { operationOptions } from "../vm/vm-operation.ts";
 
 type Goal = "attached" | "detached";
@@ -48,22 +48,28 @@ export const volumeDetach = defineCommand({
   },
 });
 
+function isReached(goal: Goal, { status }: Volume): boolean {
+  return goal === "attached" ? status?.state === goal : status?.vm === "";
+}
+
+export function waitForVolume(context: CommandContext, limit: TimeLimit, name: string, goal: Goal): Promise<Volume> {
+  return waitFor(context, limit, {
+    name: `volume ${name}`,
+    goal,
+    hint: `\`blixard volume get ${name}\` shows its state.`,
+    async *read(call) {
+      yield await context.node.client(VolumeService).getVolume({ name }, call);
+    },
+    judge: (found) => (isReached(goal, found) ? undefined : describeUnfinished(name, goal, found)),
+  });
+}
+
 async function report(context: CommandContext, name: string, goal: Goal, options: WaitOptions): Promise<void> {
-  const volumes = context.node.client(VolumeService);
-  const isReached = ({ status }: Volume): boolean => (goal === "attached" ? status?.state === goal : status?.vm === "");
   const volume = options.wait
-    ? await waitFor(context, startLimit(options.timeout ?? VM_TIMEOUT_MS), {
-        name: `volume ${name}`,
-        goal,
-        hint: `\`blixard volume get ${name}\` shows its state.`,
-        async *read(call) {
-          yield await volumes.getVolume({ name }, call);
-        },
-        judge: (found) => (isReached(found) ? undefined : describeUnfinished(name, goal, found)),
-      })
-    : await volumes.getVolume({ name });
+    ? await waitForVolume(context, startLimit(options.timeout ?? VM_TIMEOUT_MS), name, goal)
+    : await context.node.client(VolumeService).getVolume({ name });
   const { vm = "", message = "" } = volume.status ?? {};
-  const line = `volume ${name} is ${isReached(volume) ? "" : "being "}${goal}${vm && ` ${goal === "attached" ? "to" : "from"} ${vm}`}`;
+  const line = `volume ${name} is ${isReached(goal, volume) ? "" : "being "}${goal}${vm && ` ${goal === "attached" ? "to" : "from"} ${vm}`}`;
   await context.printer.outcome(VolumeSchema, volume, `${line}${message && `; ${message}`}`);
 }
 

@@ -23,6 +23,11 @@ export function kindOfJob(job: BackupJob): BackupJobKind | undefined {
   return backupJobKinds.find((kind) => kind === job.kind);
 }
 
+/** Returns the project to which the job's target belongs. */
+export function projectOfTarget({ project, sourceProject }: BackupJob): string {
+  return sourceProject || project;
+}
+
 export function hasEnded({ state }: BackupJob): boolean {
   return state === BackupJobState.SUCCEEDED || state === BackupJobState.FAILED;
 }

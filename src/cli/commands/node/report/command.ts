@@ -59,6 +59,8 @@ export const nodeReport = defineCommand({
   readOnly: true,
   async run(context, { file: given }, options) {
     const { io, printer, signal } = context;
+    // A package without the daemon must refuse the command, and not report each part as missing.
+    await import("#daemon/report/versions.ts");
     const timeMs = io.now();
     const name = `blixard-report-${new Date(timeMs).toISOString().replaceAll(/[-:]|\.\d+/g, "")}`;
     const file = resolve(io.workingDirectory, given ?? `${name}.tar.gz`);

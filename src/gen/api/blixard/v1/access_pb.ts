@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/access.proto.
  */
 export const file_blixard_v1_access: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL2FjY2Vzcy5wcm90bxIKYmxpeGFyZC52MSL4AQoFVG9rZW4SEAoIdG9rZW5faWQYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHdXNlZF9ieRgGIAEoCRIQCghwcm9qZWN0cxgHIAMoCRIOCgZyaWdodHMYCCADKAkSFAoMbmV2ZXJfc2VydmVyGAkgASgIIr0CCgRVc2VyEgwKBG5hbWUYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIvCgtjcmVhdGVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMZGV2aWNlX2NvdW50GAQgASgNEi8KC2V4cGlyZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCghwcm9qZWN0cxgGIAMoCzIeLmJsaXhhcmQudjEuVXNlci5Qcm9qZWN0c0VudHJ5Eg4KBnJpZ2h0cxgHIAMoCRpHCg1Qcm9qZWN0c0VudHJ5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZToCOAEiwwEKEkNyZWF0ZVRva2VuUmVxdWVzdBIkCgRyb2xlGAEgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEgwKBG5hbWUYAiABKAkSKwoIbGlmZXRpbWUYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMb3BlcmF0aW9uX2lkGAQgASgJEhAKCHByb2plY3RzGAUgAygJEg4KBnJpZ2h0cxgGIAMoCRIUCgxuZXZlcl9zZXJ2ZXIYByABKAgiRwoTQ3JlYXRlVG9rZW5SZXNwb25zZRIgCgV0b2tlbhgBIAEoCzIRLmJsaXhhcmQudjEuVG9rZW4SDgoGc2VjcmV0GAIgASgJIhMKEUxpc3RUb2tlbnNSZXF1ZXN0IjcKEkxpc3RUb2tlbnNSZXNwb25zZRIhCgZ0b2tlbnMYASADKAsyES5ibGl4YXJkLnYxLlRva2VuIjwKElJldm9rZVRva2VuUmVxdWVzdBIQCgh0b2tlbl9pZBgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkiFQoTUmV2b2tlVG9rZW5SZXNwb25zZSKyAQoRQ3JlYXRlVXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCRIkCgRyb2xlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEjEKDnRva2VuX2xpZmV0aW1lGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG9wZXJhdGlvbl9pZBgEIAEoCRIQCghwcm9qZWN0cxgFIAMoCRIOCgZyaWdodHMYBiADKAkifgoSQ3JlYXRlVXNlclJlc3BvbnNlEh4KBHVzZXIYASABKAsyEC5ibGl4YXJkLnYxLlVzZXISIAoFdG9rZW4YAiABKAsyES5ibGl4YXJkLnYxLlRva2VuEg4KBnNlY3JldBgDIAEoCRIWCg53YXNfbGFzdF9hZG1pbhgEIAEoCCISChBMaXN0VXNlcnNSZXF1ZXN0IjQKEUxpc3RVc2Vyc1Jlc3BvbnNlEh8KBXVzZXJzGAEgAygLMhAuYmxpeGFyZC52MS5Vc2VyIkkKEVJldm9rZVVzZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEhAKCHByb2plY3RzGAMgAygJIiwKElJldm9rZVVzZXJSZXNwb25zZRIWCg53YXNfbGFzdF9hZG1pbhgBIAEoCCJRCgxMb2dpblJlcXVlc3QSDQoFdG9rZW4YASABKAkSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgCIAEoCRIVCg1wcm9wb3NlZF9uYW1lGAMgASgJIjAKEVJlbmV3TG9naW5SZXF1ZXN0EhsKE2NlcnRpZmljYXRlX3JlcXVlc3QYASABKAkiTwoSUmVuZXdMb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJEg8KB3NlcnZlcnMYAyADKAkiRwoQTW92ZUxvZ2luUmVxdWVzdBIMCgRuYW1lGAEgASgJEhIKCnB1YmxpY19rZXkYAiABKAkSEQoJc2lnbmF0dXJlGAMgASgJIlUKEU1vdmVMb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEisKC3N1Y2Nlc3Npb25zGAIgAygLMhYuYmxpeGFyZC52MS5TdWNjZXNzaW9uIk4KE0dldE5vZGVQcm9vZlJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCRIXCg9rZXlfZmluZ2VycHJpbnQYAiABKAkSDQoFbm9uY2UYAyABKAkiPgoUR2V0Tm9kZVByb29mUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEQoJc2lnbmF0dXJlGAIgASgJIjQKClN1Y2Nlc3Npb24SEwoLY2VydGlmaWNhdGUYASABKAkSEQoJc2lnbmF0dXJlGAIgASgJIpQBCg1Mb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJEhIKCmNsdXN0ZXJfaWQYAyABKAkSFAoMY2x1c3Rlcl9uYW1lGAQgASgJEh4KBHVzZXIYBSABKAsyEC5ibGl4YXJkLnYxLlVzZXISDwoHc2VydmVycxgGIAMoCTLoBgoNQWNjZXNzU2VydmljZRJYCgtDcmVhdGVUb2tlbhIeLmJsaXhhcmQudjEuQ3JlYXRlVG9rZW5SZXF1ZXN0Gh8uYmxpeGFyZC52MS5DcmVhdGVUb2tlblJlc3BvbnNlIgj6yhgECAQQARJTCgpMaXN0VG9rZW5zEh0uYmxpeGFyZC52MS5MaXN0VG9rZW5zUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdFRva2Vuc1Jlc3BvbnNlIgb6yhgCCAQSWAoLUmV2b2tlVG9rZW4SHi5ibGl4YXJkLnYxLlJldm9rZVRva2VuUmVxdWVzdBofLmJsaXhhcmQudjEuUmV2b2tlVG9rZW5SZXNwb25zZSII+soYBAgEEAESVQoKQ3JlYXRlVXNlchIdLmJsaXhhcmQudjEuQ3JlYXRlVXNlclJlcXVlc3QaHi5ibGl4YXJkLnYxLkNyZWF0ZVVzZXJSZXNwb25zZSII+soYBAgEEAESUAoJTGlzdFVzZXJzEhwuYmxpeGFyZC52MS5MaXN0VXNlcnNSZXF1ZXN0Gh0uYmxpeGFyZC52MS5MaXN0VXNlcnNSZXNwb25zZSIG+soYAggEElUKClJldm9rZVVzZXISHS5ibGl4YXJkLnYxLlJldm9rZVVzZXJSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZXZva2VVc2VyUmVzcG9uc2UiCPrKGAQIBBABEkYKBUxvZ2luEhguYmxpeGFyZC52MS5Mb2dpblJlcXVlc3QaGS5ibGl4YXJkLnYxLkxvZ2luUmVzcG9uc2UiCPrKGAQIARABElcKClJlbmV3TG9naW4SHS5ibGl4YXJkLnYxLlJlbmV3TG9naW5SZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZW5ld0xvZ2luUmVzcG9uc2UiCvrKGAYIAhABKAISUgoJTW92ZUxvZ2luEhwuYmxpeGFyZC52MS5Nb3ZlTG9naW5SZXF1ZXN0Gh0uYmxpeGFyZC52MS5Nb3ZlTG9naW5SZXNwb25zZSII+soYBAgBEAESWQoMR2V0Tm9kZVByb29mEh8uYmxpeGFyZC52MS5HZXROb2RlUHJvb2ZSZXF1ZXN0GiAuYmxpeGFyZC52MS5HZXROb2RlUHJvb2ZSZXNwb25zZSIG+soYAggBYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL2FjY2Vzcy5wcm90bxIKYmxpeGFyZC52MSL4AQoFVG9rZW4SEAoIdG9rZW5faWQYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHdXNlZF9ieRgGIAEoCRIQCghwcm9qZWN0cxgHIAMoCRIOCgZyaWdodHMYCCADKAkSFAoMbmV2ZXJfc2VydmVyGAkgASgIIr0CCgRVc2VyEgwKBG5hbWUYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIvCgtjcmVhdGVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMZGV2aWNlX2NvdW50GAQgASgNEi8KC2V4cGlyZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCghwcm9qZWN0cxgGIAMoCzIeLmJsaXhhcmQudjEuVXNlci5Qcm9qZWN0c0VudHJ5Eg4KBnJpZ2h0cxgHIAMoCRpHCg1Qcm9qZWN0c0VudHJ5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZToCOAEiwwEKEkNyZWF0ZVRva2VuUmVxdWVzdBIkCgRyb2xlGAEgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEgwKBG5hbWUYAiABKAkSKwoIbGlmZXRpbWUYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMb3BlcmF0aW9uX2lkGAQgASgJEhAKCHByb2plY3RzGAUgAygJEg4KBnJpZ2h0cxgGIAMoCRIUCgxuZXZlcl9zZXJ2ZXIYByABKAgiRwoTQ3JlYXRlVG9rZW5SZXNwb25zZRIgCgV0b2tlbhgBIAEoCzIRLmJsaXhhcmQudjEuVG9rZW4SDgoGc2VjcmV0GAIgASgJIhMKEUxpc3RUb2tlbnNSZXF1ZXN0IjcKEkxpc3RUb2tlbnNSZXNwb25zZRIhCgZ0b2tlbnMYASADKAsyES5ibGl4YXJkLnYxLlRva2VuIjwKElJldm9rZVRva2VuUmVxdWVzdBIQCgh0b2tlbl9pZBgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkiFQoTUmV2b2tlVG9rZW5SZXNwb25zZSLlAQoRQ3JlYXRlVXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCRIkCgRyb2xlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEjEKDnRva2VuX2xpZmV0aW1lGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG9wZXJhdGlvbl9pZBgEIAEoCRIQCghwcm9qZWN0cxgFIAMoCRIOCgZyaWdodHMYBiADKAkSMQoKY3JlZGVudGlhbBgHIAEoCzIdLmJsaXhhcmQudjEuQ3JlZGVudGlhbFJlcXVlc3QiXQoRQ3JlZGVudGlhbFJlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIrCghsaWZldGltZRgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiKtAQoSQ3JlYXRlVXNlclJlc3BvbnNlEh4KBHVzZXIYASABKAsyEC5ibGl4YXJkLnYxLlVzZXISIAoFdG9rZW4YAiABKAsyES5ibGl4YXJkLnYxLlRva2VuEg4KBnNlY3JldBgDIAEoCRIWCg53YXNfbGFzdF9hZG1pbhgEIAEoCBItCgpjcmVkZW50aWFsGAUgASgLMhkuYmxpeGFyZC52MS5Mb2dpblJlc3BvbnNlIhIKEExpc3RVc2Vyc1JlcXVlc3QiNAoRTGlzdFVzZXJzUmVzcG9uc2USHwoFdXNlcnMYASADKAsyEC5ibGl4YXJkLnYxLlVzZXIiSQoRUmV2b2tlVXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSEAoIcHJvamVjdHMYAyADKAkiLAoSUmV2b2tlVXNlclJlc3BvbnNlEhYKDndhc19sYXN0X2FkbWluGAEgASgIIlEKDExvZ2luUmVxdWVzdBINCgV0b2tlbhgBIAEoCRIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAIgASgJEhUKDXByb3Bvc2VkX25hbWUYAyABKAkiMAoRUmVuZXdMb2dpblJlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCSJPChJSZW5ld0xvZ2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSDwoHc2VydmVycxgDIAMoCSJHChBNb3ZlTG9naW5SZXF1ZXN0EgwKBG5hbWUYASABKAkSEgoKcHVibGljX2tleRgCIAEoCRIRCglzaWduYXR1cmUYAyABKAkiVQoRTW92ZUxvZ2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSKwoLc3VjY2Vzc2lvbnMYAiADKAsyFi5ibGl4YXJkLnYxLlN1Y2Nlc3Npb24iTgoTR2V0Tm9kZVByb29mUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEhcKD2tleV9maW5nZXJwcmludBgCIAEoCRINCgVub25jZRgDIAEoCSI+ChRHZXROb2RlUHJvb2ZSZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRIRCglzaWduYXR1cmUYAiABKAkiNAoKU3VjY2Vzc2lvbhITCgtjZXJ0aWZpY2F0ZRgBIAEoCRIRCglzaWduYXR1cmUYAiABKAkilAEKDUxvZ2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSEgoKY2x1c3Rlcl9pZBgDIAEoCRIUCgxjbHVzdGVyX25hbWUYBCABKAkSHgoEdXNlchgFIAEoCzIQLmJsaXhhcmQudjEuVXNlchIPCgdzZXJ2ZXJzGAYgAygJMugGCg1BY2Nlc3NTZXJ2aWNlElgKC0NyZWF0ZVRva2VuEh4uYmxpeGFyZC52MS5DcmVhdGVUb2tlblJlcXVlc3QaHy5ibGl4YXJkLnYxLkNyZWF0ZVRva2VuUmVzcG9uc2UiCPrKGAQIBBABElMKCkxpc3RUb2tlbnMSHS5ibGl4YXJkLnYxLkxpc3RUb2tlbnNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5MaXN0VG9rZW5zUmVzcG9uc2UiBvrKGAIIBBJYCgtSZXZva2VUb2tlbhIeLmJsaXhhcmQudjEuUmV2b2tlVG9rZW5SZXF1ZXN0Gh8uYmxpeGFyZC52MS5SZXZva2VUb2tlblJlc3BvbnNlIgj6yhgECAQQARJVCgpDcmVhdGVVc2VyEh0uYmxpeGFyZC52MS5DcmVhdGVVc2VyUmVxdWVzdBoeLmJsaXhhcmQudjEuQ3JlYXRlVXNlclJlc3BvbnNlIgj6yhgECAQQARJQCglMaXN0VXNlcnMSHC5ibGl4YXJkLnYxLkxpc3RVc2Vyc1JlcXVlc3QaHS5ibGl4YXJkLnYxLkxpc3RVc2Vyc1Jlc3BvbnNlIgb6yhgCCAQSVQoKUmV2b2tlVXNlchIdLmJsaXhhcmQudjEuUmV2b2tlVXNlclJlcXVlc3QaHi5ibGl4YXJkLnYxLlJldm9rZVVzZXJSZXNwb25zZSII+soYBAgEEAESRgoFTG9naW4SGC5ibGl4YXJkLnYxLkxvZ2luUmVxdWVzdBoZLmJsaXhhcmQudjEuTG9naW5SZXNwb25zZSII+soYBAgBEAESVwoKUmVuZXdMb2dpbhIdLmJsaXhhcmQudjEuUmVuZXdMb2dpblJlcXVlc3QaHi5ibGl4YXJkLnYxLlJlbmV3TG9naW5SZXNwb25zZSIK+soYBggCEAEoAhJSCglNb3ZlTG9naW4SHC5ibGl4YXJkLnYxLk1vdmVMb2dpblJlcXVlc3QaHS5ibGl4YXJkLnYxLk1vdmVMb2dpblJlc3BvbnNlIgj6yhgECAEQARJZCgxHZXROb2RlUHJvb2YSHy5ibGl4YXJkLnYxLkdldE5vZGVQcm9vZlJlcXVlc3QaIC5ibGl4YXJkLnYxLkdldE5vZGVQcm9vZlJlc3BvbnNlIgb6yhgCCAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Token
@@ -333,6 +333,13 @@ export type CreateUserRequest = Message<"blixard.v1.CreateUserRequest"> & {
    * @generated from field: repeated string rights = 6;
    */
   rights: string[];
+
+  /**
+   * Uses the token at once for this key. The response then has `credential` in place of `secret`.
+   *
+   * @generated from field: blixard.v1.CredentialRequest credential = 7;
+   */
+  credential?: CredentialRequest | undefined;
 };
 
 /**
@@ -341,6 +348,34 @@ export type CreateUserRequest = Message<"blixard.v1.CreateUserRequest"> & {
  */
 export const CreateUserRequestSchema: GenMessage<CreateUserRequest> = /*@__PURE__*/
   messageDesc(file_blixard_v1_access, 8);
+
+/**
+ * A credential is a login for programs that keep no state. It is never renewed.
+ *
+ * @generated from message blixard.v1.CredentialRequest
+ */
+export type CredentialRequest = Message<"blixard.v1.CredentialRequest"> & {
+  /**
+   * This has the same meaning as in LoginRequest.
+   *
+   * @generated from field: string certificate_request = 1;
+   */
+  certificateRequest: string;
+
+  /**
+   * At least 1 minute. The default and the maximum is the time for which the cluster's certificate authority stays.
+   *
+   * @generated from field: google.protobuf.Duration lifetime = 2;
+   */
+  lifetime?: Duration | undefined;
+};
+
+/**
+ * Describes the message blixard.v1.CredentialRequest.
+ * Use `create(CredentialRequestSchema)` to create a new message.
+ */
+export const CredentialRequestSchema: GenMessage<CredentialRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_access, 9);
 
 /**
  * @generated from message blixard.v1.CreateUserResponse
@@ -369,6 +404,13 @@ export type CreateUserResponse = Message<"blixard.v1.CreateUserResponse"> & {
    * @generated from field: bool was_last_admin = 4;
    */
   wasLastAdmin: boolean;
+
+  /**
+   * It is set if the request has asked for one.
+   *
+   * @generated from field: blixard.v1.LoginResponse credential = 5;
+   */
+  credential?: LoginResponse | undefined;
 };
 
 /**
@@ -376,7 +418,7 @@ export type CreateUserResponse = Message<"blixard.v1.CreateUserResponse"> & {
  * Use `create(CreateUserResponseSchema)` to create a new message.
  */
 export const CreateUserResponseSchema: GenMessage<CreateUserResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 9);
+  messageDesc(file_blixard_v1_access, 10);
 
 /**
  * @generated from message blixard.v1.ListUsersRequest
@@ -389,7 +431,7 @@ export type ListUsersRequest = Message<"blixard.v1.ListUsersRequest"> & {
  * Use `create(ListUsersRequestSchema)` to create a new message.
  */
 export const ListUsersRequestSchema: GenMessage<ListUsersRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 10);
+  messageDesc(file_blixard_v1_access, 11);
 
 /**
  * @generated from message blixard.v1.ListUsersResponse
@@ -406,7 +448,7 @@ export type ListUsersResponse = Message<"blixard.v1.ListUsersResponse"> & {
  * Use `create(ListUsersResponseSchema)` to create a new message.
  */
 export const ListUsersResponseSchema: GenMessage<ListUsersResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 11);
+  messageDesc(file_blixard_v1_access, 12);
 
 /**
  * @generated from message blixard.v1.RevokeUserRequest
@@ -435,7 +477,7 @@ export type RevokeUserRequest = Message<"blixard.v1.RevokeUserRequest"> & {
  * Use `create(RevokeUserRequestSchema)` to create a new message.
  */
 export const RevokeUserRequestSchema: GenMessage<RevokeUserRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 12);
+  messageDesc(file_blixard_v1_access, 13);
 
 /**
  * @generated from message blixard.v1.RevokeUserResponse
@@ -454,7 +496,7 @@ export type RevokeUserResponse = Message<"blixard.v1.RevokeUserResponse"> & {
  * Use `create(RevokeUserResponseSchema)` to create a new message.
  */
 export const RevokeUserResponseSchema: GenMessage<RevokeUserResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 13);
+  messageDesc(file_blixard_v1_access, 14);
 
 /**
  * @generated from message blixard.v1.LoginRequest
@@ -485,7 +527,7 @@ export type LoginRequest = Message<"blixard.v1.LoginRequest"> & {
  * Use `create(LoginRequestSchema)` to create a new message.
  */
 export const LoginRequestSchema: GenMessage<LoginRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 14);
+  messageDesc(file_blixard_v1_access, 15);
 
 /**
  * @generated from message blixard.v1.RenewLoginRequest
@@ -505,7 +547,7 @@ export type RenewLoginRequest = Message<"blixard.v1.RenewLoginRequest"> & {
  * Use `create(RenewLoginRequestSchema)` to create a new message.
  */
 export const RenewLoginRequestSchema: GenMessage<RenewLoginRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 15);
+  messageDesc(file_blixard_v1_access, 16);
 
 /**
  * @generated from message blixard.v1.RenewLoginResponse
@@ -538,7 +580,7 @@ export type RenewLoginResponse = Message<"blixard.v1.RenewLoginResponse"> & {
  * Use `create(RenewLoginResponseSchema)` to create a new message.
  */
 export const RenewLoginResponseSchema: GenMessage<RenewLoginResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 16);
+  messageDesc(file_blixard_v1_access, 17);
 
 /**
  * @generated from message blixard.v1.MoveLoginRequest
@@ -571,7 +613,7 @@ export type MoveLoginRequest = Message<"blixard.v1.MoveLoginRequest"> & {
  * Use `create(MoveLoginRequestSchema)` to create a new message.
  */
 export const MoveLoginRequestSchema: GenMessage<MoveLoginRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 17);
+  messageDesc(file_blixard_v1_access, 18);
 
 /**
  * @generated from message blixard.v1.MoveLoginResponse
@@ -597,7 +639,7 @@ export type MoveLoginResponse = Message<"blixard.v1.MoveLoginResponse"> & {
  * Use `create(MoveLoginResponseSchema)` to create a new message.
  */
 export const MoveLoginResponseSchema: GenMessage<MoveLoginResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 18);
+  messageDesc(file_blixard_v1_access, 19);
 
 /**
  * @generated from message blixard.v1.GetNodeProofRequest
@@ -628,7 +670,7 @@ export type GetNodeProofRequest = Message<"blixard.v1.GetNodeProofRequest"> & {
  * Use `create(GetNodeProofRequestSchema)` to create a new message.
  */
 export const GetNodeProofRequestSchema: GenMessage<GetNodeProofRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 19);
+  messageDesc(file_blixard_v1_access, 20);
 
 /**
  * @generated from message blixard.v1.GetNodeProofResponse
@@ -655,7 +697,7 @@ export type GetNodeProofResponse = Message<"blixard.v1.GetNodeProofResponse"> & 
  * Use `create(GetNodeProofResponseSchema)` to create a new message.
  */
 export const GetNodeProofResponseSchema: GenMessage<GetNodeProofResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 20);
+  messageDesc(file_blixard_v1_access, 21);
 
 /**
  * A certificate authority names the one that replaces it.
@@ -683,7 +725,7 @@ export type Succession = Message<"blixard.v1.Succession"> & {
  * Use `create(SuccessionSchema)` to create a new message.
  */
 export const SuccessionSchema: GenMessage<Succession> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 21);
+  messageDesc(file_blixard_v1_access, 22);
 
 /**
  * @generated from message blixard.v1.LoginResponse
@@ -731,7 +773,7 @@ export type LoginResponse = Message<"blixard.v1.LoginResponse"> & {
  * Use `create(LoginResponseSchema)` to create a new message.
  */
 export const LoginResponseSchema: GenMessage<LoginResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 22);
+  messageDesc(file_blixard_v1_access, 23);
 
 /**
  * Tokens and users of the cluster.
