@@ -68,6 +68,7 @@ export const commandTable: CommandTable = {
   "volume get": async () => (await import("./commands/volume/show.ts")).volumeGet,
   "volume attach": async () => (await import("./commands/volume/attach.ts")).volumeAttach,
   "volume detach": async () => (await import("./commands/volume/attach.ts")).volumeDetach,
+  "volume fill": async () => (await import("./commands/volume/fill.ts")).volumeFill,
   "volume delete": async () => (await import("./commands/volume/delete.ts")).volumeDelete,
 
   "network allow": async () => (await import("./commands/network.ts")).networkAllow,
@@ -157,8 +158,10 @@ export const commandTable: CommandTable = {
 
   apply: async () => (await import("./commands/apply/apply.ts")).apply,
   diff: async () => (await import("./commands/apply/apply.ts")).diff,
+  convert: async () => (await import("./commands/apply/convert.ts")).convert,
   export: async () => (await import("./commands/apply/export.ts")).exportCommand,
   logs: async () => (await import("./commands/logs.ts")).logs,
+  forward: async () => (await import("./commands/forward.ts")).forward,
   ui: async () => (await import("./commands/ui.ts")).ui,
   login: async () => (await import("./commands/login.ts")).login,
   completion: async () => (await import("./commands/completion.ts")).completion,

@@ -8,9 +8,11 @@
  *   sh node             runs against the document's node, a real one with real guests
  *   sh cloud            the same, with a small guest as the cloud image debian-13
  *   sh network          the same, on the document's own node in a network namespace, for private networks; needs root
+ *   sh admin, runner    integration/pipelines.test.ts runs it on a node, or with only a credential
  *   sh parse            needs something that a test cannot use (a terminal, the network, an installation,
  *                       the whole suite): it is valid shell, and our commands in it exist
  *   yaml [prometheus]   parses, and promtool accepts it
+ *   yaml compose        a Compose file: it converts
  *   json                parses
  *   text                not checked
  */
@@ -23,6 +25,7 @@ import { join, resolve } from "node:path";
 import { after, test } from "node:test";
 import { parse as parseYaml } from "yaml";
 import { allCommands } from "#cli/all-commands.ts";
+import { convertCompose } from "#cli/compose/convert.ts";
 import { parseFile } from "#cli/file/read-file.ts";
 import { parseConfig } from "#config/config.ts";
 import { hasRoot } from "#test/support/capability.ts";
@@ -39,6 +42,7 @@ export const documents = [
   "CONTRIBUTING.md",
   ...globSync("docs/{tutorials,how-to,how-to/integrations,explanation}/*.md", { cwd: repositoryDir }).toSorted(),
   "docs/reference/api.md",
+  "docs/reference/compose.md",
   "docs/reference/file.md",
   "docs/reference/node.md",
 ].filter(
@@ -125,12 +129,18 @@ export async function follow({ info, text }: Snippet, session: DocumentSession |
       await session?.importCloudImage("debian-13");
       await session?.run(text);
       return;
+    case "sh admin":
+    case "sh runner":
     case "sh parse":
       checkShell(text);
       return;
     case "yaml":
       parseYaml(text);
       return;
+    case "yaml compose": {
+      const request = { files: [{ path: "compose.yaml", text }], environment: {}, envFiles: [], profiles: [] } as const;
+      return void convertCompose(request, { isPrinted: true, reachesLan: true });
+    }
     case "yaml prometheus":
       await checkPrometheusConfig(text);
       return;

@@ -3,7 +3,7 @@ import { readdir, stat } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
-import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { BlixardError, messageWithHint, toBlixardError } from "#base/errors.ts";
 import type { Environment } from "#config/paths.ts";
 import { ConfigError, formatProblem, type Place, type Problem } from "#config/problem.ts";
 import { readTable } from "#config/read-section.ts";
@@ -15,13 +15,16 @@ import { keyOfPair } from "#model/names.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
-import { type EnvFileContext, withEnvFiles } from "../vm/env-file.ts";
+import { type EnvFileContext, readEnvFiles, withEnvFiles } from "../vm/env-file.ts";
 import { fileKeys, type TableFormat, tableFormats, type TableValues } from "./file-format.ts";
 import type { FileKey } from "./file-keys.ts";
 import { writtenVariables } from "./file-variables.ts";
+import { moveToProject } from "./move-to-project.ts";
+import { createVariantReader } from "./project-variants.ts";
 import type { ProgramValues } from "./file-programs.ts";
 import { withPrograms } from "../vm/vm-draft.ts";
 import { forProgram } from "#model/program-names.ts";
+import { findHiddenTexts } from "./hidden-texts.ts";
 
 /** One `[[table]]`. */
 export interface Table {
@@ -31,11 +34,15 @@ export interface Table {
   readonly values: TableValues;
   /** Its name is empty if the table has none. */
   readonly declaration: Declaration;
+  /** A table that was made from a Compose file has its places there. */
+  readonly placeAt?: (position: Position) => Place;
 }
 
 export interface ParsedFile {
   readonly set: string | undefined;
   readonly defaultProject: string | undefined;
+  /** `in` and `only_in` name these. */
+  readonly variantProjects: readonly string[];
   readonly tables: readonly Table[];
   readonly problems: readonly Problem[];
   readonly warnings: readonly string[];
@@ -45,6 +52,10 @@ export interface LoadedFiles {
   /** The path as the user wrote it. */
   readonly path: string;
   readonly isFolder: boolean;
+  /** As `docker compose up` does, an apply of Compose files restarts what has changed. */
+  readonly impliesRestart?: boolean;
+  /** It is set if the files were written for another project. */
+  readonly movedTo?: string | undefined;
   readonly files: readonly ParsedFile[];
   readonly tables: readonly Table[];
 }
@@ -60,22 +71,29 @@ const sections = new Map(tableFormats.map((format) => [format, sectionOf(format.
 
 /**
  * Reads a file, the `.toml` files directly in a folder, or the standard input (`-`). Prints warnings.
+ * @param project that of `--project`
  * @throws BlixardError CONFIG_UNREADABLE, USAGE; ConfigError
  */
-export async function loadFiles(path: string, { io, printer, signal }: CommandContext): Promise<LoadedFiles> {
+export async function loadFiles(
+  path: string,
+  { io, printer, signal }: CommandContext,
+  project?: string,
+): Promise<LoadedFiles> {
   const isFolder = path !== "-" && (await stat(path).catch(() => undefined))?.isDirectory() === true;
-  const files: ParsedFile[] = [];
-  if (path === "-") files.push(parseFile(STANDARD_INPUT, await readVmFileInput(io.stdin, signal), io.environment));
+  const parsed: ParsedFile[] = [];
+  const parse = (file: string, text: string): void => void parsed.push(parseFile(file, text, io.environment, project));
+  if (path === "-") parse(STANDARD_INPUT, await readVmFileInput(io.stdin, signal));
   else {
     for (const file of isFolder ? await listFolder(path) : [path]) {
-      files.push(parseFile(file, await readTextFile(file, { expected: "a TOML file", signal }), io.environment));
+      parse(file, await readTextFile(file, { expected: "a TOML file", signal }));
     }
   }
   const shown = path === "-" ? STANDARD_INPUT : path;
-  const problems = files.flatMap((file) => file.problems);
+  const problems = parsed.flatMap((file) => file.problems);
   if (problems.length > 0) throw fileError(shown, problems);
-  await printer.warn(...files.flatMap((file) => file.warnings));
-  return { path: shown, isFolder, files, tables: files.flatMap((file) => file.tables) };
+  const { files, movedTo, warnings } = moveToProject(shown, parsed, project, io.environment);
+  await printer.warn(...files.flatMap((file) => file.warnings), ...warnings);
+  return { path: shown, isFolder, movedTo, files, tables: files.flatMap((file) => file.tables) };
 }
 
 export function fileError(path: string, problems: readonly Problem[]): ConfigError {
@@ -94,15 +112,17 @@ async function listFolder(path: string): Promise<readonly string[]> {
   return names.toSorted().map((name) => join(path, name));
 }
 
-/** Never throws because of the text's content. */
-export function parseFile(file: string, text: string, environment: Environment): ParsedFile {
+/** Never throws because of the text's content. @param chosenProject that of `--project` */
+export function parseFile(file: string, text: string, shell: Environment, chosenProject?: string): ParsedFile {
   const document = parseTomlDocument(file, text);
   const problems = [...document.problems];
   const warnings = document.warnings.map(formatProblem);
   const baseDirectory = dirname(resolve(file));
-  const reading = { file, baseDirectory, environment, readSubstitute: readSubstituteOrGzip, subject: "", problems };
+  const warn = (warning: string): void => void (warnings.includes(warning) || warnings.push(warning));
+  let environment = shell;
+  const reading = { file, baseDirectory, readSubstitute: readSubstituteOrGzip, subject: "", problems };
   const read = (node: TomlTable, keys: SectionKeys, where: string): TableValues => {
-    const values = readTable(node, keys, { ...reading, where, warnings: [] });
+    const values = readTable(node, keys, { ...reading, environment, where, warnings: [] });
     return Object.fromEntries(values.entries().map(([key, { value }]) => [key, value]));
   };
   const entries = document.structureKnown ? [...document.root.entries] : [];
@@ -111,6 +131,12 @@ export function parseFile(file: string, text: string, environment: Environment):
   const kinds = tableFormats.map(({ kind }) => `[[${kind}]]`).join(", ");
   const topValues = read(top, sectionOf(fileKeys), `outside of ${kinds}`);
   const { set, default_project: defaultProject } = topValues as Partial<Record<string, string>>;
+  const envFiles = topValues["env_file"] as readonly string[] | undefined;
+  try {
+    environment = { ...readEnvFiles(envFiles ?? [], { directory: baseDirectory, environment, warn }), ...shell };
+  } catch (error) {
+    problems.push({ place: at(file, top.entries.get("env_file")?.keyAt ?? top.at), message: messageWithHint(error) });
+  }
 
   function readObject(format: TableFormat, node: TomlTable): readonly Table[] {
     const count = format.kind === "vm" ? node.entries.get("count") : undefined;
@@ -125,20 +151,22 @@ export function parseFile(file: string, text: string, environment: Environment):
     const own = read(node, sections.get(format) ?? {}, `in [[${format.kind}]]`);
     if (problems.length > known) return [];
     try {
-      const warn = (warning: string): void => void (warnings.includes(warning) || warnings.push(warning));
       const values = withAllVariables(own, { directory: baseDirectory, environment, warn });
-      const { name = "", project = defaultProject ?? "" } = values as Partial<Declaration>;
+      const { name = "", project = defaultProject ?? "", after = {} } = values as Partial<Declaration>;
       const content = format.toContent(values, baseDirectory);
       const variables = [...variablesOf(node, own), ...variablesOfPrograms(node, own)];
+      const hiddenTexts = findHiddenTexts(node, format.keys);
       const declaration = create(DeclarationSchema, {
         name,
         project,
         content,
+        after,
         file: basename(file),
-        secretReferences: secretReferencesOf(node, variables),
+        secretReferences: secretReferencesOf(node, variables, hiddenTexts),
+        hiddenTexts: [...hiddenTexts.keys()],
         literalVariables: variables.filter(({ isLiteral }) => isLiteral).map((variable) => variable.name),
       });
-      if (variables.some(({ isLiteral }) => !isLiteral))
+      if (envFiles === undefined && variables.some(({ isLiteral }) => !isLiteral))
         warnings.push(formatProblem({ place: placeOf({ file, format, node }, "environment"), message: USE_A_SECRET }));
       return [{ file, format, node, values, declaration }];
     } catch (error) {
@@ -148,17 +176,19 @@ export function parseFile(file: string, text: string, environment: Environment):
     }
   }
 
+  const variants = createVariantReader(chosenProject ?? defaultProject ?? shell["BLIXARD_PROJECT"], file, problems);
   const tables = entries.flatMap(([name, { keyAt, node }]) => {
     const format = formatOf(name);
     if (format === undefined) return [];
     const items = node.kind === "array" ? node.items : undefined;
-    if (items?.every((item) => item.kind === "table")) return items.flatMap((item) => readObject(format, item));
+    if (items?.every((item) => item.kind === "table"))
+      return variants.choose(items, format.keys).flatMap((item) => readObject(format, item));
     const other =
       name === "project" && node.kind === "string" ? ". For the project of all objects, write default_project" : "";
     problems.push({ place: at(file, keyAt), message: `expected [[${name}]], one table for each ${name}${other}` });
     return [];
   });
-  return { set, defaultProject, tables, problems, warnings };
+  return { set, defaultProject, variantProjects: [...variants.projects], tables, problems, warnings };
 }
 
 function programsOf(values: TableValues): readonly (readonly [string, ProgramValues])[] {
@@ -198,9 +228,9 @@ export function keyOf({ format, node }: Pick<Table, "format" | "node">, field: s
 }
 
 /** Returns the place of the field's key, or else that of the table. */
-export function placeOf(table: Pick<Table, "file" | "format" | "node">, field: string): Place {
-  const { file, node } = table;
-  return at(file, node.entries.get(keyOf(table, field)?.name ?? "")?.keyAt ?? node.at);
+export function placeOf(table: Pick<Table, "file" | "format" | "node" | "placeAt">, field: string): Place {
+  const { file, node, placeAt = (position) => at(file, position) } = table;
+  return placeAt(node.entries.get(keyOf(table, field)?.name ?? "")?.keyAt ?? node.at);
 }
 
 function at(file: string, position: Position): Place {
@@ -208,11 +238,16 @@ function at(file: string, position: Position): Place {
 }
 
 /** Returns only values that are one whole reference, because text around a reference may be a secret too. */
-function secretReferencesOf(table: TomlTable, variables: readonly Variable[]): Record<string, string> {
+function secretReferencesOf(
+  table: TomlTable,
+  variables: readonly Variable[],
+  hiddenTexts: ReadonlyMap<string, string>,
+): Record<string, string> {
   const named = variables.filter(({ name, text }) => text.startsWith(`${name}=`));
   const all = [
     ["userData", written(table.entries.get("user_data")?.node)] as const,
     ...named.map(({ name, text }) => [`environment.${name}`, text.slice(name.length + 1)] as const),
+    ...hiddenTexts,
   ];
   return Object.fromEntries(all.filter(([, value]) => isSecretReference(value)));
 }

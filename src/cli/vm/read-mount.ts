@@ -22,6 +22,7 @@ import {
   SMALL_MOUNT_BYTES,
   TOO_MUCH_HINT,
 } from "#model/vm/vm-files.ts";
+import { permissionsOf } from "../local-files.ts";
 import { usageError } from "../usage-error.ts";
 
 export const MOUNT_FORM = "SOURCE:PATH[:ro]";
@@ -72,7 +73,7 @@ function findEntries(root: string, source: string): readonly FoundEntry[] {
     if (kind !== "folder") bytes += facts.size;
     if (bytes > MAXIMUM_MOUNTED_BYTES) usageError(`${source} is too large`, TOO_MUCH_HINT);
     if (found.length > MAXIMUM_MOUNTED_FILES) usageError(`${source} has too many files`, TOO_MUCH_HINT);
-    found.push({ name, kind, mode: kind === "link" ? PERMISSION_BITS : facts.mode & PERMISSION_BITS });
+    found.push({ name, kind, mode: kind === "link" ? PERMISSION_BITS : permissionsOf(facts) });
     for (const inner of kind === "folder" ? readdirSync(join(root, name)).toSorted() : [])
       add(name === "" ? inner : `${name}/${inner}`, lstatSync(join(root, name, inner)));
   }

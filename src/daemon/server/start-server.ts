@@ -76,6 +76,8 @@ import { startSilenceJudge } from "./start-silence-judge.ts";
 import { startFollower } from "./start-follower.ts";
 import type { ServerAccess } from "./server-access.ts";
 import type { NodeStore } from "./start-store.ts";
+import { createVolumeGrowth } from "./volume-growth.ts";
+import type { ReadMembers } from "#model/group/request-counts.ts";
 
 export interface ServerOptions extends Pick<BackupParts, "archive" | "downloadParts"> {
   readonly link: ServerLink;
@@ -138,8 +140,14 @@ export async function startServer(
   const groups = createGroupReconciler({ ...environment, ownerWrites, readMembers: members.read });
   const scaling = createScaleReconciler({ ...environment, ownerWrites, readMembers: members.read });
   const jobs = createJobReconciler({ ownerWrites, clock, expiry, telemetry });
+  const growth = createVolumeGrowth(environment);
   const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler, groups, scaling, jobs];
-  const controlLoops = startControl(environment, nodeStore, { timekeeper, others: reconcilers }, duties);
+  const controlLoops = startControl(
+    environment,
+    nodeStore,
+    { timekeeper, others: [...reconcilers, growth.reconciler], readMembers: members.read },
+    duties,
+  );
   duties.start("silent servers", watchSilentServers({ ...environment, nodes: createNodeRepository(store), view }));
   startSilenceJudge(environment, { link, cache, store: nodeStore.heartbeatStore }, duties);
   const figures = telemetry.tracing.run(undefined, () => observeCluster(cache, telemetry));
@@ -149,7 +157,17 @@ export async function startServer(
   startFollower(environment, duties, "objects", (until) => objects.follow(until));
   startFollower(environment, duties, "images", (until) => replicateImages({ ...environment, cache, images }, until));
 
-  const parts = { ...options, requestStore, withinQuota, view, controlPlaneFor, controlLoops, backups, members };
+  const parts = {
+    ...options,
+    requestStore,
+    withinQuota,
+    view,
+    controlPlaneFor,
+    controlLoops,
+    backups,
+    members,
+    growth,
+  };
   return {
     controlPlane: controlPlaneFor(nodeId, instanceId),
     view,
@@ -214,6 +232,7 @@ interface ServerParts extends ServerOptions {
   readonly controlLoops: () => readonly LoopPass[];
   readonly backups: ServerBackups;
   readonly members: ReturnType<typeof createMemberReader>;
+  readonly growth: ReturnType<typeof createVolumeGrowth>;
 }
 
 function createServices(
@@ -302,6 +321,7 @@ function createServices(
   };
   backups.connect(services);
   parts.members.connect(services);
+  parts.growth.connect(services);
   return createApiServices(services);
 }
 
@@ -332,7 +352,11 @@ function createNodeCalls({ link, view }: Pick<ServerParts, "link" | "view">, loc
 function startControl(
   environment: StartEnvironment,
   { store, electionStore, cache, own }: ServerStore,
-  { timekeeper, others }: { readonly timekeeper: Timekeeper; readonly others: readonly Reconciler[] },
+  {
+    timekeeper,
+    others,
+    readMembers,
+  }: { readonly timekeeper: Timekeeper; readonly others: readonly Reconciler[]; readonly readMembers: ReadMembers },
   lifecycle: Lifecycle,
 ): () => readonly LoopPass[] {
   const { clock, telemetry, config, newId } = environment;
@@ -353,7 +377,7 @@ function startControl(
     reconcilers: [
       ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms }, timekeeper),
       ...others,
-      createVmReleaseReconciler({ vms, clock, logger: telemetry.logger }),
+      createVmReleaseReconciler({ vms, clock, readMembers, logger: telemetry.logger }),
       createLifetimeReconciler({ admission, clock, timekeeper, logger: telemetry.logger }),
       createOwnerReconciler(admission),
       ...(own === undefined

@@ -1,17 +1,18 @@
 /** The cache's tables for all kinds: objects by path and by ID, who uses them, and who holds which unique value. */
 import { create } from "@bufbuild/protobuf";
-import { addIn, deleteIn, setIn } from "#base/maps.ts";
+import { addIn, deleteIn, setIn, setOrDelete } from "#base/maps.ts";
 import { MetadataSchema, type ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { type Kind, type KindMessage, type ObjectOf, pathOf } from "#kinds/kind.ts";
+import { createKeyIndex } from "#kinds/key-index.ts";
 import { useOfProject } from "#kinds/links.ts";
 import { parseSpec } from "#kinds/spec.ts";
 import type { ServingHistory } from "#model/group/serving-history.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { holderCodec, objectCodec, servingHistoryCodec } from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
-import { recordsIn, type SomeTables, valueOf } from "./record-table.ts";
+import { type SomeTables, valueOf } from "./record-table.ts";
 import { compareStrings, createSortedSet } from "./sorted-set.ts";
 import type { StoreView } from "./store-view.ts";
 
@@ -24,16 +25,19 @@ export function createObjectIndex() {
   /** The key is `kind/id`. */
   const byId = new Map<string, ObjectOf>();
   const paths = createSortedSet(compareStrings);
+  const byKey = createKeyIndex<ObjectOf>();
   const users = new Map<string, Map<string, ObjectReference>>();
   const usedPaths = new Map<string, Set<string>>();
   const claims = new Map<string, Map<string, ObjectReference>>();
   const claimRevisions = new Map<string, bigint>();
   const servingHistories = new Map<string, Versioned<ServingHistory>>();
+  const historyIds = new Map<string, Set<string>>();
   const holderOf = valueOf(holderCodec);
   let changeCount = 0;
 
   function replace(kind: Kind, path: string, next: Versioned<ObjectOf> | undefined): readonly string[] {
     const before = byPath.get(path)?.value.metadata.id;
+    byKey.replace(kind, byPath.get(path)?.value, next?.value);
     // It may have got another path in the same transaction.
     if (byId.get(`${kind.name}/${before}`) === byPath.get(path)?.value) byId.delete(`${kind.name}/${before}`);
     if (next === undefined) {
@@ -66,7 +70,11 @@ export function createObjectIndex() {
           if (path !== after) yield byPath.get(path)?.value as ObjectOf<T>;
         }
       },
+      objectsWithKey: <T extends KindMessage>(kind: Kind<T>, key: string) =>
+        byKey.objects(kind, key) as Iterable<ObjectOf<T>>,
+      sizeWithKey: byKey.size,
       servingHistories,
+      historyIdsOf: (vmId) => historyIds.get(vmId) ?? noPaths,
       objectRevision: (object) => byPath.get(pathOf(object))?.modRevision,
       usersOf: (used) => users.get(pathOf(used)) ?? noHolders,
       pathsUsedBy: (id) => usedPaths.get(id) ?? noPaths,
@@ -83,7 +91,11 @@ export function createObjectIndex() {
         changeCount++;
         return { kind: "object", of, ids: replace(kind, `${of}/${rest}`, entry && objectCodec(kind).decode(entry)) };
       },
-      "serving-history": recordsIn(servingHistories, servingHistoryCodec.decode),
+      "serving-history"(id, _rest, entry) {
+        for (const { vmId } of servingHistories.get(id)?.value.members ?? []) deleteIn(historyIds, vmId, id);
+        setOrDelete(servingHistories, id, entry && servingHistoryCodec.decode(entry));
+        for (const { vmId } of servingHistories.get(id)?.value.members ?? []) addIn(historyIds, vmId, id);
+      },
       uses(kind, rest, entry) {
         const [project = "", name = "", userId = ""] = rest.split("/");
         const path = pathOf({ kind, project, name });

@@ -27,6 +27,7 @@ import { printable } from "../../output/text.ts";
 import { sendDeclaredMounts } from "../../vm/send-mounts.ts";
 import { startLimit, type TimeLimit, VM_TIMEOUT_MS, waitFor, waitForAnswer, waitOptions } from "../../wait.ts";
 import { awaitFirstChecks, awaitOtherMembers, awaitOtherServices } from "./await-checks.ts";
+import { memoryLines } from "./memory-sum.ts";
 import {
   changeLines,
   neededOptionLines,
@@ -65,8 +66,9 @@ export const apply = defineCommand({
     "Apply a folder, and delete what was removed from it": "blixard apply -f shop/ --prune",
   },
   run: async (context, _arguments, options) => {
-    const { wait, restart, timeout = VM_TIMEOUT_MS, replaceRootDisk, deleteDisks, swapVolumes } = options;
+    const { wait, timeout = VM_TIMEOUT_MS, replaceRootDisk, deleteDisks, swapVolumes } = options;
     const request = await readRequest(context, options);
+    const restart = options.restart || request.impliesRestart === true;
     const header = {
       ...request.header,
       replaceRootDisk,
@@ -80,6 +82,7 @@ export const apply = defineCommand({
     await sendDeclaredMounts(context, request.tables);
     const run = createRun(context, request, timeout);
     let plan = await run.apply({ ...header, onlyIfComplete: true });
+    await context.printer.note(...memoryLines(request.tables, plan.changes));
     const unchanged = run.countUnchanged();
     const missing = plan.changes.filter(isMissingImage);
     if (missing.length > 0) {
@@ -285,6 +288,7 @@ export const diff = defineCommand({
       ...pendingLines(plan),
       ...neededOptionLines(plan),
     ]);
+    await printer.note(...memoryLines(request.tables, plan.changes));
     await printer.warn(...plan.changes.flatMap((change) => warningLines(change)), ...plan.warnings.map(printable));
     return plan.changes.length === 0 ? undefined : DIFFERENT;
   },

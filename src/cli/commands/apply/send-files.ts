@@ -1,5 +1,6 @@
 /** `diff` and `apply` share this code: their options, the request, and its problems as places in the files. */
 import { hash } from "node:crypto";
+import { existsSync, readdirSync } from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, resolve } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
@@ -8,13 +9,15 @@ import {
   ApplyHeaderSchema,
   type ApplyPlan,
   type ApplyProblem,
+  ApplyService,
   type Declaration,
   DeclarationSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import { formatPlace, MAXIMUM_SHOWN_PROBLEMS } from "#config/problem.ts";
 import { countText } from "#view/counts.ts";
-import { flag, type OptionValues, textOption } from "../../command.ts";
+import { anyText, flag, type OptionValues, repeated } from "../../command.ts";
+import { composeOptions, findComposeFiles } from "../../compose/find-files.ts";
 import type { CommandContext } from "../../context.ts";
 import {
   fileError,
@@ -30,10 +33,13 @@ import { nodeOptions } from "../../node-options.ts";
 import { usageError } from "../../usage-error.ts";
 
 export const fileOptions = {
-  file: textOption("PATH", "A file, a folder with .toml files, or `-` for standard input.", {
-    short: "f",
-    complete: "file",
-  }),
+  file: repeated(
+    "PATH",
+    "A TOML file, a Compose file, their folder, or `-` for TOML on standard input. Compose files can be repeated (default: the Compose file of this folder).",
+    anyText,
+    { short: "f", complete: "file" },
+  ),
+  ...composeOptions,
   prune: flag("Delete what an earlier apply of this file or folder created, and what it no longer declares."),
   ...nodeOptions,
 };
@@ -48,10 +54,10 @@ const BATCH_BYTES = 16_000;
 /** @throws BlixardError USAGE, CONFIG_UNREADABLE; ConfigError */
 export async function readRequest(
   context: CommandContext,
-  { file, prune, project }: OptionValues<typeof fileOptions>,
+  options: OptionValues<typeof fileOptions>,
 ): Promise<FileRequest> {
-  if (file === undefined) usageError("there is no file", "Give a file or a folder with -f.");
-  const loaded = await loadFiles(file, context);
+  const { prune } = options;
+  const loaded = await loadAnyFiles(context, options);
   const { path, files, tables, isFolder } = loaded;
   const nameless = tables.filter(({ declaration }) => declaration.name === "");
   if (nameless.length > 0) {
@@ -62,25 +68,51 @@ export async function readRequest(
   }
   const [set = "", otherSet] = new Set(files.flatMap((each) => each.set ?? []));
   if (otherSet !== undefined) usageError(`${path} has the sets "${set}" and "${otherSet}"`, "Give a folder one set.");
-  const other = files.find(({ defaultProject = project }) => project !== undefined && defaultProject !== project);
-  if (other !== undefined) {
-    usageError(
-      `${path} is for project ${other.defaultProject}, not for ${project}`,
-      "Remove default_project from the file, or leave out --project.",
-    );
-  }
-  const isInput = path === STANDARD_INPUT && file === "-";
+  const isInput = path === STANDARD_INPUT && options.file[0] === "-";
   if (isInput && prune && set === "") {
     usageError("--prune cannot know what the standard input has created before", 'Begin it with `set = "NAME"`.');
   }
   const name = isInput ? path : `${basename(resolve(path))}${isFolder ? "/" : ""}`;
-  const locate = (place: string): string => (isInput ? "" : shortHash(`${hostname()}:${place}`));
+  // In another project, the file counts as another one, so that neither prunes what the other has created.
+  const origin = loaded.movedTo === undefined ? hostname() : `${hostname()}:${loaded.movedTo}`;
+  const locate = (place: string): string => (isInput ? "" : shortHash(`${origin}:${place}`));
   const location = locate(resolve(path));
   const folderLocation = isFolder ? "" : locate(dirname(resolve(path)));
   const inRepository = isInput ? undefined : await findRepositoryPath(resolve(path), isFolder);
   const repositoryLocation = inRepository === undefined ? "" : shortHash(inRepository);
   const header = create(ApplyHeaderSchema, { name, set, location, folderLocation, repositoryLocation, prune });
+  refuseDataFolders(loaded);
   return { ...loaded, header };
+}
+
+async function loadAnyFiles(context: CommandContext, options: OptionValues<typeof fileOptions>): Promise<LoadedFiles> {
+  const { file, profile, envFile, project } = options;
+  const composeFiles = findComposeFiles(file, context.io.environment);
+  if (composeFiles.length > 0) {
+    const { loadCompose } = await import("../../compose/load-compose.ts");
+    return loadCompose(context, { ...options, file: composeFiles }, async (tables) => {
+      const header = create(ApplyHeaderSchema);
+      return (await context.node.client(ApplyService).diff(messagesOf({ tables }, header))).plan?.problems ?? [];
+    });
+  }
+  if (profile.length + envFile.length > 0)
+    usageError(
+      "--profile and --env-file are for Compose files",
+      "Leave them out, or give a file such as compose.yaml.",
+    );
+  return loadFiles(file[0] ?? usageError("there is no file", "Give a file or a folder with -f."), context, project);
+}
+
+/** The volume would begin empty, and could never get those files afterwards. */
+function refuseDataFolders({ path, tables }: LoadedFiles): void {
+  const problems = tables.flatMap((table) => {
+    const { source } = table.values;
+    const folder = table.format.kind === "volume" && typeof source === "string" && resolve(dirname(table.file), source);
+    if (!folder || !existsSync(folder) || readdirSync(folder).length === 0) return [];
+    const message = `${source} has files, which cannot move into a volume. Copy them with \`blixard vm cp\``;
+    return { place: placeOf(table, "source"), message };
+  });
+  if (problems.length > 0) throw fileError(path, problems);
 }
 
 function shortHash(text: string): string {
@@ -88,7 +120,7 @@ function shortHash(text: string): string {
 }
 
 /** The messages of a request. */
-export async function* messagesOf({ tables }: LoadedFiles, header: ApplyHeader) {
+export async function* messagesOf({ tables }: Pick<LoadedFiles, "tables">, header: ApplyHeader) {
   yield { message: { case: "header", value: header } } as const;
   const batchOf = (items: Declaration[]) => ({ message: { case: "declarations", value: { items } } }) as const;
   let items: Declaration[] = [];
