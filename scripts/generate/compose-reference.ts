@@ -22,7 +22,7 @@ As in Compose, later files of \`-f\` override earlier ones, and \`.env\` or \`--
 | has no volume | a [group](../how-to/groups.md) |
 | has a volume, or publishes a port at the address of one machine | a VM, which an apply restarts when it has changed |
 | may end by itself: it has no ports and no check, and \`restart: "no"\`, or a command and no \`restart\` while others have one | a VM, which stays stopped when its program has completed. For any other such service, set \`x-blixard.job\` |
-| shares a volume, or has \`network_mode: service:NAME\` | [a program](../how-to/containers.md#several-programs-in-one-vm) in the VM of the first such service that has ports, a check or \`restart\`. These start together, and need different ports. That one also sees the others' volumes, in \`/.volumes\` |
+| shares a volume, or has \`network_mode: service:NAME\` | [a program](../how-to/containers.md#several-programs-in-one-vm) in the VM of the first such service that has ports, a check or \`restart\`. These need different ports. That one also sees the others' volumes, in \`/.volumes\` |
 | another one waits for with \`service_completed_successfully\` | a [job](../how-to/jobs.md). If it shares a volume, it is a program that runs at each start of the VM |
 
 The service \`db\` of the Compose project \`shop\` is \`shop-db\` in commands, and \`db\` in the network. **Set \`name\`:** otherwise, another folder means another project, with empty volumes.

@@ -7,9 +7,10 @@
  * A service with a volume is a VM and not a group of one, because a VM also keeps the folders that its image declares.
  */
 import { listFirst } from "#model/names.ts";
+import { MAIN_PROGRAM } from "#model/program-names.ts";
 import { MAXIMUM_PROGRAMS } from "#model/vm/vm-programs.ts";
 import type { Mount } from "./mounts.ts";
-import { objectName } from "./names.ts";
+import { objectName, programName } from "./names.ts";
 import { type Condition, networkOwnerOf, reachableFrom, type Service } from "./services.ts";
 import type { Translation } from "./translation.ts";
 
@@ -92,14 +93,20 @@ function reportSharing({ report }: Translation, { name, services }: Machine): vo
       `${names} share data, but a VM runs at most ${MAXIMUM_PROGRAMS + 1} programs. ${separate}`,
     );
   report.note(main.value, `${names} share data or a network, so they run in the VM ${name}, and need different ports`);
-  for (const { role, value, dependencies } of services) {
+  for (const { role, value } of services) {
     if (role === "triggered")
       report.refuse(value, `a job cannot have a volume that ${main.name} has all the time. Remove the mount.`);
-    for (const { origin, condition, name: other } of dependencies) {
-      if (condition !== "started" && services.some((service) => service.name === other))
-        report.note(origin, "the programs of one VM start together. One that fails for that reason starts again.");
-    }
   }
+}
+
+/** Returns the programs of its own VM that a service waits for. All of them are started anyway. */
+export function planStartOrder({ services }: Machine, { dependencies }: Service): readonly string[] {
+  return dependencies.flatMap(({ name, condition }) => {
+    const other = services.find((service) => service.name === name);
+    if (other === undefined || (condition === "started" && other.role !== "task")) return [];
+    if (other === services[0]) return MAIN_PROGRAM;
+    return other.role === "task" ? `${programName(name)}:completed` : programName(name);
+  });
 }
 
 const STRENGTHS: readonly Condition[] = ["started", "ready", "completed"];

@@ -55,8 +55,8 @@ test("a service between two programs of a VM joins it, and the VM is ready only 
       "db: { image: db, volumes: [v:/v] }",
     )}volumes: { v: }`,
   );
-  const { after, programs } = project.table("vm", "shop-web");
-  assert.equal(after, undefined);
+  const { after, start_after: startAfter, programs } = project.table("vm", "shop-web");
+  assert.deepEqual([after, startAfter], [undefined, ["migrate:completed"]]);
   assert.deepEqual(programs, {
     migrate: { image: "shop-app", volumes: ["shop-v:/.volumes/shop-v"], ready_command: "false" },
     db: { image: "shop-db", volumes: ["shop-v:/v"] },

@@ -7,7 +7,7 @@ import { programKeyNames } from "../../file/file-programs.ts";
 import { projectSettingKeys, serviceSettingKeys } from "../read/keys.ts";
 import { entriesOf, itemsOf, numberOf, textOf, type Value, valueAt } from "../read/value.ts";
 import { declareImages } from "./images.ts";
-import { type Machine, planMachines, planOrder } from "./machines.ts";
+import { type Machine, planMachines, planOrder, planStartOrder } from "./machines.ts";
 import { type Mount, planMounts } from "./mounts.ts";
 import { objectName, programName } from "./names.ts";
 import { aliasesOf, declareNetwork, extraHostsOf, hostnameOf, isSealed, type Member, networksOf } from "./networks.ts";
@@ -255,6 +255,7 @@ function addPrograms(
     modes.push(...grants.modes);
     addProgram(translation, service, [...(mounts.get(service) ?? []), ...grants.files], own);
     addVariables(translation, value, own);
+    own.set("start_after", planStartOrder(machine, service), valueAt(value, "depends_on"));
     const asked = [...(volumes.get(service) ?? [])];
     // A further program without any would get all of them, at the paths of the main one.
     const mounted =
