@@ -1,6 +1,5 @@
 /** `diff` and `apply` share this code: their options, the request, and its problems as places in the files. */
 import { hash } from "node:crypto";
-import { existsSync, readdirSync } from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, resolve } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
@@ -81,7 +80,6 @@ export async function readRequest(
   const inRepository = isInput ? undefined : await findRepositoryPath(resolve(path), isFolder);
   const repositoryLocation = inRepository === undefined ? "" : shortHash(inRepository);
   const header = create(ApplyHeaderSchema, { name, set, location, folderLocation, repositoryLocation, prune });
-  refuseDataFolders(loaded);
   return { ...loaded, header };
 }
 
@@ -101,18 +99,6 @@ async function loadAnyFiles(context: CommandContext, options: OptionValues<typeo
       "Leave them out, or give a file such as compose.yaml.",
     );
   return loadFiles(file[0] ?? usageError("there is no file", "Give a file or a folder with -f."), context, project);
-}
-
-/** The volume would begin empty, and could never get those files afterwards. */
-function refuseDataFolders({ path, tables }: LoadedFiles): void {
-  const problems = tables.flatMap((table) => {
-    const { source } = table.values;
-    const folder = table.format.kind === "volume" && typeof source === "string" && resolve(dirname(table.file), source);
-    if (!folder || !existsSync(folder) || readdirSync(folder).length === 0) return [];
-    const message = `${source} has files, which cannot move into a volume. Copy them with \`blixard vm cp\``;
-    return { place: placeOf(table, "source"), message };
-  });
-  if (problems.length > 0) throw fileError(path, problems);
 }
 
 function shortHash(text: string): string {
