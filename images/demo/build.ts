@@ -64,6 +64,8 @@ const GUEST_FILES = [
   { source: "init", path: "init" },
   { source: "ask-for-address", path: "bin/ask-for-address" },
   { source: "carry-volumes", path: "bin/carry-volumes" },
+  { source: "unpack-volume", path: "bin/unpack-volume" },
+  { source: "work-guest", path: "bin/work-guest" },
   { source: "container", path: "bin/container" },
   { source: "disks", path: "bin/blixard-disks" },
   { source: "enter-container", path: "bin/enter-container" },

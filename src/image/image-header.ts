@@ -1,5 +1,5 @@
 /** Checks the header of an import, so that an impossible image is refused before anything is stored. */
-import { MAXIMUM_ARCHIVE_BYTES } from "#model/vm/vm-files.ts";
+import { MAXIMUM_VOLUME_ARCHIVE_BYTES } from "#model/image/file-archives.ts";
 import {
   type DiskFirmware,
   FILE_ARCHIVES,
@@ -77,7 +77,7 @@ export const MAXIMUM_FILE_BYTES: Readonly<Record<ImageFileRole, number>> = {
   disk: 64 * 2 ** 30,
   memory: 64 * 2 ** 30,
   devices: 256 * 2 ** 20,
-  files: MAXIMUM_ARCHIVE_BYTES,
+  files: MAXIMUM_VOLUME_ARCHIVE_BYTES,
 };
 const MAXIMUM_CONTAINER_NAME_LENGTH = 512;
 const ROLES = ["kernel", "initrd", "layers", "disk", "files"] as const satisfies readonly ImageFileRole[];

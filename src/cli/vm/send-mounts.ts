@@ -59,16 +59,18 @@ async function* messagesOf({ source = "", archive, entries: [whole] }: FileMount
   if (archive === undefined || whole === undefined) return;
   const files = [{ role: ImageFileRole.FILES, sizeBytes: BigInt(archive.sizeBytes) }];
   yield { message: { case: "header", value: { files, operationId } } } as const;
-  for (const value of inEqualPieces(packArchive(source, whole))) yield { message: { case: "data", value } } as const;
+  for await (const value of inEqualPieces(packArchive(source, whole)))
+    yield { message: { case: "data", value } } as const;
 }
 
-function* inEqualPieces(pieces: Iterable<Buffer>): Generator<Buffer> {
+export async function* inEqualPieces(pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
   let [full, length] = [Buffer.alloc(PIECE_BYTES), 0];
-  for (const piece of pieces) {
+  for await (const piece of pieces) {
     for (let start = 0; start < piece.length;) {
-      const copied = piece.copy(full, length, start);
-      start += copied;
-      length += copied;
+      const part = piece.subarray(start, start + PIECE_BYTES - length);
+      full.set(part, length);
+      start += part.length;
+      length += part.length;
       if (length < PIECE_BYTES) continue;
       yield full;
       [full, length] = [Buffer.alloc(PIECE_BYTES), 0];

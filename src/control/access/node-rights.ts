@@ -7,6 +7,7 @@ import type { VmAssignment } from "#model/vm/vm.ts";
 import type { SpareImage } from "#store/cache/spare-images.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { matches } from "../scheduler/neighbours.ts";
+import { archiveOfVolume } from "#model/image/file-archives.ts";
 
 /**
  * The leader's decision counts. Without one, as with an external store, the registration does: only a node with access to
@@ -53,7 +54,13 @@ export function spareImagesOf(view: ImageView, nodeId: string): readonly Pick<Sp
 
 /** A node that gives a VM up needs no image for that. */
 export function imagesOfAssignment(assignment: VmAssignment): readonly string[] {
-  return assignment.role === "former" ? [] : allImagesOfVm(assignment).map(({ name }) => name);
+  if (assignment.role === "former") return [];
+  const archives = assignment.spec.disks.flatMap(({ volume }) =>
+    volume?.state === "arriving" && volume.archive !== undefined
+      ? archiveOfVolume(assignment.project, volume.archive)
+      : [],
+  );
+  return [...allImagesOfVm(assignment), ...archives].map(({ name }) => name);
 }
 
 const chunksOfImages = new WeakMap<ImageManifest, ReadonlySet<string>>();

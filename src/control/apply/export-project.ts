@@ -25,6 +25,7 @@ import { escapeReferences, type ValueSources } from "#model/applied.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { declareObject } from "./plan-objects.ts";
 import { hideCommands, isPlain } from "./variables.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 
 /**
  * The reader's apply sends the variables and files that the export names to the project. So nobody else may choose those
@@ -78,6 +79,8 @@ function exportObject(kind: Kind, object: ObjectOf, reader: Principal): readonly
     const value = readField(spec, each);
     // A secret keeps its value if a file has none.
     if (!isSet(spec, each) || (each.isSecret && kind === secretKind)) return undefined;
+    // An export has no data.
+    if (kind.name === volumeKind.name && each.name === "archive") return undefined;
     const field = each.descriptor.name;
     const named = referencesIn(object, each);
     if (each.isSecret)

@@ -6,6 +6,8 @@ import { allImagesOfPinned } from "#kinds/vm-settings.ts";
 import { allImagesOfVm, imageCandidates, type NamedVersion, furtherImagesOf, versionKey } from "#model/image/image.ts";
 import { heldSettings } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
+import { archiveOfVolume } from "#model/image/file-archives.ts";
 
 /** Returns their keys in `earlierImages`. */
 export function findUnusedVersions(view: StoreView): ReadonlySet<string> {
@@ -26,6 +28,8 @@ function* neededVersions(view: StoreView): Generator<string> {
       yield* allImagesOfPinned(group.metadata.project, pinned).map(keyOf);
     }
   }
+  for (const { metadata, spec, assigned } of view.objects(volumeKind))
+    if (spec.archive !== "" && assigned?.hasData !== true) yield keyOf(archiveOfVolume(metadata.project, spec.archive));
   for (const job of view.objects(jobKind)) {
     yield* allImagesOfPinned(job.metadata.project, settingsOf(job)).map(keyOf);
   }

@@ -81,13 +81,19 @@ function planArrival(
   const nodeId = vm.placement?.nodeId;
   const sourceSetId = nodeId === undefined ? undefined : sourceSetIdOn(data, nodeId);
   if (sourceSetId === undefined) return undefined;
-  if (disk.volume.state === "arriving" && disk.volume.sourceSetId === sourceSetId) return disk;
+  const archive = (!data.hasData && volume.spec.archive) || undefined;
+  const { state, sourceSetId: attemptedSetId, archive: attemptedArchive } = disk.volume;
+  if (state === "arriving" && attemptedSetId === sourceSetId && attemptedArchive === archive) return disk;
   // The copies of a VM begin only when it runs. Until then, the volume is safer where it is.
   if (data.hasData && vm.intent.desiredState === "stopped") return undefined;
-  return beginArrival(disk, { slot, sourceSetId }, timeMs);
+  return beginArrival(disk, { slot, sourceSetId, archive }, timeMs);
 }
 
-function beginArrival(disk: VolumeDisk, from: Pick<DiskVolume, "slot" | "sourceSetId">, timeMs: number): VolumeDisk {
+function beginArrival(
+  disk: VolumeDisk,
+  from: Pick<DiskVolume, "slot" | "sourceSetId" | "archive">,
+  timeMs: number,
+): VolumeDisk {
   return beginVolumeState({ ...disk, volume: { ...disk.volume, ...from } }, "arriving", timeMs);
 }
 

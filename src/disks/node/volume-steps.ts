@@ -14,13 +14,14 @@ import {
   type VolumeDisk,
   volumeDisksOf,
 } from "../rules/vm-volumes.ts";
-import { GuestEndedError } from "../protocol/volumes.ts";
+import { GuestEndedError, type StagedArchive } from "../protocol/volumes.ts";
 import { copyUnusable } from "./copy-observation.ts";
 import { needsMount, volumesFollowed, volumesInterrupted, WAITING_FOR_VOLUME } from "./volume-observation.ts";
 import { markDisksAsRun } from "./claim-disks.ts";
 import { chooseDisks, releaseReplacedFiles, setOtherFilesAside } from "./disk-steps.ts";
 import { type StepContext, unlessStopped } from "#agent/vm/step-context.ts";
 import type { StepOrder } from "#agent/vm/step-effects.ts";
+import { archiveOfVolume } from "#model/image/file-archives.ts";
 
 const MAXIMUM_PROBLEM_LENGTH = 600;
 /** The node of the copy may not have heard of a volume yet, or may restart. A guest's writes wait just as long for it. */
@@ -119,7 +120,7 @@ async function followVolume(
       if (pluggedBytes !== undefined) throw hasForgottenDisk(name);
       const damage = await claimDisks(context, assignment);
       if (damage !== undefined) refuseArrival(context, assignment, damage);
-      await volumes.stage(vmId, disk);
+      await volumes.stage(vmId, disk, await fetchArchive(context, assignment, disk, signal));
       const copy = await vm.copies.change(what, async (route) => {
         if (route !== undefined)
           await withPatience(environment.clock, signal, () => volumes.sendStaged(vmId, disk, route, signal));
@@ -148,6 +149,20 @@ async function followVolume(
       if (await environment.changeVolume({ ...file, kind: "stored" })) return;
       throw new BlixardError("STORE_UNAVAILABLE", "the cluster has not recorded the file on this node");
   }
+}
+
+/** @throws BlixardError IMAGE_NOT_FOUND, because an empty volume must not take the place of the user's data */
+async function fetchArchive(
+  { environment }: StepContext,
+  { project }: VmAssignment,
+  { volume: { archive } }: VolumeDisk,
+  signal: AbortSignal,
+): Promise<StagedArchive | undefined> {
+  if (archive === undefined) return undefined;
+  const manifest = await environment.resolveImage(archiveOfVolume(project, archive).name, archive);
+  const path = (await environment.images.materialize(manifest, signal)).archivePaths?.get(archive);
+  if (path === undefined) throw new BlixardError("IMAGE_NOT_FOUND", "the files that it begins with are missing");
+  return { path, signal };
 }
 
 function hasForgottenDisk(name: string): BlixardError {

@@ -13,12 +13,19 @@ export class GuestEndedError extends BlixardError {
   }
 }
 
+/** A volume without data gets these files. */
+export interface StagedArchive {
+  readonly path: string;
+  /** It ends the unpacking, which may take long. The next attempt begins again. */
+  readonly signal: AbortSignal;
+}
+
 export interface Volumes extends VolumeFiles {
   /**
    * Puts the volume's file, or an empty one if it has no data, beside the VM's disks. It becomes one of them with the next
-   * launch, `adopt` or `plug` that names it. @throws BlixardError DISK_MISSING, DISK_FULL
+   * launch, `adopt` or `plug` that names it. @throws BlixardError DISK_MISSING, DISK_FULL, DISK_NOT_MOUNTABLE
    */
-  stage(vmId: string, disk: VolumeDisk): Promise<void>;
+  stage(vmId: string, disk: VolumeDisk, archive?: StagedArchive): Promise<void>;
   /** Removes a staged file that would replace one of the VM's disks. */
   unstage(vmId: string, disk: VolumeDisk): Promise<void>;
   /** Stages an equal file beside the complete copy. @throws BlixardError NODE_UNREACHABLE; the signal's reason */

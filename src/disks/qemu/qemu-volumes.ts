@@ -32,9 +32,12 @@ import { tellGuest } from "./machine-volumes.ts";
 import type { QemuMachines } from "#runtime/qemu/qemu-machines.ts";
 import { openSnapshotDisks } from "./snapshot-disks.ts";
 import { forgetSuspension } from "#runtime/qemu/saved/suspended-guest.ts";
+import type { HostOffers } from "#runtime/qemu/machine/host-offer.ts";
+import { moveFilesIn } from "./move-files-in.ts";
 
 export interface QemuVolumesParts {
   readonly host: LaunchHost;
+  readonly offers: Pick<HostOffers, "current">;
   readonly machines: QemuMachines;
 }
 
@@ -55,7 +58,12 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
   return {
     ...createVolumeFiles(vmsDir),
     ...createFileTransfer(vmsDir),
-    stage: async (vmId, disk) => withDisks(vmId, REASON, () => stageVolume(filesOf(vmId), disk, NEVER)),
+    async stage(vmId, disk, archive) {
+      const files = filesOf(vmId);
+      if (archive !== undefined)
+        await moveFilesIn(files, disk, archive, { ...parts().host, ...(await parts().offers.current()) });
+      return withDisks(vmId, REASON, () => stageVolume(files, disk, NEVER));
+    },
     unstage: async (vmId, disk) =>
       withDisks(vmId, REASON, () => withStorageErrors(() => unstageVolume(filesOf(vmId), disk))),
     async sendStaged(vmId, disk, copy, signal) {

@@ -53,6 +53,7 @@ const folderOf = (vmsDir: string): string => join(vmsDir, ".volumes");
 const pathOf = (vmsDir: string, file: VolumeFile): string => join(folderOf(vmsDir), fileNameOf(file));
 /** Snapshots and guests leave a file with this name alone, because the volume may still go to another VM. */
 export const stagedName = (volume: string): string => `${volume}.arriving`;
+export const attemptName = ({ name, volume }: VolumeDisk): string => `${name}.${volume.nextSetId}`;
 export const isStagedFile = (fileName: string): boolean => fileName.endsWith(`${stagedName("")}.qcow2`);
 export const pathOfDisk = ({ directory }: Pick<VmFiles, "directory">, name: string): string =>
   join(directory.guest, diskFileName(name));
@@ -131,10 +132,10 @@ export async function prepareIncoming(vmsDir: string, file: VolumeFile): Promise
  */
 export async function stageVolume(files: VmFiles, disk: VolumeDisk, signal: AbortSignal): Promise<void> {
   const { vmId, directory, host } = files;
-  const { id: volumeId, sourceSetId: diskSetId, nextSetId } = disk.volume;
+  const { id: volumeId, sourceSetId: diskSetId } = disk.volume;
   const place = { dir: directory.guest, user: host.confinement.userOf(vmId) };
   const staged = stagedName(disk.name);
-  const attempt = `${disk.name}.${nextSetId}`;
+  const attempt = attemptName(disk);
   await makeDisksDirectory(directory.guest);
   const earlier = pathOfDisk(files, disk.name);
   const linkTo = (source: () => Promise<string>) =>
@@ -142,7 +143,7 @@ export async function stageVolume(files: VmFiles, disk: VolumeDisk, signal: Abor
   if (diskSetId !== "") await linkTo(() => findVolumeFile(dirname(directory.root), { volumeId, diskSetId }));
   // An own disk that a recovered store has forgotten keeps its data.
   else if (isOwn(disk) && (await exists(earlier))) await linkTo(async () => earlier);
-  else await ensureEmptyDisk(files, attempt, disk.sizeBytes);
+  else if (disk.volume.archive === undefined) await ensureEmptyDisk(files, attempt, disk.sizeBytes);
   if (disk.path !== undefined) await formatIfBlank(files, disk, attempt, signal);
   await replaceFile(place, diskFileName(staged), (path) => link(pathOfDisk(files, attempt), path));
   // Renaming a link over the same file does nothing.

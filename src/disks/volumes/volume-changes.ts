@@ -187,6 +187,8 @@ export function followVmReport(
     return { placement: next, volume: withData(volume, { diskSets }) };
   }
   if (sourceSetIdOn(data, nodeId) !== disk.volume.sourceSetId) return undefined;
+  // A user has just sent other files, with which the next attempt begins.
+  if (!data.hasData && volume.spec.archive !== (disk.volume.archive ?? "")) return undefined;
   // This node moves its file into the VM's disk set. A VM with a copy may fail over before that, so the record stays.
   const others = data.diskSets.filter((set) => copy !== undefined || set.nodeId !== nodeId || !isLive(set));
   const cause = { reason: `the volume was attached to VM ${intent.name}`, timeMs };

@@ -22,7 +22,7 @@ import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { diskSizeLimits, isDiskName } from "#model/vm/vm-disk.ts";
-import { flagField, integerField, sizeField } from "#model/vm/vm-field-kinds.ts";
+import { flagField, integerField, sizeField, textField } from "#model/vm/vm-field-kinds.ts";
 import {
   describeVmDisk,
   findVolumeReport,
@@ -78,17 +78,29 @@ export const volumeKind: Kind<Volume> = defineKind({
       default: 0,
     }),
     protect: flagField({ title: "Protected", summary: "Refuse to delete the volume", default: false }),
+    archive: textField({
+      title: "Archive",
+      summary: "Digest of the files that it begins with. `apply` sends them, and sets this, for a volume with `source`",
+      placeholder: "DIGEST",
+      maximumLength: 71,
+      pattern: /^sha256:[0-9a-f]{64}$/,
+      expectation: "sha256: and 64 hexadecimal digits",
+    }),
   },
   required: ["sizeBytes"],
-  changeable: ["sizeBytes", "maxSizeBytes", "copies", "minCopies", "protect"],
+  changeable: ["sizeBytes", "maxSizeBytes", "copies", "minCopies", "protect", "archive"],
   normalize(spec) {
     if (spec.minCopies <= spec.copies) return spec;
     throw invalid("spec.minCopies", "the minimum is more than the number of copies", "Give the volume two copies.");
   },
-  carryOver: (before, declared) =>
-    declared.maxSizeBytes > 0n && before.sizeBytes > declared.sizeBytes
-      ? { ...declared, sizeBytes: before.sizeBytes }
-      : declared,
+  carryOver(before, declared) {
+    const hasGrown = declared.maxSizeBytes > 0n && before.sizeBytes > declared.sizeBytes;
+    return {
+      ...declared,
+      ...(hasGrown && { sizeBytes: before.sizeBytes }),
+      archive: declared.archive || before.archive,
+    };
+  },
   assign(volume, view) {
     const { name, id } = volume.metadata;
     if (!isDiskName(name)) {

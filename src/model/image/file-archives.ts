@@ -4,15 +4,24 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import type { VmSpec } from "../vm/vm.ts";
-import { FILE_ARCHIVES, fileArchivesOf } from "./image.ts";
+import { FILE_ARCHIVES, fileArchivesOf, type NamedVersion } from "./image.ts";
 import { findImageVersion } from "./image-versions.ts";
 import type { ImageSources } from "./program-images.ts";
+import { qualifiedName } from "../project.ts";
+
+/** That of a mount is smaller. */
+export const MAXIMUM_VOLUME_ARCHIVE_BYTES = 64 * 2 ** 30;
 
 /** @throws BlixardError IMAGE_NOT_FOUND */
 export function requireArchives(view: ImageSources, project: string, spec: Pick<VmSpec, "files">): void {
   if (view.isImageExpected?.(project, FILE_ARCHIVES) === true) return;
   const archives = fileArchivesOf(project, spec);
   if (archives.some(({ name, digest }) => findImageVersion(view, name, digest) === undefined)) throw archiveNotFound();
+}
+
+/** A volume that has no data yet begins with the files of this archive. */
+export function archiveOfVolume(project: string, digest: string): NamedVersion {
+  return { name: qualifiedName({ project, name: FILE_ARCHIVES }), digest };
 }
 
 export function archiveNotFound(): BlixardError {

@@ -24,6 +24,8 @@ export interface DiskVolume {
   readonly state: (typeof diskVolumeStates)[number];
   /** The VM has taken it from this disk set. The ID is empty if the volume had no data. */
   readonly sourceSetId: string;
+  /** Instead of empty, it arrives with the files of the archive with this digest. */
+  readonly archive?: string | undefined;
   /** It leaves as this disk set. Each attempt to arrive or to leave has a new ID. */
   readonly nextSetId: string;
   /** It began to arrive or to leave at this time. */

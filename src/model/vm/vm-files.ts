@@ -38,7 +38,7 @@ export const SMALL_MOUNT_BYTES = MAXIMUM_INLINE_BYTES / MAXIMUM_MOUNTS;
 export const MAXIMUM_MOUNTED_BYTES = 256 * 2 ** 20;
 export const MAXIMUM_MOUNTED_FILES = 20_000;
 /** An archive also has the names of its files. */
-export const MAXIMUM_ARCHIVE_BYTES = MAXIMUM_MOUNTED_BYTES + MAXIMUM_MOUNTED_FILES * 4096;
+const MAXIMUM_ARCHIVE_BYTES = MAXIMUM_MOUNTED_BYTES + MAXIMUM_MOUNTED_FILES * 4096;
 export const PERMISSION_BITS = 0o777;
 const RELATIVE_PATH = /^(?=.{1,1000}$)(?!\.\.?(?:\/|$))[^/]+(?:\/(?!\.\.?(?:\/|$))[^/]+)*$/s;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;

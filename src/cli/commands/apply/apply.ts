@@ -78,7 +78,7 @@ export const apply = defineCommand({
       deferPruning: wait || restart,
     };
     await context.node.open();
-    await compareSources(context, request);
+    await compareSources(context, request, "apply");
     await sendDeclaredMounts(context, request.tables);
     const run = createRun(context, request, timeout);
     let plan = await run.apply({ ...header, onlyIfComplete: true });
@@ -140,9 +140,12 @@ export const apply = defineCommand({
   },
 });
 
-async function compareSources(context: CommandContext, request: FileRequest): Promise<void> {
-  if (request.tables.every(({ declaration }) => declaration.content.case !== "image")) return;
-  await (await import("./pin-sources.ts")).pinSources(context, request);
+async function compareSources(context: CommandContext, request: FileRequest, verb: "apply" | "diff"): Promise<void> {
+  const { tables } = request;
+  if (tables.some(({ declaration }) => declaration.content.case === "image"))
+    await (await import("./pin-sources.ts")).pinSources(context, request);
+  if (tables.some(({ format, values }) => format.kind === "volume" && values["source"] !== undefined))
+    await (await import("./move-data-in.ts")).moveDataIn(context, request, verb);
 }
 
 async function checkSources(context: CommandContext, request: FileRequest, { changes }: ApplyPlan): Promise<void> {
@@ -274,7 +277,7 @@ export const diff = defineCommand({
   run: async (context, _arguments, options) => {
     const { node, printer } = context;
     const request = await readRequest(context, options);
-    await compareSources(context, request);
+    await compareSources(context, request, "diff");
     // A diff loses no data. It shows what an apply would lose.
     const header = { ...request.header, replaceRootDisk: true, deleteDisks: true, swapVolumes: true, restart: true };
     const response = await node.client(ApplyService).diff(messagesOf(request, header));

@@ -128,7 +128,7 @@ async function removeDownloads(files: readonly ImportFile[]): Promise<void> {
 }
 
 /** One line per 10 %; on a terminal, which redraws the line, one per 1 %. */
-function createByteProgress(progress: Progress, state: string, isTerminal: boolean) {
+export function createByteProgress(progress: Progress, state: string, isTerminal: boolean) {
   const steps = isTerminal ? 100 : 10;
   let shown = "";
   return (bytes: number, totalBytes: number | undefined): void => {

@@ -827,8 +827,8 @@ export const ImageFileRole = {
   LAYERS: 6,
 
   /**
-   * The encrypted archive of a FileMount. It is imported alone and without a name, and no list of images shows it. It is
-   * deleted when nothing has used it for an hour.
+   * The archive of a FileMount or of a volume. It is imported alone and without a name, and no list of images shows it. It
+   * is deleted when nothing has used it for an hour.
    *
    * @generated from enum value: IMAGE_FILE_ROLE_FILES = 7;
    */

@@ -1,0 +1,65 @@
+/**
+ * The node never reads a file system that a guest or a user has written, so a short-lived guest does such work. It boots
+ * the demo image with some disks and without a network, and runs a script of `images/demo/` as its first process.
+ */
+import { join } from "node:path";
+import { runCommand } from "#process/run.ts";
+import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
+import type { OfferingHost } from "#runtime/qemu/machine/launch-host.ts";
+import { planHostDevices } from "#runtime/qemu/plan/qemu-plan.ts";
+
+export interface GuestWork {
+  /** It is confined like the guest of this VM. */
+  readonly vmId: string;
+  readonly script: string;
+  /** The script gets these as `NAME=VALUE`. */
+  readonly variables?: readonly string[];
+  readonly memoryBytes: number;
+  /** These block nodes of QEMU become /dev/vda, /dev/vdb and so on. */
+  readonly disks: readonly object[];
+  readonly reads: readonly string[];
+  readonly writes: readonly string[];
+  refuse(why: string): Error;
+}
+
+/** The work grows with the data, and a request to the VM ends it. */
+const TIMEOUT_MS = 6 * 3_600_000;
+const KERNEL_OPTIONS = "console=ttyS0 quiet reboot=t panic=-1 cryptomgr.notests no_timer_check noreplace-smp";
+const REPORT = /^blixard-work: (done|failed|note):? ?(.*?)\r?$/gm;
+const MAXIMUM_REPORT_LENGTH = 300;
+
+/** Resolves with the notes of the script. @throws the result of `refuse`; BlixardError TOOL_MISSING; the signal's reason */
+export async function runWorkGuest(
+  work: GuestWork,
+  host: OfferingHost,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const { accelerator } = host.capabilities;
+  const kernel = join(host.demoImageDir, "vmlinux");
+  const initrd = join(host.demoImageDir, "initrd.cpio.gz");
+  const qemu = host.confinement.confine(work.vmId, host.qemuPath, {
+    reads: [kernel, initrd, ...work.reads],
+    writes: work.writes,
+    devices: planHostDevices({ accelerator }),
+  });
+  const args = [
+    ...["-machine", "q35", "-accel", accelerator, "-cpu", accelerator === "kvm" ? "host" : "qemu64"],
+    ...["-m", `${work.memoryBytes / 2 ** 20}M`, "-nodefaults", "-no-user-config", "-display", "none"],
+    ...["-no-reboot", "-chardev", "stdio,id=serial,signal=off", "-serial", "chardev:serial"],
+    ...["-kernel", kernel, "-initrd", initrd],
+    ...["-append", [KERNEL_OPTIONS, `rdinit=/bin/${work.script}`, ...(work.variables ?? [])].join(" ")],
+    ...work.disks.flatMap((node, index) => [
+      ...["-blockdev", JSON.stringify({ ...node, "node-name": `disk${index}` })],
+      ...["-device", `virtio-blk-pci,drive=disk${index},werror=report`],
+    ]),
+    ...["-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"],
+  ];
+  const result = await runCommand({ ...qemu, args, timeoutMs: TIMEOUT_MS, signal });
+  const reports = [...result.stdout.matchAll(REPORT)].map(([, kind, text = ""]) => ({
+    kind,
+    text: text.slice(0, MAXIMUM_REPORT_LENGTH),
+  }));
+  const last = reports.at(-1);
+  if (last?.kind === "done") return reports.slice(0, -1).map(({ text }) => text);
+  throw hostFailureOf("QEMU", result) ?? work.refuse(last?.kind === "failed" ? last.text : messageOf("QEMU", result));
+}

@@ -1,0 +1,30 @@
+/** What `diff` and `apply` do with the folder that a volume begins with. test/e2e/moving-in.test.ts has a real guest. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { findUnusedVersions } from "#control/image/unused-versions.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
+import { applied, createApplyScene, refused } from "#test/support/apply-scene.ts";
+
+const fileWith = (name: string, more = ""): string =>
+  `[[volume]]\nname = "${name}"\nsize = "1MiB"\nsource = "old"\n${more}`;
+
+test("only an apply sends the files, which must fit, and the cluster keeps them for the volume", async (t) => {
+  const scene = await createApplyScene(t);
+  const view = () => scene.api.cache.snapshot();
+  const specOf = (name: string) => view().object(volumeKind, "default", name)?.spec ?? assert.fail();
+  await applied(scene, fileWith("empty"));
+  assert.equal(specOf("empty").archive, "");
+
+  await scene.write("old/rows", Buffer.alloc(2 ** 20, 1));
+  assert.match(await refused(scene, fileWith("data")), /shop.toml:4:1: .*do not fit.*size = "2MiB"/s);
+  assert.match(await refused(scene, fileWith("data").replace('"old"', '"old/rows"')), /cannot be read as a folder/);
+  const growing = fileWith("data", 'max_size = "1GiB"');
+  assert.match((await scene.diff(growing)).errors, /Volume data begins with the files of old/);
+  assert.equal(view().earlierImages.size, 0);
+
+  await applied(scene, growing);
+  assert.equal(specOf("data").sizeBytes, 2n ** 21n);
+  assert.deepEqual([view().earlierImages.size, findUnusedVersions(view()).size], [1, 0]);
+  assert.equal((await scene.diff(growing)).exitCode, 0);
+  assert.doesNotMatch(await scene.succeed("export"), /archive/);
+});
