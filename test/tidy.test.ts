@@ -72,6 +72,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "backup/archive.ts",
     "agent/backups.ts",
     "store",
+    "gen/store/blixard/store/v1/apply_pb.ts",
     "certificate/account-key.ts",
     "certificate/issuer.ts",
     "trust",

@@ -57,7 +57,7 @@ const stack = (names: readonly string[], ...backends: readonly Need[]): Suite =>
 const SLOW_UNITS = [
   ...filesIn("src", "backup/direct-archive", "cli/vm/copy-folder", "image/image-store", "store/kv/store-trouble"),
   ...filesIn("src", "telemetry/otlp/outage"),
-  ...filesIn("test/simulation/scenarios", "release-speed", "replace-copy", "staying-up"),
+  ...filesIn("test/simulation/scenarios", "apply-releases", "release-speed", "replace-copy", "staying-up"),
 ];
 
 /** Each takes less than ten seconds. Other integration tests, also new ones, run in CI. */
@@ -125,6 +125,12 @@ export const SUITES: readonly Suite[] = [
   { ...CLUSTERS, files: filesIn("test/cluster", "vm-ssh"), needs: ["ssh-guest"] },
   { ...LONG, files: filesIn("test/cluster", "etcd-versions"), needs: ["etcd-versions"] },
   { ...CLUSTERS, files: filesIn("test/cluster", "releases"), limitMinutes: 60, needs: SHOP },
+  {
+    ...CLUSTERS,
+    files: filesIn("test/cluster", "apply-stack"),
+    limitMinutes: 40,
+    needs: [...SHOP, "mmdebstrap", "postgres-image"],
+  },
   { ...CLUSTERS, files: ["test/cluster/**"] },
 
   { ...CI, files: filesIn("test/web", "real-guest", "other-sites"), needs: ["browser"] },

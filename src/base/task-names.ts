@@ -1,5 +1,6 @@
 /** Names of background tasks. They are values of a metric attribute, so a VM or another object is never part of one. */
 export type TaskName =
+  | "apply"
   | "assignments"
   | "backup_cleanup"
   | "backup_job"

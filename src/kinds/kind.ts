@@ -123,6 +123,12 @@ export interface AssignRequest<T extends KindMessage> {
   readonly before: ObjectOf<T> | undefined;
   /** The request has the whole spec, or a setting that VMs get when they start. Its value may be the stored one. */
   readonly restatesVm: boolean;
+  readonly returnsTo?: EarlierVersion | undefined;
+}
+
+/** An apply that goes back gives an object the version that it had. That of a secret has only its number. */
+export interface EarlierVersion extends PinnedVm {
+  readonly number: number;
 }
 
 /** Declarations of kinds read the cluster through this view. The watch cache implements it. */

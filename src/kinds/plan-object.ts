@@ -9,6 +9,7 @@ import { DEFAULT_PROJECT } from "#model/project.ts";
 import { type StoredSecret, withValue } from "./declared/secret/secret.ts";
 import {
   type AssignRequest,
+  type EarlierVersion,
   isDefaultProject,
   isProjectKind,
   type Kind,
@@ -24,6 +25,7 @@ import { objectChanged, objectInUse, objectNameTaken, objectNotFound } from "./o
 import { resolveReferences, withReferences } from "./secret-references.ts";
 import { buildSpec, changedFields, type FieldValue, isSet, parseSpec, readField } from "./spec.ts";
 import { changedVmFields, MAXIMUM_OWNER_NAME_LENGTH, mergeVmSettings, namesStartSetting, vmOf } from "./vm-settings.ts";
+import { hasSameAfter } from "#model/after.ts";
 
 export interface ObjectTarget {
   /** An object that exists can also be named by its ID. */
@@ -41,6 +43,7 @@ export interface ObjectInput extends ObjectTarget {
   readonly appliedFrom?: string | undefined;
   /** Only an apply gives these. Absent in an update: they stay. */
   readonly valueSources?: ValueSources | undefined;
+  readonly returnsTo?: EarlierVersion | undefined;
 }
 
 /** Fields that are set in `spec` change, and `labels` are added. Everything else stays. */
@@ -93,7 +96,8 @@ export function planCreate<T extends KindMessage>(
   const history = { generation: 1, created: change, updated: change, appliedFrom, valueSources };
   const metadata = create(MetadataSchema, { id, name, project, labels, secretReferences, ...history });
   const object = { ...create(kind.schema), metadata, spec };
-  return { before: undefined, after: complete(view, kind, object, { before: undefined, restatesVm: true }) };
+  const request = { before: undefined, restatesVm: true, returnsTo: input.returnsTo };
+  return { before: undefined, after: complete(view, kind, object, request) };
 }
 
 /** @throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, OBJECT_CHANGED; errors of `assign` */
@@ -122,6 +126,7 @@ export function planUpdate<T extends KindMessage>(
     changed.length + changedVmFields(before.spec, spec).length === 0 &&
     hasSameContent(metadata.labels, labels) &&
     hasSameContent(metadata.secretReferences, secretReferences) &&
+    hasSameAfter(metadata.valueSources, valueSources) &&
     appliedFrom === metadata.appliedFrom;
   // The same settings can have another result than last time, for example after a failed release.
   const restatesVm = kind.vm !== undefined && (changes.replace === true || namesStartSetting(changes.spec));
@@ -138,7 +143,7 @@ export function planUpdate<T extends KindMessage>(
   // The fields of a newer release stay.
   const unknown = before.spec.$unknown === undefined ? {} : { $unknown: before.spec.$unknown };
   const object = { ...before, metadata: next, spec: { ...spec, ...unknown } };
-  const after = complete(view, kind, object, { before, restatesVm });
+  const after = complete(view, kind, object, { before, restatesVm, returnsTo: changes.returnsTo });
   return { before, after: isSame && hasSameContent(before.assigned, after.assigned) ? before : after };
 }
 

@@ -1,7 +1,16 @@
 /** What a VM, a group or a job of an apply waits for. Pure. */
+import { hasSameContent } from "#base/same-content.ts";
 
 /** The empty text means "completed" for a job, and "ready" for everything else. */
 export const afterConditions = ["", "started", "ready", "completed"] as const;
 export type AfterCondition = (typeof afterConditions)[number];
 
 export const MAXIMUM_AFTER = 100;
+
+interface WithAfter {
+  readonly after?: Readonly<Record<string, string>> | undefined;
+}
+
+export function hasSameAfter(left: WithAfter | undefined, right: WithAfter | undefined): boolean {
+  return hasSameContent({ ...left?.after }, { ...right?.after });
+}

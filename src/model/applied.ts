@@ -14,6 +14,8 @@ export interface ValueSources {
   readonly plainVariables: readonly string[];
   /** Digests of the texts in commands that a file had with a reference. */
   readonly hiddenTexts: readonly string[];
+  /** See `Declaration.after`. */
+  readonly after: Readonly<Record<string, string>>;
 }
 
 /** Text that looks like a reference gets a second `$`, so that a file has it literally. */

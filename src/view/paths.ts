@@ -12,6 +12,10 @@ export function tracePath(traceId: string): string {
   return `/traces/${encodeURIComponent(traceId)}`;
 }
 
+export function applyPath(id: string): string {
+  return `/applies/${encodeURIComponent(id)}`;
+}
+
 export function templatePath(name: string): string {
   return `/templates/${encodeURIComponent(name)}`;
 }

@@ -19,7 +19,7 @@ test("a template in a file is saved from a real guest, and an export names its s
   );
 });
 
-test("after the server was killed halfway, a second run finishes the apply", async () => {
+test("an apply goes on by itself after its server was killed halfway", async () => {
   await using node = await TestNode.start({ toml: SIMULATED_NODE });
   await node.importDisk("app");
   const { apply, list } = applyAt(node);
@@ -31,7 +31,5 @@ test("after the server was killed halfway, a second run finishes the apply", asy
   // On a fast machine, it may have finished.
   if (exitCode !== 0) assert.match(stderr, /Run the same command again/);
   await node.startDaemon();
-  const second = await apply(text);
-  assert.equal(second.exitCode, 0, second.stderr);
-  assert.equal((await list()).length, 500);
+  await waitFor("all VMs exist", async () => (await list()).length === 500);
 });

@@ -42,14 +42,8 @@ test("a version that crashes or stops serving after ten seconds goes back, and t
   await waitFor("the first version serves", async () =>
     (await node.cli(["service", "list"])).stdout.includes("1 of 1"),
   );
-  assert.match(
-    await expectApply("two", "sleep 10; exit 7", 1),
-    /error: db: .*returned to the earlier ones.*exit code 7/,
-  );
-  assert.match(
-    await expectApply("three", "sleep 10; kill $!", 1),
-    /error: db: .*returned to the earlier ones.*check fails/,
-  );
+  assert.match(await expectApply("two", "sleep 10; exit 7", 1), /has failed and gone back: VM db: .*exit code 7/);
+  assert.match(await expectApply("three", "sleep 10; kill $!", 1), /has failed and gone back: VM db: .*check fails/);
   assert.match((await node.cli(["explain", "vm", "db"])).stdout, /gave db its earlier settings again\s.*check fails/s);
   await waitFor("the third start from the first root disk", async () => (await read("-c /starts")).trim() === "3 one");
   await expectApply("four", "true", 0);

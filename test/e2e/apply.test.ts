@@ -26,7 +26,7 @@ describe("with simulated guests", { concurrency: true }, () => {
     assert.equal(first.exitCode, 0, first.stderr);
     assert.deepEqual(new Set((await list()).map(({ status }) => status.state)), new Set(["VM_STATE_RUNNING"]));
 
-    const pending = await apply(service("v2", 2), "--prune");
+    const pending = await apply(service("v2", 2), "--prune", "--wait", "--keep-failed");
     assert.match(
       pending.stdout,
       /^- vm web-3$.*pending until the next start of web-1, web-2.*image v1 is still in use/ms,
@@ -37,7 +37,11 @@ describe("with simulated guests", { concurrency: true }, () => {
     );
 
     const rolled = await apply(service("v2", 2), "--restart", "--prune");
-    assert.match(rolled.stdout, /^web-1 is restarted\nweb-2 is restarted\n- image v1\n/, rolled.stderr);
+    assert.match(
+      rolled.stdout,
+      /^~ vm web-1 restarts\n~ vm web-2 restarts\n.*image v1 is deleted in 5m/s,
+      rolled.stderr,
+    );
     assert.match((await node.cli(["explain", "vm", "web-1"])).stdout, /owner \(shop\.toml\) +started web-1/);
     const vms = await list();
     assert.ok(vms.every((vm) => vm.spec.image === "v2" && vm.pending === undefined));
@@ -114,14 +118,11 @@ test("with real guests, restarts stop at the first VM that does not become ready
     // The leader gives up after twice this time, which includes the preparation. The node's reason must come first.
     const { exitCode, stderr } = await apply(service('ready_command = "false"', 'boot_timeout = "10s"'), "--restart");
     assert.equal(exitCode, 1, stderr);
-    assert.match(
-      stderr,
-      /The restarts have stopped.*error: web-1: .*returned to the earlier ones: the guest was not ready/s,
-    );
+    assert.match(stderr, /error: apply \w+ has failed and gone back: VM web-1: .*the guest was not ready/s);
     assert.deepEqual((await list())[1]?.status, untouched);
   }
 
   const back = await apply(service(), "--restart");
-  assert.match(back.stdout, /0 created, 2 updated/, back.stderr);
+  assert.match(back.stdout, /0 created, 0 updated/, back.stderr);
   assert.deepEqual((await list())[1]?.status, untouched);
 });

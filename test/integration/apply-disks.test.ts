@@ -1,8 +1,6 @@
 /** What `diff` and `apply` say and do about the disks of a VM that has a guest. */
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
 import { test, type TestContext } from "node:test";
-import { runCli } from "#cli/run-cli.ts";
 import { doneReportOf, firstVolumesOf } from "#disks/rules/vm-volumes.ts";
 import { placementKey } from "#store/kv/keys.ts";
 import { placementCodec } from "#store/records/codecs.ts";
@@ -10,10 +8,8 @@ import { createStatusRepository } from "#store/repositories/status-repository.ts
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { type ApplyScene, createApplyScene, vmTable } from "#test/support/apply-scene.ts";
 import { assignVm } from "#test/support/assign-vm.ts";
-import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { aPlacement } from "#test/support/placement-fixtures.ts";
 import { aRegistration, aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
-import { waitFor } from "#test/support/wait-for.ts";
 
 const DATA = 'disks = [{ name = "data", size = "1GiB", persistent = true }]';
 
@@ -51,17 +47,10 @@ test("diff says that a paused or suspended VM gets its disks and volumes later",
   assert.match((await scene.apply(withDisk)).output, /pending until the next start of web/);
 });
 
-test("apply --wait waits until a running VM has its new disk, also in a second run", async (t) => {
+test("diff compares with what runs, so it shows the changes that are pending", async (t) => {
   const scene = await start(t);
-  const argv = ["apply", "-f", await scene.write("shop.toml", vmTable("web", DATA)), "--wait"];
-  const runs: Promise<number>[] = [];
-  while (runs.length < 2) {
-    const io = new FakeCliIo({ environment: scene.environment, randomHex: () => randomBytes(16).toString("hex") });
-    let hasEnded = false;
-    runs.push(runCli(argv, io).finally(() => (hasEnded = true)));
-    await waitFor("the command to wait or to end", () => hasEnded || io.errors.includes("its disks are changing"));
-    assert.equal(hasEnded, false, `${io.output}${io.errors}`);
-  }
-  await runWeb(scene);
-  assert.deepEqual(await Promise.all(runs), [0, 0]);
+  await scene.apply(vmTable("web", "vcpus = 2"));
+  const { exitCode, output } = await scene.diff(vmTable("web", "vcpus = 2"));
+  assert.equal(exitCode, 1);
+  assert.match(output, /^~ vm web has pending changes\n +vcpus: 1 → 2 \(at the next start\)/);
 });

@@ -28,7 +28,10 @@ test("a group comes after its image, and diff says which changes start a release
     (await scene.diff(groupTable("web", 'image = "tiny"'), "--prune")).errors,
     /--prune would delete image tiny/,
   );
-  assert.match((await scene.apply(vmTable("other"), "--prune")).output, /- group web\n- image tiny\n- network shop\n/);
+  assert.match(
+    (await scene.apply(vmTable("other"), "--prune")).output,
+    /- group web\n- network shop\n.*image tiny is deleted in 5m/s,
+  );
 });
 
 test("the problems of a group have the line of their key", async (t) => {

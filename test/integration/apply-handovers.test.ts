@@ -10,7 +10,6 @@ const file = (name: string, path: string) =>
 for (const [what, line, reason] of [
   ["uses what it deletes", "route create late --host late.test --service old", /used by route late/],
   ["takes what it needs", "route create late --host shop.test --path /new --service other", /used by route late/],
-  ["changes one of its objects", "route update old --timeout 5s", /has generation 2/],
 ] as const) {
   test(`nothing of a handover is stored if somebody ${what}`, async (context) => {
     const { api, apply, succeed } = await createApplyScene(context);
@@ -19,14 +18,14 @@ for (const [what, line, reason] of [
     await run("service create other --network shop --select app=web --port 80");
     await apply(`set = "shop"\n${file("old", "/old")}`);
     let overtaking: Promise<string> | undefined;
-    const transact: typeof api.store.transact = async (transaction, options) => {
-      if (transaction.success.some((each) => "key" in each && each.key.includes("/objects/")))
+    const transact = api.store.transact.bind(api.store);
+    context.mock.method(api.store, "transact", async (...request: Parameters<typeof transact>) => {
+      if (request[0].success.some((each) => each.kind === "delete" && each.key.includes("/objects/")))
         await (overtaking ??= run(line));
-      return api.store.transact(transaction, options);
-    };
-    const other = await createApplyScene(context, { store: { ...api.store, transact } });
-    assert.match((await other.apply(`set = "shop"\n${file("new", "/new")}`, "--prune")).errors, reason);
-    assert.match(await other.succeed("service", "list"), /^old .*127.0.0.1:8080/m);
-    assert.match(await other.succeed("route", "list"), /^old .*0 of 0/m);
+      return transact(...request);
+    });
+    assert.match((await apply(`set = "shop"\n${file("new", "/new")}`, "--prune")).errors, reason);
+    assert.match(await succeed("service", "list"), /^old .*127.0.0.1:8080/m);
+    assert.match(await succeed("route", "list"), /^old .*0 of 0/m);
   });
 }

@@ -330,19 +330,18 @@ describe("bad input", () => {
     );
   });
 
-  test("a store that fails halfway leaves what a second run finishes", async (t) => {
+  test("a store that fails halfway only delays the apply", async (t) => {
     const scene = await createApplyScene(t);
-    const { vms } = scene.api;
-    const create = vms.create.bind(vms);
+    const { store } = scene.api;
+    const transact = store.transact.bind(store);
     let calls = 0;
-    const failing = t.mock.method(vms, "create", (...args: Parameters<typeof create>) =>
-      ++calls > 5 ? Promise.reject(new BlixardError("QUORUM_LOST", "no majority")) : create(...args),
+    t.mock.method(store, "transact", (...args: Parameters<typeof transact>) =>
+      args[0].success.some((each) => "key" in each && each.key.includes("/vms/")) && ++calls === 6
+        ? Promise.reject(new BlixardError("QUORUM_LOST", "no majority"))
+        : transact(...args),
     );
-    const { exitCode, errors } = await scene.apply(vmTables("web", 30));
-    assert.deepEqual([exitCode, scene.vmNames().length], [3, 5]);
-    assert.match(errors, /A part of the file may be applied\. Run the same command again/);
-    failing.mock.restore();
-    assert.match(await applied(scene, vmTables("web", 30)), /25 created, 0 updated, 0 deleted, 5 unchanged/);
+    await applied(scene, vmTables("web", 30));
+    assert.equal(scene.vmNames().length, 30);
   });
 });
 

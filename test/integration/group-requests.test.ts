@@ -55,7 +55,7 @@ async function start(context: TestContext) {
     run: (command: string) => owner.run(command),
     refuse: async (command: string, reason: RegExp) => assert.match(await owner.fail(command), reason),
     release: (command: string, state: ReleaseState = SUCCEEDED) => owner.run(`group ${command}`).then(() => end(state)),
-    followSecrets: () => followSecrets(web(), view(), create(ChangeSchema)),
+    followSecrets: () => followSecrets(web(), view(), create(ChangeSchema), () => false),
     history: () =>
       assignedOf(web()).versions.map(
         ({ number, vm, release }) => `${number} ${vm?.image} ${releaseStateName(release?.state)}`,

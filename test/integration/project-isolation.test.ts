@@ -175,6 +175,8 @@ const table = new Map<string, Requests | typeof DENIED>([
   ...withNames("BackupService", "WatchBackupJob CancelBackupJob", ({ jobId }) => [{ name: jobId }]),
   ...withNames("JobService", "RunJob CancelJob", ({ objects }) => [{ name: objects.get("job") }]),
   ["ApplyService/Export", nothing],
+  ["ApplyService/ListApplies", nothing],
+  ...withNames("ApplyService", "GetApply UndoApply", () => [{ id: "0123456789" }]),
   ...withNames("GroupService", "ScaleGroup UndoGroup PromoteGroup RestartGroup", ({ objects }) => [
     { name: objects.get("group") },
   ]),

@@ -8,6 +8,8 @@ export interface Mix {
   readonly hasFewVms: boolean;
   /** The run begins with a group that gets good and bad versions. Its faults must not make a good one fail. */
   readonly hasReleases?: boolean;
+  /** The run begins with a stack that gets good and bad builds through applies. */
+  readonly hasStack?: boolean;
   /** Returns the factor for the weight of the operations that call this method. */
   readonly factorOf: (methodName: string) => number;
   readonly steps: number;
@@ -105,6 +107,19 @@ export const mixes = {
     pauseMs: (random) => random.pick([50, 2000, 10_000, 30_000]),
     faultChances: [0.05, 0.15, 0.3],
     faultFactors: { guest: 0, hypervisor: 0, full: 0, damage: 0, target: 0, authority: 0, recovery: 0 },
+    faultDurationsMs: [500, 3000, 10_000, 25_000],
+  },
+  /** A stack gets build after build, and some are undone, while nodes, leaders and links fail. */
+  applies: {
+    nodes: [3],
+    servers: [1, 3, 3],
+    hasFewVms: false,
+    hasStack: true,
+    factorOf: (methodName) => Number(methodName === "ListApplies"),
+    steps: 25,
+    pauseMs: (random) => random.pick([50, 2000, 15_000, 40_000]),
+    faultChances: [0.05, 0.15, 0.3],
+    faultFactors: { guest: 0, hypervisor: 0, full: 0, damage: 0, target: 0, authority: 0, recovery: 0, destruction: 0 },
     faultDurationsMs: [500, 3000, 10_000, 25_000],
   },
 } satisfies Record<string, Mix>;

@@ -14,6 +14,7 @@ import { projectKind } from "#kinds/declared/project.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { createSeededRandom, type SeededRandom } from "#test/support/seeded-random.ts";
 import { auditCluster } from "./audit/audit.ts";
+import { checkApplies } from "./checker/apply-checker.ts";
 import { checkData } from "./checker/data-checker.ts";
 import { checkJobs } from "./checker/job-checker.ts";
 import { checkLeases } from "./checker/lease-checker.ts";
@@ -35,6 +36,8 @@ import { createShop, releaseOperation } from "./workload/release-operations.ts";
 import { SHORT_TIMEOUTS } from "./workload/vm-operations.ts";
 import { createSimulatedCluster } from "./world/cluster.ts";
 import { runPrograms } from "./world/run-programs.ts";
+import { createStack, stackOperations } from "./workload/stack-operations.ts";
+import { endApplies } from "./audit/end-applies.ts";
 
 export interface RunResult {
   readonly seed: number;
@@ -87,6 +90,7 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
   checkLeases(cluster);
   checkVerdicts(cluster);
   checkReleases(cluster, { areGuestsSpared: mix.hasReleases === true });
+  if (mix.hasStack === true) checkApplies(cluster);
   const crash = (error: unknown): void =>
     history.violate(`nothing has handled this error: ${error instanceof Error ? error.stack : String(error)}`);
   process.on("unhandledRejection", crash).on("uncaughtException", crash);
@@ -128,10 +132,14 @@ async function live(scene: Scene, mix: Mix, seed: number): Promise<void> {
     const mixed = group.map((each) => ({ ...each, weight: each.weight * mix.factorOf(each.method.name) }));
     return favour(random, mixed, factor);
   });
-  const calmPrograms = mix.hasReleases === true ? runPrograms(cluster) : undefined;
+  const calmPrograms = mix.hasReleases === true || mix.hasStack === true ? runPrograms(cluster) : undefined;
   if (mix.hasReleases === true) {
     await createShop(scene);
     operations.push(releaseOperation);
+  }
+  if (mix.hasStack === true) {
+    await createStack(scene);
+    operations.push(...stackOperations);
   }
   const chosenFaults = Object.entries(faults).flatMap(([name, fault]) => {
     const random = randomFor(seed, `fault ${name}`);
@@ -154,6 +162,7 @@ async function live(scene: Scene, mix: Mix, seed: number): Promise<void> {
   for (const end of ends) end();
   cluster.history.record("fault", "all faults have ended");
   await Promise.all(calls);
+  await endApplies(scene, mix.hasStack === true);
   calmPrograms?.();
   await auditCluster(scene);
 }

@@ -8,7 +8,7 @@ import { type ApiAddresses, type ApiLimits, type ApiServer, createApiServer } fr
 import { loadImageCatalog } from "#config/image-catalog.ts";
 import { createApiServices } from "#api/api-services.ts";
 import type { Guests, Machines, UsageReader } from "#agent/machines.ts";
-import type { ConsensusReader, NodeClients, NodePorts, TraceReader } from "#api/ports.ts";
+import type { ConsensusReader, NodeClients, NodePorts, ServerPorts, TraceReader } from "#api/ports.ts";
 import type { TlsFrontOptions } from "#api/transport/tls-front.ts";
 import { type Access, createAccess } from "#control/access/access.ts";
 import { createAuthorityReplacer } from "#control/access/authority-replacer.ts";
@@ -43,7 +43,6 @@ import {
 import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { createNodeRepository, type NodeRepository } from "#store/repositories/node-repository.ts";
-import { createApplyLocks } from "#store/repositories/apply-locks.ts";
 import type { Consensus } from "#store/kv/consensus.ts";
 import { createServerRepository } from "#store/repositories/server-repository.ts";
 import { writeSnapshot } from "#store/snapshot-file.ts";
@@ -68,6 +67,7 @@ import { createJobRepository } from "#store/repositories/job-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 import type { Doctor } from "#telemetry/doctor/doctor.ts";
 import { createKeyCustody } from "#control/secret/key-custody.ts";
+import { leadApplies, type LeadingApplies } from "./lead-applies.ts";
 import { type BackupFixtureOptions, backupServices } from "./no-backups.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
@@ -288,11 +288,12 @@ export async function startApi(
   const ownAddress = (): string => addresses.tcp ?? "";
   const certificate = (): TrustMaterial => tls?.material() ?? assert.fail("the node has no certificate");
   const delivery = createObjectDelivery({ store, cache, clock });
+  const applies = leadApplies({ store, cache, clock, telemetry, withinQuota });
   const server = createApiServer({
     socketPath: join(directory, "run", "api.sock"),
     tcp: { host: "127.0.0.1", port: 0, tokenFile: join(directory, "token"), ...(tls === undefined ? {} : { tls }) },
     services: createServices(
-      { ...fixture, ...trust, clock, ownAddress, certificate, writeVm, withinQuota, delivery },
+      { ...fixture, ...trust, clock, ownAddress, certificate, writeVm, withinQuota, delivery, applies },
       options,
     ),
     telemetry,
@@ -312,6 +313,7 @@ export async function startApi(
   context.after(async () => {
     following.abort();
     await followed;
+    await applies.stop();
     await server.stop({ timeoutMs: 1000 });
     await images.stop();
     await cache.stop();
@@ -327,6 +329,7 @@ export async function startApi(
 
 interface ServiceParts extends Omit<ApiFixture, "server" | "addresses" | "token"> {
   readonly delivery: ObjectDelivery;
+  readonly applies: LeadingApplies;
   readonly access: Access;
   readonly membership: Membership;
   readonly clock: Clock;
@@ -344,7 +347,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
   const machines = options.machines ?? noMachines;
   const placements = createPlacementRepository(store, withinQuota);
   const { checks, ...backups } = backupServices(store, { ...writing, withinQuota }, options);
-  return createApiServices({
+  const ports: ServerPorts = {
     ...writing,
     access,
     membership,
@@ -370,7 +373,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),
     }),
     ...backups,
-    applyLocks: createApplyLocks(store, clock),
+    applies: parts.applies.requests,
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),
@@ -446,7 +449,9 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       return writeSnapshot(store, cluster, { version: "0.1.0", createTimeMs: clock.now() }, signal);
     },
     tasks: telemetry.tasks,
-  });
+  };
+  parts.applies.start(ports, checks);
+  return createApiServices(ports);
 }
 
 function createLogLevel(): NodePorts["logLevel"] {

@@ -102,7 +102,10 @@ export function applyAt(node: TestNode) {
 }
 
 export async function storedRecords({ api }: ApplyScene): Promise<readonly string[]> {
-  return (await api.store.range(STORE_PREFIX)).entries.map(({ key, modRevision }) => `${key} ${modRevision}`);
+  const { entries } = await api.store.range(STORE_PREFIX);
+  // The leader trims the history of applies at any time, but a new apply changes their guard.
+  const lasting = entries.filter(({ key }) => !/\/(applies|apply-parts)\//.test(key));
+  return lasting.map(({ key, modRevision }) => `${key} ${modRevision}`);
 }
 
 /** The command fails, and the store stays as it was. Returns its error. */

@@ -161,10 +161,7 @@ export class TestNode implements AsyncDisposable {
   }
 
   /** Runs the CLI against this node. */
-  async cli(
-    args: readonly string[],
-    options: { readonly timeoutMs?: number; readonly environment?: Record<string, string> } = {},
-  ): Promise<CliResult> {
+  async cli(args: readonly string[], options: Omit<CliOptions, "cwd" | "prefix"> = {}): Promise<CliResult> {
     const result = await runCli(["--data-dir", this.dataDirectory, ...args], {
       ...options,
       environment: { ...this.environment, ...options.environment },
@@ -228,17 +225,18 @@ export class TestNode implements AsyncDisposable {
   }
 }
 
+interface CliOptions {
+  readonly timeoutMs?: number;
+  readonly environment?: Readonly<Record<string, string>>;
+  readonly cwd?: string;
+  /** As in `TestNodeOptions`. */
+  readonly prefix?: readonly string[];
+  /** It kills the command. */
+  readonly signal?: AbortSignal;
+}
+
 /** Runs `bin/blixard` once. With `node run`, the caller expects that the daemon ends. @throws if a daemon fails meanwhile */
-export async function runCli(
-  args: readonly string[],
-  options: {
-    readonly timeoutMs?: number;
-    readonly environment?: Readonly<Record<string, string>>;
-    readonly cwd?: string;
-    /** As in `TestNodeOptions`. */
-    readonly prefix?: readonly string[];
-  } = {},
-): Promise<CliResult> {
+export async function runCli(args: readonly string[], options: CliOptions = {}): Promise<CliResult> {
   const [program = "", ...words] = [...(options.prefix ?? []), LAUNCHER, ...args];
   const child = spawn(program, words, {
     env: { ...process.env, ...options.environment },
@@ -249,6 +247,7 @@ export async function runCli(
   let stderr = "";
   child.stdout.on("data", (chunk: Buffer) => (stdout += chunk.toString()));
   child.stderr.on("data", (chunk: Buffer) => (stderr += chunk.toString()));
+  options.signal?.addEventListener("abort", () => child.kill("SIGKILL"));
   const timer = setTimeout(() => child.kill("SIGKILL"), options.timeoutMs ?? DEADLINE_MS);
   try {
     await unlessAborted(once(child, "close"), daemonFaultSignal());

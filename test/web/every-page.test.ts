@@ -26,6 +26,7 @@ const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<
     "/snapshots",
     "/backups",
     "/trash",
+    "/applies",
     "/vms/db/logs",
     "/traces",
     "/nodes",

@@ -1,23 +1,31 @@
-/** ApplyService: collects the declarations of a request, and passes them to control. */
+/** ApplyService: collects the declarations of a request, passes them to control, and reads the stored applies. */
 import { toBinary } from "@bufbuild/protobuf";
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import {
+  type Apply,
   type ApplyRequest,
   type ApplyService,
   type Declaration,
   DeclarationsSchema,
   type DiffRequest,
+  type PlannedChange,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { splitFirst } from "#base/streams.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import { isUnproved } from "#model/vm/vm-intent.ts";
 import { areVolumesSettled } from "#disks/rules/vm-volumes.ts";
-import { createApplier } from "#control/apply/applier.ts";
 import { exportProject } from "#control/apply/export-project.ts";
 import { findMissingCopies } from "#control/apply/missing-copies.ts";
 import { type ApplyInput, MAXIMUM_OBJECTS, type Plan } from "#control/apply/plan-apply.ts";
-import type { Kind, Verb } from "#kinds/kind.ts";
+import type { Accepted } from "#control/apply/run/apply-requests.ts";
+import type { ApplyPorts } from "#control/apply/run/journal.ts";
+import { applyNotFound, canBeUndone } from "#control/apply/run/plan-admission.ts";
+import { appliesIn, hasRoleIn, historyLimits, isVisible } from "#control/apply/run/plan-history.ts";
+import type { Caller } from "#control/apply/steps.ts";
+import { findUnfinished } from "#control/apply/unfinished.ts";
+import type { StoredApply } from "#store/records/apply-record.ts";
+import { type Kind, pathOf, type Verb } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import {
   defaultProjectOf,
@@ -26,10 +34,10 @@ import {
   isUserRole,
   mayCall,
   type Principal,
+  selectProjects,
 } from "#model/access/principal.ts";
 import { invalid } from "#model/names.ts";
 import { projectNotFound } from "#model/not-found.ts";
-import type { ProjectObject } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { listedVmToMessage } from "#wire/vm-message.ts";
 import { principalOf } from "../call/call.ts";
@@ -43,14 +51,20 @@ import { hideCommands } from "#control/apply/variables.ts";
 const MAXIMUM_REQUEST_BYTES = 16 * 2 ** 20;
 const DECLARATIONS_PER_MESSAGE = 100;
 
-export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof ApplyService> {
-  const { admission, objects, applyLocks, cache, clock } = ports;
-  const deleteUndeclared = ({ project, name }: ProjectObject, signal: AbortSignal) =>
-    deleteImage(ports, { project, name }, signal);
-  const writers = { vms: admission, objects, deleteImage: deleteUndeclared };
-  const applier = createApplier({ writers, locks: applyLocks, cache, clock });
+/** The leader needs these to do what the API's own methods would. */
+export function applyPortsOf(ports: ServerPorts): ApplyPorts {
+  return {
+    trash: ports.trash,
+    authorize: requireCall,
+    deleteImage: ({ project, name }, signal) => deleteImage(ports, { project, name }, signal),
+  };
+}
 
-  async function answer(plan: Plan, signal: AbortSignal) {
+export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof ApplyService> {
+  const { admission, objects, applies, cache, clock } = ports;
+  const writers = { vms: admission, objects, deleteImage: applyPortsOf(ports).deleteImage };
+
+  async function describe(plan: Plan, signal: AbortSignal) {
     const { steps, problems, targets, unchanged, appliedFrom, prunedVmIds, waits, warnings, restartReason } = plan;
     const view = cache.snapshot();
     const vms = [
@@ -61,15 +75,61 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
     const changes = steps.map(({ change }) => change);
     const notes = { problems: [...problems], waits: [...waits], warnings: [...warnings], restartReason };
     const missingCopies = findMissingCopies(view, targets, vms);
-    const groups = { versions: plan.versions, leavingMembers: [...plan.leavingMembers] };
-    return { plan: { ...notes, ...groups, changes, unchanged, missingCopies, appliedFrom, unsettledVms } };
+    const groups = { versions: plan.versions, leavingMembers: plan.leavingMembers.map(({ intent }) => intent.name) };
+    return { ...notes, ...groups, changes, unchanged, missingCopies, appliedFrom, unsettledVms };
+  }
+
+  async function answer({ plan, record, changes }: Accepted, signal: AbortSignal) {
+    const described = plan && (await describe(plan, signal));
+    if (record === undefined) return { plan: described };
+    const made = new Set(changes.map((change) => `${change.action} ${pathOf(change)}`));
+    const isOpen = (change: PlannedChange): boolean => !made.has(`${change.action} ${pathOf(change)}`);
+    const all = [...changes, ...(described?.changes.filter(isOpen) ?? [])];
+    // A request that joins an apply finds some objects unchanged which that apply has changed.
+    const changed = new Set(all.filter(({ action }) => action === "create" || action === "update").map(pathOf));
+    const unchanged = plan?.targets.filter((target) => !changed.has(pathOf(target))).length ?? 0;
+    return { plan: { ...described, changes: all, unchanged }, apply: applyOf(record) };
   }
 
   return {
-    diff: async (requests, context) =>
-      answer(await applier.diff(await readInput(requests, context), context.signal), context.signal),
+    async diff(requests, context) {
+      const input = await readInput(requests, context);
+      const plan = await applies.diff(input, context.signal);
+      const described = await describe(plan, context.signal);
+      const { changes, warnings } = findUnfinished(cache.snapshot(), plan, input.principal);
+      return {
+        plan: {
+          ...described,
+          changes: [...described.changes, ...changes],
+          warnings: [...described.warnings, ...warnings],
+        },
+      };
+    },
     apply: async (requests, context) =>
-      answer(await applier.apply(await readInput(requests, context), context.signal), context.signal),
+      answer(await applies.apply(await readInput(requests, context), writers, context.signal), context.signal),
+    undoApply: async (request, { values, signal }) =>
+      answer(await applies.undo(request, callerFor(principalOf(values)), signal), signal),
+    listApplies(request, { values }) {
+      const [principal, view] = [principalOf(values), cache.snapshot()];
+      const found = appliesIn(view, selectProjects(principal, request)).filter((each) =>
+        isVisible(view, principal, each),
+      );
+      return { applies: found.slice(0, historyLimits.applies).map(applyOf) };
+    },
+    async getApply({ id, knownChanges }, { values, signal }) {
+      const principal = principalOf(values);
+      const record = await applies.find(id, signal);
+      if (record === undefined || !isVisible(cache.snapshot(), principal, record)) throw applyNotFound(id);
+      const changes: PlannedChange[] = [];
+      if (knownChanges < record.apply.changeCount) {
+        for await (const part of applies.readChanges(id, knownChanges, { signal })) {
+          changes.push(...part.slice(0, record.apply.changeCount - knownChanges));
+          break;
+        }
+      }
+      const isOperator = hasRoleIn(principal, "operator", record.apply);
+      return { apply: applyOf(record), changes: isOperator ? changes : changes.map(withoutFields) };
+    },
     async *export({ project, allProjects }, { values, signal }) {
       const principal = principalOf(values);
       const all = Array.from(cache.snapshot().objects(projectKind), ({ metadata }) => metadata.name);
@@ -83,6 +143,14 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
       }
     },
   };
+}
+
+function applyOf(record: StoredApply): Apply {
+  return { ...record.apply, canBeUndone: canBeUndone(record) };
+}
+
+function withoutFields(change: PlannedChange): PlannedChange {
+  return { ...change, fields: [], before: undefined, after: undefined };
 }
 
 /** Plans end up in the logs of pipelines, also as JSON. */
@@ -127,8 +195,11 @@ async function readInput(
   }
   const principal = principalOf(values);
   const project = first.project || defaultProjectOf(principal);
-  const authorize: ApplyInput["authorize"] = (kind, verb, name) => requireCall(principal, kind, verb, name);
-  return { header: first.message.value, project, declarations, principal, authorize };
+  return { header: first.message.value, project, declarations, ...callerFor(principal) };
+}
+
+function callerFor(principal: Principal): Caller {
+  return { principal, authorize: (kind, verb, project) => requireCall(principal, kind, verb, project) };
 }
 
 /** Checks the role as if the caller had used the kind's own service. */

@@ -53,11 +53,18 @@ export async function exportProject(
     ...[...named, ...ofPrograms].map((name) => lookUpImage(view, { project, name })?.value),
   ];
   const images = new Map([...used.filter((image) => image !== undefined), ...own].map((image) => [image.name, image]));
-  return [
+  const declarations = [
     ...objects.flatMap(({ kind, object }) => exportObject(kind, object, reader)),
     ...[...images.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1)).map((image) => exportImage(project, image)),
     ...(await flatMapInTurns(kept, turns, (vm) => exportVm(vm, imageOf(vm), reader))),
   ];
+  // An apply refuses to wait for something that has been deleted since.
+  const owners = objects.filter(({ kind }) => kind.vm !== undefined).map(({ object }) => object.metadata);
+  const names = new Set([...kept, ...owners].map(({ name }) => name));
+  return declarations.map((each) => ({
+    ...each,
+    after: Object.fromEntries(Object.entries(each.after).filter(([name]) => names.has(name))),
+  }));
 }
 
 /**
@@ -125,7 +132,8 @@ function exportVm(vm: VmIntent, image: ImageManifest | undefined, reader: Princi
   const sources = sourcesFor(reader, valueSources);
   const { spec: given, hiddenTexts } = specWith({ kind: "vm", project, name }, pick(spec, fields), sources);
   const value = { spec: given, template, stopped: vm.desiredState === "stopped" };
-  return create(DeclarationSchema, { name, project, hiddenTexts, content: { case: "vm", value } });
+  const after = { ...valueSources?.after };
+  return create(DeclarationSchema, { name, project, hiddenTexts, after, content: { case: "vm", value } });
 }
 
 function pick(spec: VmSpec, fields: readonly VmFieldName[]): GivenVm {

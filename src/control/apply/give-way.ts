@@ -44,9 +44,10 @@ export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmInt
   const removedVolumes = before.volumes
     .filter((text) => !kept.volumes.includes(text))
     .map((text) => splitVolume(text).name);
-  const stop = stepFor("stop", target, ({ vms }, request, signal) =>
+  const stopping = stepFor("stop", target, ({ vms }, request, signal) =>
     vms.changeVm("stop", { ...request, vm: id, beginsRelease: next.desiredState === "running" }, signal),
   );
+  const stop = { ...stopping, startsGuests: next.desiredState === "running" };
   const changes = hasGuest(vm)
     ? { spec: {}, removedVolumes }
     : { spec: { ...kept, onNodeLoss: isNodeLossDefault ? undefined : kept.onNodeLoss }, isWhole: true };

@@ -12,6 +12,7 @@ import {
   ApplyProblemSchema,
   type Declaration,
 } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { EarlierRecord } from "#gen/store/blixard/store/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import {
   describe,
@@ -35,10 +36,11 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { recogniseOtherSets, recogniseSet } from "./apply-set.ts";
+import { type Dependencies, planAfter } from "./plan-after.ts";
 import { planImageOrTemplate } from "./plan-images.ts";
 import { inOrderOfUse, planObject } from "./plan-objects.ts";
 import { checkClaims, type Order, planOrder } from "./plan-order.ts";
-import { findUndeclared, planDeletion, type StoredObject, transitionOfDeletion } from "./plan-prune.ts";
+import { findPruned, planDeletion, type StoredObject, transitionOfDeletion } from "./plan-prune.ts";
 import { createVmPlanner } from "./plan-vms.ts";
 import { createPlannedView } from "./planned-view.ts";
 import { createPools } from "./pools.ts";
@@ -55,6 +57,12 @@ export interface ApplyInput extends Caller {
   /** Declarations that name no project get this one. It is undefined if the caller has several. */
   readonly project: string | undefined;
   readonly declarations: readonly Declaration[];
+  /** An earlier plan has recognised this set. The objects by which it did so may be pruned by now. */
+  readonly appliedFrom?: string | undefined;
+  /** An apply that goes back has one for each declaration. */
+  readonly earlier?: readonly EarlierRecord[] | undefined;
+  /** An apply that goes back deletes these. The positions in their problems follow those of the declarations. */
+  readonly removed?: readonly ObjectName[] | undefined;
 }
 
 /** It has no steps if it has problems. */
@@ -69,7 +77,12 @@ export interface Plan extends Order {
   readonly prunedVmIds: readonly string[];
   readonly versions: ReturnType<typeof declaredVersions>;
   /** See `ApplyPlan.leavingMembers`. */
-  readonly leavingMembers: readonly string[];
+  readonly leavingMembers: readonly Vm[];
+  readonly dependencies: Dependencies;
+  /** These are the declared projects, and those in which something is pruned. */
+  readonly projects: readonly string[];
+  /** A VM that gets no node may need the place of one whose deletion is deferred. Only a later plan can see that. */
+  readonly mayDisplaceVms: boolean;
 }
 
 export function problemOf(error: BlixardError, declaration: number | undefined): ApplyProblem {
@@ -94,17 +107,26 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
   }
 
   const targets = new Map<string, Target>();
-  const declared = await flatMapInTurns([...declarations.entries()], turns, ([index, declaration]) =>
+  const named = await flatMapInTurns([...declarations.entries()], turns, ([index, declaration]) =>
     attempt(index, () => {
       const target = targetOf(input, declaration, index);
       addTarget(targets, target);
       return [target];
     }),
   );
-  const set = recogniseSet(view, header, declared);
-  const projects = new Set(declared.map(({ project }) => project));
-  const { undeclared, otherProjects } = findUndeclared({ ...input, view, targets }, set.all, projects);
-  const pruned = header.prune ? undeclared : [];
+  const found = recogniseSet(view, header, named);
+  const set = input.appliedFrom
+    ? { ...found, own: input.appliedFrom, all: new Set([...found.all, input.appliedFrom]) }
+    : found;
+  const projects = new Set([...named, ...(input.removed ?? [])].map(({ project }) => project));
+  if (header.pruneAll) targets.clear();
+  const declared = header.pruneAll ? [] : named;
+  const { pruned, undeclared, otherProjects, keptProjects } = findPruned(
+    { ...input, view, targets },
+    set.all,
+    projects,
+  );
+  const positions = new Map(input.removed?.map((object, index) => [pathOf(object), declarations.length + index]));
   const deleting = findDeleting(view, projects.union(new Set(pruned.map(({ project }) => project))), pruned);
   const leaving = new Map([...deleting, ...pruned].map((object) => [pathOf(object), object]));
   const isInApply = (object: ObjectName): boolean => targets.has(pathOf(object)) || leaving.has(pathOf(object));
@@ -160,12 +182,13 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     ...(await planObjects(objects.filter(ownsVms))),
   ];
   checkClaims(planning, staying, attempt);
+  const dependencies = planAfter(planning, attempt);
   if (header.prune && declarations.length === 0) attempt(undefined, refuseEmptyFile);
   // The object of an invalid declaration would look as if it were no longer declared.
   const mayPrune = problems.size === 0;
   const deletions = await flatMapInTurns([...leaving.values()], turns, (object) => {
     const { target, used } = uses.get(pathOf(object)) ?? {};
-    const [step] = attempt(target?.index, () => {
+    const [step] = attempt(positions.get(pathOf(object)) ?? target?.index, () => {
       if (!mayPrune) return [];
       if (used === undefined) return planDeletion(planning, object);
       const message = `--prune would delete ${describeObject(used)}, which is no longer declared`;
@@ -175,11 +198,15 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
   });
   const { steps, waits } = await planOrder(planning, [...staying, ...deletions], attempt, turns);
   checkTrash(planning, staying, deletions, attempt);
-  const left = declared.length < declarations.length ? [] : undeclared.filter((object) => !leaving.has(pathOf(object)));
+  const left = named.length < declarations.length ? [] : undeclared.filter((object) => !leaving.has(pathOf(object)));
   return {
     steps: problems.size === 0 ? steps : [],
-    waits: problems.size === 0 ? [...waits, ...findUnplaced(planning, steps)] : [],
-    warnings: [...describeLeft(left), ...(header.prune ? describeSpared(set.doubtful, otherProjects) : [])],
+    waits: problems.size === 0 ? waits : [],
+    warnings: [
+      ...describeLeft(left),
+      ...(header.prune ? describeSpared(set.doubtful, otherProjects) : []),
+      ...keptProjects,
+    ],
     restartReason,
     problems: [...problems.values()].toSorted((a, b) => (a.declaration ?? Infinity) - (b.declaration ?? Infinity) || 0),
     targets: declared,
@@ -187,7 +214,10 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     appliedFrom: set.own,
     prunedVmIds: pruned.flatMap(({ vm }) => vm?.intent.id ?? []),
     versions: declaredVersions(planning),
-    leavingMembers: planning.leavingVms.filter((vm) => isMemberInApply(planning, vm)).map(({ intent }) => intent.name),
+    leavingMembers: planning.leavingVms.filter((vm) => isMemberInApply(planning, vm)),
+    dependencies,
+    projects: [...projects.union(new Set(pruned.map(({ project }) => project)))].toSorted(),
+    mayDisplaceVms: steps.some(({ change, isDeferred }) => isDeferred === true && change.kind === "vm"),
   };
 }
 
@@ -196,7 +226,7 @@ function refuseEmptyFile(): never {
     "INVALID_ARGUMENT",
     "nothing is declared, so --prune would delete everything that was applied",
     {
-      hint: "If you want that, declare only their project in the file: [[project]] with its name and its present settings.",
+      hint: "If you want that, give the last version of the file to `blixard prune`.",
     },
   );
 }
@@ -225,18 +255,6 @@ function findDeleting(
 function isMemberInApply({ view, isInApply }: Planning, vm: Vm): boolean {
   const owner = ownerOf(view, vm);
   return owner === undefined ? vm.intent.owner !== undefined : isInApply(owner);
-}
-
-/** A VM without a node may need the place of one whose deletion is deferred, so the caller has to ask again. */
-function findUnplaced({ view, targets }: Planning, steps: Order["steps"]): readonly string[] {
-  if (!steps.some(({ change, isDeferred }) => isDeferred && change.kind === "vm")) return [];
-  return [...targets.values()]
-    .filter(({ kind }) => kind === "vm")
-    .flatMap(({ name, project }) => {
-      const vm = view.findVm(name, project);
-      const why = vm?.status.message ? ` (${vm.status.message})` : "";
-      return vm?.placement?.nodeId === undefined ? `a node for VM ${name}${why}` : [];
-    });
 }
 
 /** A project gets no more disk space while its trash is above the quota, and early deletions add to the trash. */
@@ -277,13 +295,13 @@ function describeSpared(doubtful: readonly ObjectName[], otherProjects: readonly
     ...(doubtful.length === 0 ? [] : [doubt]),
     ...otherProjects.map(
       (name) =>
-        `Project ${name} stays, because --prune deletes only in projects that the file names. To empty it, declare it without its objects.`,
+        `Project ${name} stays, because --prune deletes only in projects that the file names. To delete it, use \`blixard prune\` with a file that names it.`,
     ),
   ];
 }
 
 /** @throws BlixardError INVALID_ARGUMENT, PERMISSION_DENIED */
-function targetOf({ principal, project: given }: ApplyInput, declaration: Declaration, index: number): Target {
+function targetOf({ principal, project: given, earlier }: ApplyInput, declaration: Declaration, index: number): Target {
   const { content, name } = declaration;
   parseOrigin(declaration.file, "file");
   const kind = content.case === "object" ? kindNamed(content.value.kind)?.name : content.case;
@@ -293,7 +311,7 @@ function targetOf({ principal, project: given }: ApplyInput, declaration: Declar
   }
   const project = kind === projectKind.name ? parseProjectName(name, "name") : projectOf(declaration, given);
   requireRole(principal, "operator", project);
-  const target = { kind, project, index, declaration };
+  const target = { kind, project, index, declaration, earlier: earlier?.[index] };
   if (content.case === "object") return { ...target, name: parseObjectName(kind, name) };
   return { ...target, name: content.case === "vm" ? parseVmName(name) : parseImageName(name) };
 }

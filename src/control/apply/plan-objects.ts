@@ -27,13 +27,30 @@ import { hasGuest } from "./give-way.ts";
 import { servesClients } from "./handovers.ts";
 import { withoutVms } from "./planned-view.ts";
 import { growthBetween } from "./pools.ts";
-import { type Attempt, LEAVES_SET, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
-import { differenceOfVms, releaseNotesOf, useImageAndVolumes, withMembers } from "./plan-owners.ts";
+import {
+  type Attempt,
+  LEAVES_SET,
+  NEW_ORDER,
+  type Planning,
+  type Step,
+  stepFor,
+  type Target,
+  type Transition,
+} from "./steps.ts";
+import {
+  differenceOfVms,
+  releaseNotesOf,
+  startsGuests,
+  useImageAndVolumes,
+  withKeptCount,
+  withMembers,
+} from "./plan-owners.ts";
 import { sourcesOf } from "./variables.ts";
 import { notesOfPorts } from "./port-notes.ts";
+import { hasSameAfter } from "#model/after.ts";
 
 /** @throws BlixardError INVALID_ARGUMENT */
-function inputOf({ project, name, declaration: { content } }: Target) {
+function inputOf({ project, name, earlier, declaration: { content } }: Target) {
   const kind = content.case === "object" ? kindNamed(content.value.kind) : undefined;
   if (content.case !== "object" || kind === undefined) throw new BlixardError("INTERNAL", `${name} has no kind`);
   let spec: Message;
@@ -44,7 +61,7 @@ function inputOf({ project, name, declaration: { content } }: Target) {
     const fields = kind.fields.map((field) => field.name).join(", ");
     throw invalid("spec", `this is not the spec of a ${kind.name}`, `Its fields are ${fields}.`);
   }
-  return { kind, input: { project, name, labels: content.value.labels, spec } };
+  return { kind, input: { project, name, labels: content.value.labels, spec, returnsTo: earlier?.version } };
 }
 
 /** Each object comes after those that it uses. Otherwise, the order is that of the kinds, then that of the file. */
@@ -108,8 +125,8 @@ export function planObject(
   if (vm !== undefined) useImageAndVolumes(planning, target, given.spec);
   if (uses.some((used) => !planned.object(kindNamed(used.kind) ?? kind, used.project, used.name))) return undefined;
   const before = view.object(kind, target.project, target.name);
-  const valueSources = vm && sourcesOf(planning.principal, target.declaration, vm, before?.metadata.valueSources);
-  const input = { ...given, valueSources };
+  const valueSources = vm && sourcesOf(planning.principal, target, vm, before?.metadata.valueSources);
+  const input = { ...given, spec: withKeptCount(given.spec, before), valueSources };
   const { after, ...steps } =
     before === undefined
       ? planCreation(planning, target, kind, input)
@@ -118,6 +135,7 @@ export function planObject(
   const transition = {
     ...target,
     ...steps,
+    step: steps.step && { ...steps.step, startsGuests: startsGuests(before, after) },
     uses,
     held: heldByObject(kind, before),
     wanted: wantedByObject(kind, before, after),
@@ -136,7 +154,7 @@ function changeAt({ timeMs }: Planning): Change {
 
 function planCreation(planning: Planning, target: Target, kind: Kind, input: Input): ObjectSteps {
   planning.authorize(kind, "create", target.project);
-  const created = { ...input, appliedFrom: planning.appliedFrom };
+  const created = { ...input, appliedFrom: target.earlier?.appliedFrom ?? planning.appliedFrom };
   // Any UUID will do, because the object gets another one when it is written.
   const identity = { id: vmIdOf(pathOf(target)), change: changeAt(planning) };
   const after = checkPowers(kind, planning, planCreate(planning.planned, kind, created, identity)).after as ObjectOf;
@@ -222,6 +240,7 @@ function differenceOf(kind: Kind, before: ObjectOf, after: ObjectOf) {
     JSON.stringify(Object.entries(metadata.labels).map(String).toSorted());
   const ofVms = kind.vm && differenceOfVms(before, after);
   const costOf = (field: string): string => (ofVms && field === "template" ? ofVms.costOfStart : "at-once");
+  const hasNewOrder = !hasSameAfter(before.metadata.valueSources, after.metadata.valueSources);
   const shown = (object: ObjectOf): Declaration =>
     declareObject(
       kind,
@@ -233,6 +252,7 @@ function differenceOf(kind: Kind, before: ObjectOf, after: ObjectOf) {
     ...(labelsOf(before) === labelsOf(after) ? [] : [{ name: "labels", cost: "at-once" }]),
     ...changed.map((field) => ({ name: field.name, cost: costOf(field.name), secret: isHidden(field) })),
     ...(ofVms?.fields ?? []),
+    ...(hasNewOrder ? [NEW_ORDER] : []),
     ...(before.metadata.appliedFrom === after.metadata.appliedFrom ? [] : [LEAVES_SET]),
   ];
   return { fields, before: shown(before), after: shown(after) };
@@ -249,6 +269,7 @@ export function declareObject(
   return create(DeclarationSchema, {
     name,
     project,
+    after: metadata.valueSources?.after ?? {},
     content: { case: "object", value: { kind: kind.name, labels, spec } },
   });
 }

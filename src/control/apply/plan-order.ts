@@ -10,6 +10,7 @@
  * Deleting first would take a service down before its successor is known to work, and deleting last would refuse every
  * rename.
  */
+import { addIn } from "#base/maps.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { collide, findHolders, isSameClaim } from "#kinds/claims.ts";
 import { rivalsOf } from "#kinds/declared/ingress-claims.ts";
@@ -18,7 +19,21 @@ import { titleOfObject, valueTaken } from "#kinds/object-errors.ts";
 import { createClaimIndex } from "./claims.ts";
 import { planHandovers } from "./handovers.ts";
 import type { Pool } from "./pools.ts";
-import type { Attempt, Need, Planning, Step, Transition } from "./steps.ts";
+import type { Attempt, Need, Planning, Step, Transition, Way } from "./steps.ts";
+
+/**
+ * What freeing a resource does to its holder. An apply chooses the earliest entry that it can. Disks come before a guest
+ * because the file prunes them in any case, with the user's consent, while the guest is meant to go on serving.
+ */
+const HARMS = ["none", "loses_nothing", "deletes_early", "deletes_disks_early", "stops_guest"] as const;
+type Harm = (typeof HARMS)[number];
+
+function harmOf(holder: Transition, way: Way, mustYieldAnyway: boolean): Harm {
+  if (way.step === undefined) return "none";
+  if (way.stopsGuest) return "stops_guest";
+  if (!holder.isDeleted || mustYieldAnyway) return "loses_nothing";
+  return way.step.change.lostDisks.length > 0 ? "deletes_disks_early" : "deletes_early";
+}
 
 export interface Order {
   readonly steps: readonly Step[];
@@ -78,6 +93,9 @@ export async function planOrder(
   /** These come before all handovers. */
   const early = new Set<Transition>();
   const yielded = new Set<Transition>();
+  /** The keys and values are paths: see `Step.takers` and `Step.givers`. */
+  const takersOf = new Map<string, Set<string>>();
+  const giversOf = new Map<string, Set<string>>();
   const accounts = new Map<Pool, Account>();
   const accountOf = (pool: Pool) => accounts.getOrInsertComputed(pool, () => ({ free: pool.free, late: 0, wait: "" }));
   const demandsOf = ({ growth }: Transition) => [...growth].filter(([, amount]) => amount > 0);
@@ -91,10 +109,12 @@ export async function planOrder(
   }
 
   /** Returns what the taker has to wait for, or an empty text. */
-  function makeWay(holder: Transition, need: Need, reason: string): string {
+  function makeWay(holder: Transition, taker: Transition, need: Need, reason: string): string {
+    if (holder.isDeleted) addIn(takersOf, pathOf(holder), pathOf(taker));
+    else if (holder !== taker && isWritten(holder)) addIn(giversOf, pathOf(taker), pathOf(holder));
     const way = holder.giveWay(need, isWritten(holder));
     way?.check?.(reason);
-    const earlier = holder.isDeleted ? makeWayFor(holder, reason) : "";
+    const earlier = holder.isDeleted ? makeWayFor(holder, taker, reason) : "";
     if (way?.step !== undefined) way.step.change.reason ||= reason;
     append(way?.step, earlier);
     const wait = way?.wait ?? earlier;
@@ -104,16 +124,16 @@ export async function planOrder(
     return wait;
   }
 
-  function makeWayFor(one: Transition, reason?: string): string {
+  function makeWayFor(one: Transition, taker = one, reason?: string): string {
     const free = (holder: Transition, need: Need): string =>
-      makeWay(holder, need, reason ?? `${titleOfObject(one)} needs ${need.description}`);
+      makeWay(holder, taker, need, reason ?? `${titleOfObject(one)} needs ${need.description}`);
     return firstOf([
       ...conflictsOf(one).map(({ holder, need }) => free(holder, need)),
       ...among(one.displaced).map((holder) => free(holder, { description: "its place on a node" })),
     ]);
   }
 
-  /** The last one is taken first. What gives way in any case costs nothing, and a guest that stays costs most. */
+  /** The last one is taken first. */
   function findGivers(pool: Pool): Transition[] {
     const contested = new Set(
       transitions.flatMap((each) => (each.isDeleted ? [] : conflictsOf(each))).map(({ holder }) => holder),
@@ -121,13 +141,10 @@ export async function planOrder(
     const givers = transitions.flatMap((giver) => {
       const way = (giver.growth.get(pool) ?? 0) < 0 ? giver.giveWay(pool, isWritten(giver)) : undefined;
       if (way === undefined) return [];
-      if (way.step === undefined) return [{ giver, cost: 0 }];
-      if (way.stopsGuest) return [{ giver, cost: 4 }];
-      const isFree = !giver.isDeleted || yielded.has(giver) || contested.has(giver);
-      return [{ giver, cost: isFree ? 1 : 2 + Math.sign(way.step.change.lostDisks.length) }];
+      return [{ giver, rank: HARMS.indexOf(harmOf(giver, way, yielded.has(giver) || contested.has(giver))) }];
     });
     const amountOf = (giver: Transition): number => -(giver.growth.get(pool) ?? 0);
-    const sorted = givers.toSorted((a, b) => a.cost - b.cost || amountOf(b.giver) - amountOf(a.giver));
+    const sorted = givers.toSorted((a, b) => a.rank - b.rank || amountOf(b.giver) - amountOf(a.giver));
     return sorted.map(({ giver }) => giver).toReversed();
   }
 
@@ -138,7 +155,7 @@ export async function planOrder(
       const giver = isImport(one) ? undefined : (account.givers ??= findGivers(pool)).pop();
       if (giver === undefined) throw pool.refuse(one, amount + Math.max(0, pool.free - account.free));
       const freed = -(giver.growth.get(pool) ?? 0);
-      const wait = makeWay(giver, pool, `${titleOfObject(one)} needs ${pool.description}`);
+      const wait = makeWay(giver, one, pool, `${titleOfObject(one)} needs ${pool.description}`);
       for (const each of [giver, ...among(giver.displaced)]) handovers.tie(one, each);
       account.free += freed;
       if (wait !== "") Object.assign(account, { late: account.late + freed, wait });
@@ -176,7 +193,7 @@ export async function planOrder(
         const way = vm.giveWay(need, true);
         // Its own step stops it, or else ends what is pending.
         if (way?.stopsGuest || vm.step !== undefined) return way?.wait ?? "";
-        return firstOf(attempt(vm.index, () => [makeWay(vm, need, `${need.description} is deleted`)]));
+        return firstOf(attempt(vm.index, () => [makeWay(vm, one, need, `${need.description} is deleted`)]));
       });
     append(step, firstOf([handover, ...detaches, ...stops]));
   }
@@ -199,7 +216,12 @@ export async function planOrder(
   await flatMapInTurns(blocked, turns, (one) => [order(one)]);
   const handover = firstOf([...waits]);
   const sorted = [...steps]
-    .map((step, index) => ({ ...step, isHandover: index >= freeCount }))
+    .map((step, index) => ({
+      ...step,
+      isHandover: index >= freeCount,
+      takers: takersOf.get(pathOf(step.change))?.values().toArray(),
+      givers: giversOf.get(pathOf(step.change))?.values().toArray(),
+    }))
     .toSorted((a, b) => Number(a.change.waitsFor !== "") - Number(b.change.waitsFor !== ""));
   for (const one of transitions)
     if (one.isDeleted && one.step !== undefined && !steps.has(one.step)) deleteLast(one, one.step, handover);

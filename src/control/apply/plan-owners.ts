@@ -1,6 +1,13 @@
 /** Plans what groups and jobs have beyond other objects: the settings of their VMs, and what these need. Changes nothing. */
 import { isMessage, type Message } from "@bufbuild/protobuf";
-import { type Group, GroupSchema, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
+import {
+  type Group,
+  GroupSchema,
+  type GroupSpec,
+  GroupSpecSchema,
+  type GroupVersion,
+  ReleaseState,
+} from "#gen/api/blixard/v1/group_pb.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
@@ -24,6 +31,9 @@ import { findUsedImage } from "./plan-images.ts";
 import { type Amounts, growthBetween } from "./pools.ts";
 import type { Planning, Target, Transition } from "./steps.ts";
 import { changedVariables, hideCommands } from "./variables.ts";
+import { JobSchema } from "#gen/api/blixard/v1/job_pb.ts";
+import { runsAtCreation } from "#kinds/declared/job/job-texts.ts";
+import { differingFields } from "#model/vm/vm-update.ts";
 
 export function ownsVms({ kind }: Pick<ObjectName, "kind">): boolean {
   return kindNamed(kind)?.vm !== undefined;
@@ -55,8 +65,38 @@ function volumeNamesOf(vm: { readonly volumes: readonly string[] } | undefined):
   return vm?.volumes.map((text) => splitVolume(text).name) ?? [];
 }
 
-/** Compares the settings of the VMs. */
-export function differenceOfVms(before: ObjectOf, after: ObjectOf) {
+export function startsGuests(before: ObjectOf | undefined, after: ObjectOf): boolean {
+  if (isMessage(after, JobSchema)) return before === undefined && runsAtCreation(after.spec);
+  return isMessage(after, GroupSchema) && (before === undefined || newVersionOf(before, after) !== undefined);
+}
+
+/** A group keeps its count if a file has none, so that is no change. */
+export function withKeptCount(spec: Message, before: ObjectOf | undefined): Message {
+  if (!isMessage(spec, GroupSpecSchema) || !isMessage(before, GroupSchema) || spec.count !== undefined) return spec;
+  const kept: GroupSpec = { ...spec, count: before.spec.count };
+  return kept;
+}
+
+/** After a failed release or an undo, a group runs other settings than its spec has. A release replaces those. */
+function asItRuns(before: ObjectOf, after: ObjectOf): ObjectOf {
+  const next = newVersionOf(before, after);
+  const good = isMessage(before, GroupSchema) ? goodOf(before) : undefined;
+  if (next === undefined || good === undefined) return before;
+  const [running, wanted] = [readGivenVm(good.vm), readGivenVm(next.vm)];
+  const failed = newestVersionOf(before);
+  const unreleased = differingFields(running, readGivenVm(failed === good ? next.vm : failed?.vm));
+  const inSpec = failed === good ? changedVmFields(before.spec, after.spec) : [];
+  const fields = unreleased.filter((name) => name !== "labels" && name !== "programs" && !inSpec.includes(name));
+  const given = readGivenVm(vmOf(after.spec));
+  const differing = differingFields(running, wanted);
+  const values = fields.map((name) => [name, differing.includes(name) ? running[name] : given[name]] as const);
+  const vm = vmSpecToMessage({ ...readGivenVm(vmOf(before.spec)), ...Object.fromEntries(values) });
+  return { ...before, spec: Object.assign({ ...before.spec }, { vm }) };
+}
+
+/** Compares the settings of the VMs with those that run. */
+export function differenceOfVms(stored: ObjectOf, after: ObjectOf) {
+  const before = asItRuns(stored, after);
   const changed = changedVmFields(before.spec, after.spec);
   const variablesOf = ({ spec, metadata }: ObjectOf) => ({
     environment: vmOf(spec)?.environment ?? [],
@@ -75,7 +115,8 @@ export function differenceOfVms(before: ObjectOf, after: ObjectOf) {
       variables: name === "environment" ? changedVariables(variablesOf(before), variablesOf(after)) : [],
       fileChanges: name === "files" ? [...describeFileChanges(filesOf(before), filesOf(after))] : [],
     })),
-    shownOf({ spec, metadata }: ObjectOf) {
+    shownOf(object: ObjectOf) {
+      const { spec, metadata } = object === stored ? before : object;
       const given = hideCommands(readGivenVm(vmOf(spec)), metadata.valueSources);
       const shown = changed.filter((name) => !secretFields.includes(name));
       return vmSpecToMessage(Object.fromEntries(shown.map((name) => [name, given[name]])));

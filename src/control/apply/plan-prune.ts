@@ -3,10 +3,10 @@ import { create } from "@bufbuild/protobuf";
 import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
-import { type Kind, nameOf, type ObjectName, type ObjectOf, pathOf } from "#kinds/kind.ts";
-import { describeObject, objectInUse } from "#kinds/object-errors.ts";
+import { isDefaultProject, type Kind, nameOf, type ObjectName, type ObjectOf, pathOf } from "#kinds/kind.ts";
+import { describeObject, objectInUse, titleOfObject } from "#kinds/object-errors.ts";
 import { projectKind } from "#kinds/declared/project.ts";
-import { hasRole, type Principal } from "#model/access/principal.ts";
+import { hasRole } from "#model/access/principal.ts";
 import { qualifiedName } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -52,13 +52,45 @@ export function objectsIn(view: StoreView, project: string): readonly StoredObje
   return [...vms, ...objects.filter(ownsVms), ...images, ...objects.filter((each) => !ownsVms(each))];
 }
 
+interface Search extends Pick<Planning, "view" | "targets" | "principal" | "header"> {
+  /** See `ApplyInput`. */
+  readonly removed?: readonly ObjectName[] | undefined;
+}
+
+/** @param set see `ApplySet.all` */
+export function findPruned(search: Search, set: ReadonlySet<string>, projects: ReadonlySet<string>) {
+  const { view, header, removed, principal } = search;
+  const found = findUndeclared(search, set, projects);
+  if (removed !== undefined) {
+    const paths = new Set(removed.map(pathOf));
+    const all = [...projects].flatMap((project) => objectsIn(view, project));
+    return { ...found, pruned: all.filter((object) => paths.has(pathOf(object))), keptProjects: [] };
+  }
+  if (!header.pruneAll) return { ...found, pruned: header.prune ? found.undeclared : [], keptProjects: [] };
+  const paths = new Set(found.undeclared.map(pathOf));
+  function whyProjectStays(object: StoredObject): string | undefined {
+    if (object.kind !== projectKind.name) return undefined;
+    if (isDefaultProject(object)) return "it always exists";
+    if (!hasRole(principal, "admin")) return "only an admin may delete it";
+    const isLeaving = ({ vm }: StoredObject): boolean =>
+      vm !== undefined && (isBeingDeleted(vm.intent) || !!vm.intent.owner);
+    const other = objectsIn(view, object.name).find((each) => !paths.has(pathOf(each)) && !isLeaving(each));
+    return other && `it has ${titleOfObject(other)}, which this file has not created`;
+  }
+  const reasons = found.undeclared.map(whyProjectStays);
+  const pruned = found.undeclared.filter((_, index) => reasons[index] === undefined);
+  const keptProjects = found.undeclared.flatMap(({ name }, index) =>
+    reasons[index] === undefined ? [] : `Project ${name} stays, because ${reasons[index]}.`,
+  );
+  return { ...found, undeclared: pruned, pruned, keptProjects };
+}
+
 /**
  * Searches only the projects that the declarations name. The same file, or a copy with the same set, may create a
  * project for tests and one for production. So another project of the set is only found once the set has nothing in it.
- * @param set see `ApplySet.all`
  */
-export function findUndeclared(
-  { view, targets, principal }: { view: StoreView; targets: Planning["targets"]; principal: Principal },
+function findUndeclared(
+  { view, targets, principal }: Search,
   set: ReadonlySet<string>,
   projects: ReadonlySet<string>,
 ): { readonly undeclared: readonly StoredObject[]; readonly otherProjects: readonly string[] } {

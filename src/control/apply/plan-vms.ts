@@ -3,6 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import {
   type Declaration,
   DeclarationSchema,
+  type PlannedChange,
   type VmDeclaration,
   VmDeclarationSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
@@ -41,13 +42,15 @@ import { findUsedImage } from "./plan-images.ts";
 import { heldByVm, wantedByVm } from "./claims.ts";
 import { findOwnNeeds, waysOfVm } from "./give-way.ts";
 import { growthBetween } from "./pools.ts";
-import { LEAVES_SET, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
+import { LEAVES_SET, NEW_ORDER, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
 import { changedVariables, hideCommands, sourcesOf } from "./variables.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
 import { findWantedVolume, type GivesWay, withVolumes } from "#disks/volumes/volume-changes.ts";
 import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
 import { pinPrograms } from "#model/image/program-images.ts";
 import { notesOfPorts } from "./port-notes.ts";
+import { hasSameAfter } from "#model/after.ts";
+import { findPinnedImage } from "#kinds/vm-settings.ts";
 
 interface Wanted {
   readonly declared: VmDeclaration;
@@ -156,13 +159,16 @@ function planCreation(
     template,
     stopped,
     valueSources,
-    appliedFrom: planning.appliedFrom,
+    appliedFrom: target.earlier?.appliedFrom ?? planning.appliedFrom,
+    imageDigest: target.earlier?.version?.imageDigest,
+    isImageShared: target.earlier?.version?.isImageShared,
   };
+  const step = stepFor("create", target, ({ vms }, request, signal) => vms.createVm({ ...request, ...vm }, signal), {
+    notes: notesOfPorts(powersOfVm(values)),
+  });
   return {
     ...target,
-    step: stepFor("create", target, ({ vms }, request, signal) => vms.createVm({ ...request, ...vm }, signal), {
-      notes: notesOfPorts(powersOfVm(values)),
-    }),
+    step: { ...step, startsGuests: !stopped },
     uses,
     held: [],
     wanted: claimsOf(planning, undefined, next),
@@ -237,37 +243,73 @@ function planStep(
   const before = wantedSettings(intent);
   const wasStopped = intent.desiredState === "stopped";
   const leavesSet = planning.isOfOtherSet(intent.appliedFrom);
-  if (changed.length === 0 && wasStopped === declared.stopped && !leavesSet) return undefined;
+  const hasNewOrder = !hasSameAfter(intent.valueSources, valueSources);
+  const needsUpdate = changed.length > 0 || leavesSet || hasNewOrder;
+  if (!needsUpdate && wasStopped === declared.stopped) return undefined;
   const { replaceRootDisk } = planning.header;
+  const origin = {
+    valueSources,
+    imageDigest: target.earlier?.version?.imageDigest,
+    ...(leavesSet && { appliedFrom: "" }),
+  };
   const write: Step["write"] = async ({ vms }, request, signal) => {
     const named = { ...request, vm: intent.id };
     const whole = { spec: { ...input, image: values.image }, removedLabels: [], isWhole: true, replaceRootDisk };
-    if (changed.length > 0 || leavesSet)
-      await vms.updateVm({ ...named, ...whole, valueSources, ...(leavesSet && { appliedFrom: "" }) }, signal);
+    if (needsUpdate) await vms.updateVm({ ...named, ...whole, ...origin }, signal);
     if (wasStopped !== declared.stopped) await vms.changeVm(wasStopped ? "start" : "stop", named, signal);
   };
-  const immediate = selectImmediate(changed, vm, settings);
-  return stepFor("update", target, write, {
+  const step = stepFor("update", target, write, {
     fields: [
-      ...changed.map((name) => ({
-        ...fieldChangeOf(name, vm, immediate.includes(name), settings),
-        ...(name === "files" && { fileChanges: [...describeFileChanges(before.spec.files, settings.spec.files)] }),
-        ...(name === "environment" && {
-          variables: changedVariables(
-            { environment: before.spec.environment, sources: intent.valueSources },
-            { environment: settings.spec.environment, sources: valueSources },
-          ),
-        }),
-      })),
+      ...fieldChangesOf(vm, changed, { ...settings, valueSources }),
+      ...(hasNewOrder ? [NEW_ORDER] : []),
       ...(leavesSet ? [LEAVES_SET] : []),
       ...(wasStopped === declared.stopped ? [] : [{ name: "stopped", cost: "at-once" }]),
     ],
-    before: showFields(hideCommands(before.spec, intent.valueSources), changed, wasStopped),
-    after: showFields(hideCommands(settings.spec, valueSources), changed, declared.stopped),
+    before: {
+      ...showFields(hideCommands(before.spec, intent.valueSources), changed, wasStopped),
+      after: { ...intent.valueSources?.after },
+    },
+    after: {
+      ...showFields(hideCommands(settings.spec, valueSources), changed, declared.stopped),
+      after: { ...valueSources.after },
+    },
     lostDisks: losesRootDisk(intent, settings) ? ["root"] : [],
     notes: notesOfPorts(powersOfVm(settings.spec), powersOfVm(before.spec)),
     swapsVolume: findSwap(intent.spec, settings.spec) !== undefined,
   });
+  return { ...step, startsGuests: wasStopped && !declared.stopped };
+}
+
+function fieldChangesOf(vm: Vm, changed: readonly VmFieldName[], next: VmSettings & Pick<VmIntent, "valueSources">) {
+  const before = wantedSettings(vm.intent);
+  const immediate = selectImmediate(changed, vm, next);
+  return changed.map((name) => ({
+    ...fieldChangeOf(name, vm, immediate.includes(name), next),
+    ...(name === "files" && { fileChanges: [...describeFileChanges(before.spec.files, next.spec.files)] }),
+    ...(name === "environment" && {
+      variables: changedVariables(
+        { environment: before.spec.environment, sources: vm.intent.valueSources },
+        { environment: next.spec.environment, sources: next.valueSources },
+      ),
+    }),
+  }));
+}
+
+/** Says what the next start of a VM with pending settings changes. */
+export function describePending(vm: Vm): PlannedChange {
+  const { intent } = vm;
+  const next = wantedSettings(intent);
+  const changed = differingWithImage(intent, next);
+  const running = { ...vm, intent: { ...intent, pending: undefined } };
+  const secrets = Object.entries(next.secretVersions ?? {}).filter(
+    ([name, version]) => (intent.secretVersions?.[name] ?? version) !== version,
+  );
+  return stepFor("restart", { ...intent, kind: "vm" }, undefined, {
+    fields: fieldChangesOf(running, changed, { ...next, valueSources: intent.valueSources }),
+    before: showFields(hideCommands(intent.spec, intent.valueSources), changed, false),
+    after: showFields(hideCommands(next.spec, intent.valueSources), changed, false),
+    notes: secrets.map(([name]) => `secret ${name} has a new value`),
+  }).change;
 }
 
 /** After a restore under another name, the file may still declare the volume whose data was ruined. */
@@ -300,7 +342,8 @@ function parseWanted(planning: Planning, target: Target, own: ImageManifest | un
   const name = imageNameOf({ spec: input, template });
   const named = findUsedImage(planning, target, name, template === "" ? "spec.image" : "template");
   const isOwn = own?.name === name && (named !== undefined || own.project !== target.project);
-  const image = isOwn ? own : named;
+  const pinned = target.earlier?.version;
+  const image = (pinned && findPinnedImage(planning.view, target.project, pinned)) ?? (isOwn ? own : named);
   const given = parseNewVmSpec({ spec: input, template }, image);
   for (const program of given.programs)
     if (program.image !== "") findUsedImage(planning, target, program.image, "spec.programs");
@@ -309,7 +352,7 @@ function parseWanted(planning: Planning, target: Target, own: ImageManifest | un
   planning.use(target, ...uses);
   const settings = image === undefined ? guessSettings(planning, target, values, own) : fitToImage(values, image);
   const earlier = planning.view.findVm(target.name, target.project)?.intent.valueSources;
-  const valueSources = sourcesOf(planning.principal, target.declaration, values, earlier);
+  const valueSources = sourcesOf(planning.principal, target, values, earlier);
   return { declared, input, values, image, settings, uses, valueSources };
 }
 

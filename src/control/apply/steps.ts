@@ -6,6 +6,7 @@ import {
   type PlannedChange,
   PlannedChangeSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { EarlierRecord } from "#gen/store/blixard/store/v1/apply_pb.ts";
 import type { Claim, Kind, ObjectName } from "#kinds/kind.ts";
 import type { UsedObject } from "#kinds/links.ts";
 import type { Principal } from "#model/access/principal.ts";
@@ -22,6 +23,8 @@ export interface Target extends ObjectName {
   /** Position of the declaration in the request. */
   readonly index: number;
   readonly declaration: Declaration;
+  /** It is present if the object returns to what it was before an apply. */
+  readonly earlier?: EarlierRecord | undefined;
 }
 
 /** An apply writes like any other request, so the same rules hold, also if the cluster has changed since the plan. */
@@ -44,8 +47,14 @@ export interface Step {
   readonly isHandover?: boolean;
   /** It is stored in one transaction with the step before it. */
   readonly joinsPrevious?: boolean;
-  /** It is left to a call without `deferPruning`. */
+  /** It is left to a plan without `deferPruning`. */
   readonly isDeferred?: boolean;
+  /** New guests follow from it, so `after` applies. */
+  readonly startsGuests?: boolean;
+  /** It is an early deletion, which has no use until the first of the objects with these paths may start. */
+  readonly takers?: readonly string[] | undefined;
+  /** It needs what the steps of the objects with these paths free. */
+  readonly givers?: readonly string[] | undefined;
 }
 
 /** Says how one object gets from its present state to the declared one, and what that takes from others or frees. */
@@ -119,12 +128,12 @@ export interface Planning extends Caller {
   readonly isInApply: (object: ObjectName) => boolean;
   /** Returns whether another file could prune a declared object with this value of `appliedFrom`. */
   isOfOtherSet(appliedFrom: string | undefined): boolean;
-  /** @throws BlixardError VM_STATE_CONFLICT unless the caller restarts VMs */
+  /** @throws BlixardError VM_STATE_CONFLICT unless the apply may restart VMs */
   requireRestart(reason: string): void;
 }
 
 export function stepFor(
-  action: "create" | "update" | "delete" | "stop" | "release",
+  action: "create" | "update" | "delete" | "stop" | "release" | "restart" | "restored" | "run",
   { kind, project, name, index }: ObjectName & { readonly index?: number },
   write: Step["write"],
   details: Pick<
@@ -138,3 +147,5 @@ export function stepFor(
 
 /** The object leaves the set of the file that has created it. */
 export const LEAVES_SET = { name: "appliedFrom", cost: "at-once" } as const;
+
+export const NEW_ORDER = { name: "after", cost: "at-once" } as const;

@@ -11,11 +11,11 @@
 import { hash } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { ValueSourcesSchema } from "#gen/api/blixard/v1/object_pb.ts";
-import type { Declaration } from "#gen/api/blixard/v1/apply_pb.ts";
 import { describePrincipal, type Principal } from "#model/access/principal.ts";
 import { parseSecretReferences, type ValueSources } from "#model/applied.ts";
 import { keyOfPair } from "#model/names.ts";
 import { commandTextsOf, mapCommandTexts, type WithCommands } from "#model/vm/command-texts.ts";
+import type { Target } from "./steps.ts";
 
 interface Variables {
   /** `NAME=value` each. */
@@ -31,7 +31,7 @@ const MAXIMUM_HIDDEN_TEXTS = 256;
  */
 export function sourcesOf(
   author: Principal,
-  declaration: Declaration,
+  { declaration, earlier: wayBack }: Target,
   settings: WithCommands & Pick<Variables, "environment">,
   earlier: ValueSources | undefined,
 ) {
@@ -39,8 +39,14 @@ export function sourcesOf(
   const texts = commandTextsOf(settings);
   const hidden = declaration.hiddenTexts.flatMap((key) => texts.get(key) ?? []).map(digestOf);
   const former = new Set(earlier?.hiddenTexts).difference(new Set(texts.values().map(digestOf)));
+  if (wayBack !== undefined) {
+    const sources = wayBack.valueSources ?? create(ValueSourcesSchema);
+    const hiddenTexts = new Set([...sources.hiddenTexts, ...former.values().take(MAXIMUM_HIDDEN_TEXTS)]);
+    return { ...sources, hiddenTexts: [...hiddenTexts] };
+  }
   return create(ValueSourcesSchema, {
     author: describePrincipal(author),
+    after: declaration.after,
     references: parseSecretReferences(declaration.secretReferences),
     plainVariables: settings.environment.filter((variable) => literal.has(keyOfPair(variable))).map(digestOf),
     hiddenTexts: [...new Set(hidden), ...former.values().take(MAXIMUM_HIDDEN_TEXTS)],

@@ -37,6 +37,7 @@ import {
 import type { EvidencePorts } from "../judge/gather-evidence.ts";
 import { planGroup, type Round } from "./plan-group.ts";
 import { takeRound } from "./take-round.ts";
+import { isOfRunningApply } from "../apply/run/lineage.ts";
 
 export interface GroupReconcilerOptions extends EvidencePorts {
   readonly ownerWrites: OwnerWrites;
@@ -183,7 +184,7 @@ async function work(
 /** Follows the group's network and its secrets. A release joins the trace of the request that has changed the secret. */
 function planFollowing(view: StoreView, group: ObjectOf<Group>, clock: Clock): GroupAssigned | undefined {
   const change = create(ChangeSchema, { time: timeToMessage(clock.now()) });
-  return followNetwork(group, view) ?? followSecrets(group, view, change);
+  return followNetwork(group, view) ?? followSecrets(group, view, change, (cause) => isOfRunningApply(view, cause));
 }
 
 /** Undefined: the newest version needs no job now. */
@@ -194,7 +195,8 @@ function planRun(view: StoreView, group: ObjectOf<Group>, time: Change["time"]) 
   const job = view.object(jobKind, project, version.before);
   if (job === undefined)
     return { state: "failed", message: `job ${version.before} is gone`, assigned: undefined } as const;
-  const change = create(ChangeSchema, { time, caller: `group ${name}`, trace: version.release.trace });
+  const operationId = version.created?.operationId ?? "";
+  const change = create(ChangeSchema, { time, operationId, caller: `group ${name}`, trace: version.release.trace });
   return { job, ...runForRelease(job, { groupId, group: name, version: version.number }, change) };
 }
 

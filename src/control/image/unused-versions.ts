@@ -36,6 +36,7 @@ function* neededVersions(view: StoreView): Generator<string> {
   for (const { value: template } of view.images.values()) {
     yield* furtherImagesOf(template.project, template.guest?.spec).map(keyOf);
   }
+  for (const { value } of view.applies.values()) yield* value.keptImages;
   for (const { orphan } of view.orphans()) {
     const vm = orphan?.description;
     if (vm === undefined) continue;

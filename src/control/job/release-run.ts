@@ -1,4 +1,4 @@
-/** A release waits for one run of its job. Pure. */
+/** A release waits for one run of its job. All releases of one apply share that run. Pure. */
 import { create } from "@bufbuild/protobuf";
 import {
   type Job,
@@ -11,6 +11,7 @@ import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { runSentence } from "#kinds/declared/job/job-texts.ts";
 import { activeRunOf, addRun, assignedOf, isActive } from "#kinds/declared/job/runs.ts";
+import { applyIdOf } from "#model/applied.ts";
 
 export interface ReleaseRun {
   readonly state: "running" | "succeeded" | "failed";
@@ -27,8 +28,11 @@ export function runForRelease(
   requested: Change,
 ): ReleaseRun {
   const assigned = assignedOf(job);
+  const applyId = applyIdOf(requested.operationId);
   const own = assigned.runs.find(
-    ({ release }) => release?.groupId === wanted.groupId && release.version === wanted.version,
+    ({ release, requested: cause }) =>
+      (release?.groupId === wanted.groupId && release.version === wanted.version) ||
+      (applyId !== undefined && applyIdOf(cause?.operationId) === applyId),
   );
   if (own !== undefined) {
     const result = own.state === JobRunState.SUCCEEDED ? "succeeded" : "failed";

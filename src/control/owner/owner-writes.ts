@@ -8,15 +8,15 @@
 import { BlixardError } from "#base/errors.ts";
 import { type Kind, type KindMessage, nameOf, type ObjectOf } from "#kinds/kind.ts";
 import type { CachedStore } from "#store/cache/read-back.ts";
-import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { objectKey, passGuardKey } from "#store/kv/keys.ts";
-import { checkTerm, type LeaderTerm, termCompare, transactInTerm } from "#store/kv/leader-term.ts";
+import { type LeaderTerm, transactInTerm } from "#store/kv/leader-term.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { planObjectWrite } from "#store/repositories/object-repository.ts";
 import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import { createQuotaGate } from "#store/writes/quota-gate.ts";
-import { getKey, type RevisionCompare, unchanged } from "#store/writes/transaction-parts.ts";
+import { type RevisionCompare, unchanged } from "#store/writes/transaction-parts.ts";
 import { createVmWriter } from "#store/writes/vm-writer.ts";
+import { outdated, withConditions } from "#store/writes/with-conditions.ts";
 import type { AdmissionOptions } from "../admission.ts";
 import { createVmAdmission, type VmAdmission } from "../vm/vm-admission.ts";
 
@@ -93,30 +93,4 @@ function createWriter<T extends KindMessage>(
     },
     vms: createVmAdmission({ ...options, vms, images: createImageRepository(store), isForOwner: true }),
   };
-}
-
-function withConditions(
-  store: KeyValueStore,
-  term: LeaderTerm,
-  conditionsOf: () => readonly RevisionCompare[],
-): KeyValueStore {
-  return {
-    ...store,
-    async transact({ compare, success, failure = [] }, call) {
-      const conditions = conditionsOf();
-      const added = [termCompare(term), ...conditions];
-      const reads = added.map(({ key }) => getKey(key));
-      const transaction = { compare: [...added, ...compare], success, failure: [...reads, ...failure] };
-      const result = await store.transact(transaction, call);
-      if (result.succeeded) return result;
-      const [leadership, ...gets] = result.gets;
-      checkTerm(term, leadership);
-      if (conditions.some(({ equals }, index) => gets[index]?.modRevision !== equals)) throw outdated();
-      return { ...result, gets: gets.slice(conditions.length) };
-    },
-  };
-}
-
-function outdated(): BlixardError {
-  return new BlixardError("STORE_CONFLICT", "the records have changed since the plan was made", { hint: "Try again." });
 }

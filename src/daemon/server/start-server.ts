@@ -11,6 +11,10 @@ import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createVmReleaseReconciler } from "#control/vm/vm-release-reconciler.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
 import { createMemberReader } from "#api/handlers/group/read-members.ts";
+import { applyPortsOf } from "#api/handlers/apply-handler.ts";
+import { createApplyReconciler } from "#control/apply/run/apply-reconciler.ts";
+import { createApplyRequests } from "#control/apply/run/apply-requests.ts";
+import { judgeParts } from "#control/apply/run/judge-parts.ts";
 import { createGroupReconciler } from "#control/group/group-reconciler.ts";
 import { createScaleReconciler } from "#control/group/scale/scale-reconciler.ts";
 import { createOwnerWrites } from "#control/owner/owner-writes.ts";
@@ -26,7 +30,7 @@ import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { createReconcilers } from "#control/create-reconcilers.ts";
 import { createNodeGateway, type NodeGatewayOptions } from "#control/cluster/node-gateway.ts";
-import { createObjectAdmission } from "#control/objects/object-admission.ts";
+import { createObjectAdmission, type ObjectCheck } from "#control/objects/object-admission.ts";
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
 import { createObjectRepository } from "#store/repositories/object-repository.ts";
 import { restoreImages } from "#control/image/restore-images.ts";
@@ -44,7 +48,6 @@ import { createLeadership } from "#store/writes/leadership.ts";
 import { createVmWriter } from "#store/writes/vm-writer.ts";
 import { createQuotaGate, type QuotaGate } from "#store/writes/quota-gate.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
-import { createApplyLocks } from "#store/repositories/apply-locks.ts";
 import { createServerRepository } from "#store/repositories/server-repository.ts";
 import { writeSnapshot } from "#store/snapshot-file.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
@@ -141,11 +144,14 @@ export async function startServer(
   const scaling = createScaleReconciler({ ...environment, ownerWrites, readMembers: members.read });
   const jobs = createJobReconciler({ ownerWrites, clock, expiry, telemetry });
   const growth = createVolumeGrowth(environment);
-  const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler, groups, scaling, jobs];
+  const checks = { [backupTargetKind.name]: backups.checkTarget };
+  const applies = createApplyReconciler({ ...environment, store, cache, expiry, checks, judge: judgeParts });
+  const ofObjects = [groups, scaling, jobs, applies.reconciler, growth.reconciler];
+  const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler, ...ofObjects];
   const controlLoops = startControl(
     environment,
     nodeStore,
-    { timekeeper, others: [...reconcilers, growth.reconciler], readMembers: members.read },
+    { timekeeper, others: reconcilers, readMembers: members.read },
     duties,
   );
   duties.start("silent servers", watchSilentServers({ ...environment, nodes: createNodeRepository(store), view }));
@@ -178,7 +184,7 @@ export async function startServer(
     reportTrust: trust.reportTrust,
     services(local, ownAddress) {
       certificates.connect(local.localPlane);
-      return createServices(environment, parts, local, ownAddress);
+      return createServices(environment, { ...parts, applies, checks }, local, ownAddress);
     },
   };
 }
@@ -233,6 +239,8 @@ interface ServerParts extends ServerOptions {
   readonly backups: ServerBackups;
   readonly members: ReturnType<typeof createMemberReader>;
   readonly growth: ReturnType<typeof createVolumeGrowth>;
+  readonly applies: ReturnType<typeof createApplyReconciler>;
+  readonly checks: Readonly<Record<string, ObjectCheck>>;
 }
 
 function createServices(
@@ -266,7 +274,7 @@ function createServices(
       ...writing,
       repository: createObjectRepository(store, cache, clock, withinQuota),
       newObjectId: newId,
-      checks: { [backupTargetKind.name]: backups.checkTarget },
+      checks: parts.checks,
     }),
     backups: backups.requests,
     nodeBackups: backups.nodes,
@@ -274,7 +282,7 @@ function createServices(
       ...writing,
       repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),
     }),
-    applyLocks: createApplyLocks(store, clock),
+    applies: createApplyRequests({ ...writing, store, withinQuota, newId, judge: judgeParts }),
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),
@@ -322,6 +330,7 @@ function createServices(
   backups.connect(services);
   parts.members.connect(services);
   parts.growth.connect(services);
+  parts.applies.connect(applyPortsOf(services));
   return createApiServices(services);
 }
 

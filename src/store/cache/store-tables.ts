@@ -40,6 +40,7 @@ import type { Leader, SeenMemberReport, StoreView } from "./store-view.ts";
 import { createVmIndex } from "./vm-index.ts";
 import { dataHoldings, otherHoldersOf } from "./check-quota.ts";
 import { createRecordLedger } from "./record-ledger.ts";
+import { APPLIES, decodeApply, type StoredApply } from "../records/apply-record.ts";
 
 export interface StoreTables {
   readonly view: StoreView;
@@ -63,6 +64,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   const backupIndex = createBackupIndex();
   const ledger = createRecordLedger(() => view);
   const traceRules = new Map<string, TraceRule>();
+  const applies = new Map<string, Versioned<StoredApply>>();
   const users = new Map<string, User>();
   const nodeKeys = new Map<string, NodeKeys>();
   const authorities = new Map<string, AuthorityState>();
@@ -84,6 +86,8 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     authorities: recordsIn(authorities, decodeAuthorities, accessTouched),
     ...objectIndex.tables,
     ...backupIndex.tables,
+    applies: recordsIn(applies, decodeApply, (id) => ({ kind: "object", of: APPLIES, ids: [id] })),
+    "apply-parts": ignored,
     "vm-names": ignored,
     tokens: ignored,
     operations: ignored,
@@ -123,6 +127,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
         : ledger.totalsOf(project)[holding],
     growthOfRecord: ledger.growthOfRecord,
     traceRules,
+    applies,
     users,
     nodeKeys,
     get authorities() {

@@ -19,6 +19,7 @@ import type { NeighbourIndex } from "./neighbour-index.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import type { SortedItems } from "./sorted-set.ts";
 import type { SpareImage } from "./spare-images.ts";
+import type { StoredApply } from "../records/apply-record.ts";
 
 export interface NodeHeartbeat {
   /** Revision of the record. It changes with every written heartbeat. */
@@ -137,6 +138,8 @@ export interface StoreView extends KindView {
 
   /** Rules that have just ended may still be included. */
   readonly traceRules: ReadonlyMap<string, TraceRule>;
+
+  readonly applies: ReadonlyMap<string, Versioned<StoredApply>>;
 
   readonly users: ReadonlyMap<string, User>;
   readonly nodeKeys: ReadonlyMap<string, NodeKeys>;

@@ -63,7 +63,7 @@ const RETRY = { initialMs: 100, maximumMs: 5000 };
  * Kinds that are not cached: names of VMs are part of the intents, a retry reads its own operation, and secrets stay in
  * the store.
  */
-const unlistedKinds: ReadonlySet<RecordKind> = new Set(["vm-names", "operations", "tokens"]);
+const unlistedKinds: ReadonlySet<RecordKind> = new Set(["vm-names", "operations", "tokens", "apply-parts"]);
 /**
  * Lists kind by kind. For every page, etcd counts the rest of the prefix, so one long list would take quadratic time.
  * Intents are last, so that each VM is combined only once.

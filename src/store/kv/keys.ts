@@ -46,6 +46,8 @@ const partCounts = {
   backups: 2,
   "backup-jobs": 1,
   "backup-listings": 1,
+  applies: 1,
+  "apply-parts": 3,
 };
 export const recordKinds = Object.keys(partCounts) as readonly RecordKind[];
 export type RecordKind = keyof typeof partCounts;
@@ -93,8 +95,11 @@ export const traceRuleGuardKey = `${STORE_PREFIX}trace-rules`;
 export const quotaGuardKey = `${STORE_PREFIX}quota-guard`;
 /** The same for the passes of a reconciler that creates VMs. See `owner-writes.ts`. */
 export const passGuardKey = (reconciler: string): string => `${STORE_PREFIX}pass-guards/${reconciler}`;
-/** A lock with a lease. It is not a record either. */
-export const applyLockKey = (project: string): string => `${STORE_PREFIX}apply-locks/${encodeURIComponent(project)}`;
+/** The same for new applies, of which a set has one at a time. */
+export const applyGuardKey = `${STORE_PREFIX}apply-guard`;
+export const applyKey = (applyId: string): string => `${STORE_PREFIX}applies/${applyId}`;
+export const applyPartPrefix = (applyId: string, list: string): string =>
+  `${STORE_PREFIX}apply-parts/${applyId}/${list}/`;
 export const authoritiesKey = `${STORE_PREFIX}authorities`;
 export const tokenKey = (tokenId: string): string => `${STORE_PREFIX}tokens/${tokenId}`;
 export const userKey = (name: string): string => `${STORE_PREFIX}users/${name}`;

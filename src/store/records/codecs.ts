@@ -2,6 +2,7 @@
 import { BackupJobSchema, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BackupTargetStatusSchema } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { ApplyPartRecordSchema, ApplyRecordSchema } from "#gen/store/blixard/store/v1/apply_pb.ts";
 import * as records from "#gen/store/blixard/store/v1/records_pb.ts";
 import { Secret } from "#base/secret.ts";
 import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
@@ -253,6 +254,9 @@ export const holderCodec = createMessageCodec(ObjectReferenceSchema);
 export const backupCodec = createMessageCodec(BackupSchema);
 export const backupJobCodec = createMessageCodec(BackupJobSchema);
 export const backupListingCodec = createMessageCodec(BackupTargetStatusSchema);
+
+export const applyCodec = createMessageCodec(ApplyRecordSchema);
+export const applyPartCodec = createMessageCodec(ApplyPartRecordSchema);
 
 export const clusterKeyCodec = createMessageCodec(records.ClusterKeyRecordSchema);
 export const measuredTimeCodec = createRecordCodec(mapModel<MeasuredTime>().to(records.MeasuredTimeRecordSchema));

@@ -113,8 +113,8 @@ function planParts(stored: StoreView, parts: readonly ObjectPart[]) {
   const objects = parts.map(({ kind, plan }) => {
     const planned = plan(view, stored);
     transaction = joinInSequence([transaction, planObjectWrite(view, kind, planned)], stored.revision);
-    // The record of the operation and the cluster's key need one more each.
-    if (Math.max(transaction.compare.length, transaction.success.length) + 2 > MAXIMUM_OPERATIONS)
+    // The record of the operation, the cluster's key, the leader's term and its apply need one more each.
+    if (Math.max(transaction.compare.length, transaction.success.length) + 4 > MAXIMUM_OPERATIONS)
       throw new BlixardError("REQUEST_TOO_LARGE", "these changes do not fit into one transaction");
     view = viewAfter(view, kind, planned);
     return answerOf(kind, planned);

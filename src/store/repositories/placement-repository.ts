@@ -35,6 +35,7 @@ import { type PlacementWrite, toPlacementWrite, toVolumeWrite, type VmRecords } 
 import { withoutQuotas } from "../writes/quota-gate.ts";
 import { putRecord, readRecord } from "../writes/transaction-parts.ts";
 import { changeVmOnce } from "./vm-repository.ts";
+import { distrustApplies } from "./apply-repository.ts";
 
 export interface PlacementRequest extends Operation {
   /** The name or the ID of the VM. */
@@ -114,6 +115,7 @@ export function createPlacementRepository(
       await distrustRestores(store);
       await distrustNodes(store);
       await distrustJobs(store, cause.timeMs);
+      await distrustApplies(store, cause.timeMs);
       const { timeMs } = cause;
       for (const entry of (await store.range(kindPrefix("vms"))).entries) {
         const { id, expiry } = vmIntentCodec.decode(entry).value;

@@ -4,6 +4,7 @@ import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { networkKind } from "#kinds/declared/network/network.ts";
 import { objectPath } from "#view/paths.ts";
+import { AppliesPage, ApplyPage } from "./apply/apply-pages.tsx";
 import { BackupPage, BackupsPage } from "./backup/backups.tsx";
 import { type Address, useAddress } from "./data/address.ts";
 import { usePolled } from "./data/live-data.ts";
@@ -43,6 +44,7 @@ const pages = new Map<string, FunctionComponent<{ readonly search: string }>>([
   ["snapshots", SnapshotsPage],
   ["backups", BackupsPage],
   ["trash", TrashPage],
+  ["applies", AppliesPage],
   ["traces", TracesPage],
   ["nodes", NodesPage],
   ["cluster", ClusterPage],
@@ -100,6 +102,7 @@ function pageOf({ parts, search }: Address): ComponentChildren {
   if (name !== undefined) {
     if (noun === "nodes") return <NodePage id={name} search={search} />;
     if (noun === "traces") return <TracePage traceId={name} />;
+    if (noun === "applies") return <ApplyPage id={name} />;
     if (noun === "backups") return <BackupPage id={name} />;
     if (noun === "templates") return <TemplatePage name={name} />;
     const details = kind === networkKind ? <NetworkDetails name={name} /> : null;

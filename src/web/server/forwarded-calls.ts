@@ -5,6 +5,7 @@ import { type CallOptions, type ConnectRouter, createConnectRouter } from "@conn
 import { universalRequestFromNodeRequest } from "@connectrpc/connect-node";
 import { toConnectError } from "#api/call/errors.ts";
 import { writeResponse } from "#api/call/write-response.ts";
+import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BackupPolicyService } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
@@ -58,6 +59,9 @@ const unaryMethods: readonly DescMethodUnary[] = [
   BackupService.method.createBackup,
   BackupService.method.verifyBackup,
   BackupService.method.restoreBackup,
+  ApplyService.method.listApplies,
+  ApplyService.method.getApply,
+  ApplyService.method.undoApply,
   TrashService.method.listTrash,
   TrashService.method.restoreFromTrash,
   TrashService.method.purgeFromTrash,

@@ -26,10 +26,10 @@ scenario(
   },
 );
 
-scenario("diff shows a failed release, and the next apply tries again", ONE, async (scene) => {
+scenario("diff shows a failed release beside what runs, and the next apply tries again", ONE, async (scene) => {
   const { apply, call } = filesIn(scene);
   await apply(group("web"));
-  await call("apply", group("web", { vcpus: 2 }));
+  await call("apply", group("web", { vcpus: 2 }), { keepFailed: true });
   await scene.pass(3000);
   await scene.settle(scene.endGuest((await scene.vmNames()).at(-1) ?? "", "panic"));
   const { changes } = await call("diff", group("web", { vcpus: 2 }));
@@ -37,6 +37,7 @@ scenario("diff shows a failed release, and the next apply tries again", ONE, asy
     changes.flatMap(({ notes }) => notes).join(),
     /version 2 has failed: .*panicked.*starts a release of version 3/,
   );
+  assert.partialDeepStrictEqual(changes[0]?.fields, [{ name: "vcpus" }]);
   assert.partialDeepStrictEqual((await call("diff", group("web"))).versions, [{ number: 1 }]);
   await apply(group("web", { vcpus: 2 }));
   assert.match((await scene.vmNames()).join(), /^web-v3-\w+$/);
@@ -48,9 +49,9 @@ scenario("VMs and their service stay until the group that replaces them serves",
     table("network", "shop") + table("service", "web", { network: "shop", select, port: 80 });
   await apply(`${shop("app=web")}${table("vm", "web", { network: "shop" })}labels = { app = "web" }\n`);
   const next = shop("group=web") + group("web", { network: "shop" });
-  const { changes } = await call("apply", next, { deferPruning: true });
+  const { changes } = await call("apply", next);
   assert.deepEqual(subjectsOf(changes.filter(({ done }) => done)), ["create group web"]);
-  assert.deepEqual(await apply(next), ["update service web", "delete vm web"]);
+  assert.deepEqual(await apply(next), ["create group web", "update service web", "delete vm web"]);
 });
 
 scenario("a volume goes from a VM to a group, to a renamed group, and back", ONE, async (scene) => {

@@ -72,17 +72,17 @@ async function findGaps({ cluster }: Scene, work: () => Promise<unknown>): Promi
 }
 
 test("any valid file with routes can follow any other, without a gap", async () => {
-  const anyApplies = fc.array(fc.record({ text: anyFile, deferPruning: fc.boolean() }), {
+  const anyApplies = fc.array(fc.record({ text: anyFile }), {
     minLength: 40,
     maxLength: 40,
   });
   const property = fc.asyncProperty(anyApplies, (applies) =>
     play({ nodes: 1 }, async (scene) => {
       const { call, apply } = filesIn(scene);
-      for (const [index, { text, deferPruning }] of applies.entries()) {
-        const story = `from\n${applies[index - 1]?.text}to\n${text}with deferPruning ${deferPruning}`;
+      for (const [index, { text }] of applies.entries()) {
+        const story = `from\n${applies[index - 1]?.text}to\n${text}`;
         const gaps = await findGaps(scene, () =>
-          apply(text, { deferPruning }).catch((cause: unknown) => Promise.reject(new Error(story, { cause }))),
+          apply(text).catch((cause: unknown) => Promise.reject(new Error(story, { cause }))),
         );
         const { changes, problems } = await call("diff", text);
         assert.deepEqual([...subjectsOf(changes), ...problems, ...gaps], [], story);
@@ -100,14 +100,27 @@ scenario("a route serves on while its service gets another port or name", async 
   assert.deepEqual(await apply(file("app", 80)), ["create service app", "update route shop", "delete service web"]);
 });
 
+scenario("a route is enabled although another object has had its port's holder deleted early", async (scene) => {
+  const { apply, call } = filesIn(scene);
+  await apply(NETWORK + service("old", { port: 80, publish: 80 }));
+  const certificate = table("certificate", "shop", { hosts: ["shop.test"] });
+  const file = NETWORK + certificate + service("web", { port: 80 }) + route("shop", { certificate: "shop" });
+  await apply(file);
+  assert.deepEqual(subjectsOf((await call("diff", file)).changes), []);
+});
+
 scenario("a route stays with a pruned service until the VMs of the next one are ready", async (scene) => {
   const { apply, call } = filesIn(scene);
   const file = (name: string) =>
     NETWORK + table("vm", `${name}-vm`) + service(name, { port: 80 }) + route("shop", { service: name });
   await apply(file("blue"));
-  const { changes } = await call("apply", file("green"), { deferPruning: true });
+  const { changes } = await call("apply", file("green"));
   assert.deepEqual(subjectsOf(changes.filter(({ done }) => done)), ["create service green", "create vm green-vm"]);
-  assert.deepEqual(await apply(file("green")), ["update route shop", "delete vm blue-vm", "delete service blue"]);
+  assert.deepEqual((await apply(file("green"))).slice(2), [
+    "update route shop",
+    "delete vm blue-vm",
+    "delete service blue",
+  ]);
 });
 
 scenario("many handovers have no gap, and one that is too large for that still succeeds", async (scene) => {

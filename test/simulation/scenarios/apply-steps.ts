@@ -1,12 +1,19 @@
-/** Applies files in a scene, with the calls that `blixard apply --prune --restart` makes. */
+/** Applies files in a scene, as `blixard apply --prune --restart` does. */
 import assert from "node:assert/strict";
-import { type ApplyHeader, type ApplyPlan, ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
+import {
+  type Apply,
+  type ApplyHeader,
+  type ApplyPlan,
+  ApplyService,
+  type PlannedChange,
+} from "#gen/api/blixard/v1/apply_pb.ts";
 import { parseFile } from "#cli/file/read-file.ts";
-import { areVolumesSettled } from "#disks/rules/vm-volumes.ts";
-import { groupKind } from "#kinds/declared/group/group.ts";
+import { hasEnded } from "#kinds/apply-state.ts";
+import { applyStateName } from "#view/apply-texts.ts";
+import type { Credentials } from "../world/api-listener.ts";
 import type { Scene } from "./scene.ts";
 
-type Flags = Partial<Pick<ApplyHeader, "restart" | "deferPruning" | "replaceRootDisk">>;
+type Flags = Partial<Omit<ApplyHeader, "$typeName">>;
 
 export function table(kind: string, name: string, values: Readonly<Record<string, unknown>> = {}): string {
   const given = Object.entries({ name, ...(["vm", "group", "job"].includes(kind) && { image: "small" }), ...values });
@@ -17,76 +24,65 @@ export function subjectsOf(changes: ApplyPlan["changes"]): string[] {
   return changes.map(({ action, kind, name }) => `${action} ${kind} ${name}`);
 }
 
-export function filesIn(scene: Scene) {
+export function messagesOf(text: string, flags: Flags = {}) {
+  const { tables, problems } = parseFile("shop.toml", text, {});
+  assert.deepEqual(problems, []);
+  const accepted = { prune: true, restart: true, deleteDisks: true, swapVolumes: true };
+  const header = { name: "shop.toml", set: "shop", ...accepted, ...flags };
+  const items = tables.map(({ declaration }) => declaration);
+  return [
+    { message: { case: "header", value: header } },
+    { message: { case: "declarations", value: { items } } },
+  ] as const;
+}
+
+export function filesIn(scene: Scene, credentials?: Credentials) {
+  const applies = scene.client(ApplyService, credentials);
+
   async function call(
     method: "diff" | "apply",
     text: string,
     flags: Flags = {},
     signal?: AbortSignal,
   ): Promise<ApplyPlan> {
-    const { tables, problems } = parseFile("shop.toml", text, {});
-    assert.deepEqual(problems, []);
-    const header = {
-      name: "shop.toml",
-      set: "shop",
-      prune: true,
-      restart: true,
-      deleteDisks: true,
-      swapVolumes: true,
-      ...flags,
-    };
-    const items = tables.map(({ declaration }) => declaration);
-    const messages = [
-      { message: { case: "header", value: header } },
-      { message: { case: "declarations", value: { items } } },
-    ] as const;
-    const { plan } = await scene.client(ApplyService)[method](ReadableStream.from(messages), signal && { signal });
+    const { plan } = await applies[method](ReadableStream.from(messagesOf(text, flags)), signal && { signal });
     return plan ?? assert.fail("there is a plan");
   }
 
-  /** Resolves with the changes in their order. */
-  async function apply(text: string, { deferPruning = true } = {}): Promise<readonly string[]> {
-    const done: string[] = [];
-    async function repeat(flags: Flags): Promise<ApplyPlan> {
-      for (let round = 0; ; round++) {
-        const plan = await call("apply", text, flags);
-        assert.deepEqual(
-          plan.problems.map(({ message }) => message),
-          [],
-        );
-        done.push(...subjectsOf(plan.changes.filter((change) => change.done)));
-        if (plan.waits.length === 0) return plan;
-        assert.ok(round < 200, `it still waits for ${plan.waits.join()}`);
-        await scene.pass(300);
-      }
-    }
-    const { unsettledVms, versions } = await repeat({ deferPruning });
-    const isSettled = () =>
-      scene.cluster
-        .view()
-        .vms()
-        .every((vm) => {
-          const { state, observedGeneration } = vm.status;
-          const isReached = state === vm.intent.desiredState && observedGeneration >= vm.intent.generation;
-          return isReached && vm.intent.release?.state !== "proving" && (state !== "running" || areVolumesSettled(vm));
-        });
-    for (const { id, pending } of unsettledVms) {
-      const isWanted = scene.cluster.view().vm(id)?.intent.desiredState === "running";
-      if (pending === undefined || !isWanted) continue;
-      if (pending.needsStop) await scene.change("stop", id);
-      await scene.vms[pending.needsStop ? "startVm" : "restartVm"]({ vm: id });
-    }
-    for (const { project, group, number } of versions) {
-      const read = () => scene.cluster.view().object(groupKind, project, group);
-      await scene.until("the release", () => read()?.assigned?.goodVersion === number, { stepMs: 1000 });
-    }
-    // The second call deletes what the pruned VMs have used.
-    for (let left = 2; left > 0; left--) {
-      await scene.until("the VMs", isSettled, { stepMs: 1000, limitMs: 60_000 });
-      await repeat({});
-    }
-    return done;
+  /** Resolves with undefined if there is nothing to do. */
+  async function begin(text: string, flags: Flags = {}): Promise<Apply | undefined> {
+    const { plan, apply } = await applies.apply(ReadableStream.from(messagesOf(text, flags)));
+    assert.deepEqual(
+      plan?.problems.map(({ message }) => message),
+      [],
+    );
+    return apply;
   }
 
-  return { call, apply };
+  /** Resolves when it has ended, with its changes in their order. */
+  async function ended(begun: Apply | undefined) {
+    const { id } = begun ?? assert.fail("an apply was stored");
+    const read = () => scene.cluster.view().applies.get(id)?.value.apply;
+    await scene
+      .until(`the end of apply ${id}`, () => hasEnded(read() ?? begun ?? assert.fail()), { limitMs: 1_200_000 })
+      .catch(() => assert.fail(read()?.progress));
+    const changes: PlannedChange[] = [];
+    for (;;) {
+      const { apply = assert.fail(), changes: more } = await applies.getApply({ id, knownChanges: changes.length });
+      changes.push(...more);
+      if (changes.length < apply.changeCount || !hasEnded(apply)) continue;
+      return { ...apply, result: applyStateName(apply), why: apply.failure?.message ?? "", done: subjectsOf(changes) };
+    }
+  }
+
+  /** It must succeed. Resolves with the changes in their order, without the restarts. */
+  async function apply(text: string, flags: Flags = {}): Promise<readonly string[]> {
+    const begun = await begin(text, flags);
+    if (begun === undefined) return [];
+    const { result, why, done } = await ended(begun);
+    assert.equal(result, "succeeded", why);
+    return done.filter((subject) => !subject.startsWith("restart "));
+  }
+
+  return { applies, call, begin, ended, apply };
 }

@@ -59,7 +59,6 @@ const anyFile = fc
 test("any valid file can follow any other, as its diff says, also after an interruption", async () => {
   const anyApply = fc.record({
     text: anyFile,
-    deferPruning: fc.boolean(),
     interruptionMs: fc.option(fc.nat(150), { freq: 2 }),
   });
   const property = fc.asyncProperty(fc.array(anyApply, { minLength: 4, maxLength: 4 }), (applies) =>
@@ -67,16 +66,17 @@ test("any valid file can follow any other, as its diff says, also after an inter
       const { call, apply } = filesIn(scene);
       const lasting = (subjects: readonly string[]) =>
         subjects.filter((text) => /^(create|delete) /.test(text)).toSorted();
-      for (const { text, deferPruning, interruptionMs } of applies) {
+      for (const { text, interruptionMs } of applies) {
+        const planned = await call("diff", text);
+        assert.deepEqual(planned.problems, []);
         if (interruptionMs !== null) {
           const user = new AbortController();
           scene.cluster.scheduler.after(interruptionMs, () => user.abort());
-          await call("apply", text, { deferPruning }, user.signal).catch(() => assert.ok(user.signal.aborted));
+          await call("apply", text, {}, user.signal).catch(() => assert.ok(user.signal.aborted));
           await scene.pass(300);
         }
-        const planned = await call("diff", text);
-        assert.deepEqual(planned.problems, []);
-        assert.deepEqual(lasting(await apply(text, { deferPruning })), lasting(subjectsOf(planned.changes)));
+        const done = await apply(text);
+        if (interruptionMs === null) assert.deepEqual(lasting(done), lasting(subjectsOf(planned.changes)));
         const { changes, problems } = await call("diff", text);
         assert.deepEqual([...subjectsOf(changes), ...problems], []);
         for (const { intent, status } of scene.cluster.view().vms()) assert.equal(status.state, intent.desiredState);
@@ -97,12 +97,15 @@ scenario("a renamed VM gets the volume with its data, and other VMs are pruned l
 scenario(
   "a renamed service keeps its port until the pruning, and its successor has its name at once",
   async (scene) => {
-    const { apply, call } = filesIn(scene);
+    const { apply } = filesIn(scene);
     await apply(NETWORK + service("old", { publish: "8080" }));
-    const text = NETWORK + service("new", { publish: "8080" });
-    const { changes } = await call("apply", text, { deferPruning: true });
-    assert.deepEqual(subjectsOf(changes.filter(({ done }) => done)), ["create service new"]);
-    assert.deepEqual(await apply(text), ["delete service old", "update service new"]);
+    const text = NETWORK + service("new", { publish: "8080" }) + table("vm", "web");
+    assert.deepEqual(await apply(text), [
+      "create vm web",
+      "create service new",
+      "delete service old",
+      "update service new",
+    ]);
   },
 );
 

@@ -102,7 +102,7 @@ scenario("a failed version that the file no longer has holds nothing, and never 
   await secrets.createSecret({ name: "key", spec: { value: "the first one" } });
   await apply(group());
   const bad = `${group({ network: "new", vcpus: 20 })}secrets = { "/run/secrets/key" = "key" }\n`;
-  assert.deepEqual((await call("apply", table("network", "new") + bad)).problems, []);
+  assert.deepEqual((await call("apply", table("network", "new") + bad, { keepFailed: true })).problems, []);
   await scene.pass();
   const done = await apply(group());
   await secrets.updateSecret({ name: "key", spec: { value: "the second one" } });
@@ -251,7 +251,7 @@ scenario("diff still names a failed release after a secret has changed", ALONE, 
   await secrets.createSecret({ name: "key", spec: { value: "the first one" } });
   const web = await startWeb(scene, { count: 1, canary: {} }, { secrets: { KEY: "key" } });
   const file = `${table("group", name, { network: "shop", canary: "0s", command_line: "program=crashes" })}secrets = { KEY = "key" }`;
-  await scene.settle(call("apply", file));
+  await scene.settle(call("apply", file, { keepFailed: true }));
   await web.expectFailure("member_exited", /version 2/);
   await secrets.updateSecret({ name: "key", spec: { value: "the second one" } });
   await web.untilOnly(3);

@@ -178,7 +178,7 @@ scenario(
   ONE,
   async (scene) => {
     runPrograms(scene.cluster);
-    const { apply, call } = filesIn(scene);
+    const { begin, call, ended } = filesIn(scene);
     const service = table("service", "db", { network: "shop", select: "app=db", port: 80, check: "http:/" });
     const fileWith = (vcpus: number) => {
       const vm = table("vm", "db", {
@@ -189,8 +189,9 @@ scenario(
       });
       return `${table("network", "shop")}${service}${vm}labels = { app = "db" }`;
     };
-    for (const vcpus of [1, 2]) await scene.settle(apply(fileWith(vcpus)));
-    const readState = async () => (await call("apply", fileWith(2))).unsettledVms[0]?.release?.state;
+    for (const vcpus of [1, 2]) await ended(await begin(fileWith(vcpus), { keepFailed: true }));
+    assert.equal((await ended(await begin(fileWith(2)))).result, "failed");
+    const readState = async () => (await call("diff", fileWith(2))).unsettledVms[0]?.release?.state;
     assert.equal(await readState(), "failed");
     await scene.vms.restartVm({ vm: "db" });
     assert.equal(await readState(), "proving");
@@ -213,11 +214,15 @@ for (const [what, file, state] of [
   ],
 ] as const) {
   scenario(`a bad release is ${state} if an apply stops the VM for ${what}`, { nodes: 2 }, async (scene) => {
-    const { apply, call } = filesIn(scene);
+    const { apply, begin } = filesIn(scene);
     for (const name of ["disk", "silent"]) await scene.importImage(name);
     await scene.settle(apply(database({ image: "disk", publish: ["8080:80"] })));
     allowNewRoot(scene.ledger.ownDisksOf((await scene.vm("db")).id));
-    const isApplied = async () => (await call("apply", file, { replaceRootDisk: true })).waits.length === 0;
+    await begin(file, { replaceRootDisk: true, keepFailed: true });
+    const isApplied = async () => {
+      const { state, spec } = await scene.vm("db");
+      return state === "running" && spec?.image === BAD.image;
+    };
     await scene.until("the apply", isApplied, { stepMs: 1000 });
     await scene.pass(13_000);
     await (state === "undone" ? scene.endGuest("db", "program_failed") : keepCrashing(scene));

@@ -45,7 +45,13 @@ export const accessOperations: readonly Operation[] = [
     return token && { request: { tokenId: token.id }, summary: "" };
   }),
   operation(method.revokeUser, 0.3, ({ cluster, random }) => {
-    const name = pickAny(random, cluster.view().users.keys());
+    const name = pickAny(
+      random,
+      cluster
+        .view()
+        .users.values()
+        .flatMap((user) => (user.createTimeMs === 0 ? [] : [user.name])),
+    );
     return name === undefined ? undefined : { request: { name } };
   }),
   operation(method.login, 2, (scene) => {

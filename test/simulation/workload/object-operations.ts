@@ -234,6 +234,7 @@ function planApply(scene: Scene): Plan<typeof ApplyService.method.apply> {
     prune: random.chance(0.4),
     deleteDisks: random.chance(0.5),
     swapVolumes: random.chance(0.7),
+    restart: random.chance(0.3),
   };
   return {
     request: [
@@ -275,5 +276,6 @@ export const objectOperations: readonly Operation[] = [
   aboutImage(ImageService.method.shareImage, 0.3),
   aboutImage(ImageService.method.unshareImage, 0.3),
   operation(ApplyService.method.apply, 4, planApply),
+  operation(ApplyService.method.undoApply, 1, (scene) => ({ request: { project: pickProject(scene) } })),
   operation(ApplyService.method.diff, 0.5, (scene) => ({ request: planApply(scene).request as never })),
 ];

@@ -43,6 +43,9 @@ import { createProcess } from "./process.ts";
 import { STORE } from "./remote-store.ts";
 import { createScheduler, type Scheduler } from "./scheduler.ts";
 import { vmDiskFault } from "#gen/telemetry/events.ts";
+import { userKey } from "#store/kv/keys.ts";
+import { userCodec } from "#store/records/codecs.ts";
+import { putRecord } from "#store/writes/transaction-parts.ts";
 
 type ClusterStore = KeyValueStore & Pick<MemoryKeyValueStore, "restartLeases">;
 
@@ -101,6 +104,10 @@ export interface ClusterObserver {
 /** The cluster knows these two users without a login. */
 export const ADMIN = { kind: "user", certificate: Buffer.from("admin") } as const satisfies Credentials;
 export const OPERATOR = { kind: "user", certificate: Buffer.from("ada") } as const satisfies Credentials;
+const KNOWN_USERS = [
+  ["admin", "admin"],
+  ["ada", "operator"],
+] as const;
 /** Users have this name on the network. */
 export const USERS = "users";
 const CAPACITY: NodeResources = { vcpus: 16, memoryBytes: 2 ** 33, diskBytes: 2 ** 36 };
@@ -135,6 +142,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
   let wasRecovered = false;
   const forgottenMoves = new Set<string>();
   let store = options.store ?? createMemoryKeyValueStore({ clock });
+  await scheduler.run(addKnownUsers(store));
   let cache = await scheduler.run(watchStore(createSealingStore(store, keyring), clock, observers));
   const surroundings: Surroundings = {
     scheduler,
@@ -262,6 +270,14 @@ async function watchStore(
     }
   });
   return cache;
+}
+
+/** The leader acts for the author of an apply with the rights that the store has for that user. */
+function addKnownUsers(store: KeyValueStore): Promise<unknown> {
+  const success = KNOWN_USERS.map(([name, role]) =>
+    putRecord(userKey(name), userCodec, { name, role, createTimeMs: 0, keys: [] }),
+  );
+  return store.transact({ compare: [], success });
 }
 
 /** A real node finds the same in certificates. An agent asks a server for it. */

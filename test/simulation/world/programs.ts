@@ -2,7 +2,7 @@
 import type { SimulatedGuest, SimulatedHost } from "#runtime/simulated/simulated-host.ts";
 
 export const badPrograms = ["fails-check", "crashes", "hangs", "fails-requests"] as const;
-export type Program = "good" | (typeof badPrograms)[number];
+export type Program = "good" | "finishes" | (typeof badPrograms)[number];
 
 /** A program crashes or hangs after this time. */
 export const LIFE_MS = 10_000;

@@ -26,6 +26,7 @@ export function runPrograms(cluster: SimulatedCluster): () => void {
         const failures = program === "fails-requests" ? REQUESTS_PER_STEP / 5 : 0;
         if (problemOf(guest) === "")
           daemon?.memberCounts.counterOf(guest.vmId, "edge").add(REQUESTS_PER_STEP, failures, 5);
+        if (program === "finishes") guest.end("completed");
         if (program === "crashes" && ageMs >= LIFE_MS && (!isCalm || isCanary(cluster, guest)))
           guest.end("program_failed");
       }

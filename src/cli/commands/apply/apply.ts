@@ -1,63 +1,47 @@
 /**
- * `blixard apply` and `diff`. The node validates and writes. `apply` does what needs the user's machine, or takes long:
+ * `blixard apply`, `prune` and `diff`. The cluster carries an apply out. The command does only what needs the user's machine:
  *
- *   apply ─► check and import missing images and templates, apply again ─► restart, wait ─► apply again, to prune
- *
- * If a change waits for a node, such as for the detach of a volume, the command waits too, and applies again.
- * Each call compares the files with the cluster again, so a repeated command continues where an earlier one ended.
+ *   send the files ─► check and import missing images and templates, send them again ─► watch
  */
-import { create } from "@bufbuild/protobuf";
 import {
   type ApplyHeader,
   type ApplyPlan,
-  ApplyResponseSchema,
+  type ApplyResponse,
   ApplyService,
   DiffResponseSchema,
   type PlannedChange,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { hasSameContent } from "#base/same-content.ts";
-import { kindNamed } from "#kinds/all-kinds.ts";
-import { callsOf } from "#kinds/object-calls.ts";
-import { someNames } from "#view/counts.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { defineCommand, flag } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
 import { sendDeclaredMounts } from "../../vm/send-mounts.ts";
-import { startLimit, type TimeLimit, VM_TIMEOUT_MS, waitFor, waitForAnswer, waitOptions } from "../../wait.ts";
-import { awaitFirstChecks, awaitOtherMembers, awaitOtherServices } from "./await-checks.ts";
+import { waitForAnswer, waitOptions } from "../../wait.ts";
+import { followApply, printChanges } from "./follow-apply.ts";
 import { memoryLines } from "./memory-sum.ts";
-import {
-  changeLines,
-  neededOptionLines,
-  onePerObject,
-  pendingLines,
-  subjectOf,
-  summaryLine,
-  warningLines,
-} from "./plan-view.ts";
-import { awaitDeletions, awaitGroups, awaitJobs, rollOut } from "./roll-out.ts";
+import { changeLines, neededOptionLines, pendingLines, summaryLine, warningLines } from "./plan-view.ts";
 import { fileOptions, type FileRequest, messagesOf, readRequest, throwProblems } from "./send-files.ts";
 
 const AGAIN = "Run the same command again: it does only what is left.";
-const DIFF_INTERVAL_MS = 500;
-const NAMED_WAITS = 3;
+
+const deleteDisksOption = flag(
+  "Accept that volumes and VMs with persistent disks are deleted. Their data goes to the trash.",
+);
 
 export const apply = defineCommand({
   summary: "Makes the cluster match a file.",
   description:
-    "Everything is validated before anything is written. Missing images are imported, and so are those whose source has new content. A group starts a release by itself, but most changes of a single VM are pending until its next start. With --wait, the command waits until all VMs of the file are ready, all releases and jobs that run once have succeeded, and all data has its copies, and prunes only then. An object is deleted earlier only if another one needs what it has. If the command ends early, run it again: it does only what is left.",
+    "Everything is validated first, and missing or changed images are imported. Then the cluster carries the apply out, also if the command ends: it starts each part in its order, takes all parts back if one fails, and prunes last. Most changes of a single VM are pending until its next start. With --wait, the command ends when the apply has, and fails with its reason.",
   options: {
     ...waitOptions,
     restart: flag(
-      "Restart running VMs with pending changes, one at a time. The first that does not serve goes back, and the command fails. A VM that must give something up may stop first.",
+      "Restart running VMs with pending changes, one at a time, and wait. A VM that must give something up may stop first.",
     ),
     replaceRootDisk: flag("Accept that the content of persistent root disks is lost, where VMs need new ones."),
-    deleteDisks: flag(
-      "Accept that --prune deletes volumes and VMs with persistent disks. Their data goes to the trash.",
-    ),
+    deleteDisks: deleteDisksOption,
     swapVolumes: flag("Accept that a VM gets another volume in place of one that it has."),
+    keepFailed: flag("If a part fails, leave the others as they are, so that you can look for the cause."),
     ...fileOptions,
   },
   examples: {
@@ -66,79 +50,84 @@ export const apply = defineCommand({
     "Apply a folder, and delete what was removed from it": "blixard apply -f shop/ --prune",
   },
   run: async (context, _arguments, options) => {
-    const { wait, timeout = VM_TIMEOUT_MS, replaceRootDisk, deleteDisks, swapVolumes } = options;
+    const { replaceRootDisk, deleteDisks, swapVolumes, keepFailed } = options;
     const request = await readRequest(context, options);
     const restart = options.restart || request.impliesRestart === true;
-    const header = {
-      ...request.header,
-      replaceRootDisk,
-      deleteDisks,
-      swapVolumes,
-      restart,
-      deferPruning: wait || restart,
-    };
+    const header = { ...request.header, replaceRootDisk, deleteDisks, swapVolumes, restart, keepFailed };
     await context.node.open();
     await compareSources(context, request, "apply");
     await sendDeclaredMounts(context, request.tables);
-    const run = createRun(context, request, timeout);
-    let plan = await run.apply({ ...header, onlyIfComplete: true });
-    await context.printer.note(...memoryLines(request.tables, plan.changes));
-    const unchanged = run.countUnchanged();
-    const missing = plan.changes.filter(isMissingImage);
-    if (missing.length > 0) {
-      const { provide, takeBack } = await import("./provide-images.ts");
-      await checkSources(context, request, plan);
-      // This writes what they need, such as their project.
-      await run.apply(header);
-      for (const change of missing) {
-        await provide(context, request, change, plan.appliedFrom).catch(async (error: unknown) => {
-          await run.report(await takeBack(context, run.done));
-          throw error;
-        });
-        await run.report([{ ...change, done: true }]);
-      }
-      plan = await run.apply(header);
-      if (plan.changes.some(isMissingImage)) {
-        throw new BlixardError("IMAGE_NOT_FOUND", "an image was deleted or replaced during the apply", { hint: AGAIN });
-      }
-    }
-    const wasUnsettled = plan.unsettledVms.length > 0;
-    if ((wait || restart) && wasUnsettled) {
-      const steps = { wait, restart, timeoutMs: timeout, file: header.name };
-      plan = { ...plan, unsettledVms: await rollOut(context, plan.unsettledVms, steps) };
-    }
-    if (wait || restart) await awaitGroups(context, plan.versions, options.timeout);
-    if (wait) await awaitJobs(context, request, options.timeout);
-    // A VM gets its second copy only when it runs.
-    if (wait && (wasUnsettled || plan.missingCopies.length > 0)) await run.awaitCopies(header);
-    const pruning = { ...header, deferPruning: false };
-    if (header.deferPruning && isUnfinished(plan)) {
-      const pruned = (wanted: string) =>
-        plan.changes.filter(({ kind, action, done }) => kind === wanted && action === "delete" && !done);
-      await awaitOtherMembers(context, pruned("vm"), [], timeout);
-      await awaitOtherServices(context, pruned("service"), timeout);
-      plan = await run.apply(pruning);
-    }
-    if (header.prune && (wait || isUnfinished(plan))) {
-      // The objects that pruned VMs use can only be deleted when those VMs are gone.
-      const hadMembers = plan.leavingMembers.length > 0;
-      if (hadMembers) await run.awaitMembers(pruning);
-      const hadVms = await awaitDeletions(context, plan.unsettledVms, timeout);
-      if ((hadVms || hadMembers) && isUnfinished(plan)) plan = await run.apply(pruning);
-    }
-    if (wait && wasUnsettled) await awaitFirstChecks(context, run.done.filter(isNewOrChangedService));
-    const left = plan.changes.filter(({ done }) => !done);
-    const response = create(ApplyResponseSchema, { plan: { ...plan, unchanged, changes: [...run.done, ...left] } });
-    await context.printer.message(ApplyResponseSchema, response, () => [
-      summaryLine(run.done, unchanged, "done"),
-      ...pendingLines(plan),
-      ...left.map((change) =>
-        printable(`${subjectOf(change)} is still in use. The next apply with --prune deletes it.`),
-      ),
-    ]);
-    await context.printer.warn(...(await readWarnings(context, run.done)), ...plan.warnings.map(printable));
+    const first = await send(context, request, { ...header, onlyIfComplete: true });
+    await context.printer.note(...memoryLines(request.tables, first.plan.changes));
+    const missing = first.apply === undefined ? first.plan.changes.filter(isMissingImage) : [];
+    if (missing.length === 0) return followApply(context, first, options);
+    await checkSources(context, request, first.plan);
+    const provided = await provideImages(context, request, header, missing);
+    const response = await send(context, request, header);
+    if (response.apply === undefined && response.plan.changes.some(isMissingImage))
+      throw new BlixardError("IMAGE_NOT_FOUND", "an image was deleted or replaced during the apply", { hint: AGAIN });
+    await followApply(
+      context,
+      { ...response, plan: { ...response.plan, unchanged: first.plan.unchanged } },
+      options,
+      provided,
+    );
   },
 });
+
+export const prune = defineCommand({
+  summary: "Deletes everything that a file has created.",
+  description:
+    "That includes its projects, unless they have other objects. What you created by hand stays. The command waits until all is gone.",
+  options: { timeout: waitOptions.timeout, deleteDisks: deleteDisksOption, ...withoutPrune(fileOptions) },
+  examples: { "Delete a service with its data": "blixard prune -f shop.toml --delete-disks" },
+  run: async (context, _arguments, options) => {
+    const request = await readRequest(context, { ...options, prune: true });
+    const header = { ...request.header, deleteDisks: options.deleteDisks, pruneAll: true };
+    await followApply(context, await send(context, request, header), { ...options, wait: true });
+  },
+});
+
+function withoutPrune({ prune: _prune, ...others }: typeof fileOptions) {
+  return others;
+}
+
+/** Sending the same request again joins the apply, so it does no harm. */
+async function send(context: CommandContext, request: FileRequest, header: ApplyHeader) {
+  const client = context.node.client(ApplyService);
+  const response = await waitForAnswer(context, header.name, (call) =>
+    client.apply(messagesOf(request, header), call),
+  ).catch(explainLoss);
+  const { plan } = response;
+  if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");
+  throwProblems(request, plan, `Fix the problems above. ${plan.changes.length === 0 ? "Nothing was changed." : AGAIN}`);
+  return { ...response, plan } satisfies ApplyResponse;
+}
+
+/** Prints each change when it is made, so that the user knows what was done before a failure. Returns them. */
+async function provideImages(
+  context: CommandContext,
+  request: FileRequest,
+  header: ApplyHeader,
+  missing: readonly PlannedChange[],
+) {
+  const { provide, takeBack } = await import("./provide-images.ts");
+  // This writes what they need, such as their project.
+  const { plan, apply: begun } = await send(context, request, header);
+  // Somebody else has provided them meanwhile.
+  if (begun !== undefined) return [];
+  const done = plan.changes.filter((change) => change.done);
+  await printChanges(context, done);
+  for (const change of missing) {
+    await provide(context, request, change, plan.appliedFrom).catch(async (error: unknown) => {
+      await printChanges(context, await takeBack(context, done));
+      throw error;
+    });
+    done.push({ ...change, done: true });
+    await printChanges(context, [change]);
+  }
+  return done;
+}
 
 async function compareSources(context: CommandContext, request: FileRequest, verb: "apply" | "diff"): Promise<void> {
   const { tables } = request;
@@ -155,109 +144,14 @@ async function checkSources(context: CommandContext, request: FileRequest, { cha
   }
 }
 
-/** They are read at the end, because a service, for example, has no VMs yet when it is written. */
-async function readWarnings({ node, signal }: CommandContext, changes: readonly PlannedChange[]): Promise<string[]> {
-  const lines: string[] = [];
-  for (const change of onePerObject(changes)) {
-    const { action, name, project } = change;
-    const kind = kindNamed(change.kind);
-    if (action === "delete" || kind?.warnings === undefined) continue;
-    // The apply has succeeded. Without an answer, the warnings of the plan have to do.
-    const object = await callsOf(kind, node.client(kind.service))
-      .get({ name, project }, {})
-      .catch(() => undefined);
-    signal.throwIfAborted();
-    lines.push(...warningLines(change, object && kind.warnings(object)));
-  }
-  return lines;
-}
-
 function isMissingImage({ action, kind }: PlannedChange): boolean {
   return action !== "delete" && (kind === "image" || kind === "template");
-}
-
-function isNewOrChangedService({ action, kind }: PlannedChange): boolean {
-  return action !== "delete" && kind === "service";
-}
-
-function isUnfinished({ changes }: ApplyPlan): boolean {
-  return changes.some(({ done }) => !done);
-}
-
-/** A change can become possible while others still wait for the same node. */
-function blockedIn({ waits, changes }: ApplyPlan) {
-  return { waits, count: changes.filter(({ waitsFor }) => waitsFor !== "").length };
-}
-
-/** Prints each change when it is made, so that the user knows what was done before a failure. */
-function createRun(context: CommandContext, request: FileRequest, timeoutMs: number) {
-  const { node, printer } = context;
-  const done: PlannedChange[] = [];
-  /** Later calls also count what the earlier ones have changed. */
-  let unchanged: number | undefined;
-
-  async function report(changes: readonly PlannedChange[]): Promise<void> {
-    done.push(...changes);
-    if (printer.format === "table")
-      await printer.lines(changes.flatMap((change) => changeLines(change, printer.style)));
-  }
-
-  async function applyOnce(header: ApplyHeader): Promise<ApplyPlan> {
-    const client = node.client(ApplyService);
-    const { plan } = await waitForAnswer(context, header.name, (call) =>
-      client.apply(messagesOf(request, header), call),
-    ).catch(explainLoss);
-    if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");
-    unchanged ??= plan.unchanged;
-    await report(plan.changes.filter((change) => change.done));
-    const isCertain = done.length === 0 && plan.changes.length === 0;
-    throwProblems(request, plan, `Fix the problems above. ${isCertain ? "Nothing was changed." : AGAIN}`);
-    return plan;
-  }
-
-  /** Repeats the diff, which takes no lock, until it leaves nothing to wait for. */
-  async function awaitDiff(header: ApplyHeader, limit: TimeLimit, waitsOf: (plan: ApplyPlan) => readonly string[]) {
-    await waitFor(context, limit, {
-      name: header.name,
-      goal: "applied",
-      hint: AGAIN,
-      intervalMs: DIFF_INTERVAL_MS,
-      async *read(call) {
-        yield await node.client(ApplyService).diff(messagesOf(request, header), call);
-      },
-      judge({ plan }) {
-        const waits = plan === undefined ? [] : waitsOf(plan);
-        const reason = `it waits for ${someNames(waits, NAMED_WAITS)}`;
-        return waits.length === 0 ? undefined : { state: "waiting", detail: reason, reason, hint: AGAIN };
-      },
-    });
-  }
-
-  return {
-    done,
-    report,
-    countUnchanged: () => unchanged ?? 0,
-    awaitCopies: (header: ApplyHeader) => awaitDiff(header, startLimit(timeoutMs), (plan) => plan.missingCopies),
-    awaitMembers: (header: ApplyHeader) =>
-      awaitDiff(header, startLimit(timeoutMs), (plan) =>
-        plan.leavingMembers.map((name) => `the deletion of VM ${name}`),
-      ),
-    /** Applies until no change waits for a node, or until an image is missing. */
-    async apply(header: ApplyHeader): Promise<ApplyPlan> {
-      const limit = startLimit(timeoutMs);
-      for (;;) {
-        const plan = await applyOnce(header);
-        if (plan.waits.length === 0 || plan.changes.some(isMissingImage)) return plan;
-        await awaitDiff(header, limit, (now) => (hasSameContent(blockedIn(now), blockedIn(plan)) ? now.waits : []));
-      }
-    },
-  };
 }
 
 function explainLoss(error: unknown): never {
   const { code, fault, message, hint, cause } = fromRpcError(error);
   if (fault === "user") throw error;
-  const next = [hint, "A part of the file may be applied.", AGAIN].filter(Boolean).join(" ");
+  const next = [hint, "The cluster may have accepted the apply.", AGAIN].filter(Boolean).join(" ");
   throw new BlixardError(code, message, { cause, hint: next });
 }
 
@@ -266,7 +160,7 @@ const DIFFERENT = 1;
 export const diff = defineCommand({
   summary: "Shows what an apply would change.",
   description:
-    "The node compares the objects after their defaults. Each changed field says when it has an effect. It refuses what an apply would refuse, and never shows secrets. The exit code is 0 without a difference, 1 with one, and 2 or more after an error.",
+    "The node compares the file with what runs, after defaults. Each changed field says when it has an effect. It refuses what an apply would refuse, and never shows secrets. The exit code is 0 without a difference, 1 with one, and 2 or more after an error.",
   options: fileOptions,
   examples: {
     "Show what `blixard apply` would change": "blixard diff -f shop.toml",

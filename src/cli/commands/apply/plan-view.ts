@@ -16,6 +16,13 @@ const earlyTexts: Readonly<Record<string, string>> = {
   stop: "is stopped first",
   release: "first gives up what changes",
 };
+/** These actions change no setting. */
+const plainTexts: Readonly<Record<string, readonly [planned: string, done: string]>> = {
+  restart: ["has pending changes", "restarts"],
+  stop: ["stops", "stops"],
+  run: ["runs", "runs"],
+  restored: ["returns from the trash", "returns from the trash"],
+};
 const costTexts: Readonly<Record<string, string>> = {
   "at-once": "at once",
   resume: "when the VM is resumed",
@@ -32,7 +39,9 @@ export function subjectOf({ kind, project, name }: Pick<PlannedChange, "kind" | 
 export function changeLines(change: PlannedChange, style: Style): readonly string[] {
   const [mark, colour] = marks[change.action] ?? ["~", "yellow"];
   const lost = change.lostDisks.length === 0 ? "" : ` (loses the data on: ${change.lostDisks.join(", ")})`;
-  const early = change.reason === "" ? "" : ` ${earlyTexts[change.action] ?? change.action}, because ${change.reason}`;
+  const plain = plainTexts[change.action]?.[Number(change.done)];
+  const because = ` ${earlyTexts[change.action] ?? change.action}, because ${change.reason}`;
+  const early = change.reason === "" ? (plain === undefined ? "" : ` ${plain}`) : because;
   return [
     style(colour, printable(`${mark} ${subjectOf(change)}${lost}${early}`)),
     ...change.fields.flatMap((field) =>
@@ -73,7 +82,7 @@ function secretTexts({ variables, fileChanges }: FieldChange): readonly string[]
 
 /** An object may take several changes to get its declared state. Returns the first that is not only a preparation. */
 export function onePerObject(changes: readonly PlannedChange[]): readonly PlannedChange[] {
-  const own = changes.filter(({ action }) => action !== "stop" && action !== "release");
+  const own = changes.filter(({ action }) => ["create", "update", "delete"].includes(action));
   return [...Map.groupBy(own, subjectOf).values()].flatMap((all) => all.slice(0, 1));
 }
 

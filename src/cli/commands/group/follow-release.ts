@@ -2,8 +2,8 @@
 import type { CallOptions } from "@connectrpc/connect";
 import { type Group, GroupService, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { surgeOf } from "#kinds/declared/group/group-spec.ts";
 import {
+  releaseHints,
   releaseReason,
   releaseStateName,
   releaseText,
@@ -23,16 +23,15 @@ const INTERVAL_MS = 500;
  * Resolves when the release in progress has succeeded, and the group has its count of serving members and no others.
  * @param answer the group as the request has left it
  * @param timeout a release has its own deadlines, so by default only the wait after it has a limit
- * @param version it is needed if the group was read after the request, because its release may have failed by then
  * @throws BlixardError RELEASE_FAILED; as `waitFor`
  */
 export async function followRelease(
   context: CommandContext,
   answer: Group,
-  { timeout, version: wanted }: Partial<WaitOptions> & { readonly version?: number },
+  { timeout }: Partial<WaitOptions>,
 ): Promise<Group> {
   const { id = "", name = "", project = "", generation = 0 } = answer.metadata ?? {};
-  const number = wanted ?? (targetOf(answer) ?? assignedOf(answer).versions[0])?.number ?? 0;
+  const number = (targetOf(answer) ?? assignedOf(answer).versions[0])?.number ?? 0;
   const limit = startLimit(timeout);
   const work = {
     name: `group ${name}`,
@@ -89,19 +88,14 @@ function judgeMembers(group: Group, number: number): Unfinished | undefined {
 function releaseFailed(group: Group, number: number): BlixardError {
   const name = group.metadata?.name;
   const version = versionOf(group, number);
-  const { state, evidence } = version?.release ?? {};
+  const { state } = version?.release ?? {};
   const end = state === ReleaseState.FAILED ? "has failed" : "was cancelled";
   const reason = version === undefined ? "newer versions have replaced it" : releaseReason(version);
   const target = targetOf(group);
-  const lacksRoom = ["no_room", "quota_exceeded"].includes(version?.release?.reason ?? "");
-  const lacksSurge = lacksRoom && target && group.spec && surgeOf(group.spec, target) > 0;
   const hints = [
     target === undefined && "The group has no good version to which it could return.",
     target !== undefined && target.number < number && `The group returns to version ${target.number}.`,
-    lacksSurge && "With a surge of 0, an old member makes room for each new one.",
-    evidence?.failedTraceId &&
-      `\`blixard group trace ${name} --id ${evidence.failedTraceId}\` shows one of these requests.`,
-    version && `\`blixard group trace ${name} ${number}\` shows the release.`,
+    ...(version === undefined ? [] : releaseHints(group, version)),
   ];
   return new BlixardError("RELEASE_FAILED", `release ${number} of group ${name} ${end}: ${reason}`, {
     hint: withProject(group, hints.filter(Boolean).join(" ")),

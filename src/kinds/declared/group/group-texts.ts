@@ -8,7 +8,8 @@ import {
 } from "#gen/api/blixard/v1/group_pb.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import type { ObjectOf } from "../../kind.ts";
-import { assignedOf, goodOf, isInProgress } from "./versions.ts";
+import { surgeOf } from "./group-spec.ts";
+import { assignedOf, goodOf, isInProgress, targetOf } from "./versions.ts";
 
 const MAXIMUM_MEMBERS_SHOWN = 20;
 
@@ -125,4 +126,19 @@ function warnOfMembers(group: ObjectOf<Group>): string | undefined {
 function warnOfCounts(group: ObjectOf<Group>): string | undefined {
   if (group.spec.requestTarget === 0 || !assignedOf(group).lacksRequestCounts) return undefined;
   return "No requests of the group were counted, so it neither follows its request target nor shrinks. Send them through a route, let the application export its metrics or spans, or use only a CPU target.";
+}
+
+/** These sentences say what to do after a release has failed. */
+export function releaseHints(group: Group, { number, release }: GroupVersion): readonly string[] {
+  const name = group.metadata?.name;
+  const target = targetOf(group);
+  const lacksRoom = release?.reason === "no_room" || release?.reason === "quota_exceeded";
+  const traceId = release?.evidence?.failedTraceId;
+  return [
+    ...(lacksRoom && target && group.spec && surgeOf(group.spec, target) > 0
+      ? ["With a surge of 0, an old member makes room for each new one."]
+      : []),
+    ...(traceId ? [`\`blixard group trace ${name} --id ${traceId}\` shows one of these requests.`] : []),
+    `\`blixard group trace ${name} ${number}\` shows the release.`,
+  ];
 }

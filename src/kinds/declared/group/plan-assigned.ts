@@ -7,7 +7,7 @@ import { invalid } from "#model/names.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
-import type { AssignRequest, Kind, KindView, ObjectOf, PinnedVm } from "../../kind.ts";
+import type { AssignRequest, EarlierVersion, Kind, KindView, ObjectOf, PinnedVm } from "../../kind.ts";
 import { objectNotFound } from "../../object-errors.ts";
 import { servicesOfPinned } from "../network/vm-services.ts";
 import { changedVmFields, type GivenVm, labelsOfVms, pinVm, readGivenVm } from "../../vm-settings.ts";
@@ -23,21 +23,24 @@ import {
   needsRelease,
   targetOf,
 } from "./versions.ts";
+import { NO_SECRETS } from "#model/secret/vm-secrets.ts";
+import { pinSecrets } from "../secret/vm-secrets.ts";
 
 /** @throws BlixardError to refuse the request */
 export function planAssigned(
   kind: Kind<Group>,
   group: ObjectOf<Group>,
   view: KindView,
-  { before, restatesVm }: AssignRequest<Group>,
+  { before, restatesVm, returnsTo }: AssignRequest<Group>,
 ): GroupAssigned {
   const { spec, metadata } = group;
   const change = metadata.updated ?? create(ChangeSchema);
   const changed = [...changedVmFields(before?.spec, spec)];
   if (!hasSameContent(before?.metadata.labels, metadata.labels)) changed.push("labels");
   // After a failed release or an undo, the spec differs from what runs. A new count or label must not release it again.
-  const amended =
-    restatesVm || changed.some(needsRelease)
+  const amended = returnsTo
+    ? goBack(group, view, returnsTo, change)
+    : restatesVm || changed.some(needsRelease)
       ? release(group, view, pinVm(kind, group, view), change)
       : amend(group, changed, { ...readGivenVm(spec.vm), labels: labelsOfVms(kind, group) });
   const versioned = followOverlap({ ...group, assigned: amended }, before, view, change);
@@ -48,7 +51,21 @@ export function planAssigned(
   return assigned;
 }
 
-function release(group: ObjectOf<Group>, view: KindView, settings: PinnedVm, created: Change): GroupAssigned {
+/** The version has served before, so it has neither a job nor a canary. Its secrets have gone back first. */
+function goBack(group: ObjectOf<Group>, view: KindView, earlier: EarlierVersion, created: Change): GroupAssigned {
+  const secretVersions = pinSecrets(view, group.metadata.project, earlier.vm ?? NO_SECRETS) ?? {};
+  const origin = { cause: "undo", restores: earlier.number, before: "" };
+  const assigned = release(group, view, { ...earlier, secretVersions }, created, origin);
+  return { ...assigned, triedSecretVersions: { ...assigned.triedSecretVersions, ...secretVersions } };
+}
+
+function release(
+  group: ObjectOf<Group>,
+  view: KindView,
+  settings: PinnedVm,
+  created: Change,
+  origin: Partial<Pick<GroupVersion, "cause" | "restores" | "before">> = {},
+): GroupAssigned {
   const target = targetOf(group);
   const same = [target, goodOf(group)].find((each) => each && !changesBetween(each, settings).some(needsRelease));
   if (same === undefined) {
@@ -59,6 +76,7 @@ function release(group: ObjectOf<Group>, view: KindView, settings: PinnedVm, cre
       created,
       cause,
       before: group.spec.before,
+      ...origin,
     });
   }
   const message = `${created.caller} has returned to the settings of version ${same.number}`;

@@ -150,8 +150,14 @@ export function addVersion(group: ObjectOf<Group>, view: KindView, { settings, .
  * Starts a release if a secret has a value that none has tried. It keeps the settings that run. If only a failed version
  * has the secret, that version is tried again, because the value may have been the cause.
  * @param change gives the time. The caller and the trace are those of the request that has changed the secret
+ * @param isHeldBack returns whether this change of a secret belongs to an apply, which releases it in its own order
  */
-export function followSecrets(group: ObjectOf<Group>, view: KindView, change: Change): GroupAssigned | undefined {
+export function followSecrets(
+  group: ObjectOf<Group>,
+  view: KindView,
+  change: Change,
+  isHeldBack: (cause: Change | undefined) => boolean,
+): GroupAssigned | undefined {
   const { triedSecretVersions } = assignedOf(group);
   const [newest] = neededVersionsOf(group);
   for (const base of [targetOf(group), newest?.release?.state === ReleaseState.FAILED ? newest : undefined]) {
@@ -159,6 +165,7 @@ export function followSecrets(group: ObjectOf<Group>, view: KindView, change: Ch
     const secrets = names.flatMap((name) => view.object(secretKind, group.metadata.project, name) ?? []);
     const changed = secrets.find((secret) => versionOfSecret(secret) !== triedSecretVersions[secret.metadata.name]);
     if (base === undefined || changed === undefined) continue;
+    if (secrets.some(({ metadata }) => isHeldBack(metadata.updated))) return undefined;
     const secretVersions = Object.fromEntries(secrets.map((secret) => [secret.metadata.name, versionOfSecret(secret)]));
     return addVersion(group, view, {
       settings: { ...base, secretVersions },

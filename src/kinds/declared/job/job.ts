@@ -117,9 +117,10 @@ function normalizeJob(spec: JobSpec): JobSpec {
   throw invalid("spec.paused", "only a schedule can be paused", "Use `--on-demand` for a job that should not run yet.");
 }
 
-function planAssigned(job: ObjectOf<Job>, view: KindView, { before }: AssignRequest<Job>): JobAssigned {
+function planAssigned(job: ObjectOf<Job>, view: KindView, { before, returnsTo }: AssignRequest<Job>): JobAssigned {
   const { spec, metadata } = job;
-  const settings = create(JobSettingsSchema, pinVm(jobKind, job, view));
+  const { vm, template, imageDigest, isImageShared } = returnsTo ?? pinVm(jobKind, job, view);
+  const settings = create(JobSettingsSchema, { vm, template, imageDigest, isImageShared });
   const earlier = assignedOf(job);
   const isSameSchedule = (["schedule", "timeZone", "paused"] as const).every(
     (name) => before?.spec[name] === spec[name],
@@ -131,5 +132,6 @@ function planAssigned(job: ObjectOf<Job>, view: KindView, { before }: AssignRequ
     isChanged:
       earlier.isChanged || earlier.settings === undefined || !equals(JobSettingsSchema, earlier.settings, settings),
   };
-  return before === undefined && runsAtCreation(spec) ? addRun(assigned, { requested: metadata.created }) : assigned;
+  const runsNow = before === undefined && returnsTo === undefined && runsAtCreation(spec);
+  return runsNow ? addRun(assigned, { requested: metadata.created }) : assigned;
 }

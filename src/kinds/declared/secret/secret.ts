@@ -17,7 +17,16 @@ import { formatSize } from "#base/quantity.ts";
 import { invalid, listFirst } from "#model/names.ts";
 import { choiceField, flagField, type TextField } from "#model/vm/vm-field-kinds.ts";
 import { minuteText } from "#wire/common-codec.ts";
-import { defineKind, type Kind, type KindView, nameOf, type ObjectOf, TRASH, type Use } from "../../kind.ts";
+import {
+  type AssignRequest,
+  defineKind,
+  type Kind,
+  type KindView,
+  nameOf,
+  type ObjectOf,
+  TRASH,
+  type Use,
+} from "../../kind.ts";
 import { objectNotFound, titleOfObject } from "../../object-errors.ts";
 import { projectKind } from "../project.ts";
 import {
@@ -120,6 +129,10 @@ export function versionOf({ assigned }: Secret): number {
   return assigned?.versions[0]?.number ?? 0;
 }
 
+export function highestVersionOf(secret: Secret): number {
+  return Math.max(versionOf(secret), secret.assigned?.withdrawnVersion ?? 0);
+}
+
 /** Returns the present version of a secret that VMs may get. @throws as `findSecret` */
 export function pinSecret(view: Pick<KindView, "object">, project: string, name: string, field: string): number {
   return versionOf(findSecret(view, { project, name, field }, "vms"));
@@ -196,11 +209,15 @@ export function withValue(
   throw invalid("spec.value", `secret ${name} does not exist, and no value is given`, hint);
 }
 
-function assign(secret: StoredSecret, view: KindView): SecretAssigned {
+function assign(secret: StoredSecret, view: KindView, { returnsTo }: AssignRequest<Secret>): SecretAssigned {
   const { metadata, spec, assigned: earlier = create(SecretAssignedSchema) } = secret;
   const before = view.object(secretKind, metadata.project, metadata.name);
   if (before !== undefined && isSameValue(before.spec, spec)) return earlier;
-  const version = { number: versionOf(secret) + 1, change: metadata.updated };
+  const highest = highestVersionOf(secret);
+  // With its earlier number, the users that still have this value need no restart.
+  const version = { number: returnsTo?.number ?? highest + 1, change: metadata.updated };
+  const { [version.number]: _returned, ...olderValues } = earlier.olderValues;
+  const withdrawnVersion = highest > version.number ? highest : 0;
   const isInUse = before !== undefined && hasValue(before.spec) && view.usersOf(nameOf(secretKind, secret)).size > 0;
   if (isInUse && spec.purpose === "backup-key") {
     const hint = "Its backups need this key. Create another target with another secret.";
@@ -210,10 +227,11 @@ function assign(secret: StoredSecret, view: KindView): SecretAssigned {
     SecretAssignedSchema,
     isInUse && spec.purpose === "vms"
       ? {
-          versions: [version, ...earlier.versions],
-          olderValues: { ...earlier.olderValues, [versionOf(before)]: bytesOf(before.spec) },
+          versions: [version, ...earlier.versions.filter(({ number }) => number !== version.number)],
+          olderValues: { ...olderValues, [versionOf(before)]: bytesOf(before.spec) },
+          withdrawnVersion,
         }
-      : { versions: [version] },
+      : { versions: [version], withdrawnVersion },
   );
   requireRoom({ ...secret, assigned }, view);
   return assigned;

@@ -15,7 +15,7 @@ import {
 import { heldSettings, isBeingDeleted, settingsOf, wantedSettings } from "#model/vm/vm-intent.ts";
 import type { VmIntent, VmSettings } from "#model/vm/vm.ts";
 import type { KindView } from "../../kind.ts";
-import { pinSecret, readSecretForVm, secretKind, versionOf } from "./secret.ts";
+import { highestVersionOf, pinSecret, readSecretForVm, secretKind, versionOf } from "./secret.ts";
 
 type SecretView = Pick<KindView, "object">;
 
@@ -85,7 +85,10 @@ export function withNewestSecrets(view: SecretView, intent: VmIntent): VmIntent 
   if (wanted.secretVersions === undefined || intent.owner !== undefined || isBeingDeleted(intent)) return intent;
   const newer = secretNamesOf(wanted.spec).flatMap((name) => {
     const secret = view.object(secretKind, intent.project, name);
-    const isNewer = secret !== undefined && versionOf(secret) > (wanted.secretVersions?.[name] ?? 0);
+    if (secret === undefined) return [];
+    // The VM may know a version that this view lacks. A higher one that the view has was withdrawn.
+    const pinned = wanted.secretVersions?.[name] ?? 0;
+    const isNewer = pinned !== versionOf(secret) && pinned <= highestVersionOf(secret);
     return isNewer ? [[name, versionOf(secret)] as const] : [];
   });
   if (newer.length === 0) return intent;

@@ -3,6 +3,7 @@ import { type CallOptions, Code, ConnectError, createClient, type Interceptor } 
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
+import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
@@ -69,6 +70,7 @@ export function createNodeCalls(project: string, onSessionEnd: () => void) {
     images: createClient(ImageService, transport),
     templates: createClient(TemplateService, transport),
     backups: createClient(BackupService, transport),
+    applies: createClient(ApplyService, transport),
     trash: createClient(TrashService, transport),
     logs: createClient(LogService, transport),
     usage: createClient(UsageService, transport),

@@ -30,6 +30,7 @@ const kindGroups: Readonly<Record<string, Group>> = {
 
 const links: readonly Entry[] = [
   ["", "/", "Overview"],
+  ["", "/applies", "Applies"],
   ["", "/traces", "Traces"],
   ["Compute", "/vms", "VMs"],
   ["Compute", "/images", "Images"],

@@ -2,21 +2,24 @@
 // @generated from file blixard/v1/apply.proto (package blixard.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { ImageSource } from "./image_pb.ts";
 import { file_blixard_v1_image } from "./image_pb.ts";
 import { file_blixard_v1_method_rules } from "./method_rules_pb.ts";
+import type { Change } from "./object_pb.ts";
+import { file_blixard_v1_object } from "./object_pb.ts";
 import type { Vm, VmSpec } from "./vm_pb.ts";
 import { file_blixard_v1_vm } from "./vm_pb.ts";
-import { file_google_protobuf_struct } from "@bufbuild/protobuf/wkt";
-import type { JsonObject, Message } from "@bufbuild/protobuf";
+import type { Timestamp } from "@bufbuild/protobuf/wkt";
+import { file_google_protobuf_struct, file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
+import type { JsonObject, Message, UnknownEnum } from "@bufbuild/protobuf";
 
 /**
  * Describes the file blixard/v1/apply.proto.
  */
 export const file_blixard_v1_apply: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2FwcGx5LnByb3RvEgpibGl4YXJkLnYxIpYBCgtEaWZmUmVxdWVzdBIpCgZoZWFkZXIYASABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVySAASMAoMZGVjbGFyYXRpb25zGAIgASgLMhguYmxpeGFyZC52MS5EZWNsYXJhdGlvbnNIABIPCgdwcm9qZWN0GAMgASgJEg4KBXByb29mGOgHIAEoDEIJCgdtZXNzYWdlIjMKDERpZmZSZXNwb25zZRIjCgRwbGFuGAEgASgLMhUuYmxpeGFyZC52MS5BcHBseVBsYW4ilwEKDEFwcGx5UmVxdWVzdBIpCgZoZWFkZXIYASABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVySAASMAoMZGVjbGFyYXRpb25zGAIgASgLMhguYmxpeGFyZC52MS5EZWNsYXJhdGlvbnNIABIPCgdwcm9qZWN0GAMgASgJEg4KBXByb29mGOgHIAEoDEIJCgdtZXNzYWdlIjQKDUFwcGx5UmVzcG9uc2USIwoEcGxhbhgBIAEoCzIVLmJsaXhhcmQudjEuQXBwbHlQbGFuIogCCgtBcHBseUhlYWRlchIMCgRuYW1lGAEgASgJEgsKA3NldBgCIAEoCRIQCghsb2NhdGlvbhgDIAEoCRINCgVwcnVuZRgEIAEoCBIVCg1kZWZlcl9wcnVuaW5nGAUgASgIEhkKEXJlcGxhY2Vfcm9vdF9kaXNrGAYgASgIEhQKDGRlbGV0ZV9kaXNrcxgHIAEoCBIYChBvbmx5X2lmX2NvbXBsZXRlGAggASgIEhQKDHN3YXBfdm9sdW1lcxgJIAEoCBIPCgdyZXN0YXJ0GAogASgIEhcKD2ZvbGRlcl9sb2NhdGlvbhgLIAEoCRIbChNyZXBvc2l0b3J5X2xvY2F0aW9uGAwgASgJIjYKDERlY2xhcmF0aW9ucxImCgVpdGVtcxgBIAMoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24ijQQKC0RlY2xhcmF0aW9uEgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRInCgJ2bRgDIAEoCzIZLmJsaXhhcmQudjEuVm1EZWNsYXJhdGlvbkgAEigKBWltYWdlGAQgASgLMhcuYmxpeGFyZC52MS5JbWFnZVNvdXJjZUgAEi0KCHRlbXBsYXRlGAUgASgLMhkuYmxpeGFyZC52MS5WbURlY2xhcmF0aW9uSAASLwoGb2JqZWN0GAYgASgLMh0uYmxpeGFyZC52MS5PYmplY3REZWNsYXJhdGlvbkgAEgwKBGZpbGUYByABKAkSSAoRc2VjcmV0X3JlZmVyZW5jZXMYCCADKAsyLS5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uLlNlY3JldFJlZmVyZW5jZXNFbnRyeRIZChFsaXRlcmFsX3ZhcmlhYmxlcxgJIAMoCRIUCgxoaWRkZW5fdGV4dHMYCiADKAkSMQoFYWZ0ZXIYFCADKAsyIi5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uLkFmdGVyRW50cnkaNwoVU2VjcmV0UmVmZXJlbmNlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLAoKQWZ0ZXJFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgkKB2NvbnRlbnQiVAoNVm1EZWNsYXJhdGlvbhIgCgRzcGVjGAEgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSEAoIdGVtcGxhdGUYAiABKAkSDwoHc3RvcHBlZBgDIAEoCCKyAQoRT2JqZWN0RGVjbGFyYXRpb24SDAoEa2luZBgBIAEoCRI5CgZsYWJlbHMYAiADKAsyKS5ibGl4YXJkLnYxLk9iamVjdERlY2xhcmF0aW9uLkxhYmVsc0VudHJ5EiUKBHNwZWMYAyABKAsyFy5nb29nbGUucHJvdG9idWYuU3RydWN0Gi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEizAIKCUFwcGx5UGxhbhIqCgdjaGFuZ2VzGAEgAygLMhkuYmxpeGFyZC52MS5QbGFubmVkQ2hhbmdlEhEKCXVuY2hhbmdlZBgCIAEoDRIqCghwcm9ibGVtcxgDIAMoCzIYLmJsaXhhcmQudjEuQXBwbHlQcm9ibGVtEiUKDXVuc2V0dGxlZF92bXMYBCADKAsyDi5ibGl4YXJkLnYxLlZtEhQKDGFwcGxpZWRfZnJvbRgFIAEoCRINCgV3YWl0cxgGIAMoCRIWCg5taXNzaW5nX2NvcGllcxgHIAMoCRIQCgh3YXJuaW5ncxgIIAMoCRIWCg5yZXN0YXJ0X3JlYXNvbhgJIAEoCRItCgh2ZXJzaW9ucxgKIAMoCzIbLmJsaXhhcmQudjEuRGVjbGFyZWRWZXJzaW9uEhcKD2xlYXZpbmdfbWVtYmVycxgLIAMoCSJBCg9EZWNsYXJlZFZlcnNpb24SDwoHcHJvamVjdBgBIAEoCRINCgVncm91cBgCIAEoCRIOCgZudW1iZXIYAyABKA0i7AIKDVBsYW5uZWRDaGFuZ2USDgoGYWN0aW9uGAEgASgJEgwKBGtpbmQYAiABKAkSDwoHcHJvamVjdBgDIAEoCRIMCgRuYW1lGAQgASgJEhgKC2RlY2xhcmF0aW9uGAUgASgNSACIAQESJwoGZmllbGRzGAYgAygLMhcuYmxpeGFyZC52MS5GaWVsZENoYW5nZRInCgZiZWZvcmUYByABKAsyFy5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uEiYKBWFmdGVyGAggASgLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbhISCgpsb3N0X2Rpc2tzGAkgAygJEgwKBGRvbmUYCiABKAgSDgoGcmVhc29uGAsgASgJEhEKCXdhaXRzX2ZvchgMIAEoCRIQCgh3YXJuaW5ncxgNIAMoCRINCgVub3RlcxgOIAMoCRIUCgxzd2Fwc192b2x1bWUYDyABKAhCDgoMX2RlY2xhcmF0aW9uIn4KC0ZpZWxkQ2hhbmdlEgwKBG5hbWUYASABKAkSDAoEY29zdBgCIAEoCRIOCgZzZWNyZXQYAyABKAgSLQoJdmFyaWFibGVzGAQgAygLMhouYmxpeGFyZC52MS5WYXJpYWJsZUNoYW5nZRIUCgxmaWxlX2NoYW5nZXMYCiADKAkicwoOVmFyaWFibGVDaGFuZ2USDAoEbmFtZRgBIAEoCRIpCgZiZWZvcmUYAiABKAsyGS5ibGl4YXJkLnYxLlZhcmlhYmxlVmFsdWUSKAoFYWZ0ZXIYAyABKAsyGS5ibGl4YXJkLnYxLlZhcmlhYmxlVmFsdWUiLQoNVmFyaWFibGVWYWx1ZRIMCgR0ZXh0GAEgASgJEg4KBmhpZGRlbhgCIAEoCCJ0CgxBcHBseVByb2JsZW0SGAoLZGVjbGFyYXRpb24YASABKA1IAIgBARINCgVmaWVsZBgCIAEoCRIMCgRjb2RlGAMgASgJEg8KB21lc3NhZ2UYBCABKAkSDAoEaGludBgFIAEoCUIOCgxfZGVjbGFyYXRpb24iNgoNRXhwb3J0UmVxdWVzdBIPCgdwcm9qZWN0GAEgASgJEhQKDGFsbF9wcm9qZWN0cxgCIAEoCCI/Cg5FeHBvcnRSZXNwb25zZRItCgxkZWNsYXJhdGlvbnMYASADKAsyFy5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uMu4BCgxBcHBseVNlcnZpY2USRQoERGlmZhIXLmJsaXhhcmQudjEuRGlmZlJlcXVlc3QaGC5ibGl4YXJkLnYxLkRpZmZSZXNwb25zZSII+soYBAgDKAIoARJMCgVBcHBseRIYLmJsaXhhcmQudjEuQXBwbHlSZXF1ZXN0GhkuYmxpeGFyZC52MS5BcHBseVJlc3BvbnNlIgz6yhgICAMQASABKAIoARJJCgZFeHBvcnQSGS5ibGl4YXJkLnYxLkV4cG9ydFJlcXVlc3QaGi5ibGl4YXJkLnYxLkV4cG9ydFJlc3BvbnNlIgb6yhgCCAMwAWIGcHJvdG8z", [file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_struct]);
+  fileDesc("ChZibGl4YXJkL3YxL2FwcGx5LnByb3RvEgpibGl4YXJkLnYxIpYBCgtEaWZmUmVxdWVzdBIpCgZoZWFkZXIYASABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVySAASMAoMZGVjbGFyYXRpb25zGAIgASgLMhguYmxpeGFyZC52MS5EZWNsYXJhdGlvbnNIABIPCgdwcm9qZWN0GAMgASgJEg4KBXByb29mGOgHIAEoDEIJCgdtZXNzYWdlIjMKDERpZmZSZXNwb25zZRIjCgRwbGFuGAEgASgLMhUuYmxpeGFyZC52MS5BcHBseVBsYW4ilwEKDEFwcGx5UmVxdWVzdBIpCgZoZWFkZXIYASABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVySAASMAoMZGVjbGFyYXRpb25zGAIgASgLMhguYmxpeGFyZC52MS5EZWNsYXJhdGlvbnNIABIPCgdwcm9qZWN0GAMgASgJEg4KBXByb29mGOgHIAEoDEIJCgdtZXNzYWdlIlYKDUFwcGx5UmVzcG9uc2USIwoEcGxhbhgBIAEoCzIVLmJsaXhhcmQudjEuQXBwbHlQbGFuEiAKBWFwcGx5GAIgASgLMhEuYmxpeGFyZC52MS5BcHBseSKwAwoFQXBwbHkSCgoCaWQYASABKAkSDAoEZmlsZRgCIAEoCRIQCghwcm9qZWN0cxgDIAMoCRIjCgdjcmVhdGVkGAQgASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USJQoFc3RhdGUYBSABKA4yFi5ibGl4YXJkLnYxLkFwcGx5U3RhdGUSEAoIcHJvZ3Jlc3MYBiABKAkSKQoHZmFpbHVyZRgHIAEoCzIYLmJsaXhhcmQudjEuQXBwbHlGYWlsdXJlEiwKCGVuZF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgxjaGFuZ2VfY291bnQYCSABKA0SHgoRZmlyc3RfY2hhbmdlX2JhY2sYCiABKA1IAIgBARIXCg9yZW1haW5pbmdfY291bnQYCyABKA0SEAoIam9iX3J1bnMYDCADKAkSDQoFbm90ZXMYDSADKAkSFwoPaXNfb25fcHJvYmF0aW9uGA4gASgIEg4KBnVuZG9lcxgPIAEoCRIVCg1jYW5fYmVfdW5kb25lGBAgASgIQhQKEl9maXJzdF9jaGFuZ2VfYmFjayKfAQoMQXBwbHlGYWlsdXJlEg8KB21lc3NhZ2UYASABKAkSDAoEY29kZRgCIAEoCRIMCgRoaW50GAMgASgJEhIKCmxvZ19zb3VyY2UYBCABKAkSEwoLbG9nX3ZlcnNpb24YBSABKA0SDwoHcHJvamVjdBgGIAEoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCI0Cg9HZXRBcHBseVJlcXVlc3QSCgoCaWQYASABKAkSFQoNa25vd25fY2hhbmdlcxgCIAEoDSJgChBHZXRBcHBseVJlc3BvbnNlEiAKBWFwcGx5GAEgASgLMhEuYmxpeGFyZC52MS5BcHBseRIqCgdjaGFuZ2VzGAIgAygLMhkuYmxpeGFyZC52MS5QbGFubmVkQ2hhbmdlIjsKEkxpc3RBcHBsaWVzUmVxdWVzdBIPCgdwcm9qZWN0GAEgASgJEhQKDGFsbF9wcm9qZWN0cxgCIAEoCCI5ChNMaXN0QXBwbGllc1Jlc3BvbnNlEiIKB2FwcGxpZXMYASADKAsyES5ibGl4YXJkLnYxLkFwcGx5IocBChBVbmRvQXBwbHlSZXF1ZXN0Eg8KB3Byb2plY3QYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEgoKAmlkGAMgASgJEhkKEXJlcGxhY2Vfcm9vdF9kaXNrGAQgASgIEhQKDGRlbGV0ZV9kaXNrcxgFIAEoCBIPCgdkcnlfcnVuGAYgASgIIrACCgtBcHBseUhlYWRlchIMCgRuYW1lGAEgASgJEgsKA3NldBgCIAEoCRIQCghsb2NhdGlvbhgDIAEoCRINCgVwcnVuZRgEIAEoCBIVCg1kZWZlcl9wcnVuaW5nGAUgASgIEhkKEXJlcGxhY2Vfcm9vdF9kaXNrGAYgASgIEhQKDGRlbGV0ZV9kaXNrcxgHIAEoCBIYChBvbmx5X2lmX2NvbXBsZXRlGAggASgIEhQKDHN3YXBfdm9sdW1lcxgJIAEoCBIPCgdyZXN0YXJ0GAogASgIEhcKD2ZvbGRlcl9sb2NhdGlvbhgLIAEoCRIbChNyZXBvc2l0b3J5X2xvY2F0aW9uGAwgASgJEhMKC2tlZXBfZmFpbGVkGBQgASgIEhEKCXBydW5lX2FsbBgVIAEoCCI2CgxEZWNsYXJhdGlvbnMSJgoFaXRlbXMYASADKAsyFy5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uIo0ECgtEZWNsYXJhdGlvbhIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSJwoCdm0YAyABKAsyGS5ibGl4YXJkLnYxLlZtRGVjbGFyYXRpb25IABIoCgVpbWFnZRgEIAEoCzIXLmJsaXhhcmQudjEuSW1hZ2VTb3VyY2VIABItCgh0ZW1wbGF0ZRgFIAEoCzIZLmJsaXhhcmQudjEuVm1EZWNsYXJhdGlvbkgAEi8KBm9iamVjdBgGIAEoCzIdLmJsaXhhcmQudjEuT2JqZWN0RGVjbGFyYXRpb25IABIMCgRmaWxlGAcgASgJEkgKEXNlY3JldF9yZWZlcmVuY2VzGAggAygLMi0uYmxpeGFyZC52MS5EZWNsYXJhdGlvbi5TZWNyZXRSZWZlcmVuY2VzRW50cnkSGQoRbGl0ZXJhbF92YXJpYWJsZXMYCSADKAkSFAoMaGlkZGVuX3RleHRzGAogAygJEjEKBWFmdGVyGBQgAygLMiIuYmxpeGFyZC52MS5EZWNsYXJhdGlvbi5BZnRlckVudHJ5GjcKFVNlY3JldFJlZmVyZW5jZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGiwKCkFmdGVyRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIJCgdjb250ZW50IlQKDVZtRGVjbGFyYXRpb24SIAoEc3BlYxgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhAKCHRlbXBsYXRlGAIgASgJEg8KB3N0b3BwZWQYAyABKAgisgEKEU9iamVjdERlY2xhcmF0aW9uEgwKBGtpbmQYASABKAkSOQoGbGFiZWxzGAIgAygLMikuYmxpeGFyZC52MS5PYmplY3REZWNsYXJhdGlvbi5MYWJlbHNFbnRyeRIlCgRzcGVjGAMgASgLMhcuZ29vZ2xlLnByb3RvYnVmLlN0cnVjdBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIswCCglBcHBseVBsYW4SKgoHY2hhbmdlcxgBIAMoCzIZLmJsaXhhcmQudjEuUGxhbm5lZENoYW5nZRIRCgl1bmNoYW5nZWQYAiABKA0SKgoIcHJvYmxlbXMYAyADKAsyGC5ibGl4YXJkLnYxLkFwcGx5UHJvYmxlbRIlCg11bnNldHRsZWRfdm1zGAQgAygLMg4uYmxpeGFyZC52MS5WbRIUCgxhcHBsaWVkX2Zyb20YBSABKAkSDQoFd2FpdHMYBiADKAkSFgoObWlzc2luZ19jb3BpZXMYByADKAkSEAoId2FybmluZ3MYCCADKAkSFgoOcmVzdGFydF9yZWFzb24YCSABKAkSLQoIdmVyc2lvbnMYCiADKAsyGy5ibGl4YXJkLnYxLkRlY2xhcmVkVmVyc2lvbhIXCg9sZWF2aW5nX21lbWJlcnMYCyADKAkiQQoPRGVjbGFyZWRWZXJzaW9uEg8KB3Byb2plY3QYASABKAkSDQoFZ3JvdXAYAiABKAkSDgoGbnVtYmVyGAMgASgNIuwCCg1QbGFubmVkQ2hhbmdlEg4KBmFjdGlvbhgBIAEoCRIMCgRraW5kGAIgASgJEg8KB3Byb2plY3QYAyABKAkSDAoEbmFtZRgEIAEoCRIYCgtkZWNsYXJhdGlvbhgFIAEoDUgAiAEBEicKBmZpZWxkcxgGIAMoCzIXLmJsaXhhcmQudjEuRmllbGRDaGFuZ2USJwoGYmVmb3JlGAcgASgLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbhImCgVhZnRlchgIIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24SEgoKbG9zdF9kaXNrcxgJIAMoCRIMCgRkb25lGAogASgIEg4KBnJlYXNvbhgLIAEoCRIRCgl3YWl0c19mb3IYDCABKAkSEAoId2FybmluZ3MYDSADKAkSDQoFbm90ZXMYDiADKAkSFAoMc3dhcHNfdm9sdW1lGA8gASgIQg4KDF9kZWNsYXJhdGlvbiJ+CgtGaWVsZENoYW5nZRIMCgRuYW1lGAEgASgJEgwKBGNvc3QYAiABKAkSDgoGc2VjcmV0GAMgASgIEi0KCXZhcmlhYmxlcxgEIAMoCzIaLmJsaXhhcmQudjEuVmFyaWFibGVDaGFuZ2USFAoMZmlsZV9jaGFuZ2VzGAogAygJInMKDlZhcmlhYmxlQ2hhbmdlEgwKBG5hbWUYASABKAkSKQoGYmVmb3JlGAIgASgLMhkuYmxpeGFyZC52MS5WYXJpYWJsZVZhbHVlEigKBWFmdGVyGAMgASgLMhkuYmxpeGFyZC52MS5WYXJpYWJsZVZhbHVlIi0KDVZhcmlhYmxlVmFsdWUSDAoEdGV4dBgBIAEoCRIOCgZoaWRkZW4YAiABKAgidAoMQXBwbHlQcm9ibGVtEhgKC2RlY2xhcmF0aW9uGAEgASgNSACIAQESDQoFZmllbGQYAiABKAkSDAoEY29kZRgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEgwKBGhpbnQYBSABKAlCDgoMX2RlY2xhcmF0aW9uIjYKDUV4cG9ydFJlcXVlc3QSDwoHcHJvamVjdBgBIAEoCRIUCgxhbGxfcHJvamVjdHMYAiABKAgiPwoORXhwb3J0UmVzcG9uc2USLQoMZGVjbGFyYXRpb25zGAEgAygLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbiqTAgoKQXBwbHlTdGF0ZRIbChdBUFBMWV9TVEFURV9VTlNQRUNJRklFRBAAEhcKE0FQUExZX1NUQVRFX1dSSVRJTkcQARIZChVBUFBMWV9TVEFURV9SRUxFQVNJTkcQAhIXChNBUFBMWV9TVEFURV9DT1BZSU5HEAMSFwoTQVBQTFlfU1RBVEVfUFJVTklORxAEEhkKFUFQUExZX1NUQVRFX1NVQ0NFRURFRBAFEhoKFkFQUExZX1NUQVRFX0dPSU5HX0JBQ0sQBhIZChVBUFBMWV9TVEFURV9XRU5UX0JBQ0sQBxIWChJBUFBMWV9TVEFURV9GQUlMRUQQCBIYChRBUFBMWV9TVEFURV9SRVBMQUNFRBAJMusDCgxBcHBseVNlcnZpY2USRQoERGlmZhIXLmJsaXhhcmQudjEuRGlmZlJlcXVlc3QaGC5ibGl4YXJkLnYxLkRpZmZSZXNwb25zZSII+soYBAgDKAIoARJMCgVBcHBseRIYLmJsaXhhcmQudjEuQXBwbHlSZXF1ZXN0GhkuYmxpeGFyZC52MS5BcHBseVJlc3BvbnNlIgz6yhgICAMQASABKAIoARJRCghHZXRBcHBseRIbLmJsaXhhcmQudjEuR2V0QXBwbHlSZXF1ZXN0GhwuYmxpeGFyZC52MS5HZXRBcHBseVJlc3BvbnNlIgr6yhgGCAIYASgCElYKC0xpc3RBcHBsaWVzEh4uYmxpeGFyZC52MS5MaXN0QXBwbGllc1JlcXVlc3QaHy5ibGl4YXJkLnYxLkxpc3RBcHBsaWVzUmVzcG9uc2UiBvrKGAIIAhJQCglVbmRvQXBwbHkSHC5ibGl4YXJkLnYxLlVuZG9BcHBseVJlcXVlc3QaGS5ibGl4YXJkLnYxLkFwcGx5UmVzcG9uc2UiCvrKGAYIAxABIAESSQoGRXhwb3J0EhkuYmxpeGFyZC52MS5FeHBvcnRSZXF1ZXN0GhouYmxpeGFyZC52MS5FeHBvcnRSZXNwb25zZSIG+soYAggDMAFiBnByb3RvMw", [file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_struct, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.DiffRequest
@@ -126,9 +129,18 @@ export const ApplyRequestSchema: GenMessage<ApplyRequest> = /*@__PURE__*/
  */
 export type ApplyResponse = Message<"blixard.v1.ApplyResponse"> & {
   /**
+   * Its first `apply.change_count` changes are those that GetApply also returns.
+   *
    * @generated from field: blixard.v1.ApplyPlan plan = 1;
    */
   plan?: ApplyPlan | undefined;
+
+  /**
+   * Absent: nothing was stored, because there is a problem, an image is missing, or there is nothing to do.
+   *
+   * @generated from field: blixard.v1.Apply apply = 2;
+   */
+  apply?: Apply | undefined;
 };
 
 /**
@@ -137,6 +149,312 @@ export type ApplyResponse = Message<"blixard.v1.ApplyResponse"> & {
  */
 export const ApplyResponseSchema: GenMessage<ApplyResponse> = /*@__PURE__*/
   messageDesc(file_blixard_v1_apply, 3);
+
+/**
+ * @generated from message blixard.v1.Apply
+ */
+export type Apply = Message<"blixard.v1.Apply"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * See `ApplyHeader.name`.
+   *
+   * @generated from field: string file = 2;
+   */
+  file: string;
+
+  /**
+   * @generated from field: repeated string projects = 3;
+   */
+  projects: string[];
+
+  /**
+   * Its author, its time and its trace.
+   *
+   * @generated from field: blixard.v1.Change created = 4;
+   */
+  created?: Change | undefined;
+
+  /**
+   * @generated from field: blixard.v1.ApplyState state = 5;
+   */
+  state: ApplyState;
+
+  /**
+   * Says what it waits for. Empty: it does not wait.
+   *
+   * @generated from field: string progress = 6;
+   */
+  progress: string;
+
+  /**
+   * @generated from field: blixard.v1.ApplyFailure failure = 7;
+   */
+  failure?: ApplyFailure | undefined;
+
+  /**
+   * @generated from field: google.protobuf.Timestamp end_time = 8;
+   */
+  endTime?: Timestamp | undefined;
+
+  /**
+   * It has made this many changes, also on its way back.
+   *
+   * @generated from field: uint32 change_count = 9;
+   */
+  changeCount: number;
+
+  /**
+   * It goes back from the change with this position on.
+   *
+   * @generated from field: optional uint32 first_change_back = 10;
+   */
+  firstChangeBack?: number | undefined;
+
+  /**
+   * So many planned changes are not made yet.
+   *
+   * @generated from field: uint32 remaining_count = 11;
+   */
+  remainingCount: number;
+
+  /**
+   * For example "run 3 of job migrate succeeded". At most 100.
+   *
+   * @generated from field: repeated string job_runs = 12;
+   */
+  jobRuns: string[];
+
+  /**
+   * These sentences name what has not gone back, or was not pruned. At most 20.
+   *
+   * @generated from field: repeated string notes = 13;
+   */
+  notes: string[];
+
+  /**
+   * It has succeeded, but a crash loop still takes it back.
+   *
+   * @generated from field: bool is_on_probation = 14;
+   */
+  isOnProbation: boolean;
+
+  /**
+   * It undoes the apply with this ID.
+   *
+   * @generated from field: string undoes = 15;
+   */
+  undoes: string;
+
+  /**
+   * Only answers have this: its earlier settings are still kept.
+   *
+   * @generated from field: bool can_be_undone = 16;
+   */
+  canBeUndone: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.Apply.
+ * Use `create(ApplySchema)` to create a new message.
+ */
+export const ApplySchema: GenMessage<Apply> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 4);
+
+/**
+ * @generated from message blixard.v1.ApplyFailure
+ */
+export type ApplyFailure = Message<"blixard.v1.ApplyFailure"> & {
+  /**
+   * For example "group worker: version 2 ended on worker-v2-k3f9: the program failed with exit code 1".
+   *
+   * @generated from field: string message = 1;
+   */
+  message: string;
+
+  /**
+   * The code comes from the table of errors.
+   *
+   * @generated from field: string code = 2;
+   */
+  code: string;
+
+  /**
+   * @generated from field: string hint = 3;
+   */
+  hint: string;
+
+  /**
+   * This log shows more, as in ReadLogsRequest. Empty: none does.
+   *
+   * @generated from field: string log_source = 4;
+   */
+  logSource: string;
+
+  /**
+   * @generated from field: uint32 log_version = 5;
+   */
+  logVersion: number;
+
+  /**
+   * @generated from field: string project = 6;
+   */
+  project: string;
+
+  /**
+   * @generated from field: google.protobuf.Timestamp time = 7;
+   */
+  time?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message blixard.v1.ApplyFailure.
+ * Use `create(ApplyFailureSchema)` to create a new message.
+ */
+export const ApplyFailureSchema: GenMessage<ApplyFailure> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 5);
+
+/**
+ * @generated from message blixard.v1.GetApplyRequest
+ */
+export type GetApplyRequest = Message<"blixard.v1.GetApplyRequest"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * The caller has this many changes from earlier answers.
+   *
+   * @generated from field: uint32 known_changes = 2;
+   */
+  knownChanges: number;
+};
+
+/**
+ * Describes the message blixard.v1.GetApplyRequest.
+ * Use `create(GetApplyRequestSchema)` to create a new message.
+ */
+export const GetApplyRequestSchema: GenMessage<GetApplyRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 6);
+
+/**
+ * @generated from message blixard.v1.GetApplyResponse
+ */
+export type GetApplyResponse = Message<"blixard.v1.GetApplyResponse"> & {
+  /**
+   * @generated from field: blixard.v1.Apply apply = 1;
+   */
+  apply?: Apply | undefined;
+
+  /**
+   * The next changes that it has made. More follow while they end before `apply.change_count`. Viewers get no fields.
+   *
+   * @generated from field: repeated blixard.v1.PlannedChange changes = 2;
+   */
+  changes: PlannedChange[];
+};
+
+/**
+ * Describes the message blixard.v1.GetApplyResponse.
+ * Use `create(GetApplyResponseSchema)` to create a new message.
+ */
+export const GetApplyResponseSchema: GenMessage<GetApplyResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 7);
+
+/**
+ * @generated from message blixard.v1.ListAppliesRequest
+ */
+export type ListAppliesRequest = Message<"blixard.v1.ListAppliesRequest"> & {
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 1;
+   */
+  project: string;
+
+  /**
+   * @generated from field: bool all_projects = 2;
+   */
+  allProjects: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.ListAppliesRequest.
+ * Use `create(ListAppliesRequestSchema)` to create a new message.
+ */
+export const ListAppliesRequestSchema: GenMessage<ListAppliesRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 8);
+
+/**
+ * @generated from message blixard.v1.ListAppliesResponse
+ */
+export type ListAppliesResponse = Message<"blixard.v1.ListAppliesResponse"> & {
+  /**
+   * @generated from field: repeated blixard.v1.Apply applies = 1;
+   */
+  applies: Apply[];
+};
+
+/**
+ * Describes the message blixard.v1.ListAppliesResponse.
+ * Use `create(ListAppliesResponseSchema)` to create a new message.
+ */
+export const ListAppliesResponseSchema: GenMessage<ListAppliesResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 9);
+
+/**
+ * @generated from message blixard.v1.UndoApplyRequest
+ */
+export type UndoApplyRequest = Message<"blixard.v1.UndoApplyRequest"> & {
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 1;
+   */
+  project: string;
+
+  /**
+   * @generated from field: string operation_id = 2;
+   */
+  operationId: string;
+
+  /**
+   * Default: the last apply of the project that has changed something.
+   *
+   * @generated from field: string id = 3;
+   */
+  id: string;
+
+  /**
+   * These have the same meaning as in ApplyHeader.
+   *
+   * @generated from field: bool replace_root_disk = 4;
+   */
+  replaceRootDisk: boolean;
+
+  /**
+   * @generated from field: bool delete_disks = 5;
+   */
+  deleteDisks: boolean;
+
+  /**
+   * Answer with the plan and with the apply that would be undone, and change nothing.
+   *
+   * @generated from field: bool dry_run = 6;
+   */
+  dryRun: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.UndoApplyRequest.
+ * Use `create(UndoApplyRequestSchema)` to create a new message.
+ */
+export const UndoApplyRequestSchema: GenMessage<UndoApplyRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 10);
 
 /**
  * @generated from message blixard.v1.ApplyHeader
@@ -173,7 +491,7 @@ export type ApplyHeader = Message<"blixard.v1.ApplyHeader"> & {
   prune: boolean;
 
   /**
-   * Validate these deletions, but leave them to a later call, unless a VM needs what they free.
+   * Only Diff reads this: it plans as an apply does, in which deletions come last unless a VM needs what they free.
    *
    * @generated from field: bool defer_pruning = 5;
    */
@@ -209,8 +527,8 @@ export type ApplyHeader = Message<"blixard.v1.ApplyHeader"> & {
   swapVolumes: boolean;
 
   /**
-   * The caller restarts VMs with pending settings. So the apply may stop a VM whose port, address or quota another
-   * object needs. A later call starts it again.
+   * Restart VMs with pending settings, one at a time. The apply may also stop a VM whose port, address or quota another
+   * object needs.
    *
    * @generated from field: bool restart = 10;
    */
@@ -229,6 +547,20 @@ export type ApplyHeader = Message<"blixard.v1.ApplyHeader"> & {
    * @generated from field: string repository_location = 12;
    */
   repositoryLocation: string;
+
+  /**
+   * If a part fails, the others keep their changes.
+   *
+   * @generated from field: bool keep_failed = 20;
+   */
+  keepFailed: boolean;
+
+  /**
+   * Delete all objects of the set, with its projects. The declarations only say which set and projects are meant.
+   *
+   * @generated from field: bool prune_all = 21;
+   */
+  pruneAll: boolean;
 };
 
 /**
@@ -236,7 +568,7 @@ export type ApplyHeader = Message<"blixard.v1.ApplyHeader"> & {
  * Use `create(ApplyHeaderSchema)` to create a new message.
  */
 export const ApplyHeaderSchema: GenMessage<ApplyHeader> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 4);
+  messageDesc(file_blixard_v1_apply, 11);
 
 /**
  * @generated from message blixard.v1.Declarations
@@ -253,7 +585,7 @@ export type Declarations = Message<"blixard.v1.Declarations"> & {
  * Use `create(DeclarationsSchema)` to create a new message.
  */
 export const DeclarationsSchema: GenMessage<Declarations> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 5);
+  messageDesc(file_blixard_v1_apply, 12);
 
 /**
  * @generated from message blixard.v1.Declaration
@@ -348,7 +680,7 @@ export type Declaration = Message<"blixard.v1.Declaration"> & {
  * Use `create(DeclarationSchema)` to create a new message.
  */
 export const DeclarationSchema: GenMessage<Declaration> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 6);
+  messageDesc(file_blixard_v1_apply, 13);
 
 /**
  * @generated from message blixard.v1.VmDeclaration
@@ -379,7 +711,7 @@ export type VmDeclaration = Message<"blixard.v1.VmDeclaration"> & {
  * Use `create(VmDeclarationSchema)` to create a new message.
  */
 export const VmDeclarationSchema: GenMessage<VmDeclaration> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 7);
+  messageDesc(file_blixard_v1_apply, 14);
 
 /**
  * An object of any other kind, such as a project.
@@ -410,7 +742,7 @@ export type ObjectDeclaration = Message<"blixard.v1.ObjectDeclaration"> & {
  * Use `create(ObjectDeclarationSchema)` to create a new message.
  */
 export const ObjectDeclarationSchema: GenMessage<ObjectDeclaration> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 8);
+  messageDesc(file_blixard_v1_apply, 15);
 
 /**
  * @generated from message blixard.v1.ApplyPlan
@@ -497,7 +829,7 @@ export type ApplyPlan = Message<"blixard.v1.ApplyPlan"> & {
  * Use `create(ApplyPlanSchema)` to create a new message.
  */
 export const ApplyPlanSchema: GenMessage<ApplyPlan> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 9);
+  messageDesc(file_blixard_v1_apply, 16);
 
 /**
  * @generated from message blixard.v1.DeclaredVersion
@@ -524,7 +856,7 @@ export type DeclaredVersion = Message<"blixard.v1.DeclaredVersion"> & {
  * Use `create(DeclaredVersionSchema)` to create a new message.
  */
 export const DeclaredVersionSchema: GenMessage<DeclaredVersion> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 10);
+  messageDesc(file_blixard_v1_apply, 17);
 
 /**
  * @generated from message blixard.v1.PlannedChange
@@ -532,7 +864,7 @@ export const DeclaredVersionSchema: GenMessage<DeclaredVersion> = /*@__PURE__*/
 export type PlannedChange = Message<"blixard.v1.PlannedChange"> & {
   /**
    * "create", "update" or "delete". An object that stays may first make way for another: by the "stop" of its guest, or
-   * by the "release" of what it no longer declares.
+   * by the "release" of what it no longer declares. A VM can also "restart" or be "restored", and a job can "run".
    *
    * @generated from field: string action = 1;
    */
@@ -604,7 +936,7 @@ export type PlannedChange = Message<"blixard.v1.PlannedChange"> & {
   reason: string;
 
   /**
-   * If it is not empty, this is one of `ApplyPlan.waits`, and a later call makes the change.
+   * If it is not empty, this is one of `ApplyPlan.waits`, and the change comes afterwards.
    *
    * @generated from field: string waits_for = 12;
    */
@@ -637,7 +969,7 @@ export type PlannedChange = Message<"blixard.v1.PlannedChange"> & {
  * Use `create(PlannedChangeSchema)` to create a new message.
  */
 export const PlannedChangeSchema: GenMessage<PlannedChange> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 11);
+  messageDesc(file_blixard_v1_apply, 18);
 
 /**
  * @generated from message blixard.v1.FieldChange
@@ -683,7 +1015,7 @@ export type FieldChange = Message<"blixard.v1.FieldChange"> & {
  * Use `create(FieldChangeSchema)` to create a new message.
  */
 export const FieldChangeSchema: GenMessage<FieldChange> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 12);
+  messageDesc(file_blixard_v1_apply, 19);
 
 /**
  * @generated from message blixard.v1.VariableChange
@@ -712,7 +1044,7 @@ export type VariableChange = Message<"blixard.v1.VariableChange"> & {
  * Use `create(VariableChangeSchema)` to create a new message.
  */
 export const VariableChangeSchema: GenMessage<VariableChange> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 13);
+  messageDesc(file_blixard_v1_apply, 20);
 
 /**
  * @generated from message blixard.v1.VariableValue
@@ -736,7 +1068,7 @@ export type VariableValue = Message<"blixard.v1.VariableValue"> & {
  * Use `create(VariableValueSchema)` to create a new message.
  */
 export const VariableValueSchema: GenMessage<VariableValue> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 14);
+  messageDesc(file_blixard_v1_apply, 21);
 
 /**
  * @generated from message blixard.v1.ApplyProblem
@@ -779,7 +1111,7 @@ export type ApplyProblem = Message<"blixard.v1.ApplyProblem"> & {
  * Use `create(ApplyProblemSchema)` to create a new message.
  */
 export const ApplyProblemSchema: GenMessage<ApplyProblem> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 15);
+  messageDesc(file_blixard_v1_apply, 22);
 
 /**
  * @generated from message blixard.v1.ExportRequest
@@ -805,7 +1137,7 @@ export type ExportRequest = Message<"blixard.v1.ExportRequest"> & {
  * Use `create(ExportRequestSchema)` to create a new message.
  */
 export const ExportRequestSchema: GenMessage<ExportRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 16);
+  messageDesc(file_blixard_v1_apply, 23);
 
 /**
  * @generated from message blixard.v1.ExportResponse
@@ -822,7 +1154,85 @@ export type ExportResponse = Message<"blixard.v1.ExportResponse"> & {
  * Use `create(ExportResponseSchema)` to create a new message.
  */
 export const ExportResponseSchema: GenMessage<ExportResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 17);
+  messageDesc(file_blixard_v1_apply, 24);
+
+/**
+ * @generated from enum blixard.v1.ApplyState
+ */
+export const ApplyState = {
+  /**
+   * @generated from enum value: APPLY_STATE_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED: 0,
+
+  /**
+   * The leader writes the changes. One of them may wait until a node has freed what it needs.
+   *
+   * @generated from enum value: APPLY_STATE_WRITING = 1;
+   */
+  WRITING: 1,
+
+  /**
+   * It waits for VMs, releases and jobs, and starts what comes after them.
+   *
+   * @generated from enum value: APPLY_STATE_RELEASING = 2;
+   */
+  RELEASING: 2,
+
+  /**
+   * Everything works, and data still gets its second copies.
+   *
+   * @generated from enum value: APPLY_STATE_COPYING = 3;
+   */
+  COPYING: 3,
+
+  /**
+   * @generated from enum value: APPLY_STATE_PRUNING = 4;
+   */
+  PRUNING: 4,
+
+  /**
+   * @generated from enum value: APPLY_STATE_SUCCEEDED = 5;
+   */
+  SUCCEEDED: 5,
+
+  /**
+   * A part has failed, or a user has undone it. All parts return to their earlier settings.
+   *
+   * @generated from enum value: APPLY_STATE_GOING_BACK = 6;
+   */
+  GOING_BACK: 6,
+
+  /**
+   * @generated from enum value: APPLY_STATE_WENT_BACK = 7;
+   */
+  WENT_BACK: 7,
+
+  /**
+   * It has failed, and what it has changed stays.
+   *
+   * @generated from enum value: APPLY_STATE_FAILED = 8;
+   */
+  FAILED: 8,
+
+  /**
+   * A later apply of the same set has taken its place.
+   *
+   * @generated from enum value: APPLY_STATE_REPLACED = 9;
+   */
+  REPLACED: 9,
+} as const;
+
+/**
+ * @generated from enum blixard.v1.ApplyState
+ */
+export type ApplyState = (typeof ApplyState)[keyof typeof ApplyState] | UnknownEnum;
+
+/**
+ * Describes the enum blixard.v1.ApplyState.
+ */
+export const ApplyStateSchema: GenEnum<ApplyState> = /*@__PURE__*/
+  enumDesc(file_blixard_v1_apply, 0);
 
 /**
  * Makes the cluster match a list of declarations. The CLI reads them from files.
@@ -844,17 +1254,46 @@ export const ApplyService: GenService<{
     output: typeof DiffResponseSchema;
   },
   /**
-   * Validates everything, then writes one object after the other. In each project, one apply runs at a time. Repeating
-   * the call finishes what an earlier one has left, and changes nothing else.
+   * Validates everything, and stores an apply, which the leader carries out. It answers when the leader first has to wait,
+   * and GetApply shows the rest. Repeating the call joins the apply. Other declarations of the same set replace it.
    *
    * Only the caller can provide images and templates. While one is missing, the call writes only what they need.
-   * A change may also wait for a node. Call again when a diff no longer has the same `ApplyPlan.waits`.
    *
    * @generated from rpc blixard.v1.ApplyService.Apply
    */
   apply: {
     methodKind: "client_streaming";
     input: typeof ApplyRequestSchema;
+    output: typeof ApplyResponseSchema;
+  },
+  /**
+   * The caller needs the role in all projects of the apply.
+   *
+   * @generated from rpc blixard.v1.ApplyService.GetApply
+   */
+  getApply: {
+    methodKind: "unary";
+    input: typeof GetApplyRequestSchema;
+    output: typeof GetApplyResponseSchema;
+  },
+  /**
+   * Returns the last 50 applies of a project, newest first.
+   *
+   * @generated from rpc blixard.v1.ApplyService.ListApplies
+   */
+  listApplies: {
+    methodKind: "unary";
+    input: typeof ListAppliesRequestSchema;
+    output: typeof ListAppliesResponseSchema;
+  },
+  /**
+   * Takes an apply in progress back. After its end, it stores a new apply with the earlier settings. It answers as Apply.
+   *
+   * @generated from rpc blixard.v1.ApplyService.UndoApply
+   */
+  undoApply: {
+    methodKind: "unary";
+    input: typeof UndoApplyRequestSchema;
     output: typeof ApplyResponseSchema;
   },
   /**

@@ -1,0 +1,101 @@
+/** Begins the applies that need the leader, and forgets old ones. An apply takes minutes, so it runs beside the passes. */
+import { BlixardError } from "#base/errors.ts";
+import { needsLeader } from "#kinds/apply-state.ts";
+import { APPLIES, type StoredApply } from "#store/records/apply-record.ts";
+import { type LeaderTerm, transactInTerm } from "#store/kv/leader-term.ts";
+import { traceContextFromMessage } from "#wire/common-codec.ts";
+import type { Expiry } from "../../loop/expiry.ts";
+import { joinOutcomes, nothingDone, outcomeOf, type PassOutcome, type Reconciler } from "../../loop/reconciler.ts";
+import { type ApplyPorts, type JournalOptions, openJournal } from "./journal.ts";
+import type { Judge } from "./judge-parts.ts";
+import { findDueApplies, planForgetting } from "./plan-history.ts";
+import { runApply } from "./run-apply.ts";
+
+export interface ApplyReconcilerOptions extends JournalOptions {
+  readonly expiry: Expiry;
+  readonly judge: Judge;
+}
+
+const RETRY = { initialMs: 200, maximumMs: 5000 };
+const START_MS = 200;
+
+export function createApplyReconciler(options: ApplyReconcilerOptions) {
+  const { store, cache, clock, telemetry, expiry, judge } = options;
+  const view = () => cache.snapshot();
+  /** It is undefined until the node's API has started. */
+  let connected: ApplyPorts | undefined;
+  const running = new Map<string, LeaderTerm>();
+  /** `isCurrent` says whether the attempt knows the stored state. A user's request may have changed it. */
+  const attempts = new Map<string, { readonly stop: AbortController; isCurrent(record: StoredApply): boolean }>();
+
+  async function attempt(ports: ApplyPorts, term: LeaderTerm, id: string): Promise<void> {
+    const stored = view().applies.get(id);
+    if (stored === undefined || !needsLeader(stored.value.apply)) return;
+    const stop = new AbortController();
+    const signal = AbortSignal.any([term.signal, stop.signal]);
+    const isCurrent = ({ apply, interventions }: StoredApply) =>
+      needsLeader(apply) && interventions === stored.value.interventions;
+    attempts.set(id, { stop, isCurrent });
+    try {
+      await telemetry.tracing.run(traceContextFromMessage(stored.value.apply.created?.trace), async () => {
+        const journal = await openJournal(options, ports, { ...term, signal }, stored);
+        await runApply({ journal, ports, judge, view, clock, logger: telemetry.logger, signal });
+      });
+    } catch (error) {
+      const isOutdated = error instanceof BlixardError && error.code === "STORE_CONFLICT";
+      if (term.signal.aborted || !(isOutdated || stop.signal.aborted)) throw error;
+      if (isOutdated) await clock.delay(RETRY.initialMs, term.signal);
+      return attempt(ports, term, id);
+    }
+  }
+
+  function keepRunning(ports: ApplyPorts, term: LeaderTerm, id: string): void {
+    running.set(id, term);
+    const warning = "an apply was interrupted; retrying";
+    const task = {
+      name: "apply",
+      subject: `apply ${id}`,
+      warning,
+      clock,
+      backoff: RETRY,
+      signal: term.signal,
+    } as const;
+    telemetry.tasks.run(task, () =>
+      telemetry.tasks
+        .retry(task, () => attempt(ports, term, id))
+        .finally(() => {
+          if (running.get(id) !== term) return;
+          running.delete(id);
+          attempts.delete(id);
+        }),
+    );
+  }
+
+  const reconciler: Reconciler = {
+    name: "apply",
+    kinds: [APPLIES, "project"],
+    async reconcile({ term, objectIds }) {
+      const ports = connected;
+      if (ports === undefined || objectIds?.size === 0) return nothingDone;
+      for (const [id, { stop, isCurrent }] of attempts) {
+        const record = view().applies.get(id)?.value;
+        if (record === undefined || !isCurrent(record)) stop.abort();
+      }
+      for (const id of findDueApplies(view())) if (!running.has(id)) keepRunning(ports, term, id);
+      // The progress of applies changes all the time, and the rest looks at all of them.
+      const isProgress = (id: string): boolean =>
+        running.has(id) && view().applies.get(id)?.value.apply.endTime === undefined;
+      if (objectIds?.values().every(isProgress) === true) return nothingDone;
+      const outcomes: PassOutcome[] = [];
+      for (const { compare, success } of planForgetting(view(), expiry))
+        outcomes.push(outcomeOf(await transactInTerm(store, term, success, compare), { forgotten: 1 }));
+      return joinOutcomes(outcomes);
+    },
+    lookAgainAfterMs: () => (connected === undefined ? START_MS : undefined),
+    termEnded() {
+      running.clear();
+      attempts.clear();
+    },
+  };
+  return { reconciler, connect: (ports: ApplyPorts): void => void (connected = ports) };
+}

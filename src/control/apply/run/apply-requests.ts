@@ -1,0 +1,351 @@
+/**
+ * Accepts applies and undos on any server: plan ─► store ─► wait until the leader has made the first changes.
+ */
+import { createHash, hash } from "node:crypto";
+import { create, toBinary } from "@bufbuild/protobuf";
+import {
+  ApplyFailureSchema,
+  type ApplyHeader,
+  ApplyHeaderSchema,
+  ApplySchema,
+  ApplyState,
+  type PlannedChange,
+  type UndoApplyRequest,
+} from "#gen/api/blixard/v1/apply_pb.ts";
+import {
+  type ApplyItemRecord,
+  ApplyItemRecordSchema,
+  ApplyRecordSchema,
+} from "#gen/store/blixard/store/v1/apply_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { createTurns } from "#base/turns.ts";
+import { hasEnded, isRunning } from "#kinds/apply-state.ts";
+import { titleOfObject } from "#kinds/object-errors.ts";
+import { describePrincipal, type Principal } from "#model/access/principal.ts";
+import { listFirst, parseOperationId } from "#model/names.ts";
+import { noUsage } from "#model/quota.ts";
+import { lookUpImage } from "#store/cache/find.ts";
+import { type CachedStore, catchUp, readBack } from "#store/cache/read-back.ts";
+import { settle } from "#store/kv/compare-and-swap.ts";
+import type { Transaction } from "#store/kv/key-value-store.ts";
+import { applyGuardKey, applyKey } from "#store/kv/keys.ts";
+import type { StoredApply } from "#store/records/apply-record.ts";
+import { createApplyParts, partsOfItems, putApply, withApply } from "#store/repositories/apply-repository.ts";
+import type { QuotaGate } from "#store/writes/quota-gate.ts";
+import { combine, unchanged } from "#store/writes/transaction-parts.ts";
+import type { Telemetry } from "#telemetry/port.ts";
+import { changeOf } from "../../objects/object-admission.ts";
+import { checkHeader } from "../apply-set.ts";
+import { type ApplyInput, type Plan, planApply, problemOf } from "../plan-apply.ts";
+import { reserveAddresses } from "../reserve-addresses.ts";
+import type { Caller, Writers } from "../steps.ts";
+import { chooseWayBack, headerOfReturn, isEarlier } from "./earlier.ts";
+import { type Judge, plannedVersionsOf } from "./judge-parts.ts";
+import { firstIdOf, lineageOf, turnedBack } from "./lineage.ts";
+import {
+  chooseUndone,
+  findPredecessors,
+  findTwin,
+  notUndoable,
+  planTakeover,
+  requireRoom,
+  rewrite,
+} from "./plan-admission.ts";
+import { planNext } from "./plan-next.ts";
+import { findLost, isProvided, planRecord } from "./plan-record.ts";
+import { withNotes } from "./plan-report.ts";
+import { findPreparations, writeSteps } from "./write-steps.ts";
+
+export interface ApplyRequestOptions extends CachedStore {
+  readonly withinQuota: QuotaGate;
+  readonly telemetry: Pick<Telemetry, "tracing">;
+  readonly newId: () => string;
+  readonly judge: Judge;
+}
+
+export interface Accepted {
+  /** A request that only changes a stored apply has none. */
+  readonly plan: Plan | undefined;
+  /** Undefined: nothing was stored. */
+  readonly record: StoredApply | undefined;
+  /** The apply has made these changes. */
+  readonly changes: readonly PlannedChange[];
+}
+
+export type ApplyRequests = ReturnType<typeof createApplyRequests>;
+
+const MAXIMUM_PROJECTS = 100;
+const ID_LENGTH = 10;
+const NAMED_OBJECTS = 10;
+/** The caller then learns that the apply is stored, although no leader has begun it. */
+const LEADER_PATIENCE_MS = 60_000;
+
+export function createApplyRequests(options: ApplyRequestOptions) {
+  const { store, cache, clock, newId, judge } = options;
+  const view = () => cache.snapshot();
+  const parts = createApplyParts(store);
+
+  async function diff(input: ApplyInput, signal: AbortSignal): Promise<Plan> {
+    checkHeader(input.header);
+    return planApply(view(), input, clock.now(), createTurns(clock, signal));
+  }
+
+  function hasWork(plan: Plan, record: StoredApply): boolean {
+    const judged = { view: view(), lineage: lineageOf(record), nowMs: clock.now(), versions: plannedVersionsOf(plan) };
+    const facts = { ...judged, judge: judge(judged), plan, steps: plan.steps, restartsVms: record.header.restart };
+    return (
+      plan.steps.length + plan.prunedVmIds.length > 0 ||
+      planNext({ ...facts, isGoingBack: false, stalledMs: 0 }).kind !== "prune"
+    );
+  }
+
+  async function answer(plan: Plan | undefined, id: string, signal: AbortSignal): Promise<Accepted> {
+    const record = await awaitFirstChanges(options, id, signal);
+    const changes = (await Array.fromAsync(parts.readChanges(id, 0, { signal }))).flat();
+    return { plan, record, changes: changes.slice(0, record?.apply.changeCount) };
+  }
+
+  /** @throws BlixardError INVALID_ARGUMENT for the header, APPLY_IN_PROGRESS, STORE_*. Everything else is a problem in the plan */
+  async function apply(given: ApplyInput, writers: Writers, signal: AbortSignal): Promise<Accepted> {
+    const header = { ...given.header, deferPruning: true, onlyIfComplete: false };
+    const input = { ...given, header };
+    // The plan must see all that an earlier apply has written, also through another server.
+    await catchUp(options, signal);
+    const plan = await diff(input, signal);
+    const unstored = { plan, record: undefined, changes: [] };
+    if (plan.problems.length > 0) return unstored;
+    if (plan.steps.some(({ write }) => write === undefined))
+      return given.header.onlyIfComplete
+        ? unstored
+        : { ...unstored, plan: await prepare(input, plan, writers, signal) };
+    const items = plan.targets.length === input.declarations.length ? itemsOfTargets(plan) : itemsOf(input);
+    const cause = { ...input, id: idOf(newId()), operationId: "", items };
+    const record = {
+      ...newRecord(options, cause, plan.projects),
+      appliedFrom: plan.appliedFrom,
+      project: input.project ?? "",
+    };
+    const isFollowing = findPredecessors(view(), record).some((other) => isRunning(other.apply));
+    if (!isFollowing && !hasWork(plan, record)) return unstored;
+    return answer(plan, await storeApply(options, record, items, input.principal, signal), signal);
+  }
+
+  function itemsOfTargets({ targets }: Plan): readonly ApplyItemRecord[] {
+    return targets.map(({ declaration, ...name }) => {
+      if (!isProvided(declaration)) return create(ApplyItemRecordSchema, { declaration });
+      const content = { case: declaration.content.case === "image" ? "image" : "template", value: {} } as const;
+      const { project, file } = declaration;
+      const imageDigest = lookUpImage(view(), name)?.value.digest ?? "";
+      return create(ApplyItemRecordSchema, { declaration: { name: name.name, project, file, content }, imageDigest });
+    });
+  }
+
+  /** @throws BlixardError APPLY_NOT_UNDOABLE, OBJECT_NOT_FOUND, PERMISSION_DENIED, DISK_WOULD_BE_LOST, STORE_* */
+  async function undo(request: UndoApplyRequest, caller: Caller, signal: AbortSignal): Promise<Accepted> {
+    const { principal } = caller;
+    const operationId = parseOperationId(request.operationId) ?? newId();
+    // A repeated request must not undo its own undo.
+    const id = idOf(JSON.stringify([describePrincipal(principal), request.project, operationId]));
+    await catchUp(options, signal);
+    const repeated = view()
+      .applies.values()
+      .find(({ value }) => value.apply.id === id || value.undoneBy === id);
+    if (repeated !== undefined && !request.dryRun) return answer(undefined, repeated.value.apply.id, signal);
+    const undone = chooseUndone(view(), principal, request.project, request.id);
+    const earlier = (await parts.readItems(firstIdOf(undone), "earlier", { signal })).filter(isEarlier);
+    const { items, notes } = chooseWayBack(view(), earlier, lineageOf(undone));
+    const isInProgress = isRunning(undone.apply);
+    const header = headerOfReturn(isInProgress ? undone.header : { ...request, name: undone.header.name });
+    const lost = isInProgress ? [] : findLost(view(), items).map((item) => titleOfObject(item.earlier.object));
+    if (lost.length > 0) {
+      const message = `apply ${undone.apply.id} has deleted ${listFirst(lost, NAMED_OBJECTS)} with data`;
+      throw notUndoable(message, "Bring that back with `blixard trash restore` first.");
+    }
+    const planning = {
+      view: view(),
+      caller,
+      header,
+      project: "",
+      appliedFrom: "",
+      items,
+      isPruning: false,
+      timeMs: clock.now(),
+    };
+    const planned = await planRecord({ ...planning, turns: createTurns(clock, signal) });
+    const plan = { ...planned, warnings: [...notes, ...planned.notes] };
+    if (request.dryRun) return { plan, record: undone, changes: [] };
+    if (isInProgress) return answer(undefined, await turnBack(options, undone.apply.id, id, principal, signal), signal);
+    if (planned.refusal !== undefined) throw planned.refusal;
+    const fresh = newRecord(options, { id, operationId, principal, header, items }, undone.apply.projects);
+    const undoing = withApply({ ...fresh, appliedFrom: undone.appliedFrom }, { undoes: undone.apply.id });
+    const record = { ...undoing, apply: withNotes(undoing.apply, notes) };
+    if (!hasWork(plan, record))
+      throw notUndoable(
+        `nothing that apply ${undone.apply.id} has changed can go back`,
+        plan.warnings.slice(0, NAMED_OBJECTS).join(" ") || undefined,
+      );
+    return answer(plan, await storeApply(options, record, items, principal, signal), signal);
+  }
+
+  /** Another server may have stored it just now. */
+  async function find(id: string, signal: AbortSignal): Promise<StoredApply | undefined> {
+    if (!view().applies.has(id)) await catchUp(options, signal);
+    return view().applies.get(id)?.value;
+  }
+
+  return { diff, apply, undo, find, readChanges: parts.readChanges };
+}
+
+/** A prune of everything reads only the names of its declarations. */
+function itemsOf({ declarations }: ApplyInput): readonly ApplyItemRecord[] {
+  return declarations.map((declaration) => create(ApplyItemRecordSchema, { declaration }));
+}
+
+function idOf(seed: string): string {
+  return hash("sha256", seed).slice(0, ID_LENGTH);
+}
+
+function authorOf(principal: Principal): StoredApply["author"] {
+  if (principal.kind === "user") return { case: "user", value: principal.name };
+  if (principal.kind === "owner") return { case: "owner", value: true };
+  throw new BlixardError("PERMISSION_DENIED", `${describePrincipal(principal)} may not apply files`);
+}
+
+/** Only the caller can provide images, so no record waits for them. It gets what it needs for that, such as its project. */
+async function prepare(input: ApplyInput, plan: Plan, writers: Writers, signal: AbortSignal): Promise<Plan> {
+  const refusal = await writeSteps(
+    {
+      writers,
+      signal,
+      callerNow: () => input,
+      fileOf: ({ change }) => input.declarations[change.declaration ?? -1]?.file || input.header.name,
+      newStepId: () => undefined,
+      reservedAddresses: reserveAddresses(input),
+    },
+    findPreparations(plan.steps),
+  );
+  return refusal === undefined
+    ? plan
+    : { ...plan, problems: [problemOf(refusal.error, refusal.step?.change.declaration)] };
+}
+
+interface Cause {
+  readonly id: string;
+  readonly operationId: string;
+  readonly principal: Principal;
+  readonly header: ApplyHeader;
+  readonly items: readonly ApplyItemRecord[];
+}
+
+/** @throws BlixardError REQUEST_TOO_LARGE */
+function newRecord({ clock, telemetry }: ApplyRequestOptions, cause: Cause, projects: readonly string[]): StoredApply {
+  const { id, operationId, principal, header, items } = cause;
+  if (projects.length > MAXIMUM_PROJECTS) {
+    const hint = `Apply at most ${MAXIMUM_PROJECTS} at once.`;
+    throw new BlixardError("REQUEST_TOO_LARGE", `${projects.length} projects are too many`, { hint });
+  }
+  const caller = describePrincipal(principal);
+  const operation = { operationId, caller, timeMs: clock.now(), trace: telemetry.tracing.active() };
+  const created = changeOf({ ...operation, project: "", requestDigest: "" });
+  const encoded = items.map((item) => toBinary(ApplyItemRecordSchema, item));
+  const digest = createHash("sha256")
+    .update(JSON.stringify([caller, projects]))
+    .update(toBinary(ApplyHeaderSchema, header));
+  for (const bytes of encoded) digest.update(bytes);
+  const apply = create(ApplySchema, {
+    id,
+    file: header.name,
+    projects: [...projects],
+    created,
+    state: ApplyState.WRITING,
+  });
+  const declaredBytes = encoded.reduce((sum, { length }) => sum + length, 0);
+  const fields = { author: authorOf(principal), digest: digest.digest("hex"), lineage: [id], declaredBytes };
+  return { ...create(ApplyRecordSchema, fields), apply, header };
+}
+
+/** Resolves with the ID of the apply, which is that of an earlier one if the request has joined it. */
+async function storeApply(
+  options: ApplyRequestOptions,
+  record: StoredApply,
+  items: readonly ApplyItemRecord[],
+  principal: Principal,
+  signal: AbortSignal,
+): Promise<string> {
+  const { store, cache, clock, withinQuota } = options;
+  const { id, projects } = record.apply;
+  // It takes nothing from the quotas, but counts towards the project's rate of writes.
+  const growth = { project: projects[0] ?? "", title: "the apply", usage: noUsage };
+  const puts = partsOfItems(id, "declared", 0, items).map(({ put }) => put);
+  const last = puts.splice(-1);
+  let draftRevision = 0n;
+  async function send(transaction: Transaction): Promise<boolean> {
+    const own = { compare: [unchanged(applyKey(id), { modRevision: draftRevision })] };
+    const { succeeded, revision } = await withinQuota(growth, combine([own, transaction]), { signal });
+    if (succeeded) draftRevision = revision;
+    await readBack(cache, clock, revision, signal);
+    return succeeded;
+  }
+  return settle("store the apply", async () => {
+    const guard = await store.get(applyGuardKey, { signal });
+    await cache.waitForRevision(guard?.modRevision ?? 0n, signal);
+    const twin = findTwin(cache.snapshot(), record);
+    if (twin !== undefined) return { value: twin.apply.id };
+    requireRoom(cache.snapshot(), record);
+    // The record of a draft lets the leader find the parts of a request that has ended halfway.
+    const draft = putApply(withApply(record, { state: ApplyState.UNSPECIFIED }));
+    for (let [put] = puts; put !== undefined; [put] = puts) {
+      if (!(await send({ compare: [], success: [draft, put] }))) return undefined;
+      puts.shift();
+    }
+    const view = cache.snapshot();
+    const takeover = planTakeover(view, { ...record, sequence: view.revision }, principal);
+    const guarding = { kind: "put", key: applyGuardKey, value: new Uint8Array() } as const;
+    const isStored = await send(
+      combine([takeover, { compare: [unchanged(applyGuardKey, guard)], success: [...last, guarding] }]),
+    );
+    return isStored ? { value: id } : undefined;
+  });
+}
+
+/** The way back has the rights of the user who asks for it. */
+function turnBack(
+  { store, cache, clock }: ApplyRequestOptions,
+  id: string,
+  undoneBy: string,
+  principal: Principal,
+  signal: AbortSignal,
+): Promise<string> {
+  return settle("undo the apply", async () => {
+    const record = cache.snapshot().applies.get(id)?.value;
+    if (record === undefined || hasEnded(record.apply))
+      throw notUndoable(`apply ${id} has just ended`, "Look at its result with `blixard applies`.");
+    if (record.apply.state === ApplyState.GOING_BACK) return { value: id };
+    const failure = create(ApplyFailureSchema, {
+      message: `${describePrincipal(principal)} has undone it`,
+      code: "CANCELLED",
+    });
+    const next = { ...turnedBack(record, { failure }), author: authorOf(principal), undoneBy };
+    const { succeeded, revision } = await store.transact(rewrite(cache.snapshot(), next), { signal });
+    await readBack(cache, clock, revision, signal);
+    return succeeded ? { value: id } : undefined;
+  });
+}
+
+async function awaitFirstChanges({ cache, clock }: CachedStore, id: string, signal: AbortSignal) {
+  const read = () => cache.snapshot().applies.get(id)?.value;
+  const done = new AbortController();
+  const until = AbortSignal.any([signal, done.signal]);
+  const limit = clock.delay(LEADER_PATIENCE_MS, until).then(
+    () => done.abort(),
+    () => undefined,
+  );
+  for await (const _change of cache.subscribe(until)) {
+    const apply = read()?.apply;
+    if (apply !== undefined && (apply.progress !== "" || hasEnded(apply))) break;
+  }
+  done.abort();
+  await limit;
+  signal.throwIfAborted();
+  return read();
+}

@@ -1,0 +1,233 @@
+/**
+ * Going back is an apply too: it declares what each object was before its first change. So it has the same planner, with
+ * its handovers, rights and quotas. This file makes these declarations, and decides what does not go back. Pure.
+ */
+import { create, isMessage, type MessageInitShape } from "@bufbuild/protobuf";
+import {
+  type ApplyHeader,
+  ApplyHeaderSchema,
+  type Declaration,
+  DeclarationSchema,
+  type PlannedChange,
+} from "#gen/api/blixard/v1/apply_pb.ts";
+import { GroupSchema, GroupVersionSchema } from "#gen/api/blixard/v1/group_pb.ts";
+import { JobSchema } from "#gen/api/blixard/v1/job_pb.ts";
+import {
+  type ApplyItemRecord,
+  ApplyItemRecordSchema,
+  type EarlierRecord,
+  type EarlierRecordSchema,
+} from "#gen/store/blixard/store/v1/apply_pb.ts";
+import { hasLastingData } from "#disks/rules/vm-disk-sets.ts";
+import { kindNamed } from "#kinds/all-kinds.ts";
+import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
+import { assignedOf, goodOf } from "#kinds/declared/group/versions.ts";
+import { settingsOf } from "#kinds/declared/job/job.ts";
+import { projectKind } from "#kinds/declared/project.ts";
+import { secretKind, versionOf } from "#kinds/declared/secret/secret.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
+import type { Kind, ObjectName, ObjectOf } from "#kinds/kind.ts";
+import { titleOfObject } from "#kinds/object-errors.ts";
+import { withReferences } from "#kinds/secret-references.ts";
+import { readField } from "#kinds/spec.ts";
+import { allImagesOfPinned, vmOf } from "#kinds/vm-settings.ts";
+import { imageOfVm, versionKey } from "#model/image/image.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { declareObject } from "../plan-objects.ts";
+import type { Lineage } from "./lineage.ts";
+import { listFirst } from "#model/names.ts";
+
+export type EarlierItem = ApplyItemRecord & { readonly earlier: EarlierRecord & { readonly object: ObjectName } };
+
+/** A new one stays, because it has data, or may be what opens or protects data. */
+const KEPT_KINDS = new Set(
+  [projectKind, secretKind, volumeKind, backupTargetKind, backupPolicyKind].map(({ name }) => name),
+);
+
+const NAMED_OBJECTS = 10;
+
+export function isEarlier(item: ApplyItemRecord): item is EarlierItem {
+  return item.earlier?.object !== undefined;
+}
+
+/** Describes the object as it is now, just before this change. */
+export function captureEarlier(view: StoreView, change: PlannedChange): EarlierItem {
+  const found = findStored(view, change);
+  const captured = found && ("intent" in found ? captureVm(view, found.intent) : captureObject(found, change));
+  const { id = "", ...rest } = captured ?? {};
+  return itemOf({ ...change, id }, { ...rest, hasLostData: change.action === "delete" && change.lostDisks.length > 0 });
+}
+
+type Captured = Omit<MessageInitShape<typeof EarlierRecordSchema>, "$typeName"> & {
+  readonly declaration?: Declaration;
+};
+
+function itemOf(
+  { kind, project, name, id }: ObjectName & { readonly id: string },
+  { declaration, ...earlier }: Captured,
+): EarlierItem {
+  const object = { kind, project, name, id };
+  return create(ApplyItemRecordSchema, { declaration, earlier: { ...earlier, object } }) as EarlierItem;
+}
+
+type Stored = { readonly intent: VmIntent } | { readonly kind: Kind; readonly object: ObjectOf };
+
+export function findStored(view: StoreView, { kind: kindName, project, name }: ObjectName): Stored | undefined {
+  const kind = kindNamed(kindName);
+  const object = kind && view.object(kind, project, name);
+  if (kind !== undefined) return object && { kind, object };
+  const intent = kindName === "vm" ? view.findVm(name, project)?.intent : undefined;
+  return intent === undefined || isBeingDeleted(intent) ? undefined : { intent };
+}
+
+/** Pending settings have never served, so a VM returns to those that it runs. */
+function captureVm(view: StoreView, intent: VmIntent) {
+  const { id, generation, appliedFrom = "", valueSources, release } = intent;
+  const running = (release?.state === "proving" ? release.earlier : undefined) ?? intent;
+  const { imageDigest, isImageShared } = running;
+  return {
+    ...{ id, generation, appliedFrom },
+    valueSources: valueSources && {
+      ...valueSources,
+      plainVariables: [...valueSources.plainVariables],
+      hiddenTexts: [...valueSources.hiddenTexts],
+    },
+    version: { vm: vmSpecToMessage(running.spec), imageDigest, isImageShared },
+    declaration: declareVm(view, { ...intent, ...running }, intent.desiredState === "stopped"),
+  };
+}
+
+function declareVm(view: StoreView, intent: VmIntent, stopped: boolean): Declaration {
+  const { name, project, spec, isNodeLossDefault } = intent;
+  const template = view.images.get(imageOfVm(intent))?.value.guest === undefined ? "" : spec.image;
+  const { image, onNodeLoss, ...rest } = spec;
+  const given = { ...rest, ...(template === "" && { image }), ...(!isNodeLossDefault && { onNodeLoss }) };
+  const value = { spec: vmSpecToMessage(given), template, stopped };
+  return create(DeclarationSchema, { name, project, content: { case: "vm", value } });
+}
+
+function captureObject({ kind, object }: Extract<Stored, { kind: Kind }>, change: PlannedChange) {
+  const { id, generation, appliedFrom, valueSources } = object.metadata;
+  const written = withReferences(kind, object);
+  // A group without a count in its spec would keep the one that the apply gives it.
+  const isScaled = isMessage(object, GroupSchema) && change.fields.some(({ name }) => name === "count");
+  const count = isScaled ? assignedOf(object).count : undefined;
+  const declaration = declareObject(
+    kind,
+    object,
+    (field) => readField(written, field) ?? (field.name === "count" ? count : undefined),
+    vmOf(object.spec),
+  );
+  return { id, generation, appliedFrom, valueSources, declaration, version: versionThatRuns(object) };
+}
+
+function versionThatRuns(object: ObjectOf) {
+  if (isMessage(object, secretKind.schema)) return create(GroupVersionSchema, { number: versionOf(object) });
+  const group = isMessage(object, GroupSchema) ? (goodOf(object) ?? assignedOf(object).versions[0]) : undefined;
+  const pinned = isMessage(object, JobSchema) ? settingsOf(object) : group;
+  if (pinned === undefined) return undefined;
+  const { vm, template, imageDigest, isImageShared } = pinned;
+  return create(GroupVersionSchema, { number: group?.number ?? 0, vm, template, imageDigest, isImageShared });
+}
+
+export function imagesOfEarlier({ earlier: { object, version } }: EarlierItem) {
+  const images = version?.vm === undefined ? [] : allImagesOfPinned(object.project, version);
+  return images.map(({ name, digest }) => ({ name, key: versionKey(name, digest) }));
+}
+
+export interface WayBack {
+  readonly items: readonly EarlierItem[];
+  /** These sentences name what stays. */
+  readonly notes: readonly string[];
+}
+
+/** Leaves out data, and what others have changed since. */
+export function chooseWayBack(view: StoreView, all: readonly EarlierItem[], lineage: Lineage): WayBack {
+  const notes: string[] = [];
+  const kept: string[] = [];
+  const items = all.filter((item) => {
+    const { object } = item.earlier;
+    const found = findStored(view, object);
+    const isNew = item.declaration === undefined;
+    if (found === undefined) return !isNew;
+    const other = whoHasChanged(found, item, lineage);
+    if (other !== undefined)
+      notes.push(`${titleOfObject(object)} stays as it is, because ${other} has changed it since.`);
+    const stays = isNew ? KEPT_KINDS.has(object.kind) || hasRunOnce(found) : object.kind === volumeKind.name;
+    if (stays && other === undefined) kept.push(titleOfObject(object));
+    return other === undefined && !stays;
+  });
+  const ofKept = `These keep their changes, because data is never rolled back: ${listFirst(kept, NAMED_OBJECTS)}.`;
+  return { items, notes: kept.length === 0 ? notes : [ofKept, ...notes] };
+}
+
+/** Without its record, the next apply would run the job again. */
+function hasRunOnce(found: Stored): boolean {
+  if (!("object" in found) || !isMessage(found.object, JobSchema)) return false;
+  return found.object.spec.schedule === "" && found.object.assigned?.runs.some(({ startTime }) => startTime) === true;
+}
+
+/** Scaling a group, running a job and restarting a VM do not count. */
+function whoHasChanged(found: Stored, { earlier }: EarlierItem, lineage: Lineage): string | undefined {
+  if ("intent" in found) {
+    const { operations } = found.intent;
+    const change = operations.find(({ kind }) => kind === "update" || kind === "create");
+    const own = operations.findIndex((each) => lineage.includes(each));
+    const isLater = change !== undefined && !lineage.includes(change) && operations.indexOf(change) < own;
+    const isOther = found.intent.id !== earlier.object.id && own === -1;
+    return isLater || isOther ? (change?.caller ?? "") : undefined;
+  }
+  const { metadata } = found.object;
+  if (metadata.id !== earlier.object.id && !lineage.includes(metadata.created)) return metadata.created?.caller;
+  if (isMessage(found.object, JobSchema) || metadata.generation === earlier.generation) return undefined;
+  if (!isMessage(found.object, GroupSchema))
+    return lineage.includes(metadata.updated) ? undefined : metadata.updated?.caller;
+  const { versions } = assignedOf(found.object);
+  const own = versions.findIndex(({ created }) => lineage.includes(created));
+  return versions.slice(0, Math.max(own, 0)).find(({ cause }) => cause === "update")?.created?.caller;
+}
+
+export function headerOfReturn({
+  name,
+  replaceRootDisk,
+  deleteDisks,
+}: Pick<ApplyHeader, "name" | "replaceRootDisk" | "deleteDisks">) {
+  return create(ApplyHeaderSchema, { name, replaceRootDisk, deleteDisks, swapVolumes: true, restart: true });
+}
+
+/** Returns the part of a planner's input that leads back. `order` has the object of each position in its problems. */
+export function declareReturn(view: StoreView, items: readonly EarlierItem[], { deleteDisks }: ApplyHeader) {
+  const wanted = items.map((item) => withDisksKept(view, item, deleteDisks));
+  const declared = wanted.flatMap(({ declaration, earlier }) => (declaration ? { declaration, earlier } : []));
+  const removed = wanted.filter(({ declaration }) => declaration === undefined).map(({ earlier }) => earlier.object);
+  return {
+    declarations: declared.map(({ declaration }) => declaration),
+    earlier: declared.map(({ earlier }) => earlier),
+    removed,
+    order: [...declared.map(({ earlier }) => earlier.object), ...removed],
+  };
+}
+
+/** A VM keeps the disks that it has got. A new one with data is only stopped, unless the user accepts the loss. */
+function withDisksKept(view: StoreView, item: EarlierItem, deleteDisks: boolean): EarlierItem {
+  const { declaration, earlier } = item;
+  const found = findStored(view, earlier.object);
+  if (found === undefined || !("intent" in found)) return item;
+  const { intent } = found;
+  if (declaration === undefined) {
+    const hasData = hasLastingData({ ...intent.spec, ...(intent.imageDiskBytes === 0 && { rootDisk: "ephemeral" }) });
+    if (!intent.spec.protect && (deleteDisks || !hasData)) return item;
+    const { id, ...stopped } = captureVm(view, { ...intent, release: undefined, desiredState: "stopped" });
+    return itemOf({ ...earlier.object, id }, stopped);
+  }
+  const { content } = declaration;
+  if (content.case !== "vm" || content.value.spec === undefined) return item;
+  const { disks, diskSizeBytes } = vmSpecToMessage(intent.spec);
+  const keepsRoot = intent.imageDigest === earlier.version?.imageDigest;
+  const spec = { ...content.value.spec, disks, ...(keepsRoot && { diskSizeBytes }) };
+  return { ...item, declaration: { ...declaration, content: { case: "vm", value: { ...content.value, spec } } } };
+}

@@ -1,0 +1,186 @@
+/**
+ * Everything that the leader stores for one apply: its progress, the earlier settings, and the steps themselves.
+ *
+ * Each write holds only while the apply's record is as this journal has left it. So a request that replaces or undoes the
+ * apply stops its steps at once, and a late write of an earlier attempt fails.
+ */
+import type { Apply, PlannedChange } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { Trash } from "#disks/leader/trash.ts";
+import { projectKind } from "#kinds/declared/project.ts";
+import { type Kind, pathOf } from "#kinds/kind.ts";
+import { grantsOf } from "#model/access/access.ts";
+import type { Principal } from "#model/access/principal.ts";
+import { stepIdOfApply } from "#model/applied.ts";
+import type { CachedStore } from "#store/cache/read-back.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { StoreOperation } from "#store/kv/key-value-store.ts";
+import { applyKey } from "#store/kv/keys.ts";
+import type { LeaderTerm } from "#store/kv/leader-term.ts";
+import type { Versioned } from "#store/records/record-codec.ts";
+import type { StoredApply } from "#store/records/apply-record.ts";
+import {
+  createApplyParts,
+  partsOfChanges,
+  partsOfItems,
+  putApply,
+  withApply,
+} from "#store/repositories/apply-repository.ts";
+import { createImageRepository } from "#store/repositories/image-repository.ts";
+import { createObjectRepository } from "#store/repositories/object-repository.ts";
+import { createVmRepository } from "#store/repositories/vm-repository.ts";
+import { createQuotaGate } from "#store/writes/quota-gate.ts";
+import { unchanged } from "#store/writes/transaction-parts.ts";
+import { createVmWriter } from "#store/writes/vm-writer.ts";
+import { withConditions } from "#store/writes/with-conditions.ts";
+import type { Telemetry } from "#telemetry/port.ts";
+import { createObjectAdmission, type ObjectAdmissionOptions } from "../../objects/object-admission.ts";
+import { createVmAdmission } from "../../vm/vm-admission.ts";
+import type { Caller, Step, Writers } from "../steps.ts";
+import { captureEarlier, type EarlierItem, imagesOfEarlier, isEarlier } from "./earlier.ts";
+import { firstIdOf, lineageOf, turnedBack } from "./lineage.ts";
+import { type Refusal, writeSteps } from "./write-steps.ts";
+
+/** The API provides these, because its own methods do the same. */
+export interface ApplyPorts extends Pick<Writers, "deleteImage"> {
+  readonly trash: Pick<Trash, "restore">;
+  /** See `Caller.authorize`. */
+  authorize(principal: Principal, kind: Kind, verb: "create" | "update" | "delete", project: string): void;
+}
+
+export interface JournalOptions extends CachedStore, Pick<ObjectAdmissionOptions, "checks"> {
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+  readonly newId: () => string;
+}
+
+export type Journal = Awaited<ReturnType<typeof openJournal>>;
+
+/** The record is rewritten with each progress. Groups keep the images of their versions by themselves. */
+const MAXIMUM_KEPT_IMAGES = 200;
+
+/** It and its methods throw NOT_LEADER after the term, and STORE_CONFLICT after somebody else has changed the record. */
+export async function openJournal(
+  options: JournalOptions,
+  ports: ApplyPorts,
+  term: LeaderTerm,
+  stored: Versioned<StoredApply>,
+) {
+  const { cache, newId } = options;
+  const { signal } = term;
+  const { id } = stored.value.apply;
+  let seen = stored;
+  const store = withConditions(options.store, term, () => [unchanged(applyKey(id), seen)]);
+  const writers = createWriters({ ...options, store }, ports);
+  const parts = createApplyParts(store);
+
+  /** Resolves when the cache has it, and so everything that was written before. */
+  async function save(next: StoredApply, ...others: readonly StoreOperation[]): Promise<void> {
+    const value = { ...next, projectIds: withProjectIds(cache.snapshot(), next) };
+    const { revision } = await store.transact({ compare: [], success: [putApply(value), ...others] }, { signal });
+    seen = { value, modRevision: revision };
+    await cache.waitForRevision(revision, signal);
+  }
+
+  await save(stored.value);
+  const declared = await parts.readItems(id, "declared", { signal });
+  const storedEarlier = await parts.readItems(firstIdOf(seen.value), "earlier", { signal });
+  const earlier = new Map(storedEarlier.filter(isEarlier).map((item) => [pathOf(item.earlier.object), item]));
+  const settled = new Set<string>();
+  for await (const changes of parts.readChanges(id, seen.value.apply.firstChangeBack ?? 0, { signal }))
+    for (const change of changes) noteChange(settled, change);
+
+  async function keepEarlier(steps: readonly Step[]): Promise<void> {
+    const fresh = new Map<string, EarlierItem>();
+    for (const { change } of steps) {
+      const path = pathOf(change);
+      const hasSettings = change.action !== "run" && change.kind !== "image" && change.kind !== "template";
+      if (hasSettings && !earlier.has(path) && !fresh.has(path))
+        fresh.set(path, captureEarlier(cache.snapshot(), change));
+    }
+    for (const { entries, put } of partsOfItems(firstIdOf(seen.value), "earlier", earlier.size, [...fresh.values()])) {
+      const items = entries.filter(isEarlier);
+      const images = items.flatMap(imagesOfEarlier).map(({ key }) => key);
+      const keptImages = [...new Set([...seen.value.keptImages, ...images])].slice(0, MAXIMUM_KEPT_IMAGES);
+      await save({ ...seen.value, earlierCount: earlier.size + items.length, keptImages }, put);
+      for (const item of items) earlier.set(pathOf(item.earlier.object), item);
+    }
+  }
+
+  async function log(changes: readonly PlannedChange[]): Promise<void> {
+    for (const { entries, put } of partsOfChanges(id, seen.value.apply.changeCount, changes)) {
+      await save(withApply(seen.value, { changeCount: seen.value.apply.changeCount + entries.length }), put);
+      for (const change of entries) noteChange(settled, change);
+    }
+  }
+
+  function callerNow(): Caller {
+    const principal = principalOfAuthor(cache.snapshot(), seen.value);
+    return { principal, authorize: (...request) => ports.authorize(principal, ...request) };
+  }
+
+  return {
+    declared,
+    callerNow,
+    save,
+    record: (): StoredApply => seen.value,
+    earlier: (): readonly EarlierItem[] => [...earlier.values()],
+    /** Returns whether the object has got its declared settings. A later plan must not give them again. */
+    isSettled: (path: string): boolean => settled.has(path),
+    update: (changes: Partial<Apply>, ...others: readonly StoreOperation[]) =>
+      save(withApply(seen.value, changes), ...others),
+    async turnBack(changes: Partial<Apply>): Promise<void> {
+      await save(turnedBack(seen.value, changes));
+      settled.clear();
+    },
+    /** Marks the changes that it has made as `done`. */
+    async write(steps: readonly Step[], reservedAddresses: ReadonlySet<string>): Promise<Refusal | undefined> {
+      const record = seen.value;
+      const isGoingBack = record.apply.firstChangeBack !== undefined;
+      if (!isGoingBack) await keepEarlier(steps);
+      const { writerId } = lineageOf(record);
+      const fileOf = ({ change }: Step): string =>
+        (!isGoingBack && declared[change.declaration ?? -1]?.declaration?.file) || record.header.name;
+      const newStepId = (): string => stepIdOfApply(writerId, newId());
+      const refusal = await writeSteps({ writers, callerNow, fileOf, newStepId, reservedAddresses, signal }, steps);
+      await log(steps.map(({ change }) => change).filter(({ done }) => done));
+      return refusal;
+    },
+  };
+}
+
+function createWriters(options: JournalOptions, { deleteImage }: ApplyPorts): Writers {
+  const { store, cache, clock, telemetry, newId } = options;
+  const writing = { ...options, newOperationId: newId };
+  const withinQuota = createQuotaGate({ store, cache, clock, tracing: telemetry.tracing });
+  const vms = createVmRepository(store, createVmWriter({ store, cache, clock, withinQuota }));
+  const repository = createObjectRepository(store, cache, clock, withinQuota);
+  return {
+    vms: createVmAdmission({ ...writing, vms, images: createImageRepository(store) }),
+    objects: createObjectAdmission({ ...writing, repository, newObjectId: newId }),
+    deleteImage,
+  };
+}
+
+/** A VM that was stopped for another object has yet to start. One that was stopped for its restart has its settings. */
+function noteChange(settled: Set<string>, change: PlannedChange): void {
+  const { action, reason } = change;
+  if (action === "stop" && reason !== "") settled.delete(pathOf(change));
+  else if (["create", "update", "stop", "restart"].includes(action)) settled.add(pathOf(change));
+}
+
+function withProjectIds(view: StoreView, { apply, projectIds }: StoredApply): Record<string, string> {
+  const present = apply.projects.flatMap((name) => view.object(projectKind, name, name)?.metadata ?? []);
+  return { ...Object.fromEntries(present.map(({ name, id }) => [name, id])), ...projectIds };
+}
+
+/** @throws BlixardError PERMISSION_DENIED */
+function principalOfAuthor({ users }: StoreView, { author }: StoredApply): Principal {
+  if (author.case === "owner") return { kind: "owner" };
+  const user = users.get(author.value ?? "");
+  if (user !== undefined) return { kind: "user", name: user.name, ...grantsOf(user) };
+  throw new BlixardError("PERMISSION_DENIED", `access of user ${author.value} was revoked`, {
+    hint: "Somebody else can apply the file again, or undo the apply.",
+  });
+}

@@ -1,0 +1,55 @@
+/**
+ * Says which apply has made a request, by its operation ID. So the records of VMs and objects show what an apply has
+ * started, and a new leader needs no other progress. Pure.
+ */
+import { type Apply, ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
+import { isRunning } from "#kinds/apply-state.ts";
+import { applyIdOf } from "#model/applied.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { StoredApply } from "#store/records/apply-record.ts";
+import { withApply } from "#store/repositories/apply-repository.ts";
+
+const BACK = ".back";
+
+type Operation = Pick<Change, "operationId"> | undefined;
+
+export interface Lineage {
+  /** Its operation IDs have this ID. The way back has another one than the way there. */
+  readonly writerId: string;
+  /** The apply has made the request in its present direction. */
+  isOwn(operation: Operation): boolean;
+  /** The apply has made it, or one that it has replaced. */
+  includes(operation: Operation): boolean;
+}
+
+export function lineageOf({ apply, lineage }: Pick<StoredApply, "apply" | "lineage">): Lineage {
+  const writerId = apply.state === ApplyState.GOING_BACK ? `${apply.id}${BACK}` : apply.id;
+  return {
+    writerId,
+    isOwn: (operation) => applyIdOf(operation?.operationId) === writerId,
+    includes: (operation) => lineage.includes(authorOf(operation) ?? ""),
+  };
+}
+
+function authorOf(operation: Operation): string | undefined {
+  return applyIdOf(operation?.operationId)?.replace(BACK, "");
+}
+
+export function isOfRunningApply({ applies }: StoreView, operation: Operation): boolean {
+  const id = authorOf(operation);
+  const record = id === undefined ? undefined : applies.get(id)?.value;
+  if (record === undefined) return false;
+  if (record.apply.state !== ApplyState.REPLACED) return isRunning(record.apply);
+  return applies.values().some(({ value }) => isRunning(value.apply) && value.lineage.includes(record.apply.id));
+}
+
+/** The earlier settings of a lineage are stored under this ID. */
+export function firstIdOf({ lineage, apply }: StoredApply): string {
+  return lineage[0] ?? apply.id;
+}
+
+export function turnedBack(record: StoredApply, changes: Partial<Apply>): StoredApply {
+  const back = { state: ApplyState.GOING_BACK, firstChangeBack: record.apply.changeCount, isOnProbation: false };
+  return withApply(record, { ...changes, ...back, progress: "", endTime: undefined });
+}

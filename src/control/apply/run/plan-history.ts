@@ -1,0 +1,92 @@
+/** Decides which applies a project has, which of them the leader runs, and what it forgets. Pure. */
+import { type Apply, ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
+import { addCount } from "#base/maps.ts";
+import { isDraft, needsLeader } from "#kinds/apply-state.ts";
+import { projectKind } from "#kinds/declared/project.ts";
+import { hasRole, type Principal, type UserRole } from "#model/access/principal.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { Transaction } from "#store/kv/key-value-store.ts";
+import { applyKey } from "#store/kv/keys.ts";
+import type { StoredApply } from "#store/records/apply-record.ts";
+import { deleteList, putApply } from "#store/repositories/apply-repository.ts";
+import { deleteKey, unchanged } from "#store/writes/transaction-parts.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
+import type { Expiry } from "../../loop/expiry.ts";
+import { firstIdOf } from "./lineage.ts";
+
+/** Each project keeps this many. Earlier settings include old values of secrets, so they go sooner. */
+export const historyLimits = { applies: 50, undoable: 3, undoableMs: 7 * 24 * 3_600_000 } as const;
+/** A caller may still be sending the declarations, or may be waiting for the deletion of its project. */
+const GRACE_MS = 10 * 60_000;
+
+/** The newest comes first. */
+function inOrder({ applies }: StoreView) {
+  return [...applies.values()].toSorted((a, b) => Number(b.value.sequence - a.value.sequence));
+}
+
+/** A project that has got the name of a deleted one must not see its applies, let alone undo them. */
+function isOfEarlierProject(view: StoreView, { projectIds }: StoredApply): boolean {
+  return Object.entries(projectIds).some(
+    ([name, id]) => (view.object(projectKind, name, name)?.metadata.id ?? id) !== id,
+  );
+}
+
+export function hasRoleIn(principal: Principal, role: UserRole, { projects }: Apply): boolean {
+  return projects.every((project) => hasRole(principal, role, project));
+}
+
+export function isVisible(view: StoreView, principal: Principal, record: StoredApply): boolean {
+  return !isDraft(record.apply) && hasRoleIn(principal, "viewer", record.apply) && !isOfEarlierProject(view, record);
+}
+
+/** The newest comes first. */
+export function appliesIn(view: StoreView, isSelected: (project: string) => boolean): readonly StoredApply[] {
+  return inOrder(view)
+    .map(({ value }) => value)
+    .filter((record) => record.apply.projects.some(isSelected) && !isOfEarlierProject(view, record));
+}
+
+/** Returns their IDs. An apply begins when the earlier ones of its projects have made their first changes, so two files never mix. */
+export function findDueApplies(view: StoreView): readonly string[] {
+  const busy = new Set<string>();
+  const active = [...view.applies.values().filter(({ value }) => needsLeader(value.apply))];
+  return active
+    .toSorted((a, b) => Number(a.value.sequence - b.value.sequence))
+    .flatMap(({ value: { apply } }) => {
+      if (apply.state !== ApplyState.WRITING || apply.progress !== "") return apply.id;
+      const isFree = !apply.projects.some((project) => busy.has(project));
+      for (const project of apply.projects) busy.add(project);
+      return isFree ? apply.id : [];
+    });
+}
+
+export function planForgetting(view: StoreView, expiry: Expiry): readonly Transaction[] {
+  const [counts, undoable] = [new Map<string, number>(), new Map<string, number>()];
+  function isBeyond(seen: Map<string, number>, { projects }: Apply, limit: number): boolean {
+    for (const project of projects) addCount(seen, project, 1);
+    return projects.every((project) => (seen.get(project) ?? 0) > limit);
+  }
+  return inOrder(view).flatMap((stored) => {
+    const { value: record } = stored;
+    const { apply } = record;
+    if (needsLeader(apply)) return [];
+    const isOver = (what: string, durationMs: number): boolean =>
+      expiry({
+        subject: `${what} of apply ${apply.id}`,
+        startTimeMs: timeFromMessage(apply.created?.time),
+        durationMs,
+      }) <= 0;
+    const compare = [unchanged(applyKey(apply.id), stored)];
+    const earlier = record.earlierCount > 0 ? [deleteList(firstIdOf(record), "earlier")] : [];
+    const isLeftOver =
+      isDraft(apply) || apply.projects.some((name) => view.object(projectKind, name, name) === undefined);
+    const isOld = !isDraft(apply) && isBeyond(counts, apply, historyLimits.applies);
+    if (isOld || isOfEarlierProject(view, record) || (isLeftOver && isOver("the end", GRACE_MS))) {
+      const lists = [deleteList(apply.id, "declared"), deleteList(apply.id, "changes"), ...earlier];
+      return { compare, success: [deleteKey(applyKey(apply.id)), ...lists] };
+    }
+    if (earlier.length === 0) return [];
+    if (!isBeyond(undoable, apply, historyLimits.undoable) && !isOver("the undo", historyLimits.undoableMs)) return [];
+    return { compare, success: [putApply({ ...record, earlierCount: 0, keptImages: [] }), ...earlier] };
+  });
+}

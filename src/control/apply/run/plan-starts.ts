@@ -1,0 +1,118 @@
+/** Finds the restarts of VMs and the runs of jobs that an apply still owes. They follow from what is stored. Pure. */
+import { type Job, JobRunState } from "#gen/api/blixard/v1/job_pb.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
+import { runsAtCreation } from "#kinds/declared/job/job-texts.ts";
+import { activeRunOf, assignedOf, requestRun } from "#kinds/declared/job/runs.ts";
+import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
+import { type ObjectName, type ObjectOf, pathOf } from "#kinds/kind.ts";
+import { isStopped, needsStop } from "#model/vm/vm-intent.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { Plan } from "../plan-apply.ts";
+import { type Step, stepFor, type Target } from "../steps.ts";
+import type { Lineage } from "./lineage.ts";
+
+export interface Restart {
+  readonly vm: Vm;
+  /** Its guest must end before it starts again, and the first half is done. */
+  readonly hasBegun: boolean;
+  /** It is undefined while the guest stops. */
+  readonly step: Step | undefined;
+}
+
+/** VMs that are down come first, because their restart costs nothing. */
+export function findRestarts(view: StoreView, targets: readonly Target[], lineage: Lineage): readonly Restart[] {
+  const rankOf = ({ vm, hasBegun }: Restart): number => (hasBegun ? 0 : vm.status.state === "running" ? 2 : 1);
+  return targets
+    .flatMap((target) => findRestart(view, target, lineage) ?? [])
+    .toSorted((a, b) => rankOf(a) - rankOf(b));
+}
+
+function findRestart(view: StoreView, target: Target, lineage: Lineage): Restart | undefined {
+  const { content } = target.declaration;
+  const stored = content.case === "vm" && !content.value.stopped ? view.findVm(target.name, target.project) : undefined;
+  if (stored === undefined) return undefined;
+  const vm = { ...stored, intent: withNewestSecrets(view, stored.intent) };
+  const { intent, status } = vm;
+  const request = (kind: "restart" | "stop" | "start"): Step =>
+    stepFor(kind === "stop" ? "stop" : "restart", target, ({ vms }, given, signal) =>
+      vms.changeVm(kind, { ...given, vm: intent.id }, signal),
+    );
+  const [newest] = intent.operations;
+  if (newest?.kind === "stop" && lineage.isOwn(newest))
+    return { vm, hasBegun: true, step: isStopped(vm) ? request("start") : undefined };
+  // A guest that has ended by itself, such as a batch, does not run again because of a change.
+  const hasEnded = status.state === "stopped" && status.completion !== undefined;
+  if (intent.pending === undefined || intent.desiredState !== "running" || hasEnded) return undefined;
+  // On the way back, only a guest that has left its earlier settings restarts.
+  if (target.earlier?.generation === intent.generation) return undefined;
+  const hasTried = intent.operations.some(
+    (each) => lineage.isOwn(each) && (each.kind === "restart" || each.kind === "start"),
+  );
+  return hasTried ? undefined : { vm, hasBegun: false, step: request(needsStop(vm) ? "stop" : "restart") };
+}
+
+export interface Run {
+  readonly job: ObjectName;
+  /** It is undefined while another run of the job is in progress. */
+  readonly step: Step | undefined;
+}
+
+/**
+ * A job runs once for all that wait for it.
+ * @param starting the paths of the parts that have yet to start their guests
+ */
+export function findRuns(view: StoreView, plan: Plan, starting: Iterable<string>, lineage: Lineage): readonly Run[] {
+  const runs = new Map<string, Run>();
+  const waiting = new Set(starting);
+  const named = new Set(
+    plan.dependencies
+      .values()
+      .flatMap((own) => own.flatMap(({ on, condition }) => (condition === "runnable" ? [] : pathOf(on)))),
+  );
+  function consider(name: ObjectName, isWanted: (job: ObjectOf<Job>) => boolean): void {
+    const job = view.object(jobKind, name.project, name.name);
+    if (job === undefined || hasRunFor(job, lineage) || !isWanted(job)) return;
+    const write: Step["write"] = ({ objects }, request, signal) =>
+      objects.act(
+        jobKind,
+        {
+          ...request,
+          name: name.name,
+          action: "run",
+          plan: (_view, before, change) => ({ ...before, assigned: requestRun(before, change) }),
+        },
+        signal,
+      );
+    runs.set(pathOf(name), {
+      job: name,
+      step: activeRunOf(job) === undefined ? stepFor("run", name, write) : undefined,
+    });
+    waiting.add(pathOf(name));
+  }
+  for (const target of plan.targets.filter(({ kind, earlier }) => kind === jobKind.name && earlier === undefined)) {
+    const isNew = (job: ObjectOf<Job>): boolean => assignedOf(job).isChanged && lineage.includes(job.metadata.updated);
+    if (named.has(pathOf(target))) consider(target, isNew);
+  }
+  for (const path of waiting) {
+    for (const { on, condition } of plan.dependencies.get(path) ?? []) {
+      if (on.kind !== jobKind.name) continue;
+      if (condition === "runnable") waiting.add(pathOf(on));
+      else consider(on, (job) => !runsAtCreation(job.spec) || assignedOf(job).isChanged || hasFailed(job));
+    }
+  }
+  return [...runs.values()];
+}
+
+/** The run of a replaced apply counts if it had the same settings, and has not failed. */
+function hasRunFor(job: ObjectOf<Job>, lineage: Lineage): boolean {
+  const { runs, isChanged } = assignedOf(job);
+  if (runs.some(({ requested }) => lineage.isOwn(requested))) return true;
+  return !isChanged && lineage.includes(runs[0]?.requested) && !hasFailed(job);
+}
+
+/** A run whose result is unknown is never repeated by itself. */
+function hasFailed(job: ObjectOf<Job>): boolean {
+  const state = assignedOf(job).runs[0]?.state;
+  return state === JobRunState.FAILED || state === JobRunState.TIMED_OUT || state === JobRunState.CANCELLED;
+}

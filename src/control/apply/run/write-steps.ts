@@ -1,0 +1,134 @@
+/** Writes steps of a plan through the admission of ordinary requests, in the name of the apply's author. */
+import { forEachConcurrently } from "#base/concurrency.ts";
+import { BlixardError, isPassing } from "#base/errors.ts";
+import { projectKind } from "#kinds/declared/project.ts";
+import { type ObjectOf, pathOf } from "#kinds/kind.ts";
+import { describePrincipal, requireRole } from "#model/access/principal.ts";
+import { callerWithFile } from "#model/applied.ts";
+import type { ObjectRequest } from "../../objects/object-admission.ts";
+import type { Request } from "../../request.ts";
+import type { Caller, Step, Writers } from "../steps.ts";
+
+export interface StepWriting {
+  readonly writers: Writers;
+  /** It is asked for each step, because rights can be withdrawn at any time. @throws BlixardError PERMISSION_DENIED */
+  callerNow(): Caller;
+  fileOf(step: Step): string;
+  newStepId(): string | undefined;
+  readonly reservedAddresses: ReadonlySet<string>;
+  readonly signal: AbortSignal;
+}
+
+export interface Refusal {
+  readonly step: Step | undefined;
+  readonly error: BlixardError;
+}
+
+const CONCURRENT_STEPS = 16;
+
+/**
+ * Marks the changes that it has made as `done`. The first refusal ends it.
+ * @throws BlixardError NOT_LEADER, STORE_*
+ */
+export async function writeSteps(writing: StepWriting, steps: readonly Step[]): Promise<Refusal | undefined> {
+  const { writers, reservedAddresses, signal } = writing;
+  let refusal: Refusal | undefined;
+  /** A later step must not take the release of its object for the change of somebody else. */
+  const generations = new Map<string, number>();
+
+  /** The admission leaves the check of roles to the API, which this request has not passed. */
+  function requestOf(step: Step): Request {
+    const { project } = step.change;
+    const caller = writing.callerNow();
+    const { principal } = caller;
+    requireRole(principal, "operator", project);
+    if (typeof step.write === "object") caller.authorize(step.write.kind, step.write.verb, project);
+    const name = callerWithFile(describePrincipal(principal), writing.fileOf(step));
+    return { principal, caller: name, project, reservedAddresses, stepId: writing.newStepId() };
+  }
+
+  function complete(step: Step, { input: own, ...request }: ObjectRequest): ObjectRequest {
+    const generation = generations.get(pathOf(step.change)) ?? own.generation;
+    return { ...request, input: { ...requestOf(step), ...own, generation } };
+  }
+
+  function finish({ change }: Step, object?: ObjectOf): void {
+    if (object !== undefined) generations.set(pathOf(change), object.metadata.generation);
+    change.done = true;
+  }
+
+  function asRefusal(error: unknown): BlixardError {
+    signal.throwIfAborted();
+    if (error instanceof BlixardError && !mayPass(error)) return error;
+    throw error;
+  }
+
+  async function writeOne(step: Step): Promise<void> {
+    const { change, write: how } = step;
+    if (refusal !== undefined) return;
+    try {
+      if (typeof how === "object")
+        return finish(step, await writers.objects[how.verb](how.kind, complete(step, how).input, signal));
+      await how?.(writers, requestOf(step), signal);
+      finish(step);
+    } catch (cause) {
+      const error = asRefusal(cause);
+      // A VM is still being deleted, or has not restarted yet.
+      const isInUse = error.code === "IMAGE_IN_USE" || error.code === "OBJECT_IN_USE";
+      if (!isInUse || change.action !== "delete" || change.reason !== "") refusal ??= { step, error };
+    }
+  }
+
+  async function writeTogether(group: readonly Step[]): Promise<void> {
+    try {
+      const requests = group.flatMap((step) => (typeof step.write === "object" ? complete(step, step.write) : []));
+      const objects = await writers.objects.together(requests, signal);
+      for (const [index, step] of group.entries()) finish(step, objects[index]);
+    } catch (cause) {
+      const error = asRefusal(cause);
+      // One by one, they fit into transactions, and a deletion frees its quota first.
+      if (error.code === "REQUEST_TOO_LARGE" || error.code === "QUOTA_EXCEEDED")
+        for (const step of group) await writeOne(step);
+      else refusal ??= { step: group.at(-1), error };
+    }
+  }
+
+  for (const group of inGroups(steps)) {
+    if (refusal !== undefined) break;
+    await (group[1]?.joinsPrevious ? writeTogether(group) : forEachConcurrently(group, CONCURRENT_STEPS, writeOne));
+  }
+  return refusal;
+}
+
+/** These say nothing about the request, so the leader tries it again. */
+function mayPass(error: BlixardError): boolean {
+  const { code } = error;
+  return isPassing(error) || code.startsWith("STORE_") || ["NOT_LEADER", "CANCELLED", "INTERNAL"].includes(code);
+}
+
+/** A group is a handover, or VMs in a row of which none needs what another frees. */
+function inGroups(steps: readonly Step[]): readonly (readonly Step[])[] {
+  const groups: Step[][] = [];
+  for (const step of steps) {
+    const last = groups.at(-1);
+    const { kind, action } = step.change;
+    const first = last?.[0]?.change;
+    const isInRow =
+      !step.isHandover &&
+      kind === "vm" &&
+      first?.kind === "vm" &&
+      (first.action === "delete") === (action === "delete");
+    if (isInRow || step.joinsPrevious) last?.push(step);
+    else groups.push([step]);
+  }
+  return groups;
+}
+
+/** Returns the steps without which the caller cannot provide the missing images and templates. */
+export function findPreparations(steps: readonly Step[]): readonly Step[] {
+  const missing = steps.filter((step) => step.write === undefined);
+  const needed = new Set(missing.flatMap(({ needs = [] }) => needs.map(pathOf)));
+  return steps.filter(
+    ({ change }) => change.action !== "delete" && (change.kind === projectKind.name || needed.has(pathOf(change))),
+  );
+}

@@ -1,0 +1,117 @@
+/** `applies`, `undo` and `prune` against the real API. test/simulation/scenarios/apply-releases.test.ts has what needs nodes. */
+import assert from "node:assert/strict";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { test } from "node:test";
+import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
+import { applied, createApplyScene, groupTable, vmTable } from "#test/support/apply-scene.ts";
+import { aKernel } from "#test/support/image-files.ts";
+import { startProjects } from "#test/support/project-scene.ts";
+
+const NETWORK = '[[network]]\nname = "shop"\n';
+const idIn = (list: string): string => /^([0-9a-f]{10}) /m.exec(list)?.[1] ?? assert.fail(list);
+
+test("the list has author, result and trace, and an undo returns to the earlier file", async (t) => {
+  const scene = await createApplyScene(t);
+  const secret = (value: string) => `[[secret]]\nname = "key"\nvalue = "${value}"\n`;
+  const first = secret("first-value") + groupTable("web") + groupTable("old") + NETWORK;
+  await applied(scene, first);
+  await applied(
+    scene,
+    secret("second-value") + groupTable("web", "vcpus = 2", "count = 3") + groupTable("new"),
+    "--prune",
+  );
+  const list = await scene.succeed("applies");
+  assert.match(list, /^ID .*\n(\w{10} .* shop\.toml +owner +succeeded +[0-9a-f]{32}.*\n){2}$/);
+  assert.match(await scene.succeed("applies", idIn(list)), /Result +succeeded.*~ group web\n +count: not set → 3/s);
+  assert.doesNotMatch(await scene.succeed("applies", idIn(list), "-o", "json"), /-value/);
+  assert.match(await scene.succeed("undo", "--dry-run"), /would undo apply.*\+ group old\n.*- group new\n/s);
+  assert.match(await scene.succeed("group", "list"), /^new /m);
+  await scene.succeed("undo");
+  assert.equal((await scene.diff(first, "--prune")).output, "0 to create, 0 to update, 0 to delete, 4 unchanged\n");
+  assert.match((await scene.run("undo", "0123456789")).errors, /there is no apply "0123456789"/);
+});
+
+test("an undo gives a VM and a job the version of the image that they had", async (t) => {
+  const scene = await createApplyScene(t);
+  const tables =
+    vmTable("web", 'image = "tiny"') + vmTable("task", 'image = "tiny"', "on_demand = true").replace("vm]", "job]");
+  const digests = async () =>
+    [
+      await scene.succeed("vm", "get", "web", "-o", "json"),
+      await scene.succeed("job", "get", "task", "-o", "json"),
+    ].map((json) => /sha256:\w+/.exec(json)?.[0]);
+  const seen = [];
+  for (const size of [5000, 6000]) {
+    await scene.write("kernel", aKernel(size));
+    await applied(scene, `[[image]]\nname = "tiny"\nkernel = "kernel"\n${tables}`);
+    seen.push(await digests());
+  }
+  await scene.succeed("undo");
+  assert.notDeepEqual(seen[0], seen[1]);
+  assert.deepEqual(await digests(), seen[0]);
+});
+
+test("after is exported and compared, and a file without a count changes none", async (t) => {
+  const scene = await createApplyScene(t);
+  const file = (line: string) => vmTable("db") + vmTable("app", line) + groupTable("web", line);
+  await applied(scene, file('after = "db"'));
+  await scene.succeed("group", "scale", "web", "2");
+  assert.equal((await scene.diff(file('after = "db"'))).exitCode, 0);
+  assert.equal((await scene.succeed("export")).match(/^after = \["db"\]$/gm)?.length, 2);
+  assert.equal((await applied(scene, file(""))).match(/after: \["db"\] → not set/g)?.length, 2);
+});
+
+test("one command prunes a whole project, but not what was made by hand", async (t) => {
+  const scene = await createApplyScene(t);
+  await scene.write("kernel", aKernel(5000));
+  const text = `default_project = "shop"\n[[project]]\nname = "shop"\n[[image]]\nname = "app"\nkernel = "kernel"\n${NETWORK}${groupTable("web", 'network = "shop"')}`;
+  const prune = async () => scene.run("prune", "-f", await scene.write("shop.toml", text));
+  await applied(scene, text);
+  assert.match((await prune()).output, /^- group shop\/web\n- image shop\/app\n- network shop\/shop\n- project shop\n/);
+  await applied(scene, text);
+  assert.equal(
+    (await scene.succeed("applies", "--project", "shop")).trim().split("\n").length,
+    2,
+    "the new project has a history of its own",
+  );
+  await scene.succeed("network", "create", "own", "--project", "shop");
+  assert.match((await prune()).errors, /Project shop stays, because it has network own/);
+});
+
+test("an apply that is larger than a value of the store is carried out, and undone", async (t) => {
+  const scene = await createApplyScene(t);
+  const file = (word: string) =>
+    Array.from({ length: 30 }, (_, n) => vmTable(`vm${n}`, `user_data = "\${file:${word}}"`)).join("");
+  for (const word of ["a", "b"]) {
+    await scene.write(word, `#!/bin/sh ${word.repeat(60_000)}`);
+    await applied(scene, file(word));
+  }
+  await scene.succeed("undo");
+  assert.equal((await scene.diff(file("a"))).exitCode, 0);
+});
+
+test("users see and undo only the applies of their projects, with their own rights", async (t) => {
+  const { api, owner, logIn, addImage } = await startProjects(t);
+  for (const project of ["shop", "blog"]) await owner.run(`project create ${project}`);
+  await addImage("shop", "app");
+  const file = join(api.directory, "shop.toml");
+  for (const line of ['publish = ["8080:80"]', "vcpus = 2"]) {
+    await writeFile(file, vmTable("web", line));
+    await owner.run(`apply -f ${file} --project shop`);
+  }
+  const id = idIn(await owner.run("applies --project shop"));
+  const [ada, vic, bob] = [
+    await logIn("ada", "--role operator --project shop"),
+    await logIn("vic", "--role viewer --project shop"),
+    await logIn("bob", "--role operator --project blog"),
+  ];
+  assert.match(await ada.fail("undo"), /VM web cannot go back: user ada may not use ports/);
+  assert.match(await vic.fail("undo"), /PERMISSION_DENIED/);
+  assert.partialDeepStrictEqual((await vic.client(ApplyService).getApply({ id })).changes, [
+    { name: "web", fields: [] },
+  ]);
+  assert.doesNotMatch(await vic.run(`applies ${id}`), /vcpus/);
+  for (const command of [`applies ${id}`, `undo ${id}`]) assert.match(await bob.fail(command), /there is no apply/);
+  assert.doesNotMatch(await bob.run("applies --all-projects"), new RegExp(id));
+});
