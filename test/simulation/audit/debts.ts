@@ -95,6 +95,10 @@ function debtOfGroup(
   if (isInProgress(versions[0])) return `the release of group ${name} has not ended: ${versions[0]?.release?.message}`;
   const had = members.map(({ intent }) => intent.owner?.version);
   if (goodVersion === 0 || (had.length === count && had.every((version) => version === goodVersion))) return undefined;
+  // A version that was never tried can be the good one. While it fails its checks, the members that serve must stay.
+  const good = members.filter(({ intent }) => intent.owner?.version === goodVersion);
+  const passes = ({ status }: Vm): boolean => status.checks?.every(({ isPassing }) => isPassing) ?? true;
+  if (good.length === count && !good.every(passes) && members.filter(passes).length <= count) return undefined;
   return `group ${name} needs ${count} members of version ${goodVersion}, but has [${had.join()}] ${problem}`;
 }
 

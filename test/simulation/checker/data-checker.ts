@@ -76,6 +76,8 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
     );
     for (const disk of disks) {
       const known = ledger.diskOf(event.vmId, disk);
+      // A recovered store may take the damaged file for the only one. `checkErasure` still guards the good one.
+      known.hasRotted ||= disk.content === GARBAGE && cluster.wasRecovered && damaged.has(known);
       if (event.kind === "disks_opened") checkOpening(cluster, ledger, known, event, disk);
       else if (event.kind === "written") writeDisk(known, disk.content);
       else syncDisk(known, disk.content);
