@@ -106,6 +106,15 @@ scenario("a failed migration starts no version, not even for the new value of a 
   assert.equal(assigned?.versions[0]?.number, 3, "the number of the value that went back is not given again");
 });
 
+scenario("an undo that cancels the run of a migration also takes its job back", ONE, async (scene) => {
+  const { begin, applies, ended, expectBuild } = await startStack(scene);
+  await scene.nodes.cordonNode({ node: "node-1" });
+  await begin(stackFile(2));
+  assert.equal((await ended((await applies.undoApply({})).apply)).result, "went back");
+  assert.ok(scene.cluster.view().object(jobKind, "default", "migrate")?.assigned?.runs[0]?.cancelled);
+  expectBuild(1);
+});
+
 scenario("an undo brings back what was pruned, runs no job, and can be undone", ONE, async (scene) => {
   const { apply, applies, ended, expectBuild, runCount } = await startStack(scene);
   await apply(stackFile(2));

@@ -165,7 +165,9 @@ function createWriters(options: JournalOptions, { deleteImage }: ApplyPorts): Wr
 
 /** A VM that was stopped for another object has yet to start. One that was stopped for its restart has its settings. */
 function noteChange(settled: Set<string>, change: PlannedChange): void {
-  const { action, reason } = change;
+  const { action, reason, kind } = change;
+  // This only cancels the run of a job.
+  if (action === "stop" && kind !== "vm") return;
   if (action === "stop" && reason !== "") settled.delete(pathOf(change));
   else if (["create", "update", "stop", "restart"].includes(action)) settled.add(pathOf(change));
 }
