@@ -49,9 +49,14 @@ test(`faults lose no order and no change, end no healthy guest, and start no VM 
       const what = `event ${index + 1} of ${plan.length} (${describeEvent(event)})`;
       await step(what, async () => {
         const before = service.countOrders();
-        await runEvent(scene, event, (nodeId) => print(nodeId === undefined ? what : `${what}: ${nodeId}`));
-        await settle(scene);
-        await checkPromises(scene);
+        try {
+          await runEvent(scene, event, (nodeId) => print(nodeId === undefined ? what : `${what}: ${nodeId}`));
+          await settle(scene);
+          await checkPromises(scene);
+        } catch (error) {
+          print(await service.blixard("explain group web").catch(String));
+          throw error;
+        }
         const { confirmed, failures } = service.countOrders(before.total);
         const failed = [...Map.groupBy(failures, String)].map(([answer, { length }]) => `, ${length} × ${answer}`);
         print(`  ${confirmed} orders${failed.join("")}`);

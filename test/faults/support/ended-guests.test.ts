@@ -16,6 +16,8 @@ test("only an outage of its own node, a release, a user or the end of a job expl
     exit(32, "web-v2-a", "completed"),
     exit(35, "vm-1", "killed"),
     exit(55, "roamer", "killed"),
+    JSON.stringify({ time: new Date(22_000), "blixard.vm.name": "web-v1-b" }),
+    exit(29, "web-v1-b", "shutdown"),
   ];
   const others = [
     exit(21, "db", "fenced"),

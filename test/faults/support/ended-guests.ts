@@ -29,14 +29,19 @@ export function findEndedGuests(
   outages: readonly Outage[],
   releases: readonly StartedRelease[],
 ): string[] {
-  function isExplained(nodeId: string, exit: Exit): boolean {
+  function isExplained({ nodeId, log }: (typeof nodes)[number], exit: Exit): boolean {
     const { "blixard.vm.name": vm, "blixard.vm.exit_cause": cause } = exit;
     const timeMs = Date.parse(exit.time);
-    const ofGuest = outages.filter((one) => one.nodeId === nodeId && (one.vm ?? vm) === vm);
-    if (ofGuest.some(({ startTimeMs, endTimeMs }) => startTimeMs <= timeMs && timeMs <= endTimeMs)) return true;
+    const present = outages.filter(({ startTimeMs, endTimeMs }) => startTimeMs <= timeMs && timeMs <= endTimeMs);
+    if (present.some((one) => one.nodeId === nodeId && (one.vm ?? vm) === vm)) return true;
     if (vm.startsWith(USERS_PREFIX)) return cause === "shutdown" || cause === "killed";
     if (cause !== "completed" && cause !== "shutdown") return false;
     if (vm.startsWith("migrate-")) return true;
+    // A group drops the replacement of a member that returns first.
+    const firstLine = log.split("\n").find((line) => line.includes(`"blixard.vm.name":"${vm}"`)) ?? "";
+    const firstTimeMs = Date.parse((JSON.parse(firstLine) as Exit).time);
+    if (vm.startsWith("web-") && present.some(({ startTimeMs }) => startTimeMs < firstTimeMs && firstTimeMs < timeMs))
+      return true;
     const own = Number(/^web-v(\d+)-/.exec(vm)?.[1]);
     return releases.some(
       ({ version, kind, startTimeMs }) => startTimeMs <= timeMs && (kind === "bad" ? version === own : version > own),
@@ -46,7 +51,7 @@ export function findEndedGuests(
   return nodes.flatMap(({ nodeId, log }) =>
     (log.match(/^\{.*"event_name":"blixard\.vm\.exited".*\}$/gm) ?? [])
       .map((line) => JSON.parse(line) as Exit)
-      .filter((exit) => !isExplained(nodeId, exit))
+      .filter((exit) => !isExplained({ nodeId, log }, exit))
       .map((exit) => `${exit.time} ${exit["blixard.vm.name"]} on ${nodeId}: ${exit["blixard.vm.exit_cause"]}`),
   );
 }
