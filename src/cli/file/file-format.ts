@@ -316,11 +316,12 @@ export const tableFormats: readonly TableFormat[] = [
 ];
 
 /** The values of a declaration as TOML, by key. Undefined: its kind is unknown, because the node is newer. */
-export function writeValues({ name, project, content, hiddenTexts }: Declaration = create(DeclarationSchema)) {
+export function writeValues({ name, project, content, hiddenTexts, after }: Declaration = create(DeclarationSchema)) {
   for (const format of tableFormats) {
     const own = format.fromContent(content);
     if (own === undefined) continue;
-    const values: TableValues = { ...own, name: name || undefined, project: project || undefined };
+    const order = Object.keys(after).length === 0 ? {} : { after };
+    const values: TableValues = { ...own, ...order, name: name || undefined, project: project || undefined };
     const given = format.keys.filter((key) => values[key.name] !== undefined);
     const objectName = [project, format.kind, name].filter(Boolean).join(".");
     const references = hiddenTexts.flatMap((key) => commandTextsOf(vmDraftOf(own)).get(key) ?? []);
