@@ -139,4 +139,8 @@ test("staging comes from the file of production, and gets its data and its passw
   const again = await withCredential(both, fill);
   assert.match(again, /^exit 0\nwarning: there is no backup of "extra"/);
   assert.match(again, /--keep-secret: db-password\.\nMeanwhile, these stop: VM db\./, "both have the same password");
+  assert.match(
+    again,
+    /is killed.*\n {2}blixard volume attach pgdata:\/data db --project staging\n {2}blixard vm start db/,
+  );
 });

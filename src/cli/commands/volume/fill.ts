@@ -157,6 +157,11 @@ async function whileStopped<T>(
   users: readonly User[],
   work: () => Promise<T>,
 ): Promise<T> {
+  const commandsOf = (some: readonly User[]): readonly string[] =>
+    some.flatMap((user) => user.commands).map((command) => `  ${command} --project ${project}`);
+  // Nothing else remembers the mounts and the counts, and a command that is killed can print nothing more.
+  if (users.length > 0)
+    await context.printer.note("If this command is killed, these start what it has stopped:", ...commandsOf(users));
   const stopped: User[] = [];
   let result: T;
   try {
@@ -169,7 +174,7 @@ async function whileStopped<T>(
   } catch (error) {
     const goesOn = context.signal.aborted || error instanceof WaitTimeoutError;
     const isStopped = goesOn || (await startAll(stopped)).length > 0;
-    const commands = stopped.flatMap((user) => user.commands).map((command) => `  ${command} --project ${project}`);
+    const commands = commandsOf(stopped);
     if (isStopped && commands.length > 0)
       await context.printer.note(
         "When `blixard backup job list` shows no running restore, start what was stopped:",
