@@ -3,12 +3,13 @@ import { once } from "node:events";
 import { mkdir, rename, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { describe, test } from "node:test";
-import { create, type DescService } from "@bufbuild/protobuf";
+import type { DescService } from "@bufbuild/protobuf";
 import type { HandlerContext } from "@connectrpc/connect";
+import { ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { JobRunState, JobService } from "#gen/api/blixard/v1/job_pb.ts";
-import { VmReleaseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { ENDPOINTS_FILE, NODE_FILE } from "#config/paths.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
@@ -51,6 +52,7 @@ describe(
         assert.equal(options["timeout"], waitOptions.timeout);
         let volumeReads = 0;
         let jobReads = 0;
+        const begun = { plan: {}, apply: { id: "1", state: ApplyState.RELEASING } };
         const object = { metadata: { name: "web" }, spec: {} };
         const job = { ...object, assigned: { runs: [{ number: 1, state: JobRunState.RUNNING }] } };
         await using node = await FakeNode.start({
@@ -67,7 +69,7 @@ describe(
             getVolume: (request, context) =>
               volumeReads++ === 0 ? { status: { vm: "web" } } : freeze(request, context),
           },
-          apply: { apply: async () => ({ plan: { unsettledVms: [fakeVm()] } }) },
+          apply: { listApplies: () => ({}), apply: async () => begun, undoApply: () => begun, getApply: freeze },
         });
         const file = join(node.directory, "web.toml");
         await writeFile(file, '[[vm]]\nname = "web"\nimage = "demo"\n');
@@ -88,28 +90,16 @@ describe(
   },
 );
 
-test("a repeated apply fails with the reason while a VM runs with settings that have failed", async () => {
-  const vm = {
-    ...runningVm,
-    project: "shop",
-    release: create(VmReleaseSchema, { state: "failed", reason: "its check fails" }),
-  };
-  await using node = await FakeNode.start({
-    vms: {
-      getVm: () => ({ vm }),
-      async *watchVms() {
-        yield { event: { case: "changed", value: vm } };
-      },
-    },
-    apply: { apply: async () => ({ plan: { unsettledVms: [vm] } }) },
-  });
+test("apply and prune send nothing to a node of release 0.1.0, which would not wait", async () => {
+  await using node = await FakeNode.start({ apply: { apply: async () => ({ plan: {} }) } });
   const file = join(node.directory, "web.toml");
   await writeFile(file, '[[vm]]\nname = "web"\nimage = "demo"\n');
-  for (const flag of ["--wait", "--restart"]) {
-    const { exitCode, io } = await runOn(node, ["apply", "--file", file, flag]);
-    assert.match(io.errors, /web: its new settings failed: its check fails.*`blixard --project shop vm logs web`/s);
-    assert.equal(exitCode, 1);
+  for (const command of ["apply", "prune"]) {
+    const { exitCode, io } = await runOn(node, [command, "--file", file]);
+    assert.match(io.errors, /runs release 0\.1\.0.*Nothing was changed/s);
+    assert.notEqual(exitCode, 0);
   }
+  assert.ok(!node.calls.some(({ method }) => method.endsWith("/Apply")));
 });
 
 test("a stream ends with 3 if its node is frozen, and goes on if it is only quiet", async () => {

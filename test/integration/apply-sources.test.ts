@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { findUnusedVersions } from "#control/image/unused-versions.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
-import { applied, createApplyScene, refused } from "#test/support/apply-scene.ts";
+import { applied, createApplyScene, groupTable, refused } from "#test/support/apply-scene.ts";
 
 const fileWith = (name: string, more = ""): string =>
   `[[volume]]\nname = "${name}"\nsize = "1MiB"\nsource = "old"\n${more}`;
@@ -27,4 +27,18 @@ test("only an apply sends the files, which must fit, and the cluster keeps them 
   assert.deepEqual([view().earlierImages.size, findUnusedVersions(view()).size], [1, 0]);
   assert.equal((await scene.diff(growing)).exitCode, 0);
   assert.doesNotMatch(await scene.succeed("export"), /archive/);
+});
+
+test("an undo finds the archives of the volume and the group that an apply has pruned", async (t) => {
+  const scene = await createApplyScene(t);
+  const view = () => scene.api.cache.snapshot();
+  await scene.write("old/rows", "1\n");
+  await scene.write("site/index.html", "x".repeat(100_000));
+  const first = fileWith("data") + groupTable("web", 'files = "site:/srv"');
+  await applied(scene, first);
+  await applied(scene, groupTable("other"), "--prune");
+  assert.deepEqual([view().earlierImages.size, findUnusedVersions(view()).size], [2, 0]);
+  await scene.succeed("undo");
+  assert.notEqual(view().object(volumeKind, "default", "data")?.spec.archive ?? "", "");
+  assert.equal((await scene.diff(first, "--prune")).exitCode, 0);
 });

@@ -187,7 +187,7 @@ function notesOfServices({ view, planned }: Planning, group: ObjectOf): string[]
   return servicesOfPinned(view, project, good).flatMap((service) => {
     const next = planned.object(serviceKind, project, service.name);
     if (next === undefined || hasSameContent(demandsOf(service), demandsOf(serviceOf(next)))) return [];
-    return `service ${service.name} changes at once, and does not go back: it is down unless version ${good.number} fits its new network, ports and check`;
+    return `service ${service.name} changes at once: it is down during the release unless version ${good.number} fits its new network, ports and check`;
   });
 }
 

@@ -1,5 +1,7 @@
 /** Deletes the earlier versions of images that nothing needs. The nodes then remove the layers that only they had. */
 import type { Clock } from "#base/clock.ts";
+import { isRunning } from "#kinds/apply-state.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { planVersionDeletion } from "#store/repositories/image-repository.ts";
 import { joinOutcomes, nothingDone, outcomeOf, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
@@ -15,6 +17,11 @@ const UNUSED_ARCHIVE_MS = 60 * 60_000;
 interface UnusedVersion {
   readonly revision: bigint;
   readonly sinceMs: number;
+}
+
+/** A part that waits for its turn names its archives only in the declarations, which the cache does not have. */
+function isApplying({ applies }: StoreView, project: string): boolean {
+  return applies.values().some(({ value: { apply } }) => isRunning(apply) && apply.projects.includes(project));
 }
 
 export function createImageReconciler(store: KeyValueStore, clock: Clock): Reconciler {
@@ -42,7 +49,9 @@ export function createImageReconciler(store: KeyValueStore, clock: Clock): Recon
       for (const [key, { revision, sinceMs }] of unused) {
         const version = earlierImages.get(key);
         if (version?.modRevision !== revision) continue;
-        if (nowMs - sinceMs < (version.value.name === FILE_ARCHIVES ? UNUSED_ARCHIVE_MS : SWEEP_INTERVAL_MS)) continue;
+        const isArchive = version.value.name === FILE_ARCHIVES;
+        if (nowMs - sinceMs < (isArchive ? UNUSED_ARCHIVE_MS : SWEEP_INTERVAL_MS)) continue;
+        if (isArchive && isApplying(pass.view(), version.value.project)) continue;
         const { compare, success } = await planVersionDeletion(store, version, clock.now());
         const written = await transactInTerm(store, pass.term, success, compare);
         if (written !== undefined) outcomes.push(outcomeOf(written, { pruned: 1 }));

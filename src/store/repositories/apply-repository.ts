@@ -120,19 +120,20 @@ export function createApplyParts(store: Pick<KeyValueStore, "range">) {
   };
 }
 
+/** Ends the apply as it is, without a way back. One that has succeeded only ends its probation. */
+export function abandonApply(record: StoredApply, message: string, timeMs: number): readonly StoreOperation[] {
+  const time = timeToMessage(timeMs);
+  const failure = create(ApplyFailureSchema, { message, code: "APPLY_FAILED", hint: "Apply the file again.", time });
+  const end = isRunning(record.apply) && { state: ApplyState.FAILED, failure, endTime: time, progress: "" };
+  return [putApply(withApply(record, { ...end, isOnProbation: false })), deleteList(record.apply.id, "declared")];
+}
+
 /** The store has gone back to a snapshot. An apply may have got further since, and must not run its jobs again. */
 export async function distrustApplies(store: KeyValueStore, timeMs: number): Promise<void> {
-  const time = timeToMessage(timeMs);
-  const message = "the store was recovered from a snapshot";
-  const failure = create(ApplyFailureSchema, { message, code: "APPLY_FAILED", hint: "Apply the file again.", time });
   for (const entry of (await store.range(kindPrefix("applies"))).entries) {
     const { value: record } = decodeApply(entry);
     if (!needsLeader(record.apply)) continue;
-    const end = isRunning(record.apply) && { state: ApplyState.FAILED, failure, endTime: time, progress: "" };
-    const success = [
-      putApply(withApply(record, { ...end, isOnProbation: false })),
-      deleteList(record.apply.id, "declared"),
-    ];
+    const success = abandonApply(record, "the store was recovered from a snapshot", timeMs);
     await store.transact({ compare: [], success });
   }
 }

@@ -6,6 +6,7 @@ import { groupKind } from "#kinds/declared/group/group.ts";
 import { warningsOfGroup } from "#kinds/declared/group/group-texts.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { runPrograms } from "../world/run-programs.ts";
+import { filesIn, table } from "./apply-steps.ts";
 import { startWeb } from "./release-steps.ts";
 import { type Scene, scenario } from "./scene.ts";
 
@@ -47,6 +48,34 @@ scenario("a first version whose program exits after 15 s fails", ALONE, async (s
   exitAfter(scene, 15_000);
   await scene.settle(scene.client(GroupService).createGroup({ name: "web", spec: { vm: { image: "small" } } }));
   assert.partialDeepStrictEqual(await finalVerdictOf(scene, "web"), { kind: "bad", reason: "member_exited" });
+});
+
+for (const lifeMs of [2000, 15_000]) {
+  scenario(
+    `each apply fails whose VM exits after ${lifeMs} ms, whether it creates or starts it`,
+    ALONE,
+    async (scene) => {
+      const { begin, ended } = filesIn(scene);
+      exitAfter(scene, lifeMs);
+      const text = `${table("vm", "app")}disks = [{ name = "own", size = "1MiB", persistent = true }]`;
+      for (const action of ["create", "update"]) {
+        const { result, why, done } = await ended(await begin(text, { deleteDisks: false }));
+        assert.deepEqual([result, done[0]], ["went back", `${action} vm app`]);
+        assert.match(why, /^VM app: the program failed/);
+        await scene.expectVm("app", { state: "stopped" });
+      }
+    },
+  );
+}
+
+scenario("an apply fails at once if its VM has crashed, and is not restarted", ALONE, async (scene) => {
+  const { apply, begin, ended } = filesIn(scene);
+  const text = table("vm", "app", { restart: "never" });
+  await apply(text);
+  await scene.settle(scene.endGuest("app", "program_failed"));
+  const { result, why } = await ended(await begin(text));
+  assert.equal(result, "failed");
+  assert.match(why, /^VM app: it is /);
 });
 
 scenario("a crash loop after success turns the verdict, and is a lasting warning", ALONE, async (scene) => {

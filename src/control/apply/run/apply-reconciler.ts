@@ -1,8 +1,12 @@
 /** Begins the applies that need the leader, and forgets old ones. An apply takes minutes, so it runs beside the passes. */
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { needsLeader } from "#kinds/apply-state.ts";
 import { APPLIES, type StoredApply } from "#store/records/apply-record.ts";
 import { type LeaderTerm, transactInTerm } from "#store/kv/leader-term.ts";
+import { applyKey } from "#store/kv/keys.ts";
+import { abandonApply } from "#store/repositories/apply-repository.ts";
+import { unchanged } from "#store/writes/transaction-parts.ts";
+import { outdated } from "#store/writes/with-conditions.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
 import type { Expiry } from "../../loop/expiry.ts";
 import { joinOutcomes, nothingDone, outcomeOf, type PassOutcome, type Reconciler } from "../../loop/reconciler.ts";
@@ -10,6 +14,7 @@ import { type ApplyPorts, type JournalOptions, openJournal } from "./journal.ts"
 import type { Judge } from "./judge-parts.ts";
 import { findDueApplies, planForgetting } from "./plan-history.ts";
 import { runApply } from "./run-apply.ts";
+import { isDefect, mayPass } from "./write-steps.ts";
 
 export interface ApplyReconcilerOptions extends JournalOptions {
   readonly expiry: Expiry;
@@ -18,6 +23,8 @@ export interface ApplyReconcilerOptions extends JournalOptions {
 
 const RETRY = { initialMs: 200, maximumMs: 5000 };
 const START_MS = 200;
+/** An error that no outage explains ends the apply when it has come this often. */
+const MAXIMUM_DEFECTS = 10;
 
 export function createApplyReconciler(options: ApplyReconcilerOptions) {
   const { store, cache, clock, telemetry, expiry, judge } = options;
@@ -49,8 +56,25 @@ export function createApplyReconciler(options: ApplyReconcilerOptions) {
     }
   }
 
+  /** Later applies of its projects may be waiting for it. */
+  async function giveUp(term: LeaderTerm, id: string, { message }: BlixardError): Promise<void> {
+    const stored = view().applies.get(id);
+    if (stored === undefined || !needsLeader(stored.value.apply)) return;
+    const reason = `the leader cannot carry it out: ${message}`;
+    const success = abandonApply(stored.value, reason, clock.now());
+    if ((await transactInTerm(store, term, success, [unchanged(applyKey(id), stored)])) === undefined) throw outdated();
+    telemetry.logger.warn(`apply ${id} of ${stored.value.apply.file} has failed: ${reason}`, {});
+  }
+
   function keepRunning(ports: ApplyPorts, term: LeaderTerm, id: string): void {
     running.set(id, term);
+    let defects = 0;
+    async function retryOrGiveUp(cause: unknown): Promise<void> {
+      const error = toBlixardError(cause);
+      const isLasting = !term.signal.aborted && (isDefect(error) || !mayPass(error));
+      if (!isLasting || ++defects < MAXIMUM_DEFECTS) throw cause;
+      await giveUp(term, id, error);
+    }
     const warning = "an apply was interrupted; retrying";
     const task = {
       name: "apply",
@@ -62,7 +86,7 @@ export function createApplyReconciler(options: ApplyReconcilerOptions) {
     } as const;
     telemetry.tasks.run(task, () =>
       telemetry.tasks
-        .retry(task, () => attempt(ports, term, id))
+        .retry(task, () => attempt(ports, term, id).catch(retryOrGiveUp))
         .finally(() => {
           if (running.get(id) !== term) return;
           running.delete(id);

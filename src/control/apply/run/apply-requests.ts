@@ -39,7 +39,7 @@ import { checkHeader } from "../apply-set.ts";
 import { type ApplyInput, type Plan, planApply, problemOf } from "../plan-apply.ts";
 import { reserveAddresses } from "../reserve-addresses.ts";
 import type { Caller, Writers } from "../steps.ts";
-import { chooseWayBack, headerOfReturn, isEarlier } from "./earlier.ts";
+import { byObject, chooseWayBack, headerOfReturn } from "./earlier.ts";
 import { type Judge, plannedVersionsOf } from "./judge-parts.ts";
 import { firstIdOf, lineageOf, turnedBack } from "./lineage.ts";
 import {
@@ -49,10 +49,11 @@ import {
   notUndoable,
   planTakeover,
   requireRoom,
+  requireUpgradedServers,
   rewrite,
 } from "./plan-admission.ts";
 import { planNext } from "./plan-next.ts";
-import { findLost, isProvided, planRecord } from "./plan-record.ts";
+import { findLost, isImage, isProvided, planRecord } from "./plan-record.ts";
 import { withNotes } from "./plan-report.ts";
 import { findPreparations, writeSteps } from "./write-steps.ts";
 
@@ -105,12 +106,13 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     return { plan, record, changes: changes.slice(0, record?.apply.changeCount) };
   }
 
-  /** @throws BlixardError INVALID_ARGUMENT for the header, APPLY_IN_PROGRESS, STORE_*. Everything else is a problem in the plan */
+  /** @throws BlixardError INVALID_ARGUMENT for the header, APPLY_IN_PROGRESS, VERSION_UNSUPPORTED, STORE_*. The plan has all others */
   async function apply(given: ApplyInput, writers: Writers, signal: AbortSignal): Promise<Accepted> {
     const header = { ...given.header, deferPruning: true, onlyIfComplete: false };
     const input = { ...given, header };
     // The plan must see all that an earlier apply has written, also through another server.
     await catchUp(options, signal);
+    requireUpgradedServers(view());
     const plan = await diff(input, signal);
     const unstored = { plan, record: undefined, changes: [] };
     if (plan.problems.length > 0) return unstored;
@@ -125,8 +127,12 @@ export function createApplyRequests(options: ApplyRequestOptions) {
       appliedFrom: plan.appliedFrom,
       project: input.project ?? "",
     };
-    const isFollowing = findPredecessors(view(), record).some((other) => isRunning(other.apply));
-    if (!isFollowing && !hasWork(plan, record)) return unstored;
+    const predecessors = findPredecessors(view(), record);
+    const isFollowing = predecessors.some((other) => isRunning(other.apply));
+    // The same apply is on probation. It keeps the pruned images for its way back, and deletes them afterwards.
+    const isRepeated = predecessors.some(({ digest }) => digest === record.digest);
+    const left = isRepeated ? { ...plan, steps: plan.steps.filter(({ change }) => !isImage(change)) } : plan;
+    if (!isFollowing && !hasWork(left, record)) return { ...unstored, plan: left };
     return answer(plan, await storeApply(options, record, items, input.principal, signal), signal);
   }
 
@@ -147,13 +153,14 @@ export function createApplyRequests(options: ApplyRequestOptions) {
     // A repeated request must not undo its own undo.
     const id = idOf(JSON.stringify([describePrincipal(principal), request.project, operationId]));
     await catchUp(options, signal);
+    requireUpgradedServers(view());
     const repeated = view()
       .applies.values()
       .find(({ value }) => value.apply.id === id || value.undoneBy === id);
     if (repeated !== undefined && !request.dryRun) return answer(undefined, repeated.value.apply.id, signal);
     const undone = chooseUndone(view(), principal, request.project, request.id);
-    const earlier = (await parts.readItems(firstIdOf(undone), "earlier", { signal })).filter(isEarlier);
-    const { items, notes } = chooseWayBack(view(), earlier, lineageOf(undone));
+    const earlier = byObject(await parts.readItems(firstIdOf(undone), "earlier", { signal }));
+    const { items, notes } = chooseWayBack(view(), [...earlier.values()], lineageOf(undone));
     const isInProgress = isRunning(undone.apply);
     const header = headerOfReturn(isInProgress ? undone.header : { ...request, name: undone.header.name });
     const lost = isInProgress ? [] : findLost(view(), items).map((item) => titleOfObject(item.earlier.object));

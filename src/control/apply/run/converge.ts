@@ -21,13 +21,13 @@ import { type Judge, type PartJudge, plannedVersionsOf } from "./judge-parts.ts"
 import { lineageOf } from "./lineage.ts";
 import { type Failure, planNext, STALL_LIMIT_MS } from "./plan-next.ts";
 import {
+  explainStay,
   failureOfProblem,
   findReplacedImage,
   hasGuests,
   isRepetition,
   planRecord,
   type RecordPlan,
-  whyItStays,
 } from "./plan-record.ts";
 import type { Refusal } from "./write-steps.ts";
 
@@ -47,6 +47,8 @@ export interface Course {
   items: readonly ApplyItemRecord[];
   readonly isGoingBack: boolean;
   notes: Set<string>;
+  /** An object that should have gone back has not. */
+  isIncomplete?: boolean;
 }
 
 type Outcome =
@@ -85,6 +87,9 @@ export async function planNow(run: Run, course: Course, isPruning: boolean): Pro
     };
     const plan = await planRecord({ ...planning, timeMs: clock.now(), turns: createTurns(clock, signal) });
     for (const note of plan.notes) course.notes.add(note);
+    if (plan.refusal !== undefined && !course.isGoingBack)
+      return failureOfRefusal({ step: undefined, error: plan.refusal });
+    course.isIncomplete ||= plan.refusal !== undefined;
     const [problem] = plan.problems;
     if (problem !== undefined) return failureOfProblem(plan, problem);
     const isSettled = isPruning ? () => true : journal.isSettled;
@@ -112,9 +117,12 @@ function countRefusals(course: Course): (refusal: Refusal) => Failure | undefine
     const count = (counts.get(path) ?? 0) + 1;
     counts.set(path, count);
     if (count < MAXIMUM_REFUSALS) return undefined;
-    if (!course.isGoingBack || step === undefined || count > MAXIMUM_REFUSALS) return failureOfRefusal(refusal);
-    course.notes.add(whyItStays(step.change, error));
-    course.items = course.items.filter((item) => !isEarlier(item) || pathOf(item.earlier.object) !== path);
+    const item = course.items.filter(isEarlier).find(({ earlier }) => pathOf(earlier.object) === path);
+    if (!course.isGoingBack || item === undefined) return failureOfRefusal(refusal);
+    const stay = explainStay(item, error);
+    course.notes.add(stay.note);
+    course.isIncomplete ||= stay.error !== undefined;
+    course.items = course.items.filter((each) => each !== item);
     return undefined;
   };
 }

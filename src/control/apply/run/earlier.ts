@@ -10,7 +10,7 @@ import {
   DeclarationSchema,
   type PlannedChange,
 } from "#gen/api/blixard/v1/apply_pb.ts";
-import { GroupSchema, GroupVersionSchema } from "#gen/api/blixard/v1/group_pb.ts";
+import { GroupSchema, GroupVersionSchema, type Release, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { JobSchema } from "#gen/api/blixard/v1/job_pb.ts";
 import {
   type ApplyItemRecord,
@@ -27,11 +27,12 @@ import { settingsOf } from "#kinds/declared/job/job.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { secretKind, versionOf } from "#kinds/declared/secret/secret.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
-import type { Kind, ObjectName, ObjectOf } from "#kinds/kind.ts";
+import { type Kind, type ObjectName, type ObjectOf, pathOf } from "#kinds/kind.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
 import { withReferences } from "#kinds/secret-references.ts";
 import { readField } from "#kinds/spec.ts";
 import { allImagesOfPinned, vmOf } from "#kinds/vm-settings.ts";
+import { archiveOfVolume } from "#model/image/file-archives.ts";
 import { imageOfVm, versionKey } from "#model/image/image.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
@@ -54,12 +55,30 @@ export function isEarlier(item: ApplyItemRecord): item is EarlierItem {
   return item.earlier?.object !== undefined;
 }
 
-/** Describes the object as it is now, just before this change. */
-export function captureEarlier(view: StoreView, change: PlannedChange): EarlierItem {
+/** The keys are the paths of the objects. A later item replaces an earlier one. */
+export function byObject(items: readonly ApplyItemRecord[]): Map<string, EarlierItem> {
+  return new Map(items.filter(isEarlier).map((item) => [pathOf(item.earlier.object), item]));
+}
+
+/**
+ * Describes the object as it is now, just before this change. Returns undefined if that adds nothing to the known item.
+ * @param known an earlier change has stored this, so only a deletion matters
+ */
+export function captureEarlier(
+  view: StoreView,
+  change: PlannedChange,
+  known: EarlierItem | undefined,
+): EarlierItem | undefined {
+  const isDeleted = change.action === "delete";
+  if (known !== undefined && (!isDeleted || known.declaration === undefined)) return undefined;
   const found = findStored(view, change);
   const captured = found && ("intent" in found ? captureVm(view, found.intent) : captureObject(found, change));
   const { id = "", ...rest } = captured ?? {};
-  return itemOf({ ...change, id }, { ...rest, hasLostData: change.action === "delete" && change.lostDisks.length > 0 });
+  const fate = { isDeleted, hasLostData: isDeleted && change.lostDisks.length > 0 };
+  if (known === undefined) return itemOf({ ...change, id }, { ...rest, ...fate });
+  // A prune tries again while the object is in use.
+  if (known.earlier.isDeleted && known.earlier.hasLostData === fate.hasLostData) return undefined;
+  return { ...known, earlier: { ...known.earlier, ...fate, object: { ...known.earlier.object, id } } };
 }
 
 type Captured = Omit<MessageInitShape<typeof EarlierRecordSchema>, "$typeName"> & {
@@ -86,11 +105,11 @@ export function findStored(view: StoreView, { kind: kindName, project, name }: O
 
 /** Pending settings have never served, so a VM returns to those that it runs. */
 function captureVm(view: StoreView, intent: VmIntent) {
-  const { id, generation, appliedFrom = "", valueSources, release } = intent;
+  const { id, generation, updateCount = 0, appliedFrom = "", valueSources, release } = intent;
   const running = (release?.state === "proving" ? release.earlier : undefined) ?? intent;
   const { imageDigest, isImageShared } = running;
   return {
-    ...{ id, generation, appliedFrom },
+    ...{ id, generation, updateCount, appliedFrom },
     valueSources: valueSources && {
       ...valueSources,
       plainVariables: [...valueSources.plainVariables],
@@ -134,9 +153,15 @@ function versionThatRuns(object: ObjectOf) {
   return create(GroupVersionSchema, { number: group?.number ?? 0, vm, template, imageDigest, isImageShared });
 }
 
-export function imagesOfEarlier({ earlier: { object, version } }: EarlierItem) {
+/** Returns the keys of the images and archives that the object needs to return. */
+export function imagesOfEarlier({ declaration, earlier }: EarlierItem): readonly string[] {
+  const { object, version, isDeleted, hasLostData } = earlier;
+  const isEmptyVolume = object.kind === volumeKind.name && isDeleted && !hasLostData;
+  const archive =
+    isEmptyVolume && declaration?.content.case === "object" && declaration.content.value.spec?.["archive"];
   const images = version?.vm === undefined ? [] : allImagesOfPinned(object.project, version);
-  return images.map(({ name, digest }) => ({ name, key: versionKey(name, digest) }));
+  const archives = typeof archive === "string" ? [archiveOfVolume(object.project, archive)] : [];
+  return [...images, ...archives].map(({ name, digest }) => versionKey(name, digest));
 }
 
 export interface WayBack {
@@ -149,20 +174,35 @@ export interface WayBack {
 export function chooseWayBack(view: StoreView, all: readonly EarlierItem[], lineage: Lineage): WayBack {
   const notes: string[] = [];
   const kept: string[] = [];
-  const items = all.filter((item) => {
-    const { object } = item.earlier;
+  const items = all.flatMap((item) => {
+    const { object, isDeleted } = item.earlier;
     const found = findStored(view, object);
     const isNew = item.declaration === undefined;
-    if (found === undefined) return !isNew;
+    if (found === undefined) {
+      if (!isNew && !isDeleted)
+        notes.push(`${titleOfObject(object)} stays deleted, because the apply has not deleted it.`);
+      return !isNew && isDeleted ? [item] : [];
+    }
     const other = whoHasChanged(found, item, lineage);
     if (other !== undefined)
       notes.push(`${titleOfObject(object)} stays as it is, because ${other} has changed it since.`);
     const stays = isNew ? KEPT_KINDS.has(object.kind) || hasRunOnce(found) : object.kind === volumeKind.name;
     if (stays && other === undefined) kept.push(titleOfObject(object));
-    return other === undefined && !stays;
+    return other === undefined && !stays ? [withCountKept(item, found, lineage)] : [];
   });
   const ofKept = `These keep their changes, because data is never rolled back: ${listFirst(kept, NAMED_OBJECTS)}.`;
   return { items, notes: kept.length === 0 ? notes : [ofKept, ...notes] };
+}
+
+/** Somebody may have scaled the group since. A declaration without a count keeps the present one. */
+function withCountKept(item: EarlierItem, found: Stored, lineage: Lineage): EarlierItem {
+  const { declaration } = item;
+  if (declaration?.content.case !== "object" || !("object" in found) || !isMessage(found.object, GroupSchema))
+    return item;
+  if (lineage.includes(found.object.metadata.updated)) return item;
+  const { count: _count, ...spec } = declaration.content.value.spec ?? {};
+  const content = { case: "object", value: { ...declaration.content.value, spec } } as const;
+  return { ...item, declaration: { ...declaration, content } };
 }
 
 /** Without its record, the next apply would run the job again. */
@@ -177,18 +217,29 @@ function whoHasChanged(found: Stored, { earlier }: EarlierItem, lineage: Lineage
     const { operations } = found.intent;
     const change = operations.find(({ kind }) => kind === "update" || kind === "create");
     const own = operations.findIndex((each) => lineage.includes(each));
-    const isLater = change !== undefined && !lineage.includes(change) && operations.indexOf(change) < own;
+    // An update replaces the update before it in the list, also that of the apply.
+    const isUpdated = own === -1 && (found.intent.updateCount ?? 0) !== earlier.updateCount;
+    const isLater =
+      change !== undefined && !lineage.includes(change) && (isUpdated || operations.indexOf(change) < own);
     const isOther = found.intent.id !== earlier.object.id && own === -1;
     return isLater || isOther ? (change?.caller ?? "") : undefined;
   }
   const { metadata } = found.object;
   if (metadata.id !== earlier.object.id && !lineage.includes(metadata.created)) return metadata.created?.caller;
-  if (isMessage(found.object, JobSchema) || metadata.generation === earlier.generation) return undefined;
-  if (!isMessage(found.object, GroupSchema))
-    return lineage.includes(metadata.updated) ? undefined : metadata.updated?.caller;
+  // A run is the last change of its job too, but it has no generation of its own.
+  const ownGenerations = isMessage(found.object, JobSchema) ? 1 : 0;
+  if (metadata.generation <= earlier.generation + ownGenerations || lineage.includes(metadata.updated))
+    return undefined;
+  if (!isMessage(found.object, GroupSchema)) return metadata.updated?.caller;
   const { versions } = assignedOf(found.object);
-  const own = versions.findIndex(({ created }) => lineage.includes(created));
-  return versions.slice(0, Math.max(own, 0)).find(({ cause }) => cause === "update")?.created?.caller;
+  // The apply may have added no version, as when it has changed only the count.
+  const known = versions.find(({ created }) => lineage.includes(created)) ?? earlier.version;
+  const later = versions.filter(({ number, release }) => number > (known?.number ?? 0) && !hasFailed(release));
+  return later.find(({ cause }) => cause === "update")?.created?.caller;
+}
+
+function hasFailed(release: Release | undefined): boolean {
+  return release?.state === ReleaseState.FAILED || release?.state === ReleaseState.CANCELLED;
 }
 
 export function headerOfReturn({

@@ -38,7 +38,7 @@ import type { Telemetry } from "#telemetry/port.ts";
 import { createObjectAdmission, type ObjectAdmissionOptions } from "../../objects/object-admission.ts";
 import { createVmAdmission } from "../../vm/vm-admission.ts";
 import type { Caller, Step, Writers } from "../steps.ts";
-import { captureEarlier, type EarlierItem, imagesOfEarlier, isEarlier } from "./earlier.ts";
+import { byObject, captureEarlier, type EarlierItem, imagesOfEarlier, isEarlier } from "./earlier.ts";
 import { firstIdOf, lineageOf, turnedBack } from "./lineage.ts";
 import { type Refusal, writeSteps } from "./write-steps.ts";
 
@@ -85,8 +85,7 @@ export async function openJournal(
 
   await save(stored.value);
   const declared = await parts.readItems(id, "declared", { signal });
-  const storedEarlier = await parts.readItems(firstIdOf(seen.value), "earlier", { signal });
-  const earlier = new Map(storedEarlier.filter(isEarlier).map((item) => [pathOf(item.earlier.object), item]));
+  const earlier = byObject(await parts.readItems(firstIdOf(seen.value), "earlier", { signal }));
   const settled = new Set<string>();
   for await (const changes of parts.readChanges(id, seen.value.apply.firstChangeBack ?? 0, { signal }))
     for (const change of changes) noteChange(settled, change);
@@ -96,14 +95,15 @@ export async function openJournal(
     for (const { change } of steps) {
       const path = pathOf(change);
       const hasSettings = change.action !== "run" && change.kind !== "image" && change.kind !== "template";
-      if (hasSettings && !earlier.has(path) && !fresh.has(path))
-        fresh.set(path, captureEarlier(cache.snapshot(), change));
+      const item = hasSettings && captureEarlier(cache.snapshot(), change, fresh.get(path) ?? earlier.get(path));
+      if (item) fresh.set(path, item);
     }
-    for (const { entries, put } of partsOfItems(firstIdOf(seen.value), "earlier", earlier.size, [...fresh.values()])) {
+    const freshParts = partsOfItems(firstIdOf(seen.value), "earlier", seen.value.earlierCount, [...fresh.values()]);
+    for (const { entries, put } of freshParts) {
       const items = entries.filter(isEarlier);
-      const images = items.flatMap(imagesOfEarlier).map(({ key }) => key);
+      const images = items.flatMap(imagesOfEarlier);
       const keptImages = [...new Set([...seen.value.keptImages, ...images])].slice(0, MAXIMUM_KEPT_IMAGES);
-      await save({ ...seen.value, earlierCount: earlier.size + items.length, keptImages }, put);
+      await save({ ...seen.value, earlierCount: seen.value.earlierCount + items.length, keptImages }, put);
       for (const item of items) earlier.set(pathOf(item.earlier.object), item);
     }
   }

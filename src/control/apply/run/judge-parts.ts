@@ -116,12 +116,15 @@ function judgeVm({ view, nowMs, lineage }: Judged, { project, name }: ObjectName
   const isOwn = lineage.includes(newest) && newest?.kind !== "update";
   const { kind, message } = verdictOfVm(vm, nowMs);
   const isTimed = intent.release?.state === "proving";
-  if (kind !== "good") return { kind, message, isOwn, isTimed, log: { source: `vm/${name}`, version: 0 } };
+  const log = { source: `vm/${name}`, version: 0 };
+  if (kind !== "good") return { kind, message, isOwn, isTimed, log };
   if (status.observedGeneration < intent.generation) return { kind: "pending", message: stateText(vm), isOwn };
   if (status.state === "running" && !areVolumesSettled(vm))
-    return { kind: "pending", message: "its volumes are changing", isOwn };
-  const isThere = status.state === intent.desiredState || hasCompleted(vm);
-  return isThere ? GOOD : { kind: "pending", message: stateText(vm), isOwn };
+    return { kind: "pending", message: "its volumes are changing", isOwn: lineage.includes(newest) };
+  if (status.state === intent.desiredState || hasCompleted(vm)) return GOOD;
+  // Its restart policy does not start it again.
+  const hasEnded = status.completion?.generation === intent.generation;
+  return { kind: hasEnded ? "bad" : "pending", message: stateText(vm), isOwn, log };
 }
 
 function stateText({ status: { state, message } }: Vm): string {
@@ -152,7 +155,9 @@ function judgeGroup(judged: Judged, part: ObjectName): PartVerdict {
   const { serving, other } = countMembers(view, group.metadata.id, number);
   if (serving === count && other?.isChanging !== true) return GOOD;
   const why = problem || other?.problem;
-  return { kind: "pending", message: `${serving} of ${count} members serve${why ? `; ${why}` : ""}`, isOwn };
+  const shortfall = `${serving} of ${count} members serve${why ? `; ${why}` : ""}`;
+  // A higher count adds no version.
+  return { kind: "pending", message: shortfall, isOwn: isOwn || lineage.includes(group.metadata.updated) };
 }
 
 /** A member on a lost node may stay beside its replacement, and its deletion may never end. */

@@ -187,7 +187,7 @@ function isStepHeld({ change, takers, givers = [] }: Step, isHeld: (path: string
 
 /** One VM restarts at a time, and only while the others work. */
 function planRestart(
-  { judge }: Facts,
+  { judge, plan }: Facts,
   free: readonly Restart[],
   all: readonly Restart[],
   verdicts: readonly Judgement[],
@@ -197,7 +197,9 @@ function planRestart(
   const { name } = next.vm.intent;
   if (next.hasBegun) return next.step === undefined ? { reason: `VM ${name} stops` } : { step: next.step };
   if (verdicts.some(({ part, kind }) => part.kind === "vm" && kind === "pending")) return {};
-  const outdated = new Set(all.map(({ vm }) => vm.intent.id));
+  // A VM that is about to be deleted replaces none. It may be the very one for which the apply goes back.
+  const ending = [...all.map(({ vm }) => vm), ...plan.leavingMembers].map(({ intent }) => intent.id);
+  const outdated = new Set([...ending, ...plan.prunedVmIds]);
   const reason = judge.whyVmMustStay(next.vm, ({ intent }) => outdated.has(intent.id));
   return reason === undefined ? { step: next.step } : { reason };
 }

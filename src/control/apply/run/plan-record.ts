@@ -31,12 +31,13 @@ export interface RecordPlan extends Plan {
   readonly reservedAddresses: ReadonlySet<string>;
   /** These sentences name what cannot go back. */
   readonly notes: readonly string[];
-  /** An undo is refused with this, because its user can accept the loss, or ask somebody with more rights. */
+  /** It says why the way back is not complete. An undo is refused with it. */
   readonly refusal?: BlixardError | undefined;
 }
 
 /** Each attempt leaves out up to 100 objects, and those that need them fail in the next. */
 const MAXIMUM_ATTEMPTS = 10;
+/** The user can accept the loss, or ask somebody with more rights. */
 const REFUSALS = ["DISK_WOULD_BE_LOST", "PERMISSION_DENIED"] as const;
 
 export async function planRecord(planning: RecordPlanning): Promise<RecordPlan> {
@@ -58,17 +59,18 @@ export async function planRecord(planning: RecordPlanning): Promise<RecordPlan> 
   const ending = new Set(items.filter((item) => item.declaration !== undefined && isStillEnding(view, item)));
   const waits = [...ending].map(({ earlier }) => `the deletion of VM ${earlier.object.name}`);
   let left = items.filter((item) => !lost.has(item) && !ending.has(item));
-  let refusal: BlixardError | undefined;
+  let refusal = notes[0] === undefined ? undefined : new BlixardError("APPLY_NOT_UNDOABLE", notes[0].slice(0, -1));
   for (let attempt = 1; ; attempt++) {
     const { order, ...declared } = declareReturn(view, left, planning.header);
     const planned = await plan({ ...common, ...declared }, notes);
     const refused = new Map(planned.problems.map((problem) => [order[problem.declaration ?? -1], problem]));
     if (refused.size === 0 || refused.has(undefined) || attempt === MAXIMUM_ATTEMPTS)
       return { ...planned, waits: [...planned.waits, ...waits], refusal };
-    for (const [object, problem] of refused) {
-      const note = whyItStays(object as ObjectName, problem);
-      const code = REFUSALS.find((each) => each === problem.code);
-      refusal ??= code && new BlixardError(code, note.slice(0, -1), { hint: problem.hint });
+    for (const item of left) {
+      const problem = refused.get(item.earlier.object);
+      if (problem === undefined) continue;
+      const { note, error } = explainStay(item, problem);
+      refusal ??= error;
       notes.push(note);
     }
     left = left.filter(({ earlier }) => !refused.has(earlier.object));
@@ -81,8 +83,22 @@ function isStillEnding(view: StoreView, { earlier: { object } }: EarlierItem): b
   return vm !== undefined && isBeingDeleted(vm.intent);
 }
 
-export function whyItStays(object: ObjectName, { message }: Pick<ApplyProblem, "message">): string {
-  return `${titleOfObject(object)} cannot go back: ${message.replace(/^--prune cannot delete it: /, "")}.`;
+/** There is no `error` for a new object that something still uses, because the rest works as before beside it. */
+export function explainStay(
+  { declaration, earlier }: EarlierItem,
+  problem: Pick<BlixardError | ApplyProblem, "code" | "message" | "hint">,
+): { readonly note: string; readonly error?: BlixardError } {
+  const title = titleOfObject(earlier.object);
+  if (declaration === undefined && problem.code === "OBJECT_IN_USE")
+    return { note: `${title} stays, because it is still in use.` };
+  const message = `${title} cannot go back: ${problem.message}`;
+  const code = REFUSALS.find((each) => each === problem.code);
+  const hint = code ? (problem.hint ?? "") : "Remove the cause, and undo it again. Or apply an earlier file.";
+  return { note: `${message}.`, error: new BlixardError(code ?? "APPLY_NOT_UNDOABLE", message, { hint }) };
+}
+
+export function isImage({ kind }: Pick<ObjectName, "kind">): boolean {
+  return kind === "image" || kind === "template";
 }
 
 /** A new object in its place would start without the data. */

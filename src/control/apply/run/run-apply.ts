@@ -17,7 +17,7 @@ import { type Course, converge, intervalMsOf, judgeNow, planNow, prune, type Run
 import { chooseWayBack, headerOfReturn } from "./earlier.ts";
 import { firstIdOf, lineageOf } from "./lineage.ts";
 import { type Failure, failureOf } from "./plan-next.ts";
-import { findLost } from "./plan-record.ts";
+import { findLost, isImage } from "./plan-record.ts";
 import { describeReleases, describeRuns, hasProbation, stepsBeforeReturn, withNotes } from "./plan-report.ts";
 
 /** Going back would need the image. */
@@ -53,10 +53,6 @@ async function goForward(run: Run): Promise<void> {
   if (failure !== undefined) return fail(run, failure, false, course.notes);
   const notes = [...course.notes, ...describeReleases(view(), journal.earlier(), lineageOf(journal.record()))];
   await end(run, { state: ApplyState.SUCCEEDED, isOnProbation }, notes);
-}
-
-function isImage({ kind }: { readonly kind: string }): boolean {
-  return kind === "image" || kind === "template";
 }
 
 /** A new leader watches for the whole time again. */
@@ -100,23 +96,23 @@ async function goBack(run: Run): Promise<void> {
   const record = journal.record();
   const lineage = lineageOf(record);
   const { items, notes } = chooseWayBack(view(), journal.earlier(), lineage);
-  const course = { header: headerOfReturn(record.header), items, isGoingBack: true, notes: new Set(notes) };
+  const course: Course = { header: headerOfReturn(record.header), items, isGoingBack: true, notes: new Set(notes) };
   let failure: Failure | undefined;
   // What the trash has may need a port or a volume that only the deletion of its successor frees.
   for (let attempts = findLost(view(), items).length > 0 ? 2 : 1; attempts > 0; attempts--) {
     course.notes = new Set(notes);
+    course.isIncomplete = false;
     for (const step of stepsBeforeReturn(view(), record, findLost(view(), items), ports))
       await journal.write([step], new Set());
     const outcome = await converge(run, course);
     failure =
       outcome.kind === "fail" ? outcome.failure : outcome.prunes ? await prune(run, course, () => true) : undefined;
   }
-  if (failure !== undefined)
-    return end(run, { state: ApplyState.FAILED }, [
-      `It has not gone back completely: ${failure.message}.`,
-      ...course.notes,
-    ]);
-  await end(run, { state: ApplyState.WENT_BACK }, course.notes);
+  if (failure === undefined && course.isIncomplete !== true)
+    return end(run, { state: ApplyState.WENT_BACK }, course.notes);
+  // It keeps its earlier settings, so that an undo can do the rest.
+  const summary = `It has not gone back completely${failure === undefined ? "" : `: ${failure.message}`}.`;
+  await end(run, { state: ApplyState.FAILED }, [summary, ...course.notes]);
 }
 
 async function end({ journal, view, clock }: Run, changes: Partial<Apply>, notes: Iterable<string>): Promise<void> {

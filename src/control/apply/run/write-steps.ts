@@ -59,7 +59,7 @@ export async function writeSteps(writing: StepWriting, steps: readonly Step[]): 
 
   function asRefusal(error: unknown): BlixardError {
     signal.throwIfAborted();
-    if (error instanceof BlixardError && !mayPass(error)) return error;
+    if (error instanceof BlixardError && !mayPass(error) && !isDefect(error)) return error;
     throw error;
   }
 
@@ -101,9 +101,13 @@ export async function writeSteps(writing: StepWriting, steps: readonly Step[]): 
 }
 
 /** These say nothing about the request, so the leader tries it again. */
-function mayPass(error: BlixardError): boolean {
-  const { code } = error;
-  return isPassing(error) || code.startsWith("STORE_") || ["NOT_LEADER", "CANCELLED", "INTERNAL"].includes(code);
+export function mayPass(error: BlixardError): boolean {
+  return isPassing(error) || error.code.startsWith("STORE_") || error.code === "CANCELLED";
+}
+
+/** The leader tries again after these too, but waiting does not remove their cause. */
+export function isDefect({ code }: BlixardError): boolean {
+  return code === "INTERNAL" || code === "STORE_CORRUPT";
 }
 
 /** A group is a handover, or VMs in a row of which none needs what another frees. */

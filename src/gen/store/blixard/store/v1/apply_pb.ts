@@ -19,7 +19,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/store/v1/apply.proto.
  */
 export const file_blixard_store_v1_apply: GenFile = /*@__PURE__*/
-  fileDesc("ChxibGl4YXJkL3N0b3JlL3YxL2FwcGx5LnByb3RvEhBibGl4YXJkLnN0b3JlLnYxIsgDCgtBcHBseVJlY29yZBIgCgVhcHBseRgBIAEoCzIRLmJsaXhhcmQudjEuQXBwbHkSJwoGaGVhZGVyGAIgASgLMhcuYmxpeGFyZC52MS5BcHBseUhlYWRlchIPCgdwcm9qZWN0GAMgASgJEg4KBHVzZXIYBCABKAlIABIPCgVvd25lchgFIAEoCEgAEhQKBmRpZ2VzdBgGIAEoCUIEiMsYARIUCgxhcHBsaWVkX2Zyb20YByABKAkSEAoIc2VxdWVuY2UYCCABKAQSDwoHbGluZWFnZRgJIAMoCRJCCgtwcm9qZWN0X2lkcxgKIAMoCzItLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlSZWNvcmQuUHJvamVjdElkc0VudHJ5EhUKDWVhcmxpZXJfY291bnQYCyABKA0SEwoLa2VwdF9pbWFnZXMYDCADKAkSFgoOZGVjbGFyZWRfYnl0ZXMYDSABKA0SFQoNaW50ZXJ2ZW50aW9ucxgOIAEoDRIRCgl1bmRvbmVfYnkYDyABKAkaMQoPUHJvamVjdElkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCCAoGYXV0aG9yInsKD0FwcGx5UGFydFJlY29yZBI2CgVpdGVtcxgBIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlJdGVtUmVjb3JkQgSIyxgBEjAKB2NoYW5nZXMYAiADKAsyGS5ibGl4YXJkLnYxLlBsYW5uZWRDaGFuZ2VCBIjLGAEihwEKD0FwcGx5SXRlbVJlY29yZBIsCgtkZWNsYXJhdGlvbhgBIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24SMAoHZWFybGllchgCIAEoCzIfLmJsaXhhcmQuc3RvcmUudjEuRWFybGllclJlY29yZBIUCgxpbWFnZV9kaWdlc3QYAyABKAki2QEKDUVhcmxpZXJSZWNvcmQSKwoGb2JqZWN0GAEgASgLMhsuYmxpeGFyZC52MS5PYmplY3RSZWZlcmVuY2USKQoHdmVyc2lvbhgCIAEoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEi8KDXZhbHVlX3NvdXJjZXMYAyABKAsyGC5ibGl4YXJkLnYxLlZhbHVlU291cmNlcxIUCgxhcHBsaWVkX2Zyb20YBCABKAkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIVCg1oYXNfbG9zdF9kYXRhGAYgASgIYgZwcm90bzM", [file_blixard_v1_apply, file_blixard_v1_group, file_blixard_v1_method_rules, file_blixard_v1_object]);
+  fileDesc("ChxibGl4YXJkL3N0b3JlL3YxL2FwcGx5LnByb3RvEhBibGl4YXJkLnN0b3JlLnYxIsgDCgtBcHBseVJlY29yZBIgCgVhcHBseRgBIAEoCzIRLmJsaXhhcmQudjEuQXBwbHkSJwoGaGVhZGVyGAIgASgLMhcuYmxpeGFyZC52MS5BcHBseUhlYWRlchIPCgdwcm9qZWN0GAMgASgJEg4KBHVzZXIYBCABKAlIABIPCgVvd25lchgFIAEoCEgAEhQKBmRpZ2VzdBgGIAEoCUIEiMsYARIUCgxhcHBsaWVkX2Zyb20YByABKAkSEAoIc2VxdWVuY2UYCCABKAQSDwoHbGluZWFnZRgJIAMoCRJCCgtwcm9qZWN0X2lkcxgKIAMoCzItLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlSZWNvcmQuUHJvamVjdElkc0VudHJ5EhUKDWVhcmxpZXJfY291bnQYCyABKA0SEwoLa2VwdF9pbWFnZXMYDCADKAkSFgoOZGVjbGFyZWRfYnl0ZXMYDSABKA0SFQoNaW50ZXJ2ZW50aW9ucxgOIAEoDRIRCgl1bmRvbmVfYnkYDyABKAkaMQoPUHJvamVjdElkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCCAoGYXV0aG9yInsKD0FwcGx5UGFydFJlY29yZBI2CgVpdGVtcxgBIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlJdGVtUmVjb3JkQgSIyxgBEjAKB2NoYW5nZXMYAiADKAsyGS5ibGl4YXJkLnYxLlBsYW5uZWRDaGFuZ2VCBIjLGAEihwEKD0FwcGx5SXRlbVJlY29yZBIsCgtkZWNsYXJhdGlvbhgBIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24SMAoHZWFybGllchgCIAEoCzIfLmJsaXhhcmQuc3RvcmUudjEuRWFybGllclJlY29yZBIUCgxpbWFnZV9kaWdlc3QYAyABKAkigwIKDUVhcmxpZXJSZWNvcmQSKwoGb2JqZWN0GAEgASgLMhsuYmxpeGFyZC52MS5PYmplY3RSZWZlcmVuY2USKQoHdmVyc2lvbhgCIAEoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEi8KDXZhbHVlX3NvdXJjZXMYAyABKAsyGC5ibGl4YXJkLnYxLlZhbHVlU291cmNlcxIUCgxhcHBsaWVkX2Zyb20YBCABKAkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIVCg1oYXNfbG9zdF9kYXRhGAYgASgIEhIKCmlzX2RlbGV0ZWQYByABKAgSFAoMdXBkYXRlX2NvdW50GAggASgNYgZwcm90bzM", [file_blixard_v1_apply, file_blixard_v1_group, file_blixard_v1_method_rules, file_blixard_v1_object]);
 
 /**
  * applies/<id>. While its parts are being stored, its state is unspecified.
@@ -100,7 +100,7 @@ export type ApplyRecord = Message<"blixard.store.v1.ApplyRecord"> & {
   projectIds: { [key: string]: string };
 
   /**
-   * So many objects have earlier settings in its parts. 0 also after those were removed.
+   * Its parts have this many items with earlier settings, of which the last of an object counts. 0 after their removal.
    *
    * @generated from field: uint32 earlier_count = 11;
    */
@@ -242,6 +242,20 @@ export type EarlierRecord = Message<"blixard.store.v1.EarlierRecord"> & {
    * @generated from field: bool has_lost_data = 6;
    */
   hasLostData: boolean;
+
+  /**
+   * The apply has deleted it. What somebody else has deleted does not come back.
+   *
+   * @generated from field: bool is_deleted = 7;
+   */
+  isDeleted: boolean;
+
+  /**
+   * A VM had this many updates. They do not change its generation.
+   *
+   * @generated from field: uint32 update_count = 8;
+   */
+  updateCount: number;
 };
 
 /**

@@ -1,0 +1,165 @@
+/** The way back of an apply loses nothing, spares what others have done since, and says when it is not complete. */
+import assert from "node:assert/strict";
+import { create } from "@bufbuild/protobuf";
+import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
+import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
+import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
+import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
+import { FileMountSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { EMPTY } from "#runtime/simulated/simulated-host.ts";
+import { importRequests } from "../workload/object-operations.ts";
+import { OPERATOR } from "../world/cluster.ts";
+import { runPrograms } from "../world/run-programs.ts";
+import { filesIn, messagesOf, table } from "./apply-steps.ts";
+import { type Scene, scenario } from "./scene.ts";
+
+const ONE = { nodes: 1 };
+const MINUTE_MS = 60_000;
+const CRASHES = { command_line: "program=crashes" };
+const DISK = 'disks = [{ name = "own", size = "1MiB", persistent = true }]\n';
+const group = (name: string, values = {}): string => table("group", name, { canary: "0s", ...values });
+const groupIn = (scene: Scene, name: string) => scene.cluster.view().object(groupKind, "default", name);
+
+scenario("an undo spares updates, releases, counts and deletions that came later", ONE, async (scene) => {
+  const { apply, applies, ended } = filesIn(scene);
+  const file = (number: number) =>
+    table("secret", "key", { value: `value ${number}` }) +
+    ["db", "gone"].map((name) => table("vm", name, { vcpus: number })).join("") +
+    ["nightly", "report"].map((name) => table("job", name, { on_demand: true, vcpus: number })).join("") +
+    group("api", { count: number }) +
+    group("web", { count: 1, vcpus: number });
+  for (const number of [1, 2]) await apply(file(number), { restart: false });
+  const [groups, jobs] = [scene.client(GroupService), scene.client(JobService)];
+  await scene.vms.updateVm({ vm: "db", spec: { vcpus: 3 } });
+  await scene.client(SecretService).deleteSecret({ name: "key" });
+  await jobs.updateJob({ name: "nightly", spec: { vm: { vcpus: 3 } } });
+  await jobs.runJob({ name: "report" });
+  await groups.updateGroup({ name: "api", spec: { vm: { vcpus: 3 } } });
+  await groups.scaleGroup({ name: "web", count: 2 });
+  await scene.change("delete", "gone");
+  const { done, notes } = await ended((await applies.undoApply({})).apply);
+  assert.deepEqual(done, ["update job report", "update group web"]);
+  assert.deepEqual(
+    notes.map((note) => note.split(",")[0]),
+    [
+      "secret key stays deleted",
+      "VM db stays as it is",
+      "VM gone stays deleted",
+      "job nightly stays as it is",
+      "group api stays as it is",
+    ],
+  );
+  assert.partialDeepStrictEqual(groupIn(scene, "web")?.spec, { count: 2, vm: { vcpus: 1 } });
+});
+
+scenario("a VM that one apply has changed, and its successor has pruned, returns with its data", ONE, async (scene) => {
+  const { apply, begin, applies, ended } = filesIn(scene);
+  await apply(table("vm", "db") + DISK + group("web"));
+  const { id } = await scene.vm("db");
+  await begin(table("vm", "db", { vcpus: 2 }) + DISK + group("web", { vcpus: 2 }), { restart: false });
+  const { id: last } = await ended(await begin(group("web", { vcpus: 2 })));
+  await assert.rejects(applies.undoApply({}), /has deleted VM db with data/);
+  for (let crash = 0; crash < 3; crash++) await scene.settle(scene.endGuest((await scene.vmNames())[0] ?? "", "panic"));
+  const { result, notes } = await ended((await applies.getApply({ id: last })).apply);
+  assert.equal(result, "went back", notes.join(" "));
+  await scene.expectVm("db", { id, state: "running", spec: { vcpus: 1 } });
+  assert.notEqual(scene.foundOn("own"), EMPTY);
+});
+
+scenario("an apply whose author may no longer go back can be undone by somebody else", ONE, async (scene) => {
+  const { apply, applies, ended } = filesIn(scene);
+  await apply(group("web") + group("worker"));
+  const text = group("web", { vcpus: 2 }) + group("worker", { vcpus: 2, after: "web" });
+  const begun = await filesIn(scene, OPERATOR).begin(text);
+  await scene.client(AccessService).createUser({ name: "ada", role: CallerRole.VIEWER });
+  const { result, notes } = await ended(begun);
+  assert.deepEqual([result, notes[0]], ["failed", "It has not gone back completely."]);
+  assert.equal((await ended((await applies.undoApply({})).apply)).result, "succeeded");
+  assert.deepEqual((await filesIn(scene).call("diff", group("web") + group("worker"))).changes, []);
+});
+
+scenario("a pruned image stays through a repeated apply, and without it nothing is undone", ONE, async (scene) => {
+  const { apply, begin, applies } = filesIn(scene);
+  const { appliedFrom } = await filesIn(scene).call("diff", group("web"));
+  for (const name of ["old", "new"]) {
+    const [request] = importRequests(name, "default");
+    Object.assign(request?.message?.value ?? {}, { appliedFrom });
+    await scene.client(ImageService).importImage(ReadableStream.from([request ?? {}]));
+  }
+  const file = (image: string) =>
+    table("image", image) + table("secret", "key", { value: image }) + group("web", { image });
+  await apply(file("old"), { prune: false });
+  await apply(file("new"));
+  assert.equal(await begin(file("new")), undefined);
+  assert.ok(scene.cluster.view().images.has("old"));
+  await scene.pass(6 * MINUTE_MS);
+  assert.ok(!scene.cluster.view().images.has("old"));
+  await assert.rejects(applies.undoApply({}), { code: "APPLY_NOT_UNDOABLE", message: /group web cannot go back/ });
+});
+
+scenario("a new VM that fails its check does not keep the others from going back", ONE, async (scene) => {
+  runPrograms(scene.cluster);
+  const { apply, begin, ended } = filesIn(scene);
+  const vm = (name: string, values = {}) =>
+    `${table("vm", name, { network: "shop", command_line: "program=good", ...values })}labels = { app = "web" }\n`;
+  const common =
+    table("network", "shop") + table("service", "web", { network: "shop", select: "app=web", port: 80, check: "tcp" });
+  await apply(common + vm("first"));
+  const second = vm("second", { command_line: "program=fails-check", after: "first" });
+  const { result, notes } = await ended(await begin(common + vm("first", { vcpus: 2 }) + second));
+  assert.deepEqual([result, notes, await scene.vmNames()], ["went back", [], ["first"]]);
+  await scene.expectVm("first", { state: "running", spec: { vcpus: 1 } });
+});
+
+scenario("a first apply that fails keeps the network of its database", ONE, async (scene) => {
+  runPrograms(scene.cluster);
+  const { begin, ended } = filesIn(scene);
+  const text = table("network", "shop") + table("vm", "db", { network: "shop" }) + DISK + group("web", CRASHES);
+  const { result, notes } = await ended(await begin(text, { deleteDisks: false }));
+  assert.deepEqual([result, notes], ["went back", ["network shop stays, because it is still in use."]]);
+});
+
+scenario("a count for which there is no room takes the other parts back", ONE, async (scene) => {
+  const { apply, begin, ended } = filesIn(scene);
+  const file = (count: number) =>
+    table("secret", "key", { value: `${count}` }) + group("web", { count, memory: "1GiB" });
+  await apply(file(1));
+  const { result, why } = await ended(await begin(file(20)));
+  assert.deepEqual([result, groupIn(scene, "web")?.spec.count], ["went back", 1], why);
+});
+
+scenario("mounted files wait for a part whose turn comes after more than an hour", ONE, async (scene) => {
+  const { applies, ended } = filesIn(scene);
+  await scene.importImage("app");
+  const value = { files: [{ role: ImageFileRole.FILES, sizeBytes: 4096n }] };
+  const header = { case: "header", value } as const;
+  const { image } = await scene.client(ImageService).importImage(ReadableStream.from([{ message: header }]));
+  const messages = messagesOf(
+    table("job", "import", { time_limit: "2h" }) + table("vm", "web", { image: "app", after: "import" }),
+  );
+  const web = messages[1].message.value.items.find(({ name }) => name === "web")?.content;
+  const archive = { digest: image?.digest ?? "", sizeBytes: 4096n };
+  const mount = create(FileMountSchema, { path: "/srv", entries: [{ kind: "folder", mode: 0o755 }], archive });
+  if (web?.case === "vm") web.value.spec?.files.push(mount);
+  const { apply } = await applies.apply(ReadableStream.from(messages));
+  await scene.pass(62 * MINUTE_MS);
+  await scene.endGuest((await scene.vmNames())[0] ?? "", "completed");
+  const { result, why } = await ended(apply);
+  assert.equal(result, "succeeded", why);
+});
+
+scenario("an apply that the leader cannot read ends, and the next one begins", ONE, async (scene) => {
+  const { apply, begin, ended } = filesIn(scene);
+  const begun = await begin(group("web"));
+  const [machine] = scene.machines;
+  machine?.killDaemon();
+  const [key = ""] = await scene.storeKeysWith("/declared/");
+  await scene.cluster.store.transact({ compare: [], success: [{ kind: "put", key, value: Buffer.from([255]) }] });
+  machine?.start();
+  const { result, why } = await ended(begun);
+  assert.deepEqual([result, why.split(":")[0]], ["failed", "the leader cannot carry it out"]);
+  await apply(group("web", { vcpus: 2 }));
+});
