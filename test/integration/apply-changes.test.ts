@@ -24,7 +24,10 @@ test("a published service can be renamed, and two can swap their addresses", asy
   );
   const changes = /^- service web goes first, because service front needs the port 8080\/tcp\n\+ service front\n/;
   assert.match((await scene.diff(renamed, "--prune")).output, changes);
-  assert.match(await prune(scene, renamed), /^\+ service front\n- service web goes first.*\n~ service front\n/);
+  assert.match(
+    await prune(scene, renamed),
+    /^\+ service front\n {4}port 8080.*\n- service web goes first.*\n~ service front\n/,
+  );
   const swapped = NETWORK + service("front", floating) + service("api", port);
   assert.match(await prune(scene, swapped), /0 created, 2 updated, 0 deleted, 1 unchanged/);
   assert.equal((await scene.diff(swapped, "--prune")).exitCode, 0);

@@ -30,6 +30,9 @@ export async function findBuilder({ io: { environment }, signal }: CommandContex
   const why = failures.join(", and ") || (chosen === "" ? "no builder is installed" : `${chosen} is not installed`);
   throw new BlixardError("TOOL_MISSING", `it cannot be built: ${why}`, {
     field: "build",
-    hint: failures.length === 0 ? INSTALL : "Start or repair that builder, or install another one: Docker, Podman or buildah.",
+    hint:
+      failures.length === 0
+        ? INSTALL
+        : "Start or repair that builder, or install another one: Docker, Podman or buildah.",
   });
 }

@@ -59,7 +59,9 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
       const path = isFolder
         ? `${pathInGuest(target).replace(/\/$/, "")}/${nameOfCopy(withSlashes(source))}`
         : pathInGuest(target);
-      await uploadFiles(guests, { vm, user, program, source, target: path, onFailure, signal }).catch(failureOf(source));
+      await uploadFiles(guests, { vm, user, program, source, target: path, onFailure, signal }).catch(
+        failureOf(source),
+      );
     }
     return exitCode;
   }

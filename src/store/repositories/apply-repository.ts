@@ -95,8 +95,6 @@ export function partsOfChanges(applyId: string, position: number, all: readonly 
   );
 }
 
-export type ApplyParts = ReturnType<typeof createApplyParts>;
-
 export function createApplyParts(store: Pick<KeyValueStore, "range">) {
   async function* read(applyId: string, list: List, position: number, options: CallOptions) {
     let startAfter = position === 0 ? "" : partKey(applyId, list, position - 1);

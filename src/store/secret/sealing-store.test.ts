@@ -5,6 +5,7 @@ import { BackupJobSchema, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts"
 import { BackupTargetStatusSchema } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { for_operators as forOperators } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { file_blixard_store_v1_apply } from "#gen/store/blixard/store/v1/apply_pb.ts";
 import { file_blixard_store_v1_records, VmAnswerRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import { secretKind, type StoredSecret } from "#kinds/declared/secret/secret.ts";
 import { placeholders } from "#model/secret/lost-settings.ts";
@@ -138,13 +139,11 @@ test("every setting of a VM that somebody may not see is encrypted", () => {
 });
 
 test("every record that can have a secret is sealed", () => {
-  const partsOf = (schema: DescMessage): readonly DescMessage[] => [
-    schema,
-    ...schema.fields.flatMap(({ message }) => (message ? partsOf(message) : [])),
-  ];
   // Answers are parts of the records of operations.
-  const sealed = new Set([VmAnswerRecordSchema, ...schemasWithSecrets.values()].flatMap(partsOf));
-  for (const schema of file_blixard_store_v1_records.messages)
+  const sealed = new Set<DescMessage>([VmAnswerRecordSchema, ...schemasWithSecrets.values()]);
+  // The loop also visits the parts that it adds.
+  for (const { fields } of sealed) for (const { message } of fields) if (message) sealed.add(message);
+  for (const schema of [file_blixard_store_v1_records, file_blixard_store_v1_apply].flatMap(({ messages }) => messages))
     assert.ok(!canHaveSecrets(schema) || sealed.has(schema), `${schema.name} is missing in schemasWithSecrets`);
   for (const schema of [BackupSchema, BackupJobSchema, BackupTargetStatusSchema])
     assert.ok(!canHaveSecrets(schema), `${schema.name} is missing in schemasWithSecrets`);

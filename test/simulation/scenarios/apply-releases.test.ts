@@ -206,6 +206,16 @@ scenario("what was broken before takes no fix back, but keeps the apply from pru
   assert.deepEqual([result, why.split(":")[0], done], ["failed", "VM broken", ["update group web"]]);
 });
 
+scenario("a repeated apply fails with the reason while a VM has settings that have failed", ONE, async (scene) => {
+  runPrograms(scene.cluster);
+  const { apply, begin, ended } = filesIn(scene);
+  await apply(table("vm", "app"));
+  for (const _attempt of ["first", "repeated"]) {
+    const { result, why } = await ended(await begin(table("vm", "app", CRASHES), { keepFailed: true }));
+    assert.deepEqual([result, why.split(":")[0]], ["failed", "VM app"]);
+  }
+});
+
 scenario("what a user has changed since does not go back", ONE, async (scene) => {
   const { apply, applies, ended } = filesIn(scene);
   const file = (vcpus: number) => group("web", { vcpus }) + group("worker", { vcpus });

@@ -13,7 +13,7 @@ test("secrets stay out of a report even if a server has sent them", () => {
   const secret = create(SecretSchema, { spec: { value: "hunter2", purpose: "key" }, assigned: { olderValues } });
   assert.deepEqual(JSON.parse(publicLine(SecretSchema, secret)), {
     spec: { value: "[left out]", purpose: "key", generate: false },
-    assigned: { olderValues: "[left out]", versions: [] },
+    assigned: { olderValues: "[left out]", versions: [], withdrawnVersion: 0 },
   });
 });
 
