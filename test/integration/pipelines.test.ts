@@ -88,11 +88,10 @@ interface Listed {
 test("staging comes from the file of production, and gets its data and its password", async (context) => {
   if (!hasRoot(context)) return;
   await provideImage();
-  const { cwd, run, scripts } = await openPage("docs/how-to/staging.md");
-  await writeFile(join(cwd, "backup.key"), KEY_TEXT);
+  const { run, scripts } = await openPage("docs/how-to/staging.md");
   const get = (what: string, project = "staging") => admin<Listed>(`${what} --project ${project}`);
   const records = () => Promise.all(["volume get pgdata", "secret get db-password"].map((what) => get(what, "shop")));
-  await run(scripts[0]);
+  await run(scripts[0], { ...process.env, BLIXARD_DATA_DIR: node.dataDirectory, BACKUP_KEY: KEY_TEXT });
   // One cannot be scaled to zero, and the other has the secret only inside a variable, which answers omit.
   await admin(
     "group create auto --image app --min 1 --max 2 --cpu-target 70 --secret P=db-password --wait --project staging",

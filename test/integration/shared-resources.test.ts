@@ -17,6 +17,7 @@ import { approximateSize as size } from "#base/quantity.ts";
 import { createShares } from "#base/shares.ts";
 import { DEFAULT_ORDERS_PER_HOUR } from "#config/acme-keys.ts";
 import { proxyDefaults } from "#config/schema.ts";
+import { activeLimits } from "#control/apply/run/plan-admission.ts";
 import { jobLimits } from "#control/backup/plan-jobs.ts";
 import { MAXIMUM_RUNNING_ORDERS } from "#control/certificate/plan-orders.ts";
 import { MAXIMUM_OPERATION_BYTES } from "#control/loop/operation-reconciler.ts";
@@ -112,6 +113,7 @@ const figures: Readonly<Record<string, readonly (number | string)[]>> = {
   ],
   "connections of other nodes": [api.maximumNodeConnections, api.maximumNodeConnections * NODE_PART],
   "operation IDs": [size(MAXIMUM_OPERATION_BYTES)],
+  "applies in progress": [activeLimits.applies, size(activeLimits.bytes)],
   "trace rules": slots(traceRuleLimits.rules),
   "running backups": slots(jobLimits.backups),
   "running restores": slots(jobLimits.restores),

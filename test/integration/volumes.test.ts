@@ -102,7 +102,7 @@ test("a file declares volumes with their VMs, its export changes nothing, and pr
   const { run, refuse, apply, diff } = await createScene(context);
   const volume = '[[volume]]\nname = "pgdata"\nsize = "1GiB"\ncopies = 2\nprotect = true\n';
   const file = volume + vmTable("db", 'volumes = ["pgdata:/data"]', "protect = true") + vmTable("web");
-  assert.equal((await apply(file)).errors, "");
+  assert.equal((await apply(file)).errors, "Memory: 512 MiB for 2 VMs.\n");
   for (const text of [file, await run("export")]) assert.equal((await diff(text)).exitCode, 0, text);
   await refuse("vm delete db", /VM db is protected.*--unprotect/s);
   const { errors } = await apply(vmTable("web"), "--prune", "--delete-disks");

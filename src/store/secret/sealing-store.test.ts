@@ -144,7 +144,7 @@ test("every record that can have a secret is sealed", () => {
   // The loop also visits the parts that it adds.
   for (const { fields } of sealed) for (const { message } of fields) if (message) sealed.add(message);
   for (const schema of [file_blixard_store_v1_records, file_blixard_store_v1_apply].flatMap(({ messages }) => messages))
-    assert.ok(!canHaveSecrets(schema) || sealed.has(schema), `${schema.name} is missing in schemasWithSecrets`);
+    assert.ok(sealed.has(schema) || !canHaveSecrets(schema), `${schema.name} is missing in schemasWithSecrets`);
   for (const schema of [BackupSchema, BackupJobSchema, BackupTargetStatusSchema])
     assert.ok(!canHaveSecrets(schema), `${schema.name} is missing in schemasWithSecrets`);
 });

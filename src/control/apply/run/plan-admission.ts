@@ -14,7 +14,7 @@ import { combine, unchanged } from "#store/writes/transaction-parts.ts";
 import { appliesIn, hasRoleIn, historyLimits, isVisible } from "./plan-history.ts";
 
 /** Each project may have this many applies that have not ended, with declarations of this size. */
-const activeLimits = { applies: 100, bytes: 64 * 2 ** 20 };
+export const activeLimits = { applies: 100, bytes: 64 * 2 ** 20 };
 const MAXIMUM_LINEAGE = 20;
 
 function othersOf(view: StoreView, { apply }: StoredApply): readonly StoredApply[] {
