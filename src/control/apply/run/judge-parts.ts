@@ -6,7 +6,7 @@ import { JobRunState } from "#gen/api/blixard/v1/job_pb.ts";
 import { isWithinLast } from "#base/clock.ts";
 import { areVolumesSettled } from "#disks/rules/vm-volumes.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
-import { assignedOf, goodOf, isInProgress, targetOf } from "#kinds/declared/group/versions.ts";
+import { assignedOf, goodOf, isInProgress, targetOf, versionOf } from "#kinds/declared/group/versions.ts";
 import { jobKind } from "#kinds/declared/job/job.ts";
 import { progressOf, runsAtCreation, runSentence } from "#kinds/declared/job/job-texts.ts";
 import { assignedOf as runsOf, isActive } from "#kinds/declared/job/runs.ts";
@@ -193,6 +193,10 @@ function judgeJob({ view, lineage }: Judged, { project, name }: ObjectName): Par
   const isOwn = own !== undefined;
   if (isActive(run))
     return { kind: "pending", message: progressOf(run, view.vmsOwnedBy(job.metadata.id)), isTimed: true };
+  // The release that waits for the run must record this cause, before the way back calls it undone.
+  const group = run.release && view.objectById(groupKind, run.release.groupId);
+  if (group !== undefined && isInProgress(versionOf(group, run.release?.version ?? 0)))
+    return { kind: "pending", message: runSentence(job, run), isTimed: true };
   const hint = runsAtCreation(job.spec) ? `\`blixard job run ${name}\` runs it again.` : "";
   return {
     kind: "bad",
