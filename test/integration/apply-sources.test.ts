@@ -42,3 +42,18 @@ test("an undo finds the archives of the volume and the group that an apply has p
   assert.notEqual(view().object(volumeKind, "default", "data")?.spec.archive ?? "", "");
   assert.equal((await scene.diff(first, "--prune")).exitCode, 0);
 });
+
+test("the first apply in a new project sends its folders too", async (t) => {
+  const scene = await createApplyScene(t);
+  await scene.succeed("image", "share", "app");
+  await scene.write("old/rows", "1\n");
+  await scene.write("site/index.html", "x".repeat(100_000));
+  const project = 'default_project = "shop"\n[[project]]\nname = "shop"\n';
+  const text = project + fileWith("data") + groupTable("web", 'files = "site:/srv"');
+  await applied(scene, text, "--project", "staging");
+  const archives = [...scene.api.cache.snapshot().earlierImages.values()];
+  assert.deepEqual(
+    archives.map(({ value }) => value.project),
+    ["staging", "staging"],
+  );
+});

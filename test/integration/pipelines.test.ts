@@ -142,4 +142,13 @@ test("staging comes from the file of production, and gets its data and its passw
     again,
     /is killed.*\n {2}blixard volume attach pgdata:\/data db --project staging\n {2}blixard vm start db/,
   );
+
+  // Only the restore itself notices that the new volume does not fit beside the old ones.
+  const filled = await get("volume get pgdata");
+  await admin("project update staging --max-disk 130MiB");
+  assert.match(await withCredential(both, fill), /^exit 1\n.*db: stopping.*QUOTA_EXCEEDED/s);
+  assert.equal((await get("volume get pgdata")).metadata.id, filled.metadata.id, "a failed restore replaces nothing");
+  assert.partialDeepStrictEqual(await get("vm get db"), {
+    vm: { spec: { volumes: ["pgdata:/data"] }, status: { state: "VM_STATE_RUNNING" } },
+  });
 });
