@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { create } from "@bufbuild/protobuf";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
+import { ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
@@ -9,6 +10,8 @@ import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { FileMountSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
+import { allKinds } from "#kinds/all-kinds.ts";
+import { applyIdOf } from "#model/applied.ts";
 import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { OPERATOR } from "../world/cluster.ts";
@@ -80,6 +83,29 @@ scenario("an apply whose author may no longer go back can be undone by somebody 
   assert.equal((await ended((await applies.undoApply({})).apply)).result, "succeeded");
   assert.deepEqual((await filesIn(scene).call("diff", group("web") + group("worker"))).changes, []);
 });
+
+scenario(
+  "an apply has not gone back if the earlier version does not start, and an undo tries again",
+  ONE,
+  async (scene) => {
+    runPrograms(scene.cluster);
+    const { apply, begin, applies, ended, call } = filesIn(scene);
+    const file = (vcpus: number, worker = {}) =>
+      group("web", { vcpus, deadline: "60s" }) + group("worker", { ...worker, after: "web" });
+    await apply(file(1));
+    const begun = await begin(file(2, CRASHES));
+    await scene.until("the worker's turn", async () =>
+      (await scene.vmNames()).some((name) => name.startsWith("worker-v2")),
+    );
+    await scene.pass(5000);
+    scene.quirks.silentGuests = true;
+    const { result, notes } = await ended(begun);
+    assert.deepEqual([result, notes[0]], ["failed", "It has not gone back completely."]);
+    scene.quirks.silentGuests = false;
+    assert.equal((await ended((await applies.undoApply({})).apply)).result, "succeeded");
+    assert.deepEqual((await call("diff", file(1))).changes, []);
+  },
+);
 
 scenario("a pruned image stays through a repeated apply, and without it nothing is undone", ONE, async (scene) => {
   const { apply, begin, applies } = filesIn(scene);
@@ -162,4 +188,54 @@ scenario("an apply that the leader cannot read ends, and the next one begins", O
   const { result, why } = await ended(begun);
   assert.deepEqual([result, why.split(":")[0]], ["failed", "the leader cannot carry it out"]);
   await apply(group("web", { vcpus: 2 }));
+});
+
+/** The daemon dies right after each request of an apply, mostly before the apply has recorded it. Returns their IDs. */
+function killAfterEachStep({ cluster, machines: [machine] }: Scene): ReadonlySet<string> {
+  const seen = new Set<string>();
+  cluster.observers.add({
+    onStoreChanged() {
+      const view = cluster.view();
+      const ofObjects = allKinds.flatMap((kind) => [...view.objects(kind)].map(({ metadata }) => metadata.updated));
+      const ofVms = [...view.vms()].flatMap(({ intent }) => (intent.owner ? [] : intent.operations));
+      const ids = [...ofObjects, ...ofVms].map((change) => change?.operationId ?? "");
+      const fresh = ids.filter((id) => applyIdOf(id) !== undefined && !seen.has(id));
+      for (const id of fresh) seen.add(id);
+      if (fresh.length === 0) return;
+      cluster.scheduler.after(0, () => {
+        if (machine?.daemon === undefined) return;
+        machine.killDaemon();
+        machine.start();
+      });
+    },
+  });
+  return seen;
+}
+
+scenario("an apply goes there and back with a new leader after each step", ONE, async (scene) => {
+  runPrograms(scene.cluster);
+  const { apply, applies, call } = filesIn(scene);
+  const file = (db: string, vcpus: number, worker = {}) =>
+    table("secret", "key", { value: db }) +
+    table("volume", "data", { size: "1MiB" }) +
+    `${table("vm", db, { volumes: ["data"] })}${DISK}` +
+    `${table("vm", "app", { vcpus, after: db })}secrets = { KEY = "key" }\n` +
+    table("job", "migrate", { on_demand: true, vcpus, command_line: "program=finishes", after: db }) +
+    group("web", { vcpus, after: ["app", "migrate"] }) +
+    group("worker", { ...worker, after: "web" });
+  await scene.settle(apply(file("db", 1)));
+  const { id } = await scene.vm("db");
+  const steps = killAfterEachStep(scene);
+  await scene.pass(30_000);
+  const known = steps.size;
+  // The answer is lost with the daemon.
+  await applies.apply(ReadableStream.from(messagesOf(file("pg", 2, CRASHES)))).catch(() => undefined);
+  const failed = () => [...scene.cluster.view().applies.values()].find(({ value }) => value.apply.failure)?.value.apply;
+  await scene.until("its end", () => failed()?.endTime, { limitMs: 30 * MINUTE_MS });
+  const { state, notes, jobRuns, failure } = failed() ?? assert.fail();
+  assert.deepEqual([state, notes, jobRuns], [ApplyState.WENT_BACK, [], ["run 2 of job migrate succeeded"]]);
+  assert.match(failure?.message ?? "", /^group worker/);
+  assert.ok(steps.size - known >= 15, `${steps.size - known} steps`);
+  await scene.expectVm("db", { id, state: "running", spec: { volumes: ["data"] } });
+  assert.deepEqual((await call("diff", file("db", 1))).changes, []);
 });

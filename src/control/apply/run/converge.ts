@@ -19,7 +19,7 @@ import { isEarlier } from "./earlier.ts";
 import type { ApplyPorts, Journal } from "./journal.ts";
 import { type Judge, type PartJudge, plannedVersionsOf } from "./judge-parts.ts";
 import { lineageOf } from "./lineage.ts";
-import { type Failure, planNext, STALL_LIMIT_MS } from "./plan-next.ts";
+import { type Failure, failureOf, planNext, STALL_LIMIT_MS } from "./plan-next.ts";
 import {
   explainStay,
   failureOfProblem,
@@ -162,7 +162,9 @@ export async function converge(run: Run, course: Course): Promise<Outcome> {
     if (next.kind === "fail") return next;
     if (next.kind === "prune") {
       for (const problem of next.problems)
-        course.notes.add(`This does not work with its earlier settings either: ${problem}.`);
+        course.notes.add(`This does not work with its earlier settings either: ${failureOf(problem).message}.`);
+      // If its return has failed, a part runs the new settings again.
+      course.isIncomplete ||= next.problems.some(({ isOwn }) => isOwn);
       // Also after an early deletion, a successor may have waited for the pruning.
       const deletes = plan.steps.some(({ change }) => change.action === "delete");
       const prunes = deletes || steps.length + plan.prunedVmIds.length + plan.leavingMembers.length > 0;

@@ -48,7 +48,7 @@ export type Next =
   | { readonly kind: "wait"; readonly state: ApplyState; readonly progress: string; readonly isTimed: boolean }
   | { readonly kind: "fail"; readonly failure: Failure; readonly goesBack: boolean }
   /** On the way back, `problems` names the parts that do not work with their earlier settings either. */
-  | { readonly kind: "prune"; readonly problems: readonly string[] };
+  | { readonly kind: "prune"; readonly problems: readonly Judgement[] };
 
 /** A VM has less time to boot, even without KVM. */
 export const STALL_LIMIT_MS = 15 * 60_000;
@@ -125,10 +125,7 @@ export function planNext(facts: Facts): Next {
   }
   const [broken] = bad;
   if (broken !== undefined && !isGoingBack) return { kind: "fail", failure: failureOf(broken), goesBack: false };
-  return planEnd(
-    facts,
-    bad.map((each) => failureOf(each).message),
-  );
+  return planEnd(facts, bad);
 }
 
 /** These are the declared objects, and the jobs of their projects that they wait for. */
@@ -220,7 +217,7 @@ function planWait({ plan, stalledMs }: Facts, { reasons, pending, isTimed, goesB
 }
 
 /** A copy can take hours, so it has no deadline. */
-function planEnd(facts: Facts, problems: readonly string[]): Next {
+function planEnd(facts: Facts, problems: readonly Judgement[]): Next {
   const { view, judge, plan, isGoingBack } = facts;
   const vms = plan.targets.flatMap(({ kind, name, project }) =>
     kind === "vm" ? (view.findVm(name, project) ?? []) : [],

@@ -9,14 +9,16 @@ import { create } from "@bufbuild/protobuf";
 import { type Apply, ApplyFailureSchema, ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { deleteList } from "#store/repositories/apply-repository.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import { PROBATION_MS } from "../../judge/read-verdict.ts";
+import { ownerOf } from "../plan-owners.ts";
 import type { Step } from "../steps.ts";
 import { type Course, converge, intervalMsOf, judgeNow, planNow, prune, type Run } from "./converge.ts";
 import { chooseWayBack, headerOfReturn } from "./earlier.ts";
 import { firstIdOf, lineageOf } from "./lineage.ts";
-import { type Failure, failureOf } from "./plan-next.ts";
+import { type Failure, failureOf, STALL_LIMIT_MS } from "./plan-next.ts";
 import { findLost, isImage } from "./plan-record.ts";
 import { describeReleases, describeRuns, hasProbation, stepsBeforeReturn, withNotes } from "./plan-report.ts";
 
@@ -102,6 +104,7 @@ async function goBack(run: Run): Promise<void> {
   for (let attempts = findLost(view(), items).length > 0 ? 2 : 1; attempts > 0; attempts--) {
     course.notes = new Set(notes);
     course.isIncomplete = false;
+    if (attempts === 1 && findLost(view(), items).length > 0) await awaitDeletions(run);
     for (const step of stepsBeforeReturn(view(), record, findLost(view(), items), ports))
       await journal.write([step], new Set());
     const outcome = await converge(run, course);
@@ -113,6 +116,21 @@ async function goBack(run: Run): Promise<void> {
   // It keeps its earlier settings, so that an undo can do the rest.
   const summary = `It has not gone back completely${failure === undefined ? "" : `: ${failure.message}`}.`;
   await end(run, { state: ApplyState.FAILED }, [summary, ...course.notes]);
+}
+
+/** An earlier leader may have begun them, so the plan does not have them. */
+async function awaitDeletions({ journal, view, clock, signal }: Run): Promise<void> {
+  const vms = journal.record().apply.projects.flatMap((project) => [...view().vmsByName(project)]);
+  const lineage = lineageOf(journal.record());
+  const leaving = vms.filter((vm) =>
+    vm.intent.owner === undefined
+      ? isBeingDeleted(vm.intent) && lineage.includes(vm.intent.operations[0])
+      : ownerOf(view(), vm) === undefined,
+  );
+  const intervalMs = intervalMsOf(leaving.length);
+  const isLeft = (): boolean => leaving.some(({ intent }) => view().intents.has(intent.id));
+  for (let waitedMs = 0; isLeft() && waitedMs < STALL_LIMIT_MS; waitedMs += intervalMs)
+    await clock.delay(intervalMs, signal);
 }
 
 async function end({ journal, view, clock }: Run, changes: Partial<Apply>, notes: Iterable<string>): Promise<void> {
