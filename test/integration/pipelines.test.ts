@@ -91,7 +91,8 @@ test("staging comes from the file of production, and gets its data and its passw
   const { run, scripts } = await openPage("docs/how-to/staging.md");
   const get = (what: string, project = "staging") => admin<Listed>(`${what} --project ${project}`);
   const records = () => Promise.all(["volume get pgdata", "secret get db-password"].map((what) => get(what, "shop")));
-  await run(scripts[0], { ...process.env, BLIXARD_DATA_DIR: node.dataDirectory, BACKUP_KEY: KEY_TEXT });
+  const withKey = { ...process.env, BLIXARD_DATA_DIR: node.dataDirectory, BACKUP_KEY: KEY_TEXT };
+  await run(scripts[0], withKey);
   // One cannot be scaled to zero, and the other has the secret only inside a variable, which answers omit.
   await admin(
     "group create auto --image app --min 1 --max 2 --cpu-target 70 --secret P=db-password --wait --project staging",
@@ -120,7 +121,8 @@ test("staging comes from the file of production, and gets its data and its passw
     vms.map(({ status, pending }) => [status.state, pending]),
     Array.from({ length: 4 }, () => ["VM_STATE_RUNNING", undefined]),
   );
-  await run("blixard diff -f shop.toml --project staging --prune; blixard diff -f shop.toml");
+  await run("blixard diff -f shop.toml --project staging --prune");
+  await run("blixard diff -f shop.toml", withKey);
 
   const fill = "volume fill --from shop --project staging";
   const half = await newCredential("half --role operator --project staging");
