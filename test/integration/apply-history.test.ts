@@ -4,9 +4,11 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
+import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { applied, createApplyScene, groupTable, vmTable } from "#test/support/apply-scene.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { startProjects } from "#test/support/project-scene.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 
 const NETWORK = '[[network]]\nname = "shop"\n';
 const idIn = (list: string): string => /^([0-9a-f]{10}) /m.exec(list)?.[1] ?? assert.fail(list);
@@ -30,6 +32,29 @@ test("the list has author, result and trace, and an undo returns to the earlier 
   await scene.succeed("undo");
   assert.equal((await scene.diff(first, "--prune")).output, "0 to create, 0 to update, 0 to delete, 4 unchanged\n");
   assert.match((await scene.run("undo", "0123456789")).errors, /there is no apply "0123456789"/);
+});
+
+test("a purged secret leaves no value in the applies that have changed or pruned it", async (t) => {
+  const scene = await createApplyScene(t);
+  const secret = (name: string, number: number) => `[[secret]]\nname = "${name}"\nvalue = "${name}-value-${number}"\n`;
+  const storedValues = async (): Promise<string> => {
+    const { entries } = await scene.api.store.range(STORE_PREFIX);
+    const values = entries.flatMap(
+      ({ value }) =>
+        Buffer.from(value)
+          .toString("latin1")
+          .match(/[a-z]{4}-value-\d/g) ?? [],
+    );
+    return [...new Set(values)].toSorted().join();
+  };
+  await applied(scene, secret("hand", 1) + secret("kept", 1) + secret("file", 1));
+  await applied(scene, secret("hand", 2) + secret("kept", 2), "--prune");
+  assert.equal(await storedValues(), "file-value-1,hand-value-1,hand-value-2,kept-value-1,kept-value-2");
+  await scene.succeed("secret", "delete", "hand", "--purge");
+  await waitFor("its values to go", async () => (await storedValues()) === "file-value-1,kept-value-1,kept-value-2");
+  await scene.succeed("trash", "purge", "file", "--yes");
+  await waitFor("the pruned value to go", async () => (await storedValues()) === "kept-value-1,kept-value-2");
+  assert.match(await scene.succeed("undo"), /^~ secret kept\n.*0 created, 1 updated/s);
 });
 
 test("an undo gives a VM and a job the version of the image that they had", async (t) => {

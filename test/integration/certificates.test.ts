@@ -5,6 +5,7 @@ import { inspect } from "node:util";
 import { certificateKind, certificateOf } from "#kinds/declared/certificate/certificate.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { createApplyScene } from "#test/support/apply-scene.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 import { makeCertificate, privatePartOf, type TestCertificateOptions } from "#test/support/web-certificates.ts";
 
 const DAY_MS = 86_400_000;
@@ -49,7 +50,13 @@ test("a given certificate can be replaced, and only its own record has its key",
   for (const line of ["certificate get shop", "certificate list -o yaml", "explain certificate shop", "export"])
     shown.push(await succeed(line));
   shown.push(await succeed("certificate delete shop -o json"), api.telemetry.logs, api.telemetry.spans);
-  shown.push((await api.store.range(STORE_PREFIX)).entries.map(({ value }) => Buffer.from(value).toString("latin1")));
+  const stored = async () =>
+    (await api.store.range(STORE_PREFIX)).entries.map(({ value }) => Buffer.from(value).toString("latin1")).join();
+  await waitFor(
+    "the apply to forget the first key",
+    async () => !(await stored()).includes(privatePartOf(first.keyPem)),
+  );
+  shown.push(await stored());
   const text = inspect(shown, { depth: null, maxArrayLength: null, maxStringLength: null });
   assert.match(text, /BEGIN CERTIFICATE/);
   for (const { keyPem } of [first, second]) assert.ok(!text.includes(privatePartOf(keyPem)));

@@ -1,6 +1,6 @@
 /**
  * An apply can be larger than a value of the store, and its progress changes often. So it has one small record, and three
- * lists that only grow, in parts of limited size:
+ * lists that grow while it runs, in parts of limited size:
  *
  *   declared   what it should lead to
  *   earlier    what each object was, stored before its first change
@@ -82,6 +82,11 @@ export function partsOfItems(applyId: string, list: List, position: number, all:
   );
 }
 
+/** The other parts keep their keys, so positions can have gaps afterwards. */
+export function replacePart(key: string, items: readonly ApplyItemRecord[]): StoreOperation {
+  return putRecord(key, applyPartCodec, create(ApplyPartRecordSchema, { items: [...items] }));
+}
+
 export function partsOfChanges(applyId: string, position: number, all: readonly PlannedChange[]) {
   return inParts(
     all,
@@ -101,15 +106,19 @@ export function createApplyParts(store: Pick<KeyValueStore, "range">) {
     for (;;) {
       const page = { ...options, limit: PARTS_PER_PAGE, startAfter };
       const { entries } = await store.range(applyPartPrefix(applyId, list), page);
-      for (const entry of entries) yield applyPartCodec.decode(entry).value;
+      for (const entry of entries) yield { ...applyPartCodec.decode(entry).value, key: entry.key };
       if (entries.length < PARTS_PER_PAGE) return;
       startAfter = entries.at(-1)?.key ?? "";
     }
   }
 
+  const readParts = (applyId: string, list: List, options: CallOptions) =>
+    Array.fromAsync(read(applyId, list, 0, options));
+
   return {
+    readParts,
     async readItems(applyId: string, list: "declared" | "earlier", options: CallOptions) {
-      return (await Array.fromAsync(read(applyId, list, 0, options))).flatMap(({ items }) => items);
+      return (await readParts(applyId, list, options)).flatMap(({ items }) => items);
     },
     /** Yields the changes part by part. @param position of the first change of a part */
     async *readChanges(applyId: string, position: number, options: CallOptions) {

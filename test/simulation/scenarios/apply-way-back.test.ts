@@ -47,13 +47,7 @@ scenario("an undo spares updates, releases, counts and deletions that came later
   assert.deepEqual(done, ["update job report", "update group web"]);
   assert.deepEqual(
     notes.map((note) => note.split(",")[0]),
-    [
-      "secret key stays deleted",
-      "VM db stays as it is",
-      "VM gone stays deleted",
-      "job nightly stays as it is",
-      "group api stays as it is",
-    ],
+    ["VM db stays as it is", "job nightly stays as it is", "group api stays as it is"],
   );
   assert.partialDeepStrictEqual(groupIn(scene, "web")?.spec, { count: 2, vm: { vcpus: 1 } });
 });

@@ -10,6 +10,7 @@ import { outdated } from "#store/writes/with-conditions.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
 import type { Expiry } from "../../loop/expiry.ts";
 import { joinOutcomes, nothingDone, outcomeOf, type PassOutcome, type Reconciler } from "../../loop/reconciler.ts";
+import { createEraser, kindsWithSecrets } from "./erase-deleted.ts";
 import { type ApplyPorts, type JournalOptions, openJournal } from "./journal.ts";
 import type { Judge } from "./judge-parts.ts";
 import { findDueApplies, planForgetting } from "./plan-history.ts";
@@ -29,6 +30,7 @@ const MAXIMUM_DEFECTS = 10;
 export function createApplyReconciler(options: ApplyReconcilerOptions) {
   const { store, cache, clock, telemetry, expiry, judge } = options;
   const view = () => cache.snapshot();
+  const eraser = createEraser(store, view);
   /** It is undefined until the node's API has started. */
   let connected: ApplyPorts | undefined;
   const running = new Map<string, LeaderTerm>();
@@ -97,7 +99,7 @@ export function createApplyReconciler(options: ApplyReconcilerOptions) {
 
   const reconciler: Reconciler = {
     name: "apply",
-    kinds: [APPLIES, "project"],
+    kinds: [APPLIES, "project", ...kindsWithSecrets],
     async reconcile({ term, objectIds }) {
       const ports = connected;
       if (ports === undefined || objectIds?.size === 0) return nothingDone;
@@ -112,6 +114,8 @@ export function createApplyReconciler(options: ApplyReconcilerOptions) {
       if (objectIds?.values().every(isProgress) === true) return nothingDone;
       const outcomes: PassOutcome[] = [];
       for (const { compare, success } of planForgetting(view(), expiry))
+        outcomes.push(outcomeOf(await transactInTerm(store, term, success, compare), { forgotten: 1 }));
+      for (const { compare, success } of await eraser.plan(objectIds, term.signal))
         outcomes.push(outcomeOf(await transactInTerm(store, term, success, compare), { forgotten: 1 }));
       return joinOutcomes(outcomes);
     },

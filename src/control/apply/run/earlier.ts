@@ -178,11 +178,8 @@ export function chooseWayBack(view: StoreView, all: readonly EarlierItem[], line
     const { object, isDeleted } = item.earlier;
     const found = findStored(view, object);
     const isNew = item.declaration === undefined;
-    if (found === undefined) {
-      if (!isNew && !isDeleted)
-        notes.push(`${titleOfObject(object)} stays deleted, because the apply has not deleted it.`);
-      return !isNew && isDeleted ? [item] : [];
-    }
+    // What somebody else has deleted stays deleted.
+    if (found === undefined) return !isNew && isDeleted ? [item] : [];
     const other = whoHasChanged(found, item, lineage);
     if (other !== undefined)
       notes.push(`${titleOfObject(object)} stays as it is, because ${other} has changed it since.`);

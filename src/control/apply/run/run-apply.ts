@@ -140,7 +140,8 @@ async function end({ journal, view, clock }: Run, changes: Partial<Apply>, notes
     { ...record.apply, ...changes, jobRuns, progress: "", remainingCount: 0, endTime: timeToMessage(clock.now()) },
     notes,
   );
-  const declared = apply.isOnProbation ? [] : [deleteList(apply.id, "declared")];
+  // The declarations may contain secrets. Only the pruning of images after the probation needs them.
+  const declared = apply.isOnProbation && record.header.prune ? [] : [deleteList(apply.id, "declared")];
   if (apply.state !== ApplyState.WENT_BACK) return journal.save({ ...record, apply }, ...declared);
   await journal.save(
     { ...record, apply, earlierCount: 0, keptImages: [] },
