@@ -11,6 +11,7 @@ const words = z.array(z.string()).nullish();
 const serviceSchema = z.object({
   image: z.string().optional(),
   build: z.object({ context: z.string() }).optional(),
+  deploy: z.object({ replicas: z.number().optional() }).optional(),
   command: words,
   entrypoint: words,
   environment: z.record(z.string(), z.string().nullable()).default({}),
@@ -51,7 +52,8 @@ export function findDifferences(
   for (const [name, docker] of Object.entries(project.services)) {
     const ours = findProgram(tables, prefixOf(project.name), name);
     if (ours === undefined) {
-      differences.push(`${name} is missing`);
+      // A VM has no place for a program that never runs.
+      if (docker.deploy?.replicas !== 0) differences.push(`${name} is missing`);
       continue;
     }
     const image = tables.find(

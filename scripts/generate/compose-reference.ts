@@ -36,10 +36,10 @@ The service \`db\` of the Compose project \`shop\` is \`shop-db\` in commands, a
 | a folder that all services mount with \`:ro\`, or at \`/docker-entrypoint-initdb.d\`, \`/docker-entrypoint.d\`, \`/etc/nginx/conf.d\` or \`/etc/nginx/templates\` | [files](../how-to/images.md#mount-files-and-folders) that each apply sends. A change starts a release |
 | a file | such a file. What the program writes to it is lost, so a database file without \`:ro\` is refused |
 | a path that does not exist | an empty folder, as in Docker |
-| the host's time zone, \`/dev/shm\` | nothing, with a note |
+| the host's time zone, \`/dev/shm\`, \`/lib/modules\`, or a file such as \`/etc/passwd\` at its own path | nothing, with a note |
 | Docker's socket, devices, the host's system folders | a refusal |
 
-The official images of PostgreSQL, MySQL, MariaDB, MongoDB, RabbitMQ and some other databases get a volume also if the file has none. Any other service without one starts with the files of its image each time, also in the folders of its \`VOLUME\`.
+As in Docker, each folder that an image declares with \`VOLUME\` keeps its data: \`apply\` reads the image, and gives the folder a volume. To keep a service a group, put that folder under \`tmpfs\`. Jobs get no such volumes, and neither do \`/tmp\`, \`/run\` and \`/var/cache\`. \`convert\` reads no image, and knows only the folders of PostgreSQL, MySQL, MariaDB, MongoDB, RabbitMQ and some other databases.
 
 ## Ports and networks
 

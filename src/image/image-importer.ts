@@ -7,7 +7,7 @@ import { imageImportDuration } from "#gen/telemetry/metrics.ts";
 import { imageImport } from "#gen/telemetry/spans.ts";
 import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
 import type { ImageFile, ImageManifest, SavedGuest } from "#model/image/image.ts";
-import { withTraits } from "#model/image/container-traits.ts";
+import { listedVolumesOf, withTraits } from "#model/image/container-traits.ts";
 import type { OciConfig } from "#model/image/oci-image.ts";
 import { inProject } from "#model/project.ts";
 import type { GarbageCollector, Hold } from "./garbage-collector.ts";
@@ -57,10 +57,14 @@ export async function importImage(importer: Importer, input: ImageHeaderInput, d
     );
   return runImport(importer, header, async (hold) => {
     let { commandLine } = header;
-    const onContainerConfig = (config: OciConfig): void => void (commandLine = withTraits(commandLine, config));
+    let volumes: readonly string[] | undefined;
+    const onContainerConfig = (config: OciConfig): void => {
+      commandLine = withTraits(commandLine, config);
+      volumes = listedVolumesOf(config);
+    };
     const reception = { ...importer, hold, roomBytes, needsWholeDisk, signal, onDroppedAttributes, onContainerConfig };
     const files = await receiveFiles(reception, header.files, data);
-    return describe(importer, { ...header, files, commandLine });
+    return describe(importer, { ...header, files, commandLine, ...(volumes && { volumes }) });
   });
 }
 

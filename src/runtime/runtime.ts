@@ -73,6 +73,8 @@ export interface LaunchRequest extends ClusterAddressBits {
   readonly trace: TraceContext | undefined;
   /** Its programs are told to export their metrics every 10 s, because releases are judged by them. */
   readonly hasFrequentMetrics?: boolean;
+  /** The guest does not give up its ready commands. */
+  readonly mustPassCheck?: boolean | undefined;
   /** Boots a suspended guest instead of continuing it. */
   readonly forgetsMemory: boolean;
   /** A guest of this VM has run here. If a persistent disk is missing, the launch fails instead of creating a new one. */

@@ -50,6 +50,7 @@ export function whyNotRunning({ status }: Vm): string {
 
 const readinessTexts: Readonly<Partial<Record<ReadinessSource, string>>> = {
   [ReadinessSource.GUEST]: "the guest reported that it is ready",
+  [ReadinessSource.UNCHECKED]: "the guest runs, although a ready command has not passed",
   [ReadinessSource.SSH]: "the guest's SSH server can be reached",
   [ReadinessSource.QEMU_AGENT]: "the QEMU guest agent answers",
   [ReadinessSource.PORT]: "the guest accepts connections on its ready port",

@@ -9,7 +9,7 @@ import type { ImageFile, ImageManifest, ImageReference, SavedGuest } from "#mode
 import type { LayerContent } from "#model/image/layer-files.ts";
 import { DeletedImageSchema } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { diskFirmwareCodec, diskFormatCodec, imageFileRoleCodec } from "./enum-codec.ts";
-import { type Codec, orFail, orUndefined, required } from "./field-rules.ts";
+import { type Codec, orFail, omitEmpty, orUndefined, required } from "./field-rules.ts";
 import { mapModel } from "./mapping.ts";
 import { savedMachineMapping } from "./template-codec.ts";
 import { vmSpecCodec } from "./vm-spec-codec.ts";
@@ -31,6 +31,7 @@ const fileMapping = mapModel<ImageFile>().to(ImageFileRecordSchema, {
 
 export const imageMapping = mapModel<ImageManifest>().to(ImageRecordSchema, {
   files: fileMapping,
+  volumes: omitEmpty(),
   guest: mapModel<SavedGuest>().to(SavedGuestRecordSchema, {
     spec: required(vmSpecCodec),
     machine: required(savedMachineMapping),

@@ -38,5 +38,12 @@ export function templateToMessage(image: ImageManifest, guest: SavedGuest, usedB
 
 function show(image: ImageManifest, usedBy: readonly string[], shared: boolean) {
   const sizeBytes = image.files.reduce((bytes, file) => bytes + file.sizeBytes, 0);
-  return { ...image, project: image.project === SHARED ? "" : image.project, sizeBytes, usedBy, shared };
+  return {
+    ...image,
+    project: image.project === SHARED ? "" : image.project,
+    sizeBytes,
+    usedBy,
+    shared,
+    volumes: image.volumes ?? [],
+  };
 }

@@ -15,6 +15,7 @@ export interface ComposeScene {
   readonly environment?: Readonly<Record<string, string>>;
   readonly profiles?: readonly string[];
   readonly isPrinted?: boolean;
+  readonly imageVolumes?: Readonly<Record<string, readonly string[]>>;
 }
 
 type Written = Readonly<Record<string, unknown>>;
@@ -32,7 +33,7 @@ export function convertProject(text: string, scene: ComposeScene = {}) {
   const request = { environment, envFiles: [], profiles };
   const { toml, file, notes } = convertCompose(
     { ...request, files: [{ path: join(folder, "compose.yaml"), text }, ...further] },
-    { isPrinted, reachesLan: true },
+    { isPrinted, reachesLan: true, imageVolumes: new Map(Object.entries(scene.imageVolumes ?? {})) },
   );
   const written = getStaticTOMLValue(parseTOML(toml)) as Readonly<Record<string, readonly Written[] | undefined>>;
   const missing = (name: string): never => assert.fail(`there is no ${name} in:\n${toml}`);

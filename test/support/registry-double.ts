@@ -32,7 +32,7 @@ export async function startRegistryDouble({ login }: RegistryDoubleOptions = {})
   const requests: string[] = [];
   const answers: { path: RegExp; answer: (request: IncomingMessage, response: ServerResponse) => void }[] = [];
   let tokens = 0;
-  let isExpired = true;
+  const authorizations = new Set<string>();
 
   function handle(request: IncomingMessage, response: ServerResponse): void {
     const { method, url = "", headers } = request;
@@ -40,7 +40,7 @@ export async function startRegistryDouble({ login }: RegistryDoubleOptions = {})
     const special = answers.findIndex(({ path }) => path.test(url));
     if (special >= 0) return answers.splice(special, 1)[0]?.answer(request, response);
     if (url.startsWith("/token?")) return sendToken(request, response);
-    if (headers.authorization !== `Bearer token-${tokens}` || isExpired) {
+    if (!authorizations.has(headers.authorization ?? "")) {
       const realm = `Bearer realm="http://${headers.host}/token",service="double",scope="repository:team/app:pull"`;
       return void response.writeHead(401, { "www-authenticate": realm }).end();
     }
@@ -50,8 +50,8 @@ export async function startRegistryDouble({ login }: RegistryDoubleOptions = {})
   function sendToken({ headers }: IncomingMessage, response: ServerResponse): void {
     const expected = login && `Basic ${Buffer.from(`${login.username}:${login.password}`).toString("base64")}`;
     if (headers.authorization !== expected) return void response.writeHead(401).end();
-    isExpired = false;
-    response.end(JSON.stringify({ token: `token-${++tokens}`, expires_in: 300 }));
+    authorizations.add(`Bearer token-${++tokens}`);
+    response.end(JSON.stringify({ token: `token-${tokens}`, expires_in: 300 }));
   }
 
   function sendContent({ url = "", headers }: IncomingMessage, response: ServerResponse): void {
@@ -80,7 +80,7 @@ export async function startRegistryDouble({ login }: RegistryDoubleOptions = {})
       blobs.set(digest, { content, mediaType });
       return { mediaType, digest, size: content.length };
     },
-    expireTokens: () => void (isExpired = true),
+    expireTokens: () => authorizations.clear(),
     tag: (name, digest) => void tags.set(name, digest),
     async [Symbol.asyncDispose]() {
       server.closeAllConnections();

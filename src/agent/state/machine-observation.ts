@@ -135,6 +135,7 @@ function machineWarned(observed: VmObservation, message: string): VmObservation 
 
 const READY = {
   guest: { reason: "guest_ready", message: "the guest reported that it is ready" },
+  unchecked: { reason: "check_given_up", message: "the guest runs, although a ready command has not passed" },
   ssh: { reason: "ssh_ready", message: "the guest's ssh server can be reached" },
   qemu_agent: { reason: "qemu_agent_ready", message: "the QEMU guest agent answers" },
   port: { reason: "port_ready", message: "the guest accepts connections on its ready port" },

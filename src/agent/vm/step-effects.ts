@@ -70,7 +70,7 @@ export async function launchMachine(
       await awaitPermit(environment, vmId, instanceId, both);
     const forgetsMemory = givesUpMemory(assignment);
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
-    const { commonCpu, commonAddressBits, soleAddressBits, owner } = assignment;
+    const { commonCpu, commonAddressBits, soleAddressBits, owner, mustPassCheck } = assignment;
     const ofCluster = { commonCpu, commonAddressBits, soleAddressBits, hasFrequentMetrics: owner?.kind === "group" };
     const startsFresh = assignment.owner !== undefined;
     const root = {
@@ -78,7 +78,10 @@ export async function launchMachine(
       rootResetTimeMs,
       findFormerImage: (former: VmDescription) => image.findFormer(former, both),
     };
-    return runtime.launch({ ...request, ...ofCluster, ...root, project, owner, secrets, ...ofCopy }, both);
+    return runtime.launch(
+      { ...request, ...ofCluster, ...root, project, owner, mustPassCheck, secrets, ...ofCopy },
+      both,
+    );
   };
   return tracing.run(boot, () => launches.run(signal, launch, assignment, onWait));
 }

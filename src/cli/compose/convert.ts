@@ -7,7 +7,8 @@ import { MAXIMUM_CONFIG_BYTES } from "#config/text-files.ts";
 import type { Position } from "#config/toml-document.ts";
 import { fileError, type ParsedFile, parseFile } from "../file/read-file.ts";
 import { loadProject, type ProjectRequest } from "./read/load-project.ts";
-import { Report } from "./read/value.ts";
+import { entriesOf, Report } from "./read/value.ts";
+import { objectName } from "./translate/names.ts";
 import type { Line } from "./translate/tables.ts";
 import { translate } from "./translate/translate.ts";
 import { Translation, type TranslationOptions } from "./translate/translation.ts";
@@ -17,6 +18,8 @@ export interface Conversion {
   readonly toml: string;
   readonly file: ParsedFile;
   readonly notes: readonly string[];
+  /** Each service has such a name while it is a VM, a group or a job of its own. */
+  readonly serviceNames: readonly string[];
 }
 
 /** @throws ConfigError with all problems */
@@ -49,9 +52,11 @@ export function convertCompose(request: ProjectRequest, options: TranslationOpti
   const tables = file.tables.map((table) => ({ ...table, placeAt: (position: Position) => originAt(position).place }));
   // The others advise on the TOML, which the user has not written.
   const warnings = file.warnings.filter((warning) => !warning.startsWith(`${path}:`));
+  const services = [...entriesOf(project.root, "services"), ...entriesOf(project.root, "jobs")];
   return {
     toml,
     file: { ...file, tables },
+    serviceNames: services.map(([name]) => objectName(translation.prefix, name)),
     notes: [...report.notes.toSorted(byPlace).map(formatProblem), ...warnings],
   };
 }

@@ -14,7 +14,7 @@ export const composeOptions = {
 };
 
 /** Compose takes the first that exists. */
-const USUAL_NAMES = ["compose", "docker-compose"].flatMap((name) => [`${name}.yaml`, `${name}.yml`]);
+const USUAL_NAMES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 const OVERRIDE_NAMES = USUAL_NAMES.map((name) => name.replace(".", ".override."));
 
 function isFolder(path: string): boolean {

@@ -15,6 +15,8 @@ export interface ComposeChoice {
   readonly envFile: readonly string[];
 }
 
+type ImageVolumes = ReadonlyMap<string, readonly string[]>;
+
 const NO_LAN =
   "unlike in Compose, the services cannot reach private addresses outside the cluster, because you lack the right private-ranges";
 
@@ -44,12 +46,12 @@ export async function loadCompose(
 ): Promise<LoadedFiles> {
   const request = await readComposeFiles(context, choice);
   const { path } = request.files[0];
-  function convert(reachesLan: boolean) {
-    const { file, notes } = convertCompose(request, { isPrinted: false, reachesLan });
+  function convert(reachesLan: boolean, imageVolumes?: ImageVolumes) {
+    const { file, notes, serviceNames } = convertCompose(request, { isPrinted: false, reachesLan, imageVolumes });
     if (file.variantProjects.length > 0)
       usageError("`in` and `only_in` are for TOML files", "Put what differs into a second Compose file.");
     const { files, movedTo } = moveToProject(path, [file], choice.project, context.io.environment);
-    return { notes, files, movedTo, tables: files.flatMap(({ tables }) => tables) };
+    return { notes, serviceNames, files, movedTo, tables: files.flatMap(({ tables }) => tables) };
   }
   const withLan = convert(true);
   // The right is only needed to add ranges. So a colleague who lacks it does not take them from a network that has them.
@@ -58,5 +60,10 @@ export async function loadCompose(
   const isDenied = problems.some(({ code, field }) => code === "PERMISSION_DENIED" && field.includes("egressRanges"));
   const { notes, ...loaded } = isDenied ? convert(false) : withLan;
   await context.printer.warn(...notes, ...(isDenied ? [NO_LAN] : []));
-  return { path, isFolder: false, impliesRestart: true, ...loaded };
+  async function withImageVolumes(imageVolumes: ImageVolumes) {
+    const { notes: all, ...next } = convert(!isDenied, imageVolumes);
+    await context.printer.warn(...all.filter((note) => !notes.includes(note)));
+    return next;
+  }
+  return { path, isFolder: false, impliesRestart: true, withImageVolumes, ...loaded };
 }

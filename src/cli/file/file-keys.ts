@@ -20,7 +20,13 @@ import {
 } from "#config/value-kinds.ts";
 import type { Field } from "#kinds/kind.ts";
 import { diskSizeLimits, MAXIMUM_DISKS, type VmDisk } from "#model/vm/vm-disk.ts";
-import { describeField, MAXIMUM_TERMS, MAXIMUM_WORDS, type SizeLimits } from "#model/vm/vm-field-kinds.ts";
+import {
+  describeField,
+  MAXIMUM_TERMS,
+  MAXIMUM_VARIABLES,
+  MAXIMUM_WORDS,
+  type SizeLimits,
+} from "#model/vm/vm-field-kinds.ts";
 import type { VmField } from "#model/vm/vm-fields.ts";
 import { type FileMount, MAXIMUM_MOUNTS } from "#model/vm/vm-files.ts";
 import { secretTargetRule } from "#model/secret/vm-secrets.ts";
@@ -174,7 +180,7 @@ function diskOf({ name, sizeBytes, persistent, path }: ObjectOf<typeof diskKeys>
 
 const variablesValue: FileValue = {
   kind: variablesKind,
-  schema: { anyOf: [listValue(word).schema, labelsValue.schema] },
+  schema: { anyOf: [listValue(word, MAXIMUM_VARIABLES).schema, labelsValue.schema] },
   write: writeVariables,
 };
 

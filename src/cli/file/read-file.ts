@@ -54,6 +54,12 @@ export interface LoadedFiles {
   readonly isFolder: boolean;
   /** As `docker compose up` does, an apply of Compose files restarts what has changed. */
   readonly impliesRestart?: boolean;
+  /** See `Conversion`. Only Compose files have them. */
+  readonly serviceNames?: readonly string[];
+  /** Translates Compose files again, with the folders that each image declares with `VOLUME`. @throws ConfigError */
+  readonly withImageVolumes?: (
+    folders: ReadonlyMap<string, readonly string[]>,
+  ) => Promise<Pick<LoadedFiles, "files" | "tables">>;
   /** It is set if the files were written for another project. */
   readonly movedTo?: string | undefined;
   readonly files: readonly ParsedFile[];

@@ -7,6 +7,7 @@ import { BlixardError } from "#base/errors.ts";
 import {
   findOciImage,
   MAXIMUM_OCI_JSON_BYTES,
+  type OciConfig,
   type OciDescriptor,
   ociManifestSchema,
   parseContainerConfig,
@@ -47,14 +48,7 @@ const MAXIMUM_IMAGE_BYTES = 64 * 2 ** 30;
 
 /** @throws BlixardError IMAGE_INVALID, DOWNLOAD_FAILED, DOWNLOAD_REFUSED, FILE_UNUSABLE; the signal's reason */
 export async function pullContainerImage(source: string, options: PullOptions): Promise<PulledImage> {
-  const name = parseContainerImageName(source);
-  const { io, signal, authFile, plainHttp } = options;
-  const registry = await openRegistry(name, { environment: io.environment, signal, authFile, plainHttp });
-  const top = await withRetries(options, () => readManifest(registry, name.reference, signal));
-  const image = await findOciImage(top.manifest, async ({ digest }) => {
-    const read = () => readManifest(registry, `sha256:${sha256OfDigest(digest)}`, signal);
-    return (await withRetries(options, read, { hasAnswered: true })).manifest;
-  });
+  const { registry, digest: topDigest, image } = await findInRegistry(source, options);
   const sizeOf = (blobs: readonly OciDescriptor[]): number =>
     new Map(blobs.map(({ digest, size }) => [digest, size])).values().reduce((sum, size) => sum + size, 0);
   const imageBytes = sizeOf([image.config, ...image.layers]);
@@ -63,12 +57,11 @@ export async function pullContainerImage(source: string, options: PullOptions): 
       hint: `Use an image of at most ${approximateSize(MAXIMUM_IMAGE_BYTES)}.`,
     });
   }
-  if (image.config.size > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its config is too large");
   // The config says for which machines the layers are, and identifies them.
   const configFile = await downloadBlob(registry, image.config, { ...options, onProgress: () => undefined });
   const config = await readFile(configFile.path);
   const { diffIds } = parseContainerConfig(String(config), image.layers.length);
-  const stored = await options.findStoredLayers?.({ digest: top.digest, diffIds });
+  const stored = await options.findStoredLayers?.({ digest: topDigest, diffIds });
   const missing = image.layers.filter((_, index) => stored?.has(diffIds[index] ?? "") !== true);
   const totalBytes = sizeOf(missing);
   const files = new Map<string, DownloadedFile>();
@@ -86,11 +79,38 @@ export async function pullContainerImage(source: string, options: PullOptions): 
   });
   return {
     ...createContainerArchive(config, layers),
-    digest: top.digest,
+    digest: topDigest,
     async remove() {
       for (const file of [configFile, ...files.values()]) await file.remove();
     },
   };
+}
+
+/** Downloads no layer. @throws like `pullContainerImage` */
+export async function readRegistryConfig(
+  source: string,
+  options: PullOptions,
+): Promise<{ readonly digest: string; readonly config: OciConfig }> {
+  const { registry, digest, image } = await findInRegistry(source, options);
+  const path = `blobs/sha256:${sha256OfDigest(image.config.digest)}`;
+  const read = async (): Promise<string> =>
+    readText(registry.addressOf(path), await registry.get(path, {}), MAXIMUM_OCI_JSON_BYTES, options.signal);
+  const text = await withRetries(options, read, { hasAnswered: true });
+  requireDigest(createHash("sha256").update(text), image.config.digest);
+  return { digest, config: parseContainerConfig(text, image.layers.length).config };
+}
+
+async function findInRegistry(source: string, options: PullOptions) {
+  const name = parseContainerImageName(source);
+  const { io, signal, authFile, plainHttp } = options;
+  const registry = await openRegistry(name, { environment: io.environment, signal, authFile, plainHttp });
+  const top = await withRetries(options, () => readManifest(registry, name.reference, signal));
+  const image = await findOciImage(top.manifest, async ({ digest }) => {
+    const read = () => readManifest(registry, `sha256:${sha256OfDigest(digest)}`, signal);
+    return (await withRetries(options, read, { hasAnswered: true })).manifest;
+  });
+  if (image.config.size > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its config is too large");
+  return { registry, digest: top.digest, image };
 }
 
 /** Asks only once, because nothing is lost without the answer. @throws like `pullContainerImage` */

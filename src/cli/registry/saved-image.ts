@@ -9,7 +9,7 @@ import { decodeInProcess, recognizeCompression } from "#image/formats/compressio
 import { readContainerArchive } from "#image/formats/container-archive.ts";
 import { isOciArchive, OCI_ARCHIVE_BYTES } from "#model/image/oci-archive.ts";
 import { invalidOciImage } from "#model/image/oci-errors.ts";
-import { parseContainerConfig } from "#model/image/oci-image.ts";
+import { type OciConfig, parseContainerConfig } from "#model/image/oci-image.ts";
 import type { CliIo } from "../io.ts";
 import {
   type ContainerArchive,
@@ -43,6 +43,7 @@ export async function startsLikeContainerImage(path: string): Promise<boolean> {
 export interface SavedImage {
   /** The image's ID, which is the digest of its config. */
   readonly digest: string;
+  readonly config: OciConfig;
   /** It lacks the layers that the cluster has. Undefined: the cluster has none, so the file itself is sent. */
   readonly rest: ContainerArchive | undefined;
   close(): Promise<void>;
@@ -78,10 +79,10 @@ export async function openSavedImage(
     name,
   );
   const { config, layers } = archived;
-  const { diffIds } = parseContainerConfig(String(config), layers.length);
+  const { diffIds, config: parsed } = parseContainerConfig(String(config), layers.length);
   const { digest } = describeBlob(config);
   const stored = (await options.findStoredLayers?.({ digest, diffIds })) ?? new Set<string>();
-  if (stored.size === 0) return { digest, rest: undefined, close: () => Promise.resolve() };
+  if (stored.size === 0) return { digest, config: parsed, rest: undefined, close: () => Promise.resolve() };
   // The node checks a layer against the config, so its name need not be the checksum of its compressed bytes.
   const parts = diffIds.map((diffId, index) => {
     const found = stored.has(diffId) ? undefined : layers[index];
@@ -89,7 +90,7 @@ export async function openSavedImage(
     return { descriptor, read: found && (() => readRange(file, found.start, found.sizeBytes)) };
   });
   const opened = opening.move();
-  return { digest, rest: createContainerArchive(config, parts), close: () => opened.disposeAsync() };
+  return { digest, config: parsed, rest: createContainerArchive(config, parts), close: () => opened.disposeAsync() };
 }
 
 /** Returns undefined if the file is not compressed with gzip or zstd. */

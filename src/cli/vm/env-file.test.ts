@@ -57,7 +57,7 @@ test("a problem names its line, and never shows a value", () => {
   assert.equal(variables[1], "PASSWORD=pa");
   assert.match(warnings.join(), /^0\.env:3: PASSWORD names a variable that is not set/);
   const doubling = `A=hunter2\n${"A=$A$A\n".repeat(40)}`;
-  const many = Array.from({ length: 300 }, (_, index) => `A${index}=hunter2`).join("\n");
+  const many = Array.from({ length: 600 }, (_, index) => `A${index}=hunter2`).join("\n");
   for (const text of ['A="hunter2', "hunter2 b=1", "hunter2!", "A=${hunter2", "A=${UNSET:?}hunter2", doubling, many]) {
     assert.throws(
       () => read([`\n${text}`]),

@@ -4,7 +4,7 @@ import { BlixardError, messageOf } from "#base/errors.ts";
 import type { Environment } from "#config/paths.ts";
 import { readSmallText } from "#config/text-files.ts";
 import { keyOfPair } from "#model/names.ts";
-import { MAXIMUM_WORDS } from "#model/vm/vm-field-kinds.ts";
+import { MAXIMUM_VARIABLES } from "#model/vm/vm-field-kinds.ts";
 import { usageError } from "../usage-error.ts";
 import { interpolate } from "./interpolate.ts";
 
@@ -31,7 +31,7 @@ const ESCAPED: Readonly<Record<string, string>> = { a: "\x07", b: "\b", f: "\f",
  */
 export function withEnvFiles(given: readonly string[], paths: readonly string[], context: EnvFileContext): string[] {
   const own = new Map(given.map((variable) => [keyOfPair(variable), variable.slice(variable.indexOf("=") + 1)]));
-  const found = parseEnvFiles(paths, context, own, MAXIMUM_WORDS);
+  const found = parseEnvFiles(paths, context, own, MAXIMUM_VARIABLES);
   return [...given, ...found.entries().flatMap(([name, value]) => (own.has(name) ? [] : [`${name}=${value}`]))];
 }
 

@@ -7,6 +7,7 @@ import { mayOverlap } from "#kinds/declared/group/group-spec.ts";
 import { assignedOf } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { newVmOf } from "#kinds/vm-settings.ts";
+import { provesCheck } from "#model/vm/ready-patience.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
 import { reasonOfRefusal } from "./find-obstacle.ts";
 import type { Work } from "./group-watch.ts";
@@ -28,7 +29,11 @@ const REQUESTS_PER_PASS = 64;
 const SUFFIX_LENGTH = 5;
 
 /** Deletions come first, and then the members of a new version. No list is empty. */
-export function requestsOf(group: ObjectOf<Group>, plan: GroupPlan): Map<Work, readonly MemberRequest[]> {
+export function requestsOf(
+  group: ObjectOf<Group>,
+  plan: GroupPlan,
+  members: readonly Member[],
+): Map<Work, readonly MemberRequest[]> {
   const { project, name, id } = group.metadata;
   const request = { project, caller: `group ${name}` };
 
@@ -46,7 +51,8 @@ export function requestsOf(group: ObjectOf<Group>, plan: GroupPlan): Map<Work, r
     (version: GroupVersion): MemberRequest =>
     async ({ vms, newId, signal }) => {
       const overlap = mayOverlap(group.spec, version) && { mayOverlap: true };
-      const owner = { kind: groupKind.name, id, name, version: version.number, ...overlap };
+      const check = members.some(({ vm }) => provesCheck(vm)) && { mustPassCheck: true };
+      const owner = { kind: groupKind.name, id, name, version: version.number, ...overlap, ...check };
       const vmName = `${name}-v${version.number}-${newId().slice(-SUFFIX_LENGTH)}`;
       try {
         await vms.createVm({ ...request, ...newVmOf(version), name: vmName, owner }, signal);

@@ -138,7 +138,7 @@ function planWork(view: StoreView, watch: GroupWatch, round: Round | undefined, 
   const time = timeToMessage(clock.now());
   const run = watch.obstacle === undefined ? planRun(view, group, time) : undefined;
   const plan = planGroup({ ...watch, round, time, job: run });
-  const wanted = requestsOf(group, plan);
+  const wanted = requestsOf(group, plan, watch.members);
   const problem = [...refusals].find(([each]) => wanted.has(each))?.[1].message ?? "";
   const assigned = problem === plan.assigned.problem ? plan.assigned : { ...plan.assigned, problem };
   const requests = [...wanted].filter(([each]) => (refusals.get(each)?.retryAtMs ?? 0) <= clock.monotonicMs());

@@ -21,6 +21,7 @@ import { differingSettings, findRootChange } from "#model/vm/vm-update.ts";
 import type { Vm, VmIntent, VmRelease, VmSettings } from "#model/vm/vm.ts";
 import type { ChangeKind } from "./operation-legality.ts";
 import { failuresOf } from "#model/vm/crash-loop.ts";
+import { provesCheck } from "#model/vm/ready-patience.ts";
 import type { Reason } from "../judge/verdict.ts";
 import { applyIdOf } from "#model/applied.ts";
 
@@ -79,7 +80,13 @@ function beginRelease(vm: Vm, timeMs: number, isNew: boolean): VmRelease {
   if (!isNew || (!serves && !isReturning && !needsStop(vm))) return begun;
   const earlierAddress = fixedAddressOf(intent.spec.network) === undefined ? undefined : intent.networkAddress;
   const predecessor = { startTimeMs: vm.status.startTimeMs ?? timeMs, endTimeMs: timeMs };
-  return { ...begun, earlier: settingsOf(intent), earlierAddress, predecessor };
+  return {
+    ...begun,
+    earlier: settingsOf(intent),
+    earlierAddress,
+    predecessor,
+    ...(provesCheck(vm) && { mustPassCheck: true }),
+  };
 }
 
 export function withFailedRelease(intent: VmIntent, failure: Reason, timeMs: number): VmIntent {

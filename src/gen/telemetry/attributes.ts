@@ -150,7 +150,7 @@ export const attributes = {
   "blixard.vm.disk_fault": { type: "string", brief: "Why the host could not write to a disk of the guest.", values: ["disk_full","disk_error"] },
   "blixard.vm.exit_code": { type: "int", brief: "Exit code of the program of a container image." },
   "blixard.vm.exit_signal": { type: "string", brief: "Signal that ended the program of a container image." },
-  "blixard.vm.readiness": { type: "string", brief: "Source that reported that the VM runs.", values: ["guest","ssh","qemu_agent","port","hypervisor"] },
+  "blixard.vm.readiness": { type: "string", brief: "Source that reported that the VM runs.", values: ["guest","unchecked","ssh","qemu_agent","port","hypervisor"] },
   "blixard.vm.vcpu_count": { type: "int", brief: "Virtual CPUs of the VM." },
   "blixard.vm.memory_size": { type: "int", brief: "Memory of the VM in bytes." },
   "blixard.vm.sent_size": { type: "int", brief: "Bytes that two nodes exchanged until a copy of the VM's disks was complete, without the guest's own writes." },

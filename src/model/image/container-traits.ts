@@ -12,6 +12,8 @@ const HEALTH_CHECK_WORD = "blixard.health_check=yes";
 /** This is Docker's default. */
 const CHECK_TIMEOUT_SECONDS = 30;
 
+const MAXIMUM_LISTED_LENGTH = 4096;
+
 type Described = Pick<ImageManifest, "commandLine">;
 
 export interface HealthCheck {
@@ -41,6 +43,12 @@ export function volumesOfImage({ config = {} }: OciConfig): readonly string[] {
     return `/${parts.join("/")}`;
   });
   return [...new Set(paths)].filter((path) => path !== "/").toSorted();
+}
+
+/** The manifest lists them for Compose files. Undefined: there are none, or more than a record should hold. */
+export function listedVolumesOf(config: OciConfig): readonly string[] | undefined {
+  const paths = volumesOfImage(config);
+  return paths.length > 0 && paths.join().length <= MAXIMUM_LISTED_LENGTH ? paths : undefined;
 }
 
 /** The words come first, because the end of a command line may be for the guest's init. */

@@ -50,6 +50,8 @@ export interface ImageManifest {
   readonly source?: ImageSource | undefined;
   /** The set of the `blixard apply` that created it. */
   readonly appliedFrom?: string | undefined;
+  /** See `listedVolumesOf`. */
+  readonly volumes?: readonly string[] | undefined;
   /** Templates only. */
   readonly guest?: SavedGuest | undefined;
 }

@@ -206,6 +206,15 @@ export const containerFields = {
     pattern: /^[a-z][a-z0-9-]{0,31}(?::completed)?$/,
     expectation: "the name of a program, such as db or migrate:completed",
   }),
+  readyPatienceMs: durationField({
+    title: "Ready patience",
+    change: "next-start",
+    summary:
+      "Time for which the ready command of a container image may fail before the VM runs without it. A version whose predecessor has passed must pass too",
+    otherwise: "it must pass",
+    minimum: 1000,
+    maximum: 3_600_000,
+  }),
   extraHosts: optionsField(
     {
       title: "Extra hosts",

@@ -161,6 +161,7 @@ export function planRequest(vm: Pick<Vm, "intent" | "placement">, cause: TraceCo
     rootResetTimeMs: intent.rootResetTimeMs,
     ...(intent.secretVersions && { secretVersions: intent.secretVersions }),
     ...(intent.release?.earlier && { keepsPreviousRoot: true }),
+    ...((intent.owner ?? intent.release)?.mustPassCheck && { mustPassCheck: true }),
   };
 }
 

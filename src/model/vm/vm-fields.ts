@@ -13,6 +13,7 @@ import {
   flagField,
   integerField,
   limitField,
+  MAXIMUM_VARIABLES,
   sizeField,
   switchField,
   termsField,
@@ -147,6 +148,7 @@ export const vmFields = {
     placeholder: "NAME[=VALUE]",
     pattern: /^[^=\0]+=[^\0]*$/,
     expectation: "NAME=VALUE",
+    maximumCount: MAXIMUM_VARIABLES,
   }),
   secrets: {
     kind: "secrets",

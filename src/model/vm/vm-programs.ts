@@ -8,7 +8,8 @@ import { textField, wordsField } from "./vm-field-kinds.ts";
 /** Each one with another image needs a device of the machine. */
 export const MAXIMUM_PROGRAMS = 7;
 
-const { init, workingDir, stopSignal, readOnly, tmpfs, sysctls, ulimits, startAfter } = containerFields;
+const { init, workingDir, stopSignal, readOnly, tmpfs, sysctls, ulimits, startAfter, readyPatienceMs } =
+  containerFields;
 
 /** Each has the name and the kind of a field of the VM, so it is read, shown and stored in the same way. */
 export const programFields = {
@@ -25,7 +26,7 @@ export const programFields = {
       value === undefined || value === "" ? "" : parseImageName(value, path),
   },
   ...startFields,
-  ...{ init, workingDir, stopSignal, readOnly, tmpfs, sysctls, ulimits, startAfter },
+  ...{ init, workingDir, stopSignal, readOnly, tmpfs, sysctls, ulimits, startAfter, readyPatienceMs },
   volumes: {
     ...wordsField({
       title: "Volumes",

@@ -96,6 +96,8 @@ export interface VmOwner {
   readonly version: number;
   /** The VM may still run when its group replaces it. See `guest-rule.ts`. */
   readonly mayOverlap?: boolean | undefined;
+  /** See `ready-patience.ts`. */
+  readonly mustPassCheck?: boolean | undefined;
 }
 
 /** A user has started a single VM with other settings. A release that has succeeded leaves nothing. */
@@ -121,6 +123,8 @@ export interface VmRelease {
   readonly oldFailureTimeMs?: number | undefined;
   /** The VM served without passing their checks, as a replica does in a service for the primary. */
   readonly ignoredServiceIds: readonly string[];
+  /** See `ready-patience.ts`. */
+  readonly mustPassCheck?: boolean | undefined;
 }
 
 /** vms/<id>. */
@@ -238,6 +242,8 @@ export interface VmRequest {
   readonly keepsPreviousRoot?: boolean | undefined;
   /** A restart before this request may not have happened, so the VM must still give up its saved memory. */
   readonly owesRestart?: boolean | undefined;
+  /** See `ready-patience.ts`. */
+  readonly mustPassCheck?: boolean | undefined;
   /** The guest has come to this node by this migration, and was halted for it at this time. */
   readonly arrival?: { readonly migration: VmMigration; readonly haltTimeMs: number } | undefined;
   /** The best processor that all suitable nodes can run, for a VM that names none. Absent: the node chooses. */
@@ -252,10 +258,10 @@ export interface VmRequest {
 }
 
 /**
- * These sources show that a guest is ready, the most certain first: a port that the user named, Blixard's agent, its
- * SSH server, the QEMU guest agent, or only the hypervisor that runs it.
+ * These sources show that a guest is ready, the most certain first: a port that the user named, Blixard's agent, that
+ * agent after it has given up a ready command, its SSH server, the QEMU guest agent, or only the hypervisor that runs it.
  */
-export const readinessSources = ["port", "guest", "ssh", "qemu_agent", "hypervisor"] as const;
+export const readinessSources = ["port", "guest", "unchecked", "ssh", "qemu_agent", "hypervisor"] as const;
 export type ReadinessSource = (typeof readinessSources)[number];
 
 /** Reason of a stopped VM whose node has its memory. */

@@ -204,6 +204,7 @@ groups:
         type:
           members:
             - { id: guest, value: guest, brief: The guest's agent reported it., stability: development }
+            - { id: unchecked, value: unchecked, brief: The guest's agent has given up a ready command., stability: development }
             - { id: ssh, value: ssh, brief: The guest's ssh server can be reached., stability: development }
             - { id: qemu_agent, value: qemu_agent, brief: The QEMU guest agent answers., stability: development }
             - { id: port, value: port, brief: The port that the user named accepts connections., stability: development }

@@ -16,6 +16,7 @@ import { fromRpcError } from "#wire/rpc-error.ts";
 import { defineCommand, flag } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
+import { usageError } from "../../usage-error.ts";
 import { sendDeclaredMounts } from "../../vm/send-mounts.ts";
 import { waitForAnswer, waitOptions } from "../../wait.ts";
 import { followApply, printChanges } from "./follow-apply.ts";
@@ -24,6 +25,9 @@ import { changeLines, neededOptionLines, pendingLines, summaryLine, warningLines
 import { fileOptions, type FileRequest, messagesOf, readRequest, throwProblems } from "./send-files.ts";
 
 const AGAIN = "Run the same command again: it does only what is left.";
+
+/** A diff loses no data. It shows what an apply would lose. */
+const ACCEPTS_ALL = { replaceRootDisk: true, deleteDisks: true, swapVolumes: true, restart: true };
 
 const deleteDisksOption = flag(
   "Accept that volumes and VMs with persistent disks are deleted. Their data goes to the trash.",
@@ -51,11 +55,11 @@ export const apply = defineCommand({
   },
   run: async (context, _arguments, options) => {
     const { replaceRootDisk, deleteDisks, swapVolumes, keepFailed } = options;
-    const request = await readRequest(context, options);
-    const restart = options.restart || request.impliesRestart === true;
-    const header = { ...request.header, replaceRootDisk, deleteDisks, swapVolumes, restart, keepFailed };
+    const given = await readRequest(context, options);
+    const restart = options.restart || given.impliesRestart === true;
+    const header = { ...given.header, replaceRootDisk, deleteDisks, swapVolumes, restart, keepFailed };
     await requireStoredApplies(context);
-    await compareSources(context, request, "apply");
+    const request = await readSources(context, given, "apply");
     await sendDeclaredMounts(context, request.tables);
     const first = await send(context, request, { ...header, onlyIfComplete: true });
     await context.printer.note(...memoryLines(request.tables, first.plan.changes));
@@ -147,12 +151,39 @@ async function provideImages(
   return done;
 }
 
-async function compareSources(context: CommandContext, request: FileRequest, verb: "apply" | "diff"): Promise<void> {
-  const { tables } = request;
-  if (tables.some(({ declaration }) => declaration.content.case === "image"))
-    await (await import("./pin-sources.ts")).pinSources(context, request);
-  if (tables.some(({ format, values }) => format.kind === "volume" && values["source"] !== undefined))
+/** Returns the request with all that only its sources can say. */
+async function readSources(context: CommandContext, given: FileRequest, verb: "apply" | "diff"): Promise<FileRequest> {
+  if (given.tables.some(({ declaration }) => declaration.content.case === "image"))
+    await (await import("./pin-sources.ts")).pinSources(context, given);
+  const request =
+    given.withImageVolumes === undefined
+      ? given
+      : await (await import("./image-volumes.ts")).addImageVolumes(context, given, verb);
+  await refuseLeftovers(context, request);
+  if (request.tables.some(({ format, values }) => format.kind === "volume" && values["source"] !== undefined))
     await (await import("./move-data-in.ts")).moveDataIn(context, request, verb);
+  return request;
+}
+
+/**
+ * A service of a Compose file becomes another kind of object when it gets a volume, or shares one. Without `--prune`, the
+ * former one would go on answering at the service's name. @throws BlixardError USAGE
+ */
+async function refuseLeftovers({ node }: CommandContext, request: FileRequest): Promise<void> {
+  const { serviceNames, header } = request;
+  if (serviceNames === undefined || header.prune) return;
+  const { plan } = await node
+    .client(ApplyService)
+    .diff(messagesOf(request, { ...header, ...ACCEPTS_ALL, prune: true }));
+  const left = plan?.changes.find(
+    ({ action, kind, name }) =>
+      action === "delete" && ["vm", "group", "job"].includes(kind) && serviceNames.includes(name),
+  );
+  if (left === undefined) return;
+  usageError(
+    `${left.kind} ${left.name} would keep running beside what its service has become`,
+    "Add --prune to replace it. `blixard diff --prune` shows what that deletes.",
+  );
 }
 
 async function checkSources(context: CommandContext, request: FileRequest, { changes }: ApplyPlan): Promise<void> {
@@ -188,10 +219,8 @@ export const diff = defineCommand({
   answersWithExitCode: true,
   run: async (context, _arguments, options) => {
     const { node, printer } = context;
-    const request = await readRequest(context, options);
-    await compareSources(context, request, "diff");
-    // A diff loses no data. It shows what an apply would lose.
-    const header = { ...request.header, replaceRootDisk: true, deleteDisks: true, swapVolumes: true, restart: true };
+    const request = await readSources(context, await readRequest(context, options), "diff");
+    const header = { ...request.header, ...ACCEPTS_ALL };
     const response = await node.client(ApplyService).diff(messagesOf(request, header));
     const { plan } = response;
     if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");

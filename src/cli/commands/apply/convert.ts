@@ -4,6 +4,9 @@ import { convertCompose } from "../../compose/convert.ts";
 import { composeOptions, expandComposeFiles } from "../../compose/find-files.ts";
 import { readComposeFiles } from "../../compose/load-compose.ts";
 
+const WITHOUT_IMAGES =
+  "No image was read. If that of a group declares a VOLUME, an apply of the Compose file adds a volume, which this output lacks.";
+
 export const convert = defineCommand({
   summary: "Prints the TOML that a Compose file stands for.",
   description:
@@ -25,8 +28,10 @@ export const convert = defineCommand({
   run: async (context, _arguments, options) => {
     const file = expandComposeFiles(options.file, context.io.environment);
     const request = await readComposeFiles(context, { ...options, file });
-    const { toml, notes } = convertCompose(request, { isPrinted: true, reachesLan: true });
+    const { toml, notes, file: parsed } = convertCompose(request, { isPrinted: true, reachesLan: true });
+    const hasGroups = parsed.tables.some(({ format }) => format.kind === "group");
     await context.printer.warn(...notes);
+    if (hasGroups) await context.printer.note(WITHOUT_IMAGES);
     await context.io.stdout.write(toml);
   },
 });

@@ -28,7 +28,7 @@ export async function pinSources(context: CommandContext, files: LoadedFiles): P
 }
 
 /** The apply says why a project cannot be read, or creates it. */
-async function listImages({ node }: CommandContext, project: string): Promise<readonly Image[]> {
+export async function listImages({ node }: CommandContext, project: string): Promise<readonly Image[]> {
   const pages = await pagesOf(node.client(ImageService).listImages, { project }).catch(() => []);
   return pages.flatMap(({ images }) => images);
 }

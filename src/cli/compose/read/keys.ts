@@ -60,6 +60,7 @@ const VM_ISOLATES = "The VM isolates the program, and root has all rights inside
 const OWN_NETWORK = "The cluster runs the network, and chooses its addresses.";
 const NO_LABELS = "No tool here reads the labels of Docker. For a reverse proxy, use `x-blixard.route`.";
 const OWN_RELEASES = "A release starts new members first, compares them with the old ones, and goes back by itself.";
+const CHECK_PACE = "The check is repeated after a second, until it has passed.";
 const NO_DRIVERS = "Blixard has no drivers for it. Use `file` or `external`.";
 
 // --- x-blixard
@@ -245,13 +246,13 @@ export const serviceKeys: Keys = {
     {
       test: used(healthTest),
       disable: used(flag),
-      interval: used(duration),
+      interval: used(duration, CHECK_PACE),
       retries: used(integer),
-      timeout: used(duration),
+      timeout: used(duration, "Only `boot_timeout` ends a check that hangs."),
       start_period: used(duration),
-      start_interval: used(duration),
+      start_interval: used(duration, CHECK_PACE),
     },
-    "It runs until it passes, and the service gets no traffic before. Unless another service waits with `service_healthy`, a check that keeps failing is given up after `start_period` and all `retries`. It never restarts the program.",
+    "It runs until it passes, and the service gets no traffic before. A version that fails it goes back. Only a check that has never passed, and for which no service waits, is given up: after `start_period` and all `retries`, or at least a minute. It never restarts a program that has passed it.",
   ),
   restart: used(
     text,

@@ -24,8 +24,14 @@ export interface HostPart {
 
 const KEEP_ON_DOCKER = "Remove the mount, or keep this service on Docker.";
 
+interface HostPartRule extends HostPart {
+  readonly pattern: RegExp;
+  /** At another path, a program such as a monitor really means the host. */
+  readonly isForSamePath?: boolean;
+}
+
 /** The first match counts. */
-const hostParts: readonly (HostPart & { readonly pattern: RegExp })[] = [
+const hostParts: readonly HostPartRule[] = [
   {
     pattern: /^\/(?:etc\/(?:localtime|timezone|TZ)|usr\/share\/zoneinfo(?:\/.*)?)$/,
     isRefused: false,
@@ -35,6 +41,17 @@ const hostParts: readonly (HostPart & { readonly pattern: RegExp })[] = [
     pattern: /^\/dev\/(?:shm|u?random)$/,
     isRefused: false,
     message: "the mount is left out, because the guest has its own /dev",
+  },
+  {
+    pattern: /^(?:\/usr)?\/lib\/modules$/,
+    isRefused: false,
+    message: "the mount is left out, because the guest has a kernel of its own, which can load no further modules",
+  },
+  {
+    pattern: /^\/(?:etc\/(?:passwd|group|hosts|hostname|machine-id|resolv\.conf)|sys\/fs\/cgroup)$/,
+    isForSamePath: true,
+    isRefused: false,
+    message: "the mount is left out, so the program sees what its guest has there",
   },
   {
     pattern: /(?:docker|podman|containerd)[^/]*\.sock$|pipe[\\/]docker_engine$/,
@@ -50,7 +67,9 @@ const hostParts: readonly (HostPart & { readonly pattern: RegExp })[] = [
 ];
 
 /** @param written the source as the file has it */
-export function findHostPart(written: string): HostPart | undefined {
+export function findHostPart(written: string, target: string): HostPart | undefined {
   const path = posix.normalize(written).replace(/(?<=.)\/$/, "");
-  return hostParts.find(({ pattern }) => pattern.test(path));
+  return hostParts.find(
+    ({ pattern, isForSamePath = false }) => pattern.test(path) && (!isForSamePath || path === target),
+  );
 }

@@ -4,19 +4,10 @@
  */
 import { dirname, posix, relative, sep } from "node:path";
 import { EXTENSION, resolvePath } from "../read/shapes.ts";
-import {
-  entriesOf,
-  flagOf,
-  itemsOf,
-  numberOf,
-  type Origin,
-  textOf,
-  textsOf,
-  type Value,
-  valueAt,
-} from "../read/value.ts";
+import { entriesOf, flagOf, itemsOf, numberOf, type Origin, textOf, type Value, valueAt } from "../read/value.ts";
+import { dataFoldersOf, hasMountFor } from "./image-folders.ts";
 import { findHostPart, inspectPath, type LocalPath } from "./local-paths.ts";
-import { namedVolumeName, pathVolumeName, shortNameOf } from "./names.ts";
+import { namedVolumeName, pathVolumeName } from "./names.ts";
 import type { Service } from "./services.ts";
 import type { Translation } from "./translation.ts";
 
@@ -46,30 +37,15 @@ const CONFIGURATION_PATH = /^\/(?:docker-entrypoint(?:-initdb)?\.d|etc\/nginx\/(
 const IS_MISSING = "does not exist, so it becomes an empty folder, as in Docker. If it is a file, create it first.";
 const DATA_FILE = /\.(?:db|sqlite3?|duckdb|rdb|aof)$|acme\.json$/i;
 
-/**
- * These images declare a `VOLUME`, which Compose keeps also if the file names none. A group would lose it at each start.
- * Caches such as Redis are not here: without a volume, people mean them to be empty.
- */
-const DATA_OF_IMAGES: readonly (readonly [RegExp, string])[] = [
-  [/^(?:postgres|postgis|pgvector|timescaledb)$/, "/var/lib/postgresql"],
-  [/^(?:mysql|mariadb|percona)$/, "/var/lib/mysql"],
-  [/^mongo$/, "/data/db"],
-  [/^rabbitmq$/, "/var/lib/rabbitmq"],
-  [/^couchdb$/, "/opt/couchdb/data"],
-  [/^cassandra$/, "/var/lib/cassandra"],
-  [/^(?:neo4j|minio)$/, "/data"],
-  [/^clickhouse-server$/, "/var/lib/clickhouse"],
-];
-
-const SERVER_COMMAND = /^(?:-|(?:postgres|mysqld|mariadbd|mongod|server)$)/;
-
 /** Also declares the volumes. */
 export function planMounts(
   translation: Translation,
   services: readonly Service[],
+  images: ReadonlyMap<Service, string>,
 ): ReadonlyMap<Service, readonly Mount[]> {
   const byName = new Map(services.map((service) => [service.name, service]));
-  const requests = services.flatMap((service) => requestsOf(translation, service, byName));
+  const owners = new Map(services.map((service) => [service, ownersOf(translation, service, byName)]));
+  const requests = [...owners].flatMap(([service, own]) => requestsOf(translation, service, own));
   const binds = requests.filter(({ value }) => textOf(value, "type") === "bind");
   const planned = [
     ...requests.flatMap((request) => planOther(translation, request)),
@@ -79,24 +55,45 @@ export function planMounts(
     ),
   ];
   const byService = Map.groupBy(planned, ([service]) => service);
-  return new Map(
-    services.map((service) => {
-      const mounts = byService.get(service)?.map(([, mount]) => mount) ?? [];
-      return [service, [...mounts, ...planImageData(translation, service, mounts)]];
-    }),
+  return withImageFolders(
+    translation,
+    images,
+    new Map(owners.entries().map(([service, own]) => [service, [...own.keys()]])),
+    new Map(services.map((service) => [service, byService.get(service)?.map(([, mount]) => mount) ?? []])),
   );
 }
 
 type Planned = readonly [Service, Mount];
 
-function requestsOf(
+/** Returns the service and those from which it has volumes, each with whether it gets them read-only. */
+function ownersOf(
   { report }: Translation,
   service: Service,
   byName: ReadonlyMap<string, Service>,
-): readonly Request[] {
-  const requests = new Map<string, Request>();
+): ReadonlyMap<Service, boolean> {
   // The map grows while it is read, because the others may have volumes from further services.
   const owners = new Map([[service, false]]);
+  for (const [owner, isForcedReadOnly] of owners) {
+    if (owners.size > MAXIMUM_REQUESTS) {
+      report.refuse(service.value, `it has volumes from more than ${MAXIMUM_REQUESTS} services. Name the volumes.`);
+      return new Map([[service, false]]);
+    }
+    for (const item of itemsOf(owner.value, "volumes_from")) {
+      const [name = "", access] = textOf(item).split(":");
+      const other = byName.get(name);
+      if (other !== undefined) owners.getOrInsert(other, isForcedReadOnly || access === "ro");
+      else if (name === "container") report.refuse(item, "there are no other containers. Name a service of this file.");
+    }
+  }
+  return owners;
+}
+
+function requestsOf(
+  { report }: Translation,
+  service: Service,
+  owners: ReadonlyMap<Service, boolean>,
+): readonly Request[] {
+  const requests = new Map<string, Request>();
   for (const [owner, isForcedReadOnly] of owners) {
     for (const [path, value] of entriesOf(owner.value, "volumes")) {
       const isReadOnly = isForcedReadOnly || flagOf(value, "read_only") === true;
@@ -105,12 +102,6 @@ function requestsOf(
     }
     if (requests.size > MAXIMUM_REQUESTS)
       return report.refuse(service.value, `it has more than ${MAXIMUM_REQUESTS} mounts. Mount their folders.`) ?? [];
-    for (const item of itemsOf(owner.value, "volumes_from")) {
-      const [name = "", access] = textOf(item).split(":");
-      const other = byName.get(name);
-      if (other !== undefined) owners.getOrInsert(other, isForcedReadOnly || access === "ro");
-      else if (name === "container") report.refuse(item, "there are no other containers. Name a service of this file.");
-    }
   }
   for (const [path, choice] of entriesOf(service.settings, "mounts")) {
     if (textOf(requests.get(posix.resolve("/", path))?.value, "type") !== "bind")
@@ -119,8 +110,8 @@ function requestsOf(
   return [...requests.values()];
 }
 
-function isOfHost({ report }: Translation, { value }: Request): boolean {
-  const part = findHostPart(textOf(value, "written"));
+function isOfHost({ report }: Translation, { value, path }: Request): boolean {
+  const part = findHostPart(textOf(value, "written"), path);
   if (part !== undefined) report[part.isRefused ? "refuse" : "note"](value, part.message);
   return part !== undefined;
 }
@@ -302,24 +293,36 @@ function planFiles(translation: Translation, request: Request, source: string, k
   return [[service, { kind: "files", path, origin, source: shown, isReadOnly }]];
 }
 
-/** With any volume, a service is a single VM, which keeps the folders of its image by itself. */
-function planImageData(translation: Translation, service: Service, mounts: readonly Mount[]): readonly Mount[] {
-  const origin = valueAt(service.value, "image");
-  const [, path] = DATA_OF_IMAGES.find(([pattern]) => pattern.test(shortNameOf(textOf(origin)))) ?? [];
-  if (origin === undefined || path === undefined || service.role !== "server") return [];
-  const inMemory = [
-    ...textsOf(service.value, "tmpfs"),
-    ...mounts.flatMap((mount) => (mount.kind === "tmpfs" ? mount.path : [])),
-  ];
-  // With another program, the image is only there for its tools.
-  const [program] = textsOf(service.value, "command");
-  const isTool =
-    valueAt(service.value, "entrypoint") !== undefined || (program !== undefined && !SERVER_COMMAND.test(program));
-  if (isTool || mounts.some(({ kind }) => kind === "volume") || inMemory.some((each) => each.startsWith(path)))
-    return [];
-  translation.report.note(
-    origin,
-    `the image keeps data in ${path}, so that gets a volume. For a throw-away one, put it under tmpfs.`,
+/**
+ * Docker gives each folder of an image's `VOLUME` an anonymous volume, and keeps it for the next container. `volumes_from`
+ * shares these too.
+ */
+function withImageFolders(
+  translation: Translation,
+  images: ReadonlyMap<Service, string>,
+  owners: ReadonlyMap<Service, readonly Service[]>,
+  asked: ReadonlyMap<Service, readonly Mount[]>,
+): ReadonlyMap<Service, readonly Mount[]> {
+  const lenders = new Set(owners.values().flatMap((each) => each.slice(1)));
+  const foldersOf = (service: Service): readonly string[] => {
+    // As with `docker compose run`, each run of a job begins with the files of its image.
+    if (service.role !== "server" && !lenders.has(service)) return [];
+    const declared = translation.options.imageVolumes?.get(images.get(service) ?? "");
+    return dataFoldersOf(service, asked.get(service) ?? [], declared ?? []);
+  };
+  return new Map(
+    asked.entries().map(([service, own]) => {
+      const mounts = [...own];
+      for (const owner of owners.get(service)?.toReversed() ?? []) {
+        const origin = valueAt(owner.value, "image") ?? valueAt(owner.value, "build") ?? owner.value;
+        for (const path of foldersOf(owner)) {
+          if (hasMountFor(service, mounts, path)) continue;
+          const advice = "If nothing there must be kept, put the folder under tmpfs.";
+          translation.report.note(origin, `the image keeps data in ${path}, so that gets a volume. ${advice}`);
+          mounts.push({ kind: "volume", name: declareAnonymous(translation, owner, path, origin), path, origin });
+        }
+      }
+      return [service, mounts];
+    }),
   );
-  return [{ kind: "volume", name: declareAnonymous(translation, service, path, origin), path, origin }];
 }

@@ -1,5 +1,5 @@
 /** The keys that each program of a VM has by itself. */
-import { formatSize } from "#base/quantity.ts";
+import { formatDuration, formatSize } from "#base/quantity.ts";
 import { quoteForShell } from "#base/shell-words.ts";
 import { MAXIMUM_OPEN_FILES } from "#model/vm/container-options.ts";
 import { shellCommand } from "#model/vm/container-fields.ts";
@@ -70,7 +70,7 @@ function ulimitOf(name: string, limits: Value): string {
 /** These are Docker's defaults. */
 const CHECK_INTERVAL_MS = 30_000;
 const CHECK_RETRIES = 3;
-/** Docker's clock begins with the program, and this one with the guest's kernel. */
+/** Docker sends traffic to a program that is still starting, so few files give it enough time. */
 const SHORTEST_PATIENCE_MS = 60_000;
 const LONGEST_PATIENCE_MS = 1_800_000;
 
@@ -99,19 +99,16 @@ export function addCheck(translation: Translation, { value, mustBeHealthy }: Ser
     textOf(form) === "CMD"
       ? joinTexts(...words.flatMap((word, index) => [index === 0 ? "" : " ", quoted(word)]))
       : first;
-  // In Compose, a wrong check does no harm unless a service waits for it. So it must not keep the guest from serving.
-  const giveUp = `{ read -r up _ </proc/uptime; [ "\${up%.*}" -ge ${Math.ceil(patienceMs / 1000)} ]; }`;
-  const command = mustBeHealthy
-    ? check
-    : joinTexts("( ", check, /[#\n]/.test(plain(check)) ? "\n) || " : " ) || ", giveUp);
-  if (plain(check).trim() === "" || plain(command).length > shellCommand.maximumLength)
+  if (plain(check).trim() === "" || plain(check).length > shellCommand.maximumLength)
     return (
       translation.report.note(
         origin,
         `it is ignored. A check needs 1 to ${shellCommand.maximumLength} characters, so put a longer one into a script.`,
       ) ?? 0
     );
-  table.set("ready_command", translation.hidden(command, origin), origin);
+  table.set("ready_command", translation.hidden(check, origin), origin);
+  // In Compose, a wrong check does no harm unless a service waits for it.
+  if (!mustBeHealthy) table.set("ready_patience", formatDuration(patienceMs), origin);
   return patienceMs;
 }
 

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 import { convertProject, problemsOfProject } from "#test/support/compose-project.ts";
 
@@ -125,6 +124,50 @@ test("a database keeps its data without a volume in the file, unless that is in 
   assert.deepEqual(namesOf(project.all("group")), ["shop-test", "shop-cache"]);
 });
 
+test("each folder that an image declares gets a volume, unless the file says what it is", () => {
+  const imageVolumes = {
+    "shop-a": ["/data", "/data/inner", "/tmp", "/var/run/a"],
+    "shop-postgres": ["/var/lib/postgresql/data"],
+  };
+  const text = `${services(
+    "bare: { image: a }",
+    "outer: { image: a, volumes: [./own:/data] }",
+    "inner: { image: a, volumes: [./part:/data/inner] }",
+    "memory: { image: a, tmpfs: '/data/:size=1m' }",
+    "once: { image: a, x-blixard: { job: true } }",
+    "db: { image: postgres, volumes: [./dumps:/dumps] }",
+    "named: { image: postgres, volumes: [pg:/var/lib/postgresql/data] }",
+  )}volumes: { pg: }`;
+  const project = convertProject(text, { imageVolumes });
+  const pathsOf = ({ name, volumes = [] }: Readonly<Record<string, unknown>>) =>
+    [name, ...(volumes as readonly string[]).map((volume) => volume.split(":")[1])].join(" ");
+  assert.deepEqual(["vm", "group", "job"].flatMap(project.all).map(pathsOf), [
+    ...["shop-bare /data", "shop-outer /data", "shop-inner /data/inner /data", "shop-db /dumps /var/lib/postgresql"],
+    ...["shop-named /var/lib/postgresql/data", "shop-memory", "shop-once"],
+  ]);
+  assert.match(
+    problemsOfProject(services("a: { image: a, x-blixard: { max: 3 } }"), { imageVolumes }).join(),
+    /only a group has this key, and a service with data in \/data is a single VM/,
+  );
+});
+
+test("volumes_from also shares the folders that an image declares", () => {
+  const text = services("web: { image: a }", "proxy: { image: b, volumes_from: [web] }");
+  const { volumes, programs } = convertProject(text, { imageVolumes: { "shop-a": ["/html"] } }).table("vm", "shop-web");
+  assert.match(String(volumes), /^html-\w{5}:\/html$/);
+  assert.deepEqual(programs, { proxy: { image: "shop-b", volumes } });
+});
+
+test("a file of the host's system is left out where the guest has its own, and refused elsewhere", () => {
+  const project = convertProject(services("a: { image: a, volumes: ['/etc/passwd:/etc/passwd:ro'] }"));
+  assert.equal(project.table("group", "shop-a")["files"], undefined);
+  assert.match(project.notes, /compose.yaml:2:\d+: services.a.volumes: the mount is left out/);
+  assert.match(
+    problemsOfProject(services("a: { image: a, volumes: ['/etc/passwd:/host/passwd:ro'] }")).join(),
+    /belongs to the host's system/,
+  );
+});
+
 test("the names of volumes never change, and differ between projects", () => {
   const text = `${services("db: { image: db, volumes: [postgres_data_of_orders:/a, ./data:/b, data:/c, /d] }")}volumes: { postgres_data_of_orders: , data: }`;
   const [shop, blog] = [text, `name: blog\n${text}`].map((each) => namesOf(convertProject(each).all("volume")));
@@ -209,15 +252,19 @@ test("the TOML has no value from .env, and the program gets each exactly", () =>
   assert.match(convertProject(text, { files, isPrinted: true }).notes, /the output shows what a variable has/);
 });
 
-test("a check that nothing waits for is given up when Compose would call it unhealthy", () => {
-  const exitCodeOf = (check: string, uptimeSeconds: number) => {
-    const text = services(`web: { image: a, healthcheck: { test: '${check}', interval: 20s, retries: 4 } }`);
-    const command = String(convertProject(text).sent("group", "shop-web")["ready_command"]);
-    return spawnSync("sh", ["-c", `echo ${uptimeSeconds}.5 1 | { ${command.replace("</proc/uptime", "")}; }`]).status;
-  };
+test("only a check that nothing waits for may be given up, when Compose would call it unhealthy", () => {
+  const project = convertProject(
+    services(
+      "web: { image: a, healthcheck: { test: up, interval: 20s, retries: 4 }, depends_on: { db: { condition: service_healthy } } }",
+      "db: { image: a, healthcheck: { test: up } }",
+    ),
+  );
   assert.deepEqual(
-    [exitCodeOf("true # yes", 1), exitCodeOf("false || exit 1", 79), exitCodeOf("false || exit 1", 80)],
-    [0, 1, 0],
+    project.all("group").map((group) => [group["ready_command"], group["ready_patience"]]),
+    [
+      ["up", "1m20s"],
+      ["up", undefined],
+    ],
   );
 });
 

@@ -51,9 +51,10 @@ type Kind = "group" | "vm" | "job";
 export function translate(translation: Translation): Iterable<Line> {
   const { project, prefix, settings } = translation;
   const services = readServices(translation);
-  const mounts = planMounts(translation, services);
+  const images = declareImages(translation, services);
+  const mounts = planMounts(translation, services, images);
   const machines = planMachines(translation, services, mounts);
-  const plans = { services, mounts, images: declareImages(translation, services), order: planOrder(machines) };
+  const plans = { services, mounts, images, order: planOrder(machines) };
   declareNetwork(
     translation,
     machines.map((machine) => declareMachine(translation, machine, plans)),
@@ -278,8 +279,20 @@ function addPrograms(
     const { program = [], shared = [] } = Object.groupBy(otherSettings(service.settings, serviceSettingKeys), ([key]) =>
       service !== main && programKeyNames.includes(key) ? "program" : "shared",
     );
+    const [volume] = mounts.get(main)?.filter((mount) => mount.kind === "volume") ?? [];
+    if (kind === "vm" && volume !== undefined) refuseKeysOfGroups(translation, shared, volume.path);
     translation.passOn(kind, table, shared);
     if (program.length > 0) translation.passOn(kind, table.child("programs").child(programName(service.name)), program);
+  }
+}
+
+/** The user may not know of the volume, if it comes from the image. */
+function refuseKeysOfGroups({ report }: Translation, keys: readonly (readonly [string, Value])[], path: string): void {
+  const has = (kind: Kind, key: string): boolean =>
+    tableFormats.some((format) => format.kind === kind && format.keys.some(({ name }) => name === key));
+  for (const [, value] of keys.filter(([key]) => has("group", key) && !has("vm", key))) {
+    const advice = "Remove the key, or put the folder under tmpfs.";
+    report.refuse(value, `only a group has this key, and a service with data in ${path} is a single VM. ${advice}`);
   }
 }
 

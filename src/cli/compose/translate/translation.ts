@@ -15,6 +15,8 @@ export interface TranslationOptions {
   readonly isPrinted: boolean;
   /** As in Compose, egress also reaches the LAN. That needs a right. */
   readonly reachesLan: boolean;
+  /** The folders that each `[[image]]` declares with `VOLUME`. Only a command that reads the images knows them. */
+  readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
 }
 
 export class Translation {

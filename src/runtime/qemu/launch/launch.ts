@@ -286,7 +286,7 @@ async function writeGuestFiles({ request, directory, host }: Launch, plan: QemuP
   const files = [
     [directory.baggage, plan.hasBaggage ? (trace?.baggage ?? "") : undefined],
     [directory.readyCommand, plan.hasReadyCommand ? spec.readyCommand : undefined],
-    [directory.container, containerSettings(spec)],
+    [directory.container, containerSettings(spec, request.mustPassCheck)],
     [directory.filesArchive, plan.hasFiles ? readFilesDisk(spec.files, request.image) : undefined],
     [directory.seed, plan.hasSeed ? buildCloudInitSeed({ ...spec, ...plan, hasTelemetry }) : undefined],
   ] as const;

@@ -8,7 +8,7 @@ import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";
 import { bootMsOf, type MachineInput, newMachineState, planAdoption, stepMachine } from "./machine-state.ts";
 
 const begun = { kind: "begun" } as const;
-const reported = { kind: "agent_reported", boot: { hypervisorStartTimeMs: 40 } as GuestBoot } as const;
+const reported = { kind: "agent_reported", boot: { hypervisorStartTimeMs: 40, marks: {} } as GuestBoot } as const;
 const known = { source: "guest", boot: undefined, timeMs: 7 } as const;
 
 /** @param memory undefined: the guest boots */
@@ -31,6 +31,11 @@ describe("a guest", () => {
     const effects = follow(machineWith({}), begun, { kind: "sign", source: "ssh" }, reported, reported);
     assert.deepEqual(effects, ["watch_port greet_agent", "", "report record", ""]);
     assert.equal(bootMsOf(stepMachine(machineWith({}), reported, 100).state), 60);
+  });
+
+  test("that has given up a ready command is ready, and says that it is unchecked", () => {
+    const boot = { ...reported.boot, marks: { unchecked: 60 } };
+    assert.equal(stepMachine(machineWith({}), { ...reported, boot }, 100).state.ready?.source, "unchecked");
   });
 
   test("that boots from its disk has its firmware watched, and its QEMU guest agent asked", () => {

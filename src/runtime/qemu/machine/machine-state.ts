@@ -169,7 +169,8 @@ function see(before: MachineState, sign: ReadinessSource, timeMs: number): Machi
   const state = { ...before, signs: new Set([...before.signs, sign]) };
   const source = decideReadiness(state.note, state.signs);
   if (state.ready !== undefined || source === undefined) return stepTo(state);
-  const readiness = { source, boot: state.boot, timeMs };
+  const isUnchecked = source === "guest" && state.boot?.marks["unchecked"] !== undefined;
+  const readiness = { source: isUnchecked ? "unchecked" : source, boot: state.boot, timeMs } as const;
   return followedBy(becomeReady(state, readiness), { kind: "record", readiness });
 }
 

@@ -6,6 +6,7 @@
  *   await_boot            returns when the guest has booted, with its marks in `marks`
  *   announced             is called just before the guest is ready
  *   run_script SCRIPT     runs a user's shell command
+ *   find_patience         prints the seconds after which the ready command is given up, or 0
  *   run_health_checks     runs those of a container image once
  *   power_off SECONDS     programs have this time to end; it may be empty
  *   become_another        renews what the agent does not
@@ -15,16 +16,25 @@
  *   await_ssh, describe_ssh, serve_ssh
  */
 export const agentHooksScript = String.raw`
-# await_success NAME COMMAND...: until then, the log shows why it fails. Viewers read the log, so it lacks the command.
+# gives_up SECONDS: succeeds when that time has passed since the first call with an empty deadline. With 0, it never does.
+gives_up() {
+	[ "$1" != 0 ] && read -r uptime _ </proc/uptime || return
+	uptime=$(echo "$uptime" | cut -d . -f 1)
+	[ -n "$deadline" ] || deadline=$((uptime + $1))
+	[ "$uptime" -ge "$deadline" ] && echo "unchecked=$uptime" >"$state/unchecked"
+}
+
+# await_success NAME PATIENCE COMMAND...: until then, the log shows why it fails. Viewers read the log, so it lacks the command.
 await_success() {
-	what=$1 reason= failures=0
-	shift
+	what=$1 seconds=$2 reason= failures=0 deadline=
+	shift 2
 	until "$@" >"$state/check-output" 2>&1; do
 		code=$?
 		last=$(tr '\r' '\n' <"$state/check-output" | grep . | tail -n 1 | cut -c 1-1000)
 		printf '%s\n' "$code $last" >"$state/check-failure"
 		[ "$last" = "$reason" ] || printf '%s\n' "$what fails: $last" >/dev/console
 		reason=$last failures=$((failures + 1))
+		! gives_up "$seconds" || { echo "$what is given up" >/dev/console; break; }
 		# A health check may fail for ever.
 		if [ $failures -lt 120 ]; then sleep 1; else sleep 10; fi
 	done
@@ -33,8 +43,8 @@ await_success() {
 
 await_ready_command() {
 	options=/sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard
-	[ ! -e $options/with-health-check ] || await_success "the image's health check" run_health_checks
-	[ ! -e $options/ready-command ] || await_success "the ready command" run_script "$(cat $options/ready-command/raw)"
+	[ ! -e $options/with-health-check ] || await_success "the image's health check" 0 run_health_checks
+	[ ! -e $options/ready-command ] || await_success "the ready command" "$(find_patience)" run_script "$(cat $options/ready-command/raw)"
 }
 
 # 0A is the state of a socket that listens.
@@ -89,7 +99,7 @@ await-ready)
 	read -r now _ </proc/uptime
 	await_ready_command
 	announced
-	echo "$marks agent=$now" >"$state/ready"
+	echo "$marks agent=$now" $(cat "$state/unchecked" 2>/dev/null) >"$state/ready"
 	;;
 describe-check) describe_check ;;
 receive-secrets) receive_secrets ;;

@@ -17,6 +17,7 @@ import { signalNumberOf } from "#model/vm/signals.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import { programOf } from "#model/vm/vm-spec.ts";
 import { liveTimeoutOf } from "#model/liveness/liveness.ts";
+import { hasPatience } from "#model/vm/ready-patience.ts";
 import { USUAL_GRACE_PERIOD_MS } from "#model/vm/guest-timeouts.ts";
 import { MAIN_PROGRAM, programNamesOf, splitProgram, splitTarget } from "#model/program-names.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
@@ -40,12 +41,14 @@ interface Settings extends Omit<ProgramSettings, "image" | "volumes"> {
 const WITHOUT_HEALTH_CHECK = "with_health_check() { :; }";
 
 /** Undefined: the image decides everything. */
-export function containerSettings(spec: VmSpec): string | undefined {
+export function containerSettings(spec: VmSpec, mustPassCheck = false): string | undefined {
   const main = programLines(spec, { ...spec, name: MAIN_PROGRAM });
   const lines = [
     ...(spec.programs.length === 0 ? main : linesOfSeveral(spec, main)),
     ...hostLines(spec),
     ...modeLines(spec),
+    // A guest that has moved reads the file of its new node with the old size, so both values have the same length.
+    ...(hasPatience(spec) ? [`must_pass_check=${Number(mustPassCheck)}`] : []),
   ];
   return lines.length === 0 ? undefined : `${lines.join("\n")}\n`;
 }
@@ -111,13 +114,14 @@ function variablesOf(spec: VmSpec, { name }: Settings): readonly string[] {
 const NAMES_SERVICE = /^OTEL_RESOURCE_ATTRIBUTES=(?:.*,)?\s*service\.name\s*=/;
 
 function startLines(spec: Settings, environment: readonly string[]): readonly string[] {
-  const { entrypoint, command, user, shmSizeBytes, workingDir, stopSignal } = spec;
+  const { entrypoint, command, user, shmSizeBytes, workingDir, stopSignal, readyPatienceMs } = spec;
   const start = entrypoint.length === 0 ? "image_program" : "enter";
   return [
     user !== "" && `user=${quoteForShell(user)}`,
     shmSizeBytes !== 0 && `shm_bytes=${shmSizeBytes}`,
     workingDir !== "" && `directory=${quoteForShell(workingDir)}`,
     stopSignal !== "" && `stop_signal=${signalNumberOf(stopSignal)}`,
+    readyPatienceMs !== 0 && `ready_patience=${Math.ceil(readyPatienceMs / 1000)}`,
     environment.length > 0 && `enter() { enter_image ${quoteWordsForShell(environment)} "$@"; }`,
     entrypoint.length + command.length > 0 && `program() { ${start} ${quoteWordsForShell(programOf(spec))}; }`,
   ].filter((line) => line !== false);

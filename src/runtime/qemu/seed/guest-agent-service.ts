@@ -136,6 +136,7 @@ await_boot() {
 
 # Otherwise, a service that restarts weeks later would join the trace of the boot.
 announced() { ! has_systemd || systemctl unset-environment TRACEPARENT; }
+find_patience() { echo 0; }
 run_script() (
 	for variable in $(cat $state/variables); do export "$variable"; done
 	export_secrets

@@ -1,0 +1,77 @@
+/**
+ * Finds out which folders the images of a Compose file declare with `VOLUME`. Without that, a service that keeps data there
+ * would become a group, and lose it at each start. So an apply never guesses.
+ */
+import type { Image, ImageSource } from "#gen/api/blixard/v1/image_pb.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import { toBlixardError } from "#base/errors.ts";
+import { mayDeclareVolumes, volumesOfImage } from "#model/image/container-traits.ts";
+import type { CommandContext } from "../../context.ts";
+import type { LoadedFiles } from "../../file/read-file.ts";
+import { isContainerImageName } from "../../registry/image-name.ts";
+import { readRegistryConfig } from "../../registry/pull-image.ts";
+import { openSavedImage } from "../../registry/saved-image.ts";
+import { listImages } from "./pin-sources.ts";
+import { inFile } from "./provide-images.ts";
+
+const CONCURRENT_IMAGES = 4;
+
+/** It comes after `pinSources`. @throws ConfigError; BlixardError with the place in the file */
+export async function addImageVolumes<Files extends LoadedFiles>(
+  context: CommandContext,
+  files: Files,
+  verb: "apply" | "diff",
+): Promise<Files> {
+  const images = files.tables.flatMap(({ declaration, values }, index) => {
+    const { content } = declaration;
+    return content.case === "image" ? { declaration, source: content.value, index, isBuilt: "build" in values } : [];
+  });
+  // `x-blixard` may declare other images, which no service can use.
+  const ofServices = images.filter(({ source, isBuilt }) => isBuilt || isContainerImageName(source.disk));
+  const lists = new Map<string, Promise<readonly Image[]>>();
+  const folders = new Map<string, readonly string[]>();
+  await forEachConcurrently(
+    ofServices,
+    CONCURRENT_IMAGES,
+    async ({ declaration: { name, project }, source, index }) => {
+      const stored = await lists.getOrInsertComputed(project, () => listImages(context, project));
+      const image = stored.find((each) => each.name === name);
+      try {
+        folders.set(name, knownVolumesOf(image, source) ?? (await readVolumes(context, source)));
+      } catch (error) {
+        context.signal.throwIfAborted();
+        if (verb === "apply") throw inFile(files, index, error);
+        const { message } = toBlixardError(error);
+        await context.printer.warn(
+          `image ${name} was not read, so the plan lacks volumes that it may declare: ${message}`,
+        );
+      }
+    },
+  );
+  if (files.withImageVolumes === undefined || folders.values().every(({ length }) => length === 0)) return files;
+  const next = await files.withImageVolumes(folders);
+  // The images are the same, and by now they are built and have their digests.
+  const pinned = new Map(images.map(({ declaration }) => [declaration.name, declaration]));
+  const tables = next.tables.map((table) => {
+    const { content, name } = table.declaration;
+    return content.case === "image" ? { ...table, declaration: pinned.get(name) ?? table.declaration } : table;
+  });
+  return { ...files, ...next, tables };
+}
+
+/** So a file whose images the cluster has can be applied while their registry is away. */
+function knownVolumesOf(image: Image | undefined, { digest, disk }: ImageSource): readonly string[] | undefined {
+  if (image === undefined || (digest === "" ? image.source?.disk !== disk : image.source?.digest !== digest))
+    return undefined;
+  return image.volumes.length > 0 || !mayDeclareVolumes(image) ? image.volumes : undefined;
+}
+
+/** Gives the source its digest, because a tag may move before the import. */
+async function readVolumes({ io, signal }: CommandContext, source: ImageSource): Promise<readonly string[]> {
+  const options = { io, signal, authFile: undefined, plainHttp: source.plainHttp, onProgress: () => undefined };
+  const { config, digest } = isContainerImageName(source.disk)
+    ? await readRegistryConfig(source.disk, options)
+    : await openSavedImage(source.disk, undefined, options);
+  source.digest = digest;
+  return volumesOfImage(config);
+}
