@@ -132,6 +132,12 @@ export const SUITES: readonly Suite[] = [
     limitMinutes: 40,
     needs: [...SHOP, "mmdebstrap", "postgres-image"],
   },
+  {
+    ...CLUSTERS,
+    files: filesIn("test/cluster", "compose"),
+    slots: Infinity,
+    needs: [...SHOP, "mmdebstrap", "postgres-image", "nginx-image", "redis-image", "buildah", "psql"],
+  },
   { ...CLUSTERS, files: ["test/cluster/**"] },
 
   { ...CI, files: filesIn("test/web", "real-guest", "other-sites"), needs: ["browser"] },

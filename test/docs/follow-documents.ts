@@ -9,6 +9,7 @@
  *   sh cloud            the same, with a small guest as the cloud image debian-13
  *   sh network          the same, on the document's own node in a network namespace, for private networks; needs root
  *   sh admin, runner    integration/pipelines.test.ts runs it on a node, or with only a credential
+ *   sh compose          cluster/compose.test.ts runs it, with the files of `yaml compose` and `yaml file=FILE`
  *   sh parse            needs something that a test cannot use (a terminal, the network, an installation,
  *                       the whole suite): it is valid shell, and our commands in it exist
  *   yaml [prometheus]   parses, and promtool accepts it
@@ -98,7 +99,10 @@ export function testDocuments(chosen: readonly string[]): void {
 }
 
 export async function follow({ info, text }: Snippet, session: DocumentSession | undefined): Promise<void> {
-  const [, kind = "", , file] = /^(toml config|toml objects|ts program)(=(\S+))?$/.exec(info) ?? [undefined, info];
+  const [, kind = "", , file] = /^(toml config|toml objects|ts program|yaml file)(=(\S+))?$/.exec(info) ?? [
+    undefined,
+    info,
+  ];
   switch (kind) {
     case "toml config":
       parseConfig({
@@ -131,10 +135,12 @@ export async function follow({ info, text }: Snippet, session: DocumentSession |
       return;
     case "sh admin":
     case "sh runner":
+    case "sh compose":
     case "sh parse":
       checkShell(text);
       return;
     case "yaml":
+    case "yaml file":
       parseYaml(text);
       return;
     case "yaml compose": {

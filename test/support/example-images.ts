@@ -1,4 +1,4 @@
-/** Builds the images of `examples/`, and one of nginx, into the cache. The first build needs the network, so it is a need of their tests. */
+/** Builds the images of `examples/`, and those of nginx and Redis, into the cache. The first build needs the network, so it is a need of their tests. */
 import { createHash } from "node:crypto";
 import { globSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -35,6 +35,22 @@ rm -r root`;
 /** Resolves with the folder of the OCI layout, in which Debian's nginx has the tag `nginx`. */
 export async function buildNginxImage(): Promise<string> {
   return join(await buildInCache("nginx", NGINX_SCRIPT, [dirname(findTool("umoci", imageTools.tools))]), "image");
+}
+
+/** As in the official image, clients need no password, and the data is in a `VOLUME`. */
+const REDIS_SCRIPT = `PATH=$1:$PATH
+mmdebstrap --quiet --variant=extract --include=redis-server,dash bookworm root
+mkdir root/data
+printf '#!/bin/sh\\nexec "$@" --protected-mode no\\n' >root/start && chmod +x root/start
+umoci init --layout image
+umoci new --image image:redis
+umoci insert --image image:redis root /
+umoci config --image image:redis --config.entrypoint /start --config.cmd redis-server --config.volume /data --config.workingdir /data
+rm -r root`;
+
+/** Resolves with the folder of the OCI layout, in which Debian's Redis has the tag `redis`. */
+export async function buildRedisImage(): Promise<string> {
+  return join(await buildInCache("redis", REDIS_SCRIPT, [dirname(findTool("umoci", imageTools.tools))]), "image");
 }
 
 async function buildExample(name: string, programs: readonly string[]): Promise<string> {

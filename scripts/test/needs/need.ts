@@ -17,6 +17,8 @@ export type Need =
   | "newer-qemu"
   | "pip"
   | "nginx-image"
+  | "psql"
+  | "redis-image"
   | "postgres-image"
   | "restic"
   | "runc"

@@ -22,6 +22,8 @@ import { createMachineNetwork, type MachineNetwork } from "./machine-network.ts"
 
 export interface TestClusterOptions {
   readonly nodes: number;
+  /** The others join with `addRemaining`. Default: all. */
+  readonly nodesAtFirst?: number;
   readonly driver: "simulated" | "qemu";
   /** More lines for the section `[runtime]` of each node. */
   readonly runtime?: string;
@@ -288,50 +290,57 @@ export async function withCluster(
 
 export class TestCluster implements AsyncDisposable {
   readonly network: MachineNetwork;
-  readonly machines: readonly ClusterMachine[];
+  readonly machines: ClusterMachine[] = [];
+  readonly #options: TestClusterOptions;
 
-  private constructor(network: MachineNetwork, machines: readonly ClusterMachine[]) {
+  private constructor(network: MachineNetwork, options: TestClusterOptions) {
     this.network = network;
-    this.machines = machines;
+    this.#options = options;
   }
 
   /** Resolves when the cluster has all its servers. Needs root. */
   static async form(options: TestClusterOptions): Promise<TestCluster> {
-    const network = await createMachineNetwork(options.nodes);
-    const machines: ClusterMachine[] = [];
-    const cluster = new TestCluster(network, machines);
-
-    async function add(number: number): Promise<ClusterMachine> {
-      const toml = configurationOf(number, network.address(number), options);
-      const node = await TestNode.prepare({ toml, prefix: network.prefix(number) });
-      const machine = new ClusterMachine(number, node, network, (nodeId) => cluster.machineOf(nodeId));
-      machines.push(machine);
-      await machine.mountMemberDisk();
-      await options.prepare?.(machine, network);
-      return machine;
-    }
-
-    async function start(machine: ClusterMachine): Promise<void> {
-      await machine.start(machine.number === 1 ? [] : ["--join", await cluster.machine(1).node.invite()]);
-      options.onStarted?.(machine);
-    }
-
+    const cluster = new TestCluster(await createMachineNetwork(options.nodes), options);
     try {
-      // Nodes that join earlier get the votes, so the servers are always the machines with the lowest numbers.
-      for (const size of [1, voterCountFor(options.nodes), options.nodes]) {
-        const added = [];
-        while (machines.length < size) added.push(await add(machines.length + 1));
-        const starts = added.map(start);
-        // After a failure, no daemon may start while the cluster is disposed of.
-        await Promise.allSettled(starts);
-        await Promise.all(starts);
-      }
-      await cluster.waitForVoters();
+      await cluster.#growTo(options.nodesAtFirst ?? options.nodes);
     } catch (error) {
       await cluster[Symbol.asyncDispose]();
       throw error;
     }
     return cluster;
+  }
+
+  addRemaining(): Promise<void> {
+    return this.#growTo(this.#options.nodes);
+  }
+
+  async #growTo(count: number): Promise<void> {
+    // Nodes that join earlier get the votes, so the servers are always the machines with the lowest numbers.
+    for (const size of [1, voterCountFor(count), count]) {
+      const added = [];
+      while (this.machines.length < size) added.push(await this.#add(this.machines.length + 1));
+      const starts = added.map((machine) => this.#start(machine));
+      // After a failure, no daemon may start while the cluster is disposed of.
+      await Promise.allSettled(starts);
+      await Promise.all(starts);
+    }
+    await this.waitForVoters();
+  }
+
+  async #add(number: number): Promise<ClusterMachine> {
+    const { network } = this;
+    const toml = configurationOf(number, network.address(number), this.#options);
+    const node = await TestNode.prepare({ toml, prefix: network.prefix(number) });
+    const machine = new ClusterMachine(number, node, network, (nodeId) => this.machineOf(nodeId));
+    this.machines.push(machine);
+    await machine.mountMemberDisk();
+    await this.#options.prepare?.(machine, network);
+    return machine;
+  }
+
+  async #start(machine: ClusterMachine): Promise<void> {
+    await machine.start(machine.number === 1 ? [] : ["--join", await this.machine(1).node.invite()]);
+    this.#options.onStarted?.(machine);
   }
 
   /** Waits until every node reports this number of healthy voters and servers. */
