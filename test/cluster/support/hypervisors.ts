@@ -1,6 +1,9 @@
 /** Finds hypervisors by the processes of this machine, independently of what the nodes report. */
+import { readFileSync } from "node:fs";
 import { readdir, readFile, readlink } from "node:fs/promises";
+import { constants } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
+import { unlessThrown } from "#base/errors.ts";
 import { readProcessStat } from "#process/identity.ts";
 
 export interface Hypervisor {
@@ -11,6 +14,7 @@ export interface Hypervisor {
 }
 
 const LOOK_MS = 100;
+const KILL_BIT = 1n << BigInt(constants.signals.SIGKILL - 1);
 
 /** Hypervisors of all nodes on this host. */
 export async function listHypervisors(): Promise<readonly Hypervisor[]> {
@@ -34,6 +38,14 @@ export function isFrozen(pid: number): boolean {
   return readProcessStat(pid)?.state === "T";
 }
 
+/** A frozen process that is killed wakes up in order to end, but runs none of its own code again. */
+export function mayRunGuest(pid: number): boolean {
+  const status = unlessThrown(() => readFileSync(`/proc/${pid}/status`, "utf8"));
+  if (status === undefined || /^State:\s+[TZX]/m.test(status)) return false;
+  const pending = Array.from(status.matchAll(/^(?:Sig|Shd)Pnd:\s+(\w+)/gm), ([, mask]) => BigInt(`0x${mask}`));
+  return pending.every((mask) => (mask & KILL_BIT) === 0n);
+}
+
 export interface HypervisorWatch extends AsyncDisposable {
   /** Maximum number of hypervisors that ran for each VM at the same time, by its ID. A frozen one does not run. */
   end(): Promise<ReadonlyMap<string, number>>;
@@ -48,7 +60,7 @@ export function watchHypervisors(dataDirectories: readonly string[]): Hypervisor
       const own = (await listHypervisors()).filter(({ directory }) =>
         dataDirectories.some((dataDirectory) => directory.startsWith(dataDirectory)),
       );
-      const running = own.filter(({ pid }) => !["T", "Z", undefined].includes(readProcessStat(pid)?.state));
+      const running = own.filter(({ pid }) => mayRunGuest(pid));
       const byVm = Map.groupBy(running, ({ vmId }) => vmId);
       for (const [vmId, { length }] of byVm) most.set(vmId, Math.max(length, most.get(vmId) ?? 0));
       await delay(LOOK_MS);

@@ -2,8 +2,7 @@
 import { readFile } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import { NETWORK_HOLD_MS } from "#disks/rules/copy-lease.ts";
-import { readProcessStat } from "#process/identity.ts";
-import { type Hypervisor, listHypervisors } from "#test/cluster/support/hypervisors.ts";
+import { type Hypervisor, listHypervisors, mayRunGuest } from "#test/cluster/support/hypervisors.ts";
 import type { ClusterMachine } from "#test/cluster/support/test-cluster.ts";
 
 /** A guest needs longer to boot. */
@@ -37,8 +36,7 @@ export function watchSecondHypervisors(machines: readonly ClusterMachine[]): Sec
       replaced.set(other.pid, performance.now() + holdMs);
     }
     for (const old of all.filter(({ pid }) => (replaced.get(pid) ?? Infinity) <= performance.now())) {
-      // One that is being killed runs once more, but has lost its command line by then.
-      if (readProcessStat(old.pid)?.state === "T" || (await delay(LOOK_MS, old).then(readCommandLine)) === "") continue;
+      if (!mayRunGuest(old.pid)) continue;
       replaced.delete(old.pid);
       found.push(`${new Date().toISOString()}: ${old.vmId} runs on ${machineOf(old)?.id} beside its successor`);
     }

@@ -61,6 +61,8 @@ interface Side {
   onBroken: () => void;
   /** It has sent these messages, and they have reached the cut link. */
   readonly held: (() => void)[];
+  /** These have not reached the link yet. */
+  readonly underWay: (() => void)[];
   lastArrivalMs: number;
   giveUp: Timer | undefined;
 }
@@ -199,9 +201,12 @@ class Connection {
   #transmit(from: Side, arrive: () => void): void {
     const { scheduler } = this.#wire;
     from.lastArrivalMs = Math.max(from.lastArrivalMs + 0.001, scheduler.nowMs + this.#wire.latencyMs());
+    // Some tests use real timers, which do not fire in order.
+    from.underWay.push(arrive);
     scheduler.after(from.lastArrivalMs - scheduler.nowMs, () => {
-      if (this.#isLinked()) arrive();
-      else from.held.push(arrive);
+      const first = from.underWay.shift() ?? arrive;
+      if (this.#isLinked()) first();
+      else from.held.push(first);
     });
   }
 
@@ -237,6 +242,7 @@ function createSide(machine: string, silenceMs: number, process: SimulatedProces
     isClosed: false,
     onBroken: () => undefined,
     held: [],
+    underWay: [],
     lastArrivalMs: 0,
     giveUp: undefined,
   };
