@@ -39,7 +39,7 @@ describe("with simulated guests", { concurrency: true }, () => {
     const rolled = await apply(service("v2", 2), "--restart", "--prune");
     assert.match(
       rolled.stdout,
-      /^~ vm web-1 restarts\n~ vm web-2 restarts\n.*image v1 is deleted in 5m/s,
+      /^~ vm web-1 stops\n~ vm web-1 restarts\n~ vm web-2 stops\n~ vm web-2 restarts\n.*image v1 is deleted in 5m/s,
       rolled.stderr,
     );
     assert.match((await node.cli(["explain", "vm", "web-1"])).stdout, /owner \(shop\.toml\) +started web-1/);
