@@ -1,4 +1,4 @@
-/** The health checks of a Compose file, and the data of an image's `VOLUME`, with real guests on one node. */
+/** The health checks of a Compose file, its order within a VM, and the data of an image's `VOLUME`, with real guests on one node. */
 import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -22,7 +22,10 @@ services:
     healthcheck: { test: curl localhost }
   cache:
     <<: *service
-    command: sh -c 'echo ${version} >>/data/starts; sync; exec sleep 1000000'
+    command: sh -c 'echo ${version} >>/data/starts; echo cache >>/shared/order; sync; exec sleep 1000000'
+    volumes: [shared:/shared]
+    depends_on:
+      seed: { condition: service_completed_successfully }
     healthcheck: { test: tail -n 1 /data/starts | grep good }
   web:
     <<: *service
@@ -30,6 +33,12 @@ services:
     tmpfs: /data
     healthcheck: { test: test $$VERSION = good }
     environment: { VERSION: ${versionOfWeb} }
+  seed:
+    image: ${image}
+    command: sh -c 'sleep 3; echo seed >>/shared/order'
+    volumes: [shared:/shared]
+volumes:
+  shared:
 `;
 
 test("a check that has never passed does no harm, and a version that fails one that has passed goes back", (context) =>
@@ -51,10 +60,12 @@ test("a check that has never passed does no harm, and a version that fails one t
         .map(({ status }) => status?.readiness),
       [ReadinessSource.GUEST, ReadinessSource.GUEST, ReadinessSource.UNCHECKED],
     );
+    const cache = new ContainerVm(machine.node, "shop-cache");
+    assert.equal(await cache.shell("cat /shared/order"), "seed\ncache\n");
     const second = await apply("bad", "good");
     assert.equal(second.exitCode, 1, second.stdout + second.stderr);
     assert.match(second.stderr, /the ready command fails with exit code 1/);
-    assert.equal(await new ContainerVm(machine.node, "shop-cache").shell("uniq /data/starts"), "good\nbad\ngood\n");
+    assert.equal(await cache.shell("uniq /data/starts"), "good\nbad\ngood\n");
     const third = await apply("good", "bad");
     assert.equal(third.exitCode, 1, third.stdout + third.stderr);
     assert.match(third.stderr, /group shop-web.*the ready command fails with exit code 1/s);

@@ -61,9 +61,13 @@ test("a Compose file moves in, survives a dead machine with every row, is traced
 
     const allRows = await ask(second, "");
     await writeFile(join(tutorial.folder, "bin/server"), "#!/bin/sh\necho 'The stock list is missing.'\nexit 3\n");
-    const { exitCode, output } = await tutorial.attempt(second, tutorial.nextBlock());
+    const ship = tutorial.nextBlock();
+    const { exitCode, output } = await tutorial.attempt(second, ship);
     assert.equal(exitCode, 1, output);
     assert.match(output, /The stock list is missing\./);
+    assert.equal(await ask(second, ""), allRows);
+    await writeFile(join(tutorial.folder, "bin/server"), "#!/bin/sh\necho 'The list is back.'\nexec ./shop\n");
+    assert.match(await tutorial.run(second, `${ship}blixard logs shop-web`), /main \| The list is back\./);
     assert.equal(await ask(second, ""), allRows);
     assert.equal(tutorial.blocks.length, 0, "every command of the tutorial has run");
   }));
