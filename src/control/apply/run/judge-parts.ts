@@ -149,8 +149,8 @@ function judgeGroup(judged: Judged, part: ObjectName): PartVerdict {
     reason === "job_failed" && release?.jobRun
       ? { source: `job/${before}`, version: release.jobRun }
       : { source: `group/${part.name}`, version: number };
-  if (kind !== "good")
-    return { kind, message, isOwn, isTimed: true, log, hint: releaseHints(group, version).join(" ") };
+  const hint = releaseHints(group, version).join(" ");
+  if (kind !== "good") return { kind, message: message || "its release begins", isOwn, isTimed: true, log, hint };
   const { count, problem } = assignedOf(group);
   const { serving, other } = countMembers(view, group.metadata.id, number);
   if (serving === count && other?.isChanging !== true) return GOOD;
