@@ -104,7 +104,9 @@ function lacksRoom({ placement, status }: Vm): boolean {
 function minimumOf(group: ObjectOf<Group>): number {
   const { count, versions } = assignedOf(group);
   const { surge, overlap } = group.spec;
-  return surge === 0 || overlap === false || versions.some(({ vm }) => (vm?.volumes.length ?? 0) > 0) ? count - 1 : count;
+  return surge === 0 || overlap === false || versions.some(({ vm }) => (vm?.volumes.length ?? 0) > 0)
+    ? count - 1
+    : count;
 }
 
 function hasPassedCanary({ release }: GroupVersion): boolean {
