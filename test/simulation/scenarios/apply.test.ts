@@ -86,6 +86,14 @@ test("any valid file can follow any other, as its diff says, also after an inter
   await fc.assert(property, { numRuns: 8, endOnFailure: true });
 });
 
+scenario("a VM is pruned after another one whose port a service takes", async (scene) => {
+  const { apply, call } = filesIn(scene);
+  await apply(NETWORK + table("vm", "one", { publish: ["8080:80"] }) + table("vm", "two"));
+  const text = NETWORK + service("web", { publish: "8080" });
+  await apply(text);
+  assert.deepEqual(subjectsOf((await call("diff", text)).changes), []);
+});
+
 scenario("a renamed VM gets the volume with its data, and other VMs are pruned last", async (scene) => {
   const { apply } = filesIn(scene);
   await scene.settle(apply(volume("data") + table("vm", "db", { volumes: ["data"] }) + table("vm", "cache")));

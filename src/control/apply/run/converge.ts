@@ -11,6 +11,7 @@ import { BlixardError } from "#base/errors.ts";
 import { createTurns } from "#base/turns.ts";
 import { pathOf } from "#kinds/kind.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { Plan } from "../plan-apply.ts";
@@ -216,7 +217,12 @@ export async function prune(run: Run, course: Course, isDue: (step: Step) => boo
     if (failure !== undefined) return failure;
     if (refusal !== undefined) continue;
     const left = steps.filter(({ change }) => !change.done);
-    let leaving = [...plan.prunedVmIds, ...plan.leavingMembers.map(({ intent }) => intent.id)];
+    // The deletion of a VM may wait for another one. Only the next plan can then request it.
+    const deleted = plan.prunedVmIds.filter((id) => {
+      const intent = view().intents.get(id)?.value;
+      return intent === undefined || isBeingDeleted(intent);
+    });
+    let leaving = [...deleted, ...plan.leavingMembers.map(({ intent }) => intent.id)];
     const mayFreeMore = leaving.length + plan.waits.length > 0 || left.length < steps.length;
     const intervalMs = intervalMsOf(plan.targets.length + leaving.length);
     const whyWaiting = (): string | undefined => {
