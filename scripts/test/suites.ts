@@ -2,7 +2,7 @@
  * Which command runs which test file, and what the file needs. A file belongs to the first suite that matches it.
  *
  *   level     command          on two cores
- *   "quick"   `npm test`       5 minutes    what every change needs
+ *   "quick"   `npm test`       8 minutes    what every change needs
  *   "ci"      `.ci/run`        30 minutes   with `npm test` and the demo
  *   "long"    `npm run long`   90 minutes
  *   a set     `npm run long`   30 minutes   one set in each run

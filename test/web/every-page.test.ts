@@ -27,6 +27,7 @@ const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<
     "/backups",
     "/trash",
     "/applies",
+    "/applies/b7c1d20e44",
     "/vms/db/logs",
     "/traces",
     "/nodes",

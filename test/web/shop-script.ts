@@ -17,6 +17,7 @@ import {
   VmTroubleKind,
   type WatchVmsRequest,
 } from "#gen/api/blixard/v1/vm_pb.ts";
+import { applyScript } from "./apply-script.ts";
 import { shopGroup } from "./group-script.ts";
 import { shopJob } from "./job-script.ts";
 import type { Script } from "./scripted-console.ts";
@@ -342,6 +343,7 @@ export const shopScript: Script = {
   GetNetwork: () => network,
   ListGroups: () => ({ items: [shopGroup] }),
   GetGroup: () => shopGroup,
+  ...applyScript,
   ExplainGroup: () => ({ entries }),
   ExplainService: () => ({ entries }),
   GetJob: () => shopJob,
