@@ -11,12 +11,13 @@ import { planRestart } from "#model/vm/restart-policy.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";
 import { expireTimeOf } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { reasonOfReturn } from "../apply/run/lineage.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, fromHistory, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
 import { describeVmDisk, effectiveSpecOf, isLeaving, volumesOf } from "#disks/rules/vm-volumes.ts";
 import { livenessWarningOf } from "#model/liveness/liveness.ts";
 
-export type VmHistoryView = Pick<StoreView, "nodeHistories" | "policy" | "status">;
+export type VmHistoryView = Pick<StoreView, "applies" | "nodeHistories" | "policy" | "status">;
 
 /** Node events that do not affect guests. */
 const unimportantKinds: ReadonlySet<string> = new Set(["joined", "restarted", "became_server", "became_agent"]);
@@ -40,18 +41,25 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
     ]),
   };
 
-  function operationEntry({ kind, timeMs, caller, trace }: VmOperation): TimelineEntry {
+  function operationEntry(operation: VmOperation): TimelineEntry {
+    const { kind, timeMs, caller, trace } = operation;
+    const reason = kind === "update" ? reasonOfReturn(view, operation) : undefined;
+    if (reason !== undefined)
+      return { timeMs, kind, actor: "leader", message: returnText(intent.name), reasons: [reason], trace };
     const message = `${operationVerbs[kind]} ${intent.name}`;
     return { timeMs, kind, actor: actorOf(caller), message, reasons: [], trace };
   }
+}
+
+function returnText(name: string): string {
+  return `gave ${name} its earlier settings again`;
 }
 
 /** Only the last release is stored, and only if it has failed. */
 function failedRelease({ intent: { name, release } }: Vm): readonly TimelineEntry[] {
   if (release?.state !== "undone" && release?.state !== "failed") return [];
   const { state, timeMs, reason } = release;
-  const message =
-    state === "undone" ? `gave ${name} its earlier settings again` : `saw the new settings of ${name} fail`;
+  const message = state === "undone" ? returnText(name) : `saw the new settings of ${name} fail`;
   return [{ timeMs, kind: "release_failed", actor: "leader", message, reasons: [reason], trace: undefined }];
 }
 

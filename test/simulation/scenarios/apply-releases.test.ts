@@ -1,5 +1,6 @@
 /** One apply is one release: its parts start in order, and go back together. `apply-checker.ts` watches every story. */
 import assert from "node:assert/strict";
+import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
@@ -178,6 +179,9 @@ scenario("restarted VMs go back with their images, and new VMs with data are onl
   const { result, done } = await ended(await begin(text, { deleteDisks: false }));
   assert.deepEqual([result, done.filter((each) => each === "restart vm app").length], ["went back", 2]);
   await scene.expectVm("app", { state: "running", spec: { vcpus: 1 } });
+  const { entries } = await scene.client(ExplainService).explainVm({ vm: "app" });
+  const back = entries.find(({ message }) => message === "gave app its earlier settings again");
+  assert.match(back?.reasons.join() ?? "", /^apply \w+ went back: group web: /);
   await scene.expectVm("db", { state: "stopped" });
   assert.ok(!(await scene.vmNames()).includes("cache"));
 });

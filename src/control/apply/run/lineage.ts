@@ -36,6 +36,13 @@ function authorOf(operation: Operation): string | undefined {
   return applyIdOf(operation?.operationId)?.replace(BACK, "");
 }
 
+/** Returns why an apply has gone back, if it has made this request on that way, and is still known. */
+export function reasonOfReturn({ applies }: Pick<StoreView, "applies">, operation: Operation): string | undefined {
+  if (applyIdOf(operation?.operationId)?.endsWith(BACK) !== true) return undefined;
+  const apply = applies.get(authorOf(operation) ?? "")?.value.apply;
+  return apply?.failure && `apply ${apply.id} went back: ${apply.failure.message}`;
+}
+
 export function isOfRunningApply({ applies }: StoreView, operation: Operation): boolean {
   const id = authorOf(operation);
   const record = id === undefined ? undefined : applies.get(id)?.value;
