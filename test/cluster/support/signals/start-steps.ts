@@ -92,6 +92,8 @@ async function routeRequests({ cluster, watch, blixard }: SignalScene): Promise<
 /** Only the warning of a failed task names its subject. */
 async function failNetworkUpdate({ cluster, watch, blixard }: SignalScene): Promise<void> {
   const nft = findTool("nft", imageTools.tools);
+  // The rules for egress may be renewed meanwhile, which then fails too.
+  cluster.machine(2).node.watch.expectError(/EGRESS_UNPROTECTED/);
   await cluster.network.run(2, "mount", "--bind", "/bin/false", nft);
   await blixard("network allow shop --from outside --to app=db --port 81");
   await watch.expect(["attribute blixard.task.subject"]);
