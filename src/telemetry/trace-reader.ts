@@ -67,5 +67,8 @@ function summaryOf({ traceId, name, resource, attributes, status, ...span }: Rec
     spans: 1,
     isFailed: status.code === "error",
     isOfApplication: false,
+    group: textOf("blixard.group.name"),
+    route: "",
+    isCheck: false,
   };
 }

@@ -49,6 +49,7 @@ export const traceSummaryMapping = mapModel<TraceSummary>().to(TraceSummarySchem
   endTimeUnixNano: { property: "endTimeMs", ...nanosecondsCodec },
   failed: { property: "isFailed" },
   application: { property: "isOfApplication" },
+  check: { property: "isCheck" },
 });
 
 export function projectsToMessage(projects: TraceQuery["projects"]): { all: boolean; names: string[] } {

@@ -31,6 +31,10 @@ export interface TraceSummary {
   readonly isFailed: boolean;
   /** A program in a guest sent some of its spans. */
   readonly isOfApplication: boolean;
+  /** Empty if no span names one. */
+  readonly group: string;
+  readonly route: string;
+  readonly isCheck: boolean;
 }
 
 export const traceSearchLimits = { defaultResults: 50, maximumResults: 200, textLength: 200 } as const;

@@ -225,7 +225,8 @@ function createReader(buffers: ReadonlyMap<string, VmBuffer>, turns: Turns): Pic
           for (const { traceId, name, startTimeMs, endTimeMs, isFailed, resource } of readSpanHeads(piece.bytes)) {
             const times = timesUntil(piece.arrivalMs, startTimeMs, endTimeMs);
             const service = resource.attributes["service.name"];
-            search.add({ ...buffer.vm, ...times, traceId, name, service, isFailed, spans: 1, isOfApplication: true });
+            const fixed = { spans: 1, isOfApplication: true, group: "", route: "", isCheck: false };
+            search.add({ ...buffer.vm, ...times, traceId, name, service, isFailed, ...fixed });
           }
         }
       }
