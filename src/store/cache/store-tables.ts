@@ -5,6 +5,7 @@
 import { randomBytes } from "node:crypto";
 import { addIn, deleteIn } from "#base/maps.ts";
 import { readCertificate } from "#certificate/read-certificate.ts";
+import type { Problem, Silence } from "#gen/api/blixard/v1/problem_pb.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
 import { type AuthorityState, noAuthorities, withoutPrivateKeys } from "#model/access/authority.ts";
 import type { ServerPart } from "#model/cluster/consensus.ts";
@@ -24,7 +25,9 @@ import {
   memberReportCodec,
   nodeKeysCodec,
   placementCodec,
+  problemCodec,
   serverPartCodec,
+  silenceCodec,
   traceRuleCodec,
   userCodec,
   vmIntentCodec,
@@ -36,7 +39,7 @@ import { createNodeVms } from "./node-vms.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { recordsIn, type RecordTable, type SomeTables, type Touched, valueOf } from "./record-table.ts";
 import { createSharingDecoder } from "./shared-values.ts";
-import type { Leader, SeenMemberReport, StoreView } from "./store-view.ts";
+import { type Leader, PROBLEMS, type SeenMemberReport, type StoreView } from "./store-view.ts";
 import { createVmIndex } from "./vm-index.ts";
 import { dataHoldings, otherHoldersOf } from "./check-quota.ts";
 import { createRecordLedger } from "./record-ledger.ts";
@@ -65,6 +68,8 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   const ledger = createRecordLedger(() => view);
   const traceRules = new Map<string, TraceRule>();
   const applies = new Map<string, Versioned<StoredApply>>();
+  const problems = new Map<string, Versioned<Problem>>();
+  const silences = new Map<string, Versioned<Silence>>();
   const users = new Map<string, User>();
   const nodeKeys = new Map<string, NodeKeys>();
   const authorities = new Map<string, AuthorityState>();
@@ -87,6 +92,8 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     ...objectIndex.tables,
     ...backupIndex.tables,
     applies: recordsIn(applies, decodeApply, (id) => ({ kind: "object", of: APPLIES, ids: [id] })),
+    problems: recordsIn(problems, problemCodec.decode, (id) => ({ kind: "object", of: PROBLEMS, ids: [id] })),
+    silences: recordsIn(silences, silenceCodec.decode, (id) => ({ kind: "object", of: PROBLEMS, ids: [id] })),
     "apply-parts": ignored,
     "vm-names": ignored,
     tokens: ignored,
@@ -128,6 +135,8 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     growthOfRecord: ledger.growthOfRecord,
     traceRules,
     applies,
+    problems,
+    silences,
     users,
     nodeKeys,
     get authorities() {

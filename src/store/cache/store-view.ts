@@ -1,4 +1,5 @@
 /** Interface for readers of the watch cache: all records, combined and indexed. */
+import type { Problem, Silence } from "#gen/api/blixard/v1/problem_pb.ts";
 import type { KindView, ObjectName } from "#kinds/kind.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
 import type { AuthorityState } from "#model/access/authority.ts";
@@ -20,6 +21,9 @@ import type { Versioned } from "../records/record-codec.ts";
 import type { SortedItems } from "./sorted-set.ts";
 import type { SpareImage } from "./spare-images.ts";
 import type { StoredApply } from "../records/apply-record.ts";
+
+/** Changes of the cache name problems and silences as if they were objects of this kind. */
+export const PROBLEMS = "problems";
 
 export interface NodeHeartbeat {
   /** Revision of the record. It changes with every written heartbeat. */
@@ -140,6 +144,10 @@ export interface StoreView extends KindView {
   readonly traceRules: ReadonlyMap<string, TraceRule>;
 
   readonly applies: ReadonlyMap<string, Versioned<StoredApply>>;
+
+  /** Each time that a problem occurs has its own record. `control/problems/list-problems.ts` reads both tables. */
+  readonly problems: ReadonlyMap<string, Versioned<Problem>>;
+  readonly silences: ReadonlyMap<string, Versioned<Silence>>;
 
   readonly users: ReadonlyMap<string, User>;
   readonly nodeKeys: ReadonlyMap<string, NodeKeys>;

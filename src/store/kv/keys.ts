@@ -48,6 +48,8 @@ const partCounts = {
   "backup-listings": 1,
   applies: 1,
   "apply-parts": 3,
+  problems: 1,
+  silences: 1,
 };
 export const recordKinds = Object.keys(partCounts) as readonly RecordKind[];
 export type RecordKind = keyof typeof partCounts;
@@ -100,6 +102,8 @@ export const applyGuardKey = `${STORE_PREFIX}apply-guard`;
 export const applyKey = (applyId: string): string => `${STORE_PREFIX}applies/${applyId}`;
 export const applyPartPrefix = (applyId: string, list: string): string =>
   `${STORE_PREFIX}apply-parts/${applyId}/${list}/`;
+export const problemKey = (recordId: string): string => `${STORE_PREFIX}problems/${recordId}`;
+export const silenceKey = (silenceId: string): string => `${STORE_PREFIX}silences/${silenceId}`;
 export const authoritiesKey = `${STORE_PREFIX}authorities`;
 export const tokenKey = (tokenId: string): string => `${STORE_PREFIX}tokens/${tokenId}`;
 export const userKey = (name: string): string => `${STORE_PREFIX}users/${name}`;

@@ -2,6 +2,7 @@
 import { BackupJobSchema, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BackupTargetStatusSchema } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { ProblemSchema, SilenceSchema } from "#gen/api/blixard/v1/problem_pb.ts";
 import { ApplyPartRecordSchema, ApplyRecordSchema } from "#gen/store/blixard/store/v1/apply_pb.ts";
 import * as records from "#gen/store/blixard/store/v1/records_pb.ts";
 import { Secret } from "#base/secret.ts";
@@ -257,6 +258,9 @@ export const backupListingCodec = createMessageCodec(BackupTargetStatusSchema);
 
 export const applyCodec = createMessageCodec(ApplyRecordSchema);
 export const applyPartCodec = createMessageCodec(ApplyPartRecordSchema);
+
+export const problemCodec = createMessageCodec(ProblemSchema);
+export const silenceCodec = createMessageCodec(SilenceSchema);
 
 export const clusterKeyCodec = createMessageCodec(records.ClusterKeyRecordSchema);
 export const measuredTimeCodec = createRecordCodec(mapModel<MeasuredTime>().to(records.MeasuredTimeRecordSchema));
