@@ -79,7 +79,7 @@ export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmServic
       checkVariableNames(spec.environment, "spec.environment");
       const expectedNetwork = networkInputFromMessage(request.expectedNetwork);
       const removed = { removedLabels, removedVolumes, removedSecrets, removedFiles, removedPrograms };
-      const input = { vm, spec, ...removed, expectedNetwork, replaceRootDisk };
+      const input = { vm, spec, ...removed, resetFields: request.resetFields, expectedNetwork, replaceRootDisk };
       return reply(admission.updateVm({ ...input, ...requestOf(request, context) }, context.signal));
     },
     deleteVm: change("delete"),

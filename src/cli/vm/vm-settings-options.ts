@@ -34,7 +34,12 @@ export function vmSettingsOptions(kind: Kind, describe = describeField): Options
 export function resettableVmFields(kind: Kind): readonly (readonly [string, string])[] {
   return freeFieldsOf(kind)
     .filter((name) => name !== "image")
-    .map((name) => [optionName(optionsOfField(name)[0]?.[0] ?? name), `vm.${requestFieldName(name)}`]);
+    .map((name) => [resetWordOf(name), `vm.${requestFieldName(name)}`]);
+}
+
+/** `--reset` names a setting by its option. */
+export function resetWordOf(name: VmFieldName): string {
+  return optionName(optionsOfField(name)[0]?.[0] ?? name);
 }
 
 /** Returns the entries of `reset_fields` for `removalOptions`. */

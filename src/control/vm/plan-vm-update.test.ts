@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
 import type { VmSpecInput } from "#model/vm/vm-spec.ts";
-import { vmFieldEntries } from "#model/vm/vm-fields.ts";
+import { requestFieldName, vmFieldEntries } from "#model/vm/vm-fields.ts";
+import { resettableFields } from "#model/vm/vm-update.ts";
 import { aRegistration, anImage } from "#test/support/store-fixtures.ts";
 import { createBench } from "#test/support/admission-bench.ts";
 
@@ -31,6 +33,25 @@ describe("an update of a running VM", () => {
     await update({ vcpus: 3 });
     const restarted = await change("restart");
     assert.deepEqual([restarted.spec.vcpus, restarted.pending], [3, undefined]);
+  });
+
+  test("returns settings to their defaults, and removes variables", async (t) => {
+    const own = { vcpus: 2, aliases: ["www"], antiAffinity: ["app=web"], bootTimeoutMs: 5_000 };
+    const { admission, images, update } = await withRunningVm(t, { ...demo, ...own });
+    await images.create(anImage({ name: "app", commandLine: CONTAINER_WORKLOAD }));
+    await update({ image: "app", environment: ["A=1", "B=2"] });
+    const reset = async (resetFields: readonly string[], spec: VmSpecInput = {}) =>
+      (await admission.updateVm({ vm: "web", spec, removedLabels: [], resetFields })).intent;
+
+    const { spec, pending } = await reset(["aliases", "antiAffinity", "bootTimeout", "environment.A"]);
+    assert.deepEqual([spec.aliases, spec.antiAffinity, spec.bootTimeoutMs], [[], [], 5_000]);
+    assert.deepEqual([pending?.spec.bootTimeoutMs, pending?.spec.environment, pending?.spec.vcpus], [0, ["B=2"], 2]);
+    assert.deepEqual((await reset(["environment"], { environment: ["C=3"] })).pending?.spec.environment, ["C=3"]);
+    for (const field of ["image", "disks", "volumes", "diskCopies", "environment.A", "nothing"])
+      await assert.rejects(reset([field]), { code: "INVALID_ARGUMENT", field: "resetFields" }, field);
+
+    const untouched = (await admission.createVm({ name: "plain", spec: { image: "app" } })).intent;
+    assert.deepEqual((await reset(resettableFields.map(requestFieldName))).pending?.spec, untouched.spec);
   });
 
   test("ends the old guest also if its node never sees the stop before a start", async (t) => {

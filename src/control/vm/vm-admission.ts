@@ -263,6 +263,7 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
     removedSecrets: input.removedSecrets,
     removedPrograms: input.removedPrograms,
     removedFiles: input.removedFiles,
+    resetFields: input.resetFields,
   };
   return operate(options, "update", input, content, signal, (reference, operation, known, requestDigest) =>
     vms.updateSettings(reference, { operation, requestDigest, plan, placementOf, imageOf }, known),

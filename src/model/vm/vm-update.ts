@@ -31,6 +31,8 @@ export interface VmChanges {
   readonly removedPrograms?: readonly string[] | undefined;
   /** These are the paths of the files and folders. */
   readonly removedFiles?: readonly string[] | undefined;
+  /** Each names a setting that returns to its default, as in `aliases`, or a variable, as in `environment.DEBUG`. */
+  readonly resetFields?: readonly string[] | undefined;
   /** The network that the caller has read, and from which it made the new one. */
   readonly expectedNetwork?: VmNetworkInput | undefined;
 }
@@ -38,6 +40,13 @@ export interface VmChanges {
 export function isChangeable(name: VmFieldName): boolean {
   return costOf(name) !== "never";
 }
+
+/** A VM needs an image, and it gives up disks and volumes only when a request names them. */
+const FIELDS_WITHOUT_RESET: ReadonlySet<VmFieldName> = new Set(["image", "disks", "volumes"]);
+
+export const resettableFields: readonly VmFieldName[] = vmFieldEntries
+  .map(([name]) => name)
+  .filter((name) => isChangeable(name) && !FIELDS_WITHOUT_RESET.has(name));
 
 export function differingFields(before: Partial<VmSpecValues>, after: Partial<VmSpecValues>): readonly VmFieldName[] {
   return vmFieldEntries.flatMap(([name]) => (isSameValue(before[name], after[name]) ? [] : name));
@@ -100,10 +109,12 @@ function changedFields({
   removedSecrets = [],
   removedFiles = [],
   removedPrograms = [],
+  resetFields = [],
 }: VmChanges): ReadonlySet<VmFieldName> {
   const given = vmFieldEntries.flatMap(([name]) => (isAbsent(spec, name) ? [] : name));
   refuseFixedFields(given);
-  if ([given, removedLabels, removedVolumes, removedSecrets, removedFiles, removedPrograms].flat().length === 0) {
+  const removals = [removedLabels, removedVolumes, removedSecrets, removedFiles, removedPrograms, resetFields];
+  if ([given, ...removals].flat().length === 0) {
     throw invalid("spec", "there is nothing to change", "Give at least one setting.");
   }
   return new Set(removedLabels.length === 0 ? given : [...given, "labels"]);
@@ -121,8 +132,9 @@ export function refuseFixedFields(changed: readonly VmFieldName[]): void {
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */
-export function applyVmChanges({ spec: current, isNodeLossDefault }: VmSettings, changes: VmChanges): VmSpecValues {
+export function applyVmChanges({ spec: before, isNodeLossDefault }: VmSettings, changes: VmChanges): VmSpecValues {
   const { spec, removedLabels } = changes;
+  const current = withDefaults(before, changes);
   refuseHoldWithCopies(spec, current.diskCopies);
   const given = [...changedFields(changes)].map((name) => [name, spec[name]] as const);
   const unknown = removedLabels.find((key) => !Object.hasOwn(current.labels, key));
@@ -150,7 +162,20 @@ export function applyVmChanges({ spec: current, isNodeLossDefault }: VmSettings,
   });
   refuseRestartWithVolumes(values);
   checkSecretReferences({ ...spec, environment: values.environment });
-  return withoutItemsOfRemoved(current, values);
+  return withoutItemsOfRemoved(before, values);
+}
+
+/** @throws BlixardError INVALID_ARGUMENT if the VM has no such setting or variable */
+function withDefaults(before: VmSpecValues, { resetFields = [] }: VmChanges): VmSpecValues {
+  const unused = new Set(resetFields);
+  const environment = before.environment.filter((variable) => !unused.delete(`environment.${keyOfPair(variable)}`));
+  const defaults = resettableFields
+    .filter((name) => unused.delete(requestFieldName(name)))
+    .map((name) => [name, vmFields[name].parse(undefined, name)] as const);
+  const [unknown] = unused;
+  if (unknown === undefined) return { ...before, environment, ...Object.fromEntries(defaults) };
+  const hint = "Name a variable that the VM has, or a setting that can change, except the image, disks and volumes.";
+  throw invalid("resetFields", `the VM has no ${describe(unknown)} that can be removed`, hint);
 }
 
 function mergeSecrets(before: VmSecrets, { spec, removedSecrets = [] }: VmChanges): VmSecrets {

@@ -1,6 +1,8 @@
 /** `blixard vm update` */
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { UpdateVmResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { requestFieldName } from "#model/vm/vm-fields.ts";
+import { resettableFields } from "#model/vm/vm-update.ts";
 import { pendingText } from "#view/vm-texts.ts";
 import { vmSpecFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { anyText, defineCommand, flag, repeated } from "../../command.ts";
@@ -9,6 +11,10 @@ import { changeOptions, vmArgument } from "../../node-options.ts";
 import { usageError } from "../../usage-error.ts";
 import { mergeNetworks, type NetworkDraft } from "../../vm/vm-draft.ts";
 import { changeableSpecOptions, containerCommand, readVmDraft } from "../../vm/vm-options.ts";
+import { resetWordOf } from "../../vm/vm-settings-options.ts";
+
+const fieldOfResetWord = new Map(resettableFields.map((name) => [resetWordOf(name), requestFieldName(name)]));
+const resetWords = [...fieldOfResetWord.keys()];
 
 export const vmUpdate = defineCommand({
   summary: "Changes the settings of a VM.",
@@ -18,10 +24,17 @@ export const vmUpdate = defineCommand({
   options: {
     ...changeableSpecOptions,
     removeLabel: repeated("KEY", "Remove this label.", anyText),
+    removeEnv: repeated("NAME", "Remove this environment variable.", anyText),
     removeVolume: repeated("NAME", "Detach this volume.", anyText, { complete: { kind: "volume" } }),
     removeSecret: repeated("VARIABLE|PATH", "Remove the secret that the guest gets there.", anyText),
     removeProgram: repeated("NAME", "Remove this further program, with its variables and secrets.", anyText),
     removeMount: repeated("PATH", "Remove the file or folder that the guest gets there.", anyText),
+    reset: repeated(
+      "SETTING",
+      "Return a setting to its default. Give the name of its option, such as alias.",
+      anyText,
+      { values: resetWords },
+    ),
     unprotect: flag("Allow the deletion of the VM again."),
     replaceRootDisk: flag(
       "Accept that the content of a persistent root disk is lost, if the VM needs a new one. A VM that mounts a volume, or whose image declares one, does not need this.",
@@ -41,7 +54,10 @@ export const vmUpdate = defineCommand({
     const { network, ...others } = await readVmDraft({ ...options, command }, context);
     if (unprotect && others.protect === true)
       usageError("--protect and --unprotect contradict each other", "Give one of them.");
-    const { merged, expectedNetwork } = await completeNetwork(context, vm, network);
+    const resetFields = [...options.reset.map(fieldToReset), ...options.removeEnv.map((name) => `environment.${name}`)];
+    const { merged, expectedNetwork } = resetFields.includes("network")
+      ? { merged: mergeNetworks(network ?? {}, {}), expectedNetwork: undefined }
+      : await completeNetwork(context, vm, network);
     const spec = vmSpecToMessage({ ...others, network: merged, ...(unprotect && { protect: false }) });
     // Elsewhere, a VM without a lifetime has no such field.
     if (others.lifetimeMs === 0) spec.lifetime = durationFromMs(0);
@@ -54,6 +70,7 @@ export const vmUpdate = defineCommand({
       removedSecrets,
       removedPrograms: options.removeProgram,
       removedFiles: options.removeMount,
+      resetFields,
       expectedNetwork,
       operationId,
       replaceRootDisk,
@@ -64,6 +81,10 @@ export const vmUpdate = defineCommand({
     await context.printer.outcome(UpdateVmResponseSchema, response, outcome);
   },
 });
+
+function fieldToReset(word: string): string {
+  return fieldOfResetWord.get(word) ?? usageError(`--reset: "${word}" is not one of ${resetWords.join(", ")}`);
+}
 
 /** The API takes the whole network, and refuses it if another request changes the one that is read here. */
 async function completeNetwork({ node }: CommandContext, vm: string, draft: NetworkDraft = {}) {

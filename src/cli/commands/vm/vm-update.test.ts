@@ -36,6 +36,12 @@ test("vm update sends only what is given, and keeps the rest of the network", as
   const bridged = await update("--network", "bridge=br0");
   assert.equal(bridged?.spec?.network?.kind.case, "bridge");
 
+  const reset = await update("--reset", "alias", "--reset", "boot-timeout", "--remove-env", "DEBUG");
+  assert.deepEqual(reset?.resetFields, ["aliases", "bootTimeout", "environment.DEBUG"]);
+  const fresh = await update("--reset", "network", "--egress");
+  assert.deepEqual(fresh?.spec, vmSpecToMessage({ network: { kind: "user", ports: [], egress: true } }));
+  assert.equal((await runOn(node, ["vm", "update", "web", "--reset", "volume"])).exitCode, 2);
+
   const { io } = await runOn(node, ["vm", "update", "--help"]);
   assert.doesNotMatch(io.output, /--disk-copies|--root |\(default: 1\)/);
 });
