@@ -1,10 +1,14 @@
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
 import type { VmAssignment } from "#model/vm/vm.ts";
+import type { GuestFigures } from "#runtime/guest-channel.ts";
 import { createMachineEvents } from "#runtime/machine-events.ts";
 import type { GuestInlet, GuestSource } from "#telemetry/guest-port.ts";
 import { type AgentBenchOptions, createAgentBench } from "#test/support/agent-bench.ts";
 import { aMachine, anAssignment } from "#test/support/agent-fixtures.ts";
+import { createManualClock } from "#test/support/manual-clock.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { createGuestSignals } from "./guest-signals.ts";
 
 const trace = (digit: string) => ({ traceId: digit.repeat(32), spanId: digit.repeat(16), sampled: true });
 
@@ -108,7 +112,36 @@ test("traces are linked to the boot until the guest is ready, and to a command w
 });
 
 test("nothing is received from a VM whose telemetry is off", async (t) => {
+  async function receivedWith(guestTelemetry: "on" | "off") {
+    const machine = aMachine({ vmId: "vm-1" });
+    const [acceptTelemetry, reportSystem] = [t.mock.fn(), t.mock.fn()];
+    const inlet = { reportSystem } as unknown as GuestInlet;
+    const signals = createGuestSignals(
+      {
+        identity: { nodeId: "node-1" },
+        openGuestEndpoint: () => ({ inlet, accept() {}, [Symbol.dispose]() {} }),
+        keepRecords: async () => {},
+        clock: createManualClock(),
+      },
+      () => anAssignment({}, { guestTelemetry }),
+      createMemoryTelemetry(),
+    );
+    signals.attach({ ...machine, guest: { ...machine.guest, acceptTelemetry } });
+    signals.reportSystem({} as GuestFigures);
+    signals.detach();
+    return { listeners: acceptTelemetry.mock.callCount(), figures: reportSystem.mock.callCount() };
+  }
+  assert.deepEqual(await receivedWith("on"), { listeners: 1, figures: 1 });
+  assert.deepEqual(await receivedWith("off"), { listeners: 0, figures: 0 });
+});
+
+test("a release can tell that the host has halted a VM whose telemetry is off", async (t) => {
   const bench = prepare(t);
-  await bench.start(anAssignment({}, { guestTelemetry: "off" }));
-  assert.deepEqual([bench.agent.vms[0]?.status.state, bench.sources], ["running", []]);
+  const off = { guestTelemetry: "off" } as const;
+  await bench.start(anAssignment({}, off));
+  await bench.assign(anAssignment({ generation: 2, operationKind: "pause", desiredState: "paused" }, off));
+  assert.deepEqual(
+    bench.interruptions().map(({ text }) => text),
+    ["halted: the VM was paused"],
+  );
 });

@@ -52,6 +52,8 @@ interface Attached {
   readonly machine: Machine;
   readonly endpoint: GuestEndpoint;
   readonly ended: AbortController;
+  /** The VM's telemetry is off. The endpoint still reports its halts, so that they do not count against a release. */
+  readonly isOff: boolean;
   wantsJournal: boolean;
   reportedAtMs: number;
 }
@@ -81,7 +83,7 @@ export function createGuestSignals(
     detach();
     const current = assignment();
     const { openGuestEndpoint } = environment;
-    if (current === undefined || openGuestEndpoint === undefined || current.spec.guestTelemetry === "off") return;
+    if (current === undefined || openGuestEndpoint === undefined) return;
     const { vmId, vmName, project, spec } = current;
     const endpoint = openGuestEndpoint({
       vmId,
@@ -100,7 +102,9 @@ export function createGuestSignals(
       },
     });
     const wantsJournal = spec.guestTelemetry === "journal";
-    attached = { machine, endpoint, ended: new AbortController(), wantsJournal, reportedAtMs: -Infinity };
+    const isOff = spec.guestTelemetry === "off";
+    attached = { machine, endpoint, ended: new AbortController(), isOff, wantsJournal, reportedAtMs: -Infinity };
+    if (isOff) return;
     machine.guest.acceptTelemetry((connection) => endpoint.accept(connection));
     const { ended } = attached;
     const watch = { clock, history, assignment, limitTrace: () => limitTrace };
@@ -177,7 +181,8 @@ export function createGuestSignals(
       return () => end(clock.now());
     },
     reportSystem(figures) {
-      if (attached === undefined || clock.monotonicMs() - attached.reportedAtMs < SYSTEM_INTERVAL_MS) return;
+      if (attached === undefined || attached.isOff) return;
+      if (clock.monotonicMs() - attached.reportedAtMs < SYSTEM_INTERVAL_MS) return;
       attached.reportedAtMs = clock.monotonicMs();
       attached.endpoint.inlet.reportSystem(figures);
     },
