@@ -40,7 +40,9 @@ async function main(argv: readonly string[]): Promise<number> {
   const { generateCliReference } = await import("./generate/cli-reference.ts");
   const { generateFileReference } = await import("./generate/file-reference.ts");
   const { generateComposeReference } = await import("./generate/compose-reference.ts");
+  const { generateLimitsReference } = await import("./generate/limits-reference.ts");
   const references = new Map([
+    ...generateLimitsReference(),
     ...generateComposeReference(),
     ...generateFileReference(),
     ...generateConfigurationReference(),

@@ -66,7 +66,7 @@ const QUICK_INTEGRATION = [
   ...["api-{context,listeners,protocols,services,telemetry,tls}", "operation-ids", "cli-conflicts", "launcher"],
   ...["apply", "apply-*", "backup-volumes", "backups", "copy-record", "volumes", "snapshots-of-nodes"],
   ...["etcd-{external,signals,store}", "assignment-memory", "object-delivery", "failing-tasks", "node-tunnels"],
-  ...["certificates", "export-secrets", "key-holders", "lost-access", "powers", "secrets", "shared-resources"],
+  ...["certificates", "export-secrets", "key-holders", "lost-access", "powers", "secrets"],
   ...["converter-jail", "egress-guard", "explain-url", "networks", "routes", "vm-ports"],
   ...["metrics-page", "telemetry-{doctor-ways,inspection}"],
 ];

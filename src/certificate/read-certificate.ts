@@ -15,7 +15,7 @@ const SIGNATURES = /^(?:sha(?:256|384|512)WithRSAEncryption|ecdsa-with-SHA(?:256
 const SERVER_PURPOSE = "1.3.6.1.5.5.7.3.1";
 const MAXIMUM_ISSUER_LENGTH = 200;
 /** A chain and its key must fit into one command to the proxy, whose buffer has 16 KiB. */
-const MAXIMUM_TOTAL_LENGTH = 15_000;
+export const MAXIMUM_TOTAL_LENGTH = 15_000;
 
 /** It does not look at the time, or at who trusts the issuer. @throws BlixardError INVALID_ARGUMENT */
 export function readCertificate(chainText: string, keyText: string): WebCertificate {

@@ -40,7 +40,7 @@ import { pinPrograms } from "#model/image/program-images.ts";
 import { requireArchives } from "#model/image/file-archives.ts";
 
 /** An object keeps several copies of its settings, and must fit into one transaction together with its answer. */
-const MAXIMUM_SETTINGS_BYTES = 96 * 1024;
+export const MAXIMUM_SETTINGS_BYTES = 96 * 1024;
 
 /** The names of its VMs also have a number and a suffix, and at most 63 characters. */
 export const MAXIMUM_OWNER_NAME_LENGTH = 48;

@@ -4,7 +4,9 @@
  */
 import { BlixardError } from "#base/errors.ts";
 
-const VM_NAME = /^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$/;
+/** A label in DNS can be no longer. */
+export const MAXIMUM_NAME_LENGTH = 63;
+const VM_NAME = new RegExp(`^[a-z]([a-z0-9-]{0,${MAXIMUM_NAME_LENGTH - 2}}[a-z0-9])?$`);
 const IMAGE_NAME = /^[a-z0-9][a-z0-9._-]{0,62}$/;
 const VM_ID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
 const OPERATION_ID = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/;
@@ -14,7 +16,7 @@ export const labelKeyRule = {
   pattern: /^[A-Za-z0-9](?:[A-Za-z0-9._/-]{0,61}[A-Za-z0-9])?$/,
   text: "1 to 63 letters, digits, '.', '_', '/' and '-', starting and ending with a letter or a digit",
 };
-const MAXIMUM_LABELS = 64;
+export const MAXIMUM_LABELS = 64;
 export const MAXIMUM_LABEL_VALUE_LENGTH = 253;
 
 /**

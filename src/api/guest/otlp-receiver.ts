@@ -71,6 +71,7 @@ const MAXIMUM_BODY_BYTES = MAXIMUM_GUEST_REQUEST_BYTES + 1024;
 /** The limit applies to the sum of all requests that are being read or wait for their turn. */
 const MAXIMUM_HELD_BYTES = 3 * MAXIMUM_GUEST_REQUEST_BYTES;
 const MAXIMUM_OPEN_REQUESTS = 128;
+export const MAXIMUM_GUEST_CONNECTIONS = 16;
 /** Refusing costs time, too. So reading slows down above this multiple of the VM's limit. */
 const READ_FACTOR = 4;
 const READ_BURST_SECONDS = 8;
@@ -84,7 +85,7 @@ export function createOtlpReceiver({ inlet, bytesPerSecond, clock, tasks }: Otlp
   let openRequests = 0;
   const front = createHttpFront({
     limits: {
-      maximumConnections: 16,
+      maximumConnections: MAXIMUM_GUEST_CONNECTIONS,
       maximumNodeConnections: 0,
       maximumStreamsPerConnection: 16,
       maximumHeaderBytes: 16_384,

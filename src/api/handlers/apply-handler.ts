@@ -48,7 +48,7 @@ import { deleteImage } from "./image-handler.ts";
 import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 import { hideCommands } from "#control/apply/variables.ts";
 
-const MAXIMUM_REQUEST_BYTES = 16 * 2 ** 20;
+export const MAXIMUM_APPLY_BYTES = 16 * 2 ** 20;
 const DECLARATIONS_PER_MESSAGE = 100;
 
 /** The leader needs these to do what the API's own methods would. */
@@ -187,9 +187,9 @@ async function readInput(
     if (message.case !== "declarations") throw wrongOrder();
     declarations.push(...message.value.items);
     bytes += 1 + toBinary(DeclarationsSchema, message.value).length;
-    if (declarations.length > MAXIMUM_OBJECTS || bytes > MAXIMUM_REQUEST_BYTES) {
+    if (declarations.length > MAXIMUM_OBJECTS || bytes > MAXIMUM_APPLY_BYTES) {
       throw new BlixardError("REQUEST_TOO_LARGE", "too much is declared", {
-        hint: `Apply at most ${MAXIMUM_OBJECTS} objects and ${MAXIMUM_REQUEST_BYTES / 2 ** 20} MiB at once.`,
+        hint: `Apply at most ${MAXIMUM_OBJECTS} objects and ${MAXIMUM_APPLY_BYTES / 2 ** 20} MiB at once.`,
       });
     }
   }

@@ -14,7 +14,7 @@ export interface Page<T> {
   readonly nextToken: string;
 }
 
-const MAXIMUM_PAGE_SIZE = 1000;
+export const MAXIMUM_PAGE_SIZE = 1000;
 const MAXIMUM_NAME_LENGTH = 256;
 
 /** @throws BlixardError INVALID_ARGUMENT */

@@ -67,7 +67,7 @@ export interface LoadedFiles {
 }
 
 export const STANDARD_INPUT = "standard input";
-const MAXIMUM_FILES = 1000;
+export const MAXIMUM_FILES = 1000;
 const USE_A_SECRET =
   'a variable from a reference is not shown, but it is not protected like a secret. A password belongs in one: secrets = { NAME = "name-of-the-secret" }';
 

@@ -41,7 +41,7 @@ const CHECK_TIMEOUT_MS = 25_000;
 const MAXIMUM_CHECKS = 256;
 const LISTING_TIMEOUT_MS = 1_800_000;
 /** The store lists at most this many backups of each target. */
-const MAXIMUM_BACKUPS = 50_000;
+export const MAXIMUM_BACKUPS = 50_000;
 /** The record of a backup with its key, if every name is as long as it can be. */
 const MAXIMUM_RECORD_BYTES = 1030;
 const MAXIMUM_UNREADABLE = 10;

@@ -60,7 +60,7 @@ type JobFields = Omit<Parameters<typeof newJob>[0], "kind">;
 /** A list may be out of date if it says so. A restore must not choose from such a list, so it waits. */
 const LIST_PATIENCE_MS = 15_000;
 /** This limits the jobs of users in each project. Policies have at most one for each VM. */
-const MAXIMUM_ACTIVE_JOBS = 200;
+export const MAXIMUM_ACTIVE_JOBS = 200;
 
 export function createBackupRequests(options: BackupRequestsOptions): BackupRequests {
   const { cache, repository } = options;

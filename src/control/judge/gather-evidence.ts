@@ -20,7 +20,7 @@ export interface EvidencePorts {
 /** Members export their metrics at the same interval. */
 export const JUDGE_INTERVAL_MS = 10_000;
 /** More members of one version would add little. */
-const MAXIMUM_MEMBERS = 32;
+export const MAXIMUM_MEMBERS = 32;
 
 /** Returns `before` if no round is due. The nodes hand over each count only once, so keep the result. */
 export async function gatherEvidence(

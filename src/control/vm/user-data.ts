@@ -11,7 +11,7 @@ import { isCompressed, markerOf, MAXIMUM_UNPACKED_USER_DATA_BYTES, parsePlainUse
 import { findPyYamlProblem } from "./pyyaml-rules.ts";
 
 /** Parsing takes a few microseconds for each. Texts of any length, such as scripts, count as one. */
-const MAXIMUM_TOKENS = 5_000;
+export const MAXIMUM_TOKENS = 5_000;
 
 /**
  * Accepts text whose check would block the node for long; cloud-init checks it in the guest.

@@ -97,7 +97,7 @@ export const TRASH_MS = 24 * 3_600_000;
 /** Nothing can confirm the report of a node, so it must not make a record too large to store. */
 export const MAXIMUM_FOUND_SETS_PER_NODE = 16;
 /** The first older sets have proved good, and the last ones have the newest data. */
-const KEPT_AT_EACH_END = 4;
+export const KEPT_AT_EACH_END = 4;
 
 /** Returns whether the set has expired. A clock can be wrong, so a comparison is not enough. */
 export type HasExpired = (set: DiskSet) => boolean;

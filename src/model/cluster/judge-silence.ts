@@ -24,7 +24,7 @@ export const probeTiming = {
 /** The cluster waits this long for a daemon whose machine answers. */
 export const DAEMON_PATIENCE_MS = 5 * 60_000;
 /** In a larger cluster, frequent probes and heartbeats would keep the servers busy, so verdicts wait for leases. */
-const MAXIMUM_CLOSELY_WATCHED_NODES = 100;
+export const MAXIMUM_CLOSELY_WATCHED_NODES = 100;
 const MAXIMUM_JUDGES = 3;
 const WITNESSES = { minimum: 2, maximum: 4 };
 const HEARTBEAT_LATENESS_MS = 500;

@@ -30,7 +30,7 @@ const PROGRAM_MARK = "\u001C";
 const PROGRAM_PREFIX = new RegExp(`^${PROGRAM_MARK}([a-z0-9-]{1,32}) \\| `);
 
 /** A page must have room for a line. */
-const LONGEST_LINE_BYTES = 256 * 1024;
+export const LONGEST_LINE_BYTES = 256 * 1024;
 
 /** Cuts the longest texts until the record fits into a frame. */
 export function encodeRecord({ timeMs, severity, text, traceId, spanId, attributes }: LogRecord): string {

@@ -7,7 +7,7 @@ export const MAXIMUM_GUEST_PATH_BYTES = 4095;
 const MAXIMUM_WORDS = 4096;
 const MAXIMUM_VARIABLES = 256;
 /** The guest's agent takes 128 KiB, including what the node adds. */
-const MAXIMUM_COMMAND_BYTES = 120 * 1024;
+export const MAXIMUM_COMMAND_BYTES = 120 * 1024;
 const MAXIMUM_TERMINAL_SIZE = 65_535;
 const USER = /^[A-Za-z0-9_][\w.$-]{0,63}(?::[A-Za-z0-9_][\w.$-]{0,63})?$/;
 const VARIABLE = /^[^=\0]+$/;

@@ -1,4 +1,10 @@
-/** Additional disks of a VM's spec, and the volumes that it names. */
+/**
+ * Additional disks of a VM's spec, and the volumes that it names.
+ *
+ * A VM's own disk is a volume without an object. It has the same states, steps and device as any volume. An object
+ * would need a name in the project, and would go to the trash apart from the VM's other disks. The price is that a
+ * guest needs the drivers for SCSI for every disk but its root.
+ */
 import { formatSize } from "#base/quantity.ts";
 import { describe, invalid } from "../names.ts";
 import { parseChoice, parseSizeWithin } from "./vm-field-kinds.ts";
@@ -60,7 +66,8 @@ export const MAXIMUM_DISKS = 8;
 export const diskSizeLimits = { minimum: 1024 ** 2, maximum: 16 * 1024 ** 4, multipleOf: 1024 ** 2 } as const;
 
 // The name is also the disk's serial number, from which guests derive the name of its device. That has room for 20 bytes.
-const DISK_NAME = /^[a-z][a-z0-9-]{0,19}$/;
+export const MAXIMUM_DISK_NAME_LENGTH = 20;
+const DISK_NAME = new RegExp(`^[a-z][a-z0-9-]{0,${MAXIMUM_DISK_NAME_LENGTH - 1}}$`);
 /** Serial numbers of the image's disk and of the data for cloud-init. */
 const TAKEN_NAMES: ReadonlySet<string> = new Set(["root", "cidata"]);
 /** The guest gets paths in a list of words, and through an option of QEMU. */
@@ -68,7 +75,7 @@ const MOUNT_PATH = /^(?=.{1,200}$)(?:\/(?!\.\.?(?:\/|$))[\w.@+-]+)+$/;
 export const SYSTEM_PATH =
   /^\/(?:(?:proc|sys|dev|run\/blixard|\.blixard)(?:\/|$)|(?:run|etc(?:\/(?:hosts|hostname|resolv\.conf))?)$)/;
 /** On a smaller disk, the journal of ext4 would take much of the space, or be missing. Growth does not add one. */
-const MINIMUM_MOUNTED_BYTES = 64 * 1024 ** 2;
+export const MINIMUM_MOUNTED_BYTES = 64 * 1024 ** 2;
 const DISK_KINDS = ["ephemeral", "persistent"] as const satisfies readonly VmDisk["kind"][];
 
 /** @throws BlixardError INVALID_ARGUMENT */

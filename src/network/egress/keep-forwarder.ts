@@ -3,6 +3,12 @@
  * IPv4 server of its `resolv.conf`, at port 53. So it gets a file that names the forwarder:
  *
  *   guest → libslirp → a loopback address, port 53 → egress guard → the forwarder's port → the host's name servers
+ *
+ * A list of servers in each guest would miss loopback stubs, IPv6, later changes and moves. A forwarder for each VM
+ * would cost more memory than a small guest. So it is shared and has no cache. dnsmasq either takes the fastest answer
+ * or waits for a silent server. The first would let a public server deny the names of the site, so the daemon tests the
+ * servers and leaves out silent ones. It answers from `/etc/hosts`, because systemd-resolved does, and guests should
+ * not depend on which resolver a host has.
  */
 import { hash } from "node:crypto";
 import { isIPv4 } from "node:net";
@@ -37,7 +43,7 @@ export interface KeptForwarder {
 }
 
 /** Lists that block advertisements have many more. */
-const MAXIMUM_HOSTS = 10_000;
+export const MAXIMUM_HOSTS = 10_000;
 /** A guest and the name server of its network repeat a query this often within 5 s. */
 const REPETITIONS = 3;
 const TEST_INTERVAL_MS = 5_000;

@@ -11,9 +11,9 @@ export interface HostResolver {
   readonly searchDomains: readonly string[];
 }
 
-const MAXIMUM_NAME_SERVERS = 3;
+export const MAXIMUM_NAME_SERVERS = 3;
 /** Together with a network's own domain, they fit into one option of DHCP, and into a line that musl reads. */
-const MAXIMUM_SEARCH_BYTES = 170;
+export const MAXIMUM_SEARCH_BYTES = 170;
 const DOMAIN = /^[\w-]{1,63}(?:\.[\w-]{1,63})*$/;
 
 export function readHostResolver(etcDir = "/etc"): HostResolver {

@@ -10,6 +10,9 @@
  *
  * The usual way, accepting established connections and deleting their entries after a change, must act on both nodes,
  * and the next packet can revive the connection.
+ *
+ * A guest that calls a published address of its own network is a client outside, because applications call their own
+ * public URL. It needs egress, because a sealed guest must not gain what the rules give to outsiders.
  */
 import { createHash } from "node:crypto";
 import { gatewayOf } from "#model/address-range.ts";
@@ -49,9 +52,9 @@ export interface ConnectionLimits {
 /** The kernel walks a list of a VM's connections for each new one, so they are spread over several lists. */
 const CONNECTION_LISTS = 64;
 /** Each connection to the outside is a socket of the host, in one program for all guests of the network. */
-const MAXIMUM_EGRESS_CONNECTIONS = 2_048;
+export const MAXIMUM_EGRESS_CONNECTIONS = 2_048;
 /** That program keeps the socket of a UDP flow for 4 minutes, unless it is DNS. The kernel forgets the flow sooner. */
-const EGRESS_UDP_FLOWS = "5/second burst 1000 packets";
+export const EGRESS_UDP_FLOWS = "5/second burst 1000 packets";
 
 const FROM_GUEST = `iifgroup ${GUEST_GROUP}`;
 const FROM_TUNNEL = `iifname "${TUNNEL}"`;

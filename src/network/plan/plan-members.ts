@@ -186,7 +186,7 @@ export function preferReachable(
 }
 
 /** A change of a service rewrites its whole list, so each node uses at most this many of its VMs. */
-const MAXIMUM_TARGETS = 256;
+export const MAXIMUM_TARGETS = 256;
 
 /**
  * The addresses that get new connections of a service from this node.

@@ -3,9 +3,9 @@ import { readOrEmptySync } from "../read-file.ts";
 import { hasAllIds, idRanges, type JailUser } from "./user-ids.ts";
 
 /** QEMU needs the most: a thread for each vCPU and each queue of its tap, and up to 128 for its disks. */
-const MAXIMUM_PER_OWN_USER = 1_024;
+export const MAXIMUM_PER_OWN_USER = 1_024;
 /** All backup workers of a host share their user. */
-const MAXIMUM_PER_FIXED_USER = 4_096;
+export const MAXIMUM_PER_FIXED_USER = 4_096;
 
 /** Returns options of prlimit(1). The kernel counts by user, so there is no limit where all guests share one. */
 export function planProcessLimit(user: JailUser | undefined): readonly string[] {

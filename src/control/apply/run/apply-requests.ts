@@ -75,7 +75,7 @@ export interface Accepted {
 
 export type ApplyRequests = ReturnType<typeof createApplyRequests>;
 
-const MAXIMUM_PROJECTS = 100;
+export const MAXIMUM_PROJECTS = 100;
 const ID_LENGTH = 10;
 const NAMED_OBJECTS = 10;
 /** The caller then learns that the apply is stored, although no leader has begun it. */

@@ -24,7 +24,7 @@ import { type Claim, defineKind, type Kind, type KindView, nameOf, type ObjectOf
 import { claimOfHost, claimOfListener } from "../ingress-claims.ts";
 
 /** Each name is a claim, and one transaction must be able to replace all of them. */
-const MAXIMUM_HOSTS = 25;
+export const MAXIMUM_HOSTS = 25;
 
 export const certificateKind: Kind<Certificate> = defineKind({
   name: "certificate",

@@ -1,4 +1,9 @@
-/** The versions of a group: which one counts, how one is added, and which ones are forgotten. Pure. */
+/**
+ * The versions of a group: which one counts, how one is added, and which ones are forgotten. Pure.
+ *
+ * The request makes a version, not the leader: the answer can name it, and the caller's rights are checked against what
+ * the members really get.
+ */
 import { create, toBinary } from "@bufbuild/protobuf";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import {
@@ -24,7 +29,7 @@ import { readGivenVm, usesOfVm } from "../../vm-settings.ts";
 /** Versions that are still needed stay beyond both limits. */
 export const MAXIMUM_VERSIONS = 10;
 /** The leader writes the whole group at each step of a release. */
-const MAXIMUM_HISTORY_BYTES = 192 * 1024;
+export const MAXIMUM_HISTORY_BYTES = 192 * 1024;
 
 type Versioned = Pick<Group, "assigned">;
 

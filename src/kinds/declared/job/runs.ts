@@ -24,7 +24,7 @@ import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import type { ObjectOf } from "../../kind.ts";
 
-const MAXIMUM_RUNS = 10;
+export const MAXIMUM_RUNS = 10;
 const FIRST_RETRY_DELAY_MS = 10_000;
 
 export function assignedOf({ assigned }: Job): JobAssigned {

@@ -7,8 +7,8 @@ import { flagField, textField, wordsField } from "#model/vm/vm-field-kinds.ts";
 import type { KindView } from "../../kind.ts";
 
 /** The claims of all names must fit into one transaction. */
-const MAXIMUM_ALIASES = 10;
-const MAXIMUM_TRUSTED_PROXIES = 64;
+export const MAXIMUM_ALIASES = 10;
+export const MAXIMUM_TRUSTED_PROXIES = 64;
 
 export const optionFields = {
   aliases: wordsField({
