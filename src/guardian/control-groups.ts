@@ -7,6 +7,11 @@
  *
  * BASE is the guardian's own group if it is alone in it, as in a systemd unit with `Delegate=`. Otherwise, it is the top
  * of the hierarchy, which only root may change, and which several guardians may share.
+ *
+ * The guardian makes the control groups of guests. It starts their processes and sees them end, also while no daemon
+ * runs, and systemd delegates only a unit's own group. It moves QEMU there just after its start, while QEMU still waits
+ * for its configuration, so the kernel's delay for this does not add to a start. Blixard does not use cgroup v1, which
+ * current distributions no longer boot with.
  */
 import { existsSync } from "node:fs";
 import { mkdir, readFile, rmdir, writeFile } from "node:fs/promises";

@@ -1,4 +1,9 @@
-/** One guest process with its console and its channels, from the start to the exit report. */
+/**
+ * One guest process with its console and its channels, from the start to the exit report.
+ *
+ * A guest is frozen with SIGSTOP. QEMU's `stop` waits for the disks, which may be waiting for a lost copy, and a
+ * daemon's `cont` could undo it.
+ */
 import { closeSync } from "node:fs";
 import { open, writeFile } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";

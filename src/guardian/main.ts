@@ -3,6 +3,10 @@
  *
  * The daemon reads this line if it started the guardian. As a service (`--service`), the line is for humans, and the
  * service manager is notified.
+ *
+ * If node and guardian shared a systemd unit, restarting the node would end its guests or leave them in an orphaned
+ * control group. So the guardian has its own unit, which starts first. `blixard guardian run` replaces itself with it
+ * by exec, so the PID stays the same.
  */
 import { parseArgs } from "node:util";
 import { BlixardError, causeChain } from "#base/errors.ts";

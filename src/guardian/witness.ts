@@ -6,6 +6,10 @@
  *
  * An answer must repeat a random nonce, so only somebody who reads the question can forge it. A forged question can
  * only keep the guests of a lost node from starting elsewhere.
+ *
+ * The answer of a server's kernel would need no port of our own. But nobody records it, a firewall's refusal looks the
+ * same, and a filter may pass it in one direction only. So the leader could not know when a lease has ended. A node
+ * needs all its witnesses, not a majority, because one server can then decide alone.
  */
 import { randomUUID } from "node:crypto";
 import { createSocket, type RemoteInfo, type Socket } from "node:dgram";

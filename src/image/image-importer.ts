@@ -1,6 +1,10 @@
 /**
  * Receives images and templates: checks and stores their files, and keeps these until the manifest is in the store, or
  * will not be.
+ *
+ * An import has no worker of its own, apart from its decoders and converters. A worker would not keep the daemon small,
+ * because the bytes would still arrive through the daemon, and their buffers are what fragments the C library's heap.
+ * Instead, each such buffer has its own mapping, which the system takes back.
  */
 import type { Shares } from "#base/shares.ts";
 import { imageImportDuration } from "#gen/telemetry/metrics.ts";

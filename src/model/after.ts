@@ -1,4 +1,9 @@
-/** What a VM, a group or a job of an apply waits for. Pure. */
+/**
+ * What a VM, a group or a job of an apply waits for. Pure.
+ *
+ * `after` delays the write, not the start. So the scheduler and the nodes know nothing of it, and no failover can wait
+ * for it.
+ */
 import { hasSameContent } from "#base/same-content.ts";
 
 /** The empty text means "completed" for a job, and "ready" for everything else. */

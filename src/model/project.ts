@@ -1,4 +1,10 @@
-/** Objects belong to a project, and their names are unique within it. Pure. */
+/**
+ * Objects belong to a project, and their names are unique within it. Pure.
+ *
+ * The project `default` is stored only when it is changed, so no start, upgrade or restore has to create it. Its
+ * objects have keys without a project, and others have keys such as `shop~web`. Operation IDs are separate for each
+ * project, because a repeated request gets the first one's answer.
+ */
 import { describe, invalid } from "./names.ts";
 
 /** It always exists, so people who need no other project never meet the word. */

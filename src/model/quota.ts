@@ -1,4 +1,13 @@
-/** Counts what the objects of a project hold, and checks whether they may hold more. Pure. */
+/**
+ * Counts what the objects of a project hold, and checks whether they may hold more. Pure.
+ *
+ * Kept data counts towards its quota with the whole size of its disks, because the real size changes without a request.
+ * It also grows by failovers and deletions, which are never refused.
+ *
+ * People delete in order to make room, so the trash does not count towards the quota for disks. But a project could
+ * then fill every node by creating and deleting. So it gets no more disk space while its kept data exceeds a second
+ * quota. Emptying the trash early would break the promise of a day, and refusing a deletion would help nobody.
+ */
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import type { VmShare } from "./cluster/node.ts";

@@ -3,6 +3,10 @@
  * serve. Each connection is a separate TLS connection to the API's port, with its own protocol (ALPN):
  *
  *   store client ─► socket of the relay ═══ TLS ═══► target ─► client socket of that server's member
+ *
+ * The store looks the same through every member, so nothing else on the node changes. Only nodes to which the leader
+ * gave a member may connect, because they have had a copy of the store. The leader of the control loops is elected
+ * through its own member only, because it changes the consensus through it.
  */
 import { once } from "node:events";
 import { mkdir, rm } from "node:fs/promises";

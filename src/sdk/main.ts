@@ -3,6 +3,10 @@
  *
  * It runs inside other people's programs, on Node.js 20 and later. So this folder, and all that it imports, uses no newer
  * library functions, changes nothing global, and writes to no stream. test/e2e/sdk.test.ts runs it on the machine's own version.
+ *
+ * It depends on no OpenTelemetry package, and reads the active span from the global state that all copies of
+ * `@opentelemetry/api` share. A sandbox has a lifetime by default, because `await using` does not run in a program that
+ * is killed.
  */
 import { BlixardError as ErrorClass } from "#base/errors.ts";
 import { openConnection } from "./connection.ts";

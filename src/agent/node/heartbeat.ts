@@ -3,6 +3,10 @@
  * that fails is counted and repeated soon. Guests are not affected as long as the lease is valid.
  *
  *   register ─► beat … beat ─► LEASE_LOST ─► guests may not start ─► register ─► new snapshot ─► they may
+ *
+ * Heartbeats carry only the ID of a lease. Status reports have sequence numbers, but heartbeats need none: a lease
+ * belongs to one registration of one daemon, and a late heartbeat can only extend it. The uptime at which a heartbeat
+ * was sent stays on the node, because only its guardian needs it.
  */
 import { nodeHeartbeatMissed } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";

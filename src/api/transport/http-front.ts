@@ -5,6 +5,10 @@
  *
  *   accepted ─(handshake)─► preface ─► HTTP/1.1 │ HTTP/2 ─► calls … ─► idle ─► closed
  *      └─────────── header timeout ─────────┘                 idle timeout ──┘
+ *
+ * A second port would need more configuration. Streams that are not calls, such as the memory of a moving guest, have
+ * their own TLS connection to this port and their own protocol name (ALPN). TCP then provides back-pressure and resets,
+ * and a transfer cannot slow down calls.
  */
 import { createServer as createHttp1Server, type IncomingMessage, type ServerResponse } from "node:http";
 import {

@@ -1,6 +1,9 @@
 /**
  * Copies a folder into a guest as one tar stream. scp waits for the guest several times for each file, so a few
  * hundred small files can take minutes.
+ *
+ * The command stores what comes out of a guest by itself, because tar and scp write through links that are already
+ * there.
  */
 import { posix } from "node:path";
 import { quoteForShell } from "#base/shell-words.ts";

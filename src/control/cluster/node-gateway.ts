@@ -4,6 +4,15 @@
  *
  * It stores the agent's reports and returns the leader's assignments unchanged. Reports about VMs that the store no
  * longer knows are dropped without an error.
+ *
+ * While the cluster cannot lose another server, its servers hold leases of a minute. If one of them were lost, there
+ * would be no majority, so nobody could start its VMs elsewhere before it is back. Its guests therefore need not be
+ * frozen 12 s after a heartbeat, and survive the restart of another server. Other nodes keep their short leases,
+ * because the cluster can still replace them.
+ *
+ * Agents get the list of their assignments from etcd, and the changes from the server's cache. With a watch in etcd for
+ * each of a thousand agents, a server would need much more memory, and decode every assignment twice. But the cache may
+ * lack the last decisions, and an agent must not start a VM that has moved since.
  */
 import { endMigration } from "#model/vm/vm-migration.ts";
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";

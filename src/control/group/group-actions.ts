@@ -1,4 +1,11 @@
-/** The requests that only groups have. Each returns the changed group, or throws a BlixardError to refuse. Pure. */
+/**
+ * The requests that only groups have. Each returns the changed group, or throws a BlixardError to refuse. Pure.
+ *
+ * An undo leaves the spec alone, unlike `kubectl rollout undo`, so that `diff` shows that the group runs something else
+ * than the file. It keeps labels and the values of secrets, because services select by the first, and an old password
+ * does not work. Right after a failed release it is refused without `--to`: a user who was a second slower than the
+ * leader would go back twice.
+ */
 import { type Group, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import { NO_SECRETS } from "#model/secret/vm-secrets.ts";

@@ -1,4 +1,9 @@
-/** Moves VMs away from drained nodes, and deletes the records of removed nodes without VMs. */
+/**
+ * Moves VMs away from drained nodes, and deletes the records of removed nodes without VMs.
+ *
+ * Each move has its own trace, with links to the VM's creation and to the cause. A node can have a thousand VMs, so one
+ * trace for all of them would be too large.
+ */
 import { vmPlace } from "#gen/telemetry/spans.ts";
 import { serviceKind } from "#kinds/declared/network/service.ts";
 import { isGone } from "#model/cluster/node.ts";

@@ -1,6 +1,8 @@
 /**
  * Copies every image to every server, so that nodes can get images from any server, and losing the node where an image
  * was imported loses nothing. It also joins the files of those that a VM may need here at any moment.
+ *
+ * With fewer copies, the cluster would have to track who stores what.
  */
 import type { ImageStore } from "#image/image-store.ts";
 import { keyOfImage } from "#image/kept-manifests.ts";

@@ -1,4 +1,9 @@
-/** Decides on a user's request to compare both copies of a VM's disks, or to make them equal again. Pure. */
+/**
+ * Decides on a user's request to compare both copies of a VM's disks, or to make them equal again. Pure.
+ *
+ * A repair is a new copy. The one that differed stays in the trash until a user purges it. So nothing is overwritten, a
+ * user can still choose that version, and a copy that counts as complete is never changed behind the guest.
+ */
 import { BlixardError } from "#base/errors.ts";
 import { completeDiskCopy, endDiskCopy } from "../rules/disk-copy.ts";
 import { hasDifferences } from "../rules/vm-disk-sets.ts";

@@ -1,6 +1,9 @@
 /**
  * The trash is the one list of what can be restored: deleted VMs, volumes and secrets, older disk sets, and what nodes have without
  * a record. A restore or a purge only changes records. Nothing is copied or moved for it.
+ *
+ * A person who misses data should not need to know what has set it aside. The API takes an older set only by its ID,
+ * because its owner's name may mean another set by the time that the user has confirmed the loss.
  */
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { objectAdmit } from "#gen/telemetry/spans.ts";

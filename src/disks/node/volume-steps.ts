@@ -1,4 +1,11 @@
-/** The node's part of the rules in `disks/rules/vm-volumes.ts`. Every step can be repeated after a crash. */
+/**
+ * The node's part of the rules in `disks/rules/vm-volumes.ts`. Every step can be repeated after a crash.
+ *
+ * A copy gets a volume before the guest does. Nobody writes to the volume then, so the VM can fail over at any moment:
+ * before the store says that it has the volume, it waits for it, and afterwards both nodes have it. The copy's node may
+ * have the detached file already, but two files that were made after a crash need not be equal, so the data is sent and
+ * compared. The price is that an attach takes as long as that transfer.
+ */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError, isPassing } from "#base/errors.ts";
 import { retryWhile, succeeds, unlessAborted } from "#base/waiting.ts";

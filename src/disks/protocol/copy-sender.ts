@@ -9,6 +9,11 @@
  * The jobs and the relay outlive this daemon, so the guest's writes do not wait for it. Once the copy is complete, the
  * guest never runs without the jobs until `end`, whatever crashes (`sender-state.ts`). A guest that ends cleanly or is
  * suspended has finished every write on both hosts, so the next one continues the copy.
+ *
+ * A copy ends in order, not by force. Ending it by force risks a crash of QEMU, so nodes give QEMU time to finish its
+ * work. The relay confirms the last writes by itself, and QEMU finishes them before its job ends. A relay that has
+ * crashed or hangs is replaced for this. QEMU can then halt the guest for up to 16 s, which is its longest pause
+ * between two attempts to connect. Force remains for a host on which no relay can start.
  */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";

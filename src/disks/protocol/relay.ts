@@ -2,6 +2,9 @@
  * The relay of one guest carries its writes to the copies of all its disks, and needs no daemon for that. It loads no
  * packages, because it runs in a small process of its own. `relay-disk.ts` says when a write succeeds, and
  * `relay-lease.ts` for how long the guest may run.
+ *
+ * Less than a tenth of its CPU time is compiled JavaScript; the rest is Node.js and the kernel. A native relay would be
+ * cheaper, but would need a compiler and a TLS library of its own.
  */
 import type { Clock } from "#base/clock.ts";
 import type { DiskRanges, LogStatus, RelaySettings, RelayStatus, Ticket } from "../ports.ts";

@@ -1,4 +1,11 @@
-/** Tracks the progress of one guest's copy. Files keep it for the next daemon, and for the VM's next start. */
+/**
+ * Tracks the progress of one guest's copy. Files keep it for the next daemon, and for the VM's next start.
+ *
+ * A copy continues only after a clean end of its guest. QEMU has then finished every write on both nodes. After a
+ * crash, either side may have writes that the other lacks, and the next guest would rely on them. Only the daemon that
+ * saw the end remembers it, with the inodes, sizes and times of the files, so no stale record can survive a power
+ * failure, and any change of a file shows. The next guest's writes wait until the copy is connected or has ended.
+ */
 import { createQueue } from "#base/slots.ts";
 import type { CopyAtRest } from "#runtime/runtime.ts";
 import type { Fingerprints, SenderFiles, SenderState } from "../ports.ts";

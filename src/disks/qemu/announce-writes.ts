@@ -6,6 +6,10 @@
  *               └─► the relay
  *
  * A new filter knows no region, so two names take turns. All state is in QEMU, and is found by these names.
+ *
+ * The price is a read of 64 KiB and a sync for the first write to each region, at most once a minute while the guest is
+ * busy. A trim reads what it discards. QEMU's persistent bitmaps would cost nothing, but are worthless after a crash.
+ * Nothing is logged without a copy, because that would keep the relay running.
  */
 import { succeeds } from "#base/waiting.ts";
 import type { Execute } from "#runtime/qemu/monitor/qmp-client.ts";

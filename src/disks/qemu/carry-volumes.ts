@@ -3,6 +3,9 @@
  *
  * A guest does the work (`work-guest.ts`). It ends before the VM's own guest starts, which therefore has the same devices
  * as ever. The VM's description changes afterwards, so a crash only repeats the copy.
+ *
+ * A disk for each folder would need a size that nobody has given, and VMs that exist have their data on the root disk
+ * anyway. The price is the time and the room for the copy.
  */
 import { BlixardError } from "#base/errors.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";

@@ -5,6 +5,13 @@
  * in both directions (`carry-volumes.ts`).
  *
  * Kept disks are hard links, and the VM's description changes last. So every step can be repeated after a crash.
+ *
+ * Only containers and the VMs of groups and jobs get a fresh ephemeral root disk at every boot. Other systems reboot to
+ * finish an update or their first boot, and would repeat that forever. A VM with two copies keeps its root disk, too. A
+ * copy covers all disks together, so each restart would leave its volumes with one copy until the second had caught up.
+ *
+ * A disk is replaced only if the assignment has a later time of request than the disk, never because the image differs:
+ * a restored store may name an older image.
  */
 import { createHash } from "node:crypto";
 import { link, mkdir, readdir, rename, rm } from "node:fs/promises";

@@ -6,6 +6,10 @@
  *
  * The last answered probe was sent before the servers ended. So the old guest is frozen before the new one can be seen, if
  * the two clocks run at a similar speed. The data does not depend on that: `disk-copy.ts` protects it without clocks.
+ *
+ * The store need not be asked, and a wrong suspicion costs a boot but no data. A daemon could not answer the probes,
+ * because it may be killed, and the servers of disks end for each snapshot. The price is one more process and port for
+ * each copy, and a guest that is frozen while that node gets no processor time.
  */
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 

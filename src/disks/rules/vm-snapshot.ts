@@ -8,6 +8,11 @@
  *   delete: snapshots − tag, discarded + tag ─► the disks forget it ─► discarded − tag
  *
  * A snapshot is inside the files of its disks. If one of them leaves the VM, the snapshot keeps the others.
+ *
+ * People take a snapshot before they change an image, so it must not forbid that change. Keeping the old root disk
+ * would mean copying and moving a disk that no guest has, and keeping its image. So the snapshot loses that disk, and
+ * names the image. Its part in a detached volume stays until another VM gets the volume, so a detach by mistake loses
+ * nothing.
  */
 import { BlixardError } from "#base/errors.ts";
 import { describeVmDisk, isLeaving, statusCommandOf, type VolumeDisk } from "./vm-volumes.ts";

@@ -1,6 +1,10 @@
 /**
  * Turns the new layers of a container image into layer files, and writes the disk that lies on top of them and of those
  * that are stored already. It runs in the jail, in a folder with its input: see `main.ts`.
+ *
+ * The data of a layer has a fixed place in a qcow2 file, so a version adds only its new layers and its inodes. Stacking
+ * one file system for each layer in the guest would make every boot slower with the number of layers. A VMDK file could
+ * join the parts too, but QEMU then refuses live migrations.
  */
 import { hash } from "node:crypto";
 import { readFileSync } from "node:fs";

@@ -4,6 +4,11 @@
  *
  *   last heartbeat ─ interval ─► the leader fails ─ election ─► the store serves ─ recovery ─► next confirmation
  *         └────────────────────────── TTL, less a margin (`fencing.ts`) ─────────────────────────────► deadline
+ *
+ * A leader that can send but not hear needs up to two election timeouts to step down, its followers wait up to two
+ * more, and a split vote costs another two. With our own retries, that leaves room for etcd's default timeout and no
+ * more. A needless election costs a second or two, but one that is too long freezes guests. Two split votes in a row,
+ * each at its longest, would exceed the deadline. Shorter timers would cause elections under load.
  */
 
 /** A node is lost when it has not renewed its lease for this long. */

@@ -4,6 +4,9 @@
  * It may start on another node if its rule allows this (`guest-rule.ts`), and if no guest of it can still run: either
  * the node's lease has surely ended, or an operator has declared that the machine will not return. A guest
  * that has its lease from its copy needs neither, because the takeover ends that lease.
+ *
+ * VMs with two disk copies have `--on-node-loss hold`. The other value, `restart`, allows a start without the disks.
+ * These VMs must start only where their data is, so a complete copy is an exception to `hold`.
  */
 import { isLeased } from "#disks/rules/copy-lease.ts";
 import { completeDiskCopy, currentDiskCopy } from "#disks/rules/disk-copy.ts";

@@ -1,6 +1,8 @@
 /**
  * In Compose, a wrong health check does no harm, so a guest with `ready_patience` serves without it in the end. But a check
  * that has passed before is not wrong: a version that fails it is bad. Such a guest gets no patience. Pure.
+ *
+ * Refusing a check that can never pass, such as `curl` in an image without it, would refuse files that work in Docker.
  */
 import type { Vm, VmSpec } from "./vm.ts";
 

@@ -1,6 +1,10 @@
 /**
  * Files and folders of the user that a container image gets at a path. The settings of the VM contain small ones. Larger
  * ones are an archive in the image store, and the settings only name and describe them. Pure.
+ *
+ * Mounted files are part of the settings, and large ones only by their checksums. Their content is an archive in the
+ * image store, encrypted with a key that follows from these checksums. So releases, going back and `diff` need nothing
+ * of their own. The price is that a changed mount is sent whole.
  */
 import { formatSize } from "#base/quantity.ts";
 import { describe, hasControlCharacter, invalid } from "../names.ts";

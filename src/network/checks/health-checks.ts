@@ -2,6 +2,9 @@
  * Decides which health checks the guests of this node get, and reports the verdicts for each VM.
  *
  *   members and services ─► runs ─► checker ─► statistics ─► verdicts ─► a file for the next daemon, and `onChecks`
+ *
+ * Checks have their own HAProxy. They get past all rules, so the process that reads strangers' requests must not be
+ * able to send them.
  */
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";

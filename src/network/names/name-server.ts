@@ -2,6 +2,11 @@
  * Keeps the dnsmasq of one network, which runs in its router. plan/plan-gateway.ts limits and counts what guests send.
  *
  *   change ─► files ─► SIGHUP ─► dnsmasq ─► its leases ─► files
+ *
+ * One process for the whole node would read the packets of all projects, and one fault or flood would reach all of
+ * them. Each further dnsmasq takes 0.5 MiB. Each change of a name makes it read all names again, so a large network
+ * collects changes for a moment. A real `net_admin` would let it make a tunnel into another network, so it gets one
+ * that allows nothing.
  */
 import { hash } from "node:crypto";
 import { chownSync, writeFileSync } from "node:fs";

@@ -1,6 +1,9 @@
 /**
  * Makes a router look like QEMU's user network. Guests have that one's addresses in their settings, and a saved guest may
  * continue in either. Pure.
+ *
+ * cloud-init writes the addresses only at the first boot, so they stay even if a guest must reach machines in that
+ * range. The gateway answers ARP for these machines, and only four addresses stay hidden.
  */
 import type { PrivateNetwork } from "#model/network/network.ts";
 import { takenUserAddresses, userNetworkAddresses } from "#model/vm/vm-network.ts";

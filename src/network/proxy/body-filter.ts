@@ -9,6 +9,10 @@
  *    filter keeps the time of each side until the answer begins.
  *
  * Each call of Lua costs about a tenth of a request. So the filter has no callbacks until a rule finds a request at risk.
+ *
+ * Offering only HTTP/1.1 with older versions would break clients that need HTTP/2. Debian 12 has no newer version, also
+ * not in its backports, and shipping our own would give up Debian's security fixes. The parts for older versions can go
+ * when no supported host has one before 2.8.15 or 3.0.9.
  */
 import { BUFFER_BYTES } from "../haproxy/header-limits.ts";
 import { quote } from "../haproxy/quote.ts";

@@ -4,6 +4,9 @@
  *   objects ─► goal ─► check certificates ─► plan ─► check ports ─┬─► commands: members, routes, certificates
  *               ▲                 │                               └─► a new process: ports, services, upgrades
  *               └── goal.json ◄───┘  for a daemon that starts without its cluster
+ *
+ * HAProxy opens its ports on the host itself, for which it starts as root in the jail. Sockets from the daemon would
+ * avoid that, but HAProxy does not hand inherited sockets to its successor, and a new daemon could not get them back.
  */
 import { chmodSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";

@@ -4,6 +4,14 @@
  * No rule has a text of a route. One look-up in a map gives a request the variable `txn.route`: see `route-value.ts`.
  * Each further rule on the path of an ordinary request costs about 1 % of HAProxy's processor time, so those for trusted
  * load balancers and sticky sessions are left out until a route needs them.
+ *
+ * Each VM is two servers in HAProxy's configuration. The first is skipped after one failed connection. The second has
+ * no check, and is used when all first ones are skipped. Without it, one slow moment of a service's only VM would
+ * refuse all clients for a second. Regular checks from every node would grow with nodes times VMs.
+ *
+ * A service whose VMs all move has a second backend. HAProxy has one timeout for the connections of a backend. A long
+ * one would delay the step to the next VM when a node dies, and more attempts would delay the 503 of an application
+ * that does not listen. The price is 28 KiB for each backend.
  */
 import { hash } from "node:crypto";
 import type { JailUser } from "#process/jail/user-ids.ts";

@@ -3,6 +3,8 @@
  *
  * A replaced process stays for as long as it has a connection. It is charged to the project whose
  * change has replaced it. A project that has used up its share loses its own connections, or waits.
+ *
+ * With a time limit instead, one project's new port would end the database connections of all others an hour later.
  */
 
 export interface ReplacedProcess {

@@ -1,4 +1,11 @@
-/** The lines of the proxy's configuration that record requests and begin their traces. `traffic/` reads the records. Pure. */
+/**
+ * The lines of the proxy's configuration that record requests and begin their traces. `traffic/` reads the records.
+ * Pure.
+ *
+ * A request that is not sampled gets no `traceparent`. Other proxies send one with the flag 00. Its IDs cost a tenth of
+ * a bare request. And SDKs follow their parent, so a new route would silently take away 99 % of an application's
+ * traces.
+ */
 import { quote } from "../haproxy/quote.ts";
 import { ERROR_FORMAT, planRecordFormat, SAMPLE_FORMAT } from "./request-record.ts";
 

@@ -1,4 +1,10 @@
-/** Sends HTTP-01 challenges to this node's own address, so that it also finds another program that has the port. */
+/**
+ * Sends HTTP-01 challenges to this node's own address, so that it also finds another program that has the port.
+ *
+ * Challenges have no state. The answer to an HTTP-01 challenge is its token and the thumbprint of the account, so a
+ * node answers every challenge, also while its daemon restarts. Before an order, each node tries its own proxy. The
+ * leader does not call the public name, which often leads elsewhere from inside a site.
+ */
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { causeChain } from "#base/errors.ts";

@@ -1,4 +1,10 @@
-/** One running process of the proxy: what it was started with, what it has now, and the commands that change that. */
+/**
+ * One running process of the proxy: what it was started with, what it has now, and the commands that change that.
+ *
+ * A VM that joins gets a new process only after many requests with HTTP/2. HAProxy 2.6 cannot share such connections to
+ * an added server. Any route may get gRPC, so a process for each join would disturb all clients, mostly for nothing.
+ * Spare servers would take memory for every service, and their records and counters would not name the VM.
+ */
 import { hash } from "node:crypto";
 import { join } from "node:path";
 import * as z from "zod/mini";

@@ -3,6 +3,8 @@
  *
  * HAProxy's own way to stop, SIGUSR1, closes its runtime socket. A process would then send requests to VMs that have left,
  * and nobody could count what it still does. So we stop its frontends, go on telling it the changes, and end it ourselves.
+ *
+ * HAProxy's master process would solve that too, but it stays root, and cannot load a new binary inside the jail.
  */
 import { closeSync, linkSync, openSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";

@@ -5,6 +5,10 @@
  *                            └───────────────────────── its kind ────────────────────────────┘
  *
  * Most requests are of a few kinds, so the reader parses each kind only once. A value that is missing is `-`.
+ *
+ * HAProxy's own counters have no histogram, and its stick tables cannot see how a request ends. A file in place of the
+ * pipe would grow while the daemon is down. A ring in HAProxy saves 3 % of the proxy's CPU time, but ends with its
+ * process, and cannot tell what a daemon has read.
  */
 import { httpServerRequestDuration } from "#gen/telemetry/metrics.ts";
 import type { TraceContext } from "#base/trace-context.ts";

@@ -5,6 +5,9 @@
  *   the next VM of this kind ─► continues from the files in <data>/prepared/<key>, as from a template
  *
  * The guest that is saved is never one of a user, so it contains nothing that a VM has done.
+ *
+ * Processors and versions of QEMU differ between nodes, so the saved guest of a template cannot fit all, and VMs may
+ * still use its files. A node that cannot use it therefore keeps a copy of its own, which the cluster does not know.
  */
 import { randomUUID } from "node:crypto";
 import { link, mkdir, stat } from "node:fs/promises";

@@ -1,4 +1,10 @@
-/** Manifests of images. The nodes store the content; the store only knows which images exist and who uses them. */
+/**
+ * Manifests of images. The nodes store the content; the store only knows which images exist and who uses them.
+ *
+ * A shared image is a copy of its manifest. It belongs to no project. A flag on the original would show the owner's
+ * project to everybody, and let its users delete what others need. Chunks are named by their content, so the copy needs
+ * no space. Callers name images only by name, never by digest, and only nodes may read chunks.
+ */
 import { create } from "@bufbuild/protobuf";
 import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { useOfProject } from "#kinds/links.ts";

@@ -1,4 +1,10 @@
-/** Connects a call of `Exec` to a command in a guest of this node. Neither direction reads ahead of its receiver. */
+/**
+ * Connects a call of `Exec` to a command in a guest of this node. Neither direction reads ahead of its receiver.
+ *
+ * A signal for a command in a guest is a call of its own. In the stream of `Exec`, it would wait behind input that the
+ * command does not read, and the node cannot buffer that input without a limit. Credits for input would also work, but
+ * every client would have to count them, and they would wait behind output that nobody reads.
+ */
 import { once } from "node:events";
 import { constants } from "node:os";
 import { create } from "@bufbuild/protobuf";

@@ -1,6 +1,8 @@
 /**
  * Finds out which folders the images of a Compose file declare with `VOLUME`. Without that, a service that keeps data there
  * would become a group, and lose it at each start. So an apply never guesses.
+ *
+ * The price is that `convert`, which needs no registry, prints less than an apply makes.
  */
 import type { Image, ImageSource } from "#gen/api/blixard/v1/image_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";

@@ -6,6 +6,9 @@
  * A port has no hang-up: after a move, a restore or a restart of the daemon, both ends go on at any byte, and bytes may
  * be missing or repeated. So each session begins with a random hello. Everything before its echo is skipped, and both
  * ends give up the streams of earlier sessions. Only the node opens streams. All that the guest sends is untrusted.
+ *
+ * To survive a move, commands and transfers would need a second protocol between the nodes, and the client's connection
+ * would still end with the old node.
  */
 import { randomBytes } from "node:crypto";
 import type { Duplex } from "node:stream";

@@ -5,6 +5,10 @@
  *   any other guest           thaw, correct the clock, send its secrets if it boots, wait until it is ready ─► report
  *
  * Then it accepts connections for telemetry. The programs of a guest from a template only run after the renewal.
+ *
+ * Programs in a guest are frozen while it is saved. They continue only after the agent has renewed the guest's
+ * identity. Otherwise two guests could use the same random numbers. A guest whose agent cannot do this cannot become a
+ * template.
  */
 import { randomUUID } from "node:crypto";
 import type { Duplex } from "node:stream";

@@ -4,7 +4,7 @@
  *
  * After a failed write of the host, QEMU halts the guest (`werror=stop`). It repeats the write when the guest resumes,
  * so nothing is lost. The guest resumes automatically when the disk works again, and is only reported as running if it
- * is not halted again.
+ * is not halted again. A guest that received the error instead would mount its file systems read-only.
  *
  * A guest that KVM cannot continue has crashed. A guest that suspends itself is woken, because its VM should run.
  */

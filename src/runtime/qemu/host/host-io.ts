@@ -1,4 +1,10 @@
-/** Finds out how QEMU can reach disks on this host. docs/decisions.md has the reasons. */
+/**
+ * Finds out how QEMU can reach disks on this host.
+ *
+ * As Incus does, it takes `O_DIRECT` and `io_uring` where a probe shows that they work. Unlike Incus, it does not fall
+ * back to `native`: each QEMU would take a share of the host's `fs.aio-max-nr`, and guests would fail to start when
+ * that is used up. Disks get no I/O thread, because QEMU has aborted in tests of guests that had one.
+ */
 import { constants, open, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { succeeds } from "#base/waiting.ts";

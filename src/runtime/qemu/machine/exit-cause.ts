@@ -4,6 +4,9 @@
  *
  * A reboot ends QEMU, and the node starts the guest again. QEMU could reset the machine in place, but then a kernel
  * that panics early would loop unnoticed.
+ *
+ * A container's exit code comes through the agent's port. The serial console also has the program's output, which could
+ * look like a report or push it out of the kept lines.
  */
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";

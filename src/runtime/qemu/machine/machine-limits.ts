@@ -1,4 +1,10 @@
-/** Applies a VM's limits to its machine: the guardian limits its processor time and memory, and QEMU its disks. */
+/**
+ * Applies a VM's limits to its machine: the guardian limits its processor time and memory, and QEMU its disks.
+ *
+ * QEMU limits disks, not the kernel. `io.max` needs the number of a block device, which ZFS, NFS and overlay file
+ * systems do not have. It would also slow down the copies and migrations that QEMU makes. QEMU's throttle groups count
+ * the guest's own requests, on any file system and without root.
+ */
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { VmLimits } from "#model/vm/vm-limits.ts";
 import type { Execute } from "../monitor/qmp-client.ts";

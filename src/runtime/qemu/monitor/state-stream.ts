@@ -1,6 +1,10 @@
 /**
  * The state of a guest as a stream, by QEMU's migration. QEMU sends it to a socket of ours in its working directory,
  * which works under its confinement, and reads it from an open descriptor.
+ *
+ * `dd` writes the memory of a saved guest. QEMU cannot open the file from its jail, and Node.js cannot hand it a
+ * descriptor. Through the daemon, each 64 KiB would cost a buffer and a turn of the event loop. The daemon flushes the
+ * file while QEMU still sends, and so the disk and the processor work at the same time.
  */
 import { type FileHandle, open } from "node:fs/promises";
 import type { Socket } from "node:net";

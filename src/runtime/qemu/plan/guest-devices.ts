@@ -1,4 +1,11 @@
-/** The devices that not every guest has. A guest that continues must find exactly those that it was saved with. Pure. */
+/**
+ * The devices that not every guest has. A guest that continues must find exactly those that it was saved with. Pure.
+ *
+ * Volumes are SCSI disks. A PCI device can only be added to a running guest behind a bridge, which the ACPI tables of a
+ * microvm do not describe. One virtio-scsi controller takes disks on every machine, and their addresses do not depend
+ * on the order in which they came, so a guest can move afterwards. The demo guest loads the drivers only when it gets a
+ * volume.
+ */
 import { createHash } from "node:crypto";
 import { type GuestDevices, type SavedMachine, supportsPrograms } from "#model/image/image.ts";
 import type { VmSpec } from "#model/vm/vm.ts";

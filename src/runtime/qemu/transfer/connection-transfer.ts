@@ -5,6 +5,9 @@
  *
  * Neither node changes anything before the decision, so a migration that fails has nothing to undo. Nothing here fails a
  * migration: most connections go on even without this.
+ *
+ * Switching the routes when the guest is halted would save the packets of a few milliseconds, but every failure would
+ * have to switch them back.
  */
 import { once } from "node:events";
 import { type Duplex, duplexPair } from "node:stream";
