@@ -410,9 +410,15 @@ export type MachineEvent =
   | { readonly kind: "check_failed"; readonly message: string; readonly timeMs: number }
   /** Something does not work as it should, although the guest runs. */
   | { readonly kind: "warned"; readonly message: string; readonly timeMs: number }
-  /** The guest has killed a process for lack of memory, or starts one of several programs again. */
-  | { readonly kind: "noticed"; readonly message: string; readonly timeMs: number }
+  | ({ readonly kind: "noticed"; readonly timeMs: number } & GuestNotice)
   | { readonly kind: "exited"; readonly exit: VmExit };
+
+/** The guest has killed a process for lack of memory, or starts one of several programs again. */
+export interface GuestNotice {
+  readonly message: string;
+  /** One of several programs has failed. This is a clause such as "worker ended with exit code 1". */
+  readonly failure?: string;
+}
 
 /** A write to a disk that failed on the host. */
 export interface DiskFault {

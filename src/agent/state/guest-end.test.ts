@@ -3,8 +3,8 @@ import { test } from "node:test";
 import type { ReadinessSource } from "#model/vm/vm.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
 import { guestEnded } from "./guest-end.ts";
-import { guestBecameReady, launchBegan, machineLaunched } from "./machine-observation.ts";
-import { newObservation } from "./vm-observation.ts";
+import { guestBecameReady, launchBegan, machineLaunched, machineReported } from "./machine-observation.ts";
+import { newObservation, type VmObservation } from "./vm-observation.ts";
 
 /** State and reason after five reboots, each 90 s after the guest's start. */
 function rebootSlowly(source: ReadinessSource): readonly [string, string] {
@@ -55,4 +55,16 @@ test("the message about a crash has the hypervisor's own words, and the restart 
   const always = { ...assignment, spec: { ...assignment.spec, restartPolicy: "always" as const } };
   const { message } = guestEnded(newObservation(0), always, exit, { timeMs: 0, monotonicMs: 0 });
   assert.match(message, /KVM internal error\. Suberror: 1\); the node starts it again$/);
+});
+
+test("the failures of a guest's programs count only once it is ready", () => {
+  const now = { timeMs: 0, monotonicMs: 0 };
+  const machine = { instanceId: "run", startTimeMs: 0, publishedPorts: [] };
+  const notice = { kind: "noticed", message: "", failure: "worker ended with exit code 1", timeMs: 0 } as const;
+  const failThrice = (before: VmObservation) =>
+    [notice, notice, notice].reduce((observed, event) => machineReported(observed, event, now), before);
+  const booting = machineLaunched(launchBegan(newObservation(0), anAssignment(), false, 0), machine, 120_000, now);
+  const ready = guestBecameReady(failThrice(booting), "guest", now);
+  assert.equal(machineReported(ready, notice, now).machine?.programFault, undefined);
+  assert.match(failThrice(ready).machine?.programFault ?? "", /failed 3 times/);
 });

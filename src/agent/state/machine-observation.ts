@@ -93,8 +93,9 @@ export function machineReported(
     case "check_failed":
       return checkFailed(observed, event.message);
     case "warned":
-    case "noticed":
       return machineWarned(observed, event.message);
+    case "noticed":
+      return machineWarned(programFailed(observed, event.failure), event.message);
     case "copy_waited":
       return observed;
   }
@@ -131,6 +132,19 @@ function machineWarned(observed: VmObservation, message: string): VmObservation 
   const warnings = machine?.warnings ?? [];
   if (machine === undefined || warnings.includes(message) || warnings.length >= MAXIMUM_WARNINGS) return observed;
   return { ...observed, machine: { ...machine, warnings: [...warnings, message] } };
+}
+
+/** The guest starts such a program again by itself, so one failure does not yet make its version bad. */
+const FAILURES_OF_FAULT = 3;
+
+/** Until the guest is ready, a program may just be waiting for another one. The guest itself ends if that lasts. */
+function programFailed(observed: VmObservation, failure: string | undefined): VmObservation {
+  const { machine } = observed;
+  if (failure === undefined || machine?.readyAtMs === undefined || machine.programFault !== undefined) return observed;
+  const programFailures = (machine.programFailures ?? 0) + 1;
+  const fault = `its programs have failed ${programFailures} times, and last ${failure}`;
+  const programFault = programFailures < FAILURES_OF_FAULT ? undefined : fault;
+  return { ...observed, machine: { ...machine, programFailures, programFault } };
 }
 
 const READY = {

@@ -58,6 +58,10 @@ export interface MachineObservation {
   readonly warnings?: readonly string[] | undefined;
   /** This one of the warnings ends when the limits change. */
   readonly cpuLimitWarning?: string | undefined;
+  /** This daemon has seen so many failures of programs that the guest has started again, since it was ready. */
+  readonly programFailures?: number | undefined;
+  /** See `VmStatus`. */
+  readonly programFault?: string | undefined;
 }
 
 /** The runtime supplies these fields of a machine. */

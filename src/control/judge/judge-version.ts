@@ -1,7 +1,8 @@
 /**
  * The one rule that judges a version: the first of a group, a later one, or the settings of a single VM. Pure.
  *
- *   bad      a guest has ended, a member has dropped out or missed its deadline, or the requests are worse
+ *   bad      a guest has ended, its programs keep failing, a member has dropped out or missed its deadline,
+ *            or the requests are worse
  *   good     all members serve, one has done so for `PROVING_MS`, and the requests leave no doubt
  *   pending  otherwise
  *
@@ -46,6 +47,7 @@ export function judgeVersion(trial: Trial): Verdict {
   const requests = comparison && judgeRequests(comparison);
   const fault =
     findExit(trial) ??
+    findFailingProgram(trial) ??
     (requests?.kind === "bad" ? requests : undefined) ??
     findDropOut(trial) ??
     findMissedDeadline(trial);
@@ -91,6 +93,18 @@ function findExit({ subject, fresh, old, hasFallback }: Trial): Reason | undefin
     return { reason: "member_exited", message: where + describeExit(exit) };
   }
   return undefined;
+}
+
+/**
+ * The fault lasts as long as the guest. So it counts neither for a first version, whose worker may only wait for its
+ * database, nor for a trusted one, whose guests may have run for months.
+ */
+function findFailingProgram({ subject, fresh, hasFallback, isTrusted }: Trial): Reason | undefined {
+  // A VM that is about to restart with other settings still has the status of its old guest, but does not serve.
+  const member = fresh.find((each) => isServing(each) && each.vm.status.programFault !== undefined);
+  if (member === undefined || !hasFallback || isTrusted) return undefined;
+  const where = subject === undefined ? "" : `${subject} does not work on ${nameOfMember(member)}: `;
+  return { reason: "member_exited", message: `${where}${member.vm.status.programFault}` };
 }
 
 /** While old members serve, it can be tried again until the deadline. */

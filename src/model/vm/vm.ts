@@ -303,6 +303,8 @@ export interface VmStatus {
   readonly warnings?: readonly string[] | undefined;
   /** This one of the warnings ends when the limits change. */
   readonly cpuLimitWarning?: string | undefined;
+  /** The present guest has several programs, which have failed repeatedly since it was ready. This says how. */
+  readonly programFault?: string | undefined;
   /** The guest was halted for this long when it migrated to this node. */
   readonly migrationPauseMs?: number | undefined;
   readonly readiness: ReadinessSource | undefined;

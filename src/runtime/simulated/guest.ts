@@ -5,7 +5,7 @@ import { type GuestFreeze, isFrozen } from "#model/cluster/guest-lease.ts";
 import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import { eventsOfFreeze } from "../machine-events.ts";
-import type { DiskFault, GuestBoot, LaunchRequest, MachineEvent } from "../runtime.ts";
+import type { DiskFault, GuestBoot, GuestNotice, LaunchRequest, MachineEvent } from "../runtime.ts";
 import { type DiskFile, syncFile, writeFile } from "#disks/memory/host-files.ts";
 import { endUse, type Host } from "./host-state.ts";
 import { GARBAGE, type GuestDisk, type SimulatedGuest } from "./simulated-host.ts";
@@ -224,6 +224,10 @@ export class Guest implements SimulatedGuest {
   failDisk(fault: DiskFault): void {
     this.#fault = fault;
     if (!this.#isPaused) this.#observer?.report({ kind: "paused", timeMs: this.#host.clock.now(), fault });
+  }
+
+  notify(notice: GuestNotice): void {
+    this.#observer?.report({ kind: "noticed", ...notice, timeMs: this.#host.clock.now() });
   }
 
   repairDisk(): void {

@@ -10,7 +10,7 @@ import type { PartDestination, PartSource } from "#model/backup/archive.ts";
 import type { GuestFreeze } from "#model/cluster/guest-lease.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import type { MemoryLogFiles } from "../log-files.ts";
-import type { DiskFault, LaunchRequest, Runtime } from "../runtime.ts";
+import type { DiskFault, GuestNotice, LaunchRequest, Runtime } from "../runtime.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { DiskUse } from "#disks/rules/volume-growth.ts";
 
@@ -111,6 +111,8 @@ export interface SimulatedGuest {
   /** Its writes fail, so it is halted until `repairDisk`. */
   failDisk(fault: DiskFault): void;
   repairDisk(): void;
+  /** It tells its node something, as its agent would. */
+  notify(notice: GuestNotice): void;
   /** Connects to an OTLP port as a program in the guest. The result is undefined if nobody accepts the connection. */
   connectTelemetry(): Duplex | undefined;
 }

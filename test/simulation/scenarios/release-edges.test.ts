@@ -8,7 +8,7 @@ import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import { serves } from "../checker/release-checker.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { filesIn, table } from "./apply-steps.ts";
-import { hang, startWeb } from "./release-steps.ts";
+import { failWorker, hang, startWeb } from "./release-steps.ts";
 import { type Scene, scenario } from "./scene.ts";
 
 const ALONE = { nodes: 1 };
@@ -64,6 +64,25 @@ scenario("without a comparison, a crash soon after ten seconds still reaches one
   await web.expectFailure("member_exited", /^version 2 ended/);
   assert.deepEqual([web.reachOf(1), web.fewestServing], [1, 1]);
 });
+
+scenario(
+  "a canary whose worker keeps failing is rejected, and an old one's worker is no obstacle",
+  ALONE,
+  async (scene) => {
+    const web = await startWeb(scene, { count: 1 });
+    await web.release("good");
+    await web.untilServing(2, 1);
+    await failWorker(scene, web.member(2).name, 3);
+    await web.expectFailure(
+      "member_exited",
+      /^version 2 does not work on web-v2-\w+: its programs have failed 3 times/,
+    );
+    await web.untilOnly(1);
+    await failWorker(scene, web.member(1).name, 3);
+    await web.release("good");
+    await web.expectSuccess();
+  },
+);
 
 scenario("requests that hang count against a version only while an old member gets some too", ALONE, async (scene) => {
   const web = await startWeb(scene, { count: 1, canary: { seconds: 300n } });

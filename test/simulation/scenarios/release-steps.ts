@@ -141,3 +141,12 @@ class Web {
     assert.deepEqual([state, reason], [ReleaseState.FAILED, expectedReason]);
   }
 }
+
+/** A further program of the guest fails so many times, and the guest starts it again. */
+export async function failWorker(scene: Scene, vm: string, times: number): Promise<void> {
+  const { id, nodeId } = await scene.vm(vm);
+  const guest = scene.machine(nodeId).host.guests.get(id) ?? assert.fail(`${vm} has no guest`);
+  const failure = "worker ended with exit code 1";
+  for (let count = 0; count < times; count++) guest.notify({ message: `Program ${failure}.`, failure });
+  await scene.pass(1000);
+}

@@ -10,7 +10,7 @@ import { allowNewRoot } from "../workload/permits.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import { runPrograms } from "../world/run-programs.ts";
 import { filesIn, table } from "./apply-steps.ts";
-import { hang } from "./release-steps.ts";
+import { failWorker, hang } from "./release-steps.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1 };
@@ -61,6 +61,22 @@ scenario("after a crash, the old image returns with its root disk and the volume
   await deleteOldImage();
   await crash(scene);
   await scene.expectVm("db", { state: "running", spec: { image: "silent" } });
+});
+
+scenario("a worker that keeps failing takes new settings back, but not those that fix it", ONE, async (scene) => {
+  await scene.createVm("db");
+  await release(scene, { vcpus: 2 });
+  await failWorker(scene, "db", 3);
+  await scene.pass();
+  await scene.expectVm("db", { state: "running", spec: { vcpus: 1 }, release: { state: "undone" } });
+  assert.match((await scene.vm("db")).warnings.join(), /failed 3 times, and last worker ended with exit code 1/);
+
+  await failWorker(scene, "db", 3);
+  await release(scene, { vcpus: 3 });
+  await failWorker(scene, "db", 2);
+  await scene.pass();
+  await scene.expectVm("db", { state: "running", spec: { vcpus: 3 } });
+  assert.equal((await scene.vm("db")).release, undefined);
 });
 
 scenario("a new leader finds a crash that no daemon has seen", ONE, async (scene) => {

@@ -3,6 +3,7 @@ import type { Clock } from "#base/clock.ts";
 import { pause } from "#base/waiting.ts";
 import { signalNameOf } from "#model/vm/signals.ts";
 import { adviceOnMemory } from "#model/vm/vm-exit.ts";
+import type { GuestNotice } from "../../runtime.ts";
 import type { AgentSession } from "./agent-port.ts";
 import { parseWaitStatus } from "./guest-commands.ts";
 
@@ -17,26 +18,30 @@ const RESTART = /^blixard: restart ([a-z0-9-]{1,63}) (\d{1,5})$/;
 export async function followNotices(
   session: AgentSession,
   { clock, memoryBytes }: { readonly clock: Clock; readonly memoryBytes: number },
-  onNotice: (message: string) => void,
+  onNotice: (notice: GuestNotice) => void,
 ): Promise<void> {
   const ask = async (): Promise<readonly string[]> => session.open({ kind: "notice", words: ["await-notice"] }).result;
   do {
     const words = await ask().catch(() => undefined);
     if (words === undefined) return;
-    const message = describeNotice(words[0] ?? "", memoryBytes);
-    if (message !== undefined) onNotice(message);
+    const notice = parseNotice(words[0] ?? "", memoryBytes);
+    if (notice !== undefined) onNotice(notice);
   } while (await pause(clock, NOTICE_INTERVAL_MS, session.signal));
 }
 
 /** @param line of the guest's kernel log. Undefined: it has no known form */
-export function describeNotice(line: string, memoryBytes: number): string | undefined {
+export function parseNotice(line: string, memoryBytes: number): GuestNotice | undefined {
   const victim = MEMORY_KILL.exec(line)?.[1];
   if (victim !== undefined)
-    return `The guest ran out of memory, and its kernel killed "${victim}". ${adviceOnMemory(memoryBytes)}.`;
+    return {
+      message: `The guest ran out of memory, and its kernel killed "${victim}". ${adviceOnMemory(memoryBytes)}.`,
+    };
   const [, program, status = ""] = RESTART.exec(line) ?? [];
   if (program === undefined) return undefined;
   const exit = parseWaitStatus([status]);
   const how =
     exit.kind === "exited" ? `ended with exit code ${exit.code}` : `was killed by ${signalNameOf(exit.signal)}`;
-  return `Program ${program} ${how}, and the guest starts it again.`;
+  const message = `Program ${program} ${how}, and the guest starts it again.`;
+  // A worker with `restart = "always"` may end on purpose after some work.
+  return exit.kind === "exited" && exit.code === 0 ? { message } : { message, failure: `${program} ${how}` };
 }

@@ -20,7 +20,7 @@ import { SecretMask } from "#model/secret/secret-mask.ts";
 import type { SecretValues } from "#model/secret/vm-secrets.ts";
 import { gracePeriodOf } from "#model/vm/guest-timeouts.ts";
 import type { GuestChannel, GuestFigures } from "../../guest-channel.ts";
-import type { GuestBoot, MachineConsole } from "../../runtime.ts";
+import type { GuestBoot, GuestNotice, MachineConsole } from "../../runtime.ts";
 import type { AgentSession, ChannelFault } from "../channel/agent-port.ts";
 import { unavailable, withoutAgent } from "../channel/channel-errors.ts";
 import { type OpenStream, requireSuccess, runCommand } from "../channel/guest-commands.ts";
@@ -64,7 +64,7 @@ export interface AgentLinkOptions {
   /** The users of the VM see this warning. */
   readonly onWarning: (message: string) => void;
   /** Something has happened in the guest that its users should know, such as a kill for lack of memory. */
-  readonly onNotice: (message: string) => void;
+  readonly onNotice: (notice: GuestNotice) => void;
   /** This warning goes to the log of the node. */
   readonly warn: (message: string, error: unknown) => void;
 }

@@ -332,7 +332,7 @@ function createParts(
     onFault: createFaultCounter(options.telemetry, attributes),
     onCheckFailure: (message) => events.push({ kind: "check_failed", message, timeMs: clock.now() }),
     onWarning: (message) => events.push({ kind: "warned", message, timeMs: clock.now() }),
-    onNotice: (message) => events.push({ kind: "noticed", message, timeMs: clock.now() }),
+    onNotice: (notice) => events.push({ kind: "noticed", ...notice, timeMs: clock.now() }),
     onRenewalFailed(cause) {
       logger.error("a guest could not get an identity of its own, and is stopped", attributes, cause);
       dispatch({ kind: "failed", reason: "start_failed" });

@@ -1,0 +1,13 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { parseNotice } from "./guest-notices.ts";
+
+test("a program that the guest starts again has failed, unless it has ended with 0", () => {
+  const failureOf = (line: string) => parseNotice(line, 2 ** 28)?.failure;
+  assert.equal(failureOf("blixard: restart worker 256"), "worker ended with exit code 1");
+  assert.equal(failureOf("blixard: restart worker 9"), "worker was killed by SIGKILL");
+  assert.deepEqual(parseNotice("blixard: restart worker 0", 2 ** 28), {
+    message: "Program worker ended with exit code 0, and the guest starts it again.",
+  });
+  assert.equal(failureOf("Out of memory: Killed process 7 (sort) total-vm:1kB"), undefined);
+});
