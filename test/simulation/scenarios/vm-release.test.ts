@@ -247,3 +247,11 @@ for (const [what, file, state] of [
     await scene.expectVm("db", { state: "running", spec, release: { state } });
   });
 }
+
+scenario("a setting that a request resets has its default after the next restart", ONE, async (scene) => {
+  await scene.createVm("db", { vcpus: 2, antiAffinity: ["app=db"] });
+  await scene.vms.updateVm({ vm: "db", resetFields: ["vcpus", "antiAffinity"] });
+  await scene.change("restart", "db");
+  const { spec } = await scene.vm("db");
+  assert.deepEqual([spec?.vcpus, spec?.antiAffinity], [1, []]);
+});
