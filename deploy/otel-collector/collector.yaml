@@ -3,7 +3,7 @@
 #   otelcol-blixard --config collector.yaml          (built with builder.yaml; otelcol-contrib works too)
 #
 # It uses the exporters' current names, which need a Collector of 0.154 or later. For those from 0.100 on, one command
-# brings back the old names: docs/how-to/integrations/collector.md.
+# brings back the old names: docs/how-to/integrations.md#collector-files.
 #
 # Metrics must ENTER the Collector by one path only, otherwise every value is stored twice:
 #   pushed   over OTLP: nodes with an `otlp_endpoint` do this by default                    → pipeline `metrics`
@@ -33,7 +33,7 @@ receivers:
           #   - targets: [blixard:9090]
           #     labels: { job: <service.namespace>/<service.name>, instance: <service.instance.id> }
           # These labels make scraped metrics equal to pushed ones. Any node returns this list for all nodes:
-          # docs/how-to/integrations/prometheus.md.
+          # docs/how-to/integrations.md#prometheus.
           file_sd_configs:
             - files: [/etc/otelcol/scraped-nodes/*.yaml, /etc/otelcol/scraped-nodes/*.json]
 

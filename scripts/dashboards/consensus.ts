@@ -61,7 +61,7 @@ function agrees(): Row {
       stat({
         title: "Leader known",
         description:
-          "Whether every member has a leader. Without a leader, nothing can be changed. Guests that cannot start on another node keep running.",
+          "Whether every member has a leader. Without a leader, nothing can be changed. Guests keep running while the machines of all servers are up.",
         graph: false,
         mappings: [states([1, "yes", "green"], [0, "no", "red"])],
         queries: [{ expr: `min(${select(raftHasLeader)})` }],

@@ -58,7 +58,7 @@ export function objectives(): Row {
       }),
       table({
         title: "Alerts firing",
-        description: "Each alert has a runbook in `docs/how-to/runbooks`.",
+        description: "Each alert has a runbook in `docs/how-to/alerts.md`.",
         width: 6,
         height: 8,
         labels: { alertname: "Alert", severity: "Severity", job: "Cluster" },

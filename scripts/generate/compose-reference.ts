@@ -33,7 +33,7 @@ The service \`db\` of the Compose project \`shop\` is \`shop-db\` in commands, a
 |---|---|
 | a named or an anonymous volume | a [volume](../how-to/volumes.md) of 10 GiB that grows, with two copies where the cluster has room |
 | a folder that a service can write to | such a volume. What the folder has moves in once, and later changes there do not follow |
-| a folder that all services mount with \`:ro\`, or at \`/docker-entrypoint-initdb.d\`, \`/docker-entrypoint.d\`, \`/etc/nginx/conf.d\` or \`/etc/nginx/templates\` | [files](../how-to/images.md#mount-files-and-folders) that each apply sends. A change starts a release |
+| a folder that all services mount with \`:ro\`, or at \`/docker-entrypoint-initdb.d\`, \`/docker-entrypoint.d\`, \`/etc/nginx/conf.d\` or \`/etc/nginx/templates\` | [files](../how-to/containers.md#mount-files-and-folders) that each apply sends. A change starts a release |
 | a file | such a file. What the program writes to it is lost, so a database file without \`:ro\` is refused |
 | a path that does not exist | an empty folder, as in Docker |
 | the host's time zone, \`/dev/shm\`, \`/lib/modules\`, or a file such as \`/etc/passwd\` at its own path | nothing, with a note |

@@ -1,6 +1,6 @@
 /**
  * Follows the tutorial "Bring your Compose file" with real guests. Debian's nginx, PostgreSQL and Redis stand in for its
- * images, and buildah builds `examples/shop/` into its application.
+ * images, and buildah builds `examples/shop/` into its application. `production.test.ts` follows its last steps.
  */
 import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
@@ -69,5 +69,5 @@ test("a Compose file moves in, survives a dead machine with every row, is traced
     await writeFile(join(tutorial.folder, "bin/server"), "#!/bin/sh\necho 'The list is back.'\nexec ./shop\n");
     assert.match(await tutorial.run(second, `${ship}blixard logs shop-web`), /main \| The list is back\./);
     assert.equal(await ask(second, ""), allRows);
-    assert.equal(tutorial.blocks.length, 0, "every command of the tutorial has run");
+    assert.equal(tutorial.blocks.length, 0, "every command of this part has run");
   }));

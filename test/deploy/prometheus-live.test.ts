@@ -51,7 +51,7 @@ function targetsFile(): string {
   return join(node.directory, "targets.json");
 }
 
-/** The configuration from docs/how-to/integrations/prometheus.md. */
+/** Saves the discovery's list, which has the labels that a static target needs. */
 async function writeTargets(): Promise<void> {
   const { metrics } = await node.endpoints();
   // A node responds with 503 until it knows its cluster.
@@ -121,7 +121,7 @@ test("an alert names a killed node until it is back", async () => {
   assert.equal(lost.labels["job"], "blixard/blixard");
   assert.match(lost.labels["instance"] ?? "", /^[0-9a-f]{8}-[0-9a-f]{4}-5/);
   assert.equal(lost.annotations["summary"], "Node node-1 is lost");
-  assert.equal(lost.annotations["runbook_url"], "docs/how-to/runbooks/node-lost.md");
+  assert.equal(lost.annotations["runbook_url"], "docs/how-to/alerts.md#blixardnodelost");
 
   await node.startDaemon();
   await writeTargets();

@@ -8,16 +8,16 @@ import { after, before, describe, test } from "node:test";
 import { parse, stringify } from "yaml";
 import { allCommands } from "#cli/all-commands.ts";
 import { parseCommandLine } from "#cli/parse-command-line.ts";
-import { localLinks, parseSnippets } from "#test/docs/markdown.ts";
+import { parseSnippets } from "#test/docs/markdown.ts";
 import { checkPromql } from "#test/support/promql.ts";
 import { createCatalogue, gaugeWith } from "#test/support/promql-catalogue.ts";
+import { readRunbooks } from "#test/support/runbooks.ts";
 import { readRegistry } from "../../scripts/generate/registry.ts";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
 import { findCommand } from "#cli/command-table.ts";
 
 const repositoryDir = join(import.meta.dirname, "../..");
 const prometheusDir = join(repositoryDir, "deploy/prometheus");
-const runbooksDir = join(repositoryDir, "docs/how-to/runbooks");
 
 interface Rule {
   readonly record?: string;
@@ -236,10 +236,8 @@ describe("every alert", () => {
         assert.match(labels["severity"] ?? "", /^(?:critical|warning|info)$/);
         assert.deepEqual(Object.keys(annotations), ["summary", "description", "run", "runbook_url"]);
         assert.match(annotations["summary"] ?? "", /\$labels\./, "whom it is about");
-        assert.equal(
-          annotations["runbook_url"],
-          `{{ $externalLabels.runbook_base }}docs/how-to/runbooks/${runbookOf(name)}`,
-        );
+        const runbook = readRunbooks().find(({ alert }) => alert === name);
+        assert.equal(annotations["runbook_url"], `{{ $externalLabels.runbook_base }}${runbook?.url}`);
       }
     });
 
@@ -266,32 +264,16 @@ describe("every alert", () => {
   }
 });
 
-function runbookOf(alert: string): string {
-  return `${alert
-    .replace(/^Blixard/, "")
-    .replaceAll(/(?<!^)[A-Z]/g, "-$&")
-    .toLowerCase()}.md`;
-}
-
 describe("the runbooks", () => {
-  test("exist for every alert, and for nothing else", async () => {
-    const names = (await readdir(runbooksDir)).filter((name) => name !== "README.md");
-    assert.deepEqual(names.toSorted(), alertNames.map(runbookOf).toSorted());
+  const runbooks = readRunbooks();
+
+  test("exist for every alert, and for nothing else", () => {
+    assert.deepEqual(runbooks.map(({ alert }) => alert).toSorted(), alertNames.toSorted());
   });
 
-  test("are all in the list, with their alerts", async () => {
-    const list = await readFile(join(runbooksDir, "README.md"), "utf8");
-    assert.deepEqual(localLinks(list).toSorted(), alertNames.map(runbookOf).toSorted());
-    for (const name of alertNames) assert.ok(list.includes(`[${name}](${runbookOf(name)})`), name);
-  });
-
-  for (const name of alertNames) {
-    test(`${runbookOf(name)} has all sections, and uses only commands and metrics that exist`, async () => {
-      const text = await readFile(join(runbooksDir, runbookOf(name)), "utf8");
-      assert.ok(text.startsWith(`# ${name}\n`));
-      const parts = [...text.matchAll(/^\*\*([A-Z][a-z ]+)\.\*\*/gm)].map(([, part]) => part);
-      assert.deepEqual(parts, ["Meaning", "Impact", "Run", "Causes and fixes", "Resolves"]);
-
+  for (const { alert: name, text } of runbooks) {
+    test(`that of ${name} has a meaning, commands and a fix, and uses only commands and metrics that exist`, async () => {
+      assert.match(text, /^[^`\n].*\n```sh\n[^]*```\n.*\w/);
       const snippets = parseSnippets(text);
       for (const { info } of snippets) assert.match(info, /^(?:sh|promql|toml)$/);
       const shell = snippets.filter(({ info }) => info === "sh").map((snippet) => snippet.text);

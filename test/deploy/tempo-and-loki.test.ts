@@ -18,7 +18,7 @@ test("Tempo accepts OTLP from other machines on the usual ports, and queries on 
       receivers: { otlp: { protocols: { grpc: { endpoint: "0.0.0.0:4317" }, http: { endpoint: "0.0.0.0:4318" } } } },
     },
   });
-  const page = read("docs/how-to/integrations/tempo.md");
+  const page = read("docs/how-to/integrations.md");
   assert.match(page, /otlp_endpoint = "http:\/\/tempo:4317"/);
   assert.match(page, /tempo_url = "http:\/\/tempo:3200"/);
   assert.match(read("deploy/otel-collector/tempo.yaml"), /endpoint: tempo:4317/);
@@ -39,6 +39,6 @@ test("Loki accepts OTLP where nodes and the Collector send it, with a suitable s
     limits_config: { allow_structured_metadata: true },
   });
   assert.partialDeepStrictEqual(loki.schema_config.configs.at(-1), { store: "tsdb", schema: "v13" });
-  assert.match(read("docs/how-to/integrations/tempo.md"), /otlp_endpoint = "http:\/\/loki:3100\/otlp"/);
+  assert.match(read("docs/how-to/integrations.md"), /otlp_endpoint = "http:\/\/loki:3100\/otlp"/);
   assert.match(read("deploy/otel-collector/tempo.yaml"), /endpoint: http:\/\/loki:3100\/otlp/);
 });

@@ -10,8 +10,9 @@
  *   sh network          the same, on the document's own node in a network namespace, for private networks; needs root
  *   sh admin, runner    integration/pipelines.test.ts runs it on a node, or with only a credential
  *   sh compose          cluster/compose.test.ts runs it, with the files of `yaml compose` and `yaml file=FILE`
+ *   sh production       cluster/production.test.ts runs it, with the last `yaml file=FILE`
  *   sh parse            needs something that a test cannot use (a terminal, the network, an installation,
- *                       the whole suite): it is valid shell, and our commands in it exist
+ *                       the whole suite): it is valid shell, and `commands.test.ts` knows our commands in it
  *   yaml [prometheus]   parses, and promtool accepts it
  *   yaml compose        a Compose file: it converts
  *   json                parses
@@ -25,12 +26,12 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { after, test } from "node:test";
 import { parse as parseYaml } from "yaml";
-import { allCommands } from "#cli/all-commands.ts";
 import { convertCompose } from "#cli/compose/convert.ts";
 import { parseFile } from "#cli/file/read-file.ts";
 import { parseConfig } from "#config/config.ts";
 import { hasRoot } from "#test/support/capability.ts";
 import { followsFileSchema } from "#test/support/file-schema.ts";
+import { RUNBOOKS_PAGE } from "#test/support/runbooks.ts";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
 import { DocumentSession } from "./document-session.ts";
 import { parseSnippets, type Snippet } from "./markdown.ts";
@@ -41,14 +42,12 @@ export const SERVICE_TUTORIAL = "docs/tutorials/run-a-service.md";
 export const documents = [
   "README.md",
   "CONTRIBUTING.md",
-  ...globSync("docs/{tutorials,how-to,how-to/integrations,explanation}/*.md", { cwd: repositoryDir }).toSorted(),
+  ...globSync("docs/{tutorials,how-to,explanation}/*.md", { cwd: repositoryDir }).toSorted(),
   "docs/reference/api.md",
   "docs/reference/compose.md",
   "docs/reference/file.md",
   "docs/reference/node.md",
-].filter(
-  (document) => document !== SERVICE_TUTORIAL && readFileSync(join(repositoryDir, document), "utf8").includes("```"),
-);
+].filter((document) => ![SERVICE_TUTORIAL, RUNBOOKS_PAGE].includes(document) && readSnippets(document).length > 0);
 
 /** A new user follows these first, so `npm test` runs the one, and CI the other. */
 export const TOUR = "README.md";
@@ -136,6 +135,7 @@ export async function follow({ info, text }: Snippet, session: DocumentSession |
     case "sh admin":
     case "sh runner":
     case "sh compose":
+    case "sh production":
     case "sh parse":
       checkShell(text);
       return;
@@ -177,14 +177,6 @@ function checkShell(text: string): void {
   };
   for (const [, script = ""] of text.matchAll(/\bnpm (?:run )?([a-z]+)\b/g)) {
     if (!NPMS_OWN.has(script)) assert.ok(manifest.scripts[script] !== undefined, `npm script ${script}`);
-  }
-  for (const [, noun = "", verb = "", next = ""] of text.matchAll(
-    /(?<![\w-])blixard (?!blixard)([a-z]+) (\S+)(?: (\S+))?/g,
-  )) {
-    const isKnown = [noun, `${noun} ${verb}`, `${noun} ${verb} ${next}`].some((name) =>
-      Object.hasOwn(allCommands, name),
-    );
-    assert.ok(isKnown, `blixard ${noun} ${verb}`);
   }
 }
 

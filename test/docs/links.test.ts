@@ -18,9 +18,8 @@ test("the repository's documents are found", () => {
 });
 
 test("the index of the documentation lists every page", () => {
-  const linked = ["docs", "docs/how-to/integrations", "docs/how-to/runbooks"].flatMap((folder) =>
-    localLinks(readFileSync(join(repositoryDir, folder, "README.md"), "utf8")).map((link) => join(folder, link)),
-  );
+  const index = readFileSync(join(repositoryDir, "docs/README.md"), "utf8");
+  const linked = localLinks(index).map((link) => join("docs", link));
   assert.deepEqual(
     documents.filter((name) => name.startsWith("docs/") && name !== "docs/README.md" && !linked.includes(name)),
     [],

@@ -54,6 +54,19 @@ export function namedPaths(markdown: string): readonly string[] {
     .filter((word) => /^(src|test|docs|scripts|proto|images|bench|telemetry|bin|\.ci)\/[\w./-]*$/.test(word));
 }
 
+/** The words of each `blixard …` in blocks of shell and in backticks, without quoted text and a command for a guest. */
+export function namedCommands(markdown: string): readonly (readonly string[])[] {
+  const scripts = parseSnippets(markdown).flatMap(({ info, text }) => (/^sh\b/.test(info) ? [text] : []));
+  const spans = [...withoutSnippets(markdown).matchAll(/`([^`\n]+)`/g)].map(([, span = ""]) => span);
+  const shell = [...scripts, ...spans].join("\n").replaceAll(/\\\n|'[^'\n]*'/g, " ");
+  return [...shell.matchAll(/(?:^|[|(] ?|&& )(?:bin\/)?blixard ([a-z][^|;&)#\n]*)/gm)].map(([, line = ""]) =>
+    line
+      .replace(/ -- .*/, "")
+      .trim()
+      .split(/ +/),
+  );
+}
+
 function withoutSnippets(markdown: string): string {
   return markdown.replaceAll(/^```.*\n[\s\S]*?^```$/gm, "");
 }

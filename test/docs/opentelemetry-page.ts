@@ -10,6 +10,7 @@ import { parseSnippets } from "./markdown.ts";
 /** The blocks below each heading, in their order. Commands (`sh node`) have no name: `guides.test.ts` runs them. */
 const BLOCKS_BY_SECTION = {
   "Quick setup": ["quickSetup"],
+  "Test the connection": ["doctor"],
   "The Collector": ["collector", "pushingNode", "scrapingCollector", "scrapedNode"],
   "Grafana Cloud": ["grafanaCloud"],
   Datadog: ["datadog"],
@@ -20,7 +21,6 @@ const BLOCKS_BY_SECTION = {
   Outages: ["spool"],
   "OpenTelemetry's variables": ["variables"],
   "OpenTelemetry's configuration file": ["declarativeFile"],
-  "Test the connection": ["doctor"],
   Baggage: ["baggage"],
   Logs: ["logging", "logRecord"],
 } as const;

@@ -66,8 +66,8 @@ after(async () => {
 });
 
 /**
- * The configuration from docs/how-to/integrations/prometheus.md with TLS, a password and two nodes, and two more labels for
- * the test.
+ * The configuration from docs/how-to/integrations.md with TLS, a password and two nodes, and two more labels for the
+ * test.
  */
 function discovering(): Promise<Prometheus> {
   const tls = `tls_config: { ca_file: ${join(node.directory, "server.pem")} }`;

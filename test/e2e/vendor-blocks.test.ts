@@ -1,6 +1,6 @@
 /**
- * Tests the configurations for vendors in the guide docs/how-to/opentelemetry.md and in docs/how-to/integrations, in a
- * network where the vendors' host names lead to simulated services (`test/support/*-double.ts`).
+ * Tests the configurations for vendors in docs/how-to/opentelemetry.md, in a network where the vendors' host names
+ * lead to simulated services (`test/support/*-double.ts`).
  */
 import assert from "node:assert/strict";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";

@@ -1,5 +1,5 @@
 /**
- * The README's two commands work on a machine that nobody has prepared: a minimal Debian 12 with only what the README
+ * The README's first two commands work on a machine that nobody has prepared: a minimal Debian 12 with only what the README
  * names. They run in a clone of the last commit. Needs root, mmdebstrap, and the package registries.
  */
 import assert from "node:assert/strict";
@@ -11,7 +11,7 @@ import { hasRoot } from "#test/support/capability.ts";
 import { runOnFreshMachine } from "./fresh-machine.ts";
 
 const readme = readFileSync(join(import.meta.dirname, "../../README.md"), "utf8");
-const [snippet] = parseSnippets(readme.slice(readme.indexOf("## Two commands")));
+const [snippet] = parseSnippets(readme.slice(readme.indexOf("## Run it")));
 const [demo = "", tests = ""] = (snippet?.text ?? "").split("\n").map((line) => line.replace(/ +#.*/, ""));
 
 test("the README's first command runs the whole demo on a new machine", { timeout: 40 * 60_000 }, async (context) => {

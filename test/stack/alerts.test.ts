@@ -3,18 +3,15 @@
  * and again and when a node is killed, say which node and what to do, and are gone when that is over.
  */
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { resolve } from "node:path";
 import { after, before, test } from "node:test";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import type { PrometheusAlert, PrometheusApi } from "#test/support/prometheus-api.ts";
+import { readRunbook } from "#test/support/runbooks.ts";
 import { pidsMentioning } from "#test/support/test-node.ts";
 import { AlertWatch } from "./support/alert-watch.ts";
 import type { Cluster } from "./support/cluster.ts";
 import { Stack } from "./support/stack.ts";
-
-const repositoryDir = resolve(import.meta.dirname, "../..");
 
 let stack: Stack;
 let cluster: Cluster;
@@ -41,8 +38,7 @@ function assertHelps({ labels, annotations }: PrometheusAlert): void {
   assert.match(labels["instance"] ?? "", /^[0-9a-f-]{36}$/);
   assert.match(annotations["summary"] ?? "", /\bblixard\b/);
   assert.match(annotations["run"] ?? "", /^blixard /);
-  const runbook = annotations["runbook_url"] ?? "";
-  assert.ok(existsSync(resolve(repositoryDir, runbook)), `there is no ${runbook}`);
+  assert.equal(readRunbook(annotations["runbook_url"]).alert, labels["alertname"]);
 }
 
 test("an alert fires for a guest that crashes repeatedly, and resolves when the guest is deleted", async () => {

@@ -10,7 +10,6 @@ import { skipWithoutRoot } from "#test/support/capability.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
 import { demoImage } from "#test/support/demo-image.ts";
 import { aRawDisk } from "#test/support/image-files.ts";
-import { loopbackCertificate } from "#test/support/loopback-certificate.ts";
 import { fillIn, readRunbooks } from "#test/support/runbooks.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { GUARDIAN_DIED } from "#test/support/daemon-watch.ts";
@@ -27,9 +26,6 @@ id = "node-1"
 [observability.metrics.http_server]
 bind = "127.0.0.1:9090"
 `;
-
-/** Commands whose exit code reports a state of the machine. */
-const MAY_FAIL = /^(ls -l \/dev\/kvm|grep -c)/;
 
 /** The guest always crashes as soon as it is ready. */
 const CRASH = "blixard.workload=crash";
@@ -337,20 +333,12 @@ async function followRunbooks(
   machine: SystemdMachine,
   names: Readonly<Record<string, string>>,
 ): Promise<readonly string[]> {
-  const certificate = "/srv/certificate.pem";
-  await writeFile(machine.path(certificate), loopbackCertificate);
   const problems: string[] = [];
   for (const command of new Set(readRunbooks().flatMap((runbook) => runbook.commands))) {
-    const filled = fillIn(command, { ...names, PROJECT: "default", CERTIFICATE: certificate });
-    // Only the first program of a pipe must succeed, because `grep` may find nothing. Commands that run until Ctrl-C
-    // must start.
-    const script = filled.startsWith("blixard vm watch")
-      ? `read -r line < <(${filled})`
-      : `${filled}\nexit "\${PIPESTATUS[0]}"`;
+    // Only the first program of a pipe must succeed, because `grep` may find nothing.
+    const script = `${fillIn(command, { ...names, PROJECT: "default" })}\nexit "\${PIPESTATUS[0]}"`;
     const { exitCode, stderr } = await machine.tryRun("bash", "-c", script);
-    const isOptional = exitCode === 127 && command.includes("# from the package ");
-    if (exitCode !== 0 && !isOptional && !MAY_FAIL.test(command))
-      problems.push(`${command}: exit ${exitCode} ${stderr}`);
+    if (exitCode !== 0) problems.push(`${command}: exit ${exitCode} ${stderr}`);
   }
   return problems;
 }

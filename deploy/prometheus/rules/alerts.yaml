@@ -13,9 +13,9 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.job }} cannot lose another voter'
-          description: '{{ if lt $value 0.0 }}The quorum is lost{{ else }}The quorum is lost if one more voter fails{{ end }}. Without a quorum, nothing can be created or changed. Guests that cannot start on another node keep running.'
+          description: '{{ if lt $value 0.0 }}The quorum is lost{{ else }}The quorum is lost if one more voter fails{{ end }}. Without a quorum, nothing can be created or changed. Guests keep running while the machines of all servers are up.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/quorum-at-risk.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardquorumatrisk'
 
       - alert: BlixardNoLeader
         expr: |
@@ -24,9 +24,9 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'The store member on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} has no leader'
-          description: 'Nothing can be created or changed through this node. Guests that cannot start on another node keep running.'
+          description: 'Nothing can be created or changed through this node. Guests keep running while the machines of all servers are up.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/no-leader.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardnoleader'
 
       - alert: BlixardLeaderFlapping
         expr: |
@@ -36,7 +36,7 @@ groups:
           summary: '{{ $labels.job }} changed its leader {{ $value | printf "%.0f" }} times in 15 minutes'
           description: 'Writes stop during each election. Usual causes are a slow disk, a slow network or a lack of CPU time.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/leader-flapping.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardleaderflapping'
 
       - alert: BlixardStoreUnreachable
         expr: |
@@ -45,9 +45,9 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} cannot reach its store'
-          description: 'Nothing can be created or changed through this node. Guests that cannot start on another node keep running.'
+          description: 'Nothing can be created or changed through this node. Guests keep running while the machines of all servers are up.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/store-unreachable.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardstoreunreachable'
 
       - alert: BlixardFsyncSlow
         expr: |
@@ -60,7 +60,7 @@ groups:
           summary: 'The disk of the store on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is slow'
           description: 'The 99th percentile of fsyncs is {{ $value | humanizeDuration }}. Every change waits for an fsync; above one second, the leader changes.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/fsync-slow.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardfsyncslow'
 
       - alert: BlixardProposalsFailing
         expr: |
@@ -70,7 +70,7 @@ groups:
           summary: 'Raft proposals fail on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }}'
           description: '{{ $value | printf "%.0f" }} proposals failed in 15 minutes. Usual causes are a lost leader or a lost quorum.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/proposals-failing.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardproposalsfailing'
 
       - alert: BlixardStoreNearLimit
         expr: |
@@ -81,7 +81,7 @@ groups:
           summary: 'The store on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is {{ $value | humanizePercentage }} full'
           description: 'At the limit, every write fails with STORE_FULL. The node then deletes old history, which does not help if live data fills the store.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/store-near-limit.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardstorenearlimit'
 
       - alert: BlixardPeerUnreachable
         expr: |
@@ -92,7 +92,7 @@ groups:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} cannot reach {{ $value }} of the other nodes'
           description: 'Calls to these nodes fail. If other nodes can reach them, this node is disconnected.'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/peer-unreachable.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardpeerunreachable'
 
       - alert: BlixardNetworkPathBroken
         expr: |
@@ -103,7 +103,7 @@ groups:
           summary: 'Private networks do not work between {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} and {{ $labels.blixard_peer_node_id }} ({{ $labels.blixard_network_path_state }})'
           description: 'Probes through the tunnel are lost, all of them or the large ones. VMs on these nodes cannot reach each other.'
           run: blixard network list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/network-path-broken.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardnetworkpathbroken'
 
       - alert: BlixardNetworkOutOfSync
         expr: |
@@ -114,7 +114,7 @@ groups:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} cannot bring network {{ $labels.blixard_network_name }} up to date'
           description: 'New VMs, moves and rules have no effect on this node.'
           run: 'blixard network check {{ $labels.blixard_network_name }} --project {{ $labels.blixard_project_name }}'
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/network-out-of-sync.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardnetworkoutofsync'
 
       # Only if all others agree, because a node with a wrong clock sees every other clock differ.
       - alert: BlixardNodeClockWrong
@@ -126,7 +126,7 @@ groups:
           summary: 'The clock of {{ $labels.blixard_peer_node_id }} differs by {{ $value | humanizeDuration }} from the other nodes'
           description: 'Certificates and tokens can be refused, and events appear in the wrong order.'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-clock-wrong.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardnodeclockwrong'
   - name: blixard-vms
     rules:
       - alert: BlixardVmDown
@@ -138,7 +138,7 @@ groups:
           summary: 'VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is down'
           description: 'It should run. Its image cannot boot, its restart policy does not allow a restart, or the node waits before the next one.'
           run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-down.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvmdown'
 
       # This series exists only while the guest is halted.
       - alert: BlixardVmDiskFault
@@ -150,7 +150,7 @@ groups:
           summary: 'VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is paused: {{ if eq $labels.blixard_vm_disk_fault "disk_full" }}the disk of its host is full{{ else }}its host cannot write to its disks{{ end }}'
           description: 'The guest continues automatically when its host can write again. It loses no data.'
           run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-disk-fault.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvmdiskfault'
 
       # Only the leader of the control loops reports it, and another one may take over.
       # The reserve of a file system does not count, because programs cannot use it.
@@ -166,7 +166,7 @@ groups:
           summary: '{{ $labels.system_filesystem_mountpoint }} in VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} is {{ $value | humanizePercentage }} full'
           description: 'When it is full, the programs of the guest cannot write there.'
           run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-file-system-filling.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvmfilesystemfilling'
 
       - alert: BlixardVmDiskCopyMissing
         expr: |
@@ -177,7 +177,7 @@ groups:
           summary: 'VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} has no complete copy of its disks on a second node'
           description: 'If its node is lost, it cannot start elsewhere.'
           run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-disk-copy-missing.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvmdiskcopymissing'
 
       - alert: BlixardVmDiskCopiesDiffer
         expr: |
@@ -188,7 +188,7 @@ groups:
           summary: 'VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} has two copies of its disks that differ'
           description: 'One of them is damaged.'
           run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-disk-copies-differ.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvmdiskcopiesdiffer'
 
       - alert: BlixardVolumeCopyMissing
         expr: |
@@ -199,7 +199,7 @@ groups:
           summary: 'Volume {{ $labels.blixard_volume_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} lacks a complete copy on a node that answers'
           description: 'With one copy, no VM can use it. With two, it does not survive the loss of another node.'
           run: blixard volume list{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/volume-copy-missing.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvolumecopymissing'
 
       # The node waits 1, 2, 4, … 300 s between restarts. The first condition detects new loops, the second old ones, and
       # each holds until the other applies. Eight minutes cover the longest wait, a slow boot and a missed scrape.
@@ -216,7 +216,7 @@ groups:
           summary: 'VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} keeps crashing'
           description: 'It was restarted {{ $value | printf "%.0f" }} times within minutes. The node waits longer before each restart, up to five minutes.'
           run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-crash-looping.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvmcrashlooping'
 
       - alert: BlixardVmRecoverySlow
         expr: |
@@ -228,7 +228,7 @@ groups:
           summary: 'Guests on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} recover slowly'
           description: 'The 90th percentile from the exit of a guest until it is ready again is {{ $value | humanizeDuration }}.'
           run: blixard vm list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-recovery-slow.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvmrecoveryslow'
 
       - alert: BlixardVmUnresponsive
         expr: |
@@ -239,7 +239,7 @@ groups:
           summary: 'VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} does not respond'
           description: 'Its hypervisor has not responded to the node for {{ $value | humanizeDuration }}. Its other metrics are as old.'
           run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-unresponsive.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvmunresponsive'
 
       # Every server reports it.
       - alert: BlixardServiceDown
@@ -252,7 +252,7 @@ groups:
           summary: 'No VM of service {{ $labels.blixard_service_name }} takes connections'
           description: 'All VMs that it selects are down or fail its check.'
           run: 'blixard service get {{ $labels.blixard_service_name }} --project {{ $labels.blixard_project_name }}'
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/service-down.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardservicedown'
 
       - alert: BlixardFloatingAddressLost
         expr: |
@@ -263,7 +263,7 @@ groups:
           summary: 'No node has the floating address of service {{ $labels.blixard_service_name }}'
           description: 'Clients that use this address get no answer.'
           run: 'blixard network check {{ $labels.blixard_network_name }} --project {{ $labels.blixard_project_name }}'
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/floating-address-lost.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardfloatingaddresslost'
 
       - alert: BlixardNetworkProgramDown
         expr: |
@@ -274,7 +274,7 @@ groups:
           summary: 'The {{ $labels.blixard_network_program }} of network {{ $labels.blixard_network_name }} does not run on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }}'
           description: 'Names, egress or a published service do not work on this node.'
           run: 'blixard network check {{ $labels.blixard_network_name }} --project {{ $labels.blixard_project_name }}'
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/network-program-down.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardnetworkprogramdown'
 
       - alert: BlixardProjectQuotaNearlyFull
         expr: |
@@ -285,7 +285,7 @@ groups:
           summary: 'Project {{ $labels.blixard_project_name }} uses {{ $value | humanizePercentage }} of its quota for {{ $labels.blixard_project_resource }}'
           description: 'Its VMs keep running. When the quota is full, the project can create and grow nothing more.'
           run: blixard project get {{ $labels.blixard_project_name }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/project-quota-nearly-full.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardprojectquotanearlyfull'
 
       - alert: BlixardPlacementFailing
         expr: |
@@ -298,7 +298,7 @@ groups:
           summary: 'No node has room for a VM of {{ $labels.job }}'
           description: 'The oldest pending VM has been waiting for {{ $value | humanizeDuration }}.'
           run: blixard vm list --state pending
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/placement-failing.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardplacementfailing'
   # Only the leader of the control loops reports these metrics, and another one may take over.
   - name: blixard-jobs
     rules:
@@ -311,7 +311,7 @@ groups:
           summary: 'The last run of job {{ $labels.blixard_job_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} has not succeeded'
           description: 'Its work is not done, or only in part.'
           run: blixard job history {{ $labels.blixard_job_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/job-failed.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardjobfailed'
 
   - name: blixard-backups
     rules:
@@ -324,7 +324,7 @@ groups:
           summary: 'The last {{ $labels.blixard_backup_job_kind }} job {{ with $labels.blixard_vm_name }}of VM {{ . }} {{ end }}in backup target {{ $labels.blixard_backup_target }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} has failed'
           description: 'Until a job of this kind succeeds, you cannot rely on the newest data being restorable, or the target fills up.'
           run: blixard backup job list{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/backup-failed.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardbackupfailed'
 
       - alert: BlixardBackupOverdue
         expr: |
@@ -335,7 +335,7 @@ groups:
           summary: 'The backup of VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} by policy {{ $labels.blixard_backup_policy }} is overdue'
           description: 'What the VM has written since its last backup is not protected.'
           run: blixard backup job list {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/backup-overdue.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardbackupoverdue'
 
       - alert: BlixardBackupTargetUnreachable
         expr: |
@@ -346,7 +346,7 @@ groups:
           summary: 'Backup target {{ $labels.blixard_backup_target }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} cannot be read'
           description: 'Backups to it fail, and nothing can be restored from it.'
           run: blixard backup target get {{ $labels.blixard_backup_target }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/backup-target-unreachable.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardbackuptargetunreachable'
 
   - name: blixard-certificates
     rules:
@@ -362,7 +362,7 @@ groups:
           summary: 'Certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
           description: 'Clients refuse the routes of a certificate that has expired.'
           run: blixard explain certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/route-certificate-expiring.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardroutecertificateexpiring'
 
       - alert: BlixardRouteCertificateExpiring
         expr: |
@@ -374,7 +374,7 @@ groups:
           summary: 'Certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
           description: 'Clients refuse the routes of a certificate that has expired.'
           run: blixard explain certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/route-certificate-expiring.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardroutecertificateexpiring'
 
       - alert: BlixardCertificateOrderFailing
         expr: |
@@ -385,7 +385,7 @@ groups:
           summary: 'Certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} cannot be ordered'
           description: 'Its routes keep their present certificate until it expires. Without one, they do not answer HTTPS.'
           run: blixard explain certificate {{ $labels.blixard_certificate_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/certificate-order-failing.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardcertificateorderfailing'
 
   - name: blixard-groups
     rules:
@@ -399,7 +399,7 @@ groups:
           summary: 'Group {{ $labels.blixard_group_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} has too few members that serve'
           description: 'Its other members get more requests.'
           run: blixard group get {{ $labels.blixard_group_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/group-short.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardgroupshort'
 
       - alert: BlixardReleaseFailed
         expr: |
@@ -410,7 +410,7 @@ groups:
           summary: 'The last release of group {{ $labels.blixard_group_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} has failed'
           description: 'The group does not run the settings or secrets that it was given.'
           run: blixard group history {{ $labels.blixard_group_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/release-failed.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardreleasefailed'
 
   - name: blixard-nodes
     rules:
@@ -424,7 +424,7 @@ groups:
           summary: 'Node {{ or $labels.blixard_node_id $labels.instance }} is lost'
           description: 'Prometheus gets no metrics from it: it is down, unreachable or missing from discovery. Its guests may still run.'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-lost.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardnodelost'
 
       - alert: BlixardNodeDaemonSilent
         expr: |
@@ -435,7 +435,7 @@ groups:
           summary: 'The daemon of {{ $labels.blixard_peer_node_id }} is silent, but its machine answers'
           description: 'Its guests run on, but nothing restarts or changes them. After five minutes, the cluster gives the node up.'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-daemon-silent.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardnodedaemonsilent'
 
       - alert: BlixardKvmUnusable
         expr: |
@@ -446,7 +446,7 @@ groups:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} runs guests without KVM'
           description: 'They are emulated and several times slower. If this is intended, set accelerator = "tcg".'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/kvm-unusable.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardkvmunusable'
 
       - alert: BlixardNodeMemoryPressure
         expr: |
@@ -457,7 +457,7 @@ groups:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is short of memory'
           description: 'Its processes wait for memory {{ $value | humanizePercentage }} of the time. If memory runs out, the kernel kills a process, most likely a guest.'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-memory-pressure.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardnodememorypressure'
 
       - alert: BlixardNodeDiskPressure
         expr: |
@@ -468,7 +468,7 @@ groups:
           summary: 'The disks of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} are overloaded'
           description: 'All its processes, including guests and the store, are blocked on disk I/O {{ $value | humanizePercentage }} of the time.'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-disk-pressure.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardnodediskpressure'
 
       - alert: BlixardNodeDiskFilling
         expr: |
@@ -479,7 +479,7 @@ groups:
           summary: '{{ $labels.system_filesystem_mountpoint }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is {{ $value | humanizePercentage }} full'
           description: 'If the disk is full, image imports, VM starts and the store fail, and output of guests is lost.'
           run: blixard image list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-disk-filling.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardnodediskfilling'
 
       - alert: BlixardNodeCrashed
         expr: |
@@ -489,7 +489,7 @@ groups:
           summary: 'The daemon of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} crashed and has started again'
           description: 'An unhandled error ended the daemon. This is a bug in Blixard. Guests kept running, and the log has the stack.'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-crashed.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardnodecrashed'
 
       - alert: BlixardGuardianLost
         expr: |
@@ -502,7 +502,7 @@ groups:
           summary: 'The guardian of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is or was down'
           description: 'If the guardian exits, its guests end too. The node starts a new one and restarts guests according to their restart policies.'
           run: blixard vm list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/guardian-lost.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardguardianlost'
 
       - alert: BlixardTaskFailing
         # What runs in a guest is up to its user, so it must not alert the operator.
@@ -514,7 +514,7 @@ groups:
           summary: 'The task {{ $labels.blixard_task_name }} of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} keeps failing'
           description: 'The node repeats this background work, but it has failed for 15 minutes. Its other work goes on.'
           run: 'blixard node get NODE'
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/task-failing.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardtaskfailing'
 
       - alert: BlixardCertificateExpiring
         expr: |
@@ -525,7 +525,7 @@ groups:
           summary: 'A certificate of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} ({{ $labels.blixard_certificate_role }}) {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
           description: 'Connections fail after that. The metrics listener reloads new files within ten seconds; all others need a restart of the node.'
           run: blixard config show
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/certificate-expiring.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardcertificateexpiring'
 
       - alert: BlixardCertificateExpiring
         expr: |
@@ -536,7 +536,7 @@ groups:
           summary: 'A certificate of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} ({{ $labels.blixard_certificate_role }}) {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
           description: 'Connections fail after that. The metrics listener reloads new files within ten seconds; all others need a restart of the node.'
           run: blixard config show
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/certificate-expiring.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardcertificateexpiring'
   - name: blixard-telemetry
     rules:
       # One loss is enough to fire, except for metrics: they are cumulative, so the next point replaces a lost one.
@@ -553,7 +553,7 @@ groups:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} loses telemetry ({{ $labels.kind }})'
           description: '{{ $value | printf "%.0f" }} items were lost in ten minutes.'
           run: blixard telemetry doctor
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/telemetry-dropping.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardtelemetrydropping'
 
       - alert: BlixardTelemetryDestinationUnreachable
         expr: |
@@ -564,7 +564,7 @@ groups:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} cannot deliver {{ $labels.blixard_telemetry_signal }} to {{ $labels.blixard_telemetry_destination }}'
           description: 'Traces and logs are buffered on disk, up to the limit of the spool, and delivered later. Metrics have a gap.'
           run: blixard telemetry doctor
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/telemetry-destination-unreachable.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardtelemetrydestinationunreachable'
 
       - alert: BlixardCardinalityNearBudget
         expr: |
@@ -582,7 +582,7 @@ groups:
           summary: '{{ $labels.blixard_telemetry_metric }} of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is near its limit of series'
           description: 'Above the limit, new series are combined into one with otel_metric_overflow="true".'
           run: blixard telemetry cardinality
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/cardinality-near-budget.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardcardinalitynearbudget'
 
       - alert: BlixardMetricsStale
         expr: |
@@ -593,4 +593,4 @@ groups:
           summary: 'Metrics of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} are old ({{ $labels.blixard_telemetry_group }})'
           description: 'This group was last updated {{ $value | humanizeDuration }} ago. Dashboards and alerts use the old values.'
           run: blixard telemetry doctor
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/metrics-stale.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardmetricsstale'

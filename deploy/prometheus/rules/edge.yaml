@@ -14,7 +14,7 @@ groups:
           summary: 'Requests to service {{ $labels.blixard_service_name }} fail'
           description: '{{ $value | humanizePercentage }} of its requests get a server error, a broken answer or none.'
           run: 'blixard service get {{ $labels.blixard_service_name }} --project {{ $labels.blixard_project_name }}'
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/service-requests-failing.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardservicerequestsfailing'
 
       # Clients often give up on a VM that hangs before the route does.
       - alert: BlixardServiceRequestsAbandoned
@@ -28,7 +28,7 @@ groups:
           summary: 'Clients give up on service {{ $labels.blixard_service_name }}'
           description: 'In {{ $value | humanizePercentage }} of its requests, the client leaves before the answer has ended.'
           run: 'blixard service get {{ $labels.blixard_service_name }} --project {{ $labels.blixard_project_name }}'
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/service-requests-abandoned.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardservicerequestsabandoned'
 
       # One short burst does not fire.
       - alert: BlixardServiceClientsRefused
@@ -43,7 +43,7 @@ groups:
           summary: 'The proxy refuses clients of service {{ $labels.blixard_service_name }}'
           description: 'It refuses {{ $value | humanize }} requests or connections per second, usually because the project uses its whole share.'
           run: 'blixard service get {{ $labels.blixard_service_name }} --project {{ $labels.blixard_project_name }}'
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/service-clients-refused.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardserviceclientsrefused'
 
       # Neither one restart of a busy daemon fires, nor the rare record that HAProxy drops when two threads write at once.
       - alert: BlixardEdgeCountsIncomplete
@@ -55,4 +55,4 @@ groups:
           summary: 'Node {{ $labels.instance }} does not count all requests'
           description: '{{ $value | humanize }} requests per second are served, but are missing in metrics and traces.'
           run: 'blixard node doctor'
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/edge-counts-incomplete.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardedgecountsincomplete'

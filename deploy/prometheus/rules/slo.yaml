@@ -159,7 +159,7 @@ groups:
           summary: 'VMs of {{ $labels.job }} are down more often than the objective allows'
           description: 'The error budget is used {{ $value | printf "%.1f" }} times faster than allowed. At this rate, the 30-day budget lasts only days.{{ with printf "blixard:slo_budget:ratio{slo=%q,job=%q}" $labels.slo $labels.job | query }} {{ . | first | value | humanizePercentage }} of it is left.{{ end }}'
           run: blixard vm list --state failed
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-availability-budget-burning.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvmavailabilitybudgetburning'
       - alert: BlixardVmAvailabilityBudgetBurning
         expr: |
           (
@@ -178,7 +178,7 @@ groups:
           summary: 'VMs of {{ $labels.job }} are down more often than the objective allows'
           description: 'The error budget is used {{ $value | printf "%.1f" }} times faster than allowed. At this rate, the 30-day budget will not last.{{ with printf "blixard:slo_budget:ratio{slo=%q,job=%q}" $labels.slo $labels.job | query }} {{ . | first | value | humanizePercentage }} of it is left.{{ end }}'
           run: blixard vm list --state failed
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-availability-budget-burning.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvmavailabilitybudgetburning'
       - alert: BlixardVmStartLatencyBudgetBurning
         expr: |
           (
@@ -197,7 +197,7 @@ groups:
           summary: 'VM starts of {{ $labels.job }} fail or take over 30 seconds more often than the objective allows'
           description: 'The error budget is used {{ $value | printf "%.1f" }} times faster than allowed. At this rate, the 30-day budget lasts only days.{{ with printf "blixard:slo_budget:ratio{slo=%q,job=%q}" $labels.slo $labels.job | query }} {{ . | first | value | humanizePercentage }} of it is left.{{ end }}'
           run: blixard vm list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-start-latency-budget-burning.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvmstartlatencybudgetburning'
       - alert: BlixardVmStartLatencyBudgetBurning
         expr: |
           (
@@ -216,7 +216,7 @@ groups:
           summary: 'VM starts of {{ $labels.job }} fail or take over 30 seconds more often than the objective allows'
           description: 'The error budget is used {{ $value | printf "%.1f" }} times faster than allowed. At this rate, the 30-day budget will not last.{{ with printf "blixard:slo_budget:ratio{slo=%q,job=%q}" $labels.slo $labels.job | query }} {{ . | first | value | humanizePercentage }} of it is left.{{ end }}'
           run: blixard vm list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-start-latency-budget-burning.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardvmstartlatencybudgetburning'
       - alert: BlixardApiAvailabilityBudgetBurning
         expr: |
           (
@@ -235,7 +235,7 @@ groups:
           summary: 'API calls of {{ $labels.job }} fail more often than the objective allows'
           description: 'The error budget is used {{ $value | printf "%.1f" }} times faster than allowed. At this rate, the 30-day budget lasts only days.{{ with printf "blixard:slo_budget:ratio{slo=%q,job=%q}" $labels.slo $labels.job | query }} {{ . | first | value | humanizePercentage }} of it is left.{{ end }}'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/api-availability-budget-burning.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardapiavailabilitybudgetburning'
       - alert: BlixardApiAvailabilityBudgetBurning
         expr: |
           (
@@ -254,4 +254,4 @@ groups:
           summary: 'API calls of {{ $labels.job }} fail more often than the objective allows'
           description: 'The error budget is used {{ $value | printf "%.1f" }} times faster than allowed. At this rate, the 30-day budget will not last.{{ with printf "blixard:slo_budget:ratio{slo=%q,job=%q}" $labels.slo $labels.job | query }} {{ . | first | value | humanizePercentage }} of it is left.{{ end }}'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/api-availability-budget-burning.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/alerts.md#blixardapiavailabilitybudgetburning'

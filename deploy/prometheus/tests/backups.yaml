@@ -30,7 +30,7 @@ tests:
               summary: The last test job of VM db in backup target offsite of project shop has failed
               description: "Until a job of this kind succeeds, you cannot rely on the newest data being restorable, or the target fills up."
               run: blixard backup job list --project shop
-              runbook_url: docs/how-to/runbooks/backup-failed.md
+              runbook_url: docs/how-to/alerts.md#blixardbackupfailed
 
   - name: "a failed job that is repeated at once causes no alert"
     interval: 1m
@@ -68,7 +68,7 @@ tests:
               summary: The backup of VM db of project shop by policy nightly is overdue
               description: "What the VM has written since its last backup is not protected."
               run: blixard backup job list db --project shop
-              runbook_url: docs/how-to/runbooks/backup-overdue.md
+              runbook_url: docs/how-to/alerts.md#blixardbackupoverdue
 
   - name: "a backup that takes almost six hours causes no alert"
     interval: 1m
@@ -106,7 +106,7 @@ tests:
               summary: Backup target offsite cannot be read
               description: "Backups to it fail, and nothing can be restored from it."
               run: blixard backup target get offsite
-              runbook_url: docs/how-to/runbooks/backup-target-unreachable.md
+              runbook_url: docs/how-to/alerts.md#blixardbackuptargetunreachable
 
   - name: "a short outage of a target causes no alert"
     interval: 1m

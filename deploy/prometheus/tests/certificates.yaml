@@ -32,7 +32,7 @@ tests:
               summary: Certificate www of project shop expires in 14d 0h 0m 0s
               description: "Clients refuse the routes of a certificate that has expired."
               run: blixard explain certificate www --project shop
-              runbook_url: docs/how-to/runbooks/route-certificate-expiring.md
+              runbook_url: docs/how-to/alerts.md#blixardroutecertificateexpiring
 
   - name: "an expired certificate is critical until it is replaced"
     interval: 1m
@@ -62,7 +62,7 @@ tests:
               summary: Certificate www of project shop has expired
               description: "Clients refuse the routes of a certificate that has expired."
               run: blixard explain certificate www --project shop
-              runbook_url: docs/how-to/runbooks/route-certificate-expiring.md
+              runbook_url: docs/how-to/alerts.md#blixardroutecertificateexpiring
 
   - name: "a certificate for six days causes no alert before its last day"
     interval: 1m
@@ -114,7 +114,7 @@ tests:
               summary: Certificate www of project shop cannot be ordered
               description: "Its routes keep their present certificate until it expires. Without one, they do not answer HTTPS."
               run: blixard explain certificate www --project shop
-              runbook_url: docs/how-to/runbooks/certificate-order-failing.md
+              runbook_url: docs/how-to/alerts.md#blixardcertificateorderfailing
 
   - name: "a shorter outage of the authority causes no alert"
     interval: 1m

@@ -31,7 +31,7 @@ tests:
               summary: Group web of project shop has too few members that serve
               description: "Its other members get more requests."
               run: blixard group get web --project shop
-              runbook_url: docs/how-to/runbooks/group-short.md
+              runbook_url: docs/how-to/alerts.md#blixardgroupshort
 
   - name: "BlixardReleaseFailed fires after 5 minutes, and resolves"
     interval: 1m
@@ -59,7 +59,7 @@ tests:
               summary: The last release of group web of project shop has failed
               description: "The group does not run the settings or secrets that it was given."
               run: blixard group history web --project shop
-              runbook_url: docs/how-to/runbooks/release-failed.md
+              runbook_url: docs/how-to/alerts.md#blixardreleasefailed
 
   - name: "a group that heals within 14 minutes, or has an extra member, is not reported"
     interval: 1m

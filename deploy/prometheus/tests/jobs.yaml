@@ -30,7 +30,7 @@ tests:
               summary: The last run of job report of project shop has not succeeded
               description: "Its work is not done, or only in part."
               run: blixard job history report --project shop
-              runbook_url: docs/how-to/runbooks/job-failed.md
+              runbook_url: docs/how-to/alerts.md#blixardjobfailed
 
   - name: "a job that succeeds within 4 minutes of its failure is not reported"
     interval: 1m

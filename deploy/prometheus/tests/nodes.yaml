@@ -37,7 +37,7 @@ tests:
               summary: Node node-1 is lost
               description: "Prometheus gets no metrics from it: it is down, unreachable or missing from discovery. Its guests may still run."
               run: blixard node list
-              runbook_url: docs/how-to/runbooks/node-lost.md
+              runbook_url: docs/how-to/alerts.md#blixardnodelost
 
   - name: "a failed scrape is not a lost node"
     interval: 15s
@@ -460,7 +460,7 @@ tests:
               summary: A certificate of node-1 (metrics_server) expires in 13d 0h 0m 0s
               description: Connections fail after that. The metrics listener reloads new files within ten seconds; all others need a restart of the node.
               run: blixard config show
-              runbook_url: docs/how-to/runbooks/certificate-expiring.md
+              runbook_url: docs/how-to/alerts.md#blixardcertificateexpiring
 
   - name: "a certificate that expires in fifteen days causes no alert"
     interval: 15s

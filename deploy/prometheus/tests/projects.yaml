@@ -32,7 +32,7 @@ tests:
               summary: Project shop uses 90% of its quota for memory
               description: "Its VMs keep running. When the quota is full, the project can create and grow nothing more."
               run: blixard project get shop
-              runbook_url: docs/how-to/runbooks/project-quota-nearly-full.md
+              runbook_url: docs/how-to/alerts.md#blixardprojectquotanearlyfull
 
   - name: "a quota that is just below 90 % causes no alert"
     interval: 1m
@@ -60,10 +60,10 @@ tests:
               summary: VM web of project shop on n1 is down
               description: "It should run. Its image cannot boot, its restart policy does not allow a restart, or the node waits before the next one."
               run: blixard vm get web --project shop
-              runbook_url: docs/how-to/runbooks/vm-down.md
+              runbook_url: docs/how-to/alerts.md#blixardvmdown
           - exp_labels: { job: c/blixard, instance: n1, blixard_project_name: default, blixard_vm_id: "0190", blixard_vm_name: web, severity: warning }
             exp_annotations:
               summary: VM web on n1 is down
               description: "It should run. Its image cannot boot, its restart policy does not allow a restart, or the node waits before the next one."
               run: blixard vm get web
-              runbook_url: docs/how-to/runbooks/vm-down.md
+              runbook_url: docs/how-to/alerts.md#blixardvmdown

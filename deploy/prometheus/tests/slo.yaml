@@ -33,13 +33,13 @@ tests:
               summary: API calls of c/blixard fail more often than the objective allows
               description: "The error budget is used 100.0 times faster than allowed. At this rate, the 30-day budget lasts only days. -9900% of it is left."
               run: blixard cluster status
-              runbook_url: docs/how-to/runbooks/api-availability-budget-burning.md
+              runbook_url: docs/how-to/alerts.md#blixardapiavailabilitybudgetburning
           - exp_labels: { job: c/blixard, slo: api_availability, severity: warning }
             exp_annotations:
               summary: API calls of c/blixard fail more often than the objective allows
               description: "The error budget is used 100.0 times faster than allowed. At this rate, the 30-day budget will not last. -9900% of it is left."
               run: blixard cluster status
-              runbook_url: docs/how-to/runbooks/api-availability-budget-burning.md
+              runbook_url: docs/how-to/alerts.md#blixardapiavailabilitybudgetburning
 
   - name: "guests without an agent do not count as starts, and a guest that is paused by its host's disk does not count as running"
     interval: 1m

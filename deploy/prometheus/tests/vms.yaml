@@ -40,13 +40,13 @@ tests:
               summary: VM web on node-1 is down
               description: "It should run. Its image cannot boot, its restart policy does not allow a restart, or the node waits before the next one."
               run: blixard vm get web
-              runbook_url: docs/how-to/runbooks/vm-down.md
+              runbook_url: docs/how-to/alerts.md#blixardvmdown
           - exp_labels: { job: c/blixard, instance: n2, blixard_vm_id: "0191", blixard_vm_name: api, severity: warning }
             exp_annotations:
               summary: VM api on node-2 is down
               description: "It should run. Its image cannot boot, its restart policy does not allow a restart, or the node waits before the next one."
               run: blixard vm get api
-              runbook_url: docs/how-to/runbooks/vm-down.md
+              runbook_url: docs/how-to/alerts.md#blixardvmdown
 
   - name: "a VM that always recovers within two minutes, and one whose node is gone, cause no alert"
     interval: 15s
@@ -105,13 +105,13 @@ tests:
               summary: "VM web on node-1 is paused: the disk of its host is full"
               description: "The guest continues automatically when its host can write again. It loses no data."
               run: blixard vm get web
-              runbook_url: docs/how-to/runbooks/vm-disk-fault.md
+              runbook_url: docs/how-to/alerts.md#blixardvmdiskfault
           - exp_labels: { job: c/blixard, instance: n1, blixard_vm_id: "0191", blixard_vm_name: api, blixard_vm_disk_fault: disk_error, severity: warning }
             exp_annotations:
               summary: "VM api on node-1 is paused: its host cannot write to its disks"
               description: "The guest continues automatically when its host can write again. It loses no data."
               run: blixard vm get api
-              runbook_url: docs/how-to/runbooks/vm-disk-fault.md
+              runbook_url: docs/how-to/alerts.md#blixardvmdiskfault
 
   - name: "a disk that fails for half a minute causes no alert"
     interval: 15s
@@ -156,7 +156,7 @@ tests:
               summary: "VM db has no complete copy of its disks on a second node"
               description: "If its node is lost, it cannot start elsewhere."
               run: blixard vm get db
-              runbook_url: docs/how-to/runbooks/vm-disk-copy-missing.md
+              runbook_url: docs/how-to/alerts.md#blixardvmdiskcopymissing
 
   - name: "copies of disks that differ, until they are repaired"
     interval: 1m
@@ -184,7 +184,7 @@ tests:
               summary: "VM db has two copies of its disks that differ"
               description: "One of them is damaged."
               run: blixard vm get db
-              runbook_url: docs/how-to/runbooks/vm-disk-copies-differ.md
+              runbook_url: docs/how-to/alerts.md#blixardvmdiskcopiesdiffer
 
   - name: "copies that a user repairs at once cause no alert"
     interval: 1m
@@ -238,7 +238,7 @@ tests:
               summary: "Volume pgdata lacks a complete copy on a node that answers"
               description: "With one copy, no VM can use it. With two, it does not survive the loss of another node."
               run: blixard volume list
-              runbook_url: docs/how-to/runbooks/volume-copy-missing.md
+              runbook_url: docs/how-to/alerts.md#blixardvolumecopymissing
 
   - name: "a copy of a volume that takes almost an hour causes no alert"
     interval: 1m
@@ -293,7 +293,7 @@ tests:
               summary: VM web on node-1 keeps crashing
               description: It was restarted 5 times within minutes. The node waits longer before each restart, up to five minutes.
               run: blixard vm get web
-              runbook_url: docs/how-to/runbooks/vm-crash-looping.md
+              runbook_url: docs/how-to/alerts.md#blixardvmcrashlooping
 
   - name: "a restart loop of a new VM that has three restarts at the first scrape, until it is deleted"
     interval: 15s
@@ -612,7 +612,7 @@ tests:
               summary: VM web on node-1 does not respond
               description: Its hypervisor has not responded to the node for 3m 45s. Its other metrics are as old.
               run: blixard vm get web
-              runbook_url: docs/how-to/runbooks/vm-unresponsive.md
+              runbook_url: docs/how-to/alerts.md#blixardvmunresponsive
 
   - name: "a hypervisor that was slow once causes no alert"
     interval: 15s
@@ -697,7 +697,7 @@ tests:
               summary: /data in VM db of project shop is 90% full
               description: When it is full, the programs of the guest cannot write there.
               run: blixard vm get db --project shop
-              runbook_url: docs/how-to/runbooks/vm-file-system-filling.md
+              runbook_url: docs/how-to/alerts.md#blixardvmfilesystemfilling
 
   - name: "a guest's file system that is 89 % full is not reported"
     interval: 1m

@@ -174,6 +174,6 @@ async function awaitNodes(
 }
 
 function notIssued(problem: string): BlixardError {
-  const hint = "docs/how-to/runbooks/certificate-order-failing.md lists the causes.";
+  const hint = "docs/how-to/alerts.md#blixardcertificateorderfailing lists the causes.";
   return new BlixardError("CERTIFICATE_NOT_ISSUED", toClause(problem), { hint });
 }

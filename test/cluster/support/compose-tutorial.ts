@@ -19,6 +19,7 @@ import type { ClusterMachine, TestCluster } from "./test-cluster.ts";
 
 const BIN_DIR = resolve(import.meta.dirname, "../../../bin");
 const PASSWORD = "hunter2";
+const snippets = readSnippets("docs/tutorials/compose.md");
 
 const FILES = {
   ".env": `DB_PASSWORD=${PASSWORD}\n`,
@@ -51,13 +52,11 @@ done
 export async function openComposeTutorial(cluster: Pick<TestCluster, "machine" | "network">, registry: RegistryDouble) {
   const home = cluster.machine(1).node.directory;
   const folder = join(home, "shop");
-  const snippets = readSnippets("docs/tutorials/compose.md");
-  const textOf = (wanted: string): string => snippets.find(({ info }) => info === wanted)?.text ?? assert.fail(wanted);
-  const compose = textOf("yaml compose")
+  const compose = blockOf("yaml compose")
     .replace(/nginx:[\d.]+/, await publishLayout(registry, "nginx", await buildNginxImage()))
     .replace(/postgres:\d+/, await publishLayout(registry, "postgres", await buildPostgresImage()))
     .replace(/redis:\d+/, await publishLayout(registry, "redis", await buildRedisImage()));
-  const files = { ...FILES, "compose.yaml": compose, "cluster.yaml": textOf("yaml file=cluster.yaml") };
+  const files = { ...FILES, "compose.yaml": compose, "cluster.yaml": blockOf("yaml file=cluster.yaml") };
   for (const [name, text] of Object.entries(files)) {
     await mkdir(dirname(join(folder, name)), { recursive: true });
     await writeFile(join(folder, name), text, { mode: name.startsWith("bin/") ? 0o755 : 0o644 });
@@ -68,6 +67,17 @@ export async function openComposeTutorial(cluster: Pick<TestCluster, "machine" |
   const storage = join(home, "storage.conf");
   await writeFile(storage, `[storage]\ndriver = "vfs"\ngraphroot = "${home}/storage"\nrunroot = "${home}/running"\n`);
 
+  const environment = { BLIXARD_BUILDER: "buildah", BUILDAH_ISOLATION: "chroot", CONTAINERS_STORAGE_CONF: storage };
+  return openShell(cluster, folder, "sh compose", environment);
+}
+
+/** Returns the text of the first or last block with these words after its fence. */
+export function blockOf(info: string, position: 0 | -1 = 0): string {
+  return snippets.filter((snippet) => snippet.info === info).at(position)?.text ?? assert.fail(info);
+}
+
+/** @param info the words after the fence of the blocks that the test follows */
+export function openShell(cluster: Pick<TestCluster, "network">, folder: string, info: string, environment: object) {
   /** `curl` runs on the machine. All else runs beside the test, as on a laptop. */
   async function attempt({ node, number }: ClusterMachine, script: string) {
     const curl = `curl() { ${quoteWordsForShell(cluster.network.prefix(number))} curl --silent --show-error "$@"; }`;
@@ -75,7 +85,7 @@ export async function openComposeTutorial(cluster: Pick<TestCluster, "machine" |
       ...process.env,
       ...node.environment,
       ...{ PATH: [BIN_DIR, process.env["PATH"]].join(delimiter), BLIXARD_DATA_DIR: node.dataDirectory },
-      ...{ BLIXARD_BUILDER: "buildah", BUILDAH_ISOLATION: "chroot", CONTAINERS_STORAGE_CONF: storage },
+      ...environment,
       PGPASSWORD: PASSWORD,
     };
     const lines = ["exec 2>&1 </dev/null", "trap 'kill $(jobs -p) 2>/dev/null || :; wait' EXIT", curl, script];
@@ -88,7 +98,7 @@ export async function openComposeTutorial(cluster: Pick<TestCluster, "machine" |
     return { exitCode: shell.exitCode, output };
   }
 
-  const blocks = snippets.filter(({ info }) => info === "sh compose").map(({ text }) => text);
+  const blocks = snippets.filter((snippet) => snippet.info === info).map(({ text }) => text);
   return {
     folder,
     /** These have not been taken yet. */

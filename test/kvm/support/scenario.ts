@@ -54,7 +54,7 @@ function use(hosts: readonly [Host, ...Host[]], prepare: () => Promise<void>): v
   });
 }
 
-/** As docs/how-to/install.md says. */
+/** As docs/tutorials/form-a-cluster.md says. */
 async function formCluster(first: Host, second: Host): Promise<void> {
   // Emulated clocks fall behind from the boot on. Real hosts have NTP.
   await Promise.all([first, second].map((host) => host.run(`date --set=@${Math.floor(Date.now() / 1000)}`)));

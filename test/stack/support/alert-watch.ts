@@ -1,6 +1,5 @@
 /** Waits for the shipped alerts in a real Prometheus, and finds the runbooks that they name. */
 import assert from "node:assert/strict";
-import { basename } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { daemonFaultSignal } from "#test/support/daemon-watch.ts";
 import type { PrometheusAlert, PrometheusApi } from "#test/support/prometheus-api.ts";
@@ -54,5 +53,5 @@ export class AlertWatch {
 
 /** @throws if the alert names no runbook, or one that does not exist */
 export function runbookOf({ annotations }: PrometheusAlert): Runbook {
-  return readRunbook(basename(annotations["runbook_url"] ?? "no runbook"));
+  return readRunbook(annotations["runbook_url"]);
 }

@@ -1,5 +1,5 @@
 /**
- * The nodes of the stack. Each is a service in the stack's network, configured as in docs/how-to/integrations, with real
+ * The nodes of the stack. Each is a service in the stack's network, configured as in docs/how-to/integrations.md, with real
  * guests. Several of them form one cluster. Tests use the node that runs a VM, or any node.
  */
 import { fromJson, type JsonValue } from "@bufbuild/protobuf";
