@@ -1,0 +1,168 @@
+/**
+ * A node that is down is one problem of the cluster, whatever follows from it. Each project that has something there
+ * gets a problem of its own, which follows from that one, and names only its own VMs. Pure.
+ *
+ *   node_down of the cluster ◄── node_down of each project ◄── its lost VMs, missing copies, routes without a backend
+ */
+import { toleratedLosses } from "#model/cluster/consensus.ts";
+import type { Node } from "#model/cluster/node.ts";
+import { judgeLostVm } from "#model/cluster/node-loss.ts";
+import { isAnswering } from "#model/cluster/node-verdict.ts";
+import { qualifiedName } from "#model/project.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { nodeIdsWithMember } from "#store/cache/node-members.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { countText, someNames } from "#view/counts.ts";
+import { nodePath } from "#view/paths.ts";
+import { type Finding, grace, type Identity, NAMED, sentences, type Survey } from "./finding.ts";
+import { OF_CLUSTER } from "./list-problems.ts";
+
+export interface LostNode {
+  readonly node: Node;
+  readonly kind: "node_down" | "daemon_silent";
+  readonly sinceMs: number | undefined;
+}
+
+/** The leader records a loss a moment after it has begun to move VMs. */
+const RECORDING_MS = 60_000;
+
+const fates = {
+  runs: (count: number) => `${countText(count, "VM runs", "VMs run")} on another node now`,
+  replaced: (count: number) => `${countText(count, "member of a group is", "members of groups are")} replaced`,
+  moves: (count: number) => `${countText(count, "VM starts", "VMs start")} on another node`,
+  lacks_room: (count: number) => `${countText(count, "VM finds", "VMs find")} no other node`,
+  waits: (count: number) => `${countText(count, "VM waits", "VMs wait")} for the node`,
+} as const;
+type Fate = keyof typeof fates;
+
+export function listLostNodes(survey: Survey): readonly LostNode[] {
+  const { view } = survey;
+  return view
+    .nodes()
+    .filter((node) => !node.removed && !isAnswering(node))
+    .map((node) => {
+      const history = view.nodeHistories.get(node.id)?.value;
+      const sinceMs = history?.alive === false ? history.events.find(({ kind }) => kind === "lost")?.timeMs : undefined;
+      const isSilent =
+        node.verdict === undefined
+          ? survey.isOpen(identityOf({ node, kind: "daemon_silent" }, OF_CLUSTER))
+          : node.verdict !== "dead";
+      return { node, kind: isSilent ? "daemon_silent" : "node_down", sinceMs };
+    });
+}
+
+/**
+ * Returns the findings with their causes, and those of the nodes.
+ * @param moved the VMs whose last move was because of a lost node
+ */
+export function withLostNodes(survey: Survey, findings: readonly Finding[], moved: readonly Vm[]): readonly Finding[] {
+  const lost = new Map(listLostNodes(survey).map((each) => [each.node.id, each]));
+  if (lost.size === 0) return findings;
+  const movedByNode = Map.groupBy(moved, ({ placement }) => placement?.move?.fromNodeId);
+  const affected = new Map<LostNode, Set<string>>();
+  const explained = findings.map((finding) => {
+    const [cause] = (finding.nodeIds ?? []).flatMap((id) => lost.get(id ?? "") ?? []);
+    if (cause === undefined) return finding;
+    affected.getOrInsertComputed(cause, () => new Set()).add(finding.project);
+    return { ...finding, causes: [identityOf(cause, finding.project), ...(finding.causes ?? [])] };
+  });
+  const ofNodes = lost.values().flatMap((each) => {
+    const vms = vmsOf(survey.view, each, movedByNode.get(each.node.id) ?? []);
+    const byProject = Map.groupBy(vms, ({ intent }) => intent.project);
+    const withVms = each.kind === "node_down" ? byProject.keys() : [];
+    // The deletion of a replaced member must not end the problem of its project.
+    const known = survey.projects.filter((project) => survey.isOpen(identityOf(each, project)));
+    const projects = new Set([...withVms, ...(affected.get(each) ?? []), ...known]);
+    projects.delete(OF_CLUSTER);
+    const ofProjects = projects.values().map((project) => ofProject(each, project, byProject.get(project) ?? []));
+    return [ofCluster(survey.view, each, vms), ...ofProjects];
+  });
+  return [...ofNodes, ...explained];
+}
+
+function identityOf({ node, kind }: Pick<LostNode, "node" | "kind">, project: string): Identity {
+  return { kind, project, subject: { kind: "node", name: node.id } };
+}
+
+/** Returns the VMs that ran there when it was lost. */
+function vmsOf(view: StoreView, { node, sinceMs = 0 }: LostNode, moved: readonly Vm[]): readonly Vm[] {
+  const isRecent = (timeMs: number | undefined): boolean => (timeMs ?? 0) >= sinceMs - RECORDING_MS;
+  const present = [...view.vmIdsOnNode(node.id)].flatMap((id) => view.vm(id) ?? []);
+  const wasRunning = ({ intent }: Vm): boolean =>
+    isBeingDeleted(intent)
+      ? intent.owner?.mayOverlap === true && isRecent(intent.operations[0]?.timeMs)
+      : intent.desiredState === "running";
+  return [...present, ...moved.filter(({ placement }) => isRecent(placement?.move?.timeMs))].filter(wasRunning);
+}
+
+function fateOf(node: Node, vm: Vm): Fate {
+  const { placement, status } = vm;
+  if (placement?.nodeId === undefined) return status.state === "pending" ? "lacks_room" : "moves";
+  if (placement.nodeId !== node.id) return status.state === "running" ? "runs" : "moves";
+  const { reason } = judgeLostVm(node, vm);
+  if (reason === "replaced") return "replaced";
+  return reason === "node_lost" || reason === "node_not_fenced" ? "moves" : "waits";
+}
+
+function describeLoss(lost: LostNode, vms: readonly Vm[], nameOf: (vm: Vm) => string) {
+  const { node, kind, sinceMs } = lost;
+  const isOnlySilent = kind === "daemon_silent" && node.verdict !== "abandoned";
+  const byFate = Map.groupBy(isOnlySilent ? [] : vms, (vm) => fateOf(node, vm));
+  const outcomes = Object.entries(fates).map(([fate, describe]) => {
+    const names = byFate.get(fate as Fate)?.map(nameOf) ?? [];
+    return names.length > 0 && `${describe(names.length)}: ${someNames(names.toSorted(), NAMED)}`;
+  });
+  const why =
+    kind === "daemon_silent"
+      ? "Its machine answers, but its daemon does not. Its guests probably still run, but nobody can start, stop or watch them"
+      : `It does not respond${node.verdict === "dead" ? ", and neither does its machine" : ""}`;
+  return {
+    title: kind === "daemon_silent" ? `The daemon of ${node.id} is down` : `${node.id} is down`,
+    reason: why,
+    outcomes: isOnlySilent ? "The cluster waits for the daemon, and places no VM there" : sentences(...outcomes),
+    hasVmsDown: byFate.has("waits") || byFate.has("lacks_room"),
+    traceId: vms.find(({ placement }) => placement?.move?.fromNodeId === node.id)?.placement?.move?.trace?.traceId,
+    sinceMs,
+    // Without a verdict, it may only be that all daemons have just started.
+    graceMs: node.verdict === "dead" ? grace.certainMs : grace.outageMs,
+  };
+}
+
+function ofCluster(view: StoreView, lost: LostNode, vms: readonly Vm[]): Finding {
+  const { id } = lost.node;
+  const { outcomes, hasVmsDown: _, reason, ...loss } = describeLoss(lost, vms, ({ intent }) => qualifiedName(intent));
+  return {
+    ...identityOf(lost, OF_CLUSTER),
+    ...loss,
+    severity: "failure",
+    reason: sentences(reason, describeQuorum(view, id)),
+    response: outcomes || "No VM ran there, and none is placed there.",
+    advice:
+      lost.kind === "daemon_silent"
+        ? "Run `systemctl status blixard` on that machine, and start the daemon again."
+        : `Check its power and its network. \`blixard explain node ${id}\` shows what happened. If the machine is gone for good, run \`blixard node remove --force ${id}\`.`,
+    path: nodePath(id),
+  };
+}
+
+function describeQuorum(view: StoreView, nodeId: string): string | undefined {
+  const servers = [...nodeIdsWithMember(view)];
+  if (!servers.includes(nodeId)) return undefined;
+  const tolerated = toleratedLosses(servers.length, servers.filter((id) => isAnswering(view.node(id))).length);
+  const rest = tolerated > 0 ? `the loss of ${countText(tolerated, "more server")}` : "no further loss";
+  return `It is a server, and the cluster tolerates ${rest}`;
+}
+
+function ofProject(lost: LostNode, project: string, vms: readonly Vm[]): Finding {
+  const { outcomes, hasVmsDown, ...loss } = describeLoss(lost, vms, ({ intent }) => intent.name);
+  return {
+    ...identityOf(lost, project),
+    ...loss,
+    severity: hasVmsDown ? "failure" : "warning",
+    response: outcomes,
+    advice: "An administrator of the cluster must bring the node back. `blixard vm list` shows the state of your VMs.",
+    path: "/vms",
+    causes: [identityOf(lost, OF_CLUSTER)],
+  };
+}

@@ -1,0 +1,128 @@
+/** Finds the problems of an object of any kind. Pure. */
+import type { BackupPolicy } from "#gen/api/blixard/v1/backup_policy_pb.ts";
+import type { Certificate } from "#gen/api/blixard/v1/certificate_pb.ts";
+import type { Job } from "#gen/api/blixard/v1/job_pb.ts";
+import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
+import type { Volume } from "#gen/api/blixard/v1/volume_pb.ts";
+import { create } from "@bufbuild/protobuf";
+import { minuteText } from "#kinds/backup-view.ts";
+import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
+import { certificateKind } from "#kinds/declared/certificate/certificate.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { jobKind } from "#kinds/declared/job/job.ts";
+import { failedRunOf } from "#kinds/declared/job/runs.ts";
+import { NOT_ENCRYPTED, networkKind } from "#kinds/declared/network/network.ts";
+import { routeKind } from "#kinds/declared/network/route.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
+import { dataOf, incomingFilesOf, userOf, volumeKind } from "#kinds/declared/volume.ts";
+import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
+import { countText, someNames } from "#view/counts.ts";
+import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
+import { dueTimesOf } from "../backup/due-times.ts";
+import { findGroupProblems, findRouteProblems, findServiceProblems } from "./find-group-problems.ts";
+import { describeMissingCopy, diskNodesOf, lostNodesOf } from "./find-vm-problems.ts";
+import { type Finding, grace, NAMED, type Survey } from "./finding.ts";
+import { about, findWarnings } from "./object-findings.ts";
+
+/** Backups wait for each other, and a large one takes a while. */
+export const LATE_BACKUP_MS = 3_600_000;
+
+type Finder<T extends KindMessage = KindMessage> = (survey: Survey, object: ObjectOf<T>) => readonly Finding[];
+
+function finder<T extends KindMessage>({ name }: Kind<T>, find: Finder<T>): readonly [string, Finder] {
+  return [name, find as Finder];
+}
+
+/** The problems of other kinds are their warnings. */
+const finders = new Map([
+  finder(groupKind, findGroupProblems),
+  finder(serviceKind, findServiceProblems),
+  finder(routeKind, findRouteProblems),
+  finder(jobKind, findJobProblems),
+  finder(volumeKind, findVolumeProblems),
+  finder(certificateKind, findCertificateProblems),
+  finder(networkKind, findNetworkProblems),
+  finder(backupPolicyKind, findPolicyProblems),
+]);
+
+export function findObjectProblems(survey: Survey, kind: Kind, stored: ObjectOf): readonly Finding[] {
+  const schema = kind.schema.fields.find(({ name }) => name === "status")?.message;
+  const status = schema && kind.status && create(schema, kind.status(stored, survey.view, survey.nowMs));
+  const object = status === undefined ? stored : { ...stored, status };
+  return finders.get(kind.name)?.(survey, object) ?? findWarnings(kind, object);
+}
+
+function findJobProblems(_survey: Survey, job: ObjectOf<Job>): readonly Finding[] {
+  const run = failedRunOf(job);
+  const findings = findWarnings(jobKind, job);
+  if (run === undefined) return findings;
+  const { project, name } = job.metadata;
+  return findings.map((finding) => ({
+    ...finding,
+    kind: "job_failed",
+    title: `Job ${name} has failed`,
+    advice: `Correct the cause. \`blixard job run ${name}\` runs it again.`,
+    traceId: run.requested?.trace?.traceId,
+    sinceMs: run.endTime && timeFromMessage(run.endTime),
+    causes: run.release && [{ kind: "release_failed", project, subject: { kind: "group", name: run.release.group } }],
+    evidence: run.startTime && { logSource: `job/${name}`, logVersion: run.number },
+  }));
+}
+
+function findVolumeProblems({ view }: Survey, volume: ObjectOf<Volume>): readonly Finding[] {
+  const vm = userOf(view, volume)?.vm;
+  const data = dataOf(volume);
+  const nodeIds = [...data.diskSets.map(({ nodeId }) => nodeId), ...(vm === undefined ? [] : diskNodesOf(vm))];
+  const isCopying = incomingFilesOf(data).length > 0 || vm?.placement?.diskCopy?.state === "copying";
+  return findWarnings(volumeKind, volume).map((finding) => {
+    if (volume.status?.hasAllCopies === true) return finding;
+    if (finding.severity === "failure") return { ...finding, nodeIds };
+    const title = `Volume ${volume.metadata.name} has no second copy`;
+    return { ...finding, ...describeMissingCopy(isCopying), title, nodeIds };
+  });
+}
+
+function findCertificateProblems(_survey: Survey, certificate: ObjectOf<Certificate>): readonly Finding[] {
+  const { metadata, spec, assigned, status } = certificate;
+  const isOrdered = spec.chain === "";
+  return findWarnings(certificateKind, certificate).map((finding) => {
+    const response = isOrdered ? "The cluster keeps ordering one." : undefined;
+    const advice = isOrdered
+      ? `\`blixard explain certificate ${metadata.name}\` shows why no order succeeds.`
+      : "Get a new certificate from its issuer.";
+    if (status?.state !== "expiring" && status?.state !== "expired")
+      return { ...finding, response, advice, graceMs: assigned?.order?.problem ? grace.usualMs : grace.inProgressMs };
+    const title = `Certificate ${metadata.name} ${status.state === "expired" ? "has expired" : "expires soon"}`;
+    return { ...finding, kind: "certificate_expiring", title, response, advice };
+  });
+}
+
+/** Only its user's own word makes a network plain, and that cannot be changed. */
+function findNetworkProblems(_survey: Survey, network: ObjectOf<Network>): readonly Finding[] {
+  const warnings = networkKind.warnings?.(network).filter((text) => !text.startsWith(NOT_ENCRYPTED));
+  return findWarnings(networkKind, network, warnings);
+}
+
+function findPolicyProblems({ view, nowMs }: Survey, policy: ObjectOf<BackupPolicy>): readonly Finding[] {
+  const { metadata, spec } = policy;
+  const target = { kind: backupTargetKind.name, name: spec.target };
+  const causes = [{ kind: "unhealthy", project: metadata.project, subject: target }] as const;
+  const warnings = findWarnings(backupPolicyKind, policy).map((finding) => ({ ...finding, causes }));
+  const late = dueTimesOf(view, policy, nowMs, 0).filter(({ dueMs }) => nowMs - dueMs > LATE_BACKUP_MS);
+  if (late.length === 0) return warnings;
+  const sinceMs = late.reduce((least, { dueMs }) => Math.min(least, dueMs), Infinity);
+  const names = late.map(({ vm }) => vm.intent.name);
+  const finding: Finding = {
+    ...about(backupPolicyKind, policy, "backup_late"),
+    severity: "warning",
+    title: `${countText(late.length, "backup")} of policy ${metadata.name} ${late.length === 1 ? "is" : "are"} late`,
+    reason: `No backup of ${someNames(names, NAMED)} has succeeded since one was due at ${minuteText(timeToMessage(sinceMs))}`,
+    response: "The policy keeps trying.",
+    advice: `What was written since the last backup is not protected. \`blixard backup job list ${names[0]}\` shows the attempts.`,
+    sinceMs,
+    graceMs: grace.usualMs,
+    nodeIds: late.every(({ vm }) => vm.status.state === "lost") ? late.flatMap(({ vm }) => lostNodesOf(vm)) : [],
+  };
+  return [...warnings, finding];
+}

@@ -1,0 +1,241 @@
+/** Finds the problems of one VM. Whether a member or a run works is judged by its group or its job. Pure. */
+import { completeDiskCopy } from "#disks/rules/disk-copy.ts";
+import { hasDifferences, olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
+import { warningsOf } from "#disks/rules/vm-volumes.ts";
+import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
+import { newest } from "#kinds/declared/backup/backup-records.ts";
+import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
+import { whyVmHasNoCopy } from "#kinds/declared/volume.ts";
+import { failsCheck } from "#model/network/serving.ts";
+import { describeCrashes } from "#model/vm/crash-loop.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import { UNHEALTHY, type Vm } from "#model/vm/vm.ts";
+import { vmPath } from "#view/paths.ts";
+import { summarizeBackups } from "../backup/explain-backups.ts";
+import { type Finding, grace, type Identity, sentences, type Survey } from "./finding.ts";
+
+type OfVm = Omit<Finding, "project" | "subject" | "path">;
+
+export const RESTARTS = "The cluster starts it again after each exit, with a pause that grows to 5 minutes.";
+
+const finders: readonly ((survey: Survey, vm: Vm) => OfVm | undefined)[] = [
+  findFailedRelease,
+  (survey, vm) => findCrashLoop(survey, vm) ?? findDown(survey, vm),
+  findMissingCopy,
+  findDifferingCopies,
+  findWarnings,
+  findFailedBackup,
+];
+
+export function findVmProblems(survey: Survey, vm: Vm): readonly Finding[] {
+  const { intent } = vm;
+  if (isBeingDeleted(intent) || intent.restoreJobId !== undefined) return [];
+  return finders.flatMap((find) => {
+    const found = find(survey, vm);
+    return found === undefined ? [] : { ...identityOfVm(vm, found.kind), path: vmPath(intent.name), ...found };
+  });
+}
+
+export function identityOfVm({ intent: { project, name } }: Vm, kind: Identity["kind"]): Identity {
+  return { kind, project, subject: { kind: "vm", name } };
+}
+
+/** Returns the nodes whose loss explains why the VM does not run. */
+export function lostNodesOf({ placement, status }: Vm): readonly (string | undefined)[] {
+  if (status.state === "lost") return [placement?.nodeId];
+  const hasNotStartedSince = status.state !== "running" && status.lastExit === undefined;
+  return placement?.move?.reason === "node_lost" && hasNotStartedSince ? [placement.move.fromNodeId] : [];
+}
+
+/** Returns the nodes that have or had its disks. */
+export function diskNodesOf({ placement }: Vm): readonly (string | undefined)[] {
+  return [placement?.diskCopy?.toNodeId, ...(placement?.diskSets ?? []).map(({ nodeId }) => nodeId)];
+}
+
+function shouldRunAlone({ intent }: Vm): boolean {
+  return intent.owner === undefined && intent.desiredState === "running";
+}
+
+function logOf({ intent }: Vm): Finding["evidence"] {
+  return { logSource: `vm/${intent.name}`, logVersion: 0 };
+}
+
+function findFailedRelease(_survey: Survey, vm: Vm): OfVm | undefined {
+  const { name, release, pending, operations } = vm.intent;
+  const isUndone = release?.state === "undone" && pending !== undefined;
+  if (release === undefined || !shouldRunAlone(vm) || (!isUndone && release.state !== "failed")) return undefined;
+  return {
+    kind: "release_failed",
+    severity: "failure",
+    title: `The new settings of VM ${name} have failed`,
+    reason: release.reason,
+    response: isUndone ? "It has returned to its earlier settings." : "It keeps them, because it cannot go back.",
+    advice: `Correct its settings, and restart it. \`blixard vm logs ${name}\` shows what it has printed.`,
+    traceId: operations[0]?.trace?.traceId,
+    sinceMs: release.timeMs,
+    graceMs: grace.certainMs,
+    evidence: logOf(vm),
+  };
+}
+
+function findCrashLoop({ nowMs }: Survey, vm: Vm): OfVm | undefined {
+  const crashes = shouldRunAlone(vm) ? describeCrashes(vm, nowMs) : undefined;
+  if (crashes === undefined) return undefined;
+  const { name } = vm.intent;
+  return {
+    kind: "crash_loop",
+    severity: "failure",
+    title: `VM ${name} keeps crashing`,
+    reason: `It has ${crashes.text}`,
+    response: RESTARTS,
+    advice: `\`blixard vm logs ${name}\` shows why. After a fix, \`blixard vm restart ${name}\` ends the pause.`,
+    sinceMs: crashes.sinceMs,
+    graceMs: grace.certainMs,
+    causes: [identityOfVm(vm, "release_failed")],
+    evidence: logOf(vm),
+  };
+}
+
+function findDown(survey: Survey, vm: Vm): OfVm | undefined {
+  const { intent, status } = vm;
+  if (!shouldRunAlone(vm) || status.state === "running") return undefined;
+  const { name } = intent;
+  const texts = describeDown(vm) ?? describeAttempt(survey, vm);
+  if (texts === undefined) return undefined;
+  const hasEnded = status.lastExit !== undefined && status.state !== "lost" && status.state !== "pending";
+  return {
+    kind: "down",
+    severity: "failure",
+    reason: status.message || status.reason,
+    ...texts,
+    title: `VM ${name} ${texts.title}`,
+    traceId: (status.state === "pending" ? vm.placement?.move?.trace : undefined)?.traceId ?? traceIdOfRequest(vm),
+    // The time of a lost VM is that of its last report.
+    sinceMs: status.state === "lost" ? undefined : status.stateTimeMs,
+    graceMs: failsCheck(status) && status.reason !== UNHEALTHY ? grace.inProgressMs : grace.outageMs,
+    causes: [identityOfVm(vm, "release_failed")],
+    nodeIds: lostNodesOf(vm),
+    evidence: hasEnded ? logOf(vm) : undefined,
+  };
+}
+
+function traceIdOfRequest({ intent }: Vm): string | undefined {
+  return intent.operations[0]?.trace?.traceId;
+}
+
+type DownTexts = Pick<Finding, "title" | "response" | "advice">;
+
+function describeDown({ intent: { name }, placement, status }: Vm): DownTexts | undefined {
+  const explain = `\`blixard explain vm ${name}\``;
+  const logs = `\`blixard vm logs ${name}\``;
+  if (status.nextRestartTimeMs !== undefined)
+    return { title: "waits for a restart", response: RESTARTS, advice: `${explain} and ${logs} show why.` };
+  if (status.state === "failed") {
+    const advice = `${logs} shows why. After a fix, run \`blixard vm start ${name}\`.`;
+    return { title: "has failed", response: "The cluster does not start it again.", advice };
+  }
+  if (status.state === "lost") return { title: "is lost", advice: `${explain} shows what it waits for.` };
+  if (status.state === "pending" && (placement?.refusals.length ?? 0) > 0) {
+    const advice = `Ask for less, delete a VM, or add a node. ${explain} shows what each node lacks.`;
+    return { title: "waits for a node", response: "The cluster places it as soon as a node is suitable.", advice };
+  }
+  if (failsCheck(status)) return { title: "does not become ready", advice: `${logs} shows what it has printed.` };
+  return undefined;
+}
+
+/** An attempt to start it does not end the problem. Only its success does. */
+function describeAttempt({ isOpen }: Survey, vm: Vm): DownTexts | undefined {
+  const isStarting = ["pending", "scheduled", "preparing", "starting"].includes(vm.status.state);
+  if (!isStarting || !isOpen(identityOfVm(vm, "down"))) return undefined;
+  const advice = `\`blixard explain vm ${vm.intent.name}\` shows what has happened to it.`;
+  return { title: "does not run yet", response: "The cluster is starting it.", advice };
+}
+
+/** A volume that needs the copy has a problem of its own. */
+function findMissingCopy({ view, isOpen }: Survey, vm: Vm): OfVm | undefined {
+  const { intent, placement, status } = vm;
+  if (intent.spec.diskCopies < 2 || intent.desiredState !== "running") return undefined;
+  const copyNodeId = completeDiskCopy(placement)?.toNodeId;
+  if (copyNodeId !== undefined && view.node(copyNodeId)?.alive === true) return undefined;
+  if (status.state !== "running" && !isOpen(identityOfVm(vm, "copy_missing"))) return undefined;
+  return {
+    ...describeMissingCopy(placement?.diskCopy?.state === "copying"),
+    title: `VM ${intent.name} has no second copy`,
+    reason: whyVmHasNoCopy(vm, copyNodeId === undefined ? [] : [copyNodeId]),
+    nodeIds: diskNodesOf(vm),
+  };
+}
+
+export function describeMissingCopy(isCopying: boolean) {
+  return {
+    kind: "copy_missing",
+    severity: "warning",
+    response: isCopying ? "The cluster is making one." : "The cluster makes one as soon as it can.",
+    advice: `Until then, the loss of one node loses the data.${isCopying ? "" : " Check that another node answers and has room: `blixard node list`."}`,
+    graceMs: isCopying ? grace.inProgressMs : grace.usualMs,
+  } as const;
+}
+
+function findDifferingCopies(_survey: Survey, { intent: { name }, placement }: Vm): OfVm | undefined {
+  const copy = completeDiskCopy(placement);
+  if (copy === undefined || !hasDifferences(copy)) return undefined;
+  const disks = copy.scrub?.differences.map(({ disk }) => disk) ?? [];
+  return {
+    kind: "copies_differ",
+    severity: "warning",
+    title: `The copies of VM ${name} differ`,
+    reason: `A comparison has found that ${copy.fromNodeId} and ${copy.toNodeId} have different data on ${disks.join(", ")}`,
+    advice: `Check the disks of both machines. \`blixard vm get ${name}\` shows how much differs.`,
+    sinceMs: copy.scrub?.timeMs,
+    graceMs: grace.usualMs,
+  };
+}
+
+function findWarnings(_survey: Survey, vm: Vm): OfVm | undefined {
+  const { intent, placement } = vm;
+  const { migration } = placement ?? {};
+  const found = olderDisksOf(placement).find(({ state }) => state === "found");
+  // A failed release is a problem of its own.
+  const ofNode = warningsOf(intent.release === undefined ? vm : { ...vm, intent: { ...intent, release: undefined } });
+  const hasNotMoved = migration !== undefined && migration.failure !== "" && migration.isCancelled !== true;
+  if (ofNode.length === 0 && found === undefined && !hasNotMoved) return undefined;
+  return {
+    kind: "unhealthy",
+    severity: "warning",
+    title: `VM ${intent.name} needs attention`,
+    reason: sentences(
+      ...ofNode,
+      hasNotMoved && `It has not moved to ${migration.toNodeId}: ${migration.failure}`,
+      found && `It has other disks on ${found.nodeId}, which may be newer. \`blixard trash list\` shows them`,
+    ),
+    advice: `\`blixard explain vm ${intent.name}\` shows what has happened to it.`,
+    traceId: hasNotMoved ? migration.trace?.traceId : undefined,
+    graceMs: grace.usualMs,
+    nodeIds: hasNotMoved && ofNode.length === 0 ? [migration.toNodeId] : [],
+  };
+}
+
+function findFailedBackup({ view }: Survey, vm: Vm): OfVm | undefined {
+  const { project, name } = vm.intent;
+  const job = newest(view.backups.jobsOfVm(vm.intent).filter(({ failure }) => failure !== undefined));
+  // A summary of the backups of every VM would take too long.
+  const backups = job && summarizeBackups(view.backups, vm.intent);
+  const failure = backups?.failure || backups?.bootCheck?.failure;
+  if (job === undefined || !failure) return undefined;
+  const causes = [
+    { kind: backupTargetKind.name, name: job.target },
+    { kind: backupPolicyKind.name, name: job.policy },
+  ];
+  return {
+    kind: "backup_failed",
+    severity: "warning",
+    title: `The ${backups.failure === "" ? "test of a " : ""}backup of VM ${name} has failed`,
+    reason: failure,
+    response: job.policy === "" ? undefined : `The policy ${job.policy} tries again`,
+    advice: `\`blixard backup job list ${name}\` shows the attempts.`,
+    traceId: job.created?.trace?.traceId,
+    graceMs: grace.usualMs,
+    causes: causes.map((subject) => ({ kind: "unhealthy", project, subject })),
+    nodeIds: vm.status.state === "lost" ? lostNodesOf(vm) : [],
+  };
+}

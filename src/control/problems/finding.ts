@@ -1,0 +1,114 @@
+/** A finding says that something is wrong at this moment. It becomes a problem when it has lasted for its grace. */
+import { createHash } from "node:crypto";
+import type { StoreView } from "#store/cache/store-view.ts";
+
+/** docs/how-to/problems.md describes each kind. */
+export const problemKinds = [
+  "no_quorum",
+  "no_leader",
+  "store_alarm",
+  "node_down",
+  "daemon_silent",
+  "node_warning",
+  "cluster_warning",
+  "task_failing",
+  "apply_failed",
+  "release_failed",
+  "crash_loop",
+  "down",
+  "no_backend",
+  "job_failed",
+  "disk_filling",
+  "copy_missing",
+  "copies_differ",
+  "backup_failed",
+  "backup_late",
+  "certificate_expiring",
+  "telemetry_lost",
+  "network_broken",
+  "unhealthy",
+] as const;
+export type ProblemKind = (typeof problemKinds)[number];
+
+export interface Subject {
+  readonly kind: string;
+  readonly name: string;
+}
+
+export interface Identity {
+  readonly kind: ProblemKind;
+  /** It is `OF_CLUSTER` or the name of a project. */
+  readonly project: string;
+  readonly subject: Subject;
+}
+
+/** `Problem` in the API describes the texts. They need neither a final period nor the project in their commands. */
+export interface Finding extends Identity {
+  readonly severity: "failure" | "warning";
+  readonly title: string;
+  readonly reason: string;
+  readonly response?: string | undefined;
+  readonly advice: string;
+  readonly path: string;
+  readonly traceId?: string | undefined;
+  /** Default: the time at which the leader first saw it. */
+  readonly sinceMs?: number | undefined;
+  /** What passes within this time is normal operation, such as a boot or a restart. */
+  readonly graceMs: number;
+  /** It follows from the first of these that is found too. */
+  readonly causes?: readonly Identity[] | undefined;
+  /** It follows from the loss of one of these nodes, if one is down. */
+  readonly nodeIds?: readonly (string | undefined)[] | undefined;
+  readonly evidence?: EvidenceQuery | undefined;
+}
+
+/** Says where the nodes have the evidence. */
+export interface EvidenceQuery {
+  /** These two are as in `ReadLogsRequest`. */
+  readonly logSource: string;
+  readonly logVersion: number;
+  readonly failedTraceId?: string | undefined;
+}
+
+/** Every finder gets this. Read the view before the next `await`. */
+export interface Survey {
+  readonly view: StoreView;
+  readonly nowMs: number;
+  readonly projects: readonly string[];
+  /** Finders use it to keep a problem open between two attempts of the cluster. */
+  readonly isOpen: (problem: Identity) => boolean;
+}
+
+export const grace = {
+  /** It has happened for certain. This time lets its cause be found, and the cluster begin its response. */
+  certainMs: 3_000,
+  /** Clients notice it. */
+  outageMs: 10_000,
+  usualMs: 30_000,
+  /** The cluster is working on it, and usually succeeds. */
+  inProgressMs: 5 * 60_000,
+} as const;
+
+export const THE_CLUSTER: Subject = { kind: "cluster", name: "" };
+
+/** Messages and lists name this many subjects. */
+export const NAMED = 3;
+
+/** It is long enough that no project can choose a name that gives the ID of another project's problem. */
+export const ID_LENGTH = 16;
+
+export function problemIdOf({ kind, project, subject }: Identity): string {
+  // What is down often turns out to be in a crash loop, and that is still the same problem.
+  const topic = kind === "crash_loop" ? "down" : kind;
+  const parts = [topic, project, subject.kind, subject.name];
+  return createHash("sha256").update(parts.join("/")).digest("hex").slice(0, ID_LENGTH);
+}
+
+/** Joins clauses and sentences, and leaves out the empty ones. Commands and names of nodes keep their first letter. */
+export function sentences(...texts: readonly (string | false | undefined)[]): string {
+  return texts
+    .filter((text) => typeof text === "string")
+    .filter((text) => text !== "")
+    .map((text) => text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/(?<![.?!])$/, "."))
+    .join(" ");
+}
