@@ -73,6 +73,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "agent/backups.ts",
     "store",
     "gen/store/blixard/store/v1/apply_pb.ts",
+    "view",
     "certificate/account-key.ts",
     "certificate/issuer.ts",
     "trust",

@@ -11,6 +11,7 @@ import { NodeLogService } from "#gen/api/blixard/node/v1/log_pb.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
+import { NodeProblemService } from "#gen/api/blixard/node/v1/problem_pb.ts";
 import { NodeUsageService } from "#gen/api/blixard/node/v1/usage_pb.ts";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
@@ -22,6 +23,7 @@ import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
@@ -47,6 +49,8 @@ import { createMembershipHandler } from "./handlers/membership-handler.ts";
 import { createNodeHandler } from "./handlers/node-handler.ts";
 import { createCertificateHandler } from "./handlers/certificate-handler.ts";
 import { createObjectHandler } from "./handlers/object-handler.ts";
+import { createNodeProblemHandler } from "./handlers/problems/check-nodes.ts";
+import { createProblemHandler } from "./handlers/problems/problem-handler.ts";
 import { createNodeTelemetryHandler, createTelemetryHandler } from "./handlers/telemetry-handler.ts";
 import { createTemplateHandler } from "./handlers/template-handler.ts";
 import { createNodeUsageHandler, createUsageHandler } from "./handlers/usage-handler.ts";
@@ -94,6 +98,7 @@ export const apiServices: readonly ApiService[] = [
   service(ApplyService, createApplyHandler),
   service(NodeService, createNodeHandler),
   service(ExplainService, createExplainHandler),
+  service(ProblemService, createProblemHandler),
   service(ConnectionService, createConnectionHandler),
   service(TrashService, createTrashHandler),
   service(ClusterService, createClusterHandler),
@@ -105,6 +110,7 @@ export const apiServices: readonly ApiService[] = [
   service(MachineService, createMachineHandler, createMachineHandler),
   service(NodeGuestService, createNodeGuestHandler, createNodeGuestHandler),
   service(NodeUsageService, createNodeUsageHandler, createNodeUsageHandler),
+  service(NodeProblemService, createNodeProblemHandler, createNodeProblemHandler),
   service(NodeLogService, createNodeLogHandler, createNodeLogHandler),
   service(NodeNetworkService, createNodeNetworkHandler, createNodeNetworkHandler),
   service(NodeBackupService, createNodeBackupHandler, createNodeBackupHandler),

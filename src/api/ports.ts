@@ -19,9 +19,11 @@ import type { ServerAdmission } from "#control/cluster/server-admission.ts";
 import type { Trash } from "#disks/leader/trash.ts";
 import type { PlacementRequests } from "#control/moves/placement-requests.ts";
 import type { ObjectAdmission } from "#control/objects/object-admission.ts";
+import type { Silences } from "#control/problems/silences.ts";
 import type { TraceRules } from "#control/trace-rules.ts";
 import type { VmAdmission } from "#control/vm/vm-admission.ts";
 import type { DiagnoseResponse } from "#gen/api/blixard/node/v1/machine_pb.ts";
+import type { CheckNodeResponse } from "#gen/api/blixard/node/v1/problem_pb.ts";
 import type {
   DiagnoseTelemetryResponse,
   GetCardinalityRequest,
@@ -58,6 +60,7 @@ export interface NodePorts extends MachinePorts {
   >;
   readonly readMemberHealth: (vmIds: readonly string[]) => readonly ReportedHealth[];
   readonly localBackups: NodeBackups;
+  readonly checkSelf: (signal: AbortSignal) => Promise<CheckNodeResponse>;
   readonly isDiskFull: () => boolean;
   readonly logLevel: { logLevel(): LogLevel; setLogLevel(level: LogLevel): void };
   /** Yields each result, and a summary at the end. @throws BlixardError TOO_MANY_REQUESTS while another diagnosis runs */
@@ -96,6 +99,7 @@ export interface ServerPorts extends NodePorts {
   readonly trash: Trash;
   readonly backups: BackupRequests;
   readonly traceRules: TraceRules;
+  readonly silences: Silences;
   readonly images: ImageStore;
   readonly manifests: ImageRepository;
   /** The catalog is read for each call, so that changes apply immediately. */

@@ -129,6 +129,7 @@ export const errorCodes = {
   CLUSTER_KEY_MISSING: operator("FAILED_PRECONDITION"),
   CLUSTER_TEST_FAILED: operator("FAILED_PRECONDITION"),
   SNAPSHOT_INVALID: operator("DATA_LOSS"),
+  PROBLEM_NOT_FOUND: user("NOT_FOUND"),
   TRACE_NOT_FOUND: user("NOT_FOUND"),
   TRACE_RULE_NOT_FOUND: user("NOT_FOUND"),
   // Configuration and start-up

@@ -51,6 +51,8 @@ export type TaskName =
   | "node_watch"
   | "objects"
   | "prepared_guest"
+  | "problem_checks"
+  | "problem_evidence"
   | "proxy"
   | "resolver"
   | "sealing"

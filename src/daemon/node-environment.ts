@@ -1,6 +1,7 @@
 /** All parts of a node get this environment. Its names are those of their options, so it can be spread into them. */
 import type { Config } from "#config/config.ts";
 import type { Clock } from "#base/clock.ts";
+import type { DiskSpace } from "#model/file-space.ts";
 import type { MetricsEndpoint } from "#model/cluster/node.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import type { PeerListener } from "#store/etcd/member/peer-listener.ts";
@@ -31,4 +32,6 @@ export interface StartEnvironment extends NodeEnvironment, Pick<TelemetryRuntime
   readonly metricsEndpoint: MetricsEndpoint | undefined;
   /** Returns whether the file system of the data directory is full. */
   readonly isDiskFull: () => boolean;
+  /** Returns the last measurement of that file system. */
+  readonly diskSpace?: () => DiskSpace | undefined;
 }

@@ -9,6 +9,7 @@ import type { ImageStore } from "#image/image-store.ts";
 import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { Doctor } from "#telemetry/doctor/doctor.ts";
 import { mapModel } from "#wire/mapping.ts";
+import { checkSelf } from "./agent/check-self.ts";
 import type { LocalNode, ServerLink } from "./cluster/server-link.ts";
 import type { StartEnvironment } from "./node-environment.ts";
 import { diagnosisToMessage } from "./telemetry/diagnosis-message.ts";
@@ -20,9 +21,10 @@ export interface ServiceParts extends LocalNode {
 }
 
 export function createNodeServices(
-  { nodeId, clock, telemetry, isDiskFull }: StartEnvironment,
+  environment: StartEnvironment,
   { link, images, agent, ...node }: ServiceParts,
 ): readonly ServedService[] {
+  const { nodeId, clock, telemetry, isDiskFull } = environment;
   const cardinality = createCardinalityReader(telemetry, () => agent.vms.length);
   const local: NodePorts = {
     nodeId,
@@ -37,6 +39,7 @@ export function createNodeServices(
     examine: link.examine,
     images,
     diagnose: node.diagnose,
+    checkSelf: (signal) => checkSelf(environment, { agent, networks: node.networks }, signal),
     isDiskFull,
     clock,
     tasks: telemetry.tasks,

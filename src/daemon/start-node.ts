@@ -96,8 +96,8 @@ export async function startNode(options: StartNodeOptions): Promise<RunningNode 
     const observability = await startObservability({ ...host, readiness, knownNodes: known.read }, lifecycle);
     const { telemetry, metricsEndpoint } = observability;
     const observed = { ...host, telemetry, tasks: telemetry.tasks, logger: telemetry.logger, metricsEndpoint };
-    isDiskFull = watchDisk(observed, lifecycle);
-    const environment = { ...observed, isDiskFull };
+    const environment = { ...observed, ...watchDisk(observed, lifecycle) };
+    isDiskFull = environment.isDiskFull;
     const crashes = await reportCrashes(environment, lifecycle);
     for (const warning of options.warnings) telemetry.logger.warn(warning);
     const profileProblem = await ensureAppArmorProfile();

@@ -27,7 +27,7 @@ import { KeptNetwork } from "./keep-network.ts";
 import type { Edge } from "./edge/edge.ts";
 import { keepLastState } from "./last-state.ts";
 import { type NetworkMetrics, observeNetworks } from "./network-metrics.ts";
-import type { NetworkChange, NetworkPlane, NetworkReport, NetworkSupport } from "./network-plane.ts";
+import type { NetworkChange, NetworkFault, NetworkPlane, NetworkReport, NetworkSupport } from "./network-plane.ts";
 import { readRecords, writePeersRecord } from "./network-records.ts";
 import type { Neighbors } from "./plan/neighbors.ts";
 import { createNetworkState, type NetworkState, type NetworkView } from "./plan/network-state.ts";
@@ -198,6 +198,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       await network?.settled();
       return network && networks.has(networkId) && !isStopping ? inspect(network, edge) : undefined;
     },
+    listFaults: async () => (await Promise.all([...networks.values()].map((each) => listFaults(each, edge)))).flat(),
     async probePath(networkId, target, signal) {
       const open = networks.get(networkId)?.open;
       if (open === undefined) throw new BlixardError("NETWORK_UNAVAILABLE", `${nodeId} does not have the network`);
@@ -298,17 +299,31 @@ function isUnused({ view, open }: KeptNetwork): boolean {
   return !isPublished && (open?.router.taps.size ?? 0) === 0;
 }
 
-async function inspect({ view, open, problem }: KeptNetwork, edge: Edge | undefined): Promise<NetworkReport> {
+async function inspect(network: KeptNetwork, edge: Edge | undefined): Promise<NetworkReport> {
+  const { view, open } = network;
   const ofEdge = await edge?.report(view.network.id);
-  const cutOff = [...(open?.router.locals.values() ?? [])].filter(({ id }) => open?.router.lostTaps.has(tapNameOf(id)));
   return {
-    problems: [
-      ...(problem === undefined ? [] : [problem]),
-      ...cutOff.map(({ name }) => `Another program has deleted the interface of ${name}. Restart the VM.`),
-      ...(ofEdge?.problems ?? []),
-    ],
+    problems: [...problemsOf(network), ...(ofEdge?.problems ?? [])],
     ...(open === undefined ? { flows: [], isTruncated: false } : flowsOf(await readTable(open.router.namespace))),
     paths: [...(open?.paths.reports.values() ?? [])],
     floatingAddresses: ofEdge?.floatingAddresses ?? [],
   };
+}
+
+function problemsOf({ open, problem }: KeptNetwork): readonly string[] {
+  const cutOff = [...(open?.router.locals.values() ?? [])].filter(({ id }) => open?.router.lostTaps.has(tapNameOf(id)));
+  return [
+    ...(problem === undefined ? [] : [problem]),
+    ...cutOff.map(({ name }) => `Another program has deleted the interface of ${name}. Restart the VM.`),
+  ];
+}
+
+async function listFaults(network: KeptNetwork, edge: Edge | undefined): Promise<readonly NetworkFault[]> {
+  const networkId = network.view.network.id;
+  const own = [...problemsOf(network), ...((await edge?.report(networkId, false))?.problems ?? [])];
+  const paths = [...(network.open?.paths.reports.values() ?? [])].filter(({ state }) => state !== "good");
+  return [
+    ...own.map((message) => ({ networkId, message, otherNodeId: "" })),
+    ...paths.map(({ nodeId, message }) => ({ networkId, message, otherNodeId: nodeId })),
+  ];
 }

@@ -31,6 +31,8 @@ export interface NetworkPlane {
   onChecks(listener: (vmId: string, results: readonly CheckResult[]) => void): void;
   /** Waits for earlier changes. Undefined: this node does not have the network. */
   inspect(networkId: string): Promise<NetworkReport | undefined>;
+  /** Returns what `inspect` finds wrong in all networks. It neither waits for changes nor reads the flows. */
+  listFaults(): Promise<readonly NetworkFault[]>;
   /** Sends small and full packets to another node, through the tunnel that the network uses. */
   probePath(networkId: string, nodeId: string, signal: AbortSignal): Promise<PathReport>;
   /** Connects to a TCP port of a guest on this node. Rules do not apply. */
@@ -95,6 +97,13 @@ export interface NetworkReport {
   readonly paths: readonly PathReport[];
   /** The floating addresses of the network's services and routes that this node has. */
   readonly floatingAddresses: readonly string[];
+}
+
+export interface NetworkFault {
+  readonly networkId: string;
+  readonly message: string;
+  /** It is about the path to this node. Empty: it is not about a path. */
+  readonly otherNodeId: string;
 }
 
 export interface NetworkFlow {

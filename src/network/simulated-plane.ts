@@ -93,6 +93,7 @@ export function createSimulatedPlane(
     },
     onChecks: (listener) => void (onChecks = listener),
     inspect: (networkId) => Promise.resolve(state.view(networkId) && report),
+    listFaults: () => Promise.resolve([]),
     probePath: refuse,
     probePort: refuse,
     async probeChallenges({ hosts, thumbprint }) {

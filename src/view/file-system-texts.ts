@@ -2,22 +2,11 @@
 import { approximateSize, formatSize } from "#base/quantity.ts";
 import type { FileSystemUsage } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import { freeBytesOf, isNearlyFull, usedPercent } from "#model/file-space.ts";
 import { projectOption } from "#model/project.ts";
 
-/** The alert BlixardVmFileSystemFilling has the same limit. */
-const NEARLY_FULL_PERCENT = 90;
 /** A file system that has grown has at least this share of the space that was added to its image. */
 const GROWN_SHARE = 0.75;
-
-/** A node of version 0.1 does not report the free bytes. */
-export function freeBytesOf({ freeBytes, sizeBytes, usedBytes }: FileSystemUsage): number {
-  return freeBytes ?? sizeBytes - usedBytes;
-}
-
-/** As in `df`, the file system's reserve does not count, so 100 means that programs can write nothing. */
-function usedPercent(space: FileSystemUsage): number {
-  return Math.floor((100 * space.usedBytes) / (space.usedBytes + freeBytesOf(space))) || 0;
-}
 
 /** `56.7 MiB used (100%), 0 B free` */
 export function spaceText(space: FileSystemUsage): string {
@@ -25,7 +14,7 @@ export function spaceText(space: FileSystemUsage): string {
 }
 
 function warningsOf(subject: string, space: FileSystemUsage, remedy: string): readonly string[] {
-  if (usedPercent(space) < NEARLY_FULL_PERCENT) return [];
+  if (!isNearlyFull(space)) return [];
   const free = freeBytesOf(space);
   const state = free === 0 ? "is full, so writes fail" : `is nearly full: ${approximateSize(free)} are free`;
   return [`${subject} ${state}. Delete files, or make it larger${remedy}.`];

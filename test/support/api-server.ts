@@ -4,6 +4,8 @@ import { readFile } from "node:fs/promises";
 import { randomUUID, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
+import { create } from "@bufbuild/protobuf";
+import { CheckNodeResponseSchema } from "#gen/api/blixard/node/v1/problem_pb.ts";
 import { type ApiAddresses, type ApiLimits, type ApiServer, createApiServer } from "#api/api-server.ts";
 import { loadImageCatalog } from "#config/image-catalog.ts";
 import { createApiServices } from "#api/api-services.ts";
@@ -24,6 +26,7 @@ import { createObjectAdmission } from "#control/objects/object-admission.ts";
 import { createObjectRepository } from "#store/repositories/object-repository.ts";
 import { createServerAdmission } from "#control/cluster/server-admission.ts";
 import { createNodeGateway } from "#control/cluster/node-gateway.ts";
+import { createSilences } from "#control/problems/silences.ts";
 import { createTraceRules } from "#control/trace-rules.ts";
 import { followAccess } from "#daemon/server/follow-access.ts";
 import type { ImageStore } from "#image/image-store.ts";
@@ -426,7 +429,9 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     ...inspectTelemetry(options.doctor ?? noDoctor, options.cardinality ?? noSeries),
     diagnose: noDiagnosis,
     examine: noWitness,
+    checkSelf: async () => create(CheckNodeResponseSchema),
     isDiskFull: () => false,
+    silences: createSilences({ ...writing, store }),
     controlLoops: () => [aLoopPass],
     consensus: oneMember,
     servers: createServerAdmission({

@@ -5,6 +5,8 @@ import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import type { DescService } from "@bufbuild/protobuf";
+import { create } from "@bufbuild/protobuf";
+import { CheckNodeResponseSchema } from "#gen/api/blixard/node/v1/problem_pb.ts";
 import { type Client, createClient, type Interceptor, type Transport } from "@connectrpc/connect";
 import { createApiServer } from "#api/api-server.ts";
 import { createAgentServices } from "#api/api-services.ts";
@@ -186,6 +188,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
           ...inspectTelemetry(noDoctor, noSeries),
           diagnose: noDiagnosis,
           examine: noWitness,
+          checkSelf: async () => create(CheckNodeResponseSchema),
           isDiskFull: () => false,
           traces: traceReaderOf(new Map()),
           logLevel: { logLevel: () => "info", setLogLevel: () => undefined },

@@ -7,17 +7,15 @@ import {
   backupPolicyPaused,
   backupTargetUp,
 } from "#gen/telemetry/metrics.ts";
-import type { Backup } from "#gen/api/blixard/v1/backup_pb.ts";
 import { isInFuture } from "#base/clock.ts";
-import { backupPolicyKind, selectedVms } from "#kinds/declared/backup/backup-policy.ts";
+import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
-import { countFutureBackups, kindOfJob, lastResult, newest } from "#kinds/declared/backup/backup-records.ts";
-import { lastRunMs, nextRunMs } from "#model/schedule.ts";
+import { countFutureBackups, kindOfJob, lastResult } from "#kinds/declared/backup/backup-records.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Observer } from "#telemetry/port.ts";
-import { timeFromMessage } from "#wire/common-codec.ts";
 import type { BackupEnvironment } from "./backup-environment.ts";
+import { dueTimesOf, lastBackupMs } from "./due-times.ts";
 
 export function observeBackups({ cache, clock, telemetry }: BackupEnvironment): Disposable {
   const startMs = clock.monotonicMs();
@@ -52,35 +50,14 @@ function observeTargets(observer: Observer, view: StoreView, nowMs: number): voi
   }
 }
 
-/** Backups that are dated in the future do not count, because they may have any age. */
-function lastBackupMs(backups: readonly Backup[], nowMs: number): number | undefined {
-  const last = newest(backups.filter(({ time }) => !isInFuture(timeFromMessage(time), nowMs)));
-  return last && timeFromMessage(last.time);
-}
-
-/** @param ledMs this node has been the leader for so long. It counts if all stored times are in the future */
 function observePolicies(observer: Observer, view: StoreView, nowMs: number, ledMs: number): void {
-  const isPast = (timeMs: number | undefined): timeMs is number => timeMs !== undefined && !isInFuture(timeMs, nowMs);
   for (const policy of view.objects(backupPolicyKind)) {
-    const { metadata, spec, assigned } = policy;
+    const { metadata, spec } = policy;
     const attributes = { "blixard.project.name": metadata.project, "blixard.backup.policy": metadata.name };
     observer.observe(backupPolicyPaused, spec.paused ? 1 : 0, attributes);
-    const runMs = lastRunMs(spec, nowMs);
-    const resumeMs = isPast(timeFromMessage(assigned?.resumeTime)) ? timeFromMessage(assigned?.resumeTime) : 0;
-    for (const { intent } of selectedVms(view, policy)) {
-      // A user's backup to the same target protects the VM as well.
-      const made = view.backups
-        .ofVm(intent)
-        .filter(({ target, dataCheck }) => target === spec.target && !dataCheck?.failure);
-      const times = [timeFromMessage(metadata.created?.time), intent.createTimeMs, lastBackupMs(made, nowMs)].filter(
-        isPast,
-      );
-      const sinceMs = times.length > 0 ? Math.max(...times) : nowMs - ledMs;
-      const dueMs = spec.paused || sinceMs >= runMs ? nowMs : Math.max(nextRunMs(spec, sinceMs), resumeMs);
-      observer.observe(backupOverdue, Math.max(0, nowMs - dueMs) / 1000, {
-        ...intentAttributes(intent),
-        ...attributes,
-      });
+    for (const { vm, dueMs } of dueTimesOf(view, policy, nowMs, ledMs)) {
+      const overdueSeconds = Math.max(0, nowMs - dueMs) / 1000;
+      observer.observe(backupOverdue, overdueSeconds, { ...intentAttributes(vm.intent), ...attributes });
     }
   }
 }

@@ -148,7 +148,10 @@ export function findRouteProblems(survey: Survey, route: ObjectOf<Route>): reado
   const service = survey.view.object(serviceKind, metadata.project, spec.service);
   if (service !== undefined && hasNoBackend(route) && status?.refusingCount === 0) {
     const { reason, ...lack } = explainLack(survey, service);
-    return findNoBackend(survey, routeKind, route, { ...lack, reason: sentences("Clients get the status 503", reason) });
+    return findNoBackend(survey, routeKind, route, {
+      ...lack,
+      reason: sentences("Clients get the status 503", reason),
+    });
   }
   const certificate = { kind: "certificate", name: spec.certificate };
   const causes = (["certificate_expiring", "unhealthy"] as const).map((kind) => {

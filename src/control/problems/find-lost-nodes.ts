@@ -147,7 +147,7 @@ function ofCluster(view: StoreView, lost: LostNode, vms: readonly Vm[]): Finding
 }
 
 function describeQuorum(view: StoreView, nodeId: string): string | undefined {
-  const servers = [...nodeIdsWithMember(view)];
+  const servers = nodeIdsWithMember(view);
   if (!servers.includes(nodeId)) return undefined;
   const tolerated = toleratedLosses(servers.length, servers.filter((id) => isAnswering(view.node(id))).length);
   const rest = tolerated > 0 ? `the loss of ${countText(tolerated, "more server")}` : "no further loss";

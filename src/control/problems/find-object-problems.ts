@@ -4,8 +4,6 @@ import type { Certificate } from "#gen/api/blixard/v1/certificate_pb.ts";
 import type { Job } from "#gen/api/blixard/v1/job_pb.ts";
 import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
 import type { Volume } from "#gen/api/blixard/v1/volume_pb.ts";
-import { create } from "@bufbuild/protobuf";
-import { minuteText } from "#kinds/backup-view.ts";
 import { backupPolicyKind } from "#kinds/declared/backup/backup-policy.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
 import { certificateKind } from "#kinds/declared/certificate/certificate.ts";
@@ -17,8 +15,9 @@ import { routeKind } from "#kinds/declared/network/route.ts";
 import { serviceKind } from "#kinds/declared/network/service.ts";
 import { dataOf, incomingFilesOf, userOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
+import { withStatus } from "#kinds/plan-object.ts";
 import { countText, someNames } from "#view/counts.ts";
-import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
+import { minuteText, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { dueTimesOf } from "../backup/due-times.ts";
 import { findGroupProblems, findRouteProblems, findServiceProblems } from "./find-group-problems.ts";
 import { describeMissingCopy, diskNodesOf, lostNodesOf } from "./find-vm-problems.ts";
@@ -47,9 +46,7 @@ const finders = new Map([
 ]);
 
 export function findObjectProblems(survey: Survey, kind: Kind, stored: ObjectOf): readonly Finding[] {
-  const schema = kind.schema.fields.find(({ name }) => name === "status")?.message;
-  const status = schema && kind.status && create(schema, kind.status(stored, survey.view, survey.nowMs));
-  const object = status === undefined ? stored : { ...stored, status };
+  const object = withStatus(survey.view, kind, stored, survey.nowMs);
   return finders.get(kind.name)?.(survey, object) ?? findWarnings(kind, object);
 }
 

@@ -2,17 +2,17 @@
 import type { CheckNodeResponse } from "#gen/api/blixard/node/v1/problem_pb.ts";
 import type { Problem } from "#gen/api/blixard/v1/problem_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { minuteText } from "#kinds/backup-view.ts";
 import { networkKind } from "#kinds/declared/network/network.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { userOf, volumeKind } from "#kinds/declared/volume.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { isAnswering } from "#model/cluster/node-verdict.ts";
+import { freeBytesOf } from "#model/file-space.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { countText, someNames } from "#view/counts.ts";
-import { freeBytesOf, vmSpaceWarnings } from "#view/file-system-texts.ts";
+import { vmSpaceWarnings } from "#view/file-system-texts.ts";
 import { nodePath, objectPath, vmPath } from "#view/paths.ts";
-import { timeFromMessage } from "#wire/common-codec.ts";
+import { minuteText, timeFromMessage } from "#wire/common-codec.ts";
 import { listedVmToMessage } from "#wire/vm-message.ts";
 import { findNodeWarning } from "./find-cluster-problems.ts";
 import { type Finding, grace, NAMED, sentences, type Survey, THE_CLUSTER } from "./finding.ts";
@@ -141,7 +141,9 @@ function findOwnCertificates({ nowMs }: Survey, [node, { certificates }]: Answer
       kind: "certificate_expiring",
       severity: expiring.some((each) => leftMs(each) < EXPIRY.failureMs) ? "failure" : "warning",
       title: `A certificate of ${node.id} ${expiring.some((each) => leftMs(each) < 0) ? "has expired" : "expires soon"}`,
-      reason: sentences(...expiring.map(({ role, expiryTime }) => `Its ${role} certificate is valid until ${minuteText(expiryTime)}`)),
+      reason: sentences(
+        ...expiring.map(({ role, expiryTime }) => `Its ${role} certificate is valid until ${minuteText(expiryTime)}`),
+      ),
       advice:
         "The node renews its node and peer certificates itself, and its log says why that fails. Replace any other one in its configuration, and restart the node.",
       graceMs: TWO_CHECKS_MS,

@@ -7,7 +7,6 @@
  * Each survey looks at everything, because most findings depend on several records and on the time. So a large cluster
  * is surveyed less often. Questions to nodes run beside the loop: a node that hangs must not delay its own problem.
  */
-import type { ProblemEvidence } from "#gen/api/blixard/v1/problem_pb.ts";
 import { type Clock, isWithinLast, type Moment, momentOf } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
@@ -82,7 +81,7 @@ export function createProblemReconciler(options: ProblemReconcilerOptions): Reco
       nowMs: clock.now(),
       findings,
       dueSinceMs,
-      evidenceOf: (id): ProblemEvidence | undefined => questions.evidenceOf(id),
+      evidenceOf: questions.evidenceOf,
       isUnknown: (problem) => isUnknown(view, checks, problem),
     });
   }
@@ -100,8 +99,8 @@ export function createProblemReconciler(options: ProblemReconcilerOptions): Reco
       last = { endMs: clock.monotonicMs(), durationMs: clock.monotonicMs() - startMs };
       isBusy = waiting.size > 0 || changes.length > 0;
       const [view, nowMs] = [pass.view(), clock.now()];
-      const silences = [...view.silences].filter(
-        ([, { value }]) => timeFromMessage(value.endTime) <= nowMs || !isOfPresentProject(view, value),
+      const silences = [...view.silences.values()].filter(
+        ({ value }) => timeFromMessage(value.endTime) <= nowMs || !isOfPresentProject(view, value),
       );
       const all = [...changes, ...planPastOutage(options, view, nowMs)];
       return outcomeOfBatch("recorded", await recordProblems(store, pass.term, all, silences));
@@ -129,7 +128,9 @@ async function findAll(
     if (vm.placement?.move?.reason === "node_lost") moved.push(vm);
     return findVmProblems(now(), vm);
   });
-  const objects = allKinds.flatMap((kind) => Array.from(pass.view().objects(kind), ({ metadata }) => ({ kind, metadata })));
+  const objects = allKinds.flatMap((kind) =>
+    Array.from(pass.view().objects(kind), ({ metadata }) => ({ kind, metadata })),
+  );
   const ofObjects = await planEach(pass, objects, ({ kind, metadata }) => {
     // It may have been deleted during an earlier turn, and with it what its status needs.
     const object = metadata.project === TRASH ? undefined : pass.view().objectById(kind, metadata.id);

@@ -19,7 +19,9 @@ const ofCluster = { project: OF_CLUSTER, subject: THE_CLUSTER, severity: "failur
  */
 export function quorumProblem(view: StoreView, nodeId: string, outdatedSinceMs?: number): Problem | undefined {
   if (outdatedSinceMs === undefined) return undefined;
-  const others = [...nodeIdsWithMember(view)].filter((id) => id !== nodeId).toSorted();
+  const others = nodeIdsWithMember(view)
+    .filter((id) => id !== nodeId)
+    .toSorted();
   const cause =
     others.length === 0
       ? `The store does not answer the server ${nodeId}.`

@@ -43,7 +43,10 @@ export function createSilences(options: Omit<AdmissionOptions, "telemetry"> & { 
 
   return {
     /** @throws BlixardError INVALID_ARGUMENT, PROBLEM_NOT_FOUND, PERMISSION_DENIED, TOO_MANY_REQUESTS, STORE_* */
-    async create(request: SilenceRequest & { readonly reason: string; readonly durationMs: number }, signal: AbortSignal) {
+    async create(
+      request: SilenceRequest & { readonly reason: string; readonly durationMs: number },
+      signal: AbortSignal,
+    ) {
       const { target, durationMs, caller = "" } = request;
       const reason = parseReason(request.reason);
       checkDuration(durationMs);
@@ -53,7 +56,10 @@ export function createSilences(options: Omit<AdmissionOptions, "telemetry"> & { 
         const projectId = projectIdOf(view, project);
         if (projectId === undefined || !hasSubject(view, project, target)) throw problemNotFound(target);
         checkRoom(view, project, target, operation.timeMs);
-        const times = { startTime: timeToMessage(operation.timeMs), endTime: timeToMessage(operation.timeMs + durationMs) };
+        const times = {
+          startTime: timeToMessage(operation.timeMs),
+          endTime: timeToMessage(operation.timeMs + durationMs),
+        };
         return create(SilenceSchema, { target, project, projectId, reason, caller, ...times });
       };
       const { answer, revision } = await putSilence(store, operation, plan, signal);
@@ -76,9 +82,13 @@ function authorize(view: StoreView, request: SilenceRequest): string {
   if (project === undefined || !isVisible) throw problemNotFound(target);
   if (project !== OF_CLUSTER) requireRole(principal, "operator", project);
   else if (!hasRole(principal, "operator")) {
-    throw new BlixardError("PERMISSION_DENIED", `${describePrincipal(principal)} may not silence the cluster's problems`, {
-      hint: "That needs the role operator in the whole cluster.",
-    });
+    throw new BlixardError(
+      "PERMISSION_DENIED",
+      `${describePrincipal(principal)} may not silence the cluster's problems`,
+      {
+        hint: "That needs the role operator in the whole cluster.",
+      },
+    );
   }
   return project;
 }

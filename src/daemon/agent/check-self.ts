@@ -1,9 +1,9 @@
 /** Collects what is wrong on this node and is not in the store. The leader asks for it, and makes the problems. */
 import { create } from "@bufbuild/protobuf";
 import { type CheckNodeResponse, CheckNodeResponseSchema } from "#gen/api/blixard/node/v1/problem_pb.ts";
-import { taskToMessage } from "#api/handlers/machine-handler.ts";
-import { isNearlyFull } from "#view/file-system-texts.ts";
+import { isNearlyFull } from "#model/file-space.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
+import { taskToMessage } from "#wire/node-message.ts";
 import type { LocalNode } from "../cluster/server-link.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { listCertificates } from "../telemetry/certificate-expirations.ts";

@@ -36,6 +36,7 @@ import { createObjectRepository } from "#store/repositories/object-repository.ts
 import { restoreImages } from "#control/image/restore-images.ts";
 import { watchSilentServers } from "#control/cluster/silent-servers.ts";
 import { createServerAdmission } from "#control/cluster/server-admission.ts";
+import { createSilences } from "#control/problems/silences.ts";
 import { createTraceRules } from "#control/trace-rules.ts";
 import { createVotersReconciler, type VotersReconcilerOptions } from "#control/cluster/voters-reconciler.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
@@ -74,6 +75,7 @@ import type { Lifecycle } from "../lifecycle.ts";
 import { observeCluster } from "./observe-cluster.ts";
 import { replicateImages } from "./replicate-images.ts";
 import { type BackupParts, type ServerBackups, startBackups } from "./start-backups.ts";
+import { createProblemList } from "./problem-list.ts";
 import { createServerCertificates } from "./server-certificates.ts";
 import { startSilenceJudge } from "./start-silence-judge.ts";
 import { startFollower } from "./start-follower.ts";
@@ -144,9 +146,10 @@ export async function startServer(
   const scaling = createScaleReconciler({ ...environment, ownerWrites, readMembers: members.read });
   const jobs = createJobReconciler({ ownerWrites, clock, expiry, telemetry });
   const growth = createVolumeGrowth(environment);
+  const problems = createProblemList(environment, nodeStore);
   const checks = { [backupTargetKind.name]: backups.checkTarget };
   const applies = createApplyReconciler({ ...environment, store, cache, expiry, checks, judge: judgeParts });
-  const ofObjects = [groups, scaling, jobs, applies.reconciler, growth.reconciler];
+  const ofObjects = [groups, scaling, jobs, applies.reconciler, growth.reconciler, problems.reconciler];
   const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler, ...ofObjects];
   const controlLoops = startControl(
     environment,
@@ -173,6 +176,7 @@ export async function startServer(
     backups,
     members,
     growth,
+    problems,
   };
   return {
     controlPlane: controlPlaneFor(nodeId, instanceId),
@@ -239,6 +243,7 @@ interface ServerParts extends ServerOptions {
   readonly backups: ServerBackups;
   readonly members: ReturnType<typeof createMemberReader>;
   readonly growth: ReturnType<typeof createVolumeGrowth>;
+  readonly problems: ReturnType<typeof createProblemList>;
   readonly applies: ReturnType<typeof createApplyReconciler>;
   readonly checks: Readonly<Record<string, ObjectCheck>>;
 }
@@ -289,6 +294,7 @@ function createServices(
       newRuleId: newId,
       tracing: telemetry.tracing,
     }),
+    silences: createSilences({ ...writing, store }),
     controlPlaneFor,
     contact: {
       clusterId,
@@ -330,6 +336,7 @@ function createServices(
   backups.connect(services);
   parts.members.connect(services);
   parts.growth.connect(services);
+  parts.problems.connect(services);
   parts.applies.connect(applyPortsOf(services));
   return createApiServices(services);
 }

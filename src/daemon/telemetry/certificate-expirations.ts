@@ -9,6 +9,14 @@ import type { Metrics } from "#telemetry/port.ts";
 type CertificateRole =
   (typeof nodeCertificateExpirationTimestamp)["attributes"]["blixard.certificate.role"]["values"][number];
 
+/** Metrics cannot be read back, and may be disabled. Tests run several nodes in one process. */
+const expiryTimesMs = new WeakMap<Metrics, Map<CertificateRole, number>>();
+
+/** Returns the expiry times of the certificates that the node with these metrics uses. */
+export function listCertificates(metrics: Metrics): Map<CertificateRole, number> {
+  return expiryTimesMs.getOrInsertComputed(metrics, () => new Map());
+}
+
 /**
  * @param texts PEM; undefined for those that are not configured. Of several certificates, the first to expire counts
  */
@@ -19,11 +27,13 @@ export function reportCertificates(
 ): void {
   const expirations = texts.flatMap((text) => (text === undefined ? [] : (expirationSeconds(text, role) ?? [])));
   if (expirations.length === 0) return;
+  listCertificates(metrics).set(role, Math.min(...expirations) * 1_000);
   metrics.bind(nodeCertificateExpirationTimestamp, { "blixard.certificate.role": role }).set(Math.min(...expirations));
 }
 
 /** Call this for certificates that are no longer used. Nobody renews them, so they would trigger the alert. */
 export function forgetCertificates(metrics: Metrics, role: CertificateRole): void {
+  listCertificates(metrics).delete(role);
   metrics.bind(nodeCertificateExpirationTimestamp, { "blixard.certificate.role": role }).remove();
 }
 

@@ -46,7 +46,8 @@ export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "readTr
   setBlocked(networkId: string, nodeIds: ReadonlySet<string>): void;
   /** Tells what the proxy still sends to a VM. Waits for earlier changes. @throws BlixardError TOOL_FAILED */
   usesOf(networkId: string, vmAddress: string): Promise<MemberUses>;
-  report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingAddresses">>;
+  /** @param triesNames default true. A regular check must send nothing to the outside */
+  report(networkId: string, triesNames?: boolean): Promise<Pick<NetworkReport, "problems" | "floatingAddresses">>;
   /** Returns whether this node accepts clients at a published port. Undefined: it is not wanted, or was not tried yet. */
   listenerState(port: Omit<PublishedPort, "guestPort">): Promise<"open" | { readonly problem: string } | undefined>;
 }
@@ -172,13 +173,13 @@ export function createEdge(options: EdgeOptions): Edge {
       blocked.set(networkId, nodeIds);
       if (networks.has(networkId)) updateCarriers();
     },
-    async report(networkId) {
+    async report(networkId, triesNames = true) {
       const report = await holder.report(networkId);
       return {
         ...report,
         problems: [
           ...report.problems,
-          ...(await gateways.findProblems(networkId)),
+          ...(await gateways.findProblems(networkId, triesNames)),
           ...relay.problemsOf(networkId),
           ...links.problemsOf(networkId),
           ...checks.problemsOf(networkId),

@@ -24,8 +24,8 @@ export interface Gateways {
   /** Ends the programs, also those of an earlier daemon. Idempotent. @throws errors of the file system */
   detach(networkId: string): Promise<void>;
   get(networkId: string): Pick<Gateway, "wake" | "problems"> | undefined;
-  /** It takes a few seconds if no name server answers. */
-  findProblems(networkId: string): Promise<readonly string[]>;
+  /** @param triesNames it resolves a name outside, which takes a few seconds if no name server answers */
+  findProblems(networkId: string, triesNames: boolean): Promise<readonly string[]>;
   /** The programs go on. */
   release(): Promise<void>;
 }
@@ -80,10 +80,10 @@ export function createGateways(options: GatewaysOptions): Gateways {
       rmSync(dirOf(networkId), { recursive: true, force: true });
     },
     get: (networkId) => gateways.get(networkId),
-    async findProblems(networkId) {
+    async findProblems(networkId, triesNames) {
       const problems = gateways.get(networkId)?.problems();
       const texts = [...(problems?.values() ?? [])].filter((text) => text !== undefined);
-      if (problems?.has("egress") !== true) return texts;
+      if (!triesNames || problems?.has("egress") !== true) return texts;
       test ??= resolvesOutside(options, options.egressGuard !== undefined).finally(() => (test = undefined));
       return (await test) ? texts : [...texts, NO_NAMES];
     },

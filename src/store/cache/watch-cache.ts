@@ -23,6 +23,13 @@ import { createRevisionGate } from "./revision-gate.ts";
 import { createStoreTables, type StoreTables } from "./store-tables.ts";
 import type { StoreChange, StoreView } from "./store-view.ts";
 
+export interface Outage {
+  readonly startTimeMs: number;
+  readonly endTimeMs: number;
+  /** It is by the monotonic clock. */
+  readonly durationMs: number;
+}
+
 export interface WatchCacheOptions {
   readonly store: KeyValueStore;
   readonly clock: Clock;
@@ -45,6 +52,8 @@ export interface WatchCache extends AsyncDisposable {
    * @param graceMs a watch that broke less than this long ago still counts as following
    */
   outdatedSinceMs(graceMs?: number): number | undefined;
+  /** Returns the last time that the store was not followed, once that is over. */
+  readonly lastOutage: () => Outage | undefined;
   snapshot(): StoreView;
   /**
    * Resolves when the view contains this revision.
@@ -86,6 +95,7 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
   let brokenMs: number | undefined = -Infinity;
   /** Last response of the store, by the wall clock. */
   let heardTimeMs = clock.now();
+  let lastOutage: Outage | undefined;
 
   async function list(signal: AbortSignal, turns: Turns): Promise<StoreTables> {
     const fresh = createStoreTables(() => clock.monotonicMs());
@@ -110,6 +120,10 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
   }
 
   function setFollowing(following: boolean): void {
+    if (following && brokenMs !== undefined && Number.isFinite(brokenMs)) {
+      const [endTimeMs, durationMs] = [clock.now(), clock.monotonicMs() - brokenMs];
+      lastOutage = { startTimeMs: Math.min(heardTimeMs, endTimeMs - durationMs), endTimeMs, durationMs };
+    }
     brokenMs = following ? undefined : (brokenMs ?? clock.monotonicMs());
     if (following) heardTimeMs = clock.now();
   }
@@ -188,6 +202,7 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
     },
     outdatedSinceMs: (graceMs = 0) =>
       brokenMs === undefined || clock.monotonicMs() - brokenMs < graceMs ? undefined : heardTimeMs,
+    lastOutage: () => lastOutage,
     snapshot: () => tables.view,
     waitForRevision: gate.wait,
     subscribe: feed.subscribe,

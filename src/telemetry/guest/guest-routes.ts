@@ -13,6 +13,7 @@ import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import type { GuestSignal } from "../guest-port.ts";
 import { createInertMetrics } from "../metrics/inert-metrics.ts";
 import type { RoutesOptions } from "../otlp/destination-route.ts";
+import type { DestinationStatus } from "../otlp/destination-status.ts";
 import type { EncodedRequest } from "../otlp/encode/encoded-request.ts";
 import { createForwarder, type OwnedRequest } from "../otlp/forwarder.ts";
 import { createRoutes, type Destinations, type Ending } from "../otlp/routes.ts";
@@ -26,9 +27,13 @@ export interface GuestRoutes extends Ending {
   forward(vm: VmIdentity, signal: GuestSignal, request: EncodedRequest): void;
   /** Returns whether a destination of the project's metrics is set up for totals, and so may drop deltas. */
   expectsTotals(project: string): boolean;
+  /** Returns the state of each signal of each project that has a destination. */
+  projectStates(): readonly ProjectState[];
   /** Replaces the destinations of all projects. Call it again only after it has resolved. */
   setProjects(projects: readonly ProjectDestination[]): Promise<void>;
 }
+
+export type ProjectState = Pick<DestinationStatus, "signal" | "state" | "lastError"> & { readonly project: string };
 
 export interface ProjectDestination {
   readonly id: string;
@@ -94,6 +99,8 @@ export function createGuestRoutes(options: GuestRoutesOptions): GuestRoutes {
       if (isReady(project)) (projects.get(project)?.outlet ?? site).forward(signal, { bytes, items, owner: vmId });
     },
     expectsTotals: (project) => (projects.get(project)?.outlet ?? site).expectsTotals,
+    projectStates: () =>
+      [...projects].flatMap(([project, { outlet }]) => outlet.states().map((state) => ({ ...state, project }))),
     async setProjects(wanted) {
       const byName = new Map(wanted.map((project) => [project.name, project]));
       const outdated = [...projects.values()].filter(({ project: { id, name, generation } }) => {
@@ -151,6 +158,7 @@ function openOutlet(
   });
   return {
     expectsTotals: destinations.metrics.some(({ temporality = "cumulative" }) => temporality === "cumulative"),
+    states: () => routes.all.map(({ signal, signals }) => ({ signal, ...signals.current() })),
     forward(signal: GuestSignal, request: OwnedRequest): void {
       for (const forwarder of forwarders) if (forwarder.signal === signal) forwarder.enqueue(request);
     },

@@ -5,10 +5,11 @@ import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
+import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { LogLevel, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Node } from "#model/cluster/node.ts";
-import { type Operation, operation, pickAny, pickVm, type Plan, type Scene } from "./operation.ts";
+import { type Operation, operation, pickAny, pickNode, pickVm, type Plan, type Scene } from "./operation.ts";
 import { isRunning } from "./vm-operations.ts";
 
 function aboutNode(method: DescMethod, weight: number, suits: (node: Node) => boolean = () => true): Operation {
@@ -75,6 +76,13 @@ export const guestOperations: readonly Operation[] = [
   operation(TelemetryService.method.deleteTraceRule, 0.3, ({ cluster, random }) => {
     const rule = pickAny(random, cluster.view().traceRules.values());
     return rule && { request: { ruleId: rule.id, project: rule.project } };
+  }),
+  operation(ProblemService.method.createSilence, 0.1, (scene) => ({
+    request: { target: `node/${pickNode(scene)}`, reason: "maintenance", duration: { seconds: 60n } },
+  })),
+  operation(ProblemService.method.deleteSilence, 0.1, ({ cluster, random }) => {
+    const silence = pickAny(random, cluster.view().silences.values());
+    return silence && { request: { target: silence.value.target } };
   }),
   operation(TelemetryService.method.setLogLevel, 0.1, () => ({ request: { level: LogLevel.WARN } })),
   operation(TelemetryService.method.recordSpans, 0.1, () => ({ request: {} })),

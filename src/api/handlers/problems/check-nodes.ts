@@ -2,7 +2,11 @@
 import { create } from "@bufbuild/protobuf";
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { NodeChecks } from "#control/problems/find-reported-problems.ts";
-import { type CheckNodeResponse, CheckNodeResponseSchema, NodeProblemService } from "#gen/api/blixard/node/v1/problem_pb.ts";
+import {
+  type CheckNodeResponse,
+  CheckNodeResponseSchema,
+  NodeProblemService,
+} from "#gen/api/blixard/node/v1/problem_pb.ts";
 import { toBlixardError } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { withDeadline } from "#base/waiting.ts";
@@ -65,6 +69,8 @@ function describeClock(offsetMs: number): readonly string[] {
 
 async function findUnhealthyMembers({ consensus, clock }: ServerPorts, signal: AbortSignal) {
   // Each server reports by itself that the store does not answer.
-  const members = await withDeadline(clock, NODE_TIMEOUT_MS, signal, (until) => consensus.members(until)).catch(() => []);
+  const members = await withDeadline(clock, NODE_TIMEOUT_MS, signal, (until) => consensus.members(until)).catch(
+    () => [],
+  );
   return new Set(members.filter(({ healthy, learner }) => !healthy && !learner).map(({ nodeId }) => nodeId));
 }

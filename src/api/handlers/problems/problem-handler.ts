@@ -68,7 +68,9 @@ async function findUnstored(ports: ServerPorts, signal: AbortSignal): Promise<re
 
 async function readAlarms({ consensus, clock }: ServerPorts, signal: AbortSignal): Promise<readonly string[]> {
   // A store that does not answer becomes a lost quorum in a moment.
-  const members = await withDeadline(clock, NODE_TIMEOUT_MS, signal, (until) => consensus.members(until)).catch(() => []);
+  const members = await withDeadline(clock, NODE_TIMEOUT_MS, signal, (until) => consensus.members(until)).catch(
+    () => [],
+  );
   return members.flatMap(({ nodeId, name, alarms }) => alarms.map((alarm) => `${nodeId ?? name}: ${alarm}`));
 }
 
@@ -83,7 +85,7 @@ function select(problems: readonly Problem[], request: ListProblemsRequest): rea
   const ofSubject = subject === "" ? problems : problems.filter((problem) => subjectText(problem) === subject);
   if (id === "") return ofSubject;
   const ids = new Set([id]);
-  for (let size = 0; withConsequences && size < ids.size; ) {
+  for (let size = 0; withConsequences && size < ids.size;) {
     size = ids.size;
     for (const problem of problems) if (ids.has(problem.causedBy)) ids.add(problem.id);
   }

@@ -43,7 +43,8 @@ export async function readEvidence(
     return undefined;
   }
 
-  const request = failedTraceId === "" ? undefined : chooseRequest(await readSpans(ports, project, failedTraceId, signal));
+  const request =
+    failedTraceId === "" ? undefined : chooseRequest(await readSpans(ports, project, failedTraceId, signal));
   const until = request && timeToMessage(Number(request.endTimeUnixNano / 1_000_000n) + AFTER_ANSWER_MS);
   const ofTrace = failedTraceId === "" ? undefined : await readLine(logSource, { version, traceId: failedTraceId });
   const logLine = ofTrace ?? (await readLine(logSource, { version, until })) ?? "";
@@ -65,7 +66,10 @@ function unlessMissing(error: unknown): undefined {
 async function readSpans(ports: ServerPorts, project: string, traceId: string, signal: AbortSignal): Promise<Span[]> {
   const spans: Span[] = [];
   await askNodes(ports, [...ports.cache.snapshot().heartbeats.keys()], signal, async (nodeId, options) => {
-    const part = await machineServiceOf(ports, nodeId).readTrace({ traceId, guests: { names: [project] } }, options);
+    const part = await machineServiceOf(ports, nodeId).readTrace(
+      { traceId, guests: { all: false, names: [project] } },
+      options,
+    );
     spans.push(...part.guestSpans, ...part.spans.filter((span) => textOf(span, "blixard.project.name") === project));
   });
   return spans;

@@ -8,7 +8,7 @@ import type { Kind, KindView, ObjectOf } from "../../kind.ts";
 import { membersWithServices } from "../network/vm-services.ts";
 import { pinVm } from "../../vm-settings.ts";
 import { assignedOf, changesBetween, isInProgress, targetOf } from "./versions.ts";
-import { findCrashLoop } from "#model/vm/crash-loop.ts";
+import { describeCrashes } from "#model/vm/crash-loop.ts";
 
 /** New members need a moment, which is not worth a warning. */
 const STARTING_MS = 60_000;
@@ -30,7 +30,7 @@ export function statusOfGroup(kind: Kind<Group>, group: ObjectOf<Group>, view: K
       restarts: status.restarts,
       problem,
       isLeaving,
-      crashLoop: findCrashLoop(vm, nowMs) ?? "",
+      crashLoop: describeCrashes(vm, nowMs)?.text ?? "",
     };
   });
   const { count, scalings, versions } = assignedOf(group);

@@ -83,28 +83,48 @@ export function detailsOfGroup(group: Group): readonly Detail[] {
 export function explainGroup(group: Group): string {
   const [newest] = assignedOf(group).versions;
   const serving = `${servingText(group)}.`;
-  if (newest === undefined || !isInProgress(newest)) return `${serving} Its version is ${versionText(group)}.`;
-  return `${serving} Version ${newest.number} is being released (${releaseText(newest)}).`;
+  if (newest !== undefined && isInProgress(newest))
+    return `${serving} Version ${newest.number} is being released (${releaseText(newest)}).`;
+  const { goodVersion } = assignedOf(group);
+  const others = servingMembersOf(group).filter(({ version }) => version !== goodVersion);
+  if (goodVersion === 0 || others[0] === undefined) return `${serving} Its version is ${versionText(group)}.`;
+  const who = others.length === 1 ? `${others[0].name} still serves` : `${others.length} members still serve`;
+  return `${serving} It is going back to version ${goodVersion}, and ${who} with version ${others[0].version}.`;
 }
 
 export function warningsOfGroup(group: ObjectOf<Group>): readonly string[] {
-  const { problem } = assignedOf(group);
-  const stuck = problem === "" ? undefined : `The group cannot get the members that it needs: ${problem}.`;
   const members = warnOfCrashLoop(group) ?? warnOfMembers(group);
-  return [warnOfVersion(group), stuck, members, warnOfCounts(group)].filter((text) => text !== undefined);
+  return [warnOfRelease(group), ...otherWarningsOfGroup(group), members].filter((text) => text !== undefined);
 }
 
-function warnOfVersion(group: ObjectOf<Group>): string | undefined {
-  const { name } = group.metadata;
+/** Returns the warnings that are neither about a failed release nor about members. */
+export function otherWarningsOfGroup(group: ObjectOf<Group>): readonly string[] {
+  const { problem } = assignedOf(group);
+  const stuck = problem === "" ? undefined : `The group cannot get the members that it needs: ${problem}.`;
+  return [warnOfSettings(group), stuck, warnOfCounts(group)].filter((text) => text !== undefined);
+}
+
+/** The failure counts until the user returns to the good settings. A restart or an undo has failed with those. */
+export function failedVersionOf(group: Group): GroupVersion | undefined {
+  const [newest] = assignedOf(group).versions;
+  if (newest?.release?.state !== ReleaseState.FAILED) return undefined;
+  const isOver = goodOf(group) !== undefined && (group.status?.unreleased ?? []).length === 0 && newest.restores === 0;
+  return isOver ? undefined : newest;
+}
+
+function warnOfRelease(group: ObjectOf<Group>): string | undefined {
+  const failed = failedVersionOf(group);
+  if (failed === undefined) return undefined;
+  const good = goodOf(group);
+  const now = good === undefined ? "The group has no good version" : `The group keeps version ${good.number}`;
+  return `The release of version ${failed.number} has failed: ${releaseReason(failed)}. ${now}. \`blixard group history ${group.metadata.name} ${failed.number}\` shows the evidence.`;
+}
+
+function warnOfSettings(group: ObjectOf<Group>): string | undefined {
   const [newest] = assignedOf(group).versions;
   const good = goodOf(group);
   const unreleased = group.status?.unreleased ?? [];
-  if (newest === undefined || isInProgress(newest)) return undefined;
-  // The warning ends when the user returns to the good settings. A restart or an undo has failed with those.
-  if (newest.release?.state === ReleaseState.FAILED && (!good || unreleased.length > 0 || newest.restores > 0)) {
-    const now = good === undefined ? "The group has no good version" : `The group keeps version ${good.number}`;
-    return `The release of version ${newest.number} has failed: ${releaseReason(newest)}. ${now}. \`blixard group history ${name} ${newest.number}\` shows the evidence.`;
-  }
+  if (newest === undefined || isInProgress(newest) || failedVersionOf(group) !== undefined) return undefined;
   if (good === undefined || unreleased.length === 0) return undefined;
   const titles = vmFieldEntries.flatMap(([field, { title }]) => (unreleased.includes(field) ? `"${title}"` : []));
   return `The group runs version ${good.number}, which differs from its settings in ${titles.join(", ")}. Correct them, because the next apply or update releases them again.`;

@@ -28,6 +28,8 @@ const HIGHEST_TUNNEL_ID = FIRST_OWN_TUNNEL_ID - 1;
 /** Each rule and service adds to the work for every new connection. */
 export const MAXIMUM_PER_NETWORK = 256;
 
+export const NOT_ENCRYPTED = "Traffic between nodes is not encrypted";
+
 export const networkKind: Kind<Network> = defineKind({
   name: "network",
   plural: "networks",
@@ -109,7 +111,7 @@ export const networkKind: Kind<Network> = defineKind({
   ],
   warnings: ({ spec, assigned, status }) => [
     ...(status?.freeAddressCount === 0 ? ["It has no free address for another VM or service."] : []),
-    ...(assigned?.encrypted === true ? [] : [`Traffic between nodes is not encrypted: ${assigned?.encryptionReason}.`]),
+    ...(assigned?.encrypted === true ? [] : [`${NOT_ENCRYPTED}: ${assigned?.encryptionReason}.`]),
     ...(spec.egressRanges.length > 0 && spec.egress !== true
       ? ["Its egress ranges have no effect without egress."]
       : []),

@@ -181,8 +181,7 @@ export const routeKind: Kind<Route> = defineKind({
     },
   ],
   warnings,
-  isFailing: ({ assigned, status }) =>
-    assigned?.former === undefined && status?.servingCount === 0 && status.selectedCount > 0,
+  isFailing: hasNoBackend,
   delivery: {
     groups(route, view) {
       const { metadata, spec } = asServedIn(view, route);
@@ -311,7 +310,12 @@ function statusOf(route: ObjectOf<Route>, view: KindView, nowMs: number) {
   };
 }
 
-/** VMs that do not serve are among the warnings of the service. */
+/** Its clients get the status 503. */
+export function hasNoBackend({ spec, assigned, status }: ObjectOf<Route>): boolean {
+  return !spec.disabled && spec.redirect === "" && assigned?.former === undefined && status?.servingCount === 0;
+}
+
+/** Single VMs that do not serve are among the warnings of the service. */
 function warnings({ metadata, spec, assigned, status }: ObjectOf<Route>): readonly string[] {
   if (spec.disabled) return [`It is disabled. \`blixard route update ${metadata.name} --reset disabled\` enables it.`];
   if (status?.certificateState === "pending" || status?.certificateState === "expired") {
@@ -326,7 +330,14 @@ function warnings({ metadata, spec, assigned, status }: ObjectOf<Route>): readon
       `No VM of service ${spec.service} serves yet, so service ${assigned.former.service} still gets the requests.`,
     ];
   if (spec.redirect !== "") return [];
-  if (status?.selectedCount === 0) return [`Service ${spec.service} selects no VM now, so clients get the status 503.`];
+  if (status?.selectedCount === 0)
+    return [
+      `Service ${spec.service} selects no VM now, so clients get the status 503. \`blixard service get ${spec.service}\` shows the labels that a VM needs.`,
+    ];
+  if (status?.servingCount === 0 && status.refusingCount === 0)
+    return [
+      `No VM of service ${spec.service} serves now, so clients get the status 503. \`blixard service get ${spec.service}\` says why.`,
+    ];
   if (status === undefined || status.refusingCount === 0) return [];
   const { network, refusingCount, targetPort } = status;
   return [

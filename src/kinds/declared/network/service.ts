@@ -238,7 +238,7 @@ export const serviceKind: Kind<Service> = defineKind({
       vmName,
     ]),
   warnings,
-  isFailing: ({ status }) => status?.servingCount === 0 && status.selectedCount > 0,
+  isFailing: ({ status }) => status?.servingCount === 0,
   delivery: {
     groups: ({ spec }) => [useOfNetwork(spec.network)],
     isEverywhere: ({ spec }) => spec.publish.length > 0 || spec.address !== "",

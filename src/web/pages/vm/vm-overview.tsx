@@ -4,7 +4,7 @@ import type { GetVmUsageResponse } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { volumeKind } from "#kinds/declared/volume.ts";
-import { freeBytesOf } from "#view/file-system-texts.ts";
+import { freeBytesOf } from "#model/file-space.ts";
 import { groupRefusals } from "#model/vm/refusal-groups.ts";
 import { countText } from "#view/counts.ts";
 import { objectPath } from "#view/paths.ts";
