@@ -10,6 +10,7 @@ import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
@@ -33,6 +34,7 @@ const services = [
   ClusterService,
   AccessService,
   ExplainService,
+  ProblemService,
   TrashService,
   TelemetryService,
   Health,

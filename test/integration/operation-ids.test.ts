@@ -18,6 +18,7 @@ import { file_blixard_v1_explain } from "#gen/api/blixard/v1/explain_pb.ts";
 import { DiskFormat, file_blixard_v1_image, ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { CallerRole, rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { file_blixard_v1_node, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { file_blixard_v1_telemetry, LogLevel, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { file_blixard_v1_template, TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { file_blixard_v1_vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -97,6 +98,7 @@ async function forgetOrphan({ api }: Caller): Promise<void> {
   await api.store.transact({ compare: [], success: [{ kind: "delete", key }] });
 }
 
+const aSilence = { target: "cluster", reason: "a", duration: { seconds: 60n } };
 const ORPHAN = "6f9619ff-8b86-4d01-b42d-00cf4fc964ff";
 
 const kernels = [aKernel(5000), aKernel(6000)] as const;
@@ -373,6 +375,17 @@ const changes: Readonly<Record<string, Change>> = {
       return client(TelemetryService).deleteTraceRule({ ruleId: rule?.ruleId ?? "", operationId });
     },
     other: ({ client }, operationId) => client(TelemetryService).deleteTraceRule({ ruleId: ORPHAN, operationId }),
+  },
+  CreateSilence: {
+    call: ({ client }, operationId) => client(ProblemService).createSilence({ ...aSilence, operationId }),
+    meanwhile: ({ client }) => client(ProblemService).deleteSilence({ target: aSilence.target }),
+    other: ({ client }, operationId) => client(ProblemService).createSilence({ ...aSilence, reason: "b", operationId }),
+  },
+  DeleteSilence: {
+    before: ({ client }) => client(ProblemService).createSilence(aSilence),
+    call: ({ client }, operationId) => client(ProblemService).deleteSilence({ target: aSilence.target, operationId }),
+    meanwhile: ({ client }) => client(ProblemService).createSilence(aSilence),
+    other: ({ client }, operationId) => client(ProblemService).deleteSilence({ target: "node/node-1", operationId }),
   },
   SetLogLevel: {
     call: ({ client }, operationId) => client(TelemetryService).setLogLevel({ level: LogLevel.DEBUG, operationId }),

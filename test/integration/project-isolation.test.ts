@@ -12,14 +12,16 @@ import { inspect } from "node:util";
 import { create, type DescMethod, type Message, toJsonString } from "@bufbuild/protobuf";
 import type { Transport } from "@connectrpc/connect";
 import { apiServices } from "#api/api-services.ts";
+import { projectIdOf } from "#control/problems/list-problems.ts";
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
+import { ProblemSchema, ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { isProjectKind, nounOf, type ObjectOf, PROJECT_KIND } from "#kinds/kind.ts";
-import { placementKey, STORE_PREFIX } from "#store/kv/keys.ts";
-import { placementCodec } from "#store/records/codecs.ts";
+import { placementKey, problemKey, STORE_PREFIX } from "#store/kv/keys.ts";
+import { placementCodec, problemCodec } from "#store/records/codecs.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { aTunnel } from "#test/support/network-api.ts";
@@ -52,6 +54,7 @@ const IMAGE = "secret-image";
 const TEMPLATE = "secret-template";
 const TRACE_ID = "5e".repeat(16);
 const ORPHAN_ID = "6f9619ff-8b86-4d01-b42d-00cf4fc964ff";
+const PROBLEM_ID = "5e".repeat(8);
 const OPERATION_ID = "first";
 const kernel = aKernel(5000);
 
@@ -75,6 +78,7 @@ const table = new Map<string, Requests | typeof DENIED>([
     [vm, `vm/${vm}`, ...objects.values()].map((name) => ({ name })),
   ),
   ["NodeUsageService", DENIED],
+  ["NodeProblemService", DENIED],
   ...withNames("UsageService", "GetNodeUsage ListNodeUsage", DENIED),
   ["UsageService/GetVmUsage", aboutVm()],
   ["UsageService/GetServiceTraffic", ({ objects }) => [{ service: objects.get("service") }]],
@@ -138,6 +142,12 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["TelemetryService/ListTraceRules", nothing],
   ["TelemetryService/CreateTraceRule", aboutVm({ duration: { seconds: 60n } })],
   ["TelemetryService/DeleteTraceRule", ({ ruleId }) => [{ ruleId }]],
+  ["ProblemService/ListProblems", ({ vm }) => [{ withEnded: true }, { id: PROBLEM_ID }, { subject: `vm/${vm}` }]],
+  ...withNames("ProblemService", "CreateSilence DeleteSilence", ({ vm }) =>
+    [PROBLEM_ID, `vm/${vm}`, "node/node-1", "cluster"].map((target) => {
+      return { target, reason: "known", duration: { seconds: 60n } };
+    }),
+  ),
   ["TrashService/ListTrash", nothing],
   ...withNames("TrashService", "RestoreFromTrash PurgeFromTrash", ({ vm, orphan, objects }) => [
     { item: vm },
@@ -281,6 +291,10 @@ async function fillProject(scene: ProjectScene, project: string): Promise<readon
   const { vm } = await victim.client(VmService).createVm({ name: "secret-vm", spec, operationId: OPERATION_ID });
   const vmId = vm?.id ?? "";
   const { rule } = await victim.client(TelemetryService).createTraceRule({ vm: vmId, duration: { seconds: 600n } });
+  const projectId = projectIdOf(api.cache.snapshot(), project) ?? "";
+  const problem = create(ProblemSchema, { id: PROBLEM_ID, project, projectId, subject: { kind: "vm", name: "secret-vm" } });
+  await api.store.transact({ compare: [], success: [putRecord(problemKey(`${PROBLEM_ID}-0`), problemCodec, problem)] });
+  await victim.client(ProblemService).createSilence({ target: "vm/secret-vm", reason: "known", duration: { seconds: 600n } });
   const parent = buildSpan({ traceId: TRACE_ID, attributes: { "blixard.vm.id": vmId } });
   api.traces.set(TRACE_ID, [parent, buildSpan({ traceId: TRACE_ID, parentSpanId: parent.spanId })]);
   const placement = aPlacement({ vmId, nodeId: undefined, diskSets: [aDiskSet({ ownerId: vmId, state: "older" })] });

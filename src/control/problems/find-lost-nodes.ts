@@ -24,8 +24,11 @@ export interface LostNode {
   readonly sinceMs: number | undefined;
 }
 
+/** A replaced member is deleted, and has no status. */
+type AffectedVm = Pick<Vm, "intent" | "placement"> & Partial<Vm>;
+
 /** The leader records a loss a moment after it has begun to move VMs. */
-const RECORDING_MS = 60_000;
+const RECORDING_MS = 10_000;
 
 const fates = {
   runs: (count: number) => `${countText(count, "VM runs", "VMs run")} on another node now`,
@@ -71,11 +74,11 @@ export function withLostNodes(survey: Survey, findings: readonly Finding[], move
     const vms = vmsOf(survey.view, each, movedByNode.get(each.node.id) ?? []);
     const byProject = Map.groupBy(vms, ({ intent }) => intent.project);
     const withVms = each.kind === "node_down" ? byProject.keys() : [];
-    // The deletion of a replaced member must not end the problem of its project.
+    // It lasts until the node is back, also if the project deletes its VMs there.
     const known = survey.projects.filter((project) => survey.isOpen(identityOf(each, project)));
     const projects = new Set([...withVms, ...(affected.get(each) ?? []), ...known]);
     projects.delete(OF_CLUSTER);
-    const ofProjects = projects.values().map((project) => ofProject(each, project, byProject.get(project) ?? []));
+    const ofProjects = projects.values().map((project) => ofProject(survey.view, each, project, byProject.get(project) ?? []));
     return [ofCluster(survey.view, each, vms), ...ofProjects];
   });
   return [...ofNodes, ...explained];
@@ -86,26 +89,42 @@ function identityOf({ node, kind }: Pick<LostNode, "node" | "kind">, project: st
 }
 
 /** Returns the VMs that ran there when it was lost. */
-function vmsOf(view: StoreView, { node, sinceMs = 0 }: LostNode, moved: readonly Vm[]): readonly Vm[] {
+function vmsOf(view: StoreView, { node, sinceMs = 0 }: LostNode, moved: readonly Vm[]): readonly AffectedVm[] {
   const isRecent = (timeMs: number | undefined): boolean => (timeMs ?? 0) >= sinceMs - RECORDING_MS;
   const present = [...view.vmIdsOnNode(node.id)].flatMap((id) => view.vm(id) ?? []);
-  const wasRunning = ({ intent }: Vm): boolean =>
+  const deleted = [...view.trashedVms].flatMap(([id, { value: intent }]) => {
+    const placement = view.placements.get(id)?.value;
+    return placement?.nodeId === node.id ? { intent, placement } : [];
+  });
+  const wasRunning = ({ intent }: AffectedVm): boolean =>
     isBeingDeleted(intent)
       ? intent.owner?.mayOverlap === true && isRecent(intent.operations[0]?.timeMs)
       : intent.desiredState === "running";
-  return [...present, ...moved.filter(({ placement }) => isRecent(placement?.move?.timeMs))].filter(wasRunning);
+  return [...present, ...deleted, ...moved.filter(({ placement }) => isRecent(placement?.move?.timeMs))].filter(wasRunning);
 }
 
-function fateOf(node: Node, vm: Vm): Fate {
+function fateOf(node: Node, vm: AffectedVm): Fate {
   const { placement, status } = vm;
-  if (placement?.nodeId === undefined) return status.state === "pending" ? "lacks_room" : "moves";
-  if (placement.nodeId !== node.id) return status.state === "running" ? "runs" : "moves";
+  if (placement?.nodeId === undefined) return status?.state === "pending" ? "lacks_room" : "moves";
+  if (placement.nodeId !== node.id) return status?.state === "running" ? "runs" : "moves";
   const { reason } = judgeLostVm(node, vm);
   if (reason === "replaced") return "replaced";
   return reason === "node_lost" || reason === "node_not_fenced" ? "moves" : "waits";
 }
 
-function describeLoss(lost: LostNode, vms: readonly Vm[], nameOf: (vm: Vm) => string) {
+/** Returns the trace of a VM's move, or else of a member's replacement. */
+function traceIdOfResponse(view: StoreView, { node, sinceMs = 0 }: LostNode, vms: readonly AffectedVm[]) {
+  const move = vms.map(({ placement }) => placement?.move).find((each) => each?.fromNodeId === node.id);
+  if (move?.trace !== undefined) return move.trace.traceId;
+  const replaced = vms.find(({ intent }) => intent.owner?.mayOverlap === true)?.intent;
+  const [successor] = view
+    .vmsOwnedBy(replaced?.owner?.id ?? "")
+    .filter(({ intent, placement }) => placement?.nodeId !== node.id && intent.createTimeMs >= sinceMs - RECORDING_MS)
+    .toSorted((left, right) => left.intent.createTimeMs - right.intent.createTimeMs);
+  return successor?.intent.origin?.traceId;
+}
+
+function describeLoss(view: StoreView, lost: LostNode, vms: readonly AffectedVm[], nameOf: (vm: AffectedVm) => string) {
   const { node, kind, sinceMs } = lost;
   const isOnlySilent = kind === "daemon_silent" && node.verdict !== "abandoned";
   const byFate = Map.groupBy(isOnlySilent ? [] : vms, (vm) => fateOf(node, vm));
@@ -122,16 +141,16 @@ function describeLoss(lost: LostNode, vms: readonly Vm[], nameOf: (vm: Vm) => st
     reason: why,
     outcomes: isOnlySilent ? "The cluster waits for the daemon, and places no VM there" : sentences(...outcomes),
     hasVmsDown: byFate.has("waits") || byFate.has("lacks_room"),
-    traceId: vms.find(({ placement }) => placement?.move?.fromNodeId === node.id)?.placement?.move?.trace?.traceId,
+    traceId: traceIdOfResponse(view, lost, vms),
     sinceMs,
     // Without a verdict, it may only be that all daemons have just started.
     graceMs: node.verdict === "dead" ? grace.certainMs : grace.outageMs,
   };
 }
 
-function ofCluster(view: StoreView, lost: LostNode, vms: readonly Vm[]): Finding {
+function ofCluster(view: StoreView, lost: LostNode, vms: readonly AffectedVm[]): Finding {
   const { id } = lost.node;
-  const { outcomes, hasVmsDown: _, reason, ...loss } = describeLoss(lost, vms, ({ intent }) => qualifiedName(intent));
+  const { outcomes, hasVmsDown: _, reason, ...loss } = describeLoss(view, lost, vms, ({ intent }) => qualifiedName(intent));
   return {
     ...identityOf(lost, OF_CLUSTER),
     ...loss,
@@ -154,8 +173,8 @@ function describeQuorum(view: StoreView, nodeId: string): string | undefined {
   return `It is a server, and the cluster tolerates ${rest}`;
 }
 
-function ofProject(lost: LostNode, project: string, vms: readonly Vm[]): Finding {
-  const { outcomes, hasVmsDown, ...loss } = describeLoss(lost, vms, ({ intent }) => intent.name);
+function ofProject(view: StoreView, lost: LostNode, project: string, vms: readonly AffectedVm[]): Finding {
+  const { outcomes, hasVmsDown, ...loss } = describeLoss(view, lost, vms, ({ intent }) => intent.name);
   return {
     ...identityOf(lost, project),
     ...loss,

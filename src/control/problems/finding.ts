@@ -104,11 +104,14 @@ export function problemIdOf({ kind, project, subject }: Identity): string {
   return createHash("sha256").update(parts.join("/")).digest("hex").slice(0, ID_LENGTH);
 }
 
-/** Joins clauses and sentences, and leaves out the empty ones. Commands and names of nodes keep their first letter. */
+/** A clause may also begin with a name, whose first letter must stay. */
+const ORDINARY_START = /^(?=(?:an?|its?|no|the|there|this|group|job|run|service|version) )./;
+
+/** Joins clauses and sentences, and leaves out the empty ones. */
 export function sentences(...texts: readonly (string | false | undefined)[]): string {
   return texts
     .filter((text) => typeof text === "string")
     .filter((text) => text !== "")
-    .map((text) => text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/(?<![.?!])$/, "."))
+    .map((text) => text.replace(ORDINARY_START, (first) => first.toUpperCase()).replace(/(?<![.?!])$/, "."))
     .join(" ");
 }

@@ -8,6 +8,7 @@
  */
 import { equals } from "@bufbuild/protobuf";
 import { type Problem, type ProblemEvidence, ProblemSchema } from "#gen/api/blixard/v1/problem_pb.ts";
+import { inProject } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { ProblemChange } from "#store/repositories/problem-repository.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
@@ -161,7 +162,7 @@ function withConsequences(finding: Finding, all: readonly Finding[]): Finding {
   const titles = others
     .toSorted((left, right) => left.severity.localeCompare(right.severity) || left.title.localeCompare(right.title))
     .slice(0, NAMED)
-    .map(({ title, project }) => `${title}${finding.project === OF_CLUSTER && project ? ` (project ${project})` : ""}`);
+    .map(({ title, project }) => `${title}${finding.project === OF_CLUSTER && project !== OF_CLUSTER ? inProject(project) : ""}`);
   const more = others.length > NAMED ? `; and ${(others.length - NAMED).toLocaleString("en")} more` : "";
   return {
     ...finding,

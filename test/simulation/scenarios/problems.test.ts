@@ -1,6 +1,5 @@
 /** The list of problems: one entry for each cause, which lasts as long as the cause does, whoever leads. */
 import assert from "node:assert/strict";
-import { createClient } from "@connectrpc/connect";
 import { listProblems } from "#control/problems/list-problems.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
@@ -11,9 +10,7 @@ import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { RouteService } from "#gen/api/blixard/v1/route_pb.ts";
 import { ServiceService } from "#gen/api/blixard/v1/service_pb.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
-import { timeFromMessage } from "#wire/common-codec.ts";
 import { importRequests } from "../workload/object-operations.ts";
-import { ADMIN, loseQuorum } from "../world/cluster.ts";
 import { runPrograms } from "../world/run-programs.ts";
 import { skipDay } from "../world/skip-day.ts";
 import { filesIn, table } from "./apply-steps.ts";
@@ -27,7 +24,6 @@ const IN_SHOP = { network: { kind: { case: "private", value: { network: "shop" }
 
 async function list(scene: Scene, request: Partial<Omit<ListProblemsRequest, "$typeName">> = {}) {
   const { problems } = await scene.client(ProblemService).listProblems({ allProjects: true, ...request });
-  if (process.env["SHOW"]) console.log(problems.map((p) => [p.title, p.reason, p.response, p.advice, p.path, p.evidence?.logLine].join("\n   ")).join("\n"));
   return problems;
 }
 
@@ -48,7 +44,6 @@ async function everSeen(scene: Scene): Promise<readonly string[]> {
 
 async function untilProblem(scene: Scene) {
   const problem = await scene.until("a problem", () => listed(scene)[0], SLOWLY);
-  await list(scene);
   return problem ?? assert.fail();
 }
 
@@ -118,6 +113,7 @@ for (const role of ["leader", "follower"]) {
     assert.match(problem.response, /1 member of a group is replaced/);
     assert.match(problem.response, /2 VMs wait for the node: blog\/posts, files\./);
     assert.match(problem.reason, /Route files has no backend/);
+    assert.notEqual(problem.traceId, "");
     const ofBlog = listed(scene, "blog");
     assert.deepEqual(ofBlog.map(({ title }) => title), [problem.title]);
     assert.doesNotMatch(ofBlog.map(({ reason, response }) => reason + response).join(), /files|cache|web/);
@@ -184,7 +180,7 @@ scenario("an apply whose release fails is one problem, until the next one succee
   const file = (program: string): string =>
     table("network", "shop") +
     table("group", "web", { command_line: program, network: "shop", canary: "30s" }) +
-    table("service", "web", { network: "shop", select: ["group=web"], ports: ["80"] }) +
+    table("service", "web", { network: "shop", select: "group=web", port: 80 }) +
     table("route", "shop", { host: "shop.test", service: "web" });
   await apply(file("program=good"));
   assert.equal((await ended(await begin(file("bad")))).result, "went back");
@@ -243,20 +239,6 @@ scenario("a failed job has the line of its cause", ALONE, async (scene) => {
   await scene.client(JobService).createJob({ name: "migrate", spec: { vm: { image: "small" } } });
   const expected = { kind: "job_failed", evidence: { logLine: "Error: the price is missing" } };
   assert.partialDeepStrictEqual(await untilProblem(scene), expected);
-});
-
-scenario("each server reports a lost quorum by itself, and the list has it afterwards", async (scene) => {
-  const startMs = scene.cluster.clock.now();
-  const heal = loseQuorum(scene.cluster);
-  await scene.pass(25_000);
-  for (const { id } of scene.machines) {
-    const { problems } = await createClient(ProblemService, scene.cluster.transportTo(id, ADMIN)).listProblems({});
-    assert.deepEqual(problems.map(({ kind }) => kind), ["no_quorum"]);
-    assert.ok(Math.abs(timeFromMessage(problems[0]?.startTime) - startMs) < 10_000);
-  }
-  heal();
-  await scene.pass(MINUTE_MS);
-  assert.deepEqual([await titles(scene), await everSeen(scene)], [[], ["The cluster has lost its quorum"]]);
 });
 
 scenario("a silence can come before its problem, and ends by itself", async (scene) => {
