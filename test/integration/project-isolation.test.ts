@@ -292,9 +292,16 @@ async function fillProject(scene: ProjectScene, project: string): Promise<readon
   const vmId = vm?.id ?? "";
   const { rule } = await victim.client(TelemetryService).createTraceRule({ vm: vmId, duration: { seconds: 600n } });
   const projectId = projectIdOf(api.cache.snapshot(), project) ?? "";
-  const problem = create(ProblemSchema, { id: PROBLEM_ID, project, projectId, subject: { kind: "vm", name: "secret-vm" } });
+  const problem = create(ProblemSchema, {
+    id: PROBLEM_ID,
+    project,
+    projectId,
+    subject: { kind: "vm", name: "secret-vm" },
+  });
   await api.store.transact({ compare: [], success: [putRecord(problemKey(`${PROBLEM_ID}-0`), problemCodec, problem)] });
-  await victim.client(ProblemService).createSilence({ target: "vm/secret-vm", reason: "known", duration: { seconds: 600n } });
+  await victim
+    .client(ProblemService)
+    .createSilence({ target: "vm/secret-vm", reason: "known", duration: { seconds: 600n } });
   const parent = buildSpan({ traceId: TRACE_ID, attributes: { "blixard.vm.id": vmId } });
   api.traces.set(TRACE_ID, [parent, buildSpan({ traceId: TRACE_ID, parentSpanId: parent.spanId })]);
   const placement = aPlacement({ vmId, nodeId: undefined, diskSets: [aDiskSet({ ownerId: vmId, state: "older" })] });

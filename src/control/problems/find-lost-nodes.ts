@@ -78,7 +78,9 @@ export function withLostNodes(survey: Survey, findings: readonly Finding[], move
     const known = survey.projects.filter((project) => survey.isOpen(identityOf(each, project)));
     const projects = new Set([...withVms, ...(affected.get(each) ?? []), ...known]);
     projects.delete(OF_CLUSTER);
-    const ofProjects = projects.values().map((project) => ofProject(survey.view, each, project, byProject.get(project) ?? []));
+    const ofProjects = projects
+      .values()
+      .map((project) => ofProject(survey.view, each, project, byProject.get(project) ?? []));
     return [ofCluster(survey.view, each, vms), ...ofProjects];
   });
   return [...ofNodes, ...explained];
@@ -100,7 +102,9 @@ function vmsOf(view: StoreView, { node, sinceMs = 0 }: LostNode, moved: readonly
     isBeingDeleted(intent)
       ? intent.owner?.mayOverlap === true && isRecent(intent.operations[0]?.timeMs)
       : intent.desiredState === "running";
-  return [...present, ...deleted, ...moved.filter(({ placement }) => isRecent(placement?.move?.timeMs))].filter(wasRunning);
+  return [...present, ...deleted, ...moved.filter(({ placement }) => isRecent(placement?.move?.timeMs))].filter(
+    wasRunning,
+  );
 }
 
 function fateOf(node: Node, vm: AffectedVm): Fate {
@@ -150,7 +154,12 @@ function describeLoss(view: StoreView, lost: LostNode, vms: readonly AffectedVm[
 
 function ofCluster(view: StoreView, lost: LostNode, vms: readonly AffectedVm[]): Finding {
   const { id } = lost.node;
-  const { outcomes, hasVmsDown: _, reason, ...loss } = describeLoss(view, lost, vms, ({ intent }) => qualifiedName(intent));
+  const {
+    outcomes,
+    hasVmsDown: _,
+    reason,
+    ...loss
+  } = describeLoss(view, lost, vms, ({ intent }) => qualifiedName(intent));
   return {
     ...identityOf(lost, OF_CLUSTER),
     ...loss,

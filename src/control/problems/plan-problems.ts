@@ -162,7 +162,10 @@ function withConsequences(finding: Finding, all: readonly Finding[]): Finding {
   const titles = others
     .toSorted((left, right) => left.severity.localeCompare(right.severity) || left.title.localeCompare(right.title))
     .slice(0, NAMED)
-    .map(({ title, project }) => `${title}${finding.project === OF_CLUSTER && project !== OF_CLUSTER ? inProject(project) : ""}`);
+    .map(
+      ({ title, project }) =>
+        `${title}${finding.project === OF_CLUSTER && project !== OF_CLUSTER ? inProject(project) : ""}`,
+    );
   const more = others.length > NAMED ? `; and ${(others.length - NAMED).toLocaleString("en")} more` : "";
   return {
     ...finding,

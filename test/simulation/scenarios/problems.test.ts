@@ -68,60 +68,74 @@ function crashAfter(scene: Scene, lifeMs: number, isChosen: (commandLine?: strin
   });
 }
 
-scenario("ordinary work makes no problem: applies, releases, copies, a drain and a restart of each daemon", async (scene) => {
-  const web = await startWeb(scene);
-  await scene.client(RouteService).createRoute({ name: "shop", spec: { host: "shop.test", service: "web" } });
-  const { first } = await scene.createCopiedVm();
-  await filesIn(scene).apply(table("vm", "app"));
-  await web.release("good");
-  await web.expectSuccess();
-  await scene.settle(scene.nodes.drainNode({ node: first.id }));
-  await scene.settle(scene.nodes.uncordonNode({ node: first.id }));
-  for (const machine of scene.machines) {
-    await machine.stopDaemon();
-    await scene.pass(5000);
-    machine.start();
-    await scene.pass();
-  }
-  await scene.pass(2 * MINUTE_MS);
-  assert.deepEqual(await everSeen(scene), []);
-});
+scenario(
+  "ordinary work makes no problem: applies, releases, copies, a drain and a restart of each daemon",
+  async (scene) => {
+    const web = await startWeb(scene);
+    await scene.client(RouteService).createRoute({ name: "shop", spec: { host: "shop.test", service: "web" } });
+    const { first } = await scene.createCopiedVm();
+    await filesIn(scene).apply(table("vm", "app"));
+    await web.release("good");
+    await web.expectSuccess();
+    await scene.settle(scene.nodes.drainNode({ node: first.id }));
+    await scene.settle(scene.nodes.uncordonNode({ node: first.id }));
+    for (const machine of scene.machines) {
+      await machine.stopDaemon();
+      await scene.pass(5000);
+      machine.start();
+      await scene.pass();
+    }
+    await scene.pass(2 * MINUTE_MS);
+    assert.deepEqual(await everSeen(scene), []);
+  },
+);
 
 for (const role of ["leader", "follower"]) {
-  scenario(`a dead ${role} is one problem within 25 s, for all that follows from it, and ends when it is back`, async (scene) => {
-    const victim = role === "leader" ? leaderOf(scene) : scene.otherThan(leaderOf(scene));
-    const others = scene.machines.filter((machine) => machine !== victim);
-    await startWeb(scene);
-    await scene.client(ProjectService).createProject({ name: "blog" });
-    await scene.client(ImageService).importImage(ReadableStream.from(importRequests("small", "blog")));
-    for (const { id } of others) await scene.nodes.cordonNode({ node: id });
-    await scene.vms.createVm({ name: "posts", project: "blog", spec: { image: "small", ...WITH_DISK } });
-    await scene.createVm("files", { ...WITH_DISK, ...IN_SHOP, labels: { app: "files" } });
-    await scene.createVm("cache");
-    await scene.createVm("db", WITH_COPY);
-    for (const { id } of others) await scene.nodes.uncordonNode({ node: id });
-    const service = { network: "shop", select: ["app=files"], ports: ["80"] };
-    await scene.client(ServiceService).createService({ name: "files", spec: service });
-    await scene.settle(scene.client(RouteService).createRoute({ name: "files", spec: { host: "f.test", service: "files" } }));
+  scenario(
+    `a dead ${role} is one problem within 25 s, for all that follows from it, and ends when it is back`,
+    async (scene) => {
+      const victim = role === "leader" ? leaderOf(scene) : scene.otherThan(leaderOf(scene));
+      const others = scene.machines.filter((machine) => machine !== victim);
+      await startWeb(scene);
+      await scene.client(ProjectService).createProject({ name: "blog" });
+      await scene.client(ImageService).importImage(ReadableStream.from(importRequests("small", "blog")));
+      for (const { id } of others) await scene.nodes.cordonNode({ node: id });
+      await scene.vms.createVm({ name: "posts", project: "blog", spec: { image: "small", ...WITH_DISK } });
+      await scene.createVm("files", { ...WITH_DISK, ...IN_SHOP, labels: { app: "files" } });
+      await scene.createVm("cache");
+      await scene.createVm("db", WITH_COPY);
+      for (const { id } of others) await scene.nodes.uncordonNode({ node: id });
+      const service = { network: "shop", select: ["app=files"], ports: ["80"] };
+      await scene.client(ServiceService).createService({ name: "files", spec: service });
+      await scene.settle(
+        scene.client(RouteService).createRoute({ name: "files", spec: { host: "f.test", service: "files" } }),
+      );
 
-    victim.powerOff();
-    await scene.until("its problem", () => listed(scene).length > 0, { limitMs: 25_000 });
-    await scene.pass(3 * MINUTE_MS);
-    const [problem = assert.fail(), ...more] = await list(scene);
-    assert.deepEqual([problem.kind, problem.title, problem.project, more], ["node_down", `${victim.id} is down`, "", []]);
-    assert.match(problem.response, /2 VMs run on another node now: cache, db\./);
-    assert.match(problem.response, /1 member of a group is replaced/);
-    assert.match(problem.response, /2 VMs wait for the node: blog\/posts, files\./);
-    assert.match(problem.reason, /Route files has no backend/);
-    assert.notEqual(problem.traceId, "");
-    const ofBlog = listed(scene, "blog");
-    assert.deepEqual(ofBlog.map(({ title }) => title), [problem.title]);
-    assert.doesNotMatch(ofBlog.map(({ reason, response }) => reason + response).join(), /files|cache|web/);
+      victim.powerOff();
+      await scene.until("its problem", () => listed(scene).length > 0, { limitMs: 25_000 });
+      await scene.pass(3 * MINUTE_MS);
+      const [problem = assert.fail(), ...more] = await list(scene);
+      assert.deepEqual(
+        [problem.kind, problem.title, problem.project, more],
+        ["node_down", `${victim.id} is down`, "", []],
+      );
+      assert.match(problem.response, /2 VMs run on another node now: cache, db\./);
+      assert.match(problem.response, /1 member of a group is replaced/);
+      assert.match(problem.response, /2 VMs wait for the node: blog\/posts, files\./);
+      assert.match(problem.reason, /Route files has no backend/);
+      assert.notEqual(problem.traceId, "");
+      const ofBlog = listed(scene, "blog");
+      assert.deepEqual(
+        ofBlog.map(({ title }) => title),
+        [problem.title],
+      );
+      assert.doesNotMatch(ofBlog.map(({ reason, response }) => reason + response).join(), /files|cache|web/);
 
-    victim.start();
-    await scene.pass(3 * MINUTE_MS);
-    assert.deepEqual([await titles(scene), await everSeen(scene)], [[], [problem.title]]);
-  });
+      victim.start();
+      await scene.pass(3 * MINUTE_MS);
+      assert.deepEqual([await titles(scene), await everSeen(scene)], [[], [problem.title]]);
+    },
+  );
 }
 
 scenario("a silent daemon is not called a dead machine", async (scene) => {
@@ -135,43 +149,53 @@ scenario("a silent daemon is not called a dead machine", async (scene) => {
 });
 
 for (const subject of ["vm", "group"]) {
-  scenario(`the crash loop of a ${subject} stays between exits, also at the longest pause, with the line of its cause`, ALONE, async (scene) => {
-    crashAfter(scene, 30_000);
-    if (subject === "vm") await scene.createVm("web");
-    else await scene.client(GroupService).createGroup({ name: "web", spec: { vm: { image: "small" } } });
-    const { id, startTime, kind, evidence } = await untilProblem(scene);
-    assert.deepEqual([kind, evidence?.logLine], ["crash_loop", "Error: the price is missing"]);
-    for (let passedMs = 0; passedMs < 25 * MINUTE_MS; passedMs += 5000) {
-      await scene.pass(5000);
-      assert.deepEqual(listed(scene).map((each) => [each.id, each.kind, each.startTime]), [[id, kind, startTime]]);
-    }
-  });
+  scenario(
+    `the crash loop of a ${subject} stays between exits, also at the longest pause, with the line of its cause`,
+    ALONE,
+    async (scene) => {
+      crashAfter(scene, 30_000);
+      if (subject === "vm") await scene.createVm("web");
+      else await scene.client(GroupService).createGroup({ name: "web", spec: { vm: { image: "small" } } });
+      const { id, startTime, kind, evidence } = await untilProblem(scene);
+      assert.deepEqual([kind, evidence?.logLine], ["crash_loop", "Error: the price is missing"]);
+      for (let passedMs = 0; passedMs < 25 * MINUTE_MS; passedMs += 5000) {
+        await scene.pass(5000);
+        assert.deepEqual(
+          listed(scene).map((each) => [each.id, each.kind, each.startTime]),
+          [[id, kind, startTime]],
+        );
+      }
+    },
+  );
 }
 
-scenario("a problem keeps its identity, its start and its evidence through a new leader and the loss of its node", async (scene) => {
-  const web = await startWeb(scene);
-  crashAfter(scene, 5000, (commandLine) => commandLine?.includes("after=") === true);
-  await web.release("good");
-  await web.untilServing(2, 1);
-  const canaryHome = scene.machine(web.member(2).node);
-  const before = await untilProblem(scene);
-  assert.partialDeepStrictEqual(before, { kind: "release_failed", path: "/groups/web/2?project=default" });
-  assert.equal(before.evidence?.logLine, "Error: the price is missing");
-  assert.notEqual(before.traceId, "");
+scenario(
+  "a problem keeps its identity, its start and its evidence through a new leader and the loss of its node",
+  async (scene) => {
+    const web = await startWeb(scene);
+    crashAfter(scene, 5000, (commandLine) => commandLine?.includes("after=") === true);
+    await web.release("good");
+    await web.untilServing(2, 1);
+    const canaryHome = scene.machine(web.member(2).node);
+    const before = await untilProblem(scene);
+    assert.partialDeepStrictEqual(before, { kind: "release_failed", path: "/groups/web/2?project=default" });
+    assert.equal(before.evidence?.logLine, "Error: the price is missing");
+    assert.notEqual(before.traceId, "");
 
-  const leader = leaderOf(scene);
-  leader.killDaemon();
-  canaryHome.powerOff();
-  if (leader !== canaryHome) leader.start();
-  await scene.pass(2 * MINUTE_MS);
-  const [after] = await list(scene, { id: before.id, withEnded: true });
-  assert.partialDeepStrictEqual(after, { startTime: before.startTime, evidence: before.evidence });
-  assert.deepEqual(await everSeen(scene), [`${canaryHome.id} is down`, before.title]);
+    const leader = leaderOf(scene);
+    leader.killDaemon();
+    canaryHome.powerOff();
+    if (leader !== canaryHome) leader.start();
+    await scene.pass(2 * MINUTE_MS);
+    const [after] = await list(scene, { id: before.id, withEnded: true });
+    assert.partialDeepStrictEqual(after, { startTime: before.startTime, evidence: before.evidence });
+    assert.deepEqual(await everSeen(scene), [`${canaryHome.id} is down`, before.title]);
 
-  await web.update({ vm: { commandLine: "program=good" } });
-  await scene.pass(2 * MINUTE_MS);
-  assert.deepEqual(await titles(scene), [`${canaryHome.id} is down`]);
-});
+    await web.update({ vm: { commandLine: "program=good" } });
+    await scene.pass(2 * MINUTE_MS);
+    assert.deepEqual(await titles(scene), [`${canaryHome.id} is down`]);
+  },
+);
 
 scenario("an apply whose release fails is one problem, until the next one succeeds", ALONE, async (scene) => {
   runPrograms(scene.cluster);
@@ -193,21 +217,31 @@ scenario("an apply whose release fails is one problem, until the next one succee
   assert.deepEqual([await titles(scene), await everSeen(scene)], [[], ["The apply of shop.toml has failed"]]);
 });
 
-scenario("a route without a backend is one failure, whether its VM is stopped or none is selected", ALONE, async (scene) => {
-  await scene.client(NetworkService).createNetwork({ name: "shop", spec: { encryption: "off" } });
-  await scene.createVm("web", { ...IN_SHOP, labels: { app: "web" } });
-  const service = { network: "shop", select: ["app=web"], ports: ["80"] };
-  await scene.client(ServiceService).createService({ name: "web", spec: service });
-  await scene.client(RouteService).createRoute({ name: "shop", spec: { host: "shop.test", service: "web" } });
-  for (const [verb, reason] of [["stop", /web gets no connections: it is stopped/], ["delete", /selects no VM/]] as const) {
-    await scene.change(verb, "web");
-    const [problem = assert.fail(), ...more] = await list(scene);
-    assert.deepEqual([problem.title, problem.severity, more], ["Route shop has no backend", ProblemSeverity.FAILURE, []]);
-    assert.match(problem.reason, reason);
-  }
-  await scene.createVm("next", { ...IN_SHOP, labels: { app: "web" } });
-  assert.deepEqual([await titles(scene), await everSeen(scene)], [[], ["Route shop has no backend"]]);
-});
+scenario(
+  "a route without a backend is one failure, whether its VM is stopped or none is selected",
+  ALONE,
+  async (scene) => {
+    await scene.client(NetworkService).createNetwork({ name: "shop", spec: { encryption: "off" } });
+    await scene.createVm("web", { ...IN_SHOP, labels: { app: "web" } });
+    const service = { network: "shop", select: ["app=web"], ports: ["80"] };
+    await scene.client(ServiceService).createService({ name: "web", spec: service });
+    await scene.client(RouteService).createRoute({ name: "shop", spec: { host: "shop.test", service: "web" } });
+    for (const [verb, reason] of [
+      ["stop", /web gets no connections: it is stopped/],
+      ["delete", /selects no VM/],
+    ] as const) {
+      await scene.change(verb, "web");
+      const [problem = assert.fail(), ...more] = await list(scene);
+      assert.deepEqual(
+        [problem.title, problem.severity, more],
+        ["Route shop has no backend", ProblemSeverity.FAILURE, []],
+      );
+      assert.match(problem.reason, reason);
+    }
+    await scene.createVm("next", { ...IN_SHOP, labels: { app: "web" } });
+    assert.deepEqual([await titles(scene), await everSeen(scene)], [[], ["Route shop has no backend"]]);
+  },
+);
 
 scenario("a missing copy lasts until a node has it", { nodes: 2 }, async (scene) => {
   const spare = scene.otherThan(leaderOf(scene));
@@ -219,20 +253,24 @@ scenario("a missing copy lasts until a node has it", { nodes: 2 }, async (scene)
   assert.equal((await scene.vm("db")).diskCopy?.state, "complete");
 });
 
-scenario("a target that fails is one problem for all backups, and they are late after an hour", ALONE, async (scene) => {
-  for (const name of ["a", "b"]) await scene.createVm(name, WITH_DISK);
-  const { addPolicy } = await addTarget(scene);
-  scene.cluster.targets.fault = "BACKUP_TARGET_FULL";
-  await addPolicy();
-  await scene.until("its problem", () => listed(scene).length > 0, { ...SLOWLY, limitMs: 30 * MINUTE_MS });
-  await scene.pass(MINUTE_MS);
-  assert.deepEqual(await titles(scene), ["Backup policy often is failing"]);
-  await skipDay(scene.cluster);
-  await scene.pass(MINUTE_MS);
-  assert.ok((await titles(scene)).includes("2 backups of policy often are late"));
-  scene.cluster.targets.fault = undefined;
-  await scene.until("their end", () => listed(scene).length === 0, { ...SLOWLY, limitMs: 30 * MINUTE_MS });
-});
+scenario(
+  "a target that fails is one problem for all backups, and they are late after an hour",
+  ALONE,
+  async (scene) => {
+    for (const name of ["a", "b"]) await scene.createVm(name, WITH_DISK);
+    const { addPolicy } = await addTarget(scene);
+    scene.cluster.targets.fault = "BACKUP_TARGET_FULL";
+    await addPolicy();
+    await scene.until("its problem", () => listed(scene).length > 0, { ...SLOWLY, limitMs: 30 * MINUTE_MS });
+    await scene.pass(MINUTE_MS);
+    assert.deepEqual(await titles(scene), ["Backup policy often is failing"]);
+    await skipDay(scene.cluster);
+    await scene.pass(MINUTE_MS);
+    assert.ok((await titles(scene)).includes("2 backups of policy often are late"));
+    scene.cluster.targets.fault = undefined;
+    await scene.until("their end", () => listed(scene).length === 0, { ...SLOWLY, limitMs: 30 * MINUTE_MS });
+  },
+);
 
 scenario("a failed job has the line of its cause", ALONE, async (scene) => {
   crashAfter(scene, 1000);
@@ -248,28 +286,38 @@ scenario("a silence can come before its problem, and ends by itself", async (sce
   victim.powerOff();
   assert.partialDeepStrictEqual((await untilProblem(scene)).silence, { reason: "new disk", caller: "user admin" });
   await scene.pass(2 * MINUTE_MS);
-  assert.deepEqual((await list(scene)).map(({ silence }) => silence), [undefined]);
+  assert.deepEqual(
+    (await list(scene)).map(({ silence }) => silence),
+    [undefined],
+  );
   assert.deepEqual(await scene.storeKeysWith("silences"), []);
 });
 
-scenario("a deleted project takes its problems and silences with it, and ended ones go after a week", ALONE, async (scene) => {
-  const projects = scene.client(ProjectService);
-  await projects.createProject({ name: "blog" });
-  await scene.client(ImageService).importImage(ReadableStream.from(importRequests("small", "blog")));
-  for (const project of ["blog", "default"])
-    await scene.vms.createVm({ name: "huge", project, spec: { image: "small", vcpus: 64 } });
-  await scene.pass();
-  assert.deepEqual(await titles(scene), ["VM huge waits for a node", "VM huge waits for a node"]);
-  const silence = { target: "vm/huge", project: "blog", reason: "known", duration: { seconds: 3600n } };
-  await scene.client(ProblemService).createSilence(silence);
-  for (const project of ["blog", "default"]) await scene.settle(scene.vms.deleteVm({ vm: "huge", project }));
-  await scene.client(ImageService).deleteImage({ name: "small", project: "blog" });
-  await projects.deleteProject({ name: "blog" });
-  await projects.createProject({ name: "blog" });
-  assert.deepEqual((await list(scene, { withEnded: true })).map(({ project }) => project), ["default"]);
-  await scene.pass();
-  assert.deepEqual(await scene.storeKeysWith("silences"), []);
-  for (let day = 0; day < 7; day++) await skipDay(scene.cluster);
-  await scene.pass();
-  assert.deepEqual(await scene.storeKeysWith("/problems/"), []);
-});
+scenario(
+  "a deleted project takes its problems and silences with it, and ended ones go after a week",
+  ALONE,
+  async (scene) => {
+    const projects = scene.client(ProjectService);
+    await projects.createProject({ name: "blog" });
+    await scene.client(ImageService).importImage(ReadableStream.from(importRequests("small", "blog")));
+    for (const project of ["blog", "default"])
+      await scene.vms.createVm({ name: "huge", project, spec: { image: "small", vcpus: 64 } });
+    await scene.pass();
+    assert.deepEqual(await titles(scene), ["VM huge waits for a node", "VM huge waits for a node"]);
+    const silence = { target: "vm/huge", project: "blog", reason: "known", duration: { seconds: 3600n } };
+    await scene.client(ProblemService).createSilence(silence);
+    for (const project of ["blog", "default"]) await scene.settle(scene.vms.deleteVm({ vm: "huge", project }));
+    await scene.client(ImageService).deleteImage({ name: "small", project: "blog" });
+    await projects.deleteProject({ name: "blog" });
+    await projects.createProject({ name: "blog" });
+    assert.deepEqual(
+      (await list(scene, { withEnded: true })).map(({ project }) => project),
+      ["default"],
+    );
+    await scene.pass();
+    assert.deepEqual(await scene.storeKeysWith("silences"), []);
+    for (let day = 0; day < 7; day++) await skipDay(scene.cluster);
+    await scene.pass();
+    assert.deepEqual(await scene.storeKeysWith("/problems/"), []);
+  },
+);

@@ -200,7 +200,7 @@ export const NetworkFaultSchema: GenMessage<NetworkFault> = /*@__PURE__*/
  */
 export const NodeProblemService: GenService<{
   /**
-   * It answers from memory. Each list has at most 1,000 entries.
+   * Each list has at most 1,000 entries.
    *
    * @generated from rpc blixard.node.v1.NodeProblemService.CheckNode
    */
