@@ -76,7 +76,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: "return setLease(machine, FROM_RELAY);",
     wrong: 'return setLease(machine, "none");',
     mix: "copies",
-    seed: 1,
+    seed: 31,
   },
   "changed-at-rest": {
     file: "disks/protocol/sender-state.ts",
