@@ -53,6 +53,8 @@ const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", external, 
  *   main.js        the program, with its parts in chunks/
  *   guardian.js, network-program.js, backup-worker.js, acme-worker.js, copy-relay.js, layer-converter.js
  *                  separate programs
+ *   history-thread.js
+ *                  a thread of the daemon
  *   web/           pages of the web console
  */
 export async function buildBundle(outDir: string): Promise<BundleFile[]> {
@@ -66,6 +68,7 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
     ...(await bundleAlone("src/network/edge/main.ts", join(partialDir, "network-program.js"))),
     ...(await bundleAlone("src/backup/main.ts", join(partialDir, "backup-worker.js"))),
     ...(await bundleAlone("src/certificate/main.ts", join(partialDir, "acme-worker.js"))),
+    ...(await bundleAlone("src/history/main.ts", join(partialDir, "history-thread.js"))),
     ...(await bundleAlone("src/image/layers/main.ts", join(partialDir, "layer-converter.js"))),
     ...(await bundleAlone("src/disks/qemu/relay-main.ts", join(partialDir, "copy-relay.js"))),
   ];

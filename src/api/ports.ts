@@ -36,7 +36,7 @@ import type { KernelProbe } from "#peer/kernel-probe.ts";
 import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import type { NodeLink } from "#model/cluster/node-link.ts";
 import type { CatalogImage } from "#model/image/image.ts";
-import type { TraceQuery, TraceSummary } from "#model/telemetry/trace-search.ts";
+import type { TraceHistory } from "#model/telemetry/trace-history.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import type { LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { GuestState } from "#runtime/runtime.ts";
@@ -161,21 +161,11 @@ export interface PeerRights {
   hasLog(nodeId: string, vmId: string): Promise<boolean>;
 }
 
-/** Traces on this node: the span recorder. */
-export interface TraceReader {
-  trace(
-    traceId: string,
-  ): { readonly spans: readonly RecordedSpan[]; readonly droppedSpans: number; readonly exported: boolean } | undefined;
+export interface TraceReader extends TraceHistory {
   ingest(
     spans: readonly RecordedSpan[],
     source: { readonly serviceName: string; readonly caller: string },
   ): { readonly accepted: number };
-  /** Returns the spans that the guests of these projects have sent. */
-  guestTrace(
-    traceId: string,
-    projects: TraceQuery["projects"],
-  ): Promise<{ readonly spans: readonly RecordedSpan[]; readonly droppedSpans: number }>;
-  search(query: TraceQuery): Promise<readonly TraceSummary[]>;
 }
 
 /** Members of the store: the etcd supervisor or client. */

@@ -21,7 +21,7 @@ import {
 } from "./value-kinds.ts";
 
 const MEBIBYTE = 1024 ** 2;
-const { batch, recorder, spanLimits } = telemetryDefaults;
+const { batch, history, recorder, spanLimits } = telemetryDefaults;
 
 const signalName = {
   keyPattern: /^[a-z][a-z0-9_.]{0,254}$/,
@@ -187,7 +187,7 @@ const tracing = section("Traces. `blixard vm trace` works even if traces are not
     attributes_per_event: withDefault(count, spanLimits.attributesPerEvent, "Maximum number of attributes per event."),
     attributes_per_link: withDefault(count, spanLimits.attributesPerLink, "Maximum number of attributes per link."),
   }),
-  recorder: section("Memory for recorded spans, which `blixard vm trace` shows. The oldest spans are removed first.", {
+  recorder: section("Memory for spans that were not sampled. They are exported if their trace fails later. The oldest are removed first.", {
     max_spans: withDefault(
       integer({ minimum: 100, maximum: 1_000_000 }),
       recorder.maximumSpans,
@@ -216,6 +216,19 @@ const logging = section("Logs.", {
   }),
   ...followingOtlpKeys("observability.logging", "logs"),
 });
+
+export const historyKeys = {
+  limit: withDefault(
+    size({ minimumBytes: 16 * MEBIBYTE, maximumBytes: 64 * 1024 * MEBIBYTE }),
+    history.bytes,
+    "Maximum size of this node's traces and charts. The project that has most gives way, and failed and slow traces go last.",
+  ),
+  trace_retention: withDefault(
+    duration({ minimumMs: 86_400_000, maximumMs: 90 * 86_400_000 }),
+    history.traceRetentionMs,
+    "How long traces stay at least, if they fit. They go at the next midnight in UTC.",
+  ),
+};
 
 export const observabilityKeys = {
   enabled: withDefault(boolean, true, "Record and export telemetry. If this is false, the node only logs to stderr."),

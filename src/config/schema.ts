@@ -11,7 +11,7 @@ import type { Destinations } from "./destinations.ts";
 import { acmeKeys } from "./acme-keys.ts";
 import { list } from "./collection-kinds.ts";
 import { labels } from "./label-kind.ts";
-import { observabilityKeys } from "./observability-keys.ts";
+import { historyKeys, observabilityKeys } from "./observability-keys.ts";
 import { defaultDataDirectory } from "./paths.ts";
 import {
   isSection,
@@ -266,6 +266,7 @@ export const configSchema = {
     "How the leader orders the certificates of routes. Give all nodes the same values, because any of them may lead.",
     acmeKeys,
   ),
+  history: section("What the node keeps on its disk, so that you can see why without a backend.", historyKeys),
   observability: section("Metrics, traces and logs of the node.", observabilityKeys),
 } as const;
 

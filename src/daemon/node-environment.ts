@@ -1,6 +1,7 @@
 /** All parts of a node get this environment. Its names are those of their options, so it can be spread into them. */
 import type { Config } from "#config/config.ts";
 import type { Clock } from "#base/clock.ts";
+import type { History } from "#history/history.ts";
 import type { DiskSpace } from "#model/file-space.ts";
 import type { MetricsEndpoint } from "#model/cluster/node.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
@@ -29,6 +30,7 @@ export interface NodeEnvironment extends NodeIdentity {
 /** The parts that start after telemetry get this environment. */
 export interface StartEnvironment extends NodeEnvironment, Pick<TelemetryRuntime, "tasks" | "logger"> {
   readonly telemetry: TelemetryRuntime;
+  readonly history: Pick<History, "traces" | "charts">;
   readonly metricsEndpoint: MetricsEndpoint | undefined;
   /** Returns whether the file system of the data directory is full. */
   readonly isDiskFull: () => boolean;

@@ -24,7 +24,7 @@ export function createNodeServices(
   environment: StartEnvironment,
   { link, images, agent, ...node }: ServiceParts,
 ): readonly ServedService[] {
-  const { nodeId, clock, telemetry, isDiskFull } = environment;
+  const { nodeId, clock, telemetry, history, isDiskFull } = environment;
   const cardinality = createCardinalityReader(telemetry, () => agent.vms.length);
   const local: NodePorts = {
     nodeId,
@@ -43,7 +43,7 @@ export function createNodeServices(
     isDiskFull,
     clock,
     tasks: telemetry.tasks,
-    traces: telemetry.traces,
+    traces: { ...history.traces, ingest: telemetry.recorder.ingest },
     logLevel: telemetry,
     ...inspectTelemetry(node.doctor, cardinality),
   };

@@ -47,6 +47,7 @@ import { inspectHost } from "./agent/inspect-host.ts";
 import { keepUsage } from "./agent/keep-usage.ts";
 import { type AgentParts, startAgent, type StartedAgent } from "./agent/start-agent.ts";
 import { startObservability, type Observability } from "./telemetry/start-observability.ts";
+import { startHistory } from "./telemetry/start-history.ts";
 import { keepSpareImages, startImages } from "./agent/start-images.ts";
 import { type ClusterLink, linkToCluster } from "./cluster/cluster-link.ts";
 import { learnClusterId } from "./server/start-store.ts";
@@ -96,7 +97,7 @@ export async function startNode(options: StartNodeOptions): Promise<RunningNode 
     const observability = await startObservability({ ...host, readiness, knownNodes: known.read }, lifecycle);
     const { telemetry, metricsEndpoint } = observability;
     const observed = { ...host, telemetry, tasks: telemetry.tasks, logger: telemetry.logger, metricsEndpoint };
-    const environment = { ...observed, ...watchDisk(observed, lifecycle) };
+    const environment = { ...observed, ...watchDisk(observed, lifecycle), history: startHistory(observed, lifecycle) };
     isDiskFull = environment.isDiskFull;
     const crashes = await reportCrashes(environment, lifecycle);
     for (const warning of options.warnings) telemetry.logger.warn(warning);

@@ -27,9 +27,41 @@ export interface UsageResolution {
 
 export const recentUsage: UsageResolution = { stepMs: 10_000, keptMs: 15 * 60_000 };
 export const olderUsage: UsageResolution = { stepMs: 60_000, keptMs: 6 * 3_600_000 };
+const DAY_MS = 86_400_000;
+export const longestUsage: UsageResolution = { stepMs: DAY_MS, keptMs: 366 * DAY_MS };
+
+/** The finest comes first. */
+export const chartResolutions: readonly UsageResolution[] = [
+  recentUsage,
+  olderUsage,
+  { stepMs: 10 * 60_000, keptMs: 2 * DAY_MS },
+  { stepMs: 3_600_000, keptMs: 31 * DAY_MS },
+  longestUsage,
+];
 
 export function usageResolutionFor(historyMs: number): UsageResolution {
-  return historyMs <= recentUsage.keptMs ? recentUsage : olderUsage;
+  return chartResolutions.find(({ keptMs }) => historyMs <= keptMs) ?? longestUsage;
+}
+
+export interface ChartSeries {
+  /** No other series of the node has it. */
+  readonly name: string;
+  /** Whose share of the history it uses. Empty: that of the cluster. */
+  readonly project: string;
+}
+
+export interface ChartPoint {
+  readonly timeMs: number;
+  /** They are stored by their position, so a new one must be the last. */
+  readonly sums: readonly number[];
+}
+
+/** Keeps the charts of a node. `src/history/` implements it. */
+export interface Charts {
+  /** Adds the numbers to those of each step that contains the time. It never blocks or throws. */
+  add(series: ChartSeries, point: ChartPoint): void;
+  /** Returns the steps of `usageStepTimes` that have numbers. @throws if the history cannot be read */
+  read(name: string, historyMs: number): Promise<readonly ChartPoint[]>;
 }
 
 /** When each step of a history begins, oldest first. The last one contains `nowMs`. */

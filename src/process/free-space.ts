@@ -9,5 +9,9 @@ export async function readSpace(
   directory: string,
 ): Promise<{ readonly freeBytes: number; readonly reserveBytes: number }> {
   const { bavail, blocks, bsize } = await statfs(directory);
-  return { freeBytes: bavail * bsize, reserveBytes: Math.min(MAXIMUM_RESERVE_BYTES, blocks * bsize * RESERVE_SHARE) };
+  return { freeBytes: bavail * bsize, reserveBytes: reserveOf(blocks * bsize) };
+}
+
+export function reserveOf(totalBytes: number): number {
+  return Math.min(MAXIMUM_RESERVE_BYTES, totalBytes * RESERVE_SHARE);
 }

@@ -28,12 +28,12 @@ import { createOtlpClient, type OtlpClient } from "./otlp/otlp-client.ts";
 import { enabledDestinations, type Ending } from "./otlp/routes.ts";
 import type { Logger, LogLevel, Metrics, Telemetry, Tracing } from "./port.ts";
 import { createReportedTasks } from "./reported-tasks.ts";
-import { createTraceReader, type TraceReader } from "./trace-reader.ts";
 import { observeRecorder } from "./recorder/observe-recorder.ts";
 import { createRecorder, type RecordingPipeline, type SpanRecorder } from "./recorder/recorder.ts";
 import { readHostFacts } from "./resource/host-facts.ts";
 import { createResource, createScope } from "./resource/resource.ts";
 import { observeRuntimeMetrics } from "./runtime-metrics/runtime-metrics.ts";
+import type { SpanKeeper } from "./span-keeper.ts";
 import { createSystemClock } from "./system-clock.ts";
 import type { TelemetryOptions } from "./telemetry-options.ts";
 import { type ContextPolicy, createContextPolicy } from "./tracing/context-policy.ts";
@@ -52,11 +52,8 @@ export type ListenerOptions = Pick<
 };
 
 export interface TelemetryRuntime extends Telemetry {
-  /** Spans of this node and those that clients sent, by trace. */
   readonly recorder: SpanRecorder;
   readonly guests: GuestTelemetryRuntime;
-  /** The recorder's spans and those of guests, for the API. */
-  readonly traces: TraceReader;
   /** Resource attributes of this node, on all signals. */
   readonly resource: SpanResource;
   readonly clock: Clock;
@@ -67,6 +64,8 @@ export interface TelemetryRuntime extends Telemetry {
   setLogLevel(level: LogLevel): void;
   /** From now on, log records about a VM also name its project. */
   followProjects(projectOfVm: (vmId: string) => string | undefined): void;
+  /** From now on, all spans also go to this keeper. It comes later, because it has metrics and tasks of its own. */
+  keepSpansIn(keeper: SpanKeeper): void;
   /** State of each destination, by signal. */
   destinations(): readonly DestinationStatus[];
   /** Sends one request over a destination's existing connection, for the doctor. */
@@ -88,12 +87,14 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
   // The OTLP client logs through a logger and a tracer whose records the client itself exports.
   const client = createOtlpClient(options, { ...foundation, spool: options.spool, logger: () => logger });
   const policy = createContextPolicy(options.context ?? {}, metrics);
+  let keeper: SpanKeeper | undefined;
   const recorder = createRecorder({
     resource,
     samplingRatio: options.tracing.samplingRatio,
     slowThresholdsMs: options.tracing.slowThresholdsMs,
     limits: options.tracing.recorder,
     exportSpan: (span) => client.exportSpan(span),
+    keepSpan: (span, part) => keeper?.keepSpan(span, part),
     now: () => clock.now(),
   });
   const exportRecord = countExports((record) => client.exportLog(record), metrics);
@@ -132,6 +133,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
     site: enabledDestinations(options),
     spool: options.spool,
     limits: options.guests,
+    keeper: { keepOfVm: (spans) => keeper?.keepOfVm(spans) },
   });
   const groups = new DisposableStack();
   if (options.tracing.enabled) groups.use(observeRecorder(metrics, recorder));
@@ -154,7 +156,6 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
     tasks: foundation.tasks,
     recorder,
     guests,
-    traces: createTraceReader(recorder, guests.traces),
     resource,
     clock,
     startMetricsServer: (server) =>
@@ -167,6 +168,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
         scopeLabels: server.scopeLabels === true ? scope : undefined,
       }),
     followProjects: (lookUp) => void (projectOfVm = lookUp),
+    keepSpansIn: (given) => void (keeper = given),
     logLevel: () => logger.level(),
     setLogLevel(level) {
       logger.setLevel(level);

@@ -33,7 +33,7 @@ export interface GuestTelemetry {
    * @param vm its ID and name are empty if no VM got the requests
    * @returns false if they were dropped, because the destinations of projects are not known yet
    */
-  recordEdgeSpans(vm: VmIdentity, spans: readonly EdgeSpan[]): boolean;
+  recordEdgeSpans(vm: VmIdentity & Pick<GuestSource, "owner">, spans: readonly EdgeSpan[]): boolean;
   readonly members: MemberCounts;
 }
 
@@ -73,13 +73,15 @@ export interface EdgeSpan {
   readonly attributes: AttributesOf<typeof httpServer>;
   /** The client claims to be this span. */
   readonly caller: TraceContext | undefined;
-  /** The evidence of a release may name it, so later spans must not displace it. */
+  /** The evidence of a release may name it, so it stays longest. */
   readonly isExample?: boolean;
 }
 
 export interface GuestSource extends VmIdentity {
   readonly owner?: OwnerIdentity | undefined;
   checks?(): readonly HttpCheck[];
+  /** The guest's clock minus the node's. */
+  clockOffsetMs?(): number;
   /** Changes when the guest boots or continues from a template. It stays when the guest moves. */
   bootId(): string;
   /** Absent: nothing is hidden. */

@@ -27,9 +27,8 @@ export function spanToMessage(span: RecordedSpan, exported: boolean): SpanMessag
     kind: kindCodec.toWire(span.kind),
     startTimeUnixNano: span.startUnixNano,
     endTimeUnixNano: span.endUnixNano,
-    attributes: Object.fromEntries(
-      Object.entries(span.attributes).map(([key, value]) => [key, { value: toWire(value) }]),
-    ),
+    attributes: attributesToMessage(span.attributes),
+    events: span.events.map((event) => ({ ...event, attributes: attributesToMessage(event.attributes) })),
     links: span.links.map(({ traceId, spanId, attributes }) => ({ traceId, spanId, relation: relationOf(attributes) })),
     error: span.status.code === "error",
     statusMessage: span.status.message ?? "",
@@ -66,6 +65,13 @@ export function spansFromRequest({ spans, resource }: RecordSpansRequest): Recor
   return spans.map((message) => spanFromMessage(message, attributes));
 }
 
+/** The reverse of `spanToMessage`. */
+export function spanFromAnswer(message: SpanMessage): RecordedSpan {
+  const vmId = message.attributes["blixard.vm.id"]?.value.value;
+  const events = message.events.map(({ name, timeUnixNano, attributes }) => ({ name, timeUnixNano, attributes: attributesFrom(attributes) }));
+  return { ...spanFromMessage(message, message.guest ? { "blixard.vm.id": String(vmId) } : {}), events };
+}
+
 function spanFromMessage(message: SpanMessage, resource: SpanAttributes): RecordedSpan {
   return {
     traceId: message.traceId,
@@ -99,6 +105,10 @@ function toWire(value: SpanAttributeValue): AttributeValueMessage["value"] {
     default:
       return { case: "stringValue", value: JSON.stringify(value) };
   }
+}
+
+function attributesToMessage(attributes: SpanAttributes) {
+  return Object.fromEntries(Object.entries(attributes).map(([key, value]) => [key, { value: toWire(value) }]));
 }
 
 function attributesFrom(messages: Readonly<Record<string, AttributeValueMessage>>): SpanAttributes {

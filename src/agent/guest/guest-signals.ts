@@ -95,6 +95,7 @@ export function createGuestSignals(
       checks: () => (spec.livePath === "" ? [] : [{ path: spec.livePath, intervalMs: probeIntervalOf(spec) }]),
       causes: () => history.causes(clock.now()),
       interruptions: () => history.interruptions(clock.now()),
+      clockOffsetMs: () => machine.guest.clockOffsetMs ?? 0,
       keepRecords: (records) => environment.keepRecords(vmId, records, machine.guest.clockOffsetMs ?? 0),
       interruptionLagMs() {
         const { cpuLimit, diskCopies } = (assignment() ?? current).spec;

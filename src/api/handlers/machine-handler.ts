@@ -3,11 +3,8 @@ import type { ServiceImpl } from "@connectrpc/connect";
 import { type MachineService, SavedFileSchema, SaveGuestHeaderSchema } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { parseSavedMachine, savedMachineMapping } from "#wire/template-codec.ts";
-import { projectsFromMessage, spanToMessage, traceSummaryMapping } from "#wire/span-message.ts";
 import { BlixardError } from "#base/errors.ts";
 import { probeTiming } from "#model/cluster/judge-silence.ts";
-import type { TraceQuery } from "#model/telemetry/trace-search.ts";
-import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { snapshotChangeKinds } from "#disks/rules/vm-snapshot.ts";
 import { loopToMessage, taskToMessage } from "#wire/node-message.ts";
@@ -18,6 +15,7 @@ import { mapModel } from "#wire/mapping.ts";
 import { callingNode, isCalledByServer } from "../call/call.ts";
 import type { MachinePorts } from "../ports.ts";
 import { attachConsole } from "./attach-console.ts";
+import { findNodeTraces, readNodeTrace } from "./trace/node-traces.ts";
 
 const fileToMessage = mapModel<GuestSave["files"][number]>().oneWayTo(SavedFileSchema, { role: imageFileRoleCodec });
 const headerToMessage = mapModel<GuestSave & GuestSave["guest"]>().oneWayTo(SaveGuestHeaderSchema, {
@@ -26,7 +24,7 @@ const headerToMessage = mapModel<GuestSave & GuestSave["guest"]>().oneWayTo(Save
 });
 
 export function createMachineHandler(ports: MachinePorts): ServiceImpl<typeof MachineService> {
-  const { localMachines: machines, traces, images, peerRights } = ports;
+  const { localMachines: machines, images, peerRights } = ports;
   return {
     listFailingTasks: () => ({ tasks: ports.tasks.failing().map(taskToMessage) }),
     listControlLoops: () => ({ controlLoops: ports.controlLoops?.().map(loopToMessage) ?? [] }),
@@ -79,24 +77,7 @@ export function createMachineHandler(ports: MachinePorts): ServiceImpl<typeof Ma
       digests: (await images.keptManifests()).map(({ digest }) => digest),
       unsentLogCount: machines.countUnsentLogs(),
     }),
-    readTrace: ({ traceId, guests }) => readTrace(ports, traceId, projectsFromMessage(guests)),
-    async findTraces(request) {
-      const query = { ...request, projects: projectsFromMessage(request.projects) };
-      return { traces: (await traces.search(query)).map(traceSummaryMapping.toWire) };
-    },
-  };
-}
-
-/** This node's part of a trace. */
-export async function readTrace({ traces, nodeId }: MachinePorts, traceId: string, guests: TraceQuery["projects"]) {
-  const { spans = [], droppedSpans = 0, exported = false } = traces.trace(traceId) ?? {};
-  const ofGuests = await traces.guestTrace(traceId, guests);
-  return {
-    spans: spans
-      .map((span) => spanToMessage(span, exported))
-      .map((span) => (span.service === CLIENT_SERVICE_NAME ? span : { ...span, nodeId })),
-    guestSpans: ofGuests.spans.map((span) => spanToMessage(span, true)),
-    droppedSpans: droppedSpans + ofGuests.droppedSpans,
-    exported,
+    readTrace: (request) => readNodeTrace(ports, request),
+    findTraces: (request) => findNodeTraces(ports, request),
   };
 }

@@ -1,29 +1,29 @@
-/** TelemetryService: traces from the memory of the nodes, and spans from clients. */
+/** TelemetryService: traces from the history of the nodes, and spans from clients. */
 import type { ServiceImpl } from "@connectrpc/connect";
-import { durationMs } from "@bufbuild/protobuf/wkt";
+import { durationMs, type Timestamp } from "@bufbuild/protobuf/wkt";
 import {
   type GetTraceRequest,
   type SearchTracesRequest,
   type TelemetryService,
+  TraceOrder,
   TraceRuleSchema,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { newest } from "#kinds/declared/backup/backup-records.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
-import { invalid } from "#model/names.ts";
+import { invalid, parseName } from "#model/names.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { findVm } from "#store/cache/find.ts";
-import { projectsToMessage, spansFromRequest, traceSummaryMapping } from "#wire/span-message.ts";
+import { spansFromRequest, traceSummaryMapping } from "#wire/span-message.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
-import { joinSummaries, type TraceQuery, type TraceSummary, traceSearchLimits } from "#model/telemetry/trace-search.ts";
+import { type TraceQuery, traceSearchLimits } from "#model/telemetry/trace-search.ts";
 import { hasRole, ownProjects, type Principal, selectProjects } from "#model/access/principal.ts";
 import { mapModel } from "#wire/mapping.ts";
 import { callerOf, principalOf, requestOf } from "../call/call.ts";
 import type { NodePorts, ServerPorts } from "../ports.ts";
-import { askNodes, machineServiceOf } from "./ask-nodes.ts";
 import { createLogLevelHandler } from "./log-level-handler.ts";
-import { readTrace } from "./machine-handler.ts";
-import { visibleSpans, withoutCommands } from "./visible-spans.ts";
+import { gatherList, gatherTrace, joinHalves } from "./trace/gather-traces.ts";
+import { visibleSpans, withoutCommands } from "./trace/visible-spans.ts";
 
 const TRACE_ID = /^(?!0{32})[0-9a-f]{32}$/;
 const MAXIMUM_SPANS = 256;
@@ -64,7 +64,7 @@ export function createNodeTelemetryHandler(ports: NodePorts) {
 }
 
 export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof TelemetryService> {
-  const { traces, cache } = ports;
+  const { cache } = ports;
 
   /** A guest can choose the ID of any trace, so only its own project sees it in the trace of a VM. */
   function subjectOf({ subject, operation, project }: GetTraceRequest, principal: Principal) {
@@ -82,13 +82,20 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
   }
 
   function queryOf(request: SearchTracesRequest, principal: Principal): TraceQuery {
-    const { vm, project, text, onlyFailed, withoutGuests, withoutNodes, minimumDuration, limit } = request;
+    const { vm, group, route, project, text, onlyFailed, withChecks, order, withoutGuests, withoutNodes, minimumDuration, limit } = request;
     const { textLength, maximumResults, defaultResults } = traceSearchLimits;
     if (text.length > textLength)
       throw invalid("text", "the text is too long", `Use at most ${textLength} characters.`);
     if (limit > maximumResults)
       throw invalid("limit", `${limit} traces are too many`, `Use at most ${maximumResults}.`);
+    if (!(order in TraceOrder)) throw invalid("order", "the order is unknown", "Use one that `TraceOrder` lists.");
     return {
+      group: group && parseName(group, "group"),
+      route: route && parseName(route, "route"),
+      startTimeMs: exactMsOf(request.startTime),
+      endTimeMs: exactMsOf(request.endTime),
+      order: order === TraceOrder.SLOWEST ? "slowest" : "newest",
+      withChecks,
       projects: request.allProjects ? visibleProjects(principal) : [project],
       vmId: vm === "" ? "" : findVm(cache.snapshot(), vm, project).intent.id,
       text,
@@ -119,40 +126,34 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
     async getTrace(request, { signal, values }) {
       const principal = principalOf(values);
       const { traceId, guests } = subjectOf(request, principal);
-      const parts = [await readTrace(ports, traceId, guests)];
-      const wanted = { traceId, guests: projectsToMessage(guests) };
-      const silentNodes = await askNodes(ports, otherLiveNodes(ports), signal, async (nodeId, options) => {
-        parts.push(await machineServiceOf(ports, nodeId).readTrace(wanted, options));
-      });
+      const trace = await gatherTrace(ports, traceId, { guests, withCopies: true }, signal);
+      const { ofNodes, silentNodes } = trace;
       const projectOfVm = (vmId: string) => cache.snapshot().intents.get(vmId)?.value.project;
-      const ofNodes = parts.flatMap((part) => part.spans);
-      const ofGuests = parts.flatMap((part) => part.guestSpans);
+      const ofGuests = joinHalves(trace);
       // Spans of guests have no say in what else the caller sees.
       const spans = [...visibleSpans(ofNodes, principal, projectOfVm), ...ofGuests.slice(0, MAXIMUM_GUEST_SPANS)];
       if (spans.length === 0) throw unknownTrace(traceId, silentNodes);
       const excess = ofGuests.length - MAXIMUM_GUEST_SPANS;
       return {
         traceId,
+        logTraceId: trace.pair?.application.traceId ?? traceId,
         spans: spans
           .map((span) => withoutCommands(span, principal))
           .toSorted((left, right) => Number(left.startTimeUnixNano - right.startTimeUnixNano)),
-        droppedSpans: BigInt(parts.reduce((sum, part) => sum + part.droppedSpans, Math.max(0, excess))),
+        droppedSpans: BigInt(trace.droppedSpans + Math.max(0, excess)),
         silentNodes,
       };
     },
     async searchTraces(request, { signal, values }) {
-      const query = queryOf(request, principalOf(values));
-      const ofOthers: TraceSummary[] = [];
-      const wanted = { ...query, projects: projectsToMessage(query.projects) };
-      const asking = askNodes(ports, otherLiveNodes(ports), signal, async (nodeId, options) => {
-        const answer = await machineServiceOf(ports, nodeId).findTraces(wanted, options);
-        ofOthers.push(...answer.traces.map(traceSummaryMapping.fromWire));
-      });
-      const [own, silentNodes] = await Promise.all([traces.search(query), asking]);
-      const found = joinSummaries([...own, ...ofOthers], query.limit);
-      return { traces: found.map(traceSummaryMapping.toWire), silentNodes };
+      const { traces, silentNodes, isPartial } = await gatherList(ports, queryOf(request, principalOf(values)), signal);
+      return { traces: traces.map(traceSummaryMapping.toWire), silentNodes, partial: isPartial };
     },
   };
+}
+
+/** The start of a trace has fractions of a millisecond, and the next page begins there. */
+function exactMsOf(time: Timestamp | undefined): number | undefined {
+  return time && Number(time.seconds) * 1000 + time.nanos / 1e6;
 }
 
 function visibleProjects(principal: Principal): TraceQuery["projects"] {
@@ -162,7 +163,7 @@ function visibleProjects(principal: Principal): TraceQuery["projects"] {
 function unknownTrace(traceId: string, silentNodeIds: readonly string[]): BlixardError {
   const silent = silentNodeIds.length === 0 ? "" : `, and ${silentNodeIds.join(", ")} did not answer`;
   return new BlixardError("TRACE_NOT_FOUND", `no node has spans of trace ${traceId}${silent}`, {
-    hint: "The trace may have been removed to free memory, or it is older than the last start of the nodes. Nodes do not keep single calls of clients that send no trace.",
+    hint: "Nodes keep traces for a week by default, and less if they reach `history.limit`. The node that has this one may be down.",
   });
 }
 
@@ -171,11 +172,6 @@ function traceIdOfOperation(intent: VmIntent, operation: string): string | undef
   if (operation === "" || operation === "create") return intent.origin?.traceId;
   if (operation === "latest") return intent.operations.at(0)?.trace?.traceId;
   return intent.operations.find((known) => known.operationId === operation)?.trace?.traceId;
-}
-
-/** Each node stores its own spans of a trace. */
-function otherLiveNodes({ cache, nodeId }: ServerPorts): string[] {
-  return [...cache.snapshot().heartbeats.keys()].filter((id) => id !== nodeId);
 }
 
 function createTraceRulesHandler({ traceRules }: ServerPorts) {

@@ -11,6 +11,7 @@ export const telemetryDefaults = {
     attributesPerLink: 128,
   },
   recorder: { maximumSpans: 20_000, maximumBytes: 32 * 1024 * 1024 },
+  history: { bytes: 2 * 1024 ** 3, traceRetentionMs: 7 * 86_400_000 },
   /** Each VM has these limits. */
   guests: { bytesPerSecond: 1024 * 1024, maximumSeries: 20_000 },
   metrics: { exportIntervalMs: 10_000, exportTimeoutMs: 30_000 },

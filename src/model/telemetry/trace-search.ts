@@ -1,17 +1,32 @@
-/** Finds traces among spans. Each node searches its own, and a server joins the results. Pure. */
+/** Says which traces a search lists, and in which order. Each node searches its own, and a server joins the results. Pure. */
+import type { RequestHalf } from "./request-halves.ts";
 
-export interface TraceQuery {
+/** The spans that count for a summary. The others are left out, also if they are in the same trace. */
+export interface TraceScope {
   /** Undefined: all. */
   readonly projects: readonly string[] | undefined;
   /** Empty: all. */
   readonly vmId: string;
-  /** Part of a span's name or service, of a VM's name, or of the trace's ID. Case is ignored. */
-  readonly text: string;
-  readonly onlyFailed: boolean;
-  readonly minimumDurationMs: number;
+  readonly group: string;
   /** Leave out the spans of programs in guests, or those of the nodes. */
   readonly withoutGuests: boolean;
   readonly withoutNodes: boolean;
+}
+
+export type TraceOrder = "newest" | "slowest";
+
+export interface TraceQuery extends TraceScope {
+  /** Empty: all traces, also those that have no route. */
+  readonly route: string;
+  /** Part of a span's name or service, of a VM's name, or of the trace's ID. Case is ignored. */
+  readonly text: string;
+  readonly onlyFailed: boolean;
+  readonly withChecks: boolean;
+  readonly minimumDurationMs: number;
+  /** The trace began at the first time or later, and before the second. Undefined: there is no such limit. */
+  readonly startTimeMs?: number | undefined;
+  readonly endTimeMs?: number | undefined;
+  readonly order: TraceOrder;
   readonly limit: number;
 }
 
@@ -29,7 +44,7 @@ export interface TraceSummary {
   readonly endTimeMs: number;
   readonly spans: number;
   readonly isFailed: boolean;
-  /** A program in a guest sent some of its spans. */
+  /** A program in a guest or the edge sent some of its spans. */
   readonly isOfApplication: boolean;
   /** Empty if no span names one. */
   readonly group: string;
@@ -37,60 +52,80 @@ export interface TraceSummary {
   readonly isCheck: boolean;
 }
 
+/** One node has this of some traces. */
+export interface FoundTraces {
+  readonly traces: readonly TraceSummary[];
+  /** They summarize its copies of evidence, whose spans other nodes may have too. */
+  readonly copies: readonly TraceSummary[];
+  readonly halves: readonly RequestHalf[];
+  /** The search ran out of time, so further traces may match. */
+  readonly isPartial: boolean;
+}
+
 export const traceSearchLimits = { defaultResults: 50, maximumResults: 200, textLength: 200 } as const;
 
-export function isInProjects(projects: TraceQuery["projects"], project: string): boolean {
+/** A request that takes this long gets a span without being sampled, and its trace stays as long as a failed one. */
+export const SLOW_REQUEST_MS = 1000;
+
+export function isInProjects(projects: TraceScope["projects"], project: string): boolean {
   return projects?.includes(project) !== false;
 }
 
-export interface TraceSearch {
-  /**
-   * @param span as the summary of a trace that has no others
-   * @param otherName the search also finds it by this
-   */
-  add(span: TraceSummary, otherName?: string): void;
-  /** Newest first. */
-  results(): TraceSummary[];
+export function isInScope(scope: TraceScope, part: TraceSummary): boolean {
+  const fits = (wanted: string, own: string): boolean => wanted === "" || own === "" || own === wanted;
+  const isLeftOut = part.isOfApplication ? scope.withoutGuests : scope.withoutNodes;
+  const isOwn = fits(scope.vmId, part.vmId) && fits(scope.group, part.group);
+  return isOwn && !isLeftOut && part.project !== "" && isInProjects(scope.projects, part.project);
 }
 
-export function createTraceSearch(query: TraceQuery): TraceSearch {
-  const text = query.text.toLowerCase();
+/** It does not check the text, which any span of the trace may have. */
+export function isListed(query: TraceQuery, trace: TraceSummary): boolean {
+  const fits = (wanted: string, own: string): boolean => wanted === "" || own === wanted;
+  // Calls that only read, such as `vm list`, would bury the other traces.
+  const hasSubject = trace.vmId !== "" || trace.group !== "" || trace.isOfApplication;
+  return (
+    hasSubject &&
+    fits(query.vmId, trace.vmId) &&
+    fits(query.group, trace.group) &&
+    fits(query.route, trace.route) &&
+    (trace.isFailed || !query.onlyFailed) &&
+    (query.withChecks || !trace.isCheck) &&
+    durationOf(trace) >= query.minimumDurationMs &&
+    microsecondsOf(trace.startTimeMs) >= microsecondsOf(query.startTimeMs ?? -Infinity) &&
+    microsecondsOf(trace.startTimeMs) < microsecondsOf(query.endTimeMs ?? Infinity)
+  );
+}
+
+/** A time has small errors after its way through a message, but the next page must not repeat the last trace. */
+export function microsecondsOf(timeMs: number): number {
+  return Math.round(timeMs * 1000);
+}
+
+export function durationOf({ startTimeMs, endTimeMs }: Pick<TraceSummary, "startTimeMs" | "endTimeMs">): number {
+  return (microsecondsOf(endTimeMs) - microsecondsOf(startTimeMs)) / 1000;
+}
+
+/** The trace with the highest rank comes first. */
+export function rankOf(order: TraceOrder, trace: TraceSummary): number {
+  return order === "slowest" ? durationOf(trace) : trace.startTimeMs;
+}
+
+/** Returns one summary for each trace and project. Projects stay apart, because a guest can choose the ID of any trace. */
+export function joinSummaries(parts: readonly TraceSummary[], copies: readonly TraceSummary[] = []): TraceSummary[] {
   const traces = new Map<string, TraceSummary>();
-  const matching = new Set<string>();
-  return {
-    add(span, otherName = "") {
-      const isOfOtherVm = query.vmId !== "" && span.vmId !== "" && span.vmId !== query.vmId;
-      if (isOfOtherVm || !isInProjects(query.projects, span.project)) return;
-      const key = addTo(traces, span);
-      const texts = [span.name, otherName, span.service, span.vmName, span.traceId];
-      if (text === "" || texts.some((each) => each.toLowerCase().includes(text))) matching.add(key);
-    },
-    results() {
-      const found = [...matching]
-        .flatMap((key) => traces.get(key) ?? [])
-        .filter(({ vmId, isFailed }) => vmId !== "" && (isFailed || !query.onlyFailed))
-        .filter(({ startTimeMs, endTimeMs }) => endTimeMs - startTimeMs >= query.minimumDurationMs);
-      return newest(found, query.limit);
-    },
-  };
+  for (const part of parts) {
+    const known = traces.get(part.traceId + part.project);
+    traces.set(part.traceId + part.project, known === undefined ? part : joinParts(known, part));
+  }
+  // A copy has the spans of all nodes. It counts if some of those are missing now.
+  for (const copy of copies) {
+    const known = traces.get(copy.traceId + copy.project);
+    if (known === undefined || known.spans < copy.spans) traces.set(copy.traceId + copy.project, copy);
+  }
+  return [...traces.values()];
 }
 
-/** Joins the results of several nodes. */
-export function joinSummaries(parts: readonly TraceSummary[], limit: number): TraceSummary[] {
-  const traces = new Map<string, TraceSummary>();
-  for (const part of parts) addTo(traces, part);
-  return newest([...traces.values()], limit);
-}
-
-/** Projects stay apart, because a guest can choose the ID of any trace. */
-function addTo(traces: Map<string, TraceSummary>, part: TraceSummary): string {
-  const key = part.traceId + part.project;
-  const known = traces.get(key);
-  traces.set(key, known === undefined ? part : join(known, part));
-  return key;
-}
-
-function join(one: TraceSummary, other: TraceSummary): TraceSummary {
+export function joinParts<T extends TraceSummary>(one: T, other: T): T {
   const isFirst = (one.startTimeMs - other.startTimeMs || other.endTimeMs - one.endTimeMs) < 0;
   const [first, second] = isFirst ? [one, other] : [other, one];
   // Some spans have only the name of their VM, and some only its ID.
@@ -100,13 +135,12 @@ function join(one: TraceSummary, other: TraceSummary): TraceSummary {
     ...first,
     vmId,
     vmName,
+    group: first.group || second.group,
+    route: first.route || second.route,
     endTimeMs: Math.max(one.endTimeMs, other.endTimeMs),
     spans: one.spans + other.spans,
     isFailed: one.isFailed || other.isFailed,
     isOfApplication: one.isOfApplication || other.isOfApplication,
+    isCheck: one.isCheck || other.isCheck,
   };
-}
-
-function newest(traces: TraceSummary[], limit: number): TraceSummary[] {
-  return traces.sort((left, right) => right.startTimeMs - left.startTimeMs).slice(0, limit);
 }

@@ -1,13 +1,14 @@
-/** Makes the spans of sampled requests and of some failed ones, and hands them on in one batch for each VM. */
+/** Makes the spans of sampled requests and of some failed and slow ones, and hands them on in one batch for each VM. */
 import { randomBytes } from "node:crypto";
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { RequestResult } from "#model/network/traffic.ts";
+import { SLOW_REQUEST_MS } from "#model/telemetry/trace-search.ts";
 import { ownerAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { EdgeSpan, GuestTelemetry } from "#telemetry/guest-port.ts";
-import { errorTypeOf, type RequestKind, type RequestSample } from "../proxy/request-record.ts";
+import { errorTypeOf, type RequestKind, type RequestSample, SWITCHING_PROTOCOLS } from "../proxy/request-record.ts";
 import type { CountedService } from "./service-tallies.ts";
 import type { Tally } from "./tally.ts";
 
@@ -28,7 +29,7 @@ export interface RequestSpansOptions {
 
 export type RequestSpans = ReturnType<typeof createRequestSpans>;
 
-/** Each service gets so many spans of failed requests that were not sampled. */
+/** Each service gets so many spans of failed requests that were not sampled, and as many of slow ones. */
 export const failureSpanLimit = { burst: 20, perSecond: 1 } as const;
 const BATCH_MS = 1000;
 const BATCH_SPANS = 512;
@@ -43,21 +44,22 @@ const failureTexts: Partial<Record<RequestResult, string>> = {
 };
 
 export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDropped }: RequestSpansOptions) {
-  const allowances = new WeakMap<CountedService, TokenBucket>();
+  const allowances = { failed: new WeakMap<CountedService, TokenBucket>(), slow: new WeakMap<CountedService, TokenBucket>() };
   const waiting: { readonly tally: Tally; readonly span: EdgeSpan }[] = [];
 
   function flush(): void {
-    for (const [{ subject }, batch] of Map.groupBy(waiting.splice(0), ({ tally }) => tally)) {
+    for (const [{ subject, group }, batch] of Map.groupBy(waiting.splice(0), ({ tally }) => tally)) {
       const { "blixard.project.name": project, "blixard.vm.id": vmId = "", "blixard.vm.name": vmName = "" } = subject;
       const spans = batch.map(({ span }) => span);
-      if (!recordSpans({ project, vmId, vmName }, spans)) onDropped(spans.length);
+      if (!recordSpans({ project, vmId, vmName, owner: group }, spans)) onDropped(spans.length);
     }
   }
 
-  function admitsFailure({ kind, counted }: SpanSource): boolean {
-    if (failureTexts[kind.result] === undefined) return false;
+  function admitsWithoutSample({ kind, counted }: SpanSource, durationMs: number): boolean {
+    const isSlow = durationMs >= SLOW_REQUEST_MS && kind.result === "answered" && kind.status !== SWITCHING_PROTOCOLS;
+    if (!isSlow && failureTexts[kind.result] === undefined) return false;
     const { burst, perSecond } = failureSpanLimit;
-    return allowances
+    return allowances[isSlow ? "slow" : "failed"]
       .getOrInsertComputed(counted, () => createTokenBucket(burst, perSecond, () => clock.monotonicMs()))
       .take();
   }
@@ -70,7 +72,7 @@ export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDroppe
     sample: RequestSample | undefined,
     isExample = false,
   ): TraceContext | undefined {
-    if (sample === undefined && !isExample && !admitsFailure(source)) return undefined;
+    if (sample === undefined && !isExample && !admitsWithoutSample(source, durationMs)) return undefined;
     const { kind, counted, tally } = source;
     const route = counted.service.routes.find(({ name }) => name === kind.routeName);
     const context = sample?.context ?? {

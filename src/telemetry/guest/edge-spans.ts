@@ -4,17 +4,14 @@ import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import type { EdgeSpan, GuestTelemetry } from "../guest-port.ts";
 import { spanEncoding } from "../otlp/encode/encode-spans.ts";
 import { RequestQueue } from "../otlp/request-queue.ts";
+import { EDGE_SERVICE_NAME } from "../span-keeper.ts";
 import { hostResourceOf, type InletEnvironment } from "./guest-inlet.ts";
-import { exampleOwnerOf, type GuestTraces } from "./guest-traces.ts";
 import { nanoOf } from "./interruption-spans.ts";
 
-const SERVICE_NAME = "blixard-edge";
-
 export function createEdgeSpans(
-  { routes, scope, resource: ofNode }: InletEnvironment,
-  traces: Pick<GuestTraces, "keepOfEdge">,
+  { routes, scope, keeper, resource: ofNode }: InletEnvironment,
 ): GuestTelemetry["recordEdgeSpans"] {
-  const resource = { attributes: { ...hostResourceOf(ofNode).attributes, "service.name": SERVICE_NAME } };
+  const resource = { attributes: { ...hostResourceOf(ofNode).attributes, "service.name": EDGE_SERVICE_NAME } };
 
   function recordOf({ context, name, startTimeMs, endTimeMs, failure, attributes, caller }: EdgeSpan): RecordedSpan {
     const known: Record<string, string | number> = {};
@@ -39,13 +36,12 @@ export function createEdgeSpans(
     if (!routes.isReady(vm.project)) return false;
     // The guest's own spans have another owner, so neither displaces the other.
     const owner = `edge-${vm.vmId || vm.project}`;
-    for (const [keeper, some] of Map.groupBy(spans, (span) => (span.isExample ? exampleOwnerOf(vm) : owner))) {
-      const queue = new RequestQueue(spanEncoding);
-      for (const span of some) queue.add(recordOf(span));
-      for (let request = queue.take(); request !== undefined; request = queue.take()) {
-        traces.keepOfEdge(keeper, vm, request);
-        routes.forward({ ...vm, vmId: owner }, "traces", request);
-      }
+    const exampleIds = spans.filter(({ isExample }) => isExample).map(({ context }) => context.traceId);
+    const queue = new RequestQueue(spanEncoding);
+    for (const span of spans) queue.add(recordOf(span));
+    for (let request = queue.take(); request !== undefined; request = queue.take()) {
+      keeper.keepOfVm({ vm, request, exampleIds });
+      routes.forward({ ...vm, vmId: owner }, "traces", request);
     }
     return true;
   };

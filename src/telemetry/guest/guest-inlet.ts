@@ -1,7 +1,7 @@
 /**
  * The telemetry of one machine, from its requests to the destinations. Every limit here is the VM's own.
  *
- *   rate ─► unpack ─► JSON to protobuf ─► mask ─► stamp ─┬──────────────────────┬─► kept for `vm trace` and `logs`
+ *   rate ─► unpack ─► JSON to protobuf ─► mask ─► stamp ─┬──────────────────────┬─► kept in the history and the log
  *                                                        └─► the host's spans ──┴─► forwarded
  *
  * The instance of a program contains the ID of its guest's boot, because counters go back whenever a guest continues
@@ -39,10 +39,10 @@ import { MalformedError } from "../otlp/encode/wire-reader.ts";
 import { RequestQueue } from "../otlp/request-queue.ts";
 import type { CounterCell, Logger, Metrics } from "../port.ts";
 import { createGuestResource } from "../resource/guest-resource.ts";
+import type { SpanKeeper, SpansOfVm } from "../span-keeper.ts";
 import { openApplicationCounter } from "./group/count-application.ts";
 import type { MemberLedger } from "./group/member-counts.ts";
 import type { GuestRoutes } from "./guest-routes.ts";
-import type { GuestTraces } from "./guest-traces.ts";
 import { planInterruptionSpans } from "./interruption-spans.ts";
 import { createJournalParser, encodeJournal, type JournalEntry, untilGap } from "./journal.ts";
 import { jsonToProtobuf } from "./json-request.ts";
@@ -60,7 +60,7 @@ export interface InletEnvironment {
   readonly bytesPerSecond: number;
   readonly maximumSeries: number;
   readonly routes: Pick<GuestRoutes, "forward" | "isReady" | "expectsTotals">;
-  readonly traces: Pick<GuestTraces, "open">;
+  readonly keeper: Pick<SpanKeeper, "keepOfVm">;
   readonly members: MemberLedger;
   /** Shared by all VMs, so that many at once do not block the node. */
   readonly turns: TurnQueue;
@@ -101,7 +101,6 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
   const application = isJob
     ? undefined
     : openApplicationCounter(environment.members, source, clock, counters.notCompared);
-  const writer = environment.traces.open(source);
   const rate = createTokenBucket(BURST_SECONDS * bytesPerSecond, bytesPerSecond, () => clock.monotonicMs());
   const admitSeries = createSeriesLimit(environment.maximumSeries, () => clock.monotonicMs());
   const closed = new AbortController();
@@ -145,11 +144,16 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
     const examples = application && (yield* application.count(signal, stamped.bytes));
     if (signal !== "traces") return stamped;
     yield;
-    writer.keep(stamped, examples);
+    keep(stamped, examples);
     const lagMs = source.interruptionLagMs();
     if (lagMs === 0) yield* addHostSpans(stamped);
     else addHostSpansLater(stamped, lagMs).catch(refuseFor);
     return stamped;
+  }
+
+  function keep({ bytes, items }: SpansOfVm["request"], exampleIds?: readonly string[]): void {
+    const [checkPaths, clockOffsetMs] = [source.checks?.().map(({ path }) => path), source.clockOffsetMs?.()];
+    environment.keeper.keepOfVm({ vm: source, request: { bytes, items }, clockOffsetMs, checkPaths, exampleIds });
   }
 
   /** The guest waits for this. So no records pile up, and a program that flushes them before it ends loses none. */
@@ -180,7 +184,7 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
     const request = queue.take();
     if (request === undefined) return;
     rate.charge(request.bytes.length);
-    writer.keep(request);
+    keep(request);
     routes.forward(source, "traces", request);
   }
 
@@ -199,7 +203,6 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
   function close(): void {
     closed.abort();
     application?.[Symbol.dispose]();
-    writer[Symbol.dispose]();
     counters.remove();
   }
 

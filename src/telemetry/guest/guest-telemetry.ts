@@ -2,10 +2,10 @@
  * The telemetry that comes out of guests: what their programs send, their system's figures, and their journals.
  *
  * `guest-port.ts` is its interface for the agent and the API. Each machine has an inlet (`guest-inlet.ts`), which hands
- * stamped requests to the store of traces and to the routes. Everything that a guest sends is untrusted, and must never
+ * stamped requests to the history and to the routes. Everything that a guest sends is untrusted, and must never
  * cost another VM or the node's own telemetry anything.
  */
-import { createTurnQueue, createTurns } from "#base/turns.ts";
+import { createTurnQueue } from "#base/turns.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { GuestTelemetry } from "../guest-port.ts";
 import type { GuestOptions } from "../telemetry-options.ts";
@@ -14,14 +14,12 @@ import { createEdgeSpans } from "./edge-spans.ts";
 import { createMemberCounts } from "./group/member-counts.ts";
 import { type InletEnvironment, openGuestInlet } from "./guest-inlet.ts";
 import { createGuestRoutes, type GuestRoutes, type GuestRoutesOptions } from "./guest-routes.ts";
-import { createGuestTraces, type GuestTraces } from "./guest-traces.ts";
 
 export interface GuestTelemetryRuntime extends GuestTelemetry {
   readonly routes: GuestRoutes;
-  readonly traces: GuestTraces;
 }
 
-export interface GuestTelemetryOptions extends GuestRoutesOptions, Pick<InletEnvironment, "nodeId" | "resource"> {
+export interface GuestTelemetryOptions extends GuestRoutesOptions, Pick<InletEnvironment, "nodeId" | "resource" | "keeper"> {
   readonly limits?: GuestOptions | undefined;
 }
 
@@ -30,14 +28,12 @@ export function createGuestTelemetry(options: GuestTelemetryOptions): GuestTelem
   const { clock } = options;
   const limits = options.limits ?? telemetryDefaults.guests;
   const routes = createGuestRoutes(options);
-  const traces = createGuestTraces(clock, createTurns(clock));
   const members = createMemberCounts(clock);
   const ids = createRandomIds();
   const environment: InletEnvironment = {
     ...options,
     ...limits,
     routes,
-    traces,
     members,
     turns: createTurnQueue(clock),
     newSpanId: () => ids.generateSpanId(),
@@ -46,9 +42,8 @@ export function createGuestTelemetry(options: GuestTelemetryOptions): GuestTelem
   return {
     bytesPerSecond: limits.bytesPerSecond,
     routes,
-    traces,
     members,
     open: (source) => openGuestInlet(environment, source),
-    recordEdgeSpans: createEdgeSpans(environment, traces),
+    recordEdgeSpans: createEdgeSpans(environment),
   };
 }

@@ -1,16 +1,8 @@
-/** Reads the spans of a request that was stamped: a few fields of all of them, or everything of one. Pure. */
-import { fromBinary } from "@bufbuild/protobuf";
-import type { AnyValue, KeyValue } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
-import { Span_SpanKind, SpanSchema, Status_StatusCode } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
-import {
-  type RecordedSpan,
-  type SpanAttributes,
-  type SpanAttributeValue,
-  spanKinds,
-  type SpanResource,
-} from "#model/telemetry/recorded-span.ts";
+/** Reads a few fields of the spans in a request that was stamped. Pure. */
+import type { AnyValue } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
+import type { SpanAttributeValue, SpanResource } from "#model/telemetry/recorded-span.ts";
 import { WireReader } from "../otlp/encode/wire-reader.ts";
-import { ingestLimits, trimSpan } from "../recorder/ingest.ts";
+import { ingestLimits } from "../recorder/ingest.ts";
 import { textsOf } from "./wire-values.ts";
 
 export interface SpanHead {
@@ -25,6 +17,7 @@ export interface SpanHead {
   readonly resource: SpanResource;
 }
 
+const STATUS_ERROR = 2;
 /** They could control a terminal, or change the direction of the text around them. */
 const CONTROL = /[^\P{Cc}\t\n]|[\u202A-\u202E\u2066-\u2069]/gu;
 
@@ -59,42 +52,10 @@ function headOf(at: WireReader, resource: SpanResource): SpanHead {
     else if (span.field === 8) head.endTimeMs = span.timeMs();
     else if (span.field === 15) {
       const status = span.message();
-      head.isFailed = status.find(3) && status.bytes[status.start] === Status_StatusCode.ERROR;
+      head.isFailed = status.find(3) && status.bytes[status.start] === STATUS_ERROR;
     }
   }
   return head;
-}
-
-/** Long values are cut, and control characters are replaced. */
-export function decodeSpan({ bytes, traceId, spanId, name, isFailed, resource }: SpanHead): RecordedSpan {
-  const span = fromBinary(SpanSchema, bytes);
-  const { startTimeUnixNano: start, endTimeUnixNano: end } = span;
-  const parentSpanId = hexOf(span.parentSpanId);
-  const whole: RecordedSpan = {
-    traceId,
-    spanId,
-    ...(/[^0]/.test(parentSpanId) ? { parentSpanId } : {}),
-    name,
-    kind: spanKinds[span.kind - Span_SpanKind.INTERNAL] ?? "internal",
-    startUnixNano: start,
-    endUnixNano: end < start ? start : end,
-    status: isFailed ? { code: "error", message: harmless(span.status?.message ?? "") } : { code: "unset" },
-    attributes: attributesOf(span.attributes),
-    // The node's own links are the last ones.
-    links: span.links.slice(-ingestLimits.links).map((link) => ({
-      traceId: hexOf(link.traceId),
-      spanId: hexOf(link.spanId),
-      attributes: attributesOf(link.attributes),
-    })),
-    events: [],
-    resource,
-    scope: { name: "" },
-  };
-  return trimSpan(whole, resource);
-}
-
-function attributesOf(attributes: readonly KeyValue[]): SpanAttributes {
-  return Object.fromEntries(attributes.map(({ key, value }) => [harmless(key), valueOf(value)]));
 }
 
 export function valueOf(anyValue: AnyValue | undefined): SpanAttributeValue {
@@ -107,22 +68,18 @@ export function valueOf(anyValue: AnyValue | undefined): SpanAttributeValue {
     case "intValue":
       return Number(value.value);
     case "bytesValue":
-      return hexOf(value.value);
+      return value.value.toHex();
     case "arrayValue":
       return `[${value.value.values.map((element) => String(valueOf(element))).join(", ")}]`;
     case "kvlistValue": {
-      const entries = Object.entries(attributesOf(value.value.values));
-      return `{${entries.map(([key, member]) => `${key}: ${String(member)}`).join(", ")}}`;
+      const members = value.value.values.map((member) => `${harmless(member.key)}: ${String(valueOf(member.value))}`);
+      return `{${members.join(", ")}}`;
     }
     default:
       return value?.value ?? "";
   }
 }
 
-function hexOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString("hex");
-}
-
-function harmless(text: string): string {
+export function harmless(text: string): string {
   return text.toWellFormed().replaceAll(CONTROL, "\uFFFD");
 }

@@ -1,30 +1,21 @@
 /**
- * The span recorder stores every finished span at any sampling ratio, so that `vm trace` is complete. Export is decided
- * separately.
+ * Every finished span goes to the history, at any sampling ratio. The recorder decides which are also exported.
  *
- *   span ends ─→ kept ─┬─ sampled, or its trace was promoted ──────────→ exported
- *                      ├─ failed, slow, or ruled: the trace is promoted → it and all held ones exported
- *                      └─ else held ─ (promotion later exports it) ─ or evicted with its trace
+ *   span ends ─→ history ─┬─ sampled, or its trace was promoted ──────────→ exported
+ *                         ├─ failed, slow, or ruled: the trace is promoted → it and all held ones exported
+ *                         └─ else held ─ (promotion later exports it) ─ or evicted with its trace
  *
  * A rule about a VM promotes a trace as soon as a span names the VM, ideally before the trace leaves this node. The
- * recorder is called by tracing (start and end of each span), by the API (`trace`, `ingest`) and by the code that
+ * recorder is called by tracing (start and end of each span), by the API (`ingest`) and by the code that
  * follows trace rules (`setRules`). It never blocks and has no I/O.
  */
 import type { RecordedSpan, SpanResource } from "#model/telemetry/recorded-span.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
+import type { SpanKeeper } from "../span-keeper.ts";
 import { isSampledByRatio } from "../tracing/trace-id-ratio.ts";
 import { checkIngestedSpans, type IngestResult, type IngestSource } from "./ingest.ts";
 import { createTraceStore, type TraceStoreLimits } from "./trace-store.ts";
 import { createVmRules, type VmTraceRule } from "./vm-rules.ts";
-
-export interface RecordedTrace {
-  /** Sorted by start time. */
-  readonly spans: readonly RecordedSpan[];
-  /** Number of spans of this trace that did not fit. */
-  readonly droppedSpans: number;
-  /** True if the trace is exported over OTLP, as far as this node knows. */
-  readonly exported: boolean;
-}
 
 export interface RecorderUsage {
   readonly spans: number;
@@ -37,15 +28,11 @@ export interface RecorderUsage {
 }
 
 export interface SpanRecorder {
-  /** Spans of a trace on this node. Undefined if there are none (any more). */
-  trace(traceId: string): RecordedTrace | undefined;
   /**
    * Stores spans that another process recorded. Invalid ones are dropped and counted, and long values are truncated.
    * They never promote a trace.
    */
   ingest(spans: readonly RecordedSpan[], source: IngestSource): IngestResult;
-  /** Returns the spans of all traces. Read them before the next `await`. */
-  spans(): Iterable<RecordedSpan>;
   usage(): RecorderUsage;
   /** Replaces the trace rules. Traces of these VMs are exported until the end of each rule. */
   setRules(rules: readonly VmTraceRule[]): void;
@@ -71,6 +58,7 @@ export interface RecorderOptions {
   readonly slowThresholdsMs?: Readonly<Record<string, number>> | undefined;
   readonly limits?: Partial<TraceStoreLimits> | undefined;
   readonly exportSpan: (span: RecordedSpan) => void;
+  readonly keepSpan?: SpanKeeper["keepSpan"];
   readonly now: () => number;
 }
 
@@ -112,13 +100,17 @@ export function createRecorder(options: RecorderOptions): RecordingPipeline {
     for (const part of store.get(traceId)) {
       for (const held of part.held ?? []) options.exportSpan(held);
       part.held = undefined;
+      part.isExported = true;
     }
   }
 
   function keep(span: RecordedSpan, sampled: boolean, mayPromote: boolean, caller: string | undefined): void {
-    const { trace, kept } = store.add(span, caller);
+    const isExported = sampled || store.isPromoted(span.traceId);
+    const { trace, kept } = store.add(span, caller, !isExported);
+    options.keepSpan?.(span, trace);
     if (sampled) trace.sampled = true;
-    if (sampled || store.isPromoted(span.traceId)) {
+    if (isExported) {
+      trace.isExported = true;
       options.exportSpan(span);
     } else if (mayPromote && isNotable(span)) {
       promote(span.traceId);
@@ -135,41 +127,17 @@ export function createRecorder(options: RecorderOptions): RecordingPipeline {
       if (rules.matches(attributes) && !store.isPromoted(traceId)) promote(traceId);
     },
     isPromoted: (traceId) => store.isPromoted(traceId),
-    trace(traceId) {
-      const parts = store.get(traceId);
-      // The limits of one trace hold for the answer. Those who joined the trace get the room that is left.
-      let spans = 0;
-      let bytes = 0;
-      const fitting = parts.filter(
-        (part) =>
-          (spans += part.spans.length) <= limits.maximumSpansPerTrace &&
-          (bytes += part.bytes) <= limits.maximumBytesPerTrace,
-      );
-      if (spans === 0) return undefined;
-      const shown = fitting.flatMap((part) => part.spans);
-      return {
-        spans: shown.toSorted(byStart),
-        droppedSpans: parts.reduce((sum, part) => sum + part.droppedSpans, spans - shown.length),
-        exported: parts.some(({ sampled }) => sampled) || store.isPromoted(traceId),
-      };
-    },
     ingest(spans, source) {
       const { accepted, rejected } = checkIngestedSpans(spans, source, options.resource, options.now());
       for (const span of accepted) {
         const parts = store.get(span.traceId);
-        if (parts.some((part) => part.spans.some((known) => known.spanId === span.spanId))) continue;
+        if (parts.some((part) => part.spanIds.includes(span.spanId))) continue;
         const [trace] = parts;
         const sampled = trace === undefined ? isSampledByRatio(span.traceId, options.samplingRatio) : trace.sampled;
         keep(span, sampled, false, source.caller);
       }
       return { accepted: accepted.length, rejected };
     },
-    spans: () => Iterator.from(store.all()).flatMap(({ spans }) => spans),
     usage: () => ({ ...store.usage(), maximumSpans: limits.maximumSpans }),
   };
-}
-
-function byStart(left: RecordedSpan, right: RecordedSpan): number {
-  if (left.startUnixNano === right.startUnixNano) return left.endUnixNano > right.endUnixNano ? -1 : 1;
-  return left.startUnixNano < right.startUnixNano ? -1 : 1;
 }

@@ -1,5 +1,5 @@
 /**
- * Finished spans by trace, limited in number and bytes.
+ * What the decision to export must know about recent traces, and the spans that wait for it. Both are limited.
  *
  * A trace is held by the caller that began it, else by the project that it names, else by the cluster. When the store is
  * full, the largest holder gives way. Callers choose the IDs of their traces, so what one adds to the trace of another is
@@ -7,30 +7,28 @@
  *
  * Whole parts are removed, starting with the one that has been quiet longest, because a partial trace is useless. When a
  * holder's short traces (reads, probes) exceed their share, they only displace each other, so that polling `vm list`
- * cannot remove yesterday's `vm create`.
+ * cannot remove the first spans of a `vm create` that will fail.
  */
 import { largestOf } from "#base/shares.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
+import { holderOfProject, type TracePart } from "../span-keeper.ts";
 import { estimateSpanBytes } from "./span-size.ts";
 
 export interface TraceStoreLimits {
   readonly maximumSpans: number;
   readonly maximumBytes: number;
   readonly maximumSpansPerTrace: number;
-  /** Most gRPC clients refuse responses above 4 MiB. */
   readonly maximumBytesPerTrace: number;
 }
 
 /** Most traces have one part. */
-export interface StoredTrace {
+export interface StoredTrace extends TracePart {
   readonly traceId: string;
-  /** The spans are in the order of their end. */
-  spans: RecordedSpan[];
-  /** The part of `spans` that was not exported. */
+  spanIds: string[];
+  /** The spans that were not exported, in the order of their end. */
   held: RecordedSpan[] | undefined;
   bytes: number;
-  /** Number of spans that arrived after the trace was full. */
-  droppedSpans: number;
+  isExported: boolean;
   /** At least one span was sampled, as the root decided. */
   sampled: boolean;
 }
@@ -38,12 +36,11 @@ export interface StoredTrace {
 export interface TraceStore {
   /** The parts of the trace. */
   get(traceId: string): readonly StoredTrace[];
-  all(): Iterable<StoredTrace>;
   /** Remembers that the whole trace is exported, even before its first span has ended. */
   promote(traceId: string): void;
   isPromoted(traceId: string): boolean;
-  /** Stores the span and removes others if necessary. Returns its part and whether the span was stored. */
-  add(span: RecordedSpan, caller: string | undefined): { readonly trace: StoredTrace; readonly kept: boolean };
+  /** Makes room for the span, or only for its ID if it is not held. Returns its part and whether there is room. */
+  add(span: RecordedSpan, caller: string | undefined, isHeld: boolean): { readonly trace: StoredTrace; readonly kept: boolean };
   usage(): { readonly spans: number; readonly bytes: number; readonly traces: number; readonly droppedSpans: number };
 }
 
@@ -53,6 +50,7 @@ const BRIEF_TRACE_SPANS = 4;
 const BRIEF_TRACE_SHARE = 0.25;
 
 const CLUSTER = "cluster";
+const ID_BYTES = 64;
 
 export function createTraceStore(limits: TraceStoreLimits): TraceStore {
   const traces = new Map<string, Entry[]>();
@@ -67,9 +65,9 @@ export function createTraceStore(limits: TraceStoreLimits): TraceStore {
     Math.max(spans / limits.maximumSpans, bytes / limits.maximumBytes);
   const fillOfShelf = ({ brief, long }: Shelf): number => fillOf(brief.spans + long.spans, brief.bytes + long.bytes);
 
-  function segmentOf({ holder, spans }: Entry): Segment {
+  function segmentOf({ holder, spanIds }: Entry): Segment {
     const shelf = shelves.getOrInsertComputed(holder, () => ({ brief: new Segment(), long: new Segment() }));
-    return spans.length < BRIEF_TRACE_SPANS ? shelf.brief : shelf.long;
+    return spanIds.length < BRIEF_TRACE_SPANS ? shelf.brief : shelf.long;
   }
 
   function remove(trace: Entry): void {
@@ -79,9 +77,9 @@ export function createTraceStore(limits: TraceStoreLimits): TraceStore {
     const others = traces.get(trace.traceId)?.filter((part) => part !== trace) ?? [];
     if (others.length > 0) traces.set(trace.traceId, others);
     else for (const table of [traces, promoted]) table.delete(trace.traceId);
-    total.spans -= trace.spans.length;
+    total.spans -= trace.spanIds.length;
     total.bytes -= trace.bytes;
-    droppedSpans += trace.spans.length;
+    droppedSpans += trace.held?.length ?? 0;
   }
 
   function evict(): void {
@@ -99,7 +97,7 @@ export function createTraceStore(limits: TraceStoreLimits): TraceStore {
   /** Spans without a caller, which are the work of nodes, go to the first part. So does anything while that is empty. */
   function open(traceId: string, caller: string | undefined): Entry {
     const parts = traces.get(traceId);
-    const known = parts?.find((part) => caller === undefined || part.holder === caller || part.spans.length === 0);
+    const known = parts?.find((part) => caller === undefined || part.holder === caller || part.spanIds.length === 0);
     if (known !== undefined) return known;
     const trace = createEntry(traceId, caller ?? CLUSTER);
     traces.set(traceId, parts === undefined ? [trace] : [...parts, trace]);
@@ -109,28 +107,26 @@ export function createTraceStore(limits: TraceStoreLimits): TraceStore {
 
   return {
     get: (traceId) => traces.get(traceId) ?? [],
-    all: () => traces.values().flatMap((parts) => parts),
     promote(traceId) {
       open(traceId, undefined);
       promoted.add(traceId);
     },
     isPromoted: (traceId) => promoted.size > 0 && promoted.has(traceId),
-    add(span, caller) {
+    add(span, caller, isHeld) {
       const trace = open(span.traceId, caller);
       segmentOf(trace).remove(trace);
       if (trace.holder === CLUSTER) trace.holder = caller ?? holderOfWork(span);
-      const bytes = estimateSpanBytes(span);
+      const bytes = isHeld ? estimateSpanBytes(span) : ID_BYTES;
       const kept =
-        trace.spans.length < limits.maximumSpansPerTrace && trace.bytes + bytes <= limits.maximumBytesPerTrace;
+        trace.spanIds.length < limits.maximumSpansPerTrace && trace.bytes + bytes <= limits.maximumBytesPerTrace;
       if (kept) {
         // Most traces have one span, and an empty array would get space for 17 with the first.
-        if (trace.spans.length === 0) trace.spans = [span];
-        else trace.spans.push(span);
+        if (trace.spanIds.length === 0) trace.spanIds = [span.spanId];
+        else trace.spanIds.push(span.spanId);
         trace.bytes += bytes;
         total.spans++;
         total.bytes += bytes;
-      } else {
-        trace.droppedSpans++;
+      } else if (isHeld) {
         droppedSpans++;
       }
       segmentOf(trace).append(trace);
@@ -143,7 +139,7 @@ export function createTraceStore(limits: TraceStoreLimits): TraceStore {
 
 function holderOfWork({ attributes }: RecordedSpan): string {
   const project = attributes["blixard.project.name"];
-  return typeof project === "string" ? `project ${project}` : CLUSTER;
+  return typeof project === "string" ? holderOfProject(project) : CLUSTER;
 }
 
 /** The traces of one holder. */
@@ -162,10 +158,10 @@ function createEntry(traceId: string, holder: string): Entry {
   return {
     traceId,
     holder,
-    spans: [],
+    spanIds: [],
     held: undefined,
     bytes: 0,
-    droppedSpans: 0,
+    isExported: false,
     sampled: false,
     previous: undefined,
     next: undefined,
@@ -185,7 +181,7 @@ class Segment {
     if (this.#last === undefined) this.first = trace;
     else this.#last.next = trace;
     this.#last = trace;
-    this.spans += trace.spans.length;
+    this.spans += trace.spanIds.length;
     this.bytes += trace.bytes;
   }
 
@@ -195,7 +191,7 @@ class Segment {
     else previous.next = next;
     if (next === undefined) this.#last = previous;
     else next.previous = previous;
-    this.spans -= trace.spans.length;
+    this.spans -= trace.spanIds.length;
     this.bytes -= trace.bytes;
   }
 }

@@ -197,7 +197,7 @@ groups:
     type: metric
     metric_name: blixard.telemetry.recorder.span.count
     stability: development
-    brief: Finished spans kept on this node.
+    brief: Finished spans that the node remembers for its decision to export their traces.
     instrument: updowncounter
     unit: "{span}"
 
@@ -205,7 +205,7 @@ groups:
     type: metric
     metric_name: blixard.telemetry.recorder.span.limit
     stability: development
-    brief: Maximum number of finished spans to keep on this node.
+    brief: Maximum number of spans that it remembers.
     instrument: updowncounter
     unit: "{span}"
 
@@ -213,7 +213,7 @@ groups:
     type: metric
     metric_name: blixard.telemetry.recorder.span.dropped
     stability: development
-    brief: Finished spans that were removed to make room for newer ones.
+    brief: Spans that were not exported, and were forgotten to make room for newer ones. The history still has them.
     instrument: counter
     unit: "{span}"
 

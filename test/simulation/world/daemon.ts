@@ -24,6 +24,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { createWatchCache } from "#store/cache/watch-cache.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { ensureCluster } from "#store/repositories/cluster-repository.ts";
+import { createMemoryHistory } from "#test/support/memory-history.ts";
 import { createTelemetry, type TelemetryRuntime } from "#telemetry/create-telemetry.ts";
 import type { MemberCounts } from "#telemetry/guest-port.ts";
 import type { Telemetry } from "#telemetry/port.ts";
@@ -179,7 +180,10 @@ function createEnvironment(
   });
   const { metrics, tracing, logger, tasks } = surroundings.telemetry ?? own;
   const telemetry: TelemetryRuntime = { ...own, metrics, tracing, logger, tasks };
+  const history = createMemoryHistory({ clock, telemetry });
+  own.keepSpansIn(history.spans);
   return {
+    history,
     config: {
       ...config,
       node: { ...config.node, publicAddress: { host: `${nodeId}.example`, port: undefined } },

@@ -3,7 +3,7 @@ import { Span_SpanKind, Status_StatusCode } from "#gen/otlp/opentelemetry/proto/
 import type { Steps } from "#base/turns.ts";
 import type { HttpCheck, RequestCounter } from "../../guest-port.ts";
 import { WireReader } from "../../otlp/encode/wire-reader.ts";
-import { fieldOf, hasFailed, isCheck, readServedRequest, smallIntegerOf } from "./served-request.ts";
+import { fieldOf, hasFailed, isCheckAmong, readServedRequest, smallIntegerOf } from "./served-request.ts";
 
 const SPANS_PER_STEP = 128;
 
@@ -14,6 +14,7 @@ export function* countSpans(
   checks: readonly HttpCheck[],
 ): Steps<readonly string[]> {
   const examples: string[] = [];
+  const checkPaths = checks.map(({ path }) => path);
   let seen = 0;
   for (const groups = new WireReader(request); groups.find(1);) {
     for (const scopes = groups.message(); scopes.find(2);) {
@@ -27,8 +28,7 @@ export function* countSpans(
 
   function count(span: WireReader): void {
     const served = readServedRequest(span, 9);
-    const hasPathOfCheck = checks.some(({ path }) => path !== "/" && path === (served.path ?? served.route));
-    if (isCheck(served) || (served.userAgent === undefined && hasPathOfCheck)) return;
+    if (isCheckAmong(served, checkPaths)) return;
     const status = fieldOf(span, 15);
     const isFailed =
       hasFailed(served) ?? smallIntegerOf(status && fieldOf(status, 3)) === Status_StatusCode.ERROR.valueOf();

@@ -56,6 +56,12 @@ export function isCheck({ userAgent, rpcService, rpcName }: ServedRequest): bool
   return userAgent === CHECK_USER_AGENT || (rpcService ?? rpcName ?? "").includes("grpc.health.v1.Health");
 }
 
+/** Some instrumentations leave out the user agent. @param checkPaths the node's checks ask for these */
+export function isCheckAmong(served: ServedRequest, checkPaths: readonly string[]): boolean {
+  const path = served.path ?? served.route ?? "/";
+  return isCheck(served) || (served.userAgent === undefined && path !== "/" && checkPaths.includes(path));
+}
+
 /** Returns a reader at this field of the current message. */
 export function fieldOf(at: WireReader, field: number): WireReader | undefined {
   const reader = at.message();

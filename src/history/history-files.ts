@@ -1,0 +1,174 @@
+/**
+ * All files of a node's history, within their limit. Every method blocks, so the daemon calls them in another thread.
+ * Arguments and results are plain values.
+ *
+ * History is worth less than the store and the guests, whose disk it shares. It gives its room back when the disk fills
+ * up, and a file that is damaged is removed.
+ */
+import { addCount } from "#base/maps.ts";
+import { isDiskFull as isSystemDiskFull } from "#base/system-error.ts";
+import type { RequestMoment, TraceChoice } from "#model/telemetry/trace-history.ts";
+import type { TraceQuery, TraceScope } from "#model/telemetry/trace-search.ts";
+import { CHART_FILE, ChartFile, type SeriesPoint } from "./chart-file.ts";
+import { DamagedFileError, isDiskFull } from "./database.ts";
+import type { HistoryFolder } from "./history-folder.ts";
+import { type Entry, entriesOf, mergeEntries, type SpanBatch } from "./traces/entry.ts";
+import { findHalves, type Search, searchTraces, summarizeTraces } from "./traces/find-traces.ts";
+import { collect, headsOf, readTrace } from "./traces/read-trace.ts";
+import { readerAt, readSpanFacts } from "./traces/span-facts.ts";
+import { type Time, TraceFiles } from "./traces/trace-files.ts";
+
+export interface HistoryLimits {
+  /** All files together. */
+  readonly bytes: number;
+  readonly traceRetentionMs: number;
+}
+
+export type LossReason = "disk_full" | "no_room" | "too_large" | "queue_full" | "not_written";
+
+/** It has what has happened since the last report. */
+export interface HistoryReport {
+  readonly usedBytes: number;
+  /** Nothing is written until the disk has room again. */
+  readonly isDiskFull: boolean;
+  readonly lostSpans: ReadonlyMap<LossReason, number>;
+  readonly lostPoints: ReadonlyMap<LossReason, number>;
+  readonly damagedFiles: readonly { readonly name: string; readonly reason: string }[];
+}
+
+export type HistoryFiles = ReturnType<typeof openHistoryFiles>;
+
+const MEBIBYTE = 1024 * 1024;
+/** The store ends if it cannot allocate the next file of its log, which has 64 MB. */
+export const LEAST_FREE_BYTES = 128 * MEBIBYTE;
+/** The history keeps this much on a disk that fills up, because the latest traces may say why it does. */
+const LEAST_KEPT_BYTES = 16 * MEBIBYTE;
+/** The logs of SQLite, free pages, and what arrives until the next eviction. */
+const WORKING_BYTES = 5 * MEBIBYTE;
+const CHARTS_SHARE = 0.25;
+/** Evicting takes a while for a few blocks, but little longer for many. */
+const EVICTION_SLACK = 0.01;
+const SEARCH_MS = 700;
+
+/** It opens nothing before the first call. */
+export function openHistoryFiles(folder: HistoryFolder, limits: HistoryLimits, clock: Time) {
+  let openTraces: TraceFiles | undefined;
+  let openCharts: ChartFile | undefined;
+  const traces = (): TraceFiles => (openTraces ??= new TraceFiles(folder, clock, limits.traceRetentionMs));
+  const charts = (): ChartFile => (openCharts ??= new ChartFile(folder));
+  let news = noNews();
+
+  function removeCharts(): void {
+    openCharts?.database.close();
+    openCharts = undefined;
+    folder.remove(CHART_FILE);
+  }
+
+  /** Repeats the work without each file that turns out to be damaged. A new file that is damaged again is an error. */
+  function repairing<T>(work: () => T): T {
+    for (const removed = new Set<string>(); ;) {
+      try {
+        return work();
+      } catch (error) {
+        if (!(error instanceof DamagedFileError) || removed.has(error.fileName)) throw error;
+        removed.add(error.fileName);
+        if (error.fileName === CHART_FILE) removeCharts();
+        else traces().remove(error.fileName);
+        news.damagedFiles.push({ name: error.fileName, reason: String(error.cause) });
+      }
+    }
+  }
+
+  /** Returns false if the disk is full. */
+  function unlessFull(work: () => void): boolean {
+    try {
+      repairing(work);
+      return true;
+    } catch (error) {
+      if (isDiskFull(error) || isSystemDiskFull(error) || folder.space().freeBytes < MEBIBYTE) return false;
+      throw error;
+    }
+  }
+
+  const usedBytes = (): number => traces().usedBytes() + charts().database.usedBytes();
+
+  function keepWithinLimit(): void {
+    const { freeBytes, reserveBytes } = folder.space();
+    const affordableBytes = usedBytes() + freeBytes - Math.max(reserveBytes, 2 * LEAST_FREE_BYTES);
+    const roomBytes = limits.bytes - WORKING_BYTES;
+    // Charts are small, and a year of them must not go because the disk was full for an hour.
+    if (charts().database.usedBytes() > roomBytes * CHARTS_SHARE) addCount(news.lostPoints, "no_room", charts().evict());
+    const forTraces = Math.min(roomBytes, affordableBytes) - charts().database.usedBytes();
+    const allowedBytes = Math.max(forTraces, Math.min(roomBytes * (1 - CHARTS_SHARE), LEAST_KEPT_BYTES));
+    if (traces().usedBytes() <= allowedBytes) return;
+    const reason = affordableBytes < roomBytes ? "disk_full" : "no_room";
+    const slackBytes = Math.min(allowedBytes * EVICTION_SLACK, MEBIBYTE);
+    traces().evict(allowedBytes - slackBytes, (spans) => addCount(news.lostSpans, reason, spans));
+  }
+
+  function write(entries: readonly Entry[], points: readonly SeriesPoint[]): HistoryReport {
+    const hasRoom = folder.space().freeBytes >= LEAST_FREE_BYTES;
+    const hasSpans = hasRoom && unlessFull(() => traces().add(entries));
+    const hasPoints = hasRoom && (points.length === 0 || unlessFull(() => charts().add(points, clock.now())));
+    if (!hasSpans) for (const { head } of entries) addCount(news.lostSpans, "disk_full", head.spans);
+    if (!hasPoints) addCount(news.lostPoints, "disk_full", points.length);
+    const isSealed = hasRoom && unlessFull(() => traces().seal());
+    traces().expire();
+    if (!unlessFull(keepWithinLimit) && folder.sizeBytes() > LEAST_KEPT_BYTES) {
+      addCount(news.lostSpans, "disk_full", traces().removeOldest());
+    }
+    const report = { ...news, usedBytes: folder.sizeBytes(), isDiskFull: !(hasSpans && hasPoints && isSealed) };
+    news = noNews();
+    return report;
+  }
+
+  const spansOf = (batches: readonly SpanBatch[]): Entry[] =>
+    batches.flatMap((batch) => [...entriesOf(batch, () => addCount(news.lostSpans, "too_large", 1))]);
+
+  function searching<T>(work: (search: Search) => T): T {
+    return repairing(() => {
+      const files = traces().current();
+      const endMs = clock.monotonicMs() + SEARCH_MS;
+      return work({ files, isOutOfTime: () => clock.monotonicMs() > endMs });
+    });
+  }
+
+  function copiedSpanIds(traceId: string): ReadonlySet<string> {
+    const heads = [...headsOf(traces().current(), traceId, (head) => head.traceId === traceId && head.isCopy)];
+    return new Set(collect(heads, Infinity).spans.map(({ bytes }) => spanIdOf(bytes)));
+  }
+
+  return {
+    /** It also seals, expires and evicts, so call it now and then without anything to write. */
+    write: (batches: readonly SpanBatch[], points: readonly SeriesPoint[]) => write(mergeEntries(spansOf(batches)), points),
+    writeCopies(batches: readonly SpanBatch[]): HistoryReport {
+      const known = new Map<string, ReadonlySet<string>>();
+      const isNew = ({ head, spans }: Entry): boolean => {
+        const ids = known.getOrInsertComputed(head.traceId, () => repairing(() => copiedSpanIds(head.traceId)));
+        return spans.every(({ bytes }) => !ids.has(spanIdOf(bytes)));
+      };
+      return write(mergeEntries(spansOf(batches).filter(isNew)), []);
+    },
+    readTrace: (traceId: string, choice: TraceChoice) => repairing(() => readTrace(traces().current(), traceId, choice)),
+    search: (query: TraceQuery) => searching((search) => searchTraces(search, query)),
+    summarize: (traceIds: readonly string[], scope: TraceScope) =>
+      searching((search) => summarizeTraces(search, traceIds, scope)),
+    findHalves: (moments: readonly RequestMoment[], projects: TraceScope["projects"]) =>
+      searching((search) => findHalves(search, moments, projects)),
+    readChart: (name: string, historyMs: number) => repairing(() => charts().read(name, historyMs, clock.now())),
+    close(): void {
+      openTraces?.close();
+      openCharts?.database.close();
+      [openTraces, openCharts] = [undefined, undefined];
+    },
+  };
+}
+
+function noNews() {
+  const damagedFiles: HistoryReport["damagedFiles"][number][] = [];
+  return { lostSpans: new Map<LossReason, number>(), lostPoints: new Map<LossReason, number>(), damagedFiles };
+}
+
+function spanIdOf(bytes: Uint8Array): string {
+  return readSpanFacts(readerAt(bytes)).spanId;
+}

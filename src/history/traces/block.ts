@@ -1,0 +1,114 @@
+/**
+ * A block has many entries of one holder, because a single span hardly compresses. Its heads and its spans are
+ * compressed apart, and both have a checksum. Pure.
+ *
+ *   heads   length · JSON of `HeadColumns` · the trace IDs
+ *   spans   length · JSON of the origins · for each span, in the order of the heads: origin · length · its bytes
+ */
+import { constants, zstdCompressSync, zstdDecompressSync } from "node:zlib";
+import { microsecondsOf } from "#model/telemetry/trace-search.ts";
+import type { Entry, Head, SpanOrigin, StoredSpan } from "./entry.ts";
+
+/** Most heads of a block differ only in their ID and their times. */
+type Shape = Omit<Head, "traceId" | "startTimeMs" | "endTimeMs">;
+
+interface HeadColumns {
+  readonly shapes: readonly Shape[];
+  readonly shapeOfHead: readonly number[];
+  /** Each one is the difference from the one before it. */
+  readonly startsUs: readonly number[];
+  readonly durationsUs: readonly number[];
+}
+
+const TRACE_ID_BYTES = 16;
+const LENGTH_BYTES = 4;
+const ORIGIN_BYTES = 3;
+const SPAN_LENGTH_BYTES = 3;
+const COMPRESSION = { params: { [constants.ZSTD_c_checksumFlag]: 1 } };
+/** Without this, the output is collected in small pieces and copied again. */
+const LEAST_CHUNK_BYTES = 1024;
+
+export function encodeHeads(entries: readonly Entry[]): Buffer {
+  const shapes = new Map<string, number>();
+  const [shapeOfHead, startsUs, durationsUs]: [number[], number[], number[]] = [[], [], []];
+  const ids = Buffer.alloc(entries.length * TRACE_ID_BYTES);
+  let lastUs = 0;
+  for (const [index, { head }] of entries.entries()) {
+    const { traceId, startTimeMs, endTimeMs, ...shape } = head;
+    ids.write(traceId, index * TRACE_ID_BYTES, "hex");
+    shapeOfHead.push(shapes.getOrInsert(JSON.stringify(shape), shapes.size));
+    startsUs.push(microsecondsOf(startTimeMs) - lastUs);
+    lastUs = microsecondsOf(startTimeMs);
+    durationsUs.push(microsecondsOf(endTimeMs) - lastUs);
+  }
+  const others = JSON.stringify({ shapeOfHead, startsUs, durationsUs });
+  return pack(`{"shapes":[${[...shapes.keys()].join()}],${others.slice(1)}`, ids);
+}
+
+/** @throws if the bytes are damaged */
+export function decodeHeads(packed: Uint8Array): Head[] {
+  const { json, rest: ids } = unpack<HeadColumns>(packed);
+  let startUs = 0;
+  return json.shapeOfHead.map((shape, index) => {
+    startUs += json.startsUs[index] ?? 0;
+    return {
+      ...(json.shapes[shape] as Shape),
+      traceId: ids.toString("hex", index * TRACE_ID_BYTES, (index + 1) * TRACE_ID_BYTES),
+      startTimeMs: startUs / 1000,
+      endTimeMs: (startUs + (json.durationsUs[index] ?? 0)) / 1000,
+    };
+  });
+}
+
+export function encodeSpans(entries: readonly Entry[]): Buffer {
+  const spans = entries.flatMap((entry) => entry.spans);
+  const origins = new Map<string, number>();
+  const indexes = new Map<SpanOrigin, number>();
+  const body = Buffer.allocUnsafe(spans.reduce((sum, { bytes }) => sum + ORIGIN_BYTES + SPAN_LENGTH_BYTES + bytes.length, 0));
+  let at = 0;
+  for (const { origin, bytes } of spans) {
+    const index = indexes.getOrInsertComputed(origin, () => origins.getOrInsert(JSON.stringify(origin), origins.size));
+    at = body.writeUIntLE(index, at, ORIGIN_BYTES);
+    at = body.writeUIntLE(bytes.length, at, SPAN_LENGTH_BYTES);
+    at += bytes.copy(body, at);
+  }
+  return pack(`[${[...origins.keys()].join()}]`, body);
+}
+
+/** Returns the spans of each head. @throws if the bytes are damaged */
+export function decodeSpans(packed: Uint8Array, heads: readonly Head[]): StoredSpan[][] {
+  const { json: origins, rest: body } = unpack<readonly SpanOrigin[]>(packed);
+  let at = 0;
+  function next(): StoredSpan {
+    const origin = origins[body.readUIntLE(at, ORIGIN_BYTES)] as SpanOrigin;
+    const start = at + ORIGIN_BYTES + SPAN_LENGTH_BYTES;
+    at = start + body.readUIntLE(at + ORIGIN_BYTES, SPAN_LENGTH_BYTES);
+    return { origin, bytes: body.subarray(start, at) };
+  }
+  return heads.map(({ spans }) => Array.from({ length: spans }, next));
+}
+
+/** The size before compression comes first, so that reading needs only one buffer. */
+function pack(json: string, rest: Buffer): Buffer {
+  const text = Buffer.from(json);
+  const plain = Buffer.concat([lengthOf(text), text, rest]);
+  return Buffer.concat([lengthOf(plain), zstdCompressSync(plain, { ...COMPRESSION, pledgedSrcSize: plain.length })]);
+}
+
+function lengthOf(bytes: Buffer): Buffer {
+  const length = Buffer.alloc(LENGTH_BYTES);
+  length.writeUInt32LE(bytes.length);
+  return length;
+}
+
+const MAXIMUM_CHUNK_BYTES = 16 * 1024 * 1024;
+
+/** It needs no schema: only this file writes the JSON, and the checksum proves that it is unchanged. */
+function unpack<T>(packed: Uint8Array): { readonly json: T; readonly rest: Buffer } {
+  const length = new DataView(packed.buffer, packed.byteOffset, packed.length).getUint32(0, true);
+  const chunkSize = Math.min(length + LEAST_CHUNK_BYTES, MAXIMUM_CHUNK_BYTES);
+  const plain = zstdDecompressSync(packed.subarray(LENGTH_BYTES), { chunkSize });
+  if (plain.length !== length) throw new Error("a block is cut off");
+  const end = LENGTH_BYTES + plain.readUInt32LE(0);
+  return { json: JSON.parse(plain.toString("utf8", LENGTH_BYTES, end)) as T, rest: plain.subarray(end) };
+}

@@ -1,0 +1,37 @@
+groups:
+  - id: metric.blixard.history.usage
+    type: metric
+    metric_name: blixard.history.usage
+    stability: development
+    brief: Size of the files with this node's traces and charts.
+    instrument: updowncounter
+    unit: By
+
+  - id: metric.blixard.history.limit
+    type: metric
+    metric_name: blixard.history.limit
+    stability: development
+    brief: Maximum size of these files.
+    instrument: updowncounter
+    unit: By
+
+  - id: metric.blixard.history.lost
+    type: metric
+    metric_name: blixard.history.lost
+    stability: development
+    brief: Spans and points of charts that the history has dropped, or has removed before their time.
+    instrument: counter
+    unit: "{item}"
+    attributes:
+      - { ref: blixard.telemetry.signal, requirement_level: required }
+      - ref: error.type
+        requirement_level: required
+        brief: "`no_room` (the history has reached its limit), `disk_full`, `too_large`, `queue_full` or `not_written`."
+
+  - id: metric.blixard.history.damaged_files
+    type: metric
+    metric_name: blixard.history.damaged_files
+    stability: development
+    brief: Files of the history that were damaged, and were removed. Each had the traces of a day, or all charts.
+    instrument: counter
+    unit: "{file}"
