@@ -3,12 +3,10 @@
  * encoding it. Both are measured in CPU time, in alternation.
  */
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
-import { createTurns } from "#base/turns.ts";
 import { ExportTraceServiceRequestSchema as Request } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
 import type { GuestRequest } from "#telemetry/guest-port.ts";
 import { createMemberCounts } from "#telemetry/guest/group/member-counts.ts";
 import { openGuestInlet } from "#telemetry/guest/guest-inlet.ts";
-import { createGuestTraces } from "#telemetry/guest/guest-traces.ts";
 import { createInertMetrics } from "#telemetry/metrics/inert-metrics.ts";
 import { encodeJson } from "#telemetry/otlp/encode/encode-json.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -41,7 +39,8 @@ export async function benchForwardSpans(): Promise<BenchmarkRow[]> {
         expectsTotals: () => true,
         forward: (_vm, _signal, { items }) => void (forwarded = items),
       },
-      traces: createGuestTraces(clock, createTurns(clock)),
+      // This thread only copies the bytes for the history.
+      keeper: { keepOfVm: ({ request }) => void new Uint8Array(request.bytes) },
       members: createMemberCounts(clock),
       turns: { enter: () => undefined },
       newSpanId: () => boot.spanId,

@@ -110,8 +110,8 @@ for (const port of Object.values(ports.http)) {
 using client = (await startSubject("route-client.ts", "")).subject;
 
 let sent = 1;
-const counted = (): number =>
-  scene.traffic.readTraffic(serviceId, 3_600_000)?.points.reduce((sum, { answered }) => sum + answered, 0) ?? 0;
+const counted = async (): Promise<number> =>
+  (await scene.traffic.readTraffic(serviceId, 3_600_000))?.points.reduce((sum, { answered }) => sum + answered, 0) ?? 0;
 
 async function measure(scheme: keyof typeof ports): Promise<RouteBlock> {
   const pids = [alone.pid ?? 0, rules.pid ?? 0, scene.newest().identity.pid];
@@ -135,7 +135,7 @@ for (let block = -WARM_UP_BLOCKS; block < BLOCKS; block++) {
   const pair = [await measure("http"), await measure("https")];
   if (block >= 0) blocks.push(...pair);
 }
-await waitFor("the count of every request", () => counted() === sent);
+await waitFor("the count of every request", async () => (await counted()) === sent);
 assert.ok(spanCount > 0.8 * SAMPLING_RATIO * sent, `only ${spanCount} of ${sent} requests were sampled`);
 await telemetry.shutdown(1000);
 process.stdout.write(JSON.stringify(blocks));

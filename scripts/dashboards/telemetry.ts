@@ -1,5 +1,9 @@
 /** Dashboard of the telemetry itself: does it arrive, and what does it cost? */
 import {
+  historyDamagedFiles,
+  historyLimit,
+  historyLost,
+  historyUsage,
   otelSdkExporterLogExported,
   otelSdkExporterMetricDataPointExported,
   otelSdkExporterOperationDuration,
@@ -305,9 +309,27 @@ function traces(): Row {
         queries: [{ expr: sum(sampling, rate(otelSdkSpanStarted)), legend: legend(...sampling) }],
       }),
       timeSeries({
-        title: "Spans stored on nodes",
+        title: "History on disk",
+        description: "Traces and charts on the nodes, and the limit. At the limit, ordinary requests go first.",
+        unit: "bytes",
+        limits: ["limit"],
+        queries: [
+          { expr: sum([], select(historyUsage)), legend: "used" },
+          { expr: sum([], select(historyLimit)), legend: "limit" },
+        ],
+      }),
+      timeSeries({
+        title: "Lost history",
+        description: "Spans and points that went before their time, by reason, and files that were damaged.",
+        queries: [
+          { expr: sum(["error.type"], increase(historyLost)), legend: legend("error.type") },
+          { expr: sum([], increase(historyDamagedFiles)), legend: "damaged files" },
+        ],
+      }),
+      timeSeries({
+        title: "Spans that nodes remember",
         description:
-          "Stored spans and the limit. It is normal that the limit is reached: new spans replace the oldest.",
+          "Spans whose traces may still be exported, and the limit. It is normal that the limit is reached: new spans replace the oldest.",
         limits: ["limit"],
         queries: [
           { expr: sum([], select(telemetryRecorderSpanCount)), legend: "kept" },

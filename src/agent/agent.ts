@@ -11,6 +11,7 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { DEFAULT_SCRUB_INTERVAL_MS, incomingCopyOf } from "#disks/rules/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
+import type { Charts } from "#model/usage.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
 import type { VolumeFile } from "#disks/rules/vm-volumes.ts";
@@ -33,7 +34,7 @@ import type { NodeServices } from "./node/node-networks.ts";
 import { createSlots } from "#base/slots.ts";
 import { createStatusReporter } from "./node/status-reporter.ts";
 import type { HostTotals } from "./usage/usage-rates.ts";
-import { createUsageRecorder, type UsageHistories, type UsageRecorder } from "./usage/usage-recorder.ts";
+import { createUsageRecorder, type UsageRecorder } from "./usage/usage-recorder.ts";
 import { createGuests } from "./vm/guest-command.ts";
 import { keepsCopy } from "./state/plan-vm-step.ts";
 import type { VmEnvironment } from "./vm/vm-environment.ts";
@@ -60,7 +61,7 @@ export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint">, 
   readonly telemetry: Telemetry;
   /** Called after each confirmed heartbeat with the servers of the cluster and this node's role. */
   readonly onGrant?: (grant: LeaseGrant) => void;
-  readonly earlierUsage?: UsageHistories | undefined;
+  readonly charts: Charts;
   readonly peerNodes: PeerNodes;
   /** Serves `VOLUME_CHANNEL`. */
   readonly openVolume?: (volumeId: string, nodeId: string) => Duplex;
@@ -163,7 +164,7 @@ export function createAgent(options: AgentOptions): Agent {
   const usage = createUsageRecorder({
     vms: () => vms.list(),
     readHost: options.readHostTotals,
-    earlier: options.earlierUsage,
+    charts: options.charts,
     clock,
   });
   usage.onReading(({ vm, guest }) => guest && vms.get(vm.vmId)?.guestSignals.reportSystem(guest));

@@ -75,7 +75,9 @@ export interface Guests {
 export interface UsageReader {
   /** Without the VMs that have no guest here, or whose hypervisor hangs. */
   currentVms(vmIds: ReadonlySet<string>, signal: AbortSignal): Promise<readonly VmUsage[]>;
-  vmHistory(vmId: string, historyMs: number): readonly UsagePoint[];
+  /** The mean of the last half minute, in CPUs. */
+  recentCpu(vmId: string): number | undefined;
+  vmHistory(vmId: string, historyMs: number): Promise<readonly UsagePoint[]>;
   currentNode(): NodeUsage;
-  nodeHistory(historyMs: number): readonly UsagePoint[];
+  nodeHistory(historyMs: number): Promise<readonly UsagePoint[]>;
 }

@@ -13,6 +13,7 @@ export const nouns: Readonly<Record<string, string>> = {
   backup: "backups of VMs, their targets and their policies",
   ...Object.fromEntries(kindsWithNoun.map(({ name, summary }) => [name, summary])),
   explain: "why VMs and nodes are as they are",
+  trace: "requests and operations, step by step",
   image: "images that VMs boot from",
   template: "saved guests from which VMs continue",
   trash: "what can be restored: deleted VMs, volumes and secrets, older data, orphans",

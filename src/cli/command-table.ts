@@ -95,6 +95,8 @@ export const commandTable: CommandTable = {
   "template get": async () => (await import("./commands/template/manage.ts")).templateGet,
   "template delete": async () => (await import("./commands/template/manage.ts")).templateDelete,
 
+  "trace list": async () => (await import("./commands/trace.ts")).traceList,
+  "trace get": async () => (await import("./commands/trace.ts")).traceGet,
   "trash list": async () => (await import("./commands/trash.ts")).trashList,
   "trash restore": async () => (await import("./commands/trash.ts")).trashRestore,
   "trash purge": async () => (await import("./commands/trash.ts")).trashPurge,

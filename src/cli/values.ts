@@ -10,6 +10,15 @@ export function durationMs(text: string): number {
   );
 }
 
+/** Accepts an age or a time. */
+export function pointInTime(text: string): (nowMs: number) => number {
+  const ageMs = parseDuration(text);
+  if (ageMs !== undefined) return (nowMs) => nowMs - ageMs;
+  const timeMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
+  if (!Number.isNaN(timeMs)) return () => timeMs;
+  return usageError(`"${text}" is neither a duration nor a time`, "Write it as 10m, 2h or 2027-01-31T14:00Z.");
+}
+
 export function sizeBytes(text: string, steps?: SizeSteps): number {
   return (
     parseSize(text, steps) ??

@@ -187,18 +187,21 @@ const tracing = section("Traces. `blixard vm trace` works even if traces are not
     attributes_per_event: withDefault(count, spanLimits.attributesPerEvent, "Maximum number of attributes per event."),
     attributes_per_link: withDefault(count, spanLimits.attributesPerLink, "Maximum number of attributes per link."),
   }),
-  recorder: section("Memory for spans that were not sampled. They are exported if their trace fails later. The oldest are removed first.", {
-    max_spans: withDefault(
-      integer({ minimum: 100, maximum: 1_000_000 }),
-      recorder.maximumSpans,
-      "Maximum number of spans.",
-    ),
-    max_size: withDefault(
-      size({ minimumBytes: MEBIBYTE, maximumBytes: 1024 * MEBIBYTE }),
-      recorder.maximumBytes,
-      "Maximum size of all spans.",
-    ),
-  }),
+  recorder: section(
+    "Memory for spans that were not sampled. They are exported if their trace fails later. The oldest are removed first.",
+    {
+      max_spans: withDefault(
+        integer({ minimum: 100, maximum: 1_000_000 }),
+        recorder.maximumSpans,
+        "Maximum number of spans.",
+      ),
+      max_size: withDefault(
+        size({ minimumBytes: MEBIBYTE, maximumBytes: 1024 * MEBIBYTE }),
+        recorder.maximumBytes,
+        "Maximum size of all spans.",
+      ),
+    },
+  ),
   ...tracingOtlpKeys,
 });
 

@@ -44,7 +44,6 @@ import type { NodeEnvironment, StartEnvironment } from "./node-environment.ts";
 import { planPeerListener } from "./addresses/peer-listener.ts";
 import { bindWhereClusterReaches } from "./addresses/reachable-bind.ts";
 import { inspectHost } from "./agent/inspect-host.ts";
-import { keepUsage } from "./agent/keep-usage.ts";
 import { type AgentParts, startAgent, type StartedAgent } from "./agent/start-agent.ts";
 import { startObservability, type Observability } from "./telemetry/start-observability.ts";
 import { startHistory } from "./telemetry/start-history.ts";
@@ -248,7 +247,6 @@ async function startGuests(
   const archive = createNodeArchive(environment);
   const started = await startAgent(environment, { ...parts, host, archive }, lifecycle, signal);
   keepSpareImages(environment, parts, lifecycle);
-  keepUsage(environment, started.agent.usage.histories, lifecycle);
   return started;
 }
 

@@ -5,7 +5,13 @@
  * The points are ordered by time, and not by series. So a write changes a few pages, and not one for each VM.
  */
 import { itemsOfLargestHolder } from "#base/shares.ts";
-import { type ChartPoint, type ChartSeries, chartResolutions, usageResolutionFor, usageStepTimes } from "#model/usage.ts";
+import {
+  type ChartPoint,
+  type ChartSeries,
+  chartResolutions,
+  usageResolutionFor,
+  usageStepTimes,
+} from "#model/usage.ts";
 import { Database } from "./database.ts";
 import type { HistoryFolder } from "./history-folder.ts";
 
@@ -62,7 +68,9 @@ export class ChartFile {
    * the number of their points.
    */
   evict(): number {
-    const all = this.database.all<{ id: number; project: string }>("SELECT id, project FROM series ORDER BY last_hour, id");
+    const all = this.database.all<{ id: number; project: string }>(
+      "SELECT id, project FROM series ORDER BY last_hour, id",
+    );
     const own = itemsOfLargestHolder(all, ({ project }) => project);
     const ids = own.slice(0, Math.ceil(own.length * EVICTED_SHARE)).map(({ id }) => id);
     const count = "SELECT count(*) AS points FROM points WHERE series IN (SELECT value FROM json_each(:ids))";
@@ -77,7 +85,9 @@ export class ChartFile {
 
   #idOf({ name, project }: ChartSeries, nowMs: number): number {
     const hour = Math.floor(nowMs / HOUR_MS);
-    const [known] = this.database.all<{ id: number; last_hour: number }>("SELECT * FROM series WHERE name = :name", { name });
+    const [known] = this.database.all<{ id: number; last_hour: number }>("SELECT * FROM series WHERE name = :name", {
+      name,
+    });
     if (known === undefined) return this.database.run("INSERT INTO series VALUES (NULL, ?, ?, ?)", name, project, hour);
     if (known.last_hour !== hour) this.database.run("UPDATE series SET last_hour = ? WHERE id = ?", hour, known.id);
     return known.id;
@@ -93,7 +103,8 @@ export class ChartFile {
     const [known] = this.database.all<{ sums: string }>(sql, key);
     if (known === undefined) this.#expireIfNew(stepMs, step, oldestStep);
     const sums = known === undefined ? [] : this.#parse(known.sums);
-    for (const point of points) for (const [index, value] of point.sums.entries()) sums[index] = (sums[index] ?? 0) + value;
+    for (const point of points)
+      for (const [index, value] of point.sums.entries()) sums[index] = (sums[index] ?? 0) + value;
     const text = JSON.stringify(sums.map((sum) => (Number.isFinite(sum) ? Number(sum.toPrecision(DIGITS)) : 0)));
     this.database.run("INSERT OR REPLACE INTO points VALUES (?, ?, ?, ?)", stepMs, step, id, text);
   }

@@ -58,6 +58,12 @@ export function openHistoryFiles(folder: HistoryFolder, limits: HistoryLimits, c
   const charts = (): ChartFile => (openCharts ??= new ChartFile(folder));
   let news = noNews();
 
+  function close(): void {
+    openTraces?.close();
+    openCharts?.database.close();
+    [openTraces, openCharts] = [undefined, undefined];
+  }
+
   function removeCharts(): void {
     openCharts?.database.close();
     openCharts = undefined;
@@ -97,7 +103,8 @@ export function openHistoryFiles(folder: HistoryFolder, limits: HistoryLimits, c
     const affordableBytes = usedBytes() + freeBytes - Math.max(reserveBytes, 2 * LEAST_FREE_BYTES);
     const roomBytes = limits.bytes - WORKING_BYTES;
     // Charts are small, and a year of them must not go because the disk was full for an hour.
-    if (charts().database.usedBytes() > roomBytes * CHARTS_SHARE) addCount(news.lostPoints, "no_room", charts().evict());
+    if (charts().database.usedBytes() > roomBytes * CHARTS_SHARE)
+      addCount(news.lostPoints, "no_room", charts().evict());
     const forTraces = Math.min(roomBytes, affordableBytes) - charts().database.usedBytes();
     const allowedBytes = Math.max(forTraces, Math.min(roomBytes * (1 - CHARTS_SHARE), LEAST_KEPT_BYTES));
     if (traces().usedBytes() <= allowedBytes) return;
@@ -107,6 +114,9 @@ export function openHistoryFiles(folder: HistoryFolder, limits: HistoryLimits, c
   }
 
   function write(entries: readonly Entry[], points: readonly SeriesPoint[]): HistoryReport {
+    // An operator who needs room may delete files. If they stayed open, they would keep it, and vanish at the next start.
+    if (openCharts !== undefined && !folder.has(CHART_FILE)) removeCharts();
+    openTraces?.forgetMissing();
     const hasRoom = folder.space().freeBytes >= LEAST_FREE_BYTES;
     const hasSpans = hasRoom && unlessFull(() => traces().add(entries));
     const hasPoints = hasRoom && (points.length === 0 || unlessFull(() => charts().add(points, clock.now())));
@@ -140,7 +150,8 @@ export function openHistoryFiles(folder: HistoryFolder, limits: HistoryLimits, c
 
   return {
     /** It also seals, expires and evicts, so call it now and then without anything to write. */
-    write: (batches: readonly SpanBatch[], points: readonly SeriesPoint[]) => write(mergeEntries(spansOf(batches)), points),
+    write: (batches: readonly SpanBatch[], points: readonly SeriesPoint[]) =>
+      write(mergeEntries(spansOf(batches)), points),
     writeCopies(batches: readonly SpanBatch[]): HistoryReport {
       const known = new Map<string, ReadonlySet<string>>();
       const isNew = ({ head, spans }: Entry): boolean => {
@@ -149,18 +160,15 @@ export function openHistoryFiles(folder: HistoryFolder, limits: HistoryLimits, c
       };
       return write(mergeEntries(spansOf(batches).filter(isNew)), []);
     },
-    readTrace: (traceId: string, choice: TraceChoice) => repairing(() => readTrace(traces().current(), traceId, choice)),
+    readTrace: (traceId: string, choice: TraceChoice) =>
+      repairing(() => readTrace(traces().current(), traceId, choice)),
     search: (query: TraceQuery) => searching((search) => searchTraces(search, query)),
     summarize: (traceIds: readonly string[], scope: TraceScope) =>
       searching((search) => summarizeTraces(search, traceIds, scope)),
     findHalves: (moments: readonly RequestMoment[], projects: TraceScope["projects"]) =>
       searching((search) => findHalves(search, moments, projects)),
     readChart: (name: string, historyMs: number) => repairing(() => charts().read(name, historyMs, clock.now())),
-    close(): void {
-      openTraces?.close();
-      openCharts?.database.close();
-      [openTraces, openCharts] = [undefined, undefined];
-    },
+    close,
   };
 }
 

@@ -1,10 +1,12 @@
 /** Where the history has its files: in a folder, or in memory for the simulator and for tests. */
-import { mkdirSync, readdirSync, rmSync, statfsSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, rmSync, statfsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { reserveOf } from "#process/free-space.ts";
 
 export interface HistoryFolder {
   list(): readonly string[];
+  /** Ask only for a file that was listed or opened. */
+  has(name: string): boolean;
   /** Returns the location at which SQLite opens this file. */
   locate(name: string): string;
   remove(name: string): void;
@@ -17,6 +19,7 @@ const UNLIMITED = { freeBytes: Infinity, reserveBytes: 0 };
 
 export const memoryFolder: HistoryFolder = {
   list: () => [],
+  has: () => true,
   locate: () => ":memory:",
   remove: () => undefined,
   sizeBytes: () => 0,
@@ -32,12 +35,17 @@ export function createDiskFolder(path: string): HistoryFolder {
 
   return {
     list: () => readdirSync(ensure()),
+    has: (name) => existsSync(join(path, name)),
     locate: (name) => join(ensure(), name),
     remove(name) {
       // SQLite would apply a log that is left over to the next file with this name.
       for (const suffix of ["-wal", "-journal", ""]) rmSync(join(path, name + suffix), { force: true });
     },
-    sizeBytes: () => readdirSync(ensure()).reduce((sum, name) => sum + (statSync(join(path, name), { throwIfNoEntry: false })?.size ?? 0), 0),
+    sizeBytes: () =>
+      readdirSync(ensure()).reduce(
+        (sum, name) => sum + (statSync(join(path, name), { throwIfNoEntry: false })?.size ?? 0),
+        0,
+      ),
     space() {
       const { bavail, blocks, bsize } = statfsSync(ensure());
       // Some file systems report no size.

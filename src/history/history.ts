@@ -55,10 +55,18 @@ export function createHistory({ link, limitBytes, clock, telemetry }: HistoryOpt
   function onReport(report: HistoryReport): void {
     signals.onReport(report);
     const hint = "Free some space. The node keeps no new traces and charts until then.";
-    problem = report.isDiskFull ? { error: new BlixardError("DISK_FULL", "the disk is almost full", { hint }) } : undefined;
+    problem = report.isDiskFull
+      ? { error: new BlixardError("DISK_FULL", "the disk is almost full", { hint }) }
+      : undefined;
   }
 
-  const queue = createWriteQueue({ link, clock, onReport, onLost: signals.onLost, onFailure: (error) => (problem = { error }) });
+  const queue = createWriteQueue({
+    link,
+    clock,
+    onReport,
+    onLost: signals.onLost,
+    onFailure: (error) => (problem = { error }),
+  });
   const task = { name: "history", warning: "cannot write the history", clock, backoff: FLUSH_INTERVAL_MS } as const;
   const flushing = telemetry.tasks.repeat(task, async () => {
     await queue.flush();
@@ -92,9 +100,13 @@ export function createHistory({ link, limitBytes, clock, telemetry }: HistoryOpt
     traces,
     charts: {
       add: (series, point) => queue.addPoint({ ...point, series }),
-      read: (name, historyMs) => (historyMs === 0 ? Promise.resolve([]) : read("charts", () => link.call("readChart", [name, historyMs]))),
+      async read(name, historyMs) {
+        if (historyMs === 0) return [];
+        // The same call has the current figures, which need no history. The task that writes reports the problem.
+        return read("charts", () => link.call("readChart", [name, historyMs])).catch(() => []);
+      },
     },
-    start: () => flushing.start(),
+    start: () => flushing.start(FLUSH_INTERVAL_MS),
     flush: queue.flush,
     async stop() {
       await flushing.stop();
@@ -107,7 +119,8 @@ export function createHistory({ link, limitBytes, clock, telemetry }: HistoryOpt
 function toKeptSpan({ traceId, origin, bytes }: EncodedTrace["spans"][number]): KeptSpan {
   const { vm, service, isGuest, copiedFrom } = origin;
   const resource = { attributes: { "service.name": service, ...(isGuest && { "blixard.vm.id": vm?.vmId ?? "" }) } };
-  if (vm === undefined) return { span: decodeOwnSpan({ traceId, bytes, resource }), isOfApplication: false, copiedFrom };
+  if (vm === undefined)
+    return { span: decodeOwnSpan({ traceId, bytes, resource }), isOfApplication: false, copiedFrom };
   const span = decodeSpan({ traceId, bytes, resource });
   const attributes = { ...span.attributes, ...vmAttributes(vm), ...ownerAttributes(vm.owner) };
   return { span: { ...span, attributes }, isOfApplication: true, copiedFrom };
@@ -118,7 +131,12 @@ function copiesOf(spans: readonly KeptSpan[]): Pick<SpanBatch, "vm" | "copiedFro
     const textOf = (key: string): string => String(attributes[key] ?? "");
     const [name, version] = [textOf("blixard.group.name"), Number(attributes["blixard.group.version"]) || 0];
     const owner = name === "" ? undefined : { kind: "group", name, version };
-    const vm = { vmId: textOf("blixard.vm.id"), vmName: textOf("blixard.vm.name"), project: textOf("blixard.project.name"), owner };
+    const vm = {
+      vmId: textOf("blixard.vm.id"),
+      vmName: textOf("blixard.vm.name"),
+      project: textOf("blixard.project.name"),
+      owner,
+    };
     return { vm: isOfApplication ? vm : undefined, copiedFrom };
   };
   return [...Map.groupBy(spans, (each) => JSON.stringify(originOf(each))).values()].flatMap((alike) =>
@@ -147,7 +165,12 @@ function createReadTurns(clock: Clock): <T>(reader: string, work: () => Promise<
 
 function createSignals({ metrics, logger }: HistoryOptions["telemetry"], limitBytes: number) {
   const lostOf = (signal: "traces" | "metrics") =>
-    new Map(lossReasons.map((reason) => [reason, metrics.bind(historyLost, { "blixard.telemetry.signal": signal, "error.type": reason })]));
+    new Map(
+      lossReasons.map((reason) => [
+        reason,
+        metrics.bind(historyLost, { "blixard.telemetry.signal": signal, "error.type": reason }),
+      ]),
+    );
   const lost = { spans: lostOf("traces"), points: lostOf("metrics") };
   const [usage, damaged] = [metrics.bind(historyUsage, {}), metrics.bind(historyDamagedFiles, {})];
   metrics.bind(historyLimit, {}).add(limitBytes);

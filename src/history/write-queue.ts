@@ -47,7 +47,8 @@ export function createWriteQueue({ link, clock, onReport, onFailure, onLost }: W
   function add(batch: SpanBatch): void {
     const { bytes, items } = batch.request;
     const heldBytes = waiting.bytesOfHolder.get(batch.holder) ?? 0;
-    if (!isWithinShare(heldBytes, writeQueueLimits.bytes - waiting.bytes)) return onLost("queue_full", { spans: items, points: 0 });
+    if (!isWithinShare(heldBytes, writeQueueLimits.bytes - waiting.bytes))
+      return onLost("queue_full", { spans: items, points: 0 });
     count(batch.holder, bytes.length);
     unsentBytes += bytes.length;
     // The export still needs the original.
@@ -73,7 +74,10 @@ export function createWriteQueue({ link, clock, onReport, onFailure, onLost }: W
       const moved = sent.map(({ request }) => request.bytes.buffer as ArrayBuffer);
       onReport(await link.call("write", [sent, sentPoints], moved));
     } catch (error) {
-      onLost("not_written", { spans: sent.reduce((sum, { request }) => sum + request.items, 0), points: sentPoints.length });
+      onLost("not_written", {
+        spans: sent.reduce((sum, { request }) => sum + request.items, 0),
+        points: sentPoints.length,
+      });
       onFailure(error);
     } finally {
       for (const { holder, bytes } of sizes) count(holder, -bytes);
@@ -92,7 +96,12 @@ export function createWriteQueue({ link, clock, onReport, onFailure, onLost }: W
       flushIfEnough();
     },
     keepOfVm({ vm: { vmId, vmName, project, owner }, ...spans }) {
-      const vm = { vmId, vmName, project, owner: owner && { kind: owner.kind, name: owner.name, version: owner.version } };
+      const vm = {
+        vmId,
+        vmName,
+        project,
+        owner: owner && { kind: owner.kind, name: owner.name, version: owner.version },
+      };
       add({ ...spans, vm, holder: holderOfProject(project), isExported: true, arrivalMs: clock.now() });
       flushIfEnough();
     },

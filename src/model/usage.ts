@@ -60,7 +60,7 @@ export interface ChartPoint {
 export interface Charts {
   /** Adds the numbers to those of each step that contains the time. It never blocks or throws. */
   add(series: ChartSeries, point: ChartPoint): void;
-  /** Returns the steps of `usageStepTimes` that have numbers. @throws if the history cannot be read */
+  /** Returns the steps of `usageStepTimes` that have numbers. It has none while the history cannot be read. */
   read(name: string, historyMs: number): Promise<readonly ChartPoint[]>;
 }
 

@@ -207,7 +207,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
     probePort: async (vmId, port, signal) =>
       networkOf(vmId)?.probePort(vmId, { port, keepsTrying: false }, signal) ?? "silent",
     probeChallenges: (challenges, signal) => probeChallenges(options.httpAddress, challenges, signal),
-    readTraffic: (serviceId, historyMs) => edge?.readTraffic(serviceId, historyMs),
+    readTraffic: async (serviceId, historyMs) => edge?.readTraffic(serviceId, historyMs),
     readAddressDrains: async () => (await edge?.readAddressDrains()) ?? [],
     planDrain: (vmId) => planMemberDrain(state, vmId),
     async usesOf(vmId, homeId) {

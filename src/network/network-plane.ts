@@ -40,7 +40,7 @@ export interface NetworkPlane {
   /** Asks this node's proxy as an ACME server would. Returns what is wrong with the answers, if anything. */
   probeChallenges(challenges: Challenges, signal: AbortSignal): Promise<string | undefined>;
   /** Returns what this node's proxy has counted. Undefined: it does not have the service. */
-  readTraffic(serviceId: string, historyMs: number): ServiceTraffic | undefined;
+  readTraffic(serviceId: string, historyMs: number): Promise<ServiceTraffic | undefined>;
   /** Undefined: the VM is not on this node, or no service gives it time for its requests. */
   planDrain(vmId: string): DrainPlan | undefined;
   /**

@@ -102,7 +102,7 @@ export function createSimulatedPlane(
       );
       return hosts.every((host) => known.includes(host)) ? undefined : "it does not have the certificate yet";
     },
-    readTraffic: () => undefined,
+    readTraffic: async () => undefined,
     planDrain: (vmId) => planMemberDrain(state, vmId),
     readAddressDrains: async () => [],
     async usesOf(vmId, homeId) {

@@ -8,6 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
 import { startOtlpReceiver, type OtlpReceiver } from "#test/support/otlp-receiver.ts";
 import { buildSpan } from "#test/support/spans.ts";
+import { keepInMemory, readSpans } from "#test/support/memory-history.ts";
 import { createTelemetry, type TelemetryRuntime } from "./create-telemetry.ts";
 import type { OtlpOptions, TelemetryOptions } from "./telemetry-options.ts";
 
@@ -17,7 +18,7 @@ interface Overrides {
   readonly logging?: Partial<TelemetryOptions["logging"]>;
 }
 
-function start(t: TestContext, overrides: Overrides = {}): { telemetry: TelemetryRuntime; lines: string[] } {
+function start(t: TestContext, overrides: Overrides = {}) {
   const lines: string[] = [];
   const telemetry = createTelemetry({
     resource: {
@@ -33,7 +34,7 @@ function start(t: TestContext, overrides: Overrides = {}): { telemetry: Telemetr
     writeLog: (line) => lines.push(line),
   });
   t.after(() => telemetry.shutdown(1_000));
-  return { telemetry, lines };
+  return { telemetry, lines, history: keepInMemory(telemetry) };
 }
 
 async function startReceiver(t: TestContext): Promise<OtlpReceiver> {
@@ -85,7 +86,7 @@ for (const transport of ["grpc", "http"] as const) {
 
 test("with ratio 0, nothing is exported, but the whole trace can be read on the node", async (t) => {
   const receiver = await startReceiver(t);
-  const { telemetry } = start(t, {
+  const { telemetry, history } = start(t, {
     tracing: { samplingRatio: 0, destinations: [{ endpoint: receiver.grpcEndpoint }] },
   });
   const traceId = await telemetry.tracing.span(vmStart, place, async (span) => {
@@ -93,7 +94,7 @@ test("with ratio 0, nothing is exported, but the whole trace can be read on the 
     return span.context.traceId;
   });
   assert.deepEqual(
-    telemetry.recorder.trace(traceId)?.spans.map((span) => span.name),
+    (await readSpans(history, traceId)).map((span) => span.name),
     ["vm.start", "vm.place"],
   );
   await telemetry.shutdown(5_000);
@@ -126,7 +127,7 @@ test("with ratio 0, a failure exports its whole trace, and later spans are marke
 
 test("the CLI's spans are exported with the CLI's own resource, in the node's trace", async (t) => {
   const receiver = await startReceiver(t);
-  const { telemetry } = start(t, { tracing: { destinations: [{ endpoint: receiver.grpcEndpoint }] } });
+  const { telemetry, history } = start(t, { tracing: { destinations: [{ endpoint: receiver.grpcEndpoint }] } });
   const cli = buildSpan({
     name: "blixard vm create",
     resource: { attributes: { "service.name": "x", "process.pid": 42 } },
@@ -137,7 +138,7 @@ test("the CLI's spans are exported with the CLI's own resource, in the node's tr
   await receiver.waitFor(({ spans }) => spans.length === 2);
   const names = Object.fromEntries(receiver.spans.map((span) => [span.name, span.resource["service.name"]]));
   assert.deepEqual(names, { "vm.place": "blixard", "blixard vm create": "blixard-cli" });
-  assert.equal(telemetry.recorder.trace(cli.traceId)?.spans.length, 2);
+  assert.equal((await readSpans(history, cli.traceId)).length, 2);
 });
 
 test("the last signals are sent before the node ends, and the end is not delayed if no receiver responds", async (t) => {
@@ -229,13 +230,13 @@ test("values of the wrong type and strange errors disturb neither the caller nor
 });
 
 test("if telemetry is disabled, recording signals costs nothing and does not fail", async (t) => {
-  const { telemetry, lines } = start(t, { tracing: { enabled: false }, metrics: { enabled: false } });
+  const { telemetry, lines, history } = start(t, { tracing: { enabled: false }, metrics: { enabled: false } });
   telemetry.metrics.bind(vmRestarts, { "blixard.vm.exit_cause": "crash" }).add(1);
   const traceId = await telemetry.tracing.span(vmPlace, place, async (span) => {
     telemetry.logger.info("still logged");
     return span.context.traceId;
   });
-  assert.equal(telemetry.recorder.trace(traceId), undefined);
+  assert.deepEqual(await readSpans(history, traceId), []);
   assert.equal(lines.length, 1);
 });
 

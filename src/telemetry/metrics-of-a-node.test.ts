@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { describe, test, type TestContext } from "node:test";
 import { vmOperationDuration } from "#gen/telemetry/metrics.ts";
 import { vmStart } from "#gen/telemetry/spans.ts";
+import { keepInMemory } from "#test/support/memory-history.ts";
 import { createTelemetry, type TelemetryRuntime } from "./create-telemetry.ts";
 import type { TelemetryOptions } from "./telemetry-options.ts";
 
@@ -63,9 +64,10 @@ async function measure(telemetry: TelemetryRuntime, error?: Error): Promise<stri
 describe("a measurement refers to its trace", () => {
   test("if the trace is exported", async (t) => {
     const telemetry = start(t, 1);
+    const { traces } = keepInMemory(telemetry);
     const traceId = await measure(telemetry);
     assert.deepEqual(exemplarsOn(await pageOf(telemetry)), [traceId]);
-    assert.equal(telemetry.recorder.trace(traceId)?.exported, true);
+    assert.equal((await traces.read(traceId, { guests: [], withCopies: false })).exported, true);
   });
 
   test("with ratio 0, only if the trace is promoted, even if that happens later", async (t) => {

@@ -1,5 +1,5 @@
 /** A trace as people read it, in the terminal and in the browser. */
-import type { AttributeValue, GetTraceResponse, Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import type { AttributeValue, GetTraceResponse, Span, SpanEvent } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { waitReasons } from "#model/telemetry/vm-wait.ts";
 import { countText } from "./counts.ts";
 import type { Timed, WaterfallSpan } from "./span-tree.ts";
@@ -33,7 +33,7 @@ export function toWaterfallSpans(spans: readonly Span[], withAttributes: boolean
 }
 
 /** `name = value`, sorted. */
-export function attributeLines({ attributes }: Span): readonly string[] {
+export function attributeLines({ attributes }: Pick<Span, "attributes">): readonly string[] {
   return Object.entries(attributes)
     .toSorted(([left], [right]) => (left < right ? -1 : 1))
     .map(([name, value]) => `${name} = ${attributeText(value)}`);
@@ -49,8 +49,17 @@ function toWaterfallSpan(span: Span, withAttributes: boolean): WaterfallSpan {
     ...links,
     ...replacedBoot(span),
     ...(withAttributes ? attributeLines(span) : []),
+    ...span.events.flatMap((event) => eventLines(event, withAttributes)),
   ];
   return { ...span, statusMessage: span.statusMessage || failureOf(span), notes };
+}
+
+/** An exception usually has the cause of a failure, so it is always shown. */
+function eventLines(event: SpanEvent, withAttributes: boolean): readonly string[] {
+  const details = attributeLines(event).flatMap((text) => text.trimEnd().split("\n"));
+  if (withAttributes) return [`event ${event.name}`, ...details.map((line) => `  ${line}`)];
+  const exception = [textOf(event, "exception.type"), textOf(event, "exception.message")].filter(Boolean).join(": ");
+  return exception.split("\n", 1).filter(Boolean);
 }
 
 /** OpenTelemetry gives a failed span no message if its attributes have the reason. */
@@ -60,7 +69,7 @@ function failureOf(span: Span): string {
   return span.error && reason !== "" ? `${reason}${vm && ` (VM ${vm})`}` : "";
 }
 
-function textOf({ attributes }: Span, name: string): string {
+function textOf({ attributes }: Pick<Span, "attributes">, name: string): string {
   return String(attributes[name]?.value.value ?? "");
 }
 

@@ -68,7 +68,11 @@ export function spansFromRequest({ spans, resource }: RecordSpansRequest): Recor
 /** The reverse of `spanToMessage`. */
 export function spanFromAnswer(message: SpanMessage): RecordedSpan {
   const vmId = message.attributes["blixard.vm.id"]?.value.value;
-  const events = message.events.map(({ name, timeUnixNano, attributes }) => ({ name, timeUnixNano, attributes: attributesFrom(attributes) }));
+  const events = message.events.map(({ name, timeUnixNano, attributes }) => ({
+    name,
+    timeUnixNano,
+    attributes: attributesFrom(attributes),
+  }));
   return { ...spanFromMessage(message, message.guest ? { "blixard.vm.id": String(vmId) } : {}), events };
 }
 

@@ -16,6 +16,7 @@ import { CHECK_USER_AGENT } from "#model/network/network.ts";
 import { buildInCache } from "#test/support/debian-tree.ts";
 import { openMemberInlet } from "#test/support/member-inlet.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { readSpans } from "#test/support/memory-history.ts";
 
 const BUILD = String.raw`
 node=$1 servers=$2
@@ -106,7 +107,7 @@ for (const [title, [program = "", ...args], variables] of cases) {
       const slow = durations.slice(bucketOfDuration(300), bucketOfDuration(30_000));
       assert.ok(slow.some((count) => count > 0) && durationSumMs > 290, `${source}: ${durations.join()}`);
     }
-    const { spans } = await telemetry.guests.traces.read(member.take("spans").failedExample?.traceId ?? "", ["shop"]);
+    const spans = await readSpans(member.history, member.take("spans").failedExample?.traceId ?? "", ["shop"]);
     assert.partialDeepStrictEqual(
       spans.find(({ kind }) => kind === "server"),
       { status: { code: "error" }, resource: { attributes: { "service.name": "web" } } },

@@ -139,7 +139,7 @@ describe("the signals of the edge", { skip }, () => {
     context.after(() => session.destroy());
     for (let sent = 0; sent < 10; sent++) await succeeds(buffer(session.request({ ":authority": "panic.test" })));
     await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-1": 5, "broken panic-2": 10 });
-    assert.partialDeepStrictEqual(scene.traffic.readTraffic("panic", 0)?.recent, { broken: 15, retries: 0 });
+    assert.partialDeepStrictEqual((await scene.traffic.readTraffic("panic", 0))?.recent, { broken: 15, retries: 0 });
     for (let sent = 0; sent < 2; sent++)
       await buffer(session.request({ ":authority": "panic.test", ":method": "POST" }).end());
     await expectCounts(metrics.edgeRequests, "panic", { ...others, "broken panic-1": 6, "broken panic-2": 11 });
@@ -311,8 +311,8 @@ describe("under load and through restarts, the signals", { skip }, () => {
     await expectCounts(metrics.edgeConnectionFailures, "empty", { unreachable: 1 });
     await restartDaemon();
     await expectCounts(metrics.edgeConnections, "echo", { "": 3 });
-    assert.equal(scene.traffic.readTraffic("echo", 0)?.recent.connections, 3);
-    const { points = [], members = [] } = scene.traffic.readTraffic("steady", 3_600_000) ?? {};
+    assert.equal((await scene.traffic.readTraffic("echo", 0))?.recent.connections, 3);
+    const { points = [], members = [] } = (await scene.traffic.readTraffic("steady", 3_600_000)) ?? {};
     assert.deepEqual(
       [points.reduce((sum, { answered }) => sum + answered, 0), members[0]?.recent.answered],
       [1002, 1002],

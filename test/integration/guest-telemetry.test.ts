@@ -24,6 +24,7 @@ import { otlpService } from "#test/support/otlp-services.ts";
 import { scrapePage } from "#test/support/scrape-page.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
+import { keepInMemory, readSpans } from "#test/support/memory-history.ts";
 
 const PROTOBUF = { "content-type": "application/x-protobuf" };
 
@@ -44,6 +45,7 @@ async function startNode(t: TestContext, guests?: GuestOptions) {
     writeLog: () => undefined,
   });
   cleanup.defer(() => telemetry.shutdown(1_000));
+  const kept = keepInMemory(telemetry);
   await telemetry.guests.routes.setProjects([]);
   const readiness = () => ({ ready: true, checks: [] });
   const page = await telemetry.startMetricsServer({ bind: { host: "127.0.0.1", port: 0 }, readiness });
@@ -90,7 +92,7 @@ async function startNode(t: TestContext, guests?: GuestOptions) {
     return lines.filter((line) => pattern.test(line)).reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
   }
 
-  return { site, telemetry, directory, startGuest, counted };
+  return { site, telemetry, kept, directory, startGuest, counted };
 }
 
 const named = (name: string): Buffer => tracesRequest([aGuestSpan({ name })]);
@@ -223,7 +225,7 @@ describe("a program in a guest", () => {
   });
 
   test("gets a child span from the host where it was halted or throttled", async (t) => {
-    const { site, telemetry, startGuest } = await startNode(t);
+    const { site, kept, startGuest } = await startNode(t);
     const { post, interruptions } = await startGuest("web");
     const [at, traceId] = [Date.now() - 60_000, "c".repeat(32)];
     const cause = { traceId: "a".repeat(32), spanId: "b".repeat(16), sampled: true };
@@ -248,7 +250,7 @@ describe("a program in a guest", () => {
         ["4", "throttled: its limit", "throttled about 200 ms: its limit"],
       ],
     );
-    const { spans } = await telemetry.traces.guestTrace(traceId, ["shop"]);
+    const spans = await readSpans(kept, traceId, ["shop"]);
     assert.deepEqual(
       spans.flatMap(({ links }) => links.map((link) => link.traceId)),
       [cause.traceId, cause.traceId],

@@ -20,6 +20,7 @@ import { createProxyScene } from "#test/support/proxy-scene.ts";
 import { get, openHttp2, openWebSocket } from "#test/support/proxy-traffic.ts";
 import { scrapePage } from "#test/support/scrape-page.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { readSpans } from "#test/support/memory-history.ts";
 
 type Member = Awaited<ReturnType<typeof openMemberInlet>>;
 type Point = readonly [route: string, status: number, fast: number, slow?: number];
@@ -106,17 +107,14 @@ describe("the spans of a guest", () => {
       spanWith({ "rpc.grpc.status_code": "13" }),
       spanWith({ "error.type": "java.lang.Exception" }),
     ];
-    const filler = (count: number) => Array.from({ length: count }, () => spanWith({ text: "x".repeat(50_000) }));
-    const ordinary = aGuestSpan({ traceId: "a".repeat(32) });
-    for (const spans of [filler(6), [ordinary], first, filler(50)]) await send(member, "traces", tracesRequest(spans));
+    await send(member, "traces", tracesRequest(first));
     const { requests, failures, failedExample } = member.take("spans");
-    assert.deepEqual([requests, failures], [60, 2]);
+    assert.deepEqual([requests, failures], [3, 2]);
     member.inlet[Symbol.dispose]();
-    const read = async (id: string) => (await member.telemetry.guests.traces.read(id, ["shop"])).spans;
+    const read = (id: string) => readSpans(member.history, id, ["shop"]);
     assert.partialDeepStrictEqual(await read(failedExample?.traceId ?? ""), [
       { attributes: { "rpc.grpc.status_code": "13" } },
     ]);
-    assert.deepEqual(await read("a".repeat(32)), []);
   });
 
   const ofGroup = { "blixard.group.name": "web", "blixard.group.version": 7n };
@@ -186,7 +184,7 @@ test(
     await waitFor("the requests that were given up", () => member.take("edge").requests >= 5);
     const { requests, failures, failedExample } = member.take("edge");
     assert.deepEqual([requests, failures], [5, 4]);
-    assert.partialDeepStrictEqual((await guests.traces.read(failedExample?.traceId ?? "", ["shop"])).spans, [
+    assert.partialDeepStrictEqual(await readSpans(member.history, failedExample?.traceId ?? "", ["shop"]), [
       { status: { code: "error" }, attributes: { "blixard.group.name": "web", "blixard.group.version": 7 } },
     ]);
 

@@ -13,16 +13,18 @@ import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { grpcServerRejected } from "#gen/telemetry/metrics.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createRecorder } from "#telemetry/recorder/recorder.ts";
 import { createScope } from "#telemetry/resource/resource.ts";
 import { createContextPolicy } from "#telemetry/tracing/context-policy.ts";
 import { createTracing } from "#telemetry/tracing/tracing.ts";
-import { type ApiFixtureOptions, noGuests, noMachines, traceReaderOf } from "#test/support/api-server.ts";
+import { type ApiFixtureOptions, noGuests, noMachines } from "#test/support/api-server.ts";
 import { envelope } from "#test/support/http-calls.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { runningWeb } from "#test/support/placed-web.ts";
 import { type Person, startProjects } from "#test/support/project-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { createMemoryHistory, readSpans } from "#test/support/memory-history.ts";
 
 const GRPC = { ":method": "POST", "content-type": "application/grpc" };
 const hex = (bytes: number): string => randomBytes(bytes).toString("hex");
@@ -138,21 +140,28 @@ test("a user whose calls are denied without end does not fill the audit", async 
 });
 
 test("a viewer cannot push out the traces of others, with spans, with calls, or by joining them", async (context) => {
-  const [{ metrics }, resource] = [createMemoryTelemetry(), { attributes: { "service.name": "blixard" } }];
+  const [telemetry, resource] = [createMemoryTelemetry(), { attributes: { "service.name": "blixard" } }];
   const shared = { resource, samplingRatio: 0, now: Date.now };
-  const recorder = createRecorder({ ...shared, limits: { maximumSpans: 100 }, exportSpan: () => undefined });
+  const { metrics } = telemetry;
+  const history = createMemoryHistory({ clock: createSystemClock(), telemetry });
+  const recorder = createRecorder({
+    ...shared,
+    ...history.spans,
+    limits: { maximumSpans: 100 },
+    exportSpan: () => undefined,
+  });
   const policy = createContextPolicy({}, metrics);
   const tracing = createTracing({ ...shared, ...recorder, scope: createScope("0.1.0"), policy, metrics });
-  const traces = { ...traceReaderOf(new Map()), trace: recorder.trace, ingest: recorder.ingest };
+  const traces = { ...history.traces, ingest: recorder.ingest };
   const { eve, bob } = await start(context, { recording: { tracing, traces } });
   const inTrace = (traceId: string) => ({ headers: { traceparent: `00-${traceId}-${hex(8)}-01` } });
   const own = hex(16);
   await bob.client(VmService).createVm({ name: "web", spec: { image: "demo" } }, inTrace(own));
-  const idsOf = () => new Set(recorder.trace(own)?.spans.map(({ spanId }) => spanId));
-  await waitFor("the call's span", () => recorder.trace(own)?.spans.some(({ kind }) => kind === "server"));
-  const before = idsOf();
+  const idsOf = async () => new Set((await readSpans(history, own)).map(({ spanId }) => spanId));
+  await waitFor("the call's span", async () => (await readSpans(history, own)).some(({ kind }) => kind === "server"));
+  const before = await idsOf();
 
-  for (const traceId of [own, ...Array.from({ length: 30 }, () => hex(16)), own]) {
+  for (const traceId of [...Array.from({ length: 30 }, () => hex(16)), ...Array.from({ length: 11 }, () => own)]) {
     const now = BigInt(Date.now()) * 1_000_000n;
     const span = () => ({ traceId, spanId: hex(8), name: "flood", startTimeUnixNano: now, endTimeUnixNano: now });
     await eve.client(TelemetryService).recordSpans({ spans: Array.from({ length: traceId === own ? 200 : 8 }, span) });
@@ -161,7 +170,7 @@ test("a viewer cannot push out the traces of others, with spans, with calls, or 
     await Promise.all([1, 2, 3, 4, 5].map(() => eve.client(VmService).listVms({}, inTrace(traceId))));
   }
   assert.ok(recorder.usage().droppedSpans > 500);
-  assert.ok(idsOf().isSupersetOf(before));
+  assert.ok((await idsOf()).isSupersetOf(before));
 });
 
 test("the output of commands and logs slows down while others call the node", async (context) => {

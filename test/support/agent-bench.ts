@@ -11,6 +11,7 @@ import { createTimedHost } from "#test/support/simulated-hosts.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { type Agent, type AgentOptions, createAgent } from "#agent/agent.ts";
 import { readHostTotals } from "#agent/usage/host-totals.ts";
+import { noCharts } from "./memory-history.ts";
 import { strictTasks } from "./strict-tasks.ts";
 
 export interface AgentBench {
@@ -78,6 +79,7 @@ export function createAgentBench(
   const agent = createAgent({
     registration: () => aRegistration(),
     instanceId: "run-1",
+    charts: noCharts,
     capabilities: {
       driver: "simulated",
       accelerator: "none",

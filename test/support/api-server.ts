@@ -145,9 +145,10 @@ export const noGuests: Guests = {
 
 export const noUsage: UsageReader = {
   currentVms: async () => [],
-  vmHistory: () => [],
+  recentCpu: () => undefined,
+  vmHistory: async () => [],
   currentNode: () => ({ cpus: 2, memoryLimitBytes: 2 ** 30, runningVms: 0, usage: { timeMs: 0 } }),
-  nodeHistory: () => [],
+  nodeHistory: async () => [],
 };
 
 const noReading = () => ({ isDisturbed: false, sources: [] });
@@ -158,7 +159,7 @@ const noNodes: NodeClients = () => {
 };
 
 export const noPlane = {
-  readTraffic: () => undefined,
+  readTraffic: async () => undefined,
   inspect: () => Promise.resolve(undefined),
   probePath: () => Promise.reject(new BlixardError("OBJECT_NOT_FOUND", "the network is not on this node")),
   readAddressDrains: () => Promise.resolve([]),
@@ -465,12 +466,15 @@ function createLogLevel(): NodePorts["logLevel"] {
 }
 
 export function traceReaderOf(traces: Map<string, RecordedSpan[]>): TraceReader {
+  const none = { traces: [], copies: [], halves: [], isPartial: false };
   return {
-    guestTrace: async () => ({ spans: [], droppedSpans: 0 }),
-    search: async () => [],
-    trace(traceId) {
-      const spans = traces.get(traceId);
-      return spans === undefined ? undefined : { spans, droppedSpans: 0, exported: true };
+    search: async () => none,
+    summarize: async () => none,
+    findHalves: async () => [],
+    keepCopies: async () => undefined,
+    async read(traceId) {
+      const spans = (traces.get(traceId) ?? []).map((span) => ({ span, isOfApplication: false }));
+      return { spans, droppedSpans: 0, exported: true, halves: [] };
     },
     ingest(spans, { serviceName }) {
       for (const span of spans) {

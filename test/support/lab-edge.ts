@@ -54,7 +54,7 @@ export function startLabEdge(machinePath: string, settings: Settings): LabEdge {
   const notices: Promise<never>[] = [];
   const notify = (method: string, ...args: readonly unknown[]): void => void notices.push(call(method, ...args));
   return {
-    readTraffic: () => undefined,
+    readTraffic: async () => undefined,
     update: (change) => notify("update", change),
     attach: (namespace) => notify("attach", namespace),
     setRunning: (vmId, isRunning) => notify("setRunning", vmId, isRunning),

@@ -5,6 +5,7 @@ import { createTelemetry } from "#telemetry/create-telemetry.ts";
 import type { GuestSource } from "#telemetry/guest-port.ts";
 import { WARM_UP_MS } from "#telemetry/guest/group/member-counts.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { keepInMemory } from "./memory-history.ts";
 
 export async function openMemberInlet(source: Partial<GuestSource> = {}) {
   const real = createSystemClock();
@@ -29,6 +30,7 @@ export async function openMemberInlet(source: Partial<GuestSource> = {}) {
   const taken = [...guests.members.read("canary", "new").sources];
   return {
     telemetry,
+    history: keepInMemory(telemetry),
     inlet,
     skip: (durationMs = WARM_UP_MS) => void (skippedMs += durationMs),
     /** Takes the counts as the leader does, and returns the last reading with the totals of all. */

@@ -20,6 +20,7 @@ import { findTool } from "#process/find-tool.ts";
 import { openUserIds } from "#process/jail/user-ids.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { createMemoryHistory } from "./memory-history.ts";
 import { LAB_PROXY, STORE_PORTS } from "./lab-edge.ts";
 import { createMemoryTelemetry } from "./memory-telemetry.ts";
 import { labTools } from "./network-lab.ts";
@@ -58,9 +59,11 @@ export async function createProxyScene(
   const networkOf = (serviceId: string): string => services.get(serviceId)?.networkId ?? assert.fail(serviceId);
   let vmCount = 0;
 
+  const { charts } = createMemoryHistory({ clock: options.clock, telemetry });
+
   function startDaemon() {
     const traffic = createEdgeTraffic({
-      ...{ ...options, nodeId: "node-1", telemetry, recordSpans: () => true, ...signals },
+      ...{ ...options, nodeId: "node-1", telemetry, charts, recordSpans: () => true, ...signals },
       findVm: (vmId) => members.get(vmId),
       processes: () => proxy.processes(),
     });

@@ -31,7 +31,6 @@ import { histogramLimits } from "#network/traffic/tally.ts";
 import { MAXIMUM_FLOWS } from "#network/udp/relay.ts";
 import { nodeShareLimits } from "#store/writes/node-share.ts";
 import { writeLimits } from "#store/writes/write-rates.ts";
-import { guestTraceLimits } from "#telemetry/guest/guest-traces.ts";
 import { metricsServerLimits as page } from "#telemetry/http/metrics-server.ts";
 import { type Cell, defaultOf, figures, type Figures, setting, shareOfSlots, size, type Table } from "./figures.ts";
 
@@ -120,18 +119,18 @@ export const sharedLimits: readonly Table[] = [
         test("src/agent/log/search-logs.prop"),
       ],
       [
-        "traces in memory",
+        "spans that wait for the decision to export them",
         figures`${telemetryDefaults.recorder.maximumSpans} spans, ${size(telemetryDefaults.recorder.maximumBytes)}`,
         LARGEST_GIVES_WAY,
         "one holder together",
-        integration("shared-calls"),
+        test("src/telemetry/recorder/recorder"),
       ],
       [
-        "traces of guests in memory",
-        size(guestTraceLimits.totalBytes),
-        figures`${size(guestTraceLimits.vmBytes)} for each VM; ${LARGEST_GIVES_WAY}`,
-        "none",
-        test("src/telemetry/guest/guest-traces"),
+        "the history of traces and charts",
+        size(telemetryDefaults.history.bytes),
+        LARGEST_GIVES_WAY,
+        "their calls, like a project",
+        test("src/history/limits"),
       ],
       [
         "connections to the metrics page",

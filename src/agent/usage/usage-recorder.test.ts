@@ -3,9 +3,10 @@ import { test } from "node:test";
 import type { GuestFigures } from "#runtime/guest-channel.ts";
 import { aMachine, anAssignment } from "#test/support/agent-fixtures.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aStatus } from "#test/support/store-fixtures.ts";
+import { createMemoryHistory } from "#test/support/memory-history.ts";
 import { createUsageRecorder, type MeasuredVm } from "./usage-recorder.ts";
-import { UsageRing } from "./usage-ring.ts";
 
 const MINUTE_MS = 60_000;
 const { signal } = new AbortController();
@@ -16,8 +17,10 @@ function createBench() {
   const vms: MeasuredVm[] = [];
   const seconds = (): number => clock.monotonicMs() / 1000;
   const readHost = () => ({ cpus: 4, cpuSeconds: 2 * seconds(), memoryLimitBytes: 100, memoryBytes: 50, load: 1 });
-  const recorder = createUsageRecorder({ vms: () => vms, readHost, clock });
+  const { charts } = createMemoryHistory({ clock, telemetry: createMemoryTelemetry() });
+  const recorder = createUsageRecorder({ vms: () => vms, readHost, charts, clock });
   return {
+    clock,
     vms,
     recorder,
     /** It uses half a CPU, and writes 1,000 bytes ten times a second, which takes 2 ms each time. */
@@ -99,32 +102,27 @@ test("a guest cannot invent mount points without end, or hide control characters
   );
 });
 
-test("a node keeps the history of the last VMs that have left it, but not of all", async () => {
-  const bench = createBench();
-  for (let index = 0; index < 300; index++) bench.add(`vm-${index}`);
-  await bench.pass(1);
-  const ids = bench.vms.splice(0).map(({ vmId }) => vmId);
-  await bench.pass(1);
-  assert.equal(ids.filter((vmId) => bench.recorder.vmHistory(vmId, MINUTE_MS).length > 0).length, 256);
+test("a chart has every step although readings drift, and stays when its VM has left", async () => {
+  const { recorder, clock, ...bench } = createBench();
+  bench.add("web");
+  for (let count = 0; count < 120; count++) await Promise.all([recorder.measure(signal), clock.advance(10_700)]);
+  await recorder.measure(signal);
+  assert.equal(recorder.recentCpu("web")?.toFixed(3), "0.500");
+  bench.vms.length = 0;
+  await recorder.measure(signal);
+  assert.equal(recorder.recentCpu("web"), undefined);
+  const points = await recorder.vmHistory("web", 15 * MINUTE_MS);
+  assert.deepEqual(new Set(points.map(({ cpu }) => cpu)), new Set([0.5]));
+  assert.equal(points.length, 90);
+  assert.equal(points[0]?.networkReceiveBytesPerSecond, undefined, "what is unknown is not shown as 0");
+  assert.equal((await recorder.nodeHistory(365 * 24 * 60 * MINUTE_MS)).at(-1)?.cpu, 2);
 });
 
-test("a history has every step although readings drift, minutes for longer times, and only the last hours", () => {
-  const ring = new UsageRing();
-  let timeMs = 1_700_000_040_000;
-  const endMs = timeMs + 7 * 60 * MINUTE_MS;
-  for (; timeMs < endMs; timeMs += 10_700)
-    ring.add({ timeMs, cpu: endMs - timeMs < 30 * MINUTE_MS ? 1 : 0.25 }, 10_700);
-  const nowMs = timeMs - 10_700;
-  assert.equal(ring.read(15 * MINUTE_MS, nowMs).length, 90);
-  const hours = ring.read(24 * 60 * MINUTE_MS, nowMs);
-  assert.deepEqual([hours.length, hours[0]?.cpu, hours.at(-1)?.cpu, hours[0]?.load], [360, 0.25, 1, undefined]);
-});
-
-test("the time in which nothing was measured is a gap, and old figures do not come around again", () => {
-  const ring = new UsageRing();
-  const startMs = 1_700_000_040_000;
-  ring.add({ timeMs: startMs, cpu: 1 }, 0);
-  assert.deepEqual(ring.read(MINUTE_MS, startMs + 50_000), [{ cpu: 1, timeMs: startMs }]);
-  assert.deepEqual(ring.read(15 * MINUTE_MS, startMs + 15 * MINUTE_MS), []);
-  assert.deepEqual(ring.read(360 * MINUTE_MS, startMs + 360 * MINUTE_MS), []);
+test("the time in which nothing was measured is a gap", async () => {
+  const { recorder, clock, ...bench } = createBench();
+  bench.add("web");
+  await bench.pass(2);
+  await clock.advance(5 * MINUTE_MS);
+  await bench.pass(1);
+  assert.equal((await recorder.vmHistory("web", 15 * MINUTE_MS)).length, 5);
 });

@@ -1,21 +1,21 @@
 /**
- * Measures what this node and its VMs use, and keeps the last hours. Metrics, the API and the guests' telemetry share
+ * Measures what this node and its VMs use, and adds it to their charts. Metrics, the API and the guests' telemetry share
  * one reading. Each VM has its own deadline, so a hypervisor or a guest that hangs delays no other.
  *
- *   measure ─► totals of each machine and guest ─► figures since the last reading ─► rings
+ *   measure ─► totals of each machine and guest ─► figures since the last reading ─► charts
  *
  * The history stays on the node, because the figures of 100,000 VMs would swamp the store.
  */
 import type { Clock } from "#base/clock.ts";
 import { createSlots } from "#base/slots.ts";
 import { atMost, succeeds, withDeadline } from "#base/waiting.ts";
-import { type NodeUsage, olderUsage, recentUsage, type UsagePoint, type VmUsage } from "#model/usage.ts";
+import { type Charts, type NodeUsage, recentUsage, type UsagePoint, type VmUsage } from "#model/usage.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import type { GuestFigures } from "#runtime/guest-channel.ts";
 import type { Machine } from "#runtime/runtime.ts";
 import type { UsageReader } from "../machines.ts";
+import { NODE_SERIES, pointsOfReading, seriesOfVm, usageOfPoint } from "./usage-chart.ts";
 import { type HostTotals, nodeUsageBetween, type VmTotals, vmUsageBetween } from "./usage-rates.ts";
-import { UsageRing } from "./usage-ring.ts";
 
 export interface MeasuredVm {
   readonly vmId: string;
@@ -29,18 +29,8 @@ export interface MeasuredVm {
 export interface UsageRecorderOptions {
   readonly vms: () => readonly MeasuredVm[];
   readonly readHost: () => HostTotals;
-  /** The histories that the previous daemon recorded. */
-  readonly earlier?: UsageHistories | undefined;
+  readonly charts: Charts;
   readonly clock: Clock;
-}
-
-export interface UsageHistories {
-  readonly node: UsageRing;
-  /**
-   * The history of each VM by its ID, with the time of its last reading. The one that was measured longest ago is
-   * first.
-   */
-  readonly vms: Map<string, { readonly ring: UsageRing; readonly timeMs: number }>;
 }
 
 export interface VmReading extends VmTotals {
@@ -49,7 +39,6 @@ export interface VmReading extends VmTotals {
 }
 
 export interface UsageRecorder extends UsageReader {
-  readonly histories: UsageHistories;
   /** Call it once in each step of `recentUsage`. */
   measure(signal: AbortSignal): Promise<void>;
   /** Returns the last reading of the guest that runs now. */
@@ -65,6 +54,8 @@ interface Run {
   /** Undefined until the guest is asked for the first time. */
   isAskingGuest?: boolean;
   guest?: GuestFigures | undefined;
+  /** The last few readings, for the scaling of groups. */
+  recent: readonly UsagePoint[];
   /** The mount points that any reading has reported. */
   readonly mountPoints: Set<string>;
 }
@@ -78,21 +69,22 @@ const GUEST_TIMEOUT_MS = 20_000;
 const MINIMUM_INTERVAL_MS = 1000;
 /** The figures of a hypervisor that hangs are shown as current for this long. */
 const CURRENT_MS = 3 * recentUsage.stepMs;
-/** A node keeps the history of VMs that have left it, because a server puts the parts together. */
-const MAXIMUM_ABSENT_VMS = 256;
+const RECENT_READINGS = 3;
 /** A guest chooses these names, and each one is a series of metrics. */
 const MAXIMUM_MOUNT_POINTS = 32;
 const MOUNT_POINT = /^\/[^\p{C}]{0,127}$/u;
 
-export function createUsageRecorder({ vms, readHost, earlier, clock }: UsageRecorderOptions): UsageRecorder {
+export function createUsageRecorder({ vms, readHost, charts, clock }: UsageRecorderOptions): UsageRecorder {
   const runs = new WeakMap<Machine, Run>();
-  const { node: nodeRing, vms: histories }: UsageHistories = earlier ?? { node: new UsageRing(), vms: new Map() };
+  /** The last run of each VM that is assigned to this node. */
+  const lastRuns = new Map<string, Run>();
   const listeners = new Set<(reading: VmReading) => void>();
   const questions = createSlots(CONCURRENT_QUESTIONS);
   let host: { readonly totals: HostTotals; readonly monotonicMs: number; readonly current: NodeUsage } | undefined;
 
   const assigned = (): readonly MeasuredVm[] => vms().filter((vm) => vm.assignment !== undefined);
-  const runOf = (machine: Machine): Run => runs.getOrInsertComputed(machine, () => ({ mountPoints: new Set() }));
+  const runOf = (machine: Machine): Run =>
+    runs.getOrInsertComputed(machine, () => ({ mountPoints: new Set(), recent: [] }));
 
   async function read(vm: MeasuredVm, machine: Machine, run: Run): Promise<void> {
     if (vm.status.state === "running") await askGuest(machine, run, clock);
@@ -104,10 +96,9 @@ export function createUsageRecorder({ vms, readHost, earlier, clock }: UsageReco
     const before = run.last ?? (intervalMs <= CURRENT_MS ? totalsAtStart(totals) : undefined);
     const point = { ...vmUsageBetween(before, totals, intervalMs / 1000), timeMs };
     run.last = { ...totals, vm, timeMs, monotonicMs, point };
-    const ring = histories.get(vm.vmId)?.ring ?? new UsageRing();
-    ring.add(point, before === undefined ? 0 : intervalMs);
-    histories.delete(vm.vmId);
-    histories.set(vm.vmId, { ring, timeMs });
+    run.recent = [...run.recent, point].slice(-RECENT_READINGS);
+    lastRuns.set(vm.vmId, run);
+    for (const each of pointsOfReading(point, before === undefined ? 0 : intervalMs)) charts.add(seriesOfVm(vm), each);
     for (const listener of listeners) listener(run.last);
   }
 
@@ -153,18 +144,18 @@ export function createUsageRecorder({ vms, readHost, earlier, clock }: UsageReco
       .flatMap(currentOf)
       .map(({ usage }) => usage);
     const usage = { ...nodeUsageBetween(host?.totals, totals, intervalMs / 1000, running), timeMs: clock.now() };
-    nodeRing.add(usage, intervalMs);
+    for (const point of pointsOfReading(usage, intervalMs)) charts.add(NODE_SERIES, point);
     const current = { cpus: totals.cpus, memoryLimitBytes: totals.memoryLimitBytes, runningVms: running.length, usage };
     host = { totals, monotonicMs, current };
     return current;
   }
 
   return {
-    histories: { node: nodeRing, vms: histories },
     async measure(signal) {
       await measureVms(assigned(), signal);
       measureNode();
-      forgetAbsentVms(histories, assigned(), clock.now());
+      const present = new Set(assigned().map(({ vmId }) => vmId));
+      for (const vmId of lastRuns.keys()) if (!present.has(vmId)) lastRuns.delete(vmId);
     },
     lastReading: ({ machine }) => machine && runs.get(machine)?.last,
     onReading: (listener) => void listeners.add(listener),
@@ -178,9 +169,16 @@ export function createUsageRecorder({ vms, readHost, earlier, clock }: UsageReco
       await atMost(clock, 2 * GUEST_WAIT_MS, succeeds(measureVms(unmeasured, signal)));
       return selected.flatMap(currentOf);
     },
-    vmHistory: (vmId, historyMs) => histories.get(vmId)?.ring.read(historyMs, clock.now()) ?? [],
+    recentCpu(vmId) {
+      const { last, recent = [] } = lastRuns.get(vmId) ?? {};
+      const cpus =
+        last && clock.monotonicMs() - last.monotonicMs <= CURRENT_MS ? recent.flatMap(({ cpu }) => cpu ?? []) : [];
+      return cpus.length === 0 ? undefined : cpus.reduce((sum, each) => sum + each) / cpus.length;
+    },
+    vmHistory: async (vmId, historyMs) =>
+      (await charts.read(seriesOfVm({ vmId, project: "" }).name, historyMs)).map(usageOfPoint),
     currentNode: () => host?.current ?? measureNode(),
-    nodeHistory: (historyMs) => nodeRing.read(historyMs, clock.now()),
+    nodeHistory: async (historyMs) => (await charts.read(NODE_SERIES.name, historyMs)).map(usageOfPoint),
   };
 }
 
@@ -193,14 +191,6 @@ async function askGuest(machine: Machine, run: Run, clock: Clock): Promise<void>
     .catch(() => undefined)
     .then((guest) => void Object.assign(run, { guest, isAskingGuest: false }));
   await atMost(clock, GUEST_WAIT_MS, answered);
-}
-
-function forgetAbsentVms(histories: UsageHistories["vms"], assigned: readonly MeasuredVm[], nowMs: number): void {
-  const present = new Set(assigned.map(({ vmId }) => vmId));
-  const absent = [...histories].filter(([vmId]) => !present.has(vmId));
-  for (const [index, [vmId, { timeMs }]] of absent.entries()) {
-    if (index < absent.length - MAXIMUM_ABSENT_VMS || nowMs - timeMs > olderUsage.keptMs) histories.delete(vmId);
-  }
 }
 
 /** The host's totals begin with the hypervisor. Those of the guest may come from a template or from another node. */

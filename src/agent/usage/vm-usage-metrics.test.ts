@@ -20,6 +20,7 @@ import { aMachine, anAssignment } from "#test/support/agent-fixtures.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aStatus } from "#test/support/store-fixtures.ts";
+import { noCharts } from "#test/support/memory-history.ts";
 import type { AgentVm } from "../agent.ts";
 import { readHostTotals } from "./host-totals.ts";
 import { createUsageRecorder } from "./usage-recorder.ts";
@@ -70,7 +71,11 @@ const series = (vmId: string) => ({
 });
 
 function recording(vms: readonly AgentVm[], clock: Clock) {
-  return { vms: () => vms, clock, recorder: createUsageRecorder({ vms: () => vms, readHost: readHostTotals, clock }) };
+  return {
+    vms: () => vms,
+    clock,
+    recorder: createUsageRecorder({ vms: () => vms, readHost: readHostTotals, charts: noCharts, clock }),
+  };
 }
 
 function createBench(vms: AgentVm[]) {

@@ -11,7 +11,7 @@ import {
 import { BlixardError } from "#base/errors.ts";
 import { newest } from "#kinds/declared/backup/backup-records.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
-import { invalid, parseName } from "#model/names.ts";
+import { invalid, parseObjectName } from "#model/names.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { findVm } from "#store/cache/find.ts";
 import { spansFromRequest, traceSummaryMapping } from "#wire/span-message.ts";
@@ -82,7 +82,20 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
   }
 
   function queryOf(request: SearchTracesRequest, principal: Principal): TraceQuery {
-    const { vm, group, route, project, text, onlyFailed, withChecks, order, withoutGuests, withoutNodes, minimumDuration, limit } = request;
+    const {
+      vm,
+      group,
+      route,
+      project,
+      text,
+      onlyFailed,
+      withChecks,
+      order,
+      withoutGuests,
+      withoutNodes,
+      minimumDuration,
+      limit,
+    } = request;
     const { textLength, maximumResults, defaultResults } = traceSearchLimits;
     if (text.length > textLength)
       throw invalid("text", "the text is too long", `Use at most ${textLength} characters.`);
@@ -90,8 +103,8 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
       throw invalid("limit", `${limit} traces are too many`, `Use at most ${maximumResults}.`);
     if (!(order in TraceOrder)) throw invalid("order", "the order is unknown", "Use one that `TraceOrder` lists.");
     return {
-      group: group && parseName(group, "group"),
-      route: route && parseName(route, "route"),
+      group: group && parseObjectName("group", group, "group"),
+      route: route && parseObjectName("route", route, "route"),
       startTimeMs: exactMsOf(request.startTime),
       endTimeMs: exactMsOf(request.endTime),
       order: order === TraceOrder.SLOWEST ? "slowest" : "newest",

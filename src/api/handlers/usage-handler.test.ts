@@ -19,9 +19,9 @@ test("the first figures of a VM are not older than the VM", async () => {
     nodeClient: () => assert.fail("the VM is on this node"),
     usage: {
       currentVms: async () => [],
-      vmHistory: () => [timeMs, timeMs + 10_000].map((each) => ({ timeMs: each, cpu: 1 })),
+      vmHistory: async () => [timeMs, timeMs + 10_000].map((each) => ({ timeMs: each, cpu: 1 })),
       currentNode: () => assert.fail("nobody asks for the node"),
-      nodeHistory: () => [],
+      nodeHistory: async () => [],
     },
   } as unknown as ServerPorts);
   const transport = createRouterTransport((router) => router.service(UsageService, handler));

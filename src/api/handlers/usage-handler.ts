@@ -21,7 +21,7 @@ import { selectProjects } from "#model/access/principal.ts";
 import { invalid, parseNodeId } from "#model/names.ts";
 import { nodeNotFound } from "#model/not-found.ts";
 import {
-  olderUsage,
+  longestUsage,
   sumOfKnown,
   type Usage,
   type UsageFigure,
@@ -63,7 +63,7 @@ export function createNodeUsageHandler(ports: NodePorts): ServiceImpl<typeof Nod
   return {
     async getVmUsage(request, { signal }) {
       const [vm] = await usage.currentVms(new Set([request.vm]), signal);
-      const history = { points: usage.vmHistory(request.vm, parseHistoryMs(request)).map(pointToMessage) };
+      const history = { points: (await usage.vmHistory(request.vm, parseHistoryMs(request))).map(pointToMessage) };
       const present = vm && { current: toMessage(vm), fileSystems: [...vm.fileSystems] };
       return { ...present, history };
     },
@@ -74,7 +74,7 @@ export function createNodeUsageHandler(ports: NodePorts): ServiceImpl<typeof Nod
       return { vms: ranking.items().map(toMessage), total: all.length };
     },
     async getServiceTraffic(request) {
-      return trafficToMessage(localPlane.readTraffic(request.service, parseHistoryMs(request)));
+      return trafficToMessage(await localPlane.readTraffic(request.service, parseHistoryMs(request)));
     },
     measureDisks: ({ vmIds }) => measureLocalDisks(ports, vmIds),
     readMembers: (request) => readLocalMembers(ports, request),
@@ -82,7 +82,7 @@ export function createNodeUsageHandler(ports: NodePorts): ServiceImpl<typeof Nod
       const node = usage.currentNode();
       return {
         current: { ...node, nodeId, usage: pointToMessage(node.usage) },
-        history: { points: usage.nodeHistory(parseHistoryMs(request)).map(pointToMessage) },
+        history: { points: (await usage.nodeHistory(parseHistoryMs(request))).map(pointToMessage) },
       };
     },
   };
@@ -214,8 +214,8 @@ function createRanking<T extends { readonly usage?: Usage | undefined }>(
 
 function parseHistoryMs({ history }: HistoryRequest): number {
   const historyMs = history === undefined ? 0 : durationMs(history);
-  if (historyMs >= 0 && historyMs <= olderUsage.keptMs) return historyMs;
-  throw invalid("history", "nodes do not keep figures for this long", "Ask for at most 6 hours.");
+  if (historyMs >= 0 && historyMs <= longestUsage.keptMs) return historyMs;
+  throw invalid("history", "nodes do not keep figures for this long", "Ask for at most a year.");
 }
 
 const pointToMessage = mapModel<UsagePoint>().oneWayTo(UsageSchema);

@@ -2,7 +2,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { isPassing } from "#base/errors.ts";
-import { parseDuration } from "#base/quantity.ts";
 import { type LogEntry, LogEntrySchema, type LogFilterSchema, LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { logOrigins, logSeverities } from "#model/log/log-query.ts";
 import { FOLLOW_INTERVAL_MS, type ReadPage, readTail, readToEnd } from "#view/log/log-pages.ts";
@@ -14,7 +13,7 @@ import type { CommandContext } from "../context.ts";
 import { entryLines } from "../log/entry-lines.ts";
 import { nodeOptions } from "../node-options.ts";
 import { usageError } from "../usage-error.ts";
-import { wholeNumber } from "../values.ts";
+import { pointInTime, wholeNumber } from "../values.ts";
 
 const MAXIMUM_TAIL = 100_000;
 /** These attempts outlast the restart of the only server's machine. */
@@ -34,8 +33,8 @@ export const logs = defineCommand({
   options: {
     follow: flag("Keep printing new lines until Ctrl-C, also those of new VMs.", { short: "f" }),
     tail: option("LINES", "Print only the last lines that match.", parseTail, { short: "n" }),
-    since: option("TIME", "Print only lines since this time: an age such as 10m, or 2027-01-31T14:00Z.", parseTime),
-    until: option("TIME", "Print only lines up to this time, which is written as for --since.", parseTime),
+    since: option("TIME", "Print only lines since this time: an age such as 10m, or 2027-01-31T14:00Z.", pointInTime),
+    until: option("TIME", "Print only lines up to this time, which is written as for --since.", pointInTime),
     search: textOption("TEXT", "Print only lines that contain this text, in upper or lower case.", { short: "s" }),
     severity: choiceOption(logSeverities, "Print only lines of at least this severity.", { placeholder: "LEVEL" }),
     trace: textOption("ID", "Print only the lines of this trace."),
@@ -128,12 +127,4 @@ function parseTail(text: string): number {
   const lines = wholeNumber(text);
   if (lines <= MAXIMUM_TAIL) return lines;
   return usageError(`${lines} lines are too many`, `Ask for at most ${MAXIMUM_TAIL}, or leave --tail out to get all.`);
-}
-
-function parseTime(text: string): (nowMs: number) => number {
-  const durationMs = parseDuration(text);
-  if (durationMs !== undefined) return (nowMs) => nowMs - durationMs;
-  const timeMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
-  if (!Number.isNaN(timeMs)) return () => timeMs;
-  return usageError(`"${text}" is neither a duration nor a time`, "Write it as 10m, 2h or 2027-01-31T14:00Z.");
 }

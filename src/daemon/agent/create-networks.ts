@@ -35,6 +35,12 @@ export async function createNetworks(
     maxConnections: proxyMaxConnections,
     maxRequestRate: proxyMaxRequestRate,
   };
-  const edge = createEdge({ ...common, proxy, egressGuard, ownPorts: planOwnPorts(config) });
+  const edge = createEdge({
+    ...common,
+    charts: environment.history.charts,
+    proxy,
+    egressGuard,
+    ownPorts: planOwnPorts(config),
+  });
   return createNetworkPlane({ ...common, tunnel, pathMtuBytes, limits: config.network, httpAddress: httpListen, edge });
 }

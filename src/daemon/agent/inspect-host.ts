@@ -12,7 +12,6 @@ import { planApiAddress, readHostAddresses } from "../addresses/advertised-addre
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { followEtcdVersion } from "./follow-etcd-version.ts";
-import { readEarlierUsage } from "./keep-usage.ts";
 import type { NodeHost } from "./start-agent.ts";
 
 export async function inspectHost(environment: StartEnvironment, lifecycle: Lifecycle): Promise<NodeHost> {
@@ -24,7 +23,6 @@ export async function inspectHost(environment: StartEnvironment, lifecycle: Life
     apiAddress: config.node.bind.port === 0 ? undefined : await planApiAddress(config),
     location: `${readBootId()} ${readDirectoryIdentity(config.node.dataDir) ?? ""}`,
     etcdVersion: await followEtcdVersion(environment, lifecycle),
-    earlierUsage: await readEarlierUsage(environment),
     readInterfaces: networkInterfaces,
     readPressure,
     readTotals: readHostTotals,

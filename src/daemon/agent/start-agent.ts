@@ -47,7 +47,7 @@ export interface AgentParts extends NodeRuntime {
 }
 
 /** The agent knows this about its machine. */
-export interface NodeHost extends Pick<AgentOptions, "earlierUsage" | "readUptimeMs"> {
+export interface NodeHost extends Pick<AgentOptions, "readUptimeMs"> {
   readonly resources: MeasuredResources;
   readonly addresses: AgentRegistration["hostAddresses"];
   readonly apiAddress: AgentRegistration["apiAddress"];
@@ -89,7 +89,7 @@ export async function startAgent(
     witnessBind: environment.config.node.bind,
     services,
     openGuestEndpoint: receiveGuestTelemetry(environment, objects, lifecycle),
-    earlierUsage: host.earlierUsage,
+    charts: environment.history.charts,
     peerNodes: createPeerNodes(link.peers),
     scrubIntervalMs: environment.config.runtime.scrubIntervalMs,
     readUptimeMs: host.readUptimeMs,

@@ -11,6 +11,7 @@ import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createVmReleaseReconciler } from "#control/vm/vm-release-reconciler.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
 import { createMemberReader } from "#api/handlers/group/read-members.ts";
+import { createEvidenceKeeper } from "#api/handlers/trace/keep-evidence.ts";
 import { applyPortsOf } from "#api/handlers/apply-handler.ts";
 import { createApplyReconciler } from "#control/apply/run/apply-reconciler.ts";
 import { createApplyRequests } from "#control/apply/run/apply-requests.ts";
@@ -163,6 +164,9 @@ export async function startServer(
   duties.started("cluster metrics", () => figures[Symbol.dispose]());
   startFollower(environment, duties, "servers", (until) => followServers(cache, nodeId, link, until));
   startFollower(environment, duties, "trace rules", (until) => followTraceRules(cache, telemetry.recorder, until));
+  const evidence = createEvidenceKeeper({ ...environment, cache });
+  startFollower(environment, duties, "evidence", evidence.follow);
+  duties.start("copies of evidence", evidence.copying);
   startFollower(environment, duties, "objects", (until) => objects.follow(until));
   startFollower(environment, duties, "images", (until) => replicateImages({ ...environment, cache, images }, until));
 
@@ -177,6 +181,7 @@ export async function startServer(
     members,
     growth,
     problems,
+    evidence,
   };
   return {
     controlPlane: controlPlaneFor(nodeId, instanceId),
@@ -242,6 +247,7 @@ interface ServerParts extends ServerOptions {
   readonly controlLoops: () => readonly LoopPass[];
   readonly backups: ServerBackups;
   readonly members: ReturnType<typeof createMemberReader>;
+  readonly evidence: ReturnType<typeof createEvidenceKeeper>;
   readonly growth: ReturnType<typeof createVolumeGrowth>;
   readonly problems: ReturnType<typeof createProblemList>;
   readonly applies: ReturnType<typeof createApplyReconciler>;
@@ -335,6 +341,7 @@ function createServices(
   };
   backups.connect(services);
   parts.members.connect(services);
+  parts.evidence.connect(services);
   parts.growth.connect(services);
   parts.problems.connect(services);
   parts.applies.connect(applyPortsOf(services));

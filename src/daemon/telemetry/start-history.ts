@@ -4,6 +4,7 @@ import { linkToThread } from "#history/history-link.ts";
 import { createHistory, type History } from "#history/history.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
+import { importUsage } from "./import-usage.ts";
 
 const STOP_TIMEOUT_MS = 5_000;
 
@@ -17,6 +18,7 @@ export function startHistory(
   const history = createHistory({ link: linkToThread(settings, clock), limitBytes, clock, telemetry });
   telemetry.keepSpansIn(history.spans);
   history.start();
+  telemetry.tasks.run({ name: "usage" }, () => importUsage(config.node.dataDir, history.charts, history.flush));
   lifecycle.started("history", () => history.stop(), STOP_TIMEOUT_MS);
   return history;
 }

@@ -64,7 +64,9 @@ export function encodeSpans(entries: readonly Entry[]): Buffer {
   const spans = entries.flatMap((entry) => entry.spans);
   const origins = new Map<string, number>();
   const indexes = new Map<SpanOrigin, number>();
-  const body = Buffer.allocUnsafe(spans.reduce((sum, { bytes }) => sum + ORIGIN_BYTES + SPAN_LENGTH_BYTES + bytes.length, 0));
+  const body = Buffer.allocUnsafe(
+    spans.reduce((sum, { bytes }) => sum + ORIGIN_BYTES + SPAN_LENGTH_BYTES + bytes.length, 0),
+  );
   let at = 0;
   for (const { origin, bytes } of spans) {
     const index = indexes.getOrInsertComputed(origin, () => origins.getOrInsert(JSON.stringify(origin), origins.size));

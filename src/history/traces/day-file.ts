@@ -100,7 +100,9 @@ export class DayFile {
       for (const row of removed) this.#delete(row);
       const blocks = added.map((block) => this.#insert(block, run));
       // In this order, each page is read only once.
-      const keys = blocks.flatMap(({ row, keys }) => (row.shelf === LOOSE ? [] : [...keys].map((key) => [key, row.id])));
+      const keys = blocks.flatMap(({ row, keys }) =>
+        row.shelf === LOOSE ? [] : [...keys].map((key) => [key, row.id]),
+      );
       const sql = "INSERT INTO keys SELECT ?, value ->> 0 AS key, value ->> 1 FROM json_each(?) ORDER BY key";
       if (keys.length > 0) this.database.run(sql, run, JSON.stringify(keys));
       return blocks;

@@ -57,7 +57,12 @@ const MAXIMUM_SPAN_BYTES = 256 * 1024;
 /** A wrong time of a guest must not put its trace before the year 1970, or beyond exact numbers. */
 const EARLIEST_MS = 0;
 
-const subjectKeys = new Set(["blixard.project.name", "blixard.vm.id", "blixard.vm.name", "blixard.group.name"] as const);
+const subjectKeys = new Set([
+  "blixard.project.name",
+  "blixard.vm.id",
+  "blixard.vm.name",
+  "blixard.group.name",
+] as const);
 const edgeKeys = new Set(["blixard.route.name", "blixard.edge.request.result", "client.address"] as const);
 
 /** Yields an entry for each span. @param onTooLarge is called for each span that is left out */

@@ -71,8 +71,13 @@ export function searchTraces(search: Search, query: TraceQuery): FoundTraces {
   );
   const seen = new Set<string>();
   const found: { readonly rank: number; readonly trace: LocalTrace }[] = [];
-  const lowestRank = (): number => (found.length < query.limit ? -Infinity : (found.at(-query.limit)?.rank ?? Infinity));
-  const result = (isPartial: boolean): FoundTraces => together(found.slice(-query.limit).map(({ trace }) => trace), isPartial);
+  const lowestRank = (): number =>
+    found.length < query.limit ? -Infinity : (found.at(-query.limit)?.rank ?? Infinity);
+  const result = (isPartial: boolean): FoundTraces =>
+    together(
+      found.slice(-query.limit).map(({ trace }) => trace),
+      isPartial,
+    );
 
   for (let best = queue.pop(); best !== undefined && best.rank > lowestRank(); best = queue.pop()) {
     if (isOutOfTime()) return result(true);
@@ -154,7 +159,11 @@ function summarize(files: readonly DayFile[], traceId: string, scope: TraceScope
           summary.isOfApplication ? summary : { ...summary, name: commands?.get(summary.project) ?? summary.name },
         ),
     );
-  return { traces: summaries(false), copies: summaries(true), halves: heads.flatMap(halfOf).slice(0, MAXIMUM_NEAR_HALVES) };
+  return {
+    traces: summaries(false),
+    copies: summaries(true),
+    halves: heads.flatMap(halfOf).slice(0, MAXIMUM_NEAR_HALVES),
+  };
 }
 
 /** It makes calls of every kind, so their own names say more. */

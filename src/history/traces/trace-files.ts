@@ -72,6 +72,10 @@ export class TraceFiles {
     }
   }
 
+  forgetMissing(): void {
+    for (const name of this.#names()) if (!this.#folder.has(name)) this.remove(name);
+  }
+
   usedBytes(): number {
     return this.#names().reduce((sum, name) => sum + this.#open(name).database.usedBytes(), 0);
   }

@@ -16,6 +16,7 @@ import type {
   RouteRedirect,
 } from "#model/network/network.ts";
 import { checkerUsers, openUserIds } from "#process/jail/user-ids.ts";
+import type { Charts } from "#model/usage.ts";
 import type { GuestTelemetry } from "#telemetry/guest-port.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
@@ -61,6 +62,8 @@ export interface EdgeOptions extends Pick<ProgramHost, "runDir" | "etcDir" | "to
   readonly proxy: ProxySettings;
   /** Tests set this. Default: a digest of the programs' code. */
   readonly codeVersion?: string;
+  /** Without it, services have no charts. */
+  readonly charts?: Charts;
   /** Without `guests`, the spans of requests are dropped. */
   readonly telemetry: Pick<Telemetry, "logger" | "metrics" | "tasks"> & { readonly guests?: GuestTelemetry };
 }

@@ -6,7 +6,7 @@
  *
  * While the proxy does not run, this module has no timer and no descriptor.
  */
-import { closeSync, rmSync } from "node:fs";
+import { closeSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import { edgeRecordDrops } from "#gen/telemetry/metrics.ts";
@@ -32,12 +32,12 @@ import { savedTallySchema } from "./tally.ts";
 export interface EdgeTraffic {
   /** Nothing is read before the first goal, because records have only the IDs of services and VMs. */
   readonly ofProxy: Required<Pick<ProxyOptions, "openRecords" | "onGoal" | "beforeEnd">>;
-  readonly readTraffic: (serviceId: string, historyMs: number) => ServiceTraffic | undefined;
+  readonly readTraffic: (serviceId: string, historyMs: number) => Promise<ServiceTraffic | undefined>;
   /** Leaves the counts to the next daemon. */
   stop(): Promise<void>;
 }
 
-export interface EdgeTrafficOptions extends Pick<TalliesOptions, "findVm"> {
+export interface EdgeTrafficOptions extends Pick<TalliesOptions, "findVm" | "charts"> {
   readonly nodeId: string;
   readonly runDir: string;
   readonly tools: FindToolOptions;
@@ -92,14 +92,15 @@ export function createEdgeTraffic(options: EdgeTrafficOptions): EdgeTraffic {
     );
     reader.start();
     await counters.readAll();
+    tallies.flushCharts();
     return READ_INTERVAL_MS - (clock.now() % READ_INTERVAL_MS);
   });
 
   /** The file is used only once. After a crash, it would set the counters back. */
   function takeOver() {
     const saved = matchJson(savedSchema, readOrEmptySync(savedPath));
+    counters.adopt(saved?.readings, statSync(savedPath, { throwIfNoEntry: false })?.mtimeMs);
     rmSync(savedPath, { force: true });
-    counters.adopt(saved?.readings);
     hasGoal = true;
     return saved?.tallies;
   }
@@ -122,7 +123,7 @@ export function createEdgeTraffic(options: EdgeTrafficOptions): EdgeTraffic {
 
   return {
     ofProxy,
-    readTraffic(serviceId, historyMs) {
+    async readTraffic(serviceId, historyMs) {
       const counted = tallies.services.get(serviceId);
       return counted && trafficOf(counted, historyMs, clock.now());
     },
@@ -130,6 +131,7 @@ export function createEdgeTraffic(options: EdgeTrafficOptions): EdgeTraffic {
       await loop.stop();
       await reader?.stop();
       spans.flush();
+      tallies.flushCharts();
       if (tallies.services.size === 0) return;
       const saved = { layout: LAYOUT, tallies: tallies.save(), readings: counters.save() };
       await tasks.run(task, () => replaceVolatileFile(savedPath, JSON.stringify(saved))).ended;

@@ -15,13 +15,14 @@ import {
 } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import { succeeds } from "#base/waiting.ts";
-import { type TrafficFigure, trafficFigures } from "#model/network/traffic.ts";
+import { RECENT_TRAFFIC_MS, type TrafficFigure, trafficFigures } from "#model/network/traffic.ts";
 import type { Metrics } from "#telemetry/port.ts";
 import { readInformation, readStatistics, type StatisticsRow } from "../haproxy/runtime-socket.ts";
 import { type BackendName, frontendNameOf, parseBackendName, vmIdOfServer } from "../proxy/proxy-names.ts";
 import type { MemberRequests } from "./member-requests.ts";
 import { ringsOf, type ServiceTallies } from "./service-tallies.ts";
 import type { KeptCounter, LevelMetric, Tally } from "./tally.ts";
+import { spread } from "./traffic-chart.ts";
 import { blameServers, type Changes, countUnrecorded, countWaiting, retriesOf } from "./unrecorded-requests.ts";
 
 export interface CountingProcess {
@@ -80,6 +81,8 @@ const ANSWER_TIMEOUT_MS = 3000;
 export function createProcessCounters(options: ProcessCountersOptions) {
   const { clock, metrics, tallies, members: ofMembers, processes, onOverflow } = options;
   const readings = new Map<string, Readings[string]>();
+  /** The last daemon stopped at this time, and the next reading has all that came since then. */
+  let unreadSinceMs: number | undefined;
   let lastRead: Promise<unknown> = Promise.resolve();
 
   function count(id: string, rows: readonly StatisticsRow[], droppedRecords: number, levels: Levels): void {
@@ -152,7 +155,10 @@ export function createProcessCounters(options: ProcessCountersOptions) {
       if (amount <= 0) return;
       counter.add(amount);
       if (figure === undefined) return;
-      for (const ring of ringsOf(counted, member)) ring.add(clock.now(), trafficFigures.indexOf(figure), amount);
+      for (const { timeMs, part } of spread(amount, unreadSinceMs ?? clock.now(), clock.now())) {
+        const rings = clock.now() - timeMs < RECENT_TRAFFIC_MS ? ringsOf(counted, member) : [counted.chart];
+        for (const ring of rings) ring.add(timeMs, trafficFigures.indexOf(figure), part);
+      }
     }
 
     for (const [column, target] of Object.entries(isTcp ? ofTcpBackend : ofBackend)) add(target, whole(column));
@@ -192,13 +198,15 @@ export function createProcessCounters(options: ProcessCountersOptions) {
 
   return {
     /** Call it before this daemon starts a process. */
-    adopt(saved: Readings | undefined): void {
+    adopt(saved: Readings | undefined, saveTimeMs: number | undefined): void {
+      unreadSinceMs = saveTimeMs;
       for (const { id } of processes()) readings.set(id, saved === undefined ? "unknown" : (saved[id] ?? {}));
     },
     readLast: (process: CountingProcess) => read([process]),
     async readAll(): Promise<void> {
       const levels = new Levels();
       await read(processes(), levels);
+      unreadSinceMs = undefined;
       for (const { members } of tallies.services.values()) {
         for (const member of members.values()) member.setLevels(levels.open.get(member) ?? new Map());
       }

@@ -44,7 +44,10 @@ const failureTexts: Partial<Record<RequestResult, string>> = {
 };
 
 export function createRequestSpans({ nodeId, clock, tasks, recordSpans, onDropped }: RequestSpansOptions) {
-  const allowances = { failed: new WeakMap<CountedService, TokenBucket>(), slow: new WeakMap<CountedService, TokenBucket>() };
+  const allowances = {
+    failed: new WeakMap<CountedService, TokenBucket>(),
+    slow: new WeakMap<CountedService, TokenBucket>(),
+  };
   const waiting: { readonly tally: Tally; readonly span: EdgeSpan }[] = [];
 
   function flush(): void {

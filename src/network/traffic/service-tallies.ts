@@ -10,10 +10,13 @@ import {
   sumTraffic,
   trafficFigures,
 } from "#model/network/traffic.ts";
-import { olderUsage, recentUsage, usageResolutionFor, usageStepTimes } from "#model/usage.ts";
+import { joinRings, readRing } from "#model/earlier-rings.ts";
+import { type Charts, olderUsage, recentUsage, usageStepTimes } from "#model/usage.ts";
 import type { Metrics } from "#telemetry/port.ts";
 import type { Listener } from "../proxy/proxy-names.ts";
 import { type SavedTally, Tally } from "./tally.ts";
+import { TrafficChart } from "./traffic-chart.ts";
+import { COLUMNS, type TrafficRing } from "./traffic-ring.ts";
 
 export interface TrafficService {
   readonly id: string;
@@ -28,8 +31,9 @@ export interface TrafficService {
 
 export interface CountedService {
   service: TrafficService;
-  /** Its history includes the VMs. Its series have only what belongs to none of them. */
+  /** Its ring includes the VMs. Its series have only what belongs to none of them. */
   readonly tally: Tally;
+  readonly chart: TrafficChart;
   /** Its backends for HTTP/2 from which an answer has come. */
   readonly http2Backends: Set<string>;
   /** A VM stays until it is deleted: the counts of one that has dropped out matter most. */
@@ -38,6 +42,7 @@ export interface CountedService {
 
 export interface TalliesOptions {
   readonly metrics: Metrics;
+  readonly charts?: Charts | undefined;
   /** Undefined: the VM no longer exists. */
   readonly findVm: (vmId: string) => Pick<NetworkMember, "name" | "owner"> | undefined;
 }
@@ -46,9 +51,7 @@ export type ServiceTallies = ReturnType<typeof createServiceTallies>;
 /** The keys are `SERVICE_ID` and `SERVICE_ID VM_ID`. */
 export type SavedTallies = Readonly<Record<string, SavedTally>>;
 
-const resolutions = [recentUsage, olderUsage];
-
-export function createServiceTallies({ metrics, findVm }: TalliesOptions) {
+export function createServiceTallies({ metrics, charts, findVm }: TalliesOptions) {
   const services = new Map<string, CountedService>();
   const shared = { metrics, histogramCounts: new Map<string, number>() };
 
@@ -58,7 +61,7 @@ export function createServiceTallies({ metrics, findVm }: TalliesOptions) {
     return members.getOrInsertComputed(vmId, () => {
       const subject = { ...tally.subject, "blixard.vm.id": vmId, "blixard.vm.name": name };
       const group = owner?.kind === "group" ? owner : undefined;
-      return new Tally(subject, { ...shared, resolutions: [recentUsage], saved, group });
+      return new Tally(subject, { ...shared, saved, group });
     });
   }
 
@@ -66,20 +69,22 @@ export function createServiceTallies({ metrics, findVm }: TalliesOptions) {
     const subject = { "blixard.project.name": service.project, "blixard.service.name": service.name };
     return {
       service,
-      tally: new Tally(subject, { ...shared, resolutions, saved }),
+      tally: new Tally(subject, { ...shared, saved }),
+      chart: withEarlierCounts(new TrafficChart(charts, service), saved),
       members: new Map(),
       http2Backends: new Set(),
     };
   }
 
   function removeOthers(ids: ReadonlySet<string>): void {
-    for (const [id, { tally, members }] of services) {
+    for (const [id, { tally, chart, members }] of services) {
       for (const [vmId, member] of members) {
         if (ids.has(id) && findVm(vmId) !== undefined) continue;
         member.remove();
         members.delete(vmId);
       }
       if (ids.has(id)) continue;
+      chart.flush();
       tally.remove();
       services.delete(id);
     }
@@ -111,6 +116,9 @@ export function createServiceTallies({ metrics, findVm }: TalliesOptions) {
       }
       for (const counted of services.values()) if (counted.service.routes.length > 0) beginAtZero(counted);
     },
+    flushCharts(): void {
+      for (const { chart } of services.values()) chart.flush();
+    },
     save(): SavedTallies {
       const saved: Record<string, SavedTally> = {};
       for (const [id, { tally, members }] of services) {
@@ -122,22 +130,42 @@ export function createServiceTallies({ metrics, findVm }: TalliesOptions) {
   };
 }
 
-/** Returns the histories in which an event of the service, or of one of its VMs, counts. */
-export function ringsOf({ tally }: CountedService, member: Tally | undefined): Tally["rings"] {
-  return [...tally.rings, ...(member?.rings ?? [])];
+/** Version 0.1.0 saved the chart as a second ring. */
+function withEarlierCounts(chart: TrafficChart, saved: SavedTally | undefined): TrafficChart {
+  const [recent = "", older] = saved?.rings ?? [];
+  if (older === undefined) return chart;
+  const ofRecent = readRing(Buffer.from(recent, "base64"), recentUsage, COLUMNS).points;
+  for (const { timeMs, sums } of joinRings(
+    ofRecent,
+    readRing(Buffer.from(older, "base64"), olderUsage, COLUMNS).points,
+  )) {
+    for (const [column, count] of sums.entries()) chart.add(timeMs, column, count);
+  }
+  return chart;
 }
 
-export function trafficOf({ tally, members }: CountedService, historyMs: number, nowMs: number): ServiceTraffic {
-  const pointsOf = ({ rings }: Tally, lengthMs: number) =>
-    rings[resolutions.indexOf(usageResolutionFor(lengthMs))]?.read(usageStepTimes(lengthMs, nowMs)) ?? [];
+/** Returns the histories in which an event of the service, or of one of its VMs, counts. */
+export function ringsOf(
+  { tally, chart }: CountedService,
+  member: Tally | undefined,
+): readonly Pick<TrafficRing, "add">[] {
+  return [chart, tally.ring, ...(member === undefined ? [] : [member.ring])];
+}
+
+export async function trafficOf(
+  { tally, chart, members }: CountedService,
+  historyMs: number,
+  nowMs: number,
+): Promise<ServiceTraffic> {
+  const recentOf = ({ ring }: Tally) => sumTraffic(ring.read(usageStepTimes(RECENT_TRAFFIC_MS, nowMs)));
   const ofMembers = members.values().map((member) => ({
     vmName: member.subject["blixard.vm.name"] ?? "",
-    recent: sumTraffic(pointsOf(member, RECENT_TRAFFIC_MS)),
+    recent: recentOf(member),
     inProgress: member.inProgress,
   }));
   return {
-    points: pointsOf(tally, historyMs),
-    recent: sumTraffic(pointsOf(tally, RECENT_TRAFFIC_MS)),
+    recent: recentOf(tally),
     members: [...ofMembers.filter(({ recent, inProgress }) => countOf(recent, trafficFigures) + inProgress > 0)],
+    points: await chart.read(historyMs),
   };
 }

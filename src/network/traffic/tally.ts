@@ -1,9 +1,9 @@
-/** Holds the series and the history of one service, or of one VM in a service. They end with it. */
+/** Holds the series and the recent counts of one service, or of one VM in a service. They end with it. */
 import * as z from "zod/mini";
 import { httpServerRequestDuration } from "#gen/telemetry/metrics.ts";
 import { addCount } from "#base/maps.ts";
 import type { OwnerIdentity } from "#model/telemetry/vm-attributes.ts";
-import type { UsageResolution } from "#model/usage.ts";
+import { recentUsage } from "#model/usage.ts";
 import type {
   AttributesOf,
   BoundAttributesOf,
@@ -25,7 +25,6 @@ export interface TallySubject {
 
 export interface TallyOptions {
   readonly metrics: Metrics;
-  readonly resolutions: readonly UsageResolution[];
   /** The number of histograms that each project has. All tallies share it. */
   readonly histogramCounts: Map<string, number>;
   readonly saved: SavedTally | undefined;
@@ -62,18 +61,17 @@ export class KeptCounter {
 export class Tally {
   readonly subject: TallySubject;
   readonly group: OwnerIdentity | undefined;
-  /** There is one for each resolution. */
-  readonly rings: readonly TrafficRing[];
+  readonly ring: TrafficRing;
   readonly #shared: Pick<TallyOptions, "metrics" | "histogramCounts">;
   readonly #savedTotals: SavedTally["totals"];
   readonly #counters = new Map<string, KeptCounter>();
   readonly #histograms = new Map<string, HistogramCell>();
   readonly #levels = new Map<LevelMetric, { readonly cell: UpDownCounterCell; value: number }>();
 
-  constructor(subject: TallySubject, { resolutions, saved, group, ...shared }: TallyOptions) {
+  constructor(subject: TallySubject, { saved, group, ...shared }: TallyOptions) {
     this.group = group;
     this.subject = subject;
-    this.rings = resolutions.map((resolution, index) => new TrafficRing(resolution, saved?.rings[index]));
+    this.ring = new TrafficRing(recentUsage, saved?.rings[0]);
     this.#shared = shared;
     this.#savedTotals = saved?.totals ?? {};
   }
@@ -128,7 +126,7 @@ export class Tally {
 
   save(): SavedTally {
     const totals = Object.fromEntries(this.#counters.entries().map(([key, { total }]) => [key, total]));
-    return { totals: { ...this.#savedTotals, ...totals }, rings: this.rings.map((ring) => ring.save()) };
+    return { totals: { ...this.#savedTotals, ...totals }, rings: [this.ring.save()] };
   }
 
   remove(): void {

@@ -1,8 +1,8 @@
-/** The counts of one service or VM in the last steps of time. It takes its memory with the first count. */
+/** The counts of one service or VM in the last minutes. It takes its memory with the first count. */
 import { buildTraffic, durationBoundsMs, trafficFigures, type TrafficPoint } from "#model/network/traffic.ts";
 import type { UsageResolution } from "#model/usage.ts";
 
-const COLUMNS = trafficFigures.length + durationBoundsMs.length + 1;
+export const COLUMNS = trafficFigures.length + durationBoundsMs.length + 1;
 
 /** The columns of a step are the figures, and then the buckets of durations. */
 export function columnOfDuration(durationMs: number): number {

@@ -21,11 +21,11 @@ export interface EncodedSpan {
 /** A stack trace is worth more than other values, and Python puts the cause at its end. */
 const STACK_TRACE = { key: "exception.stacktrace", length: 8_192 } as const;
 
-/** For a span that has kept the limits of the node. */
+/** For a span that has kept the limits of the node. Its events are left out: they have stacks and causes for operators. */
 export function decodeOwnSpan(encoded: EncodedSpan): RecordedSpan {
   const listOf = (value: AnyValue | undefined): SpanAttributeValue =>
     value?.value.case === "arrayValue" ? JSON.stringify(value.value.value.values.map(valueOf)) : valueOf(value);
-  return decode(encoded, listOf);
+  return { ...decode(encoded, listOf), events: [] };
 }
 
 /** For a span of a guest. Long values are cut. */

@@ -8,9 +8,12 @@ import { EDGE_SERVICE_NAME } from "../span-keeper.ts";
 import { hostResourceOf, type InletEnvironment } from "./guest-inlet.ts";
 import { nanoOf } from "./interruption-spans.ts";
 
-export function createEdgeSpans(
-  { routes, scope, keeper, resource: ofNode }: InletEnvironment,
-): GuestTelemetry["recordEdgeSpans"] {
+export function createEdgeSpans({
+  routes,
+  scope,
+  keeper,
+  resource: ofNode,
+}: InletEnvironment): GuestTelemetry["recordEdgeSpans"] {
   const resource = { attributes: { ...hostResourceOf(ofNode).attributes, "service.name": EDGE_SERVICE_NAME } };
 
   function recordOf({ context, name, startTimeMs, endTimeMs, failure, attributes, caller }: EdgeSpan): RecordedSpan {

@@ -19,7 +19,8 @@ export interface GuestTelemetryRuntime extends GuestTelemetry {
   readonly routes: GuestRoutes;
 }
 
-export interface GuestTelemetryOptions extends GuestRoutesOptions, Pick<InletEnvironment, "nodeId" | "resource" | "keeper"> {
+export interface GuestTelemetryOptions
+  extends GuestRoutesOptions, Pick<InletEnvironment, "nodeId" | "resource" | "keeper"> {
   readonly limits?: GuestOptions | undefined;
 }
 

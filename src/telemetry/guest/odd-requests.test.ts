@@ -9,7 +9,8 @@ import type { GuestSignal } from "../guest-port.ts";
 import { encodeJson } from "../otlp/encode/encode-json.ts";
 import { createJournalParser, encodeJournal } from "./journal.ts";
 import { jsonToProtobuf } from "./json-request.ts";
-import { decodeSpan, readSpanHeads } from "./read-spans.ts";
+import { decodeSpan } from "./decode-span.ts";
+import { readSpanHeads } from "./read-spans.ts";
 import { stampRequest } from "./stamp-request.ts";
 
 type Texts = Record<string, string>;

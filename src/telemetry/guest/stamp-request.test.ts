@@ -18,7 +18,8 @@ import { ProtobufWriter } from "../otlp/encode/protobuf-writer.ts";
 import { splitRequest } from "../otlp/encode/split-request.ts";
 import { MalformedError, WireReader } from "../otlp/encode/wire-reader.ts";
 import { jsonToProtobuf } from "./json-request.ts";
-import { decodeSpan, readSpanHeads } from "./read-spans.ts";
+import { decodeSpan } from "./decode-span.ts";
+import { readSpanHeads } from "./read-spans.ts";
 import { createSeriesLimit } from "./series-limit.ts";
 import { type Stamp, stampRequest, TooLargeError } from "./stamp-request.ts";
 

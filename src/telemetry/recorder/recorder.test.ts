@@ -4,33 +4,40 @@ import { test } from "node:test";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { buildSpan } from "#test/support/spans.ts";
 import { ingestLimits } from "./ingest.ts";
-import { createRecorder, type RecorderOptions, type RecordingPipeline } from "./recorder.ts";
+import { createRecorder, type RecorderOptions } from "./recorder.ts";
 
 const failed = { status: { code: "error", message: "broken" } } as const;
 
-function start(overrides: Partial<RecorderOptions> = {}): { recorder: RecordingPipeline; exported: RecordedSpan[] } {
+function start(overrides: Partial<RecorderOptions> = {}) {
+  const kept: RecordedSpan[] = [];
   const exported: RecordedSpan[] = [];
   const recorder = createRecorder({
     resource: { attributes: { "service.name": "blixard" } },
     samplingRatio: 0,
     slowThresholdsMs: { "vm.start": 100 },
     exportSpan: (span) => exported.push(span),
+    keepSpan: (span) => kept.push(span),
     now: Date.now,
     ...overrides,
   });
-  return { recorder, exported };
+  /** Lets the trace fail, and returns the number of its earlier spans that are exported then. */
+  function promote(traceId: string): number {
+    recorder.record(buildSpan({ traceId, ...failed }), false);
+    return exported.filter((span) => span.traceId === traceId).length - 1;
+  }
+  return { recorder, exported, kept, promote };
 }
 
 const newTraceId = (): string => randomBytes(16).toString("hex");
 
-test("a trace that is not exported can still be read, sorted by start time", () => {
-  const { recorder, exported } = start();
+test("a trace that is not exported still goes to the history", () => {
+  const { recorder, exported, kept } = start();
   const traceId = newTraceId();
   const child = buildSpan({ traceId, name: "child", startUnixNano: 2_000n });
   const root = buildSpan({ traceId, name: "root", startUnixNano: 1_000n });
   recorder.record(child, false);
   recorder.record(root, false);
-  assert.deepEqual(recorder.trace(traceId), { spans: [root, child], droppedSpans: 0, exported: false });
+  assert.deepEqual(kept, [child, root]);
   assert.deepEqual(exported, []);
 });
 
@@ -39,7 +46,6 @@ test("a sampled span is exported when it ends", () => {
   const span = buildSpan();
   recorder.record(span, true);
   assert.deepEqual(exported, [span]);
-  assert.equal(recorder.trace(span.traceId)?.exported, true);
 });
 
 test("an error exports its whole trace, including earlier and later spans, each once", () => {
@@ -69,16 +75,17 @@ test("an operation above its threshold exports its trace; a faster one does not"
 });
 
 test("the buffer stays within its limit by dropping whole traces, the least recently changed first", () => {
-  const { recorder } = start({ limits: { maximumSpans: 40 } });
+  const { recorder, promote } = start({ limits: { maximumSpans: 40 } });
   const traceIds = Array.from({ length: 10 }, newTraceId);
   for (const traceId of traceIds)
     for (let index = 0; index < 5; index++) recorder.record(buildSpan({ traceId }), false);
-  const kept = traceIds.filter((traceId) => recorder.trace(traceId) !== undefined);
-  assert.deepEqual(kept, traceIds.slice(2));
-  for (const traceId of kept) assert.equal(recorder.trace(traceId)?.spans.length, 5);
   assert.deepEqual(
     { ...recorder.usage(), bytes: 0 },
     { spans: 40, bytes: 0, traces: 8, maximumSpans: 40, droppedSpans: 10 },
+  );
+  assert.deepEqual(
+    [9, 3, 1].map((index) => promote(traceIds[index] ?? "")),
+    [5, 5, 0],
   );
 });
 
@@ -91,31 +98,19 @@ test("the buffer also has a limit in bytes", () => {
 });
 
 test("a thousand polling calls do not displace the trace of a create", () => {
-  const { recorder } = start({ limits: { maximumSpans: 100 } });
+  const { recorder, promote } = start({ limits: { maximumSpans: 100 } });
   const create = newTraceId();
   for (let index = 0; index < 20; index++) recorder.record(buildSpan({ traceId: create }), false);
   for (let index = 0; index < 1_000; index++) recorder.record(buildSpan(), false);
-  assert.equal(recorder.trace(create)?.spans.length, 20);
+  assert.equal(promote(create), 20);
   assert.ok(recorder.usage().spans <= 100);
 });
 
-test("an endless trace cannot fill the whole buffer, and contains the number of dropped spans", () => {
-  const { recorder, exported } = start({ limits: { maximumSpansPerTrace: 10 } });
+test("an endless trace cannot fill the whole buffer, but all of it goes to the history", () => {
+  const { recorder, kept, promote } = start({ limits: { maximumSpansPerTrace: 10 } });
   const traceId = newTraceId();
-  for (let index = 0; index < 15; index++) recorder.record(buildSpan({ traceId }), true);
-  assert.equal(recorder.trace(traceId)?.spans.length, 10);
-  assert.equal(recorder.trace(traceId)?.droppedSpans, 5);
-  assert.equal(exported.length, 15, "export does not depend on the room in the ring");
-});
-
-test("a trace is never larger than a response that clients accept", () => {
-  const { recorder } = start();
-  const traceId = newTraceId();
-  const attributes = { "blixard.vm.name": "x".repeat(100_000) };
-  for (let index = 0; index < 100; index++) recorder.record(buildSpan({ traceId, attributes }), false);
-  const trace = recorder.trace(traceId);
-  assert.ok(JSON.stringify(trace?.spans.map((span) => span.attributes)).length < 4 * 2 ** 20);
-  assert.equal((trace?.spans.length ?? 0) + (trace?.droppedSpans ?? 0), 100);
+  for (let index = 0; index < 15; index++) recorder.record(buildSpan({ traceId }), false);
+  assert.deepEqual([kept.length, recorder.usage().droppedSpans, promote(traceId)], [15, 5, 10]);
 });
 
 test("the CLI's spans are added to the trace with the CLI's own name, and exported with it", () => {
@@ -132,25 +127,26 @@ test("the CLI's spans are added to the trace with the CLI's own name, and export
 
 test("the CLI's spans get the cluster and environment of the node that receives them, whatever they contain", () => {
   const place = { "service.namespace": "edge", "deployment.environment.name": "staging" };
-  const { recorder } = start({ resource: { attributes: { ...place, "service.name": "blixard", "host.name": "h" } } });
+  const { recorder, kept } = start({
+    resource: { attributes: { ...place, "service.name": "blixard", "host.name": "h" } },
+  });
   const fromCli = buildSpan({
     resource: { attributes: { "service.name": "x", "deployment.environment.name": "production" } },
   });
   recorder.ingest([fromCli], { serviceName: "blixard-cli" });
-  const [kept] = recorder.trace(fromCli.traceId)?.spans ?? [];
-  assert.deepEqual(kept?.resource.attributes, { ...place, "service.name": "blixard-cli" });
+  assert.deepEqual(kept[0]?.resource.attributes, { ...place, "service.name": "blixard-cli" });
 });
 
 test("received spans cannot force the export of a trace", () => {
-  const { recorder, exported } = start();
+  const { recorder, exported, kept } = start();
   const span = buildSpan(failed);
   recorder.ingest([span], { serviceName: "blixard-cli" });
-  assert.equal(recorder.trace(span.traceId)?.spans.length, 1);
+  assert.equal(kept.length, 1);
   assert.deepEqual(exported, []);
 });
 
 test("invalid received spans are dropped, and large ones are truncated", () => {
-  const { recorder } = start();
+  const { recorder, kept: all } = start();
   const now = BigInt(Date.now()) * 1_000_000n;
   const broken = [
     buildSpan({ traceId: "0".repeat(32) }),
@@ -170,7 +166,7 @@ test("invalid received spans are dropped, and large ones are truncated", () => {
     links: Array.from({ length: 100 }, () => ({ traceId: newTraceId(), spanId: "b".repeat(16), attributes: {} })),
   });
   recorder.ingest([huge], { serviceName: "x" });
-  const [kept] = recorder.trace(huge.traceId)?.spans ?? [];
+  const [kept] = all;
   assert.equal(kept?.name.length, ingestLimits.nameLength);
   assert.equal(Object.keys(kept.attributes).length, ingestLimits.attributes);
   assert.equal(String(kept.attributes["key.0"]).length, ingestLimits.valueLength);

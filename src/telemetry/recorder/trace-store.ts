@@ -40,7 +40,11 @@ export interface TraceStore {
   promote(traceId: string): void;
   isPromoted(traceId: string): boolean;
   /** Makes room for the span, or only for its ID if it is not held. Returns its part and whether there is room. */
-  add(span: RecordedSpan, caller: string | undefined, isHeld: boolean): { readonly trace: StoredTrace; readonly kept: boolean };
+  add(
+    span: RecordedSpan,
+    caller: string | undefined,
+    isHeld: boolean,
+  ): { readonly trace: StoredTrace; readonly kept: boolean };
   usage(): { readonly spans: number; readonly bytes: number; readonly traces: number; readonly droppedSpans: number };
 }
 

@@ -19,14 +19,14 @@ groups:
     type: metric
     metric_name: blixard.history.lost
     stability: development
-    brief: Spans and points of charts that the history has dropped, or has removed before their time.
+    brief: >
+      Spans and points of charts that the history has dropped, or has removed before their time. The reasons are
+      `no_room` (it has reached its limit), `disk_full`, `too_large`, `queue_full` and `not_written`.
     instrument: counter
     unit: "{item}"
     attributes:
       - { ref: blixard.telemetry.signal, requirement_level: required }
-      - ref: error.type
-        requirement_level: required
-        brief: "`no_room` (the history has reached its limit), `disk_full`, `too_large`, `queue_full` or `not_written`."
+      - { ref: error.type, requirement_level: required }
 
   - id: metric.blixard.history.damaged_files
     type: metric

@@ -18,7 +18,6 @@ import { askNodes } from "../ask-nodes.ts";
 
 type LocalPorts = Pick<NodePorts, "usage" | "memberCounts">;
 
-const CPU_HISTORY_MS = 30_000;
 const VMS_PER_CALL = 2000;
 
 export function readLocalMembers(
@@ -31,9 +30,8 @@ export function readLocalMembers(
     const { isDisturbed, sources } = period
       ? memberCounts.recall(vmId, period)
       : memberCounts.read(vmId, isComparison ? role : undefined);
-    const cpus = usage.vmHistory(vmId, CPU_HISTORY_MS).flatMap(({ cpu }) => cpu ?? []);
-    if (cpus.length + sources.length === 0 && !isDisturbed) return [];
-    const cpu = cpus.length === 0 ? undefined : cpus.reduce((sum, each) => sum + each) / cpus.length;
+    const cpu = usage.recentCpu(vmId);
+    if (cpu === undefined && sources.length === 0 && !isDisturbed) return [];
     return { vmId, cpu, isDisturbed, sources: sources.map((each) => ({ ...each, durations: [...each.durations] })) };
   });
   return create(ReadMembersResponseSchema, { members });

@@ -61,7 +61,11 @@ export async function gatherTrace(
   }
 
   const own = await read(traceId, guests);
-  const pairs = await findPairs(rounds, own.flatMap(({ halves }) => halves.map(halfMapping.fromWire)), guests);
+  const pairs = await findPairs(
+    rounds,
+    own.flatMap(({ halves }) => halves.map(halfMapping.fromWire)),
+    guests,
+  );
   const pair = pairs.find(({ edge, application }) => edge.traceId === traceId || application.traceId === traceId);
   const otherId = pair && (pair.edge.traceId === traceId ? pair.application : pair.edge).traceId;
   const parts = [...own, ...(pair && otherId ? await read(otherId, [pair.edge.project]) : [])];
@@ -82,7 +86,9 @@ export function joinHalves({ ofApplications, pair }: GatheredTrace): readonly Sp
     span.traceId === half?.traceId && span.parentSpanId === "" && span.kind === SpanKind.SERVER;
   const edge = ofApplications.find((span) => !span.guest && isRootOf(pair?.edge, span));
   if (edge === undefined) return ofApplications;
-  return ofApplications.map((span) => (isRootOf(pair?.application, span) ? { ...span, parentSpanId: edge.spanId } : span));
+  return ofApplications.map((span) =>
+    isRootOf(pair?.application, span) ? { ...span, parentSpanId: edge.spanId } : span,
+  );
 }
 
 export async function gatherList(ports: ServerPorts, query: TraceQuery, signal: AbortSignal): Promise<GatheredList> {
@@ -116,7 +122,11 @@ export async function gatherList(ports: ServerPorts, query: TraceQuery, signal: 
   // A node of 0.1.0 also ignores most filters.
   const matching = joinSummaries(found.traces, found.copies).filter((trace) => isListed(query, trace));
   const wanted = new Set(best(matching, limit).map(({ traceId }) => traceId));
-  const allPairs = await findPairs(rounds, found.halves.filter(({ traceId }) => wanted.has(traceId)), query.projects);
+  const allPairs = await findPairs(
+    rounds,
+    found.halves.filter(({ traceId }) => wanted.has(traceId)),
+    query.projects,
+  );
   const pairs = allPairs.filter(({ edge, application }) => wanted.has(edge.traceId) || wanted.has(application.traceId));
   for (const { edge, application } of pairs) wanted.add(edge.traceId).add(application.traceId);
   await ask((nodeId) => [...wanted.difference(answered.get(nodeId) ?? new Set())]);
@@ -155,7 +165,8 @@ function createRounds(ports: ServerPorts, signal: AbortSignal, only?: readonly s
     silentNodes,
     async ask(ask: Ask): Promise<void> {
       const asked = [...nodeIds.difference(new Set(silentNodes))];
-      const askOne = async (nodeId: string, options: CallOptions) => ask(machineServiceOf(ports, nodeId), options, nodeId);
+      const askOne = async (nodeId: string, options: CallOptions) =>
+        ask(machineServiceOf(ports, nodeId), options, nodeId);
       silentNodes.push(...(await askNodes(ports, asked, signal, askOne)));
     },
   };

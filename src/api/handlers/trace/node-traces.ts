@@ -56,7 +56,11 @@ export async function findNodeTraces(
 
 async function find(traces: TraceHistory, { traceIds, near, ...request }: FindTracesRequest): Promise<FoundTraces> {
   const projects = projectsFromMessage(request.projects);
-  const query: TraceQuery = { ...request, projects, order: request.order === TraceOrder.SLOWEST ? "slowest" : "newest" };
+  const query: TraceQuery = {
+    ...request,
+    projects,
+    order: request.order === TraceOrder.SLOWEST ? "slowest" : "newest",
+  };
   if (traceIds.length > 0) return traces.summarize(traceIds, query);
   if (near.length === 0) return traces.search(query);
   return { traces: [], copies: [], halves: await traces.findHalves(near, projects), isPartial: false };

@@ -102,7 +102,7 @@ function versionLines(group: Group, version: GroupVersion, layout: TableLayout):
 
 export const groupTrace = defineCommand({
   summary: "Shows the trace of a release, or of a request that it has failed.",
-  description: "The trace comes from the memory of the nodes, which keep it after its members are gone.",
+  description: "The servers keep a copy of the trace, so it outlives its members and their nodes.",
   arguments: {
     name: nameArgument(groupKind),
     version: { description: "Number of the version (default: the newest).", optional: true },
@@ -127,7 +127,8 @@ export const groupTrace = defineCommand({
     await printer.message(GetTraceResponseSchema, trace, (layout) => traceLines(trace, shown, layout, io));
     if (!failed && id === undefined) return;
     const { project } = shown;
-    if (await showLastLines(context, { source: `group/${name}`, traceId: trace.traceId, project })) return;
+    if (await showLastLines(context, { source: `group/${name}`, traceId: trace.logTraceId || trace.traceId, project }))
+      return;
     const nearby = linesUpToFailure(trace.spans);
     if (nearby !== undefined) await showLastLines(context, { ...nearby, project });
   },

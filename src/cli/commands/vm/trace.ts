@@ -2,6 +2,7 @@
 import {
   type GetTraceResponse,
   GetTraceResponseSchema,
+  type SearchTracesResponse,
   SearchTracesResponseSchema,
   TelemetryService,
   type TraceSummary,
@@ -13,7 +14,7 @@ import { defineCommand, flag, textOption } from "../../command.ts";
 import type { CliIo } from "../../io.ts";
 import { nodeOptions, vmArgument } from "../../node-options.ts";
 import { supportsUnicode } from "../../output/style.ts";
-import { renderTable, type TableLayout } from "../../output/table.ts";
+import { type Column, renderTable, type TableLayout, withProjectColumn } from "../../output/table.ts";
 import { usageError } from "../../usage-error.ts";
 import { renderWaterfall } from "../../waterfall/render-waterfall.ts";
 
@@ -27,7 +28,7 @@ export const waterfallOptions = {
 export const vmTrace = defineCommand({
   summary: "Shows the trace of a VM's creation or of a later operation.",
   description:
-    "The trace comes from the node's memory. It is available at any sampling ratio and without a tracing backend. It includes the spans that programs in the guest have sent to localhost over OTLP.",
+    "The trace comes from the history of the nodes. It is available at any sampling ratio and without a tracing backend. It includes the spans that programs in the guest have sent to localhost over OTLP.",
   arguments: {
     vm: { ...vmArgument, description: "Name or ID of the VM. With --id, it is not needed.", optional: true },
   },
@@ -57,10 +58,9 @@ export const vmTrace = defineCommand({
     const telemetry = node.client(TelemetryService);
     if (list) {
       const found = await telemetry.searchTraces({ vm });
-      return printer.message(SearchTracesResponseSchema, found, (layout) => [
-        ...listLines(found.traces, layout, io.now()),
-        ...silentLines(found.silentNodes),
-      ]);
+      return printer.message(SearchTracesResponseSchema, found, (layout) =>
+        listLines(found, layout, io.now(), { isOfOneVm: true }),
+      );
     }
     const subject = id === undefined ? ({ case: "vm", value: vm } as const) : ({ case: "traceId", value: id } as const);
     const response = await telemetry.getTrace({ subject, operation: operation ?? "" });
@@ -74,16 +74,27 @@ function silentLines(nodeIds: readonly string[]): readonly string[] {
   return nodeIds.length === 0 ? [] : [`Spans may be missing: ${nodeIds.join(", ")} did not answer.`];
 }
 
-function listLines(traces: readonly TraceSummary[], layout: TableLayout, nowMs: number): readonly string[] {
-  if (traces.length === 0) return ["The nodes have no traces of this VM in their memory."];
-  return renderTable<TraceSummary>(traces, layout, [
+export function listLines(
+  { traces, silentNodes, partial }: SearchTracesResponse,
+  layout: TableLayout,
+  nowMs: number,
+  { allProjects = false, isOfOneVm = false },
+): readonly string[] {
+  const columns: readonly Column<TraceSummary>[] = [
     { title: "TRACE", value: ({ traceId }) => traceId },
     { title: "BEGAN", value: ({ startTimeUnixNano }) => timeAgo(Number(startTimeUnixNano) / 1e6, nowMs) },
     { title: "DURATION", align: "right", value: durationText },
     { title: "SPANS", align: "right", value: ({ spans }) => String(spans) },
-    { title: "SERVICE", value: ({ service }) => service },
+    isOfOneVm ? { title: "SERVICE", value: ({ service }) => service } : { title: "VM", value: ({ vmName }) => vmName },
+    { title: "ROUTE", value: ({ route }) => (isOfOneVm ? "" : route) },
     { title: "NAME", value: ({ name, failed }) => `${shortName(name)}${failed ? " (failed)" : ""}` },
-  ]);
+  ];
+  const none = isOfOneVm ? "The nodes have no traces of this VM." : "The nodes have no such traces.";
+  return [
+    ...(traces.length === 0 ? [none] : renderTable(traces, layout, withProjectColumn(columns, allProjects))),
+    ...silentLines(silentNodes),
+    ...(partial ? ["Traces may be missing, because the search took too long. Ask for a shorter time."] : []),
+  ];
 }
 
 export function traceLines(
@@ -99,9 +110,7 @@ export function traceLines(
   const { width = WIDTH_WITHOUT_TERMINAL } = layout;
   const waterfall = renderWaterfall(spans, { ...layout, width, unicode: supportsUnicode(io.environment) });
   const lost =
-    trace.droppedSpans === 0n
-      ? []
-      : [`${trace.droppedSpans} older spans of this trace are no longer in the node's memory.`];
+    trace.droppedSpans === 0n ? [] : [`${trace.droppedSpans} further spans of this trace did not fit into the answer.`];
   return [
     traceSentence(trace),
     ...lost,
