@@ -1,9 +1,9 @@
 /** Dashboard of the telemetry itself: does it arrive, and what does it cost? */
 import {
-  historyDamagedFiles,
-  historyLimit,
-  historyLost,
-  historyUsage,
+  nodeHistoryDamagedFiles,
+  nodeHistoryLimit,
+  nodeHistoryLost,
+  nodeHistoryUsage,
   otelSdkExporterLogExported,
   otelSdkExporterMetricDataPointExported,
   otelSdkExporterOperationDuration,
@@ -314,16 +314,16 @@ function traces(): Row {
         unit: "bytes",
         limits: ["limit"],
         queries: [
-          { expr: sum([], select(historyUsage)), legend: "used" },
-          { expr: sum([], select(historyLimit)), legend: "limit" },
+          { expr: sum([], select(nodeHistoryUsage)), legend: "used" },
+          { expr: sum([], select(nodeHistoryLimit)), legend: "limit" },
         ],
       }),
       timeSeries({
         title: "Lost history",
         description: "Spans and points that went before their time, by reason, and files that were damaged.",
         queries: [
-          { expr: sum(["error.type"], increase(historyLost)), legend: legend("error.type") },
-          { expr: sum([], increase(historyDamagedFiles)), legend: "damaged files" },
+          { expr: sum(["error.type"], increase(nodeHistoryLost)), legend: legend("error.type") },
+          { expr: sum([], increase(nodeHistoryDamagedFiles)), legend: "damaged files" },
         ],
       }),
       timeSeries({

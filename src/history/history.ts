@@ -2,7 +2,7 @@
  * The history of a node, as the daemon sees it. Writes wait for up to a second in a queue, and reads wait for their turn.
  * Nothing here touches a file.
  */
-import { historyDamagedFiles, historyLimit, historyLost, historyUsage } from "#gen/telemetry/metrics.ts";
+import { nodeHistoryDamagedFiles, nodeHistoryLimit, nodeHistoryLost, nodeHistoryUsage } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createQueue } from "#base/slots.ts";
@@ -168,12 +168,12 @@ function createSignals({ metrics, logger }: HistoryOptions["telemetry"], limitBy
     new Map(
       lossReasons.map((reason) => [
         reason,
-        metrics.bind(historyLost, { "blixard.telemetry.signal": signal, "error.type": reason }),
+        metrics.bind(nodeHistoryLost, { "blixard.telemetry.signal": signal, "error.type": reason }),
       ]),
     );
   const lost = { spans: lostOf("traces"), points: lostOf("metrics") };
-  const [usage, damaged] = [metrics.bind(historyUsage, {}), metrics.bind(historyDamagedFiles, {})];
-  metrics.bind(historyLimit, {}).add(limitBytes);
+  const [usage, damaged] = [metrics.bind(nodeHistoryUsage, {}), metrics.bind(nodeHistoryDamagedFiles, {})];
+  metrics.bind(nodeHistoryLimit, {}).add(limitBytes);
   let usedBytes = 0;
   return {
     onLost(reason: LossReason, { spans, points }: { readonly spans: number; readonly points: number }): void {

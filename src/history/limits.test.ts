@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import { historyDamagedFiles, historyLost } from "#gen/telemetry/metrics.ts";
+import { nodeHistoryDamagedFiles, nodeHistoryLost } from "#gen/telemetry/metrics.ts";
 import { aVm, FAILED, newTraceId, openHistoryBench, SEALING_MS } from "#test/support/history-bench.ts";
 import { buildSpan } from "#test/support/spans.ts";
 import { LEAST_FREE_BYTES, type LossReason } from "./history-files.ts";
@@ -17,7 +17,7 @@ const web = aVm("web");
 const SERIES = { name: "vm web", project: "shop" };
 
 const lost = ({ telemetry }: Bench, reason: LossReason, signal: "traces" | "metrics" = "traces") =>
-  telemetry.value(historyLost, { "blixard.telemetry.signal": signal, "error.type": reason }) ?? 0;
+  telemetry.value(nodeHistoryLost, { "blixard.telemetry.signal": signal, "error.type": reason }) ?? 0;
 const has = async (bench: Bench, traceId = ""): Promise<boolean> => (await bench.namesOf(traceId)).length > 0;
 const traceFiles = ({ directory }: Bench): string[] =>
   readdirSync(directory).filter((name) => /^traces.*db$/.test(name));
@@ -192,7 +192,7 @@ describe("a damaged file costs only its own day", () => {
       await bench.restart(() => writeFileSync(path, damage(readFileSync(path))));
       await bench.pass(SEALING_MS);
       const results = [await has(bench, damaged), await has(bench, old), await has(bench, await sendOne(bench))];
-      assert.deepEqual([...results, bench.telemetry.value(historyDamagedFiles, {})], [false, true, true, 1]);
+      assert.deepEqual([...results, bench.telemetry.value(nodeHistoryDamagedFiles, {})], [false, true, true, 1]);
     });
   }
 
@@ -202,7 +202,7 @@ describe("a damaged file costs only its own day", () => {
     await bench.restart(() => writeFileSync(join(bench.directory, "charts.db"), randomBytes(9000)));
     bench.history.charts.add(SERIES, { timeMs: bench.clock.now(), sums: [7] });
     assert.partialDeepStrictEqual(await bench.history.charts.read(SERIES.name, HOUR_MS), [{ sums: [7] }]);
-    assert.deepEqual([await has(bench, traceId), bench.telemetry.value(historyDamagedFiles, {})], [true, 1]);
+    assert.deepEqual([await has(bench, traceId), bench.telemetry.value(nodeHistoryDamagedFiles, {})], [true, 1]);
   });
 
   test("and a folder that somebody deletes while the node runs begins again", async (context) => {

@@ -406,6 +406,53 @@ export const grpcServerRejected = {
   },
 } as const;
 
+/** Size of the files with this node's traces and charts. */
+export const nodeHistoryUsage = {
+  name: "blixard.node.history.usage",
+  prometheusName: "blixard_node_history_usage_bytes",
+  instrument: "updowncounter",
+  unit: "By",
+  valueType: "int",
+  brief: "Size of the files with this node's traces and charts.",
+  attributes: {},
+} as const;
+
+/** Maximum size of these files. */
+export const nodeHistoryLimit = {
+  name: "blixard.node.history.limit",
+  prometheusName: "blixard_node_history_limit_bytes",
+  instrument: "updowncounter",
+  unit: "By",
+  valueType: "int",
+  brief: "Maximum size of these files.",
+  attributes: {},
+} as const;
+
+/** Spans and points of charts that the history has dropped, or has removed before their time. The reasons are `no_room` (it has reached its limit), `disk_full`, `too_large`, `queue_full` and `not_written`. */
+export const nodeHistoryLost = {
+  name: "blixard.node.history.lost",
+  prometheusName: "blixard_node_history_lost_total",
+  instrument: "counter",
+  unit: "{item}",
+  valueType: "int",
+  brief: "Spans and points of charts that the history has dropped, or has removed before their time. The reasons are `no_room` (it has reached its limit), `disk_full`, `too_large`, `queue_full` and `not_written`.",
+  attributes: {
+    "blixard.telemetry.signal": { type: "string", requirement: "required", values: attributes["blixard.telemetry.signal"].values },
+    "error.type": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Files of the history that were damaged, and were removed. Each had the traces of a day, or all charts. */
+export const nodeHistoryDamagedFiles = {
+  name: "blixard.node.history.damaged_files",
+  prometheusName: "blixard_node_history_damaged_files_total",
+  instrument: "counter",
+  unit: "{file}",
+  valueType: "int",
+  brief: "Files of the history that were damaged, and were removed. Each had the traces of a day, or all charts.",
+  attributes: {},
+} as const;
+
 /** Images in the cluster. */
 export const imageCount = {
   name: "blixard.image.count",
@@ -1918,36 +1965,36 @@ export const telemetryDestinationState = {
   },
 } as const;
 
-/** Finished spans kept on this node. */
+/** Finished spans that the node remembers for its decision to export their traces. */
 export const telemetryRecorderSpanCount = {
   name: "blixard.telemetry.recorder.span.count",
   prometheusName: "blixard_telemetry_recorder_span_count",
   instrument: "updowncounter",
   unit: "{span}",
   valueType: "int",
-  brief: "Finished spans kept on this node.",
+  brief: "Finished spans that the node remembers for its decision to export their traces.",
   attributes: {},
 } as const;
 
-/** Maximum number of finished spans to keep on this node. */
+/** Maximum number of spans that it remembers. */
 export const telemetryRecorderSpanLimit = {
   name: "blixard.telemetry.recorder.span.limit",
   prometheusName: "blixard_telemetry_recorder_span_limit",
   instrument: "updowncounter",
   unit: "{span}",
   valueType: "int",
-  brief: "Maximum number of finished spans to keep on this node.",
+  brief: "Maximum number of spans that it remembers.",
   attributes: {},
 } as const;
 
-/** Finished spans that were removed to make room for newer ones. */
+/** Spans that were not exported, and were forgotten to make room for newer ones. The history still has them. */
 export const telemetryRecorderSpanDropped = {
   name: "blixard.telemetry.recorder.span.dropped",
   prometheusName: "blixard_telemetry_recorder_span_dropped_total",
   instrument: "counter",
   unit: "{span}",
   valueType: "int",
-  brief: "Finished spans that were removed to make room for newer ones.",
+  brief: "Spans that were not exported, and were forgotten to make room for newer ones. The history still has them.",
   attributes: {},
 } as const;
 

@@ -44,6 +44,8 @@ interface SceneOptions extends Pick<ClusterOptions, "servers" | "hasOldGuardian"
   readonly nodes?: number;
   /** Only so many machines have started. A story lets the others join. Default: all. */
   readonly started?: number;
+  /** Each node records into its own history, and not into `scene.telemetry`. */
+  readonly hasOwnTelemetry?: boolean;
   /** Each node gets one of these. */
   readonly hypervisors?: readonly Hypervisor[];
 }
@@ -307,7 +309,7 @@ async function createScene({
     ...options,
     seed: 1,
     nodes,
-    telemetry,
+    ...(options.hasOwnTelemetry !== true && { telemetry }),
     onLine: process.env["BLIXARD_TEST_HISTORY"] === undefined ? undefined : console.log,
     hosts: {
       durationOf: (work) => DURATIONS_MS[work],

@@ -24,6 +24,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { createWatchCache } from "#store/cache/watch-cache.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { ensureCluster } from "#store/repositories/cluster-repository.ts";
+import type { History } from "#history/history.ts";
 import { createMemoryHistory } from "#test/support/memory-history.ts";
 import { createTelemetry, type TelemetryRuntime } from "#telemetry/create-telemetry.ts";
 import type { MemberCounts } from "#telemetry/guest-port.ts";
@@ -78,6 +79,7 @@ export interface SimulatedDaemon extends StartedAgent {
   readonly listener: ApiListener;
   readonly lifecycle: Lifecycle;
   readonly memberCounts: MemberCounts;
+  readonly spans: History["spans"];
   readonly repeatChecks: () => void;
 }
 
@@ -158,6 +160,7 @@ export async function startDaemon(
     listener,
     lifecycle,
     memberCounts: telemetry.guests.members,
+    spans: environment.history.spans,
     repeatChecks: networks.repeatChecks,
   };
 }
@@ -166,7 +169,7 @@ function createEnvironment(
   surroundings: Surroundings,
   { id: nodeId, version }: MachineState,
   { clock }: SimulatedProcess,
-): StartEnvironment {
+): StartEnvironment & { readonly history: History } {
   const { random } = surroundings;
   const resource = { serviceName: "blixard", serviceVersion: version, clusterName: CLUSTER.name };
   const own = createTelemetry({

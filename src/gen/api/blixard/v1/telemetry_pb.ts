@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/telemetry.proto.
  */
 export const file_blixard_v1_telemetry: GenFile = /*@__PURE__*/
-  fileDesc("ChpibGl4YXJkL3YxL3RlbGVtZXRyeS5wcm90bxIKYmxpeGFyZC52MSJiCg9HZXRUcmFjZVJlcXVlc3QSEgoIdHJhY2VfaWQYASABKAlIABIMCgJ2bRgCIAEoCUgAEhEKCW9wZXJhdGlvbhgDIAEoCRIPCgdwcm9qZWN0GA8gASgJQgkKB3N1YmplY3QicgoQR2V0VHJhY2VSZXNwb25zZRIQCgh0cmFjZV9pZBgBIAEoCRIfCgVzcGFucxgCIAMoCzIQLmJsaXhhcmQudjEuU3BhbhIVCg1kcm9wcGVkX3NwYW5zGAMgASgEEhQKDHNpbGVudF9ub2RlcxgEIAMoCSKWAwoTU2VhcmNoVHJhY2VzUmVxdWVzdBIKCgJ2bRgBIAEoCRIMCgR0ZXh0GAIgASgJEhMKC29ubHlfZmFpbGVkGAMgASgIEjMKEG1pbmltdW1fZHVyYXRpb24YBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDQoFbGltaXQYBSABKA0SFgoOd2l0aG91dF9ndWVzdHMYBiABKAgSFQoNd2l0aG91dF9ub2RlcxgHIAEoCBINCgVncm91cBgIIAEoCRINCgVyb3V0ZRgJIAEoCRIuCgpzdGFydF90aW1lGAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJQoFb3JkZXIYDCABKA4yFi5ibGl4YXJkLnYxLlRyYWNlT3JkZXISEwoLd2l0aF9jaGVja3MYDSABKAgSFAoMYWxsX3Byb2plY3RzGA4gASgIEg8KB3Byb2plY3QYDyABKAkiVgoUU2VhcmNoVHJhY2VzUmVzcG9uc2USKAoGdHJhY2VzGAEgAygLMhguYmxpeGFyZC52MS5UcmFjZVN1bW1hcnkSFAoMc2lsZW50X25vZGVzGAIgAygJIosCCgxUcmFjZVN1bW1hcnkSEAoIdHJhY2VfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdzZXJ2aWNlGAMgASgJEg0KBXZtX2lkGAQgASgJEg8KB3ZtX25hbWUYBSABKAkSDwoHcHJvamVjdBgGIAEoCRIcChRzdGFydF90aW1lX3VuaXhfbmFubxgHIAEoBhIaChJlbmRfdGltZV91bml4X25hbm8YCCABKAYSDQoFc3BhbnMYCSABKA0SDgoGZmFpbGVkGAogASgIEhMKC2FwcGxpY2F0aW9uGAsgASgIEg0KBWdyb3VwGAwgASgJEg0KBXJvdXRlGA0gASgJEg0KBWNoZWNrGA4gASgIIsADCgRTcGFuEhAKCHRyYWNlX2lkGAEgASgJEg8KB3NwYW5faWQYAiABKAkSFgoOcGFyZW50X3NwYW5faWQYAyABKAkSDAoEbmFtZRgEIAEoCRIiCgRraW5kGAUgASgOMhQuYmxpeGFyZC52MS5TcGFuS2luZBIcChRzdGFydF90aW1lX3VuaXhfbmFubxgGIAEoBhIaChJlbmRfdGltZV91bml4X25hbm8YByABKAYSNAoKYXR0cmlidXRlcxgIIAMoCzIgLmJsaXhhcmQudjEuU3Bhbi5BdHRyaWJ1dGVzRW50cnkSIwoFbGlua3MYCSADKAsyFC5ibGl4YXJkLnYxLlNwYW5MaW5rEg0KBWVycm9yGAogASgIEhYKDnN0YXR1c19tZXNzYWdlGAsgASgJEg8KB3NlcnZpY2UYDCABKAkSDwoHc2FtcGxlZBgNIAEoCBINCgVndWVzdBgOIAEoCBIPCgdub2RlX2lkGA8gASgJGk0KD0F0dHJpYnV0ZXNFbnRyeRILCgNrZXkYASABKAkSKQoFdmFsdWUYAiABKAsyGi5ibGl4YXJkLnYxLkF0dHJpYnV0ZVZhbHVlOgI4ASJ0Cg5BdHRyaWJ1dGVWYWx1ZRIWCgxzdHJpbmdfdmFsdWUYASABKAlIABITCglpbnRfdmFsdWUYAiABKANIABIWCgxkb3VibGVfdmFsdWUYAyABKAFIABIUCgpib29sX3ZhbHVlGAQgASgISABCBwoFdmFsdWUiPwoIU3BhbkxpbmsSEAoIdHJhY2VfaWQYASABKAkSDwoHc3Bhbl9pZBgCIAEoCRIQCghyZWxhdGlvbhgDIAEoCSLCAQoSUmVjb3JkU3BhbnNSZXF1ZXN0Eh8KBXNwYW5zGAEgAygLMhAuYmxpeGFyZC52MS5TcGFuEj4KCHJlc291cmNlGAIgAygLMiwuYmxpeGFyZC52MS5SZWNvcmRTcGFuc1JlcXVlc3QuUmVzb3VyY2VFbnRyeRpLCg1SZXNvdXJjZUVudHJ5EgsKA2tleRgBIAEoCRIpCgV2YWx1ZRgCIAEoCzIaLmJsaXhhcmQudjEuQXR0cmlidXRlVmFsdWU6AjgBIicKE1JlY29yZFNwYW5zUmVzcG9uc2USEAoIYWNjZXB0ZWQYASABKA0iVAoVR2V0Q2FyZGluYWxpdHlSZXF1ZXN0EhYKDmFkZGl0aW9uYWxfdm1zGAEgASgNEiMKG2FkZGl0aW9uYWxfYXR0cmlidXRlX3ZhbHVlcxgCIAEoDSKpAQoWR2V0Q2FyZGluYWxpdHlSZXNwb25zZRIuCgdtZXRyaWNzGAEgAygLMh0uYmxpeGFyZC52MS5NZXRyaWNDYXJkaW5hbGl0eRIOCgZzZXJpZXMYAiABKAQSDwoHc2FtcGxlcxgDIAEoBBILCgN2bXMYBCABKA0SMQoIZm9yZWNhc3QYBSABKAsyHy5ibGl4YXJkLnYxLkNhcmRpbmFsaXR5Rm9yZWNhc3QiigIKEU1ldHJpY0NhcmRpbmFsaXR5EgwKBG5hbWUYASABKAkSFwoPcHJvbWV0aGV1c19uYW1lGAIgASgJEhIKCmluc3RydW1lbnQYAyABKAkSDgoGc2VyaWVzGAQgASgNEg8KB3NhbXBsZXMYBSABKA0SDQoFbGltaXQYBiABKA0SEQoJb3ZlcmZsb3dzGAcgASgEEjQKCmF0dHJpYnV0ZXMYCCADKAsyIC5ibGl4YXJkLnYxLkF0dHJpYnV0ZUNhcmRpbmFsaXR5Eg4KBnBlcl92bRgJIAEoCBIxCghmb3JlY2FzdBgKIAEoCzIfLmJsaXhhcmQudjEuQ2FyZGluYWxpdHlGb3JlY2FzdCI9ChRBdHRyaWJ1dGVDYXJkaW5hbGl0eRIMCgRuYW1lGAEgASgJEhcKD2Rpc3RpbmN0X3ZhbHVlcxgCIAEoDSKVAQoTQ2FyZGluYWxpdHlGb3JlY2FzdBIiChpzZXJpZXNfd2l0aF9hZGRpdGlvbmFsX3ZtcxgBIAEoBBIoCiBzZXJpZXNfd2l0aF9hZGRpdGlvbmFsX2F0dHJpYnV0ZRgCIAEoBBIcCg92bXNfdW50aWxfbGltaXQYAyABKARIAIgBAUISChBfdm1zX3VudGlsX2xpbWl0IkYKGERpYWdub3NlVGVsZW1ldHJ5UmVxdWVzdBIqCgd0aW1lb3V0GAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIoYBChlEaWFnbm9zZVRlbGVtZXRyeVJlc3BvbnNlEisKBWNoZWNrGAEgASgLMhouYmxpeGFyZC52MS5UZWxlbWV0cnlDaGVja0gAEjMKCWRpYWdub3NpcxgCIAEoCzIeLmJsaXhhcmQudjEuVGVsZW1ldHJ5RGlhZ25vc2lzSABCBwoFZXZlbnQixQEKDlRlbGVtZXRyeUNoZWNrEg4KBnRhcmdldBgBIAEoCRIOCgZzaWduYWwYAiABKAkSDAoEc3RlcBgDIAEoCRIpCgdvdXRjb21lGAQgASgOMhguYmxpeGFyZC52MS5DaGVja091dGNvbWUSKwoIZHVyYXRpb24YBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDwoHbWVzc2FnZRgGIAEoCRIPCgdmaW5kaW5nGAcgASgJEgsKA2ZpeBgIIAEoCSKQAQoSVGVsZW1ldHJ5RGlhZ25vc2lzEikKB291dGNvbWUYASABKA4yGC5ibGl4YXJkLnYxLkNoZWNrT3V0Y29tZRIKCgJvaxgCIAEoDRIQCgh3YXJuaW5ncxgDIAEoDRIOCgZmYWlsZWQYBCABKA0SDwoHc2tpcHBlZBgFIAEoDRIQCgh0cmFjZV9pZBgGIAEoCSLBAQoJVHJhY2VSdWxlEg8KB3J1bGVfaWQYASABKAkSDQoFdm1faWQYAiABKAkSDwoHdm1fbmFtZRgDIAEoCRIvCgtjcmVhdGVfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZXhwaXJlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCHRyYWNlX2lkGAYgASgJEg8KB3Byb2plY3QYByABKAkieAoWQ3JlYXRlVHJhY2VSdWxlUmVxdWVzdBIKCgJ2bRgBIAEoCRIrCghkdXJhdGlvbhgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIUCgxvcGVyYXRpb25faWQYAyABKAkSDwoHcHJvamVjdBgPIAEoCSI+ChdDcmVhdGVUcmFjZVJ1bGVSZXNwb25zZRIjCgRydWxlGAEgASgLMhUuYmxpeGFyZC52MS5UcmFjZVJ1bGUiPgoVTGlzdFRyYWNlUnVsZXNSZXF1ZXN0Eg8KB3Byb2plY3QYDyABKAkSFAoMYWxsX3Byb2plY3RzGA4gASgIIj4KFkxpc3RUcmFjZVJ1bGVzUmVzcG9uc2USJAoFcnVsZXMYASADKAsyFS5ibGl4YXJkLnYxLlRyYWNlUnVsZSJQChZEZWxldGVUcmFjZVJ1bGVSZXF1ZXN0Eg8KB3J1bGVfaWQYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEg8KB3Byb2plY3QYDyABKAkiGQoXRGVsZXRlVHJhY2VSdWxlUmVzcG9uc2UiFAoSR2V0TG9nTGV2ZWxSZXF1ZXN0IjoKE0dldExvZ0xldmVsUmVzcG9uc2USIwoFbGV2ZWwYASABKA4yFC5ibGl4YXJkLnYxLkxvZ0xldmVsIk8KElNldExvZ0xldmVsUmVxdWVzdBIjCgVsZXZlbBgBIAEoDjIULmJsaXhhcmQudjEuTG9nTGV2ZWwSFAoMb3BlcmF0aW9uX2lkGAIgASgJIkMKE1NldExvZ0xldmVsUmVzcG9uc2USLAoOcHJldmlvdXNfbGV2ZWwYASABKA4yFC5ibGl4YXJkLnYxLkxvZ0xldmVsKloKClRyYWNlT3JkZXISGwoXVFJBQ0VfT1JERVJfVU5TUEVDSUZJRUQQABIWChJUUkFDRV9PUkRFUl9ORVdFU1QQARIXChNUUkFDRV9PUkRFUl9TTE9XRVNUEAIqmQEKCFNwYW5LaW5kEhkKFVNQQU5fS0lORF9VTlNQRUNJRklFRBAAEhYKElNQQU5fS0lORF9JTlRFUk5BTBABEhQKEFNQQU5fS0lORF9TRVJWRVIQAhIUChBTUEFOX0tJTkRfQ0xJRU5UEAMSFgoSU1BBTl9LSU5EX1BST0RVQ0VSEAQSFgoSU1BBTl9LSU5EX0NPTlNVTUVSEAUqkwEKDENoZWNrT3V0Y29tZRIdChlDSEVDS19PVVRDT01FX1VOU1BFQ0lGSUVEEAASFAoQQ0hFQ0tfT1VUQ09NRV9PSxABEhkKFUNIRUNLX09VVENPTUVfV0FSTklORxACEhgKFENIRUNLX09VVENPTUVfRkFJTEVEEAMSGQoVQ0hFQ0tfT1VUQ09NRV9TS0lQUEVEEAQqdwoITG9nTGV2ZWwSGQoVTE9HX0xFVkVMX1VOU1BFQ0lGSUVEEAASEwoPTE9HX0xFVkVMX0RFQlVHEAESEgoOTE9HX0xFVkVMX0lORk8QAhISCg5MT0dfTEVWRUxfV0FSThADEhMKD0xPR19MRVZFTF9FUlJPUhAEMtAHChBUZWxlbWV0cnlTZXJ2aWNlEk8KCEdldFRyYWNlEhsuYmxpeGFyZC52MS5HZXRUcmFjZVJlcXVlc3QaHC5ibGl4YXJkLnYxLkdldFRyYWNlUmVzcG9uc2UiCPrKGAQIAhgBElsKDFNlYXJjaFRyYWNlcxIfLmJsaXhhcmQudjEuU2VhcmNoVHJhY2VzUmVxdWVzdBogLmJsaXhhcmQudjEuU2VhcmNoVHJhY2VzUmVzcG9uc2UiCPrKGAQIAhgBEloKC1JlY29yZFNwYW5zEh4uYmxpeGFyZC52MS5SZWNvcmRTcGFuc1JlcXVlc3QaHy5ibGl4YXJkLnYxLlJlY29yZFNwYW5zUmVzcG9uc2UiCvrKGAYIAhgBKAISYQoOR2V0Q2FyZGluYWxpdHkSIS5ibGl4YXJkLnYxLkdldENhcmRpbmFsaXR5UmVxdWVzdBoiLmJsaXhhcmQudjEuR2V0Q2FyZGluYWxpdHlSZXNwb25zZSII+soYBAgCGAESbAoRRGlhZ25vc2VUZWxlbWV0cnkSJC5ibGl4YXJkLnYxLkRpYWdub3NlVGVsZW1ldHJ5UmVxdWVzdBolLmJsaXhhcmQudjEuRGlhZ25vc2VUZWxlbWV0cnlSZXNwb25zZSII+soYBAgDGAEwARJkCg9DcmVhdGVUcmFjZVJ1bGUSIi5ibGl4YXJkLnYxLkNyZWF0ZVRyYWNlUnVsZVJlcXVlc3QaIy5ibGl4YXJkLnYxLkNyZWF0ZVRyYWNlUnVsZVJlc3BvbnNlIgj6yhgECAMQARJhCg5MaXN0VHJhY2VSdWxlcxIhLmJsaXhhcmQudjEuTGlzdFRyYWNlUnVsZXNSZXF1ZXN0GiIuYmxpeGFyZC52MS5MaXN0VHJhY2VSdWxlc1Jlc3BvbnNlIgj6yhgECAIYARJkCg9EZWxldGVUcmFjZVJ1bGUSIi5ibGl4YXJkLnYxLkRlbGV0ZVRyYWNlUnVsZVJlcXVlc3QaIy5ibGl4YXJkLnYxLkRlbGV0ZVRyYWNlUnVsZVJlc3BvbnNlIgj6yhgECAMQARJYCgtHZXRMb2dMZXZlbBIeLmJsaXhhcmQudjEuR2V0TG9nTGV2ZWxSZXF1ZXN0Gh8uYmxpeGFyZC52MS5HZXRMb2dMZXZlbFJlc3BvbnNlIgj6yhgECAIYARJYCgtTZXRMb2dMZXZlbBIeLmJsaXhhcmQudjEuU2V0TG9nTGV2ZWxSZXF1ZXN0Gh8uYmxpeGFyZC52MS5TZXRMb2dMZXZlbFJlc3BvbnNlIgj6yhgECAQQAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChpibGl4YXJkL3YxL3RlbGVtZXRyeS5wcm90bxIKYmxpeGFyZC52MSJiCg9HZXRUcmFjZVJlcXVlc3QSEgoIdHJhY2VfaWQYASABKAlIABIMCgJ2bRgCIAEoCUgAEhEKCW9wZXJhdGlvbhgDIAEoCRIPCgdwcm9qZWN0GA8gASgJQgkKB3N1YmplY3QiiAEKEEdldFRyYWNlUmVzcG9uc2USEAoIdHJhY2VfaWQYASABKAkSHwoFc3BhbnMYAiADKAsyEC5ibGl4YXJkLnYxLlNwYW4SFQoNZHJvcHBlZF9zcGFucxgDIAEoBBIUCgxzaWxlbnRfbm9kZXMYBCADKAkSFAoMbG9nX3RyYWNlX2lkGAUgASgJIpYDChNTZWFyY2hUcmFjZXNSZXF1ZXN0EgoKAnZtGAEgASgJEgwKBHRleHQYAiABKAkSEwoLb25seV9mYWlsZWQYAyABKAgSMwoQbWluaW11bV9kdXJhdGlvbhgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhINCgVsaW1pdBgFIAEoDRIWCg53aXRob3V0X2d1ZXN0cxgGIAEoCBIVCg13aXRob3V0X25vZGVzGAcgASgIEg0KBWdyb3VwGAggASgJEg0KBXJvdXRlGAkgASgJEi4KCnN0YXJ0X3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIlCgVvcmRlchgMIAEoDjIWLmJsaXhhcmQudjEuVHJhY2VPcmRlchITCgt3aXRoX2NoZWNrcxgNIAEoCBIUCgxhbGxfcHJvamVjdHMYDiABKAgSDwoHcHJvamVjdBgPIAEoCSJnChRTZWFyY2hUcmFjZXNSZXNwb25zZRIoCgZ0cmFjZXMYASADKAsyGC5ibGl4YXJkLnYxLlRyYWNlU3VtbWFyeRIUCgxzaWxlbnRfbm9kZXMYAiADKAkSDwoHcGFydGlhbBgDIAEoCCKLAgoMVHJhY2VTdW1tYXJ5EhAKCHRyYWNlX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHc2VydmljZRgDIAEoCRINCgV2bV9pZBgEIAEoCRIPCgd2bV9uYW1lGAUgASgJEg8KB3Byb2plY3QYBiABKAkSHAoUc3RhcnRfdGltZV91bml4X25hbm8YByABKAYSGgoSZW5kX3RpbWVfdW5peF9uYW5vGAggASgGEg0KBXNwYW5zGAkgASgNEg4KBmZhaWxlZBgKIAEoCBITCgthcHBsaWNhdGlvbhgLIAEoCBINCgVncm91cBgMIAEoCRINCgVyb3V0ZRgNIAEoCRINCgVjaGVjaxgOIAEoCCLnAwoEU3BhbhIQCgh0cmFjZV9pZBgBIAEoCRIPCgdzcGFuX2lkGAIgASgJEhYKDnBhcmVudF9zcGFuX2lkGAMgASgJEgwKBG5hbWUYBCABKAkSIgoEa2luZBgFIAEoDjIULmJsaXhhcmQudjEuU3BhbktpbmQSHAoUc3RhcnRfdGltZV91bml4X25hbm8YBiABKAYSGgoSZW5kX3RpbWVfdW5peF9uYW5vGAcgASgGEjQKCmF0dHJpYnV0ZXMYCCADKAsyIC5ibGl4YXJkLnYxLlNwYW4uQXR0cmlidXRlc0VudHJ5EiMKBWxpbmtzGAkgAygLMhQuYmxpeGFyZC52MS5TcGFuTGluaxINCgVlcnJvchgKIAEoCBIWCg5zdGF0dXNfbWVzc2FnZRgLIAEoCRIPCgdzZXJ2aWNlGAwgASgJEg8KB3NhbXBsZWQYDSABKAgSDQoFZ3Vlc3QYDiABKAgSDwoHbm9kZV9pZBgPIAEoCRIlCgZldmVudHMYECADKAsyFS5ibGl4YXJkLnYxLlNwYW5FdmVudBpNCg9BdHRyaWJ1dGVzRW50cnkSCwoDa2V5GAEgASgJEikKBXZhbHVlGAIgASgLMhouYmxpeGFyZC52MS5BdHRyaWJ1dGVWYWx1ZToCOAEiuwEKCVNwYW5FdmVudBIMCgRuYW1lGAEgASgJEhYKDnRpbWVfdW5peF9uYW5vGAIgASgGEjkKCmF0dHJpYnV0ZXMYAyADKAsyJS5ibGl4YXJkLnYxLlNwYW5FdmVudC5BdHRyaWJ1dGVzRW50cnkaTQoPQXR0cmlidXRlc0VudHJ5EgsKA2tleRgBIAEoCRIpCgV2YWx1ZRgCIAEoCzIaLmJsaXhhcmQudjEuQXR0cmlidXRlVmFsdWU6AjgBInQKDkF0dHJpYnV0ZVZhbHVlEhYKDHN0cmluZ192YWx1ZRgBIAEoCUgAEhMKCWludF92YWx1ZRgCIAEoA0gAEhYKDGRvdWJsZV92YWx1ZRgDIAEoAUgAEhQKCmJvb2xfdmFsdWUYBCABKAhIAEIHCgV2YWx1ZSI/CghTcGFuTGluaxIQCgh0cmFjZV9pZBgBIAEoCRIPCgdzcGFuX2lkGAIgASgJEhAKCHJlbGF0aW9uGAMgASgJIsIBChJSZWNvcmRTcGFuc1JlcXVlc3QSHwoFc3BhbnMYASADKAsyEC5ibGl4YXJkLnYxLlNwYW4SPgoIcmVzb3VyY2UYAiADKAsyLC5ibGl4YXJkLnYxLlJlY29yZFNwYW5zUmVxdWVzdC5SZXNvdXJjZUVudHJ5GksKDVJlc291cmNlRW50cnkSCwoDa2V5GAEgASgJEikKBXZhbHVlGAIgASgLMhouYmxpeGFyZC52MS5BdHRyaWJ1dGVWYWx1ZToCOAEiJwoTUmVjb3JkU3BhbnNSZXNwb25zZRIQCghhY2NlcHRlZBgBIAEoDSJUChVHZXRDYXJkaW5hbGl0eVJlcXVlc3QSFgoOYWRkaXRpb25hbF92bXMYASABKA0SIwobYWRkaXRpb25hbF9hdHRyaWJ1dGVfdmFsdWVzGAIgASgNIqkBChZHZXRDYXJkaW5hbGl0eVJlc3BvbnNlEi4KB21ldHJpY3MYASADKAsyHS5ibGl4YXJkLnYxLk1ldHJpY0NhcmRpbmFsaXR5Eg4KBnNlcmllcxgCIAEoBBIPCgdzYW1wbGVzGAMgASgEEgsKA3ZtcxgEIAEoDRIxCghmb3JlY2FzdBgFIAEoCzIfLmJsaXhhcmQudjEuQ2FyZGluYWxpdHlGb3JlY2FzdCKKAgoRTWV0cmljQ2FyZGluYWxpdHkSDAoEbmFtZRgBIAEoCRIXCg9wcm9tZXRoZXVzX25hbWUYAiABKAkSEgoKaW5zdHJ1bWVudBgDIAEoCRIOCgZzZXJpZXMYBCABKA0SDwoHc2FtcGxlcxgFIAEoDRINCgVsaW1pdBgGIAEoDRIRCglvdmVyZmxvd3MYByABKAQSNAoKYXR0cmlidXRlcxgIIAMoCzIgLmJsaXhhcmQudjEuQXR0cmlidXRlQ2FyZGluYWxpdHkSDgoGcGVyX3ZtGAkgASgIEjEKCGZvcmVjYXN0GAogASgLMh8uYmxpeGFyZC52MS5DYXJkaW5hbGl0eUZvcmVjYXN0Ij0KFEF0dHJpYnV0ZUNhcmRpbmFsaXR5EgwKBG5hbWUYASABKAkSFwoPZGlzdGluY3RfdmFsdWVzGAIgASgNIpUBChNDYXJkaW5hbGl0eUZvcmVjYXN0EiIKGnNlcmllc193aXRoX2FkZGl0aW9uYWxfdm1zGAEgASgEEigKIHNlcmllc193aXRoX2FkZGl0aW9uYWxfYXR0cmlidXRlGAIgASgEEhwKD3Ztc191bnRpbF9saW1pdBgDIAEoBEgAiAEBQhIKEF92bXNfdW50aWxfbGltaXQiRgoYRGlhZ25vc2VUZWxlbWV0cnlSZXF1ZXN0EioKB3RpbWVvdXQYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24ihgEKGURpYWdub3NlVGVsZW1ldHJ5UmVzcG9uc2USKwoFY2hlY2sYASABKAsyGi5ibGl4YXJkLnYxLlRlbGVtZXRyeUNoZWNrSAASMwoJZGlhZ25vc2lzGAIgASgLMh4uYmxpeGFyZC52MS5UZWxlbWV0cnlEaWFnbm9zaXNIAEIHCgVldmVudCLFAQoOVGVsZW1ldHJ5Q2hlY2sSDgoGdGFyZ2V0GAEgASgJEg4KBnNpZ25hbBgCIAEoCRIMCgRzdGVwGAMgASgJEikKB291dGNvbWUYBCABKA4yGC5ibGl4YXJkLnYxLkNoZWNrT3V0Y29tZRIrCghkdXJhdGlvbhgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIPCgdtZXNzYWdlGAYgASgJEg8KB2ZpbmRpbmcYByABKAkSCwoDZml4GAggASgJIpABChJUZWxlbWV0cnlEaWFnbm9zaXMSKQoHb3V0Y29tZRgBIAEoDjIYLmJsaXhhcmQudjEuQ2hlY2tPdXRjb21lEgoKAm9rGAIgASgNEhAKCHdhcm5pbmdzGAMgASgNEg4KBmZhaWxlZBgEIAEoDRIPCgdza2lwcGVkGAUgASgNEhAKCHRyYWNlX2lkGAYgASgJIsEBCglUcmFjZVJ1bGUSDwoHcnVsZV9pZBgBIAEoCRINCgV2bV9pZBgCIAEoCRIPCgd2bV9uYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIdHJhY2VfaWQYBiABKAkSDwoHcHJvamVjdBgHIAEoCSJ4ChZDcmVhdGVUcmFjZVJ1bGVSZXF1ZXN0EgoKAnZtGAEgASgJEisKCGR1cmF0aW9uGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRIPCgdwcm9qZWN0GA8gASgJIj4KF0NyZWF0ZVRyYWNlUnVsZVJlc3BvbnNlEiMKBHJ1bGUYASABKAsyFS5ibGl4YXJkLnYxLlRyYWNlUnVsZSI+ChVMaXN0VHJhY2VSdWxlc1JlcXVlc3QSDwoHcHJvamVjdBgPIAEoCRIUCgxhbGxfcHJvamVjdHMYDiABKAgiPgoWTGlzdFRyYWNlUnVsZXNSZXNwb25zZRIkCgVydWxlcxgBIAMoCzIVLmJsaXhhcmQudjEuVHJhY2VSdWxlIlAKFkRlbGV0ZVRyYWNlUnVsZVJlcXVlc3QSDwoHcnVsZV9pZBgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSDwoHcHJvamVjdBgPIAEoCSIZChdEZWxldGVUcmFjZVJ1bGVSZXNwb25zZSIUChJHZXRMb2dMZXZlbFJlcXVlc3QiOgoTR2V0TG9nTGV2ZWxSZXNwb25zZRIjCgVsZXZlbBgBIAEoDjIULmJsaXhhcmQudjEuTG9nTGV2ZWwiTwoSU2V0TG9nTGV2ZWxSZXF1ZXN0EiMKBWxldmVsGAEgASgOMhQuYmxpeGFyZC52MS5Mb2dMZXZlbBIUCgxvcGVyYXRpb25faWQYAiABKAkiQwoTU2V0TG9nTGV2ZWxSZXNwb25zZRIsCg5wcmV2aW91c19sZXZlbBgBIAEoDjIULmJsaXhhcmQudjEuTG9nTGV2ZWwqWgoKVHJhY2VPcmRlchIbChdUUkFDRV9PUkRFUl9VTlNQRUNJRklFRBAAEhYKElRSQUNFX09SREVSX05FV0VTVBABEhcKE1RSQUNFX09SREVSX1NMT1dFU1QQAiqZAQoIU3BhbktpbmQSGQoVU1BBTl9LSU5EX1VOU1BFQ0lGSUVEEAASFgoSU1BBTl9LSU5EX0lOVEVSTkFMEAESFAoQU1BBTl9LSU5EX1NFUlZFUhACEhQKEFNQQU5fS0lORF9DTElFTlQQAxIWChJTUEFOX0tJTkRfUFJPRFVDRVIQBBIWChJTUEFOX0tJTkRfQ09OU1VNRVIQBSqTAQoMQ2hlY2tPdXRjb21lEh0KGUNIRUNLX09VVENPTUVfVU5TUEVDSUZJRUQQABIUChBDSEVDS19PVVRDT01FX09LEAESGQoVQ0hFQ0tfT1VUQ09NRV9XQVJOSU5HEAISGAoUQ0hFQ0tfT1VUQ09NRV9GQUlMRUQQAxIZChVDSEVDS19PVVRDT01FX1NLSVBQRUQQBCp3CghMb2dMZXZlbBIZChVMT0dfTEVWRUxfVU5TUEVDSUZJRUQQABITCg9MT0dfTEVWRUxfREVCVUcQARISCg5MT0dfTEVWRUxfSU5GTxACEhIKDkxPR19MRVZFTF9XQVJOEAMSEwoPTE9HX0xFVkVMX0VSUk9SEAQy0AcKEFRlbGVtZXRyeVNlcnZpY2USTwoIR2V0VHJhY2USGy5ibGl4YXJkLnYxLkdldFRyYWNlUmVxdWVzdBocLmJsaXhhcmQudjEuR2V0VHJhY2VSZXNwb25zZSII+soYBAgCGAESWwoMU2VhcmNoVHJhY2VzEh8uYmxpeGFyZC52MS5TZWFyY2hUcmFjZXNSZXF1ZXN0GiAuYmxpeGFyZC52MS5TZWFyY2hUcmFjZXNSZXNwb25zZSII+soYBAgCGAESWgoLUmVjb3JkU3BhbnMSHi5ibGl4YXJkLnYxLlJlY29yZFNwYW5zUmVxdWVzdBofLmJsaXhhcmQudjEuUmVjb3JkU3BhbnNSZXNwb25zZSIK+soYBggCGAEoAhJhCg5HZXRDYXJkaW5hbGl0eRIhLmJsaXhhcmQudjEuR2V0Q2FyZGluYWxpdHlSZXF1ZXN0GiIuYmxpeGFyZC52MS5HZXRDYXJkaW5hbGl0eVJlc3BvbnNlIgj6yhgECAIYARJsChFEaWFnbm9zZVRlbGVtZXRyeRIkLmJsaXhhcmQudjEuRGlhZ25vc2VUZWxlbWV0cnlSZXF1ZXN0GiUuYmxpeGFyZC52MS5EaWFnbm9zZVRlbGVtZXRyeVJlc3BvbnNlIgj6yhgECAMYATABEmQKD0NyZWF0ZVRyYWNlUnVsZRIiLmJsaXhhcmQudjEuQ3JlYXRlVHJhY2VSdWxlUmVxdWVzdBojLmJsaXhhcmQudjEuQ3JlYXRlVHJhY2VSdWxlUmVzcG9uc2UiCPrKGAQIAxABEmEKDkxpc3RUcmFjZVJ1bGVzEiEuYmxpeGFyZC52MS5MaXN0VHJhY2VSdWxlc1JlcXVlc3QaIi5ibGl4YXJkLnYxLkxpc3RUcmFjZVJ1bGVzUmVzcG9uc2UiCPrKGAQIAhgBEmQKD0RlbGV0ZVRyYWNlUnVsZRIiLmJsaXhhcmQudjEuRGVsZXRlVHJhY2VSdWxlUmVxdWVzdBojLmJsaXhhcmQudjEuRGVsZXRlVHJhY2VSdWxlUmVzcG9uc2UiCPrKGAQIAxABElgKC0dldExvZ0xldmVsEh4uYmxpeGFyZC52MS5HZXRMb2dMZXZlbFJlcXVlc3QaHy5ibGl4YXJkLnYxLkdldExvZ0xldmVsUmVzcG9uc2UiCPrKGAQIAhgBElgKC1NldExvZ0xldmVsEh4uYmxpeGFyZC52MS5TZXRMb2dMZXZlbFJlcXVlc3QaHy5ibGl4YXJkLnYxLlNldExvZ0xldmVsUmVzcG9uc2UiCPrKGAQIBBABYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.GetTraceRequest
@@ -80,7 +80,7 @@ export type GetTraceResponse = Message<"blixard.v1.GetTraceResponse"> & {
   spans: Span[];
 
   /**
-   * Number of spans of this trace that did not fit into the history or into this response.
+   * Number of spans of this trace that did not fit into this response.
    *
    * @generated from field: uint64 dropped_spans = 3;
    */
@@ -92,6 +92,14 @@ export type GetTraceResponse = Message<"blixard.v1.GetTraceResponse"> & {
    * @generated from field: repeated string silent_nodes = 4;
    */
   silentNodes: string[];
+
+  /**
+   * The log records of the application have this trace ID. It differs from `trace_id` if that is the edge's half of a
+   * request that was not sampled.
+   *
+   * @generated from field: string log_trace_id = 5;
+   */
+  logTraceId: string;
 };
 
 /**
@@ -229,6 +237,13 @@ export type SearchTracesResponse = Message<"blixard.v1.SearchTracesResponse"> & 
    * @generated from field: repeated string silent_nodes = 2;
    */
   silentNodes: string[];
+
+  /**
+   * A node ran out of time, so traces may be missing. Ask for a shorter period.
+   *
+   * @generated from field: bool partial = 3;
+   */
+  partial: boolean;
 };
 
 /**
@@ -416,6 +431,13 @@ export type Span = Message<"blixard.v1.Span"> & {
    * @generated from field: string node_id = 15;
    */
   nodeId: string;
+
+  /**
+   * Only the spans of guests have them. An exception is an event with the name "exception".
+   *
+   * @generated from field: repeated blixard.v1.SpanEvent events = 16;
+   */
+  events: SpanEvent[];
 };
 
 /**
@@ -424,6 +446,33 @@ export type Span = Message<"blixard.v1.Span"> & {
  */
 export const SpanSchema: GenMessage<Span> = /*@__PURE__*/
   messageDesc(file_blixard_v1_telemetry, 5);
+
+/**
+ * @generated from message blixard.v1.SpanEvent
+ */
+export type SpanEvent = Message<"blixard.v1.SpanEvent"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: fixed64 time_unix_nano = 2;
+   */
+  timeUnixNano: bigint;
+
+  /**
+   * @generated from field: map<string, blixard.v1.AttributeValue> attributes = 3;
+   */
+  attributes: { [key: string]: AttributeValue };
+};
+
+/**
+ * Describes the message blixard.v1.SpanEvent.
+ * Use `create(SpanEventSchema)` to create a new message.
+ */
+export const SpanEventSchema: GenMessage<SpanEvent> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_telemetry, 6);
 
 /**
  * @generated from message blixard.v1.AttributeValue
@@ -464,7 +513,7 @@ export type AttributeValue = Message<"blixard.v1.AttributeValue"> & {
  * Use `create(AttributeValueSchema)` to create a new message.
  */
 export const AttributeValueSchema: GenMessage<AttributeValue> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 6);
+  messageDesc(file_blixard_v1_telemetry, 7);
 
 /**
  * @generated from message blixard.v1.SpanLink
@@ -491,7 +540,7 @@ export type SpanLink = Message<"blixard.v1.SpanLink"> & {
  * Use `create(SpanLinkSchema)` to create a new message.
  */
 export const SpanLinkSchema: GenMessage<SpanLink> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 7);
+  messageDesc(file_blixard_v1_telemetry, 8);
 
 /**
  * @generated from message blixard.v1.RecordSpansRequest
@@ -517,7 +566,7 @@ export type RecordSpansRequest = Message<"blixard.v1.RecordSpansRequest"> & {
  * Use `create(RecordSpansRequestSchema)` to create a new message.
  */
 export const RecordSpansRequestSchema: GenMessage<RecordSpansRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 8);
+  messageDesc(file_blixard_v1_telemetry, 9);
 
 /**
  * @generated from message blixard.v1.RecordSpansResponse
@@ -534,7 +583,7 @@ export type RecordSpansResponse = Message<"blixard.v1.RecordSpansResponse"> & {
  * Use `create(RecordSpansResponseSchema)` to create a new message.
  */
 export const RecordSpansResponseSchema: GenMessage<RecordSpansResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 9);
+  messageDesc(file_blixard_v1_telemetry, 10);
 
 /**
  * @generated from message blixard.v1.GetCardinalityRequest
@@ -560,7 +609,7 @@ export type GetCardinalityRequest = Message<"blixard.v1.GetCardinalityRequest"> 
  * Use `create(GetCardinalityRequestSchema)` to create a new message.
  */
 export const GetCardinalityRequestSchema: GenMessage<GetCardinalityRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 10);
+  messageDesc(file_blixard_v1_telemetry, 11);
 
 /**
  * @generated from message blixard.v1.GetCardinalityResponse
@@ -605,7 +654,7 @@ export type GetCardinalityResponse = Message<"blixard.v1.GetCardinalityResponse"
  * Use `create(GetCardinalityResponseSchema)` to create a new message.
  */
 export const GetCardinalityResponseSchema: GenMessage<GetCardinalityResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 11);
+  messageDesc(file_blixard_v1_telemetry, 12);
 
 /**
  * @generated from message blixard.v1.MetricCardinality
@@ -677,7 +726,7 @@ export type MetricCardinality = Message<"blixard.v1.MetricCardinality"> & {
  * Use `create(MetricCardinalitySchema)` to create a new message.
  */
 export const MetricCardinalitySchema: GenMessage<MetricCardinality> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 12);
+  messageDesc(file_blixard_v1_telemetry, 13);
 
 /**
  * @generated from message blixard.v1.AttributeCardinality
@@ -699,7 +748,7 @@ export type AttributeCardinality = Message<"blixard.v1.AttributeCardinality"> & 
  * Use `create(AttributeCardinalitySchema)` to create a new message.
  */
 export const AttributeCardinalitySchema: GenMessage<AttributeCardinality> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 13);
+  messageDesc(file_blixard_v1_telemetry, 14);
 
 /**
  * @generated from message blixard.v1.CardinalityForecast
@@ -732,7 +781,7 @@ export type CardinalityForecast = Message<"blixard.v1.CardinalityForecast"> & {
  * Use `create(CardinalityForecastSchema)` to create a new message.
  */
 export const CardinalityForecastSchema: GenMessage<CardinalityForecast> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 14);
+  messageDesc(file_blixard_v1_telemetry, 15);
 
 /**
  * @generated from message blixard.v1.DiagnoseTelemetryRequest
@@ -751,7 +800,7 @@ export type DiagnoseTelemetryRequest = Message<"blixard.v1.DiagnoseTelemetryRequ
  * Use `create(DiagnoseTelemetryRequestSchema)` to create a new message.
  */
 export const DiagnoseTelemetryRequestSchema: GenMessage<DiagnoseTelemetryRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 15);
+  messageDesc(file_blixard_v1_telemetry, 16);
 
 /**
  * @generated from message blixard.v1.DiagnoseTelemetryResponse
@@ -782,7 +831,7 @@ export type DiagnoseTelemetryResponse = Message<"blixard.v1.DiagnoseTelemetryRes
  * Use `create(DiagnoseTelemetryResponseSchema)` to create a new message.
  */
 export const DiagnoseTelemetryResponseSchema: GenMessage<DiagnoseTelemetryResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 16);
+  messageDesc(file_blixard_v1_telemetry, 17);
 
 /**
  * @generated from message blixard.v1.TelemetryCheck
@@ -846,7 +895,7 @@ export type TelemetryCheck = Message<"blixard.v1.TelemetryCheck"> & {
  * Use `create(TelemetryCheckSchema)` to create a new message.
  */
 export const TelemetryCheckSchema: GenMessage<TelemetryCheck> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 17);
+  messageDesc(file_blixard_v1_telemetry, 18);
 
 /**
  * @generated from message blixard.v1.TelemetryDiagnosis
@@ -890,7 +939,7 @@ export type TelemetryDiagnosis = Message<"blixard.v1.TelemetryDiagnosis"> & {
  * Use `create(TelemetryDiagnosisSchema)` to create a new message.
  */
 export const TelemetryDiagnosisSchema: GenMessage<TelemetryDiagnosis> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 18);
+  messageDesc(file_blixard_v1_telemetry, 19);
 
 /**
  * @generated from message blixard.v1.TraceRule
@@ -941,7 +990,7 @@ export type TraceRule = Message<"blixard.v1.TraceRule"> & {
  * Use `create(TraceRuleSchema)` to create a new message.
  */
 export const TraceRuleSchema: GenMessage<TraceRule> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 19);
+  messageDesc(file_blixard_v1_telemetry, 20);
 
 /**
  * @generated from message blixard.v1.CreateTraceRuleRequest
@@ -979,7 +1028,7 @@ export type CreateTraceRuleRequest = Message<"blixard.v1.CreateTraceRuleRequest"
  * Use `create(CreateTraceRuleRequestSchema)` to create a new message.
  */
 export const CreateTraceRuleRequestSchema: GenMessage<CreateTraceRuleRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 20);
+  messageDesc(file_blixard_v1_telemetry, 21);
 
 /**
  * @generated from message blixard.v1.CreateTraceRuleResponse
@@ -996,7 +1045,7 @@ export type CreateTraceRuleResponse = Message<"blixard.v1.CreateTraceRuleRespons
  * Use `create(CreateTraceRuleResponseSchema)` to create a new message.
  */
 export const CreateTraceRuleResponseSchema: GenMessage<CreateTraceRuleResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 21);
+  messageDesc(file_blixard_v1_telemetry, 22);
 
 /**
  * @generated from message blixard.v1.ListTraceRulesRequest
@@ -1022,7 +1071,7 @@ export type ListTraceRulesRequest = Message<"blixard.v1.ListTraceRulesRequest"> 
  * Use `create(ListTraceRulesRequestSchema)` to create a new message.
  */
 export const ListTraceRulesRequestSchema: GenMessage<ListTraceRulesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 22);
+  messageDesc(file_blixard_v1_telemetry, 23);
 
 /**
  * @generated from message blixard.v1.ListTraceRulesResponse
@@ -1041,7 +1090,7 @@ export type ListTraceRulesResponse = Message<"blixard.v1.ListTraceRulesResponse"
  * Use `create(ListTraceRulesResponseSchema)` to create a new message.
  */
 export const ListTraceRulesResponseSchema: GenMessage<ListTraceRulesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 23);
+  messageDesc(file_blixard_v1_telemetry, 24);
 
 /**
  * @generated from message blixard.v1.DeleteTraceRuleRequest
@@ -1070,7 +1119,7 @@ export type DeleteTraceRuleRequest = Message<"blixard.v1.DeleteTraceRuleRequest"
  * Use `create(DeleteTraceRuleRequestSchema)` to create a new message.
  */
 export const DeleteTraceRuleRequestSchema: GenMessage<DeleteTraceRuleRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 24);
+  messageDesc(file_blixard_v1_telemetry, 25);
 
 /**
  * @generated from message blixard.v1.DeleteTraceRuleResponse
@@ -1083,7 +1132,7 @@ export type DeleteTraceRuleResponse = Message<"blixard.v1.DeleteTraceRuleRespons
  * Use `create(DeleteTraceRuleResponseSchema)` to create a new message.
  */
 export const DeleteTraceRuleResponseSchema: GenMessage<DeleteTraceRuleResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 25);
+  messageDesc(file_blixard_v1_telemetry, 26);
 
 /**
  * @generated from message blixard.v1.GetLogLevelRequest
@@ -1096,7 +1145,7 @@ export type GetLogLevelRequest = Message<"blixard.v1.GetLogLevelRequest"> & {
  * Use `create(GetLogLevelRequestSchema)` to create a new message.
  */
 export const GetLogLevelRequestSchema: GenMessage<GetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 26);
+  messageDesc(file_blixard_v1_telemetry, 27);
 
 /**
  * @generated from message blixard.v1.GetLogLevelResponse
@@ -1113,7 +1162,7 @@ export type GetLogLevelResponse = Message<"blixard.v1.GetLogLevelResponse"> & {
  * Use `create(GetLogLevelResponseSchema)` to create a new message.
  */
 export const GetLogLevelResponseSchema: GenMessage<GetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 27);
+  messageDesc(file_blixard_v1_telemetry, 28);
 
 /**
  * @generated from message blixard.v1.SetLogLevelRequest
@@ -1137,7 +1186,7 @@ export type SetLogLevelRequest = Message<"blixard.v1.SetLogLevelRequest"> & {
  * Use `create(SetLogLevelRequestSchema)` to create a new message.
  */
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 28);
+  messageDesc(file_blixard_v1_telemetry, 29);
 
 /**
  * @generated from message blixard.v1.SetLogLevelResponse
@@ -1154,7 +1203,7 @@ export type SetLogLevelResponse = Message<"blixard.v1.SetLogLevelResponse"> & {
  * Use `create(SetLogLevelResponseSchema)` to create a new message.
  */
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 29);
+  messageDesc(file_blixard_v1_telemetry, 30);
 
 /**
  * @generated from enum blixard.v1.TraceOrder

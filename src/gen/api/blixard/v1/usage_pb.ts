@@ -120,7 +120,7 @@ export const UsageSchema: GenMessage<Usage> = /*@__PURE__*/
  */
 export type UsageHistory = Message<"blixard.v1.UsageHistory"> & {
   /**
-   * 10 s for a history of up to 15 minutes, otherwise one minute.
+   * 10 s for up to 15 minutes, a minute for 6 hours, 10 minutes for 2 days, an hour for 31 days, and otherwise a day.
    *
    * @generated from field: google.protobuf.Duration step = 1;
    */
@@ -279,7 +279,7 @@ export type GetVmUsageRequest = Message<"blixard.v1.GetVmUsageRequest"> & {
   vm: string;
 
   /**
-   * The history goes back this far, at most 6 hours. Default: no history.
+   * The history goes back this far, at most 366 days. Default: no history.
    *
    * @generated from field: google.protobuf.Duration history = 2;
    */
@@ -426,7 +426,7 @@ export type GetNodeUsageRequest = Message<"blixard.v1.GetNodeUsageRequest"> & {
   node: string;
 
   /**
-   * The history goes back this far, at most 6 hours. Default: no history.
+   * The history goes back this far, at most 366 days. Default: no history.
    *
    * @generated from field: google.protobuf.Duration history = 2;
    */
@@ -538,7 +538,7 @@ export type GetServiceTrafficRequest = Message<"blixard.v1.GetServiceTrafficRequ
   project: string;
 
   /**
-   * The points cover this time, which is at most 6 hours. Absent: the answer has no points.
+   * The points cover this time, which is at most 366 days. Absent: the answer has no points.
    *
    * @generated from field: google.protobuf.Duration history = 3;
    */
@@ -800,7 +800,7 @@ export const UsageOrderSchema: GenEnum<UsageOrder> = /*@__PURE__*/
   enumDesc(file_blixard_v1_usage, 0);
 
 /**
- * Reports the usage of VMs and nodes. Each node measures every 10 s, and keeps the last 6 hours in its memory.
+ * Reports the usage of VMs and nodes. Each node measures every 10 s, and keeps a year of figures on its disk.
  *
  * @generated from service blixard.v1.UsageService
  */
