@@ -75,7 +75,7 @@ const QUICK_INTEGRATION = [
 const END_TO_END_IN_CI = [
   ...["guest", "guest-states", "runtime-{qemu,kill,secrets}", "container-image"],
   ...["runtime-{backups,copy,disks,migration,suspend}", "backup", "volumes"],
-  ...["kill", "lost-store", "daemon-watch", "apply", "guide"],
+  ...["kill", "lost-store", "history", "daemon-watch", "apply", "guide"],
 ];
 
 export const SUITES: readonly Suite[] = [

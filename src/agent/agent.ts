@@ -62,6 +62,8 @@ export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint">, 
   /** Called after each confirmed heartbeat with the servers of the cluster and this node's role. */
   readonly onGrant?: (grant: LeaseGrant) => void;
   readonly charts: Charts;
+  /** The limit of each VM's log. */
+  readonly logBytes?: number;
   readonly peerNodes: PeerNodes;
   /** Serves `VOLUME_CHANNEL`. */
   readonly openVolume?: (volumeId: string, nodeId: string) => Duplex;

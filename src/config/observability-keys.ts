@@ -1,6 +1,7 @@
 /** The keys of `[observability]`. */
 import { otlpVendorOf } from "#model/telemetry/otlp-vendors.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
+import { vmLogLimits } from "#model/vm/vm-log.ts";
 import { list, map } from "./collection-kinds.ts";
 import { followingOtlpKeys, tracingOtlpKeys } from "./otlp-keys.ts";
 import { optional, section, withComputedDefault, withDefault } from "./schema-types.ts";
@@ -230,6 +231,11 @@ export const historyKeys = {
     duration({ minimumMs: 86_400_000, maximumMs: 90 * 86_400_000 }),
     history.traceRetentionMs,
     "How long traces stay at least, if they fit. They go at the next midnight in UTC.",
+  ),
+  log_limit: withDefault(
+    size({ minimumBytes: MEBIBYTE, maximumBytes: 256 * MEBIBYTE }),
+    vmLogLimits.bytes,
+    "Maximum size of each VM's log, from its next start on. When it is reached, the older half goes.",
   ),
 };
 

@@ -88,6 +88,7 @@ export function createGuests(options: GuestsOptions): Guests {
     try {
       await writeRecord(stateDir, entry.record);
       const hub = await options.lendHub(command, lease);
+      hub.setCapacity(command.logBytes);
       const group = command.limits && (await groups.create(command, command.limits));
       const onStderr = (): void => options.onStderr(toReport(entry));
       entry.guest = await startGuest({ ...options, command, group, hub, onStderr });

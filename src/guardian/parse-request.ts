@@ -8,6 +8,7 @@ import { exitReasons, type GroupLimits, type CurrentRequest, type GuestCommand, 
 const ID = /^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/;
 const CHANNEL_NAME = /^[a-z][a-z0-9.-]{0,63}$/;
 const MAXIMUM_ARGUMENTS = 512;
+const LEAST_LOG_BYTES = 1024;
 const MAXIMUM_CHANNELS = 8;
 const MAXIMUM_RECORDS = 8_192;
 const MAXIMUM_FILES = 16;
@@ -108,6 +109,7 @@ function parseGuestCommand(value: JsonObject): GuestCommand {
     workingDir: asAbsolutePath(value["workingDir"], "workingDir"),
     jail: value["jail"] === undefined ? undefined : parseJail(asObject(value["jail"], "jail")),
     logDir: asAbsolutePath(value["logDir"], "logDir"),
+    ...(value["logBytes"] !== undefined && { logBytes: Math.max(LEAST_LOG_BYTES, asNumber(value["logBytes"], "logBytes")) }),
     channels,
     powerOff: value["powerOff"] === undefined ? undefined : parsePowerOff(asObject(value["powerOff"], "powerOff")),
     files: asList(value["files"], "files", MAXIMUM_FILES).map((path) => asAbsolutePath(path, "files")),

@@ -54,6 +54,8 @@ export interface GuestCommand {
   readonly jail?: Jail | undefined;
   /** Directory of the serial log. It must exist. */
   readonly logDir: string;
+  /** The limit of that log. Without it, and in a guardian of release 0.1.0, it is 16 MiB. */
+  readonly logBytes?: number | undefined;
   readonly channels: readonly string[];
   /** Asks the guest to shut down, when it is written to a channel. Undefined: the guest is ended without a question. */
   readonly powerOff?: PowerOff | undefined;

@@ -10,7 +10,7 @@ import type { ConsoleOutput } from "./console-output.ts";
 import { forwardInput } from "./guest-channel.ts";
 import { createLineWriter } from "./line-writer.ts";
 import { encodeFrameHeader } from "./protocol.ts";
-import { openSerialLog, serialLogLimits } from "./serial-log.ts";
+import { openSerialLog, serialLogLimits, serialLogLimitsOf } from "./serial-log.ts";
 
 export interface AttachedConsole {
   /** Resolves when all output is in the log and the guest's followers were closed. */
@@ -24,6 +24,8 @@ export interface AttachedConsole {
 export interface SerialHub {
   /** Number of bytes in the log so far. */
   readonly endOffset: number;
+  /** Undefined: the default. */
+  setCapacity(bytes: number | undefined): void;
   /** Connects a guest's console. */
   attachGuest(instanceId: string, output: ConsoleOutput, input: Writable): AttachedConsole;
   /** Adds OTLP records to the log. @throws BlixardError GUEST_CHANNEL_UNAVAILABLE if no guest runs */
@@ -79,6 +81,7 @@ export async function openSerialHub(logDir: string, onLost?: (bytes: number) => 
     get endOffset() {
       return log.endOffset;
     },
+    setCapacity: (bytes) => log.setLimits(bytes === undefined ? serialLogLimits : serialLogLimitsOf(bytes)),
     attachGuest(instanceId, output, input) {
       inputs.set(instanceId, input);
       guestCount++;

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
 import fc from "fast-check";
-import { endOffsetOf, listSegments, openSerialLog, readSerialLog } from "./serial-log.ts";
+import { endOffsetOf, listSegments, openSerialLog, readSerialLog, serialLogLimitsOf } from "./serial-log.ts";
 
 const limits = { capacityBytes: 1000, segmentBytes: 500 };
 /** After the last output of a guest, the log is closed. The next guest continues it. */
@@ -25,6 +25,18 @@ describe("the serial log", () => {
   async function sizeOnDisk(): Promise<number> {
     return (await listSegments(dir)).reduce((sum, segment) => sum + segment.sizeBytes, 0);
   }
+
+  it("follows a limit that a later guest raises or lowers", async () => {
+    const log = await openSerialLog(dir, limits);
+    const sizes: number[] = [];
+    for (const [capacityBytes, bytes] of [[1000, 300], [8000, 6000], [1000, 600]] as const) {
+      log.setLimits(serialLogLimitsOf(capacityBytes));
+      await log.append(Buffer.alloc(bytes));
+      sizes.push(await sizeOnDisk());
+    }
+    await log.close();
+    assert.deepEqual(sizes, [300, 6300, 600]);
+  });
 
   it("keeps everything while there is space, also after it is opened again", async () => {
     const first = await openSerialLog(dir, limits);

@@ -17,8 +17,12 @@ export interface SerialLogLimits {
   readonly segmentBytes: number;
 }
 
-/** 16 MiB per VM, in two segments. */
-export const serialLogLimits: SerialLogLimits = { capacityBytes: 16 * 1024 * 1024, segmentBytes: 8 * 1024 * 1024 };
+/** A log has two segments. */
+export function serialLogLimitsOf(capacityBytes: number): SerialLogLimits {
+  return { capacityBytes, segmentBytes: Math.floor(capacityBytes / 2) };
+}
+
+export const serialLogLimits = serialLogLimitsOf(16 * 1024 * 1024);
 
 export interface Segment {
   readonly path: string;
@@ -88,6 +92,8 @@ export interface SerialLogWriter {
   readonly endOffset: number;
   /** Output that cannot be written leaves a gap. Only one call at a time. */
   append(chunk: Buffer): Promise<void>;
+  /** They apply from the next output on. */
+  setLimits(limits: SerialLogLimits): void;
   close(): Promise<void>;
 }
 
@@ -97,16 +103,17 @@ export interface SerialLogWriter {
  */
 export async function openSerialLog(
   dir: string,
-  limits: SerialLogLimits,
+  firstLimits: SerialLogLimits,
   onLost?: (bytes: number) => void,
 ): Promise<SerialLogWriter> {
+  let limits = firstLimits;
   const segments = await listSegments(dir);
   let endOffset = endOffsetOf(segments);
   const pathOf = (offset: number): string => join(dir, `serial-${offset}.log`);
   let file: FileHandle | undefined;
   const last = segments.at(-1);
-  /** The current segment begins here. It is undefined if the last one is full, or output was lost after it. */
-  let startOffset = last !== undefined && last.sizeBytes < limits.segmentBytes ? last.startOffset : undefined;
+  /** The current segment begins here. It is undefined if the last one was closed, or output was lost after it. */
+  let startOffset = last?.startOffset;
 
   async function openSegment(): Promise<FileHandle> {
     // A segment that was removed meanwhile must not be created again, because its offsets would be wrong.
@@ -140,6 +147,11 @@ export async function openSerialLog(
 
   /** Writes as much as fits into the segment and returns the rest. */
   async function writeSome(rest: Buffer): Promise<Buffer> {
+    if (endOffset - (startOffset ?? endOffset) >= limits.segmentBytes) {
+      // An earlier guest has filled it, or the limit was lowered.
+      startOffset = undefined;
+      await closeSegment();
+    }
     const roomBytes = limits.segmentBytes - (endOffset - (startOffset ?? endOffset));
     const piece = rest.subarray(0, roomBytes);
     let isLost = false;
@@ -168,6 +180,7 @@ export async function openSerialLog(
       let rest = chunk;
       while (rest.length > 0) rest = await writeSome(rest);
     },
+    setLimits: (given) => void (limits = given),
     close: closeSegment,
   };
 }

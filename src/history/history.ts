@@ -2,7 +2,12 @@
  * The history of a node, as the daemon sees it. Writes wait for up to a second in a queue, and reads wait for their turn.
  * Nothing here touches a file.
  */
-import { nodeHistoryDamagedFiles, nodeHistoryLimit, nodeHistoryLost, nodeHistoryUsage } from "#gen/telemetry/metrics.ts";
+import {
+  nodeHistoryDamagedFiles,
+  nodeHistoryLimit,
+  nodeHistoryLost,
+  nodeHistoryUsage,
+} from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createQueue } from "#base/slots.ts";

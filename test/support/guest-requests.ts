@@ -6,7 +6,7 @@ import { ExportMetricsServiceRequestSchema } from "#gen/otlp/opentelemetry/proto
 import { ExportTraceServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
 import type { KeyValueSchema } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
 import { AggregationTemporality } from "#gen/otlp/opentelemetry/proto/metrics/v1/metrics_pb.ts";
-import { type Span, SpanSchema } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
+import { type Span, SpanSchema, Status_StatusCode } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
 
 type Texts = Readonly<Record<string, string>>;
 
@@ -24,6 +24,7 @@ export interface GuestSpanOptions {
   readonly startTimeMs?: number;
   readonly durationMs?: number;
   readonly attributes?: Texts;
+  readonly hasError?: boolean;
 }
 
 export function aGuestSpan(options: GuestSpanOptions = {}): Span {
@@ -39,6 +40,7 @@ export function aGuestSpan(options: GuestSpanOptions = {}): Span {
     startTimeUnixNano: nanoOf(startTimeMs),
     endTimeUnixNano: nanoOf(startTimeMs + durationMs),
     attributes: keyValues(attributes),
+    ...(options.hasError === true && { status: { code: Status_StatusCode.ERROR } }),
     flags: 0x101,
   });
 }

@@ -51,6 +51,7 @@ export interface LogCourierOptions extends LogArchiveOptions {
   readonly controlPlane: Pick<ControlPlane, "findLogDestination">;
   readonly peerNodes: Pick<PeerNodes, "appendLog">;
   readonly telemetry: Pick<Telemetry, "logger" | "metrics" | "tasks">;
+  readonly logBytes?: number;
   readonly stopped: AbortSignal;
 }
 
@@ -204,7 +205,7 @@ function createStoredLogs(options: LogCourierOptions) {
   const epochHere = (vmId: string) => findVm(vmId)?.assignment?.epoch;
   const list = async (vmId: string, ownEpoch?: number) => orderLogFiles(await logFiles.list(vmId), ownEpoch);
   const listWithOwn = (vmId: string) => list(vmId, epochHere(vmId));
-  const trim = (vmId: string) => change(vmId, async () => remove(vmId, planTrim(await listWithOwn(vmId))));
+  const trim = (vmId: string) => change(vmId, async () => remove(vmId, planTrim(await listWithOwn(vmId), options.logBytes)));
 
   async function remove(vmId: string, files: readonly LogFile[]): Promise<void> {
     for (const { name } of files) await logFiles.remove(vmId, name);

@@ -101,7 +101,8 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
       throw invalid("text", "the text is too long", `Use at most ${textLength} characters.`);
     if (limit > maximumResults)
       throw invalid("limit", `${limit} traces are too many`, `Use at most ${maximumResults}.`);
-    if (!Object.values(TraceOrder).includes(order)) throw invalid("order", "the order is unknown", "Use one that `TraceOrder` lists.");
+    if (!Object.values(TraceOrder).some((known) => known === order))
+      throw invalid("order", "the order is unknown", "Use one that `TraceOrder` lists.");
     return {
       group: group && parseObjectName("group", group, "group"),
       route: route && parseObjectName("route", route, "route"),

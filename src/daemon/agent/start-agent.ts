@@ -91,6 +91,7 @@ export async function startAgent(
     openGuestEndpoint: receiveGuestTelemetry(environment, objects, lifecycle),
     charts: environment.history.charts,
     peerNodes: createPeerNodes(link.peers),
+    logBytes: environment.config.history.logLimitBytes,
     scrubIntervalMs: environment.config.runtime.scrubIntervalMs,
     readUptimeMs: host.readUptimeMs,
     readHostTotals: host.readTotals,

@@ -84,6 +84,7 @@ function createRuntime(
     ownPorts: planOwnPorts(config),
     copyPorts: copyPortsOf(config),
     reservedMemoryBytes: config.node.reserved.memoryBytes,
+    logBytes: config.history.logLimitBytes,
     privateNetworks: networks.guests,
   });
   return withPreparedGuests(runtime, {

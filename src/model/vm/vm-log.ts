@@ -15,7 +15,7 @@ import type { VmAssignment } from "./vm.ts";
 import { isSender } from "./vm-migration.ts";
 
 export const vmLogLimits = {
-  /** This limits all parts together. */
+  /** This limits all parts together, unless `history.log_limit` is set. */
   bytes: 16 * 1024 * 1024,
   files: 512,
   /** A larger file is not continued, because the oldest output is dropped by the file. */
@@ -132,11 +132,11 @@ export function planAppend(files: readonly LogFile[], piece: LogPiece): readonly
 }
 
 /** The oldest files, without which the log is within its limits. Ends stay, so that their parts do not seem to be missing. */
-export function planTrim(files: readonly LogFile[]): readonly LogFile[] {
+export function planTrim(files: readonly LogFile[], limitBytes: number = vmLogLimits.bytes): readonly LogFile[] {
   let bytes = files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   let count = files.length;
   return files.filter(({ kind, sizeBytes }) => {
-    const isDropped = kind !== "own" && (count > vmLogLimits.files || (bytes > vmLogLimits.bytes && sizeBytes > 0));
+    const isDropped = kind !== "own" && (count > vmLogLimits.files || (bytes > limitBytes && sizeBytes > 0));
     if (isDropped) {
       bytes = bytes - sizeBytes;
       count = count - 1;

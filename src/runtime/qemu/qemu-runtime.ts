@@ -82,6 +82,8 @@ export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir
   readonly copyPorts: CopyPorts;
   /** Memory that no VM gets: it is for the node, the system and the hypervisors. Default 0. */
   readonly reservedMemoryBytes?: number;
+  /** The limit of each VM's log. Default: that of the guardian. */
+  readonly logBytes?: number;
   /** Default: guests cannot be in private networks. */
   readonly privateNetworks?: GuestInterfaces;
   readonly telemetry: Telemetry;
@@ -250,6 +252,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     ...prepared,
     diskAccess,
     reservedMemoryBytes,
+    logBytes: options.logBytes,
     telemetry,
     egressGuard,
     ownPorts: options.ownPorts,

@@ -19,62 +19,99 @@ function failRequest(scene: Scene, edge: SimulatedMachine, { intent, placement }
   const vm = { vmId: intent.id, vmName: intent.name, project: intent.project, owner: intent.owner };
   const [ids, startTimeMs] = [{ edge: newTraceId(), application: newTraceId() }, scene.cluster.clock.now() - ageMs];
   function keep({ daemon }: SimulatedMachine, resource: Record<string, string>, spans: GuestSpanOptions[]): void {
-    daemon?.spans.keepOfVm({ vm, request: { bytes: tracesRequest(spans.map(aGuestSpan), resource), items: spans.length } });
+    daemon?.spans.keepOfVm({
+      vm,
+      request: { bytes: tracesRequest(spans.map(aGuestSpan), resource), items: spans.length },
+    });
   }
   const attributes = { ...FAILED, "blixard.route.name": "www", "blixard.edge.request.result": "failed" };
-  keep(edge, { "service.name": EDGE_SERVICE_NAME }, [{ traceId: ids.edge, spanId: EDGE_SPAN, name: "edge", startTimeMs, durationMs, attributes }]);
+  keep(edge, { "service.name": EDGE_SERVICE_NAME }, [
+    { traceId: ids.edge, spanId: EDGE_SPAN, name: "edge", hasError: true, startTimeMs, durationMs, attributes },
+  ]);
   keep(scene.machine(placement?.nodeId), { "service.name": "shop", "blixard.vm.id": intent.id }, [
-    { traceId: ids.application, spanId: ROOT_SPAN, name: "request", startTimeMs: startTimeMs + 1, durationMs: durationMs - 2, attributes: FAILED },
+    {
+      traceId: ids.application,
+      spanId: ROOT_SPAN,
+      name: "request",
+      startTimeMs: startTimeMs + 1,
+      durationMs: durationMs - 2,
+      attributes: FAILED,
+    },
     { traceId: ids.application, parentSpanId: ROOT_SPAN, name: "query", startTimeMs: startTimeMs + 2 },
   ]);
   return ids;
 }
 
-const read = (scene: Scene, value: string) => scene.client(TelemetryService).getTrace({ subject: { case: "traceId", value } });
-const treeOf = (spans: readonly Span[]): string[] => spans.map(({ name, parentSpanId }) => `${name} in ${parentSpanId}`);
+const read = (scene: Scene, value: string) =>
+  scene.client(TelemetryService).getTrace({ subject: { case: "traceId", value } });
+const treeOf = (spans: readonly Span[]): string[] =>
+  spans.map(({ name, parentSpanId }) => `${name} in ${parentSpanId}`);
 const WHOLE_REQUEST = ["edge in ", `request in ${EDGE_SPAN}`, `query in ${ROOT_SPAN}`];
 
-scenario("a failed request that was not sampled is one trace, by either ID and in every list", RECORDING, async (scene) => {
-  const web = await startWeb(scene, { count: 1 });
-  const [member = assert.fail()] = web.members();
-  const edge = scene.otherThan(scene.machine(member.placement?.nodeId));
-  const requests = [20, 60, 40].map((durationMs, index) => failRequest(scene, edge, member, 100 + 10 * index, durationMs));
-  for (const { edge: ofEdge, application } of requests) {
-    for (const traceId of [ofEdge, application]) {
-      const trace = await read(scene, traceId);
-      assert.deepEqual([treeOf(trace.spans), trace.traceId, trace.logTraceId], [WHOLE_REQUEST, traceId, application]);
+scenario(
+  "a failed request that was not sampled is one trace, by either ID and in every list",
+  RECORDING,
+  async (scene) => {
+    const web = await startWeb(scene, { count: 1 });
+    const [member = assert.fail()] = web.members();
+    const edge = scene.otherThan(scene.machine(member.placement?.nodeId));
+    const requests = [20, 60, 40].map((durationMs, index) =>
+      failRequest(scene, edge, member, 100 + 10 * index, durationMs),
+    );
+    for (const { edge: ofEdge, application } of requests) {
+      for (const traceId of [ofEdge, application]) {
+        const trace = await read(scene, traceId);
+        assert.deepEqual([treeOf(trace.spans), trace.traceId, trace.logTraceId], [WHOLE_REQUEST, traceId, application]);
+      }
     }
-  }
-  const telemetry = scene.client(TelemetryService);
-  const expected = requests.map(({ application }) => [application, 3, "www", "web"]);
-  for (const request of [{ onlyFailed: true }, { route: "www" }, { group: "web", withoutNodes: true }, { text: "query" }]) {
-    const { traces } = await telemetry.searchTraces(request);
-    assert.deepEqual(traces.map(({ traceId, spans, route, group }) => [traceId, spans, route, group]), expected);
-  }
-  const slowest = await telemetry.searchTraces({ route: "www", order: TraceOrder.SLOWEST, limit: 1 });
-  assert.deepEqual(slowest.traces.map(({ traceId }) => traceId), [requests[1]?.application]);
+    const telemetry = scene.client(TelemetryService);
+    const expected = requests.map(({ application }) => [application, 3, "www", "web"]);
+    for (const request of [
+      { onlyFailed: true },
+      { route: "www" },
+      { group: "web", withoutNodes: true },
+      { text: "query" },
+    ]) {
+      const { traces } = await telemetry.searchTraces(request);
+      assert.deepEqual(
+        traces.map(({ traceId, spans, route, group }) => [traceId, spans, route, group]),
+        expected,
+      );
+    }
+    const slowest = await telemetry.searchTraces({ route: "www", order: TraceOrder.SLOWEST, limit: 1 });
+    assert.deepEqual(
+      slowest.traces.map(({ traceId }) => traceId),
+      [requests[1]?.application],
+    );
 
-  const pages: string[] = [];
-  for (let before: bigint | undefined; ;) {
-    const endTime = before === undefined ? undefined : { seconds: before / 1_000_000_000n, nanos: Number(before % 1_000_000_000n) };
-    const [next] = (await telemetry.searchTraces({ onlyFailed: true, limit: 1, endTime })).traces;
-    if (next === undefined) break;
-    pages.push(next.traceId);
-    before = next.startTimeUnixNano;
-  }
-  assert.deepEqual(pages, requests.map(({ application }) => application));
-});
+    const pages: string[] = [];
+    for (let before: bigint | undefined; ;) {
+      const endTime =
+        before === undefined ? undefined : { seconds: before / 1_000_000_000n, nanos: Number(before % 1_000_000_000n) };
+      const [next] = (await telemetry.searchTraces({ onlyFailed: true, limit: 1, endTime })).traces;
+      if (next === undefined) break;
+      pages.push(next.traceId);
+      before = next.startTimeUnixNano;
+    }
+    assert.deepEqual(
+      pages,
+      requests.map(({ application }) => application),
+    );
+  },
+);
 
 for (const lostOne of ["canary", "edge", "leader"] as const) {
   scenario(`the evidence of a failed release outlives the node of its ${lostOne}`, RECORDING, async (scene) => {
     const web = await startWeb(scene);
-    await web.release();
+    await web.release("fails-requests");
     await web.untilServing(2, 1);
     const [canary = assert.fail()] = web.members(2);
     const home = scene.machine(canary.placement?.nodeId);
     const machines = { canary: home, edge: scene.otherThan(home), leader: web.leader };
     const ids = failRequest(scene, machines.edge, canary);
-    machines.edge.daemon?.memberCounts.counterOf(canary.intent.id, "edge").keepExample(true, 20, { traceId: ids.edge, spanId: EDGE_SPAN });
+    machines.edge.daemon?.memberCounts
+      .counterOf(canary.intent.id, "edge")
+      .keepExample(true, 20, { traceId: ids.edge, spanId: EDGE_SPAN });
     assert.equal((await web.untilEnded()).evidence?.failedTraceId, ids.edge);
     await scene.pass(3000);
     const ofRelease = traceIdOfRelease(web.assigned.versions[0] ?? assert.fail());
@@ -85,10 +122,15 @@ for (const lostOne of ["canary", "edge", "leader"] as const) {
     await scene.pass(60_000);
     assert.deepEqual(treeOf((await read(scene, ids.edge)).spans), WHOLE_REQUEST);
     const after = await read(scene, ofRelease);
-    const missing = before.spans.filter((span) => !after.spans.some(({ spanId, nodeId }) => spanId === span.spanId && nodeId === span.nodeId));
+    const missing = before.spans.filter(
+      (span) => !after.spans.some(({ spanId, nodeId }) => spanId === span.spanId && nodeId === span.nodeId),
+    );
     assert.deepEqual(treeOf(missing), []);
     const { traces } = await scene.client(TelemetryService).searchTraces({ route: "www", onlyFailed: true });
-    assert.deepEqual(traces.map(({ traceId, spans }) => [traceId, spans]), [[ids.application, 3]]);
+    assert.deepEqual(
+      traces.map(({ traceId, spans }) => [traceId, spans]),
+      [[ids.application, 3]],
+    );
   });
 }
 
@@ -103,7 +145,9 @@ scenario("the story of a failover outlives the node that took the VM", { ...RECO
     return vm.nodeId === successor.id && vm.state === "running";
   });
   await scene.pass(2000);
-  const before = await scene.client(TelemetryService).getTrace({ subject: { case: "vm", value: "web" }, operation: "move" });
+  const before = await scene
+    .client(TelemetryService)
+    .getTrace({ subject: { case: "vm", value: "web" }, operation: "move" });
   assert.ok(before.spans.some((span) => span.nodeId === successor.id && span.name === "vm.start"));
   successor.powerOff();
   await scene.pass(60_000);

@@ -224,6 +224,7 @@ function planCommand(input: LaunchInput, plan: QemuPlan, note: InstanceNote): Gu
     workingDir: qemu.cwd,
     jail: qemu.jail,
     logDir: directory.root,
+    logBytes: host.logBytes,
     channels: planChannels(plan),
     powerOff: { ...planPowerOff(note), timeoutMs: stopTimeoutOf(guest, plan.accelerator) },
     files: planOpenedFiles(plan).flatMap((file) => paths[file] ?? []),
