@@ -8,6 +8,7 @@ export const BENCHMARKS: Readonly<Record<string, () => Promise<BenchmarkRow[]>>>
   "collector-outage": async () => (await import("./collector-outage.ts")).benchCollectorOutage(),
   "record-cell": async () => (await import("./record-cell.ts")).benchRecordCell(),
   "forward-spans": async () => (await import("./forward-spans.ts")).benchForwardSpans(),
+  history: async () => (await import("./history.ts")).benchHistory(),
   "scrape-series": async () => (await import("./scrape-series.ts")).benchScrapeSeries(),
   "vm-list": async () => (await import("./vm-list.ts")).benchVmList(),
   apply: async () => (await import("./apply.ts")).benchApply(),

@@ -116,7 +116,7 @@ async function bundleProgram(dir: string, plugins: readonly Plugin[] = []): Prom
   return toFiles(output);
 }
 
-async function bundleAlone(input: string, file: string): Promise<BundleFile[]> {
+export async function bundleAlone(input: string, file: string): Promise<BundleFile[]> {
   await using bundle = await rolldown({ ...OPTIONS, input });
   return toFiles(await bundle.write({ file, codeSplitting: false }));
 }

@@ -46,14 +46,13 @@ export function linkDirectly(files: HistoryFiles): HistoryLink {
 }
 
 /** The thread starts with the first call, and again after it has failed. */
-export function linkToThread(settings: ThreadSettings, clock: Pick<Clock, "monotonicMs">): HistoryLink {
+export function linkToThread(settings: ThreadSettings, clock: Pick<Clock, "monotonicMs">, entryPath = threadEntry()): HistoryLink {
   const waiting: PromiseWithResolvers<never>[] = [];
   let thread: Worker | undefined;
   let failure: { readonly error: BlixardError; readonly untilMs: number } | undefined;
 
   function start(): Worker {
-    const entry = join(import.meta.dirname, import.meta.filename.endsWith(".ts") ? "main.ts" : "../history-thread.js");
-    const worker = new Worker(entry, { workerData: settings, resourceLimits: HEAP, execArgv: [] });
+    const worker = new Worker(entryPath, { workerData: settings, resourceLimits: HEAP, execArgv: [] });
     let cause: unknown;
     worker.on("message", (answer: Answer) => {
       const caller = waiting.shift();
@@ -93,6 +92,11 @@ export function linkToThread(settings: ThreadSettings, clock: Pick<Clock, "monot
       }
     },
   };
+}
+
+/** When run from source, it is in this folder; in a bundle, it is beside the entry point. */
+function threadEntry(): string {
+  return join(import.meta.dirname, import.meta.filename.endsWith(".ts") ? "main.ts" : "../history-thread.js");
 }
 
 function unusable(directory: string, cause: unknown): BlixardError {
