@@ -48,7 +48,8 @@ function placesIn({ request }: SpansOfVm) {
         for (const span = spans.message(); span.next();) {
           const { field, start, end } = span;
           if (field === spanFields.traceId) places.traceIds.push(start);
-          else if ((field === spanFields.spanId || field === spanFields.parentSpanId) && end > start) places.spanIds.push(start);
+          else if ((field === spanFields.spanId || field === spanFields.parentSpanId) && end > start)
+            places.spanIds.push(start);
           else if (field === spanFields.start || field === spanFields.end) places.times.push(start);
         }
       }
@@ -58,14 +59,16 @@ function placesIn({ request }: SpansOfVm) {
 }
 
 const requests = recorded.map((spans) => ({ spans, ...placesIn(spans) }));
-const idsOf = ({ bytes, traceIds }: (typeof requests)[number]) => traceIds.map((at) => bytes.toString("hex", at, at + 16));
+const idsOf = ({ bytes, traceIds }: (typeof requests)[number]) =>
+  traceIds.map((at) => bytes.toString("hex", at, at + 16));
 
 /** The same change to all IDs keeps each trace together. */
 function renew(laterMs: number): void {
   const [mask, laterNano] = [randomBytes(16), BigInt(Math.round(laterMs)) * 1_000_000n];
   for (const { bytes, traceIds, spanIds, times } of requests) {
     const change = (at: number, length: number): void => {
-      for (let index = 0; index < length; index += 4) bytes.writeInt32LE(bytes.readInt32LE(at + index) ^ mask.readInt32LE(index), at + index);
+      for (let index = 0; index < length; index += 4)
+        bytes.writeInt32LE(bytes.readInt32LE(at + index) ^ mask.readInt32LE(index), at + index);
     };
     for (const at of traceIds) change(at, 16);
     for (const at of spanIds) change(at, 8);
@@ -84,7 +87,10 @@ async function timesOf(ask: (index: number) => Promise<unknown>): Promise<number
 }
 
 async function measure(wantedSpans: number): Promise<HistoryFigures> {
-  const ofRound = { spans: recorded.reduce((sum, { request }) => sum + request.items, 0), traces: new Set(requests.flatMap(idsOf)).size };
+  const ofRound = {
+    spans: recorded.reduce((sum, { request }) => sum + request.items, 0),
+    traces: new Set(requests.flatMap(idsOf)).size,
+  };
   const rounds = Math.ceil(wantedSpans / ofRound.spans);
   // This also lets the heap of this thread grow before the memory is measured.
   for (let step = 0; step < 50; step++) renew(-(PERIOD_MS + 4 * 60_000) / 50);
@@ -109,16 +115,28 @@ async function measure(wantedSpans: number): Promise<HistoryFigures> {
   /** A server asks each node for twice as many as it lists. */
   async function list(query: Partial<TraceQuery>): Promise<void> {
     const limit = 2 * traceSearchLimits.defaultResults;
-    const found = await history.traces.search({ ...ANY_TRACE, projects: ["shop"], startTimeMs: Date.now() - 3_600_000, limit, ...query });
+    const found = await history.traces.search({
+      ...ANY_TRACE,
+      projects: ["shop"],
+      startTimeMs: Date.now() - 3_600_000,
+      limit,
+      ...query,
+    });
     assert.deepEqual([found.traces.length, found.isPartial], [limit, false]);
   }
   const readsMs = await timesOf(async () => {
-    const { spans } = await history.traces.read(known[randomInt(known.length)] ?? "", { guests: undefined, withCopies: true });
+    const { spans } = await history.traces.read(known[randomInt(known.length)] ?? "", {
+      guests: undefined,
+      withCopies: true,
+    });
     assert.notEqual(spans.length, 0);
   });
   const slowestMs = await timesOf((index) => list({ route: index % 2 === 0 ? "shop" : "account", order: "slowest" }));
   const failedMs = await timesOf(() => list({ group: "front", onlyFailed: true }));
-  assert.deepEqual(telemetry.series(nodeHistoryLost).filter(({ value }) => value !== 0), []);
+  assert.deepEqual(
+    telemetry.series(nodeHistoryLost).filter(({ value }) => value !== 0),
+    [],
+  );
   const figures = {
     ...{ spans: rounds * ofRound.spans, traces: rounds * ofRound.traces, readsMs, slowestMs, failedMs },
     arrivedBytes: rounds * requests.reduce((sum, { bytes }) => sum + bytes.length, 0),

@@ -44,9 +44,17 @@ export async function recordSdkSpans(): Promise<SpansOfVm[]> {
   const recorded: SpansOfVm[] = [];
 
   async function start(name: string, [program = "", ...args]: readonly string[]) {
-    const vm = { vmId: randomUUID(), vmName: `${name}-v7-3f9a1`, project: "shop", owner: { kind: "group", name, version: 7 } };
+    const vm = {
+      vmId: randomUUID(),
+      vmName: `${name}-v7-3f9a1`,
+      project: "shop",
+      owner: { kind: "group", name, version: 7 },
+    };
     const { inlet, telemetry } = cleanup.use(await openMemberInlet(vm));
-    telemetry.keepSpansIn({ keepSpan: () => undefined, keepOfVm: (spans) => recorded.push({ ...spans, vm, exampleIds: [] }) });
+    telemetry.keepSpansIn({
+      keepSpan: () => undefined,
+      keepOfVm: (spans) => recorded.push({ ...spans, vm, exampleIds: [] }),
+    });
     const receiver = cleanup.use(createOtlpReceiver({ ...telemetry, ...telemetry.guests, inlet }));
     const listener = cleanup.use(createServer((socket) => receiver.accept(socket)).listen(0, "127.0.0.1"));
     await once(listener, "listening");
@@ -80,9 +88,13 @@ export async function recordSdkSpans(): Promise<SpansOfVm[]> {
     ofEdge.push(await sendRequest(front.port, index));
     if (index % REQUESTS_PER_BATCH === 0) front.telemetry.guests.recordEdgeSpans(front.vm, ofEdge.splice(0));
     if (index % (REQUESTS / CHECKS) !== 0) continue;
-    for (const { port } of [front, prices]) await fetch(`http://127.0.0.1:${port}/health`, { headers: { "user-agent": CHECK_USER_AGENT } });
+    for (const { port } of [front, prices])
+      await fetch(`http://127.0.0.1:${port}/health`, { headers: { "user-agent": CHECK_USER_AGENT } });
   }
-  const checks = () => recorded.flatMap(({ request }) => [...readSpanHeads(Buffer.from(request.bytes))]).filter(({ name }) => name === "GET /health");
+  const checks = () =>
+    recorded
+      .flatMap(({ request }) => [...readSpanHeads(Buffer.from(request.bytes))])
+      .filter(({ name }) => name === "GET /health");
   await waitFor("the last spans", () => checks().length === 2 * CHECKS);
   return recorded;
 }

@@ -12,7 +12,11 @@ export interface Subject extends Disposable {
 }
 
 /** Starts `script` from this folder. Resolves with its first message when it is ready. */
-export async function startSubject(script: string, kind: string, nodeFlags: readonly string[] = process.execArgv): Promise<{ subject: Subject; ready: unknown }> {
+export async function startSubject(
+  script: string,
+  kind: string,
+  nodeFlags: readonly string[] = process.execArgv,
+): Promise<{ subject: Subject; ready: unknown }> {
   const child = fork(join(import.meta.dirname, script), [kind], { execArgv: [...nodeFlags] });
   const subject: Subject = {
     async ask(word) {

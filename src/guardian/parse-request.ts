@@ -109,7 +109,9 @@ function parseGuestCommand(value: JsonObject): GuestCommand {
     workingDir: asAbsolutePath(value["workingDir"], "workingDir"),
     jail: value["jail"] === undefined ? undefined : parseJail(asObject(value["jail"], "jail")),
     logDir: asAbsolutePath(value["logDir"], "logDir"),
-    ...(value["logBytes"] !== undefined && { logBytes: Math.max(LEAST_LOG_BYTES, asNumber(value["logBytes"], "logBytes")) }),
+    ...(value["logBytes"] !== undefined && {
+      logBytes: Math.max(LEAST_LOG_BYTES, asNumber(value["logBytes"], "logBytes")),
+    }),
     channels,
     powerOff: value["powerOff"] === undefined ? undefined : parsePowerOff(asObject(value["powerOff"], "powerOff")),
     files: asList(value["files"], "files", MAXIMUM_FILES).map((path) => asAbsolutePath(path, "files")),

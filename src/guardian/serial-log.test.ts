@@ -29,7 +29,11 @@ describe("the serial log", () => {
   it("follows a limit that a later guest raises or lowers", async () => {
     const log = await openSerialLog(dir, limits);
     const sizes: number[] = [];
-    for (const [capacityBytes, bytes] of [[1000, 300], [8000, 6000], [1000, 600]] as const) {
+    for (const [capacityBytes, bytes] of [
+      [1000, 300],
+      [8000, 6000],
+      [1000, 600],
+    ] as const) {
       log.setLimits(serialLogLimitsOf(capacityBytes));
       await log.append(Buffer.alloc(bytes));
       sizes.push(await sizeOnDisk());

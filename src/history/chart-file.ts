@@ -74,7 +74,7 @@ export class ChartFile {
     const own = itemsOfLargestHolder(all, ({ project }) => project);
     const ids = own.slice(0, Math.ceil(own.length * EVICTED_SHARE)).map(({ id }) => id);
     const count = "SELECT count(*) AS points FROM points WHERE series IN (SELECT value FROM json_each(:ids))";
-    const [{ points = 0 } = {}] = this.database.all<{ points: number }>(count, { ids: JSON.stringify(ids) });
+    const [{ points } = { points: 0 }] = this.database.all<{ points: number }>(count, { ids: JSON.stringify(ids) });
     this.database.transaction(() => {
       this.database.run("DELETE FROM points WHERE series IN (SELECT value FROM json_each(?))", JSON.stringify(ids));
       this.database.run("DELETE FROM series WHERE id IN (SELECT value FROM json_each(?))", JSON.stringify(ids));

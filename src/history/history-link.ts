@@ -46,7 +46,11 @@ export function linkDirectly(files: HistoryFiles): HistoryLink {
 }
 
 /** The thread starts with the first call, and again after it has failed. */
-export function linkToThread(settings: ThreadSettings, clock: Pick<Clock, "monotonicMs">, entryPath = threadEntry()): HistoryLink {
+export function linkToThread(
+  settings: ThreadSettings,
+  clock: Pick<Clock, "monotonicMs">,
+  entryPath = threadEntry(),
+): HistoryLink {
   const waiting: PromiseWithResolvers<never>[] = [];
   let thread: Worker | undefined;
   let failure: { readonly error: BlixardError; readonly untilMs: number } | undefined;

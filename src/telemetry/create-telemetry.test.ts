@@ -9,7 +9,7 @@ import { Secret } from "#base/secret.ts";
 import { startOtlpReceiver, type OtlpReceiver } from "#test/support/otlp-receiver.ts";
 import { buildSpan } from "#test/support/spans.ts";
 import { keepInMemory, readSpans } from "#test/support/memory-history.ts";
-import { createTelemetry, type TelemetryRuntime } from "./create-telemetry.ts";
+import { createTelemetry } from "./create-telemetry.ts";
 import type { OtlpOptions, TelemetryOptions } from "./telemetry-options.ts";
 
 interface Overrides {

@@ -18,6 +18,8 @@ import { MAXIMUM_LEAVING_VMS } from "#control/moves/plan-drain.ts";
 import { MAXIMUM_TOKENS } from "#control/vm/user-data.ts";
 import { KEPT_AT_EACH_END, TRASH_MS } from "#disks/rules/disk-set.ts";
 import { MAXIMUM_SNAPSHOTS } from "#disks/rules/vm-snapshot.ts";
+import { answerLimits } from "#history/traces/read-trace.ts";
+import { longestUsage } from "#model/usage.ts";
 import { serialLogLimits } from "#guardian/serial-log.ts";
 import { MAXIMUM_FILE_BYTES } from "#image/image-header.ts";
 import { MAXIMUM_FILES as MAXIMUM_IMAGE_FILES } from "#image/layers/read-layer.ts";
@@ -245,7 +247,15 @@ export const inputLimits: readonly Table[] = [
     title: "Logs and telemetry",
     columns,
     rows: [
-      ["the log of a VM, with its OTLP records", size(serialLogLimits.capacityBytes)],
+      ["the log of a VM, with its OTLP records", figures`${size(serialLogLimits.capacityBytes)} by default`],
+      [
+        "history of traces, and of charts",
+        figures`${duration(telemetryDefaults.history.traceRetentionMs)} by default; ${duration(longestUsage.keptMs)}`,
+      ],
+      [
+        "what one node returns of a trace",
+        figures`${answerLimits.spans} spans and ${size(answerLimits.bytes)} of its own, and as much of guests`,
+      ],
       [
         "a line, and a record",
         figures`${size(LONGEST_LINE_BYTES)}, then it is split; ${size(MAXIMUM_CONTENT_BYTES)}, then it is cut`,

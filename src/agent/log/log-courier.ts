@@ -205,7 +205,8 @@ function createStoredLogs(options: LogCourierOptions) {
   const epochHere = (vmId: string) => findVm(vmId)?.assignment?.epoch;
   const list = async (vmId: string, ownEpoch?: number) => orderLogFiles(await logFiles.list(vmId), ownEpoch);
   const listWithOwn = (vmId: string) => list(vmId, epochHere(vmId));
-  const trim = (vmId: string) => change(vmId, async () => remove(vmId, planTrim(await listWithOwn(vmId), options.logBytes)));
+  const trim = (vmId: string) =>
+    change(vmId, async () => remove(vmId, planTrim(await listWithOwn(vmId), options.logBytes)));
 
   async function remove(vmId: string, files: readonly LogFile[]): Promise<void> {
     for (const { name } of files) await logFiles.remove(vmId, name);

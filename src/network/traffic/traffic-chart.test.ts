@@ -24,6 +24,9 @@ test("the chart that version 0.1.0 has saved goes on after the upgrade, with eac
   const service = { id: "id", name: "web", project: "shop", members: [], listeners: [], routes: [] };
   tallies.update([service], { id: { totals: {}, rings: rings.map((ring) => ring.save()) } });
   const { points } = await trafficOf(tallies.services.get("id") ?? assert.fail(), 2 * 3_600_000, clock.now());
-  assert.equal(points.reduce((sum, { answered }) => sum + answered, 0), 900);
+  assert.equal(
+    points.reduce((sum, { answered }) => sum + answered, 0),
+    900,
+  );
   assert.equal(tallies.save()["id"]?.rings.length, 1, "the next daemon does not add it again");
 });

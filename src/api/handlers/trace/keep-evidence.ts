@@ -1,5 +1,5 @@
 /**
- * Gives each server a copy of the traces that explain a release or a move, because the node that has recorded them is
+ * Gives each server a copy of the traces that explain a release, a move or a problem, because the node that has recorded them is
  * often the one that is lost next. The store names these traces. Each server collects them for itself, so nothing waits
  * for a leader, and no agent gets the spans of other nodes.
  */
@@ -8,7 +8,7 @@ import { createWakeSignal } from "#base/wake-signal.ts";
 import type { Group } from "#gen/api/blixard/v1/group_pb.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
-import type { StoreChange, StoreView } from "#store/cache/store-view.ts";
+import { PROBLEMS, type StoreChange, type StoreView } from "#store/cache/store-view.ts";
 import { traceIdOfRelease } from "#view/group/release-texts.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import { spanFromAnswer } from "#wire/span-message.ts";
@@ -20,12 +20,15 @@ interface Evidence {
   readonly project: string;
   /** When it changes, the trace probably has new spans. */
   readonly stage: string;
-  /** Only the servers and these nodes have spans of a move. Undefined for a release, whose requests any node may get. */
+  /** Only the servers and these nodes have spans of a move. Undefined: any node may have some. */
   readonly nodeIds?: readonly string[];
 }
 
-/** A program exports its spans up to 5 s after their end. A lost node moves many VMs, so those wait for each other. */
-const DELAYS_MS = { release: [0, 2_000, 12_000], move: [1_000, 12_000] } as const;
+/**
+ * A program exports its spans up to 5 s after their end, and a boot may take a minute. A lost node moves many VMs, so
+ * those wait for each other.
+ */
+const DELAYS_MS = { other: [0, 2_000, 12_000, 90_000], move: [1_000, 12_000] } as const;
 /** A server that starts also copies what has happened in this time. */
 const RECENT_MS = 3_600_000;
 const PAUSE_MS = 20;
@@ -43,7 +46,7 @@ export function createEvidenceKeeper({ cache, clock, tasks }: Pick<ServerPorts, 
     const { traceId, stage, nodeIds } = evidence;
     if (traceId === "" || stages.get(traceId) === stage) return;
     stages.set(traceId, stage);
-    const dueMs = DELAYS_MS[nodeIds === undefined ? "release" : "move"].map((delayMs) => clock.monotonicMs() + delayMs);
+    const dueMs = DELAYS_MS[nodeIds === undefined ? "other" : "move"].map((delayMs) => clock.monotonicMs() + delayMs);
     waiting.set(traceId, { evidence, dueMs });
     for (const table of [stages, waiting]) {
       const [oldest = ""] = table.keys();
@@ -75,7 +78,8 @@ export function createEvidenceKeeper({ cache, clock, tasks }: Pick<ServerPorts, 
       for await (const change of cache.subscribe(signal)) {
         const view = cache.snapshot();
         // A single node has nobody whom it could outlive.
-        if (view.registrations.size > 1) for (const evidence of evidenceIn(view, change, clock.now())) notice(evidence);
+        if (view.registrations.size > 1)
+          for (const evidence of evidenceIn(view, change, clock.now(), (id) => stages.has(id))) notice(evidence);
       }
     },
   };
@@ -96,12 +100,24 @@ async function copy(ports: ServerPorts, { traceId, project, nodeIds }: Evidence,
   if (spans.length > 0) await ports.traces.keepCopies(project, spans, exported);
 }
 
-function* evidenceIn(view: StoreView, change: StoreChange, nowMs: number): Generator<Evidence> {
+function* evidenceIn(
+  view: StoreView,
+  change: StoreChange,
+  nowMs: number,
+  isKnown: (traceId: string) => boolean,
+): Generator<Evidence> {
   const groupIds = change.objectIds.get(groupKind.name) ?? [];
   const groups = change.everything
     ? view.objects(groupKind)
     : [...groupIds].flatMap((id) => view.objectById(groupKind, id) ?? []);
   for (const group of groups) yield* evidenceOfGroup(group, nowMs);
+  const problemKeys = change.everything ? view.problems.keys() : (change.objectIds.get(PROBLEMS) ?? []);
+  for (const key of problemKeys) {
+    const problem = view.problems.get(key)?.value;
+    if (problem === undefined || !isWithinLast(RECENT_MS, timeFromMessage(problem.startTime), nowMs)) continue;
+    // A release or a move may name the same trace, and knows more about its progress.
+    if (!isKnown(problem.traceId)) yield { traceId: problem.traceId, project: problem.project, stage: "problem" };
+  }
   for (const vmId of change.everything ? view.placements.keys() : change.vmIds) {
     const { move, nodeId } = view.placements.get(vmId)?.value ?? {};
     const project = view.intents.get(vmId)?.value.project;
