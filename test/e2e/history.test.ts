@@ -94,7 +94,7 @@ test("the history stops writing before the disk is full, so the store goes on", 
   assert.deepEqual(await listedVms(node), ["before"]);
   assert.ok((await countOf(node, /^blixard_node_history_lost_total.*disk_full/)) > 0);
   await waitFor("the report", async () =>
-    /history.*almost full/.test((await node.cli(["node", "get", "node-1"])).stdout),
+    /history.*almost full/s.test((await node.cli(["node", "get", "node-1"])).stdout),
   );
 
   await rm(filler);
