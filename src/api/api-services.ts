@@ -48,6 +48,7 @@ import { createMachineHandler } from "./handlers/machine-handler.ts";
 import { createMembershipHandler } from "./handlers/membership-handler.ts";
 import { createNodeHandler } from "./handlers/node-handler.ts";
 import { createCertificateHandler } from "./handlers/certificate-handler.ts";
+import { createNotifierHandler } from "./handlers/notifier-handler.ts";
 import { createObjectHandler } from "./handlers/object-handler.ts";
 import { createNodeProblemHandler } from "./handlers/problems/check-nodes.ts";
 import { createProblemHandler } from "./handlers/problems/problem-handler.ts";
@@ -82,6 +83,7 @@ const ownMethods: Readonly<Record<string, (ports: ServerPorts) => object>> = {
   certificate: createCertificateHandler,
   group: createGroupHandler,
   job: createJobHandler,
+  notifier: createNotifierHandler,
 };
 
 export const apiServices: readonly ApiService[] = [

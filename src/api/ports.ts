@@ -46,6 +46,7 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import type { MemberCounts } from "#telemetry/guest-port.ts";
 import type { LogLevel, Telemetry } from "#telemetry/port.ts";
+import type { TestNotifier } from "#control/notifier/notifier-requests.ts";
 import type { KeyCustody } from "#control/secret/key-custody.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 
@@ -100,6 +101,7 @@ export interface ServerPorts extends NodePorts {
   readonly backups: BackupRequests;
   readonly traceRules: TraceRules;
   readonly silences: Silences;
+  readonly testNotifier: TestNotifier;
   readonly images: ImageStore;
   readonly manifests: ImageRepository;
   /** The catalog is read for each call, so that changes apply immediately. */

@@ -55,6 +55,9 @@ export const commandTable: CommandTable = {
   "secret delete": async () => (await import("./commands/secret.ts")).secretDelete,
   "secret update": async () => (await import("./commands/secret.ts")).secretUpdate,
 
+  "notifier create": async () => (await import("./commands/notifier.ts")).notifierCreate,
+  "notifier test": async () => (await import("./commands/notifier.ts")).notifierTest,
+
   "certificate renew": async () => (await import("./commands/certificate.ts")).certificateRenew,
 
   "job create": async () => (await import("./commands/job.ts")).jobCreate,

@@ -7,6 +7,7 @@ import { jobKind } from "./declared/job/job.ts";
 import type { DerivedKind, Kind } from "./kind.ts";
 import { networkKind } from "./declared/network/network.ts";
 import { memberKind, nodeAddressesKind, peerKind } from "./declared/network/network-members.ts";
+import { notifierKind } from "./declared/notifier.ts";
 import { exportingProjectKind, projectKind } from "./declared/project.ts";
 import { routeKind } from "./declared/network/route.ts";
 import { publicationKind } from "./declared/network/publication.ts";
@@ -19,6 +20,7 @@ import { volumeKind } from "./declared/volume.ts";
 export const allKinds: readonly Kind[] = [
   projectKind,
   secretKind,
+  notifierKind,
   networkKind,
   ruleKind,
   serviceKind,

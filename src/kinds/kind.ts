@@ -17,6 +17,7 @@ import {
 } from "@bufbuild/protobuf";
 import type { GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { secret } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import type { NotifierStatus } from "#gen/api/blixard/v1/notifier_pb.ts";
 import type { Change, Metadata, ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import type { VmSpec } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Power } from "#model/access/host-access.ts";
@@ -173,6 +174,8 @@ export interface KindView {
   /** Returns the VMs in the order of their names, from the first name after `after`. */
   vmsByName(project: string, after?: string): IteratorObject<Vm>;
   readonly backups: BackupView;
+  /** Says how the deliveries of each notifier go, by its ID. */
+  readonly notifierStatuses: ReadonlyMap<string, NotifierStatus>;
   /**
    * Declarations also run in browsers, so they cannot import the cryptography that this needs.
    * @throws BlixardError INVALID_ARGUMENT

@@ -2,11 +2,13 @@
 import { isMessage } from "@bufbuild/protobuf";
 import { BackupTargetSpecSchema } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import type { InspectNetworkResponse } from "#gen/api/blixard/v1/connection_pb.ts";
+import { NotifierSchema } from "#gen/api/blixard/v1/notifier_pb.ts";
 import type { VmSpec } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Volume } from "#gen/api/blixard/v1/volume_pb.ts";
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { unusedFieldsOfTarget } from "#kinds/declared/backup/backup-target.ts";
+import { unusedFieldsOfNotifier } from "#kinds/declared/notifier.ts";
 import { redundancyText } from "#kinds/declared/volume.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { isProjectKind, type Kind, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
@@ -29,7 +31,7 @@ export function objectProperties(
   figures: readonly Property[] = [],
 ): readonly Property[] {
   const { id, name, project, labels, generation, created, updated, appliedFrom } = object.metadata;
-  const unused = isMessage(object.spec, BackupTargetSpecSchema) ? unusedFieldsOfTarget(object.spec) : [];
+  const unused = unusedFieldsOf(object);
   const fields = kind.fields.filter((field) => !unused.includes(field.name));
   // A column replaces the field with the same title, because it may add what the server chose.
   const values = new Map(fields.map((field) => [field.field.title, fieldText(object, field)]));
@@ -50,6 +52,11 @@ export function objectProperties(
     ["Changed", generation > 1 ? changeText(updated) : ""],
     ["Applied from", appliedFrom],
   ];
+}
+
+function unusedFieldsOf(object: ObjectOf): readonly string[] {
+  if (isMessage(object.spec, BackupTargetSpecSchema)) return unusedFieldsOfTarget(object.spec);
+  return isMessage(object, NotifierSchema) ? unusedFieldsOfNotifier(object.assigned?.format ?? "") : [];
 }
 
 /** Shows only the settings that are given. */

@@ -37,6 +37,7 @@ export function createMembershipHandler(ports: ServerPorts): ServiceImpl<typeof 
       return {};
     },
     listServers: () => ({ servers: contact.serverAddresses() }),
+    checkQuorum: () => ({ nodeId: ports.nodeId, hasQuorum: cache.outdatedSinceMs() === undefined }),
     checkKeys({ keys }) {
       if (keys.length > accessLimits.checkedKeys) {
         throw invalid("keys", `${keys.length} keys are too many`, `Send at most ${accessLimits.checkedKeys}.`);

@@ -31,6 +31,7 @@ import { changedFields, isSet, readField } from "#kinds/spec.ts";
 import { readGivenVm, vmOf } from "#kinds/vm-settings.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { ObjectRepository, ObjectWrite } from "#store/repositories/object-repository.ts";
+import { requireNotifierRights } from "../notifier/notifier-rights.ts";
 import { requireSecretRights } from "../secret/secret-rights.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import type { Request } from "../request.ts";
@@ -213,6 +214,7 @@ export function checkPowers<T extends KindMessage>(
   requirePowers(requester, powersOf(plan.after), powersOf(plan.before));
   checkVmSettings(kind, requester, plan);
   if (requester.principal !== undefined) requireSecretRights(requester.principal, requester.view, kind, plan);
+  if (requester.principal !== undefined) requireNotifierRights(requester.principal, requester.view, plan);
   if (requester.principal !== undefined && plan.before !== undefined)
     requireRightToWeaken(kind, requester.principal, plan.before, plan.after);
   return plan;

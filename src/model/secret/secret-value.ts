@@ -17,6 +17,8 @@ export const secretPurposes = [
   "s3-secret-key",
   "s3-session-token",
   "otlp-header",
+  "notifier-url",
+  "webhook-key",
 ] as const;
 export type SecretPurpose = (typeof secretPurposes)[number];
 
@@ -25,6 +27,8 @@ const PURPOSES_IN_HEADERS: ReadonlySet<string> = new Set<SecretPurpose>([
   "s3-secret-key",
   "s3-session-token",
   "otlp-header",
+  "notifier-url",
+  "webhook-key",
 ]);
 const BYTE_ORDER_MARK = /^\u00EF\u00BB\u00BF/;
 const ONE_LINE = /^([ -~]+)(?:\r?\n)?$/;

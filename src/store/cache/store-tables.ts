@@ -3,8 +3,10 @@
  * node) that is updated with each record. `watch-cache.ts` fills it.
  */
 import { randomBytes } from "node:crypto";
+import { create } from "@bufbuild/protobuf";
 import { addIn, deleteIn } from "#base/maps.ts";
 import { readCertificate } from "#certificate/read-certificate.ts";
+import { type NotifierStatus, NotifierStatusSchema } from "#gen/api/blixard/v1/notifier_pb.ts";
 import type { Problem, Silence } from "#gen/api/blixard/v1/problem_pb.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
 import { type AuthorityState, noAuthorities, withoutPrivateKeys } from "#model/access/authority.ts";
@@ -24,6 +26,7 @@ import {
   leaseHolderCodec,
   memberReportCodec,
   nodeKeysCodec,
+  notificationsCodec,
   placementCodec,
   problemCodec,
   serverPartCodec,
@@ -70,6 +73,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   const applies = new Map<string, Versioned<StoredApply>>();
   const problems = new Map<string, Versioned<Problem>>();
   const silences = new Map<string, Versioned<Silence>>();
+  const notifierStatuses = new Map<string, NotifierStatus>();
   const users = new Map<string, User>();
   const nodeKeys = new Map<string, NodeKeys>();
   const authorities = new Map<string, AuthorityState>();
@@ -94,6 +98,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     applies: recordsIn(applies, decodeApply, (id) => ({ kind: "object", of: APPLIES, ids: [id] })),
     problems: recordsIn(problems, problemCodec.decode, (id) => ({ kind: "object", of: PROBLEMS, ids: [id] })),
     silences: recordsIn(silences, silenceCodec.decode, (id) => ({ kind: "object", of: PROBLEMS, ids: [id] })),
+    notifications: recordsIn(notifierStatuses, decodeNotifierStatus),
     "apply-parts": ignored,
     "vm-names": ignored,
     tokens: ignored,
@@ -137,6 +142,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     applies,
     problems,
     silences,
+    notifierStatuses,
     users,
     nodeKeys,
     get authorities() {
@@ -272,6 +278,12 @@ function createClusterTables(monotonicMs: () => number) {
 /** Private keys stay in the store. */
 function decodeAuthorities(entry: KeyValue): AuthorityState {
   return withoutPrivateKeys(authoritiesCodec.decode(entry).value);
+}
+
+/** Only the leader needs the notices, and it reads them from the store. */
+function decodeNotifierStatus(entry: KeyValue): NotifierStatus {
+  const { status, waiting } = notificationsCodec.decode(entry).value;
+  return { ...(status ?? create(NotifierStatusSchema)), waitingCount: waiting.length };
 }
 
 function hasTrash(vmId: string, view: StoreView): boolean {

@@ -50,6 +50,7 @@ const partCounts = {
   "apply-parts": 3,
   problems: 1,
   silences: 1,
+  notifications: 1,
 };
 export const recordKinds = Object.keys(partCounts) as readonly RecordKind[];
 export type RecordKind = keyof typeof partCounts;
@@ -104,6 +105,7 @@ export const applyPartPrefix = (applyId: string, list: string): string =>
   `${STORE_PREFIX}apply-parts/${applyId}/${list}/`;
 export const problemKey = (recordId: string): string => `${STORE_PREFIX}problems/${recordId}`;
 export const silenceKey = (silenceId: string): string => `${STORE_PREFIX}silences/${silenceId}`;
+export const notificationsKey = (notifierId: string): string => `${STORE_PREFIX}notifications/${notifierId}`;
 export const authoritiesKey = `${STORE_PREFIX}authorities`;
 export const tokenKey = (tokenId: string): string => `${STORE_PREFIX}tokens/${tokenId}`;
 export const userKey = (name: string): string => `${STORE_PREFIX}users/${name}`;

@@ -4,6 +4,7 @@ import { BackupTargetStatusSchema } from "#gen/api/blixard/v1/backup_target_pb.t
 import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { ProblemSchema, SilenceSchema } from "#gen/api/blixard/v1/problem_pb.ts";
 import { ApplyPartRecordSchema, ApplyRecordSchema } from "#gen/store/blixard/store/v1/apply_pb.ts";
+import { NotificationsRecordSchema } from "#gen/store/blixard/store/v1/notifier_pb.ts";
 import * as records from "#gen/store/blixard/store/v1/records_pb.ts";
 import { Secret } from "#base/secret.ts";
 import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
@@ -261,6 +262,7 @@ export const applyPartCodec = createMessageCodec(ApplyPartRecordSchema);
 
 export const problemCodec = createMessageCodec(ProblemSchema);
 export const silenceCodec = createMessageCodec(SilenceSchema);
+export const notificationsCodec = createMessageCodec(NotificationsRecordSchema);
 
 export const clusterKeyCodec = createMessageCodec(records.ClusterKeyRecordSchema);
 export const measuredTimeCodec = createRecordCodec(mapModel<MeasuredTime>().to(records.MeasuredTimeRecordSchema));

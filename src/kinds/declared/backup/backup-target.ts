@@ -12,9 +12,8 @@ import {
   type BackupTargetSpec,
 } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { Secret } from "#base/secret.ts";
-import type { Right } from "#model/access/principal.ts";
 import { MINIMUM_KEY_BYTES, s3Addressings, sseAlgorithms, type TargetAccess } from "#model/backup/archive.ts";
-import { reaches } from "#model/backup/endpoint-reach.ts";
+import { powersOfReach, reaches } from "#model/backup/endpoint-reach.ts";
 import { invalid } from "#model/names.ts";
 import { choiceField, flagField, textField } from "#model/vm/vm-field-kinds.ts";
 import { minuteText } from "#wire/common-codec.ts";
@@ -34,10 +33,6 @@ const CONNECTION = [
   "sse",
   "sseKmsKeyId",
 ] as const;
-const RIGHTS_OF_REACH: Readonly<Record<string, readonly Right[]>> = {
-  private: ["private-ranges"],
-  nodes: ["private-ranges", "nodes"],
-};
 const BINARY = "base64:";
 const NEW_KEY = "`blixard backup key create backup.key` makes one.";
 const credential = { maximumLength: 256, pattern: /^[!-~]+$/, expectation: "text without spaces" };
@@ -161,7 +156,7 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     return [
       ...(url.startsWith("/") ? [{ right: "backup-targets", field: "spec.url", value: url } as const] : []),
       ...(s3Endpoint === "" ? [] : [{ right: "backup-targets", field: "spec.s3Endpoint", value } as const]),
-      ...(RIGHTS_OF_REACH[reach] ?? []).map((right) => ({ right, field: "spec.reach", value })),
+      ...powersOfReach(reach, value),
     ];
   },
   // Each can lead to another place, or make all backups fail.

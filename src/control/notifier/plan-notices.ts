@@ -1,0 +1,163 @@
+/**
+ * Compares the problems with what a notifier has reported, and decides which notices follow. Pure.
+ *
+ *   unreported ── it has lasted ──► reported ── it has stayed away ──► unreported
+ *                   "opened"                         "ended"
+ *
+ * A problem that returns while it is still reported makes no notice. So waiting longer for the end is all that it takes
+ * to keep a flapping problem quiet. All times come from the stored problems, so a new leader decides the same.
+ */
+import { create } from "@bufbuild/protobuf";
+import { isInFuture } from "#base/clock.ts";
+import { type Problem, ProblemSchema, ProblemSeverity } from "#gen/api/blixard/v1/problem_pb.ts";
+import { type Notice, NoticeSchema, type NotificationsRecord } from "#gen/store/blixard/store/v1/notifier_pb.ts";
+import type { StoredNotifier } from "#kinds/declared/notifier.ts";
+import { notifierLimits } from "#model/notifier.ts";
+import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
+import { isOpen } from "../problems/list-problems.ts";
+
+export const noticeTiming = {
+  /** A restart of a daemon is over before this, and what follows from a problem has been assigned to it. */
+  failureMs: 10_000,
+  warningMs: 60_000,
+  /** Short occurrences within this time add up. */
+  recentMs: 10 * 60_000,
+  endMs: 10_000,
+  /** A problem flaps if it returns within this time. */
+  longestGapMs: 30 * 60_000,
+  /** After one return, the end waits at most this long, because that may be chance. */
+  firstReturnMs: 2 * 60_000,
+} as const;
+
+/** The notices wait in one record of the store. */
+const MAXIMUM_TEXT = 600;
+const FULL_OUTBOX_MS = 2_000;
+
+export interface NoticeRequest {
+  readonly notifier: StoredNotifier;
+  /** All that the notifier may see, with the ended ones and the consequences, the most urgent first. */
+  readonly problems: readonly Problem[];
+  readonly nowMs: number;
+  readonly newId: () => string;
+}
+
+export interface NoticePlan {
+  /** It is the same object if nothing follows. */
+  readonly record: NotificationsRecord;
+  /** Another notice may be due after this time. */
+  readonly lookAgainMs: number;
+}
+
+export function planNotices(record: NotificationsRecord, request: NoticeRequest): NoticePlan {
+  const { notifier, nowMs, newId } = request;
+  const histories = Map.groupBy(request.problems, ({ id }) => id);
+  const opened = new Map(record.opened.map((notice) => [notice.problem?.id ?? "", notice]));
+  const waiting = [...record.waiting];
+  let lookAgainMs = Infinity;
+
+  function isDue(dueInMs: number): boolean {
+    const waitMs = waiting.length < notifierLimits.waitingNotices ? dueInMs : Math.max(dueInMs, FULL_OUTBOX_MS);
+    if (waitMs > 0) lookAgainMs = Math.min(lookAgainMs, waitMs);
+    return waitMs <= 0;
+  }
+
+  for (const [id, earlier] of opened) {
+    const history = histories.get(id) ?? [];
+    if (history.some(isOpen)) continue;
+    // The record of a problem vanishes with its project.
+    const endMs = history.length === 0 ? undefined : lastEndMs(history);
+    if (!isDue(endMs === undefined ? 0 : quietMs(history) - ageMs(endMs, nowMs))) continue;
+    waiting.push(endNotice(earlier, newId(), endMs ?? nowMs));
+    opened.delete(id);
+  }
+
+  const isWanted = (problem: Problem): boolean =>
+    !notifier.spec.onlyFailures || problem.severity === ProblemSeverity.FAILURE;
+  for (const problem of request.problems.filter(isOpen).filter(isWanted)) {
+    const causes = (histories.get(problem.causedBy) ?? []).filter(isWanted);
+    if (problem.silence !== undefined || causes.some(isOpen) || isAbout(problem, notifier)) continue;
+    const earlier = opened.get(problem.id);
+    const isWorse = problem.severity === ProblemSeverity.FAILURE && earlier?.problem?.severity !== problem.severity;
+    if (earlier === undefined ? opened.size >= notifierLimits.openProblems : !isWorse) continue;
+    const history = histories.get(problem.id) ?? [];
+    // What a cause leaves behind gets the usual time to heal.
+    const lastedMs = Math.min(recentDurationMs(history, nowMs), ageMs(lastEndMs(causes), nowMs));
+    const delayMs = problem.severity === ProblemSeverity.FAILURE ? noticeTiming.failureMs : noticeTiming.warningMs;
+    if (!isDue(delayMs - lastedMs)) continue;
+    const notice = { ...openingNotice(problem, newId(), nowMs), isFlapping: gapsMs(history).length > 0 };
+    waiting.push({ ...notice, openedId: earlier?.id ?? "" });
+    opened.set(problem.id, withoutDetails(notice));
+  }
+  const isSame = waiting.length === record.waiting.length;
+  return { record: isSame ? record : { ...record, opened: [...opened.values()], waiting }, lookAgainMs };
+}
+
+export function openingNotice(problem: Problem, id: string, nowMs: number): Notice {
+  const short = (text: string): string => text.slice(0, MAXIMUM_TEXT).toWellFormed();
+  const { title, reason, response, advice, evidence } = problem;
+  return create(NoticeSchema, {
+    id,
+    time: timeToMessage(nowMs),
+    problem: {
+      ...problem,
+      title: short(title),
+      reason: short(reason),
+      response: short(response),
+      advice: short(advice),
+      ...(evidence && {
+        evidence: { ...evidence, failedRequest: short(evidence.failedRequest), logLine: short(evidence.logLine) },
+      }),
+    },
+  });
+}
+
+export function endNotice(opening: Notice, id: string, endMs: number): Notice {
+  const time = timeToMessage(endMs);
+  const problem = { ...create(ProblemSchema), ...withoutDetails(opening).problem, endTime: time };
+  return create(NoticeSchema, { id, time, problem, openedId: opening.id });
+}
+
+function withoutDetails({ problem, ...notice }: Notice): Notice {
+  const { evidence: _, ...rest } = problem ?? create(ProblemSchema);
+  return { ...notice, problem: { ...rest, reason: "", response: "", advice: "" } };
+}
+
+/** A notifier could report its own failure only when that is over. The others report it. */
+function isAbout({ project, subject }: Problem, { metadata }: StoredNotifier): boolean {
+  return project === metadata.project && subject?.kind === "notifier" && subject.name === metadata.name;
+}
+
+/** Nothing waits for a time that a wrong clock has written. */
+function ageMs(timeMs: number, nowMs: number): number {
+  return isInFuture(timeMs, nowMs) ? Infinity : nowMs - timeMs;
+}
+
+function lastEndMs(history: readonly Problem[]): number {
+  return history.reduce((last, { endTime }) => Math.max(last, timeFromMessage(endTime)), -Infinity);
+}
+
+function recentDurationMs(history: readonly Problem[], nowMs: number): number {
+  const sinceMs = (timeMs: number): number => Math.min(ageMs(timeMs, nowMs), noticeTiming.recentMs);
+  return history.reduce(
+    (sum, { startTime, endTime }) =>
+      sum + sinceMs(timeFromMessage(startTime)) - (endTime === undefined ? 0 : sinceMs(timeFromMessage(endTime))),
+    0,
+  );
+}
+
+/** Returns the pauses between the latest occurrences, back to the first one that is too long for flapping. */
+function gapsMs(history: readonly Problem[]): readonly number[] {
+  const newestFirst = history.toSorted((left, right) => timeFromMessage(right.startTime) - timeFromMessage(left.startTime));
+  const gaps = newestFirst
+    .slice(1)
+    .map((earlier, index) => timeFromMessage(newestFirst[index]?.startTime) - timeFromMessage(earlier.endTime));
+  const end = gaps.findIndex((gapMs) => gapMs > noticeTiming.longestGapMs);
+  return end === -1 ? gaps : gaps.slice(0, end);
+}
+
+/** A problem has ended when it has stayed away twice as long as it did between its returns. */
+function quietMs(history: readonly Problem[]): number {
+  const gaps = gapsMs(history);
+  const twiceMs = gaps.reduce((longest, gapMs) => Math.max(longest, 2 * gapMs), noticeTiming.endMs);
+  return gaps.length === 1 ? Math.min(twiceMs, noticeTiming.firstReturnMs) : twiceMs;
+}
