@@ -25,6 +25,7 @@ const subsystems = [
   "backup",
   "volume",
   "certificate",
+  "notifier",
   "scheduler",
   "job",
   "telemetry",

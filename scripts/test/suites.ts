@@ -99,6 +99,7 @@ export const SUITES: readonly Suite[] = [
   { ...UNITS, files: ["test/*", "{bench,images,scripts}/**", "test/**/support/**"], sharedProcess: "tools" },
   { ...QUICK, files: filesIn("test/integration", ...QUICK_INTEGRATION) },
   { ...CI, files: filesIn("test/integration", "image-builds"), needs: ["buildah"] },
+  { ...LONG, files: filesIn("test/integration", "ntfy"), needs: ["ntfy"] },
   { ...CI, files: ["test/integration/**"] },
 
   { ...CI, files: filesIn("test/docs", "tutorial") },

@@ -91,7 +91,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["NodeBackupService", DENIED],
   ...withNames(
     "MembershipService",
-    "Renew CertifyMember FetchClusterKey AnnounceClusterKey ReportTrust CheckKeys ListServers",
+    "Renew CertifyMember FetchClusterKey AnnounceClusterKey ReportTrust CheckKeys ListServers CheckQuorum",
     DENIED,
   ),
   ...withNames(
@@ -190,6 +190,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ...withNames("GroupService", "ScaleGroup UndoGroup PromoteGroup RestartGroup", ({ objects }) => [
     { name: objects.get("group") },
   ]),
+  ["NotifierService/TestNotifier", ({ objects }) => [{ name: objects.get("notifier") }]],
   ["CertificateService/RenewCertificate", ({ objects }) => [{ name: objects.get("certificate") }]],
   ...allKinds.flatMap(({ name: kind, methods, example }) => {
     const isProject = kind === PROJECT_KIND;

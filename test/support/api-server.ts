@@ -72,6 +72,7 @@ import type { Doctor } from "#telemetry/doctor/doctor.ts";
 import { createKeyCustody } from "#control/secret/key-custody.ts";
 import { leadApplies, type LeadingApplies } from "./lead-applies.ts";
 import { type BackupFixtureOptions, backupServices } from "./no-backups.ts";
+import { type NotifierFixtureOptions, notifierRequests } from "./no-receivers.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 import { createTestFolder } from "./test-folder.ts";
@@ -93,7 +94,7 @@ export interface ApiFixture {
   readonly traces: Map<string, RecordedSpan[]>;
 }
 
-export interface ApiFixtureOptions extends BackupFixtureOptions {
+export interface ApiFixtureOptions extends BackupFixtureOptions, NotifierFixtureOptions {
   /** Default: the store is being followed. */
   readonly outdatedSinceMs?: (graceMs?: number) => number | undefined;
   readonly serverAddresses?: () => readonly string[];
@@ -351,6 +352,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
   const machines = options.machines ?? noMachines;
   const placements = createPlacementRepository(store, withinQuota);
   const { checks, ...backups } = backupServices(store, { ...writing, withinQuota }, options);
+  const notifiers = notifierRequests(writing, options);
   const ports: ServerPorts = {
     ...writing,
     access,
@@ -370,8 +372,9 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       ...writing,
       repository: createObjectRepository(store, cache, clock, withinQuota),
       newObjectId: randomUUID,
-      checks,
+      checks: { ...checks, notifier: notifiers.check },
     }),
+    testNotifier: notifiers.test,
     trash: createTrash({
       ...writing,
       repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),

@@ -15,6 +15,7 @@ export type Need =
   | "lintian"
   | "mmdebstrap"
   | "newer-qemu"
+  | "ntfy"
   | "pip"
   | "nginx-image"
   | "psql"

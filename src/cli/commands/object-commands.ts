@@ -84,7 +84,9 @@ export interface Figure {
 interface Sources<T extends KindMessage> {
   /** A required text field that follows the name, instead of being an option. */
   readonly argument: string;
-  complete(spec: SpecOf<T>, environment: CommandContext["io"]["environment"]): SpecOf<T>;
+  complete(spec: SpecOf<T>, io: CommandContext["io"]): SpecOf<T>;
+  /** Returns what the user must know about the new object. Its secret fields are in the two specs. */
+  notes?(object: ObjectOf<T>, typed: SpecOf<T>, completed: SpecOf<T>): readonly string[];
 }
 
 function createCommand<T extends KindMessage>(kind: Kind<T>, sequel?: Sequel, sources?: Sources<T>): Command {
@@ -96,13 +98,13 @@ function createCommand<T extends KindMessage>(kind: Kind<T>, sequel?: Sequel, so
     ...(sequel && { description: sequel.description }),
     arguments: {
       name: { description: `Name: 1 to ${longest} lower-case letters, digits and '-'.` },
-      ...(argument && { [propertyOf(argument)]: { description: `${argument.field.summary}.` } }),
+      ...(argument && { [propertyOf(argument)]: { description: `${argument.field.summary}.`, optional: argument.isSecret } }),
       ...(kind.vm && { command: containerCommand }),
     },
     options: {
       ...specOptions(kind.fields.filter((field) => field !== argument)),
       ...vmSettingsOptions(kind),
-      ...secretOptions(kind),
+      ...secretOptions(kind, argument),
       label: labelOption("Label to add."),
       ...(sequel && waitOptions),
       ...changeOptions,
@@ -110,16 +112,21 @@ function createCommand<T extends KindMessage>(kind: Kind<T>, sequel?: Sequel, so
     examples: kind.examples ?? { [`Create a ${noun}`]: `blixard ${noun} create ${kind.example.join(" ")}` },
     async run(context, words, options) {
       const given: Readonly<Record<string, unknown>> = { ...options, ...words };
-      const missing = kind.fields.find((field) => field.isRequired && given[propertyOf(field)] === undefined);
-      if (missing !== undefined)
-        usageError(`--${optionName(propertyOf(missing))} is required`, `${missing.field.summary}.`);
+      const missing = kind.fields.find(
+        (field) => field.isRequired && (given[propertyOf(field)] ?? given[secretPropertyOf(field)]) === undefined,
+      );
+      if (missing !== undefined) {
+        const word = missing === argument ? missing.name.toUpperCase() : `--${optionName(propertyOf(missing))}`;
+        usageError(`${word} is required`, `${missing.field.summary}.`);
+      }
       const { label, operationId = "" } = options;
       const vm = kind.vm && (await vmFromOptions(given, context));
       const typed = await specOf(context, kind, given, vm);
-      const spec = sources?.complete(typed, context.io.environment) ?? typed;
+      const spec = sources?.complete(typed, context.io) ?? typed;
       const request = { name: words.name, labels: label, spec, operationId };
       const object = await withKnownImage(context, vm?.image ?? "", () => connect(context, kind).create(request, {}));
       await (sequel?.finish(context, object, given) ?? report(context, kind, object, "is created"));
+      await context.printer.note(...(sources?.notes?.(object as ObjectOf<T>, typed, spec) ?? []));
     },
   });
 }
@@ -309,11 +316,12 @@ function secretPropertyOf({ name }: SpecField): string {
   return `${name}Secret`;
 }
 
-function secretOptions({ fields, secretPurposes }: Kind): Options {
+function secretOptions({ fields, secretPurposes }: Kind, argument?: SpecField): Options {
   const entries = fields.flatMap((each) => {
     const purpose = secretPurposes?.[each.name];
     if (purpose === undefined || each.field.kind !== "text") return [];
-    const description = `A secret with the purpose ${purpose}, in place of --${optionName(propertyOf(each))}.`;
+    const other = each === argument ? each.name.toUpperCase() : `--${optionName(propertyOf(each))}`;
+    const description = `A secret with the purpose ${purpose}, in place of ${other}.`;
     return [[secretPropertyOf(each), textOption("SECRET", description, { complete: { kind: "secret" } })] as const];
   });
   return Object.fromEntries(entries);

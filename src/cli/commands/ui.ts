@@ -6,6 +6,7 @@ import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { type CreateVmRequest, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { type BlixardError, toBlixardError } from "#base/errors.ts";
+import { CONSOLE_PORT } from "#model/notifier.ts";
 import { startConsoleServer } from "#web/server/console-server.ts";
 import type { CalledNode } from "#web/server/forwarded-calls.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
@@ -21,15 +22,12 @@ import { usageError } from "../usage-error.ts";
 import { wholeNumber } from "../values.ts";
 import { withKnownImage } from "./vm/create.ts";
 
-/** The port is fixed, so that bookmarks work. */
-const DEFAULT_PORT = 7_099;
-
 export const ui = defineCommand({
   summary: "Opens the web console.",
   description:
     "Serves the web console to browsers on this machine until Ctrl-C. It calls the cluster as you do in the terminal, with your role, and opens no port on any node. The link works once; then the command prints another one. From another machine, forward the port: `ssh -L 7099:127.0.0.1:7099 HOST`.",
   options: {
-    port: option("PORT", `Port on 127.0.0.1 (default: ${DEFAULT_PORT}, or a free one if it is in use).`, portNumber),
+    port: option("PORT", `Port on 127.0.0.1 (default: ${CONSOLE_PORT}, or a free one if it is in use).`, portNumber),
     ...connectionOptions,
   },
   examples: {
@@ -57,7 +55,7 @@ export const ui = defineCommand({
         io.stdout.write(`A browser is connected. For another one: ${inProject(nextLink)}\n`).catch(() => undefined);
       },
     };
-    await using server = await startConsoleServer({ ...options, port: port ?? DEFAULT_PORT }).catch(
+    await using server = await startConsoleServer({ ...options, port: port ?? CONSOLE_PORT }).catch(
       (error: unknown) => {
         if (port === undefined && toBlixardError(error).code === "PORT_TAKEN")
           return startConsoleServer({ ...options, port: 0 });

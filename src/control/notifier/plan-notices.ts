@@ -92,7 +92,7 @@ export function planNotices(record: NotificationsRecord, request: NoticeRequest)
   return { record: isSame ? record : { ...record, opened: [...opened.values()], waiting }, lookAgainMs };
 }
 
-export function openingNotice(problem: Problem, id: string, nowMs: number): Notice {
+function openingNotice(problem: Problem, id: string, nowMs: number): Notice {
   const short = (text: string): string => text.slice(0, MAXIMUM_TEXT).toWellFormed();
   const { title, reason, response, advice, evidence } = problem;
   return create(NoticeSchema, {
@@ -111,7 +111,7 @@ export function openingNotice(problem: Problem, id: string, nowMs: number): Noti
   });
 }
 
-export function endNotice(opening: Notice, id: string, endMs: number): Notice {
+function endNotice(opening: Notice, id: string, endMs: number): Notice {
   const time = timeToMessage(endMs);
   const problem = { ...create(ProblemSchema), ...withoutDetails(opening).problem, endTime: time };
   return create(NoticeSchema, { id, time, problem, openedId: opening.id });

@@ -16,6 +16,7 @@ import type { ImageStore } from "#image/image-store.ts";
 import { storeReachable } from "#gen/telemetry/metrics.ts";
 import type { BlixardError } from "#base/errors.ts";
 import { pause, succeeds, unlessAborted } from "#base/waiting.ts";
+import { createNetworkMessenger } from "#notifier/network-messenger.ts";
 import { findTool } from "#process/find-tool.ts";
 import { createMemberExitReporter } from "#store/etcd/member/member-signals.ts";
 import { createEtcdSupervisor, type EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
@@ -23,6 +24,7 @@ import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
 import type { ClusterLink } from "../cluster/cluster-link.ts";
 import type { OwnServer } from "../cluster/server-link.ts";
 import { createNodeArchive } from "../files/node-archive.ts";
+import { createQuorumMemo } from "../files/quorum-memo.ts";
 import { Lifecycle, type StopFailure } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { keepRecordsSealed } from "./keep-records-sealed.ts";
@@ -128,6 +130,8 @@ async function startParts(
     nodeStore: withMembers(environment, nodeStore, link),
     archive: createNodeArchive(environment),
     acmeIssuer: createWorkerIssuer(config.acme, { tools: environment.tools, runDir: environment.runDirectory }),
+    messenger: createNetworkMessenger(environment.clock, process.env),
+    quorumMemo: createQuorumMemo(config.node.dataDir),
     downloadParts: downloadPartsInto(join(config.node.dataDir, "images", "temporary")),
     listCatalog: () => loadImageCatalog(config.images.catalogFile),
   };

@@ -29,6 +29,7 @@ import { createKeyCustody } from "#control/secret/key-custody.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
+import { notifierKind } from "#kinds/declared/notifier.ts";
 import { createReconcilers } from "#control/create-reconcilers.ts";
 import { createNodeGateway, type NodeGatewayOptions } from "#control/cluster/node-gateway.ts";
 import { createObjectAdmission, type ObjectCheck } from "#control/objects/object-admission.ts";
@@ -78,6 +79,7 @@ import { replicateImages } from "./replicate-images.ts";
 import { type BackupParts, type ServerBackups, startBackups } from "./start-backups.ts";
 import { createProblemList } from "./problem-list.ts";
 import { createServerCertificates } from "./server-certificates.ts";
+import { type NotifierParts, startNotifiers } from "./start-notifiers.ts";
 import { startSilenceJudge } from "./start-silence-judge.ts";
 import { startFollower } from "./start-follower.ts";
 import type { ServerAccess } from "./server-access.ts";
@@ -85,7 +87,7 @@ import type { NodeStore } from "./start-store.ts";
 import { createVolumeGrowth } from "./volume-growth.ts";
 import type { ReadMembers } from "#model/group/request-counts.ts";
 
-export interface ServerOptions extends Pick<BackupParts, "archive" | "downloadParts"> {
+export interface ServerOptions extends Pick<BackupParts, "archive" | "downloadParts">, Pick<NotifierParts, "messenger" | "quorumMemo"> {
   readonly link: ServerLink;
   readonly images: ImageStore;
   readonly listCatalog: ServerPorts["listCatalog"];
@@ -148,9 +150,10 @@ export async function startServer(
   const jobs = createJobReconciler({ ownerWrites, clock, expiry, telemetry });
   const growth = createVolumeGrowth(environment);
   const problems = createProblemList(environment, nodeStore);
-  const checks = { [backupTargetKind.name]: backups.checkTarget };
+  const notifiers = startNotifiers(environment, { ...options, store, cache, peers: link.peers }, duties);
+  const checks = { [backupTargetKind.name]: backups.checkTarget, [notifierKind.name]: notifiers.check };
   const applies = createApplyReconciler({ ...environment, store, cache, expiry, checks, judge: judgeParts });
-  const ofObjects = [groups, scaling, jobs, applies.reconciler, growth.reconciler, problems.reconciler];
+  const ofObjects = [groups, scaling, jobs, applies.reconciler, growth.reconciler, problems.reconciler, notifiers.reconciler];
   const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler, ...ofObjects];
   const controlLoops = startControl(
     environment,
@@ -193,7 +196,7 @@ export async function startServer(
     reportTrust: trust.reportTrust,
     services(local, ownAddress) {
       certificates.connect(local.localPlane);
-      return createServices(environment, { ...parts, applies, checks }, local, ownAddress);
+      return createServices(environment, { ...parts, applies, checks, testNotifier: notifiers.test }, local, ownAddress);
     },
   };
 }
@@ -239,7 +242,7 @@ function createControlPlanes(
   };
 }
 
-interface ServerParts extends ServerOptions {
+interface ServerParts extends ServerOptions, Pick<ServerPorts, "testNotifier"> {
   readonly requestStore: KeyValueStore;
   readonly withinQuota: QuotaGate;
   readonly view: () => StoreView;
@@ -289,6 +292,7 @@ function createServices(
     }),
     backups: backups.requests,
     nodeBackups: backups.nodes,
+    testNotifier: parts.testNotifier,
     trash: createTrash({
       ...writing,
       repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),

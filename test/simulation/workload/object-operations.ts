@@ -53,6 +53,12 @@ const randomValue = ({ random }: Scene): object => ({ value: `password-${random.
 const workloads: Readonly<Record<string, KindWorkload>> = {
   project: { weight: 0.5, names: ["team", "other"], create: randomQuota, update: randomQuota },
   secret: { weight: 1.5, names: ["db-password", "token"], create: randomValue, update: randomValue },
+  notifier: {
+    weight: 0.5,
+    names: ["ops"],
+    create: ({ random }) => ({ url: "https://chat.example.com/hook", format: "slack", cluster: random.chance(0.5) }),
+    update: ({ random }) => ({ format: random.pick(["slack", "discord", "ping"]) }),
+  },
   network: { weight: 1, names: ["shop"], create: () => ({}), update: ({ random }) => ({ egress: random.chance(0.5) }) },
   rule: {
     weight: 0.5,
@@ -259,6 +265,10 @@ export const objectOperations: readonly Operation[] = [
     return { request: { name: pickProject(scene), ...scene.random.pick([named, { resetFields: ["otlpHeaders"] }]) } };
   }),
   ...allKinds.flatMap(operationsOf),
+  operation(NotifierService.method.testNotifier, 0.2, (scene) => {
+    const notifier = pickObject(scene, notifierKind);
+    return notifier && { request: notifier };
+  }),
   operation(CertificateService.method.renewCertificate, 0.5, (scene) => {
     const metadata = pickObject(scene, certificateKind)?.metadata;
     return metadata && { request: { name: metadata.id, project: metadata.project } };

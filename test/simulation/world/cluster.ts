@@ -75,6 +75,7 @@ export interface SimulatedCluster {
   readonly network: Network<ApiListener>;
   readonly targets: SimulatedTargets;
   readonly authority: SimulatedAuthority;
+  readonly receivers: Surroundings["receivers"];
   readonly machines: readonly SimulatedMachine[];
   readonly store: ClusterStore;
   /** The store has gone back to a snapshot, so it has forgotten requests that it had confirmed. */
@@ -167,6 +168,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
         return planes.length === 0 ? "no node runs" : random.pick(planes).probeChallenges(challenges, signal);
       },
     },
+    receivers: { attempts: [], answer: () => ({ kind: "sent" }) },
     firstServers: serverIds.map((id) => `${id}:${API_PORT}`),
     telemetry: options.telemetry,
     identify: (credentials, view = cache.snapshot()) => identify(credentials, view, clock.now()),
@@ -202,6 +204,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
     network,
     targets: surroundings.targets,
     authority: surroundings.authority,
+    receivers: surroundings.receivers,
     machines,
     get store() {
       return store;

@@ -33,6 +33,8 @@ import type { SeededRandom } from "#test/support/seeded-random.ts";
 import { createSealingStore } from "#store/secret/sealing-store.ts";
 import { createServerKeyring, type OwnKeyFile } from "#daemon/secret/server-keyring.ts";
 import { type ApiListener, createApiListener, type Credentials } from "./api-listener.ts";
+import type { QuorumNotices } from "#gen/store/blixard/store/v1/notifier_pb.ts";
+import { createSimulatedMessenger, type SimulatedReceivers } from "./receivers.ts";
 import { createSimulatedArchive, type SimulatedTargets } from "./archive.ts";
 import { createSimulatedIssuer, type SimulatedAuthority } from "./authority.ts";
 import { createSimulatedImages } from "./images.ts";
@@ -51,6 +53,7 @@ export interface Surroundings {
   readonly store: KeyValueStore;
   readonly targets: SimulatedTargets;
   readonly authority: SimulatedAuthority;
+  readonly receivers: SimulatedReceivers;
   /** An agent learns these addresses when it joins. */
   readonly firstServers: readonly string[];
   /** It replaces the signals of every daemon, for tests that read them. */
@@ -71,6 +74,7 @@ export interface MachineState {
   readonly images: Map<string, ImageManifest>;
   readonly keyFile: OwnKeyFile;
   savedServers: readonly string[];
+  quorumNotices?: QuorumNotices | undefined;
   version: string;
 }
 
@@ -120,7 +124,12 @@ export async function startDaemon(
   if (machine.isServer) {
     const store = createRemoteStore({ ...surroundings, process });
     const acmeIssuer = createSimulatedIssuer(surroundings.authority, clock);
-    const options = await connectServer(environment, store, machine.keyFile, { ...parts, acmeIssuer });
+    const options = await connectServer(environment, store, machine.keyFile, {
+      ...parts,
+      acmeIssuer,
+      messenger: createSimulatedMessenger(surroundings.receivers, machine.id, clock),
+      quorumMemo: { read: async () => machine.quorumNotices, write: async (notices) => void (machine.quorumNotices = notices) },
+    });
     await link.setServer(await startServer(environment, options, lifecycle));
   }
   const endpoint = { address: machine.ipAddress, port: 4789, wireGuard: { publicKey: SIMULATED_KEY, port: 4790 } };
@@ -216,7 +225,7 @@ async function connectServer(
   environment: StartEnvironment,
   raw: KeyValueStore,
   keyFile: OwnKeyFile,
-  parts: Pick<ServerOptions, "link" | "images" | "archive" | "acmeIssuer">,
+  parts: Pick<ServerOptions, "link" | "images" | "archive" | "acmeIssuer" | "messenger" | "quorumMemo">,
 ): Promise<ServerOptions> {
   const { clock, random, telemetry } = environment;
   const keyring = createServerKeyring(keyFile, { ...parts.link, loadCertificate: async () => undefined });

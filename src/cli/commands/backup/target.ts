@@ -7,7 +7,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 export const backupTargetCreate = objectCommands.create(backupTargetKind, undefined, {
   argument: "url",
-  complete: withAwsVariables,
+  complete: (spec, { environment }) => withAwsVariables(spec, environment),
 });
 
 /** Takes the settings of a bucket that the user has left out from the variables of Amazon's tools. */

@@ -1,0 +1,47 @@
+/** A server's part of the notifiers: it tests them, watches the quorum, and sends all other messages while it leads. */
+import { createCourier } from "#control/notifier/courier.ts";
+import { createNotifierReconciler } from "#control/notifier/notifier-reconciler.ts";
+import { createNotifierRequests } from "#control/notifier/notifier-requests.ts";
+import { type QuorumMemo, watchQuorum } from "#control/notifier/quorum-watch.ts";
+import { QUORUM_GRACE_MS, quorumProblem } from "#control/problems/quorum-problem.ts";
+import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
+import type { Node } from "#model/cluster/node.ts";
+import type { Messenger } from "#notifier/messenger.ts";
+import type { PeerConnections } from "#peer/peer-connections.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import { createNotificationRepository } from "#store/repositories/notification-repository.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { StartEnvironment } from "../node-environment.ts";
+import { startFollower } from "./start-follower.ts";
+
+export interface NotifierParts {
+  readonly store: KeyValueStore;
+  readonly cache: WatchCache;
+  readonly peers: PeerConnections;
+  readonly messenger: Messenger;
+  readonly quorumMemo: QuorumMemo;
+}
+
+const ASK_TIMEOUT_MS = 2_000;
+
+export function startNotifiers(
+  environment: StartEnvironment,
+  { store, cache, peers, messenger, quorumMemo }: NotifierParts,
+  duties: Lifecycle,
+) {
+  const sending = { ...environment, messenger, view: () => cache.snapshot() };
+  const shared = { ...sending, courier: createCourier(sending) };
+  const watch = {
+    ...shared,
+    memo: quorumMemo,
+    findProblem: () => quorumProblem(cache.snapshot(), environment.nodeId, cache.outdatedSinceMs(QUORUM_GRACE_MS)),
+    askServer: async ({ apiAddress = "" }: Node) =>
+      peers.client(MembershipService, apiAddress).checkQuorum({}, { timeoutMs: ASK_TIMEOUT_MS }),
+  };
+  startFollower(environment, duties, "the quorum", (until) => watchQuorum(watch, until));
+  return {
+    ...createNotifierRequests(shared),
+    reconciler: createNotifierReconciler({ ...shared, repository: createNotificationRepository(store) }),
+  };
+}
