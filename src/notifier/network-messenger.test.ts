@@ -198,6 +198,13 @@ describe("an answer of a receiver", () => {
     assert.deepEqual(second.requests, []);
   });
 
+  test("a path that looks like another host stays a path", async (context) => {
+    const [first, second] = [await startHttpReceiver(context), await startHttpReceiver(context)];
+    const url = `${first.url}${second.url.replace("http:", "")}/sendMessage?chat_id=1`;
+    for (const format of ["telegram", "discord", "ntfy"]) await send({ url, format });
+    assert.deepEqual([first.requests.length, second.requests.length], [3, 0]);
+  });
+
   test("no error repeats a part of the address", async (context) => {
     const receiver = await startHttpReceiver(context);
     const url = `${receiver.url}/hooks/sesame-1?key=sesame-2`;

@@ -53,8 +53,11 @@ export function requestOf(format: HttpFormat, spec: NotifierSpec, message: Messa
       // Otherwise, Discord answers before it has stored the message, and reports no error.
       url.searchParams.set("wait", "true");
       return asJson(url, discordPayload(text));
-    case "telegram":
-      return asJson(new URL(url.pathname, url), { ...Object.fromEntries(url.searchParams), ...telegramPayload(text) });
+    case "telegram": {
+      const chat = Object.fromEntries(url.searchParams);
+      url.search = "";
+      return asJson(url, { ...chat, ...telegramPayload(text) });
+    }
     case "ntfy":
       return ntfyRequest(url, text);
   }

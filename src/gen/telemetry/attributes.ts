@@ -61,6 +61,7 @@ export const attributes = {
   "blixard.node.adopted_count": { type: "int", brief: "Running machines that were kept." },
   "blixard.node.exited_count": { type: "int", brief: "Machines that had ended." },
   "blixard.certificate.role": { type: "string", brief: "What the certificate is for.", values: ["metrics_server","metrics_client_ca","otlp_client","otlp_ca","store_client","node","peer","store_ca"] },
+  "blixard.notifier.result": { type: "string", brief: "How an attempt to send a message has ended.", values: ["sent","failed"] },
   "blixard.object.kind": { type: "string", brief: "Kind of the object." },
   "blixard.object.name": { type: "string", brief: "Name or ID of the object, as in the request." },
   "blixard.object.verb": { type: "string", brief: "What the request does to the object.", values: ["create","update","delete"] },

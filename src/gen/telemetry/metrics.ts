@@ -1097,6 +1097,19 @@ export const nodeCrashTimestamp = {
   attributes: {},
 } as const;
 
+/** Attempts of this server to send a message or a ping to the receiver of a notifier. */
+export const notifierAttempts = {
+  name: "blixard.notifier.attempts",
+  prometheusName: "blixard_notifier_attempts_total",
+  instrument: "counter",
+  unit: "{attempt}",
+  valueType: "int",
+  brief: "Attempts of this server to send a message or a ping to the receiver of a notifier.",
+  attributes: {
+    "blixard.notifier.result": { type: "string", requirement: "required", values: attributes["blixard.notifier.result"].values },
+  },
+} as const;
+
 /** Number of other nodes by the state of the connection to them. Always 0 on a single node. */
 export const peerCount = {
   name: "blixard.peer.count",

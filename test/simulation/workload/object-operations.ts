@@ -4,11 +4,13 @@ import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { CertificateService } from "#gen/api/blixard/v1/certificate_pb.ts";
 import { GroupService } from "#gen/api/blixard/v1/group_pb.ts";
 import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { NotifierService } from "#gen/api/blixard/v1/notifier_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { SecretService } from "#gen/api/blixard/v1/secret_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { certificateKind } from "#kinds/declared/certificate/certificate.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
+import { notifierKind } from "#kinds/declared/notifier.ts";
 import type { Kind } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/declared/project.ts";
 import { WITH_PROGRAMS, CONTAINER_WORKLOAD } from "#model/image/image.ts";
@@ -266,8 +268,8 @@ export const objectOperations: readonly Operation[] = [
   }),
   ...allKinds.flatMap(operationsOf),
   operation(NotifierService.method.testNotifier, 0.2, (scene) => {
-    const notifier = pickObject(scene, notifierKind);
-    return notifier && { request: notifier };
+    const metadata = pickObject(scene, notifierKind)?.metadata;
+    return metadata && { request: { name: metadata.name, project: metadata.project } };
   }),
   operation(CertificateService.method.renewCertificate, 0.5, (scene) => {
     const metadata = pickObject(scene, certificateKind)?.metadata;

@@ -23,6 +23,7 @@ export const startSteps: readonly SignalStep[] = [
   failNetworkUpdate,
   watchPeers,
   orderCertificate,
+  sendPing,
 ];
 
 async function createVms({ cluster, watch, blixard, vmWhen }: SignalScene): Promise<void> {
@@ -130,4 +131,12 @@ async function orderCertificate({ cluster, watch, blixard }: SignalScene): Promi
     "span acme.step",
   ]);
   await blixard("certificate delete ordered");
+}
+
+/** The ping goes to the node's own metrics page, or fails. Either is an attempt. */
+async function sendPing({ cluster, watch, blixard }: SignalScene): Promise<void> {
+  const { metrics } = await cluster.machine(1).node.endpoints();
+  await blixard("notifier create alive --format ping --reach nodes", metrics);
+  await watch.expect(["metric blixard.notifier.attempts"]);
+  await blixard("notifier delete alive");
 }

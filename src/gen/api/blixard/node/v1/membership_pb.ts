@@ -16,7 +16,44 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/membership.proto.
  */
 export const file_blixard_node_v1_membership: GenFile = /*@__PURE__*/
-  fileDesc("CiBibGl4YXJkL25vZGUvdjEvbWVtYmVyc2hpcC5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhgKFkZldGNoQ2x1c3RlcktleVJlcXVlc3QiKwoXRmV0Y2hDbHVzdGVyS2V5UmVzcG9uc2USEAoIa2V5X2ZpbGUYASABKAkiKwoZQW5ub3VuY2VDbHVzdGVyS2V5UmVxdWVzdBIOCgZrZXlfaWQYASABKAkiHAoaQW5ub3VuY2VDbHVzdGVyS2V5UmVzcG9uc2UiFAoSTGlzdFNlcnZlcnNSZXF1ZXN0IiYKE0xpc3RTZXJ2ZXJzUmVzcG9uc2USDwoHc2VydmVycxgBIAMoCSJuCgtKb2luUmVxdWVzdBINCgV0b2tlbhgBIAEoCRIPCgdub2RlX2lkGAIgASgJEhsKE2NlcnRpZmljYXRlX3JlcXVlc3QYAyABKAkSEQoJYWRkcmVzc2VzGAQgAygJEg8KB3ZlcnNpb24YBSABKAkicwoMSm9pblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJEhIKCmNsdXN0ZXJfaWQYAyABKAkSFAoMY2x1c3Rlcl9uYW1lGAQgASgJEg8KB3NlcnZlcnMYBSADKAkiPgoMUmVuZXdSZXF1ZXN0EhsKE2NlcnRpZmljYXRlX3JlcXVlc3QYASABKAkSEQoJYWRkcmVzc2VzGAIgAygJIkYKFENlcnRpZnlNZW1iZXJSZXF1ZXN0EhsKE2NlcnRpZmljYXRlX3JlcXVlc3QYASABKAkSEQoJYWRkcmVzc2VzGAIgAygJIkEKFUNlcnRpZnlNZW1iZXJSZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRITCgthdXRob3JpdGllcxgCIAEoCSI5Cg1SZW5ld1Jlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJIkIKElJlcG9ydFRydXN0UmVxdWVzdBIsCgV0cnVzdBgBIAEoCzIdLmJsaXhhcmQuc3RvcmUudjEuVHJ1c3RSZWNvcmQiFQoTUmVwb3J0VHJ1c3RSZXNwb25zZSI/ChBDaGVja0tleXNSZXF1ZXN0EisKBGtleXMYASADKAsyHS5ibGl4YXJkLm5vZGUudjEuUHJlc2VudGVkS2V5IlQKDFByZXNlbnRlZEtleRIRCgdub2RlX2lkGAEgASgJSAASEwoJdXNlcl9uYW1lGAIgASgJSAASEwoLZmluZ2VycHJpbnQYAyABKAlCBwoFb3duZXIiUAoRQ2hlY2tLZXlzUmVzcG9uc2USIgoGZ3JhbnRzGAEgAygLMhIuYmxpeGFyZC52MS5HcmFudHMSFwoPYWNjZXNzX3JldmlzaW9uGAIgASgEMqUGChFNZW1iZXJzaGlwU2VydmljZRJNCgRKb2luEhwuYmxpeGFyZC5ub2RlLnYxLkpvaW5SZXF1ZXN0Gh0uYmxpeGFyZC5ub2RlLnYxLkpvaW5SZXNwb25zZSII+soYBAgBEAESTgoFUmVuZXcSHS5ibGl4YXJkLm5vZGUudjEuUmVuZXdSZXF1ZXN0Gh4uYmxpeGFyZC5ub2RlLnYxLlJlbmV3UmVzcG9uc2UiBvrKGAIIBRJmCg1DZXJ0aWZ5TWVtYmVyEiUuYmxpeGFyZC5ub2RlLnYxLkNlcnRpZnlNZW1iZXJSZXF1ZXN0GiYuYmxpeGFyZC5ub2RlLnYxLkNlcnRpZnlNZW1iZXJSZXNwb25zZSIG+soYAggFEm4KD0ZldGNoQ2x1c3RlcktleRInLmJsaXhhcmQubm9kZS52MS5GZXRjaENsdXN0ZXJLZXlSZXF1ZXN0GiguYmxpeGFyZC5ub2RlLnYxLkZldGNoQ2x1c3RlcktleVJlc3BvbnNlIgj6yhgECAUQARJ1ChJBbm5vdW5jZUNsdXN0ZXJLZXkSKi5ibGl4YXJkLm5vZGUudjEuQW5ub3VuY2VDbHVzdGVyS2V5UmVxdWVzdBorLmJsaXhhcmQubm9kZS52MS5Bbm5vdW5jZUNsdXN0ZXJLZXlSZXNwb25zZSIG+soYAggGEmAKC1JlcG9ydFRydXN0EiMuYmxpeGFyZC5ub2RlLnYxLlJlcG9ydFRydXN0UmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5SZXBvcnRUcnVzdFJlc3BvbnNlIgb6yhgCCAUSXAoJQ2hlY2tLZXlzEiEuYmxpeGFyZC5ub2RlLnYxLkNoZWNrS2V5c1JlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuQ2hlY2tLZXlzUmVzcG9uc2UiCPrKGAQIBRgBEmIKC0xpc3RTZXJ2ZXJzEiMuYmxpeGFyZC5ub2RlLnYxLkxpc3RTZXJ2ZXJzUmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5MaXN0U2VydmVyc1Jlc3BvbnNlIgj6yhgECAUYAWIGcHJvdG8z", [file_blixard_store_v1_records, file_blixard_v1_method_rules]);
+  fileDesc("CiBibGl4YXJkL25vZGUvdjEvbWVtYmVyc2hpcC5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhQKEkNoZWNrUXVvcnVtUmVxdWVzdCI6ChNDaGVja1F1b3J1bVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSEgoKaGFzX3F1b3J1bRgCIAEoCCIYChZGZXRjaENsdXN0ZXJLZXlSZXF1ZXN0IisKF0ZldGNoQ2x1c3RlcktleVJlc3BvbnNlEhAKCGtleV9maWxlGAEgASgJIisKGUFubm91bmNlQ2x1c3RlcktleVJlcXVlc3QSDgoGa2V5X2lkGAEgASgJIhwKGkFubm91bmNlQ2x1c3RlcktleVJlc3BvbnNlIhQKEkxpc3RTZXJ2ZXJzUmVxdWVzdCImChNMaXN0U2VydmVyc1Jlc3BvbnNlEg8KB3NlcnZlcnMYASADKAkibgoLSm9pblJlcXVlc3QSDQoFdG9rZW4YASABKAkSDwoHbm9kZV9pZBgCIAEoCRIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAMgASgJEhEKCWFkZHJlc3NlcxgEIAMoCRIPCgd2ZXJzaW9uGAUgASgJInMKDEpvaW5SZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRITCgthdXRob3JpdGllcxgCIAEoCRISCgpjbHVzdGVyX2lkGAMgASgJEhQKDGNsdXN0ZXJfbmFtZRgEIAEoCRIPCgdzZXJ2ZXJzGAUgAygJIj4KDFJlbmV3UmVxdWVzdBIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAEgASgJEhEKCWFkZHJlc3NlcxgCIAMoCSJGChRDZXJ0aWZ5TWVtYmVyUmVxdWVzdBIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAEgASgJEhEKCWFkZHJlc3NlcxgCIAMoCSJBChVDZXJ0aWZ5TWVtYmVyUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkiOQoNUmVuZXdSZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRITCgthdXRob3JpdGllcxgCIAEoCSJCChJSZXBvcnRUcnVzdFJlcXVlc3QSLAoFdHJ1c3QYASABKAsyHS5ibGl4YXJkLnN0b3JlLnYxLlRydXN0UmVjb3JkIhUKE1JlcG9ydFRydXN0UmVzcG9uc2UiPwoQQ2hlY2tLZXlzUmVxdWVzdBIrCgRrZXlzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLlByZXNlbnRlZEtleSJUCgxQcmVzZW50ZWRLZXkSEQoHbm9kZV9pZBgBIAEoCUgAEhMKCXVzZXJfbmFtZRgCIAEoCUgAEhMKC2ZpbmdlcnByaW50GAMgASgJQgcKBW93bmVyIlAKEUNoZWNrS2V5c1Jlc3BvbnNlEiIKBmdyYW50cxgBIAMoCzISLmJsaXhhcmQudjEuR3JhbnRzEhcKD2FjY2Vzc19yZXZpc2lvbhgCIAEoBDKJBwoRTWVtYmVyc2hpcFNlcnZpY2USTQoESm9pbhIcLmJsaXhhcmQubm9kZS52MS5Kb2luUmVxdWVzdBodLmJsaXhhcmQubm9kZS52MS5Kb2luUmVzcG9uc2UiCPrKGAQIARABEk4KBVJlbmV3Eh0uYmxpeGFyZC5ub2RlLnYxLlJlbmV3UmVxdWVzdBoeLmJsaXhhcmQubm9kZS52MS5SZW5ld1Jlc3BvbnNlIgb6yhgCCAUSZgoNQ2VydGlmeU1lbWJlchIlLmJsaXhhcmQubm9kZS52MS5DZXJ0aWZ5TWVtYmVyUmVxdWVzdBomLmJsaXhhcmQubm9kZS52MS5DZXJ0aWZ5TWVtYmVyUmVzcG9uc2UiBvrKGAIIBRJuCg9GZXRjaENsdXN0ZXJLZXkSJy5ibGl4YXJkLm5vZGUudjEuRmV0Y2hDbHVzdGVyS2V5UmVxdWVzdBooLmJsaXhhcmQubm9kZS52MS5GZXRjaENsdXN0ZXJLZXlSZXNwb25zZSII+soYBAgFEAESdQoSQW5ub3VuY2VDbHVzdGVyS2V5EiouYmxpeGFyZC5ub2RlLnYxLkFubm91bmNlQ2x1c3RlcktleVJlcXVlc3QaKy5ibGl4YXJkLm5vZGUudjEuQW5ub3VuY2VDbHVzdGVyS2V5UmVzcG9uc2UiBvrKGAIIBhJgCgtSZXBvcnRUcnVzdBIjLmJsaXhhcmQubm9kZS52MS5SZXBvcnRUcnVzdFJlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuUmVwb3J0VHJ1c3RSZXNwb25zZSIG+soYAggFElwKCUNoZWNrS2V5cxIhLmJsaXhhcmQubm9kZS52MS5DaGVja0tleXNSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLkNoZWNrS2V5c1Jlc3BvbnNlIgj6yhgECAUYARJiCgtMaXN0U2VydmVycxIjLmJsaXhhcmQubm9kZS52MS5MaXN0U2VydmVyc1JlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuTGlzdFNlcnZlcnNSZXNwb25zZSII+soYBAgFGAESYgoLQ2hlY2tRdW9ydW0SIy5ibGl4YXJkLm5vZGUudjEuQ2hlY2tRdW9ydW1SZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLkNoZWNrUXVvcnVtUmVzcG9uc2UiCPrKGAQIBhgBYgZwcm90bzM", [file_blixard_store_v1_records, file_blixard_v1_method_rules]);
+
+/**
+ * @generated from message blixard.node.v1.CheckQuorumRequest
+ */
+export type CheckQuorumRequest = Message<"blixard.node.v1.CheckQuorumRequest"> & {
+};
+
+/**
+ * Describes the message blixard.node.v1.CheckQuorumRequest.
+ * Use `create(CheckQuorumRequestSchema)` to create a new message.
+ */
+export const CheckQuorumRequestSchema: GenMessage<CheckQuorumRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_membership, 0);
+
+/**
+ * @generated from message blixard.node.v1.CheckQuorumResponse
+ */
+export type CheckQuorumResponse = Message<"blixard.node.v1.CheckQuorumResponse"> & {
+  /**
+   * This server answers. A node that does not serve may have passed the call on.
+   *
+   * @generated from field: string node_id = 1;
+   */
+  nodeId: string;
+
+  /**
+   * @generated from field: bool has_quorum = 2;
+   */
+  hasQuorum: boolean;
+};
+
+/**
+ * Describes the message blixard.node.v1.CheckQuorumResponse.
+ * Use `create(CheckQuorumResponseSchema)` to create a new message.
+ */
+export const CheckQuorumResponseSchema: GenMessage<CheckQuorumResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_membership, 1);
 
 /**
  * @generated from message blixard.node.v1.FetchClusterKeyRequest
@@ -29,7 +66,7 @@ export type FetchClusterKeyRequest = Message<"blixard.node.v1.FetchClusterKeyReq
  * Use `create(FetchClusterKeyRequestSchema)` to create a new message.
  */
 export const FetchClusterKeyRequestSchema: GenMessage<FetchClusterKeyRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 0);
+  messageDesc(file_blixard_node_v1_membership, 2);
 
 /**
  * @generated from message blixard.node.v1.FetchClusterKeyResponse
@@ -46,7 +83,7 @@ export type FetchClusterKeyResponse = Message<"blixard.node.v1.FetchClusterKeyRe
  * Use `create(FetchClusterKeyResponseSchema)` to create a new message.
  */
 export const FetchClusterKeyResponseSchema: GenMessage<FetchClusterKeyResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 1);
+  messageDesc(file_blixard_node_v1_membership, 3);
 
 /**
  * @generated from message blixard.node.v1.AnnounceClusterKeyRequest
@@ -63,7 +100,7 @@ export type AnnounceClusterKeyRequest = Message<"blixard.node.v1.AnnounceCluster
  * Use `create(AnnounceClusterKeyRequestSchema)` to create a new message.
  */
 export const AnnounceClusterKeyRequestSchema: GenMessage<AnnounceClusterKeyRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 2);
+  messageDesc(file_blixard_node_v1_membership, 4);
 
 /**
  * @generated from message blixard.node.v1.AnnounceClusterKeyResponse
@@ -76,7 +113,7 @@ export type AnnounceClusterKeyResponse = Message<"blixard.node.v1.AnnounceCluste
  * Use `create(AnnounceClusterKeyResponseSchema)` to create a new message.
  */
 export const AnnounceClusterKeyResponseSchema: GenMessage<AnnounceClusterKeyResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 3);
+  messageDesc(file_blixard_node_v1_membership, 5);
 
 /**
  * @generated from message blixard.node.v1.ListServersRequest
@@ -89,7 +126,7 @@ export type ListServersRequest = Message<"blixard.node.v1.ListServersRequest"> &
  * Use `create(ListServersRequestSchema)` to create a new message.
  */
 export const ListServersRequestSchema: GenMessage<ListServersRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 4);
+  messageDesc(file_blixard_node_v1_membership, 6);
 
 /**
  * @generated from message blixard.node.v1.ListServersResponse
@@ -108,7 +145,7 @@ export type ListServersResponse = Message<"blixard.node.v1.ListServersResponse">
  * Use `create(ListServersResponseSchema)` to create a new message.
  */
 export const ListServersResponseSchema: GenMessage<ListServersResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 5);
+  messageDesc(file_blixard_node_v1_membership, 7);
 
 /**
  * @generated from message blixard.node.v1.JoinRequest
@@ -151,7 +188,7 @@ export type JoinRequest = Message<"blixard.node.v1.JoinRequest"> & {
  * Use `create(JoinRequestSchema)` to create a new message.
  */
 export const JoinRequestSchema: GenMessage<JoinRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 6);
+  messageDesc(file_blixard_node_v1_membership, 8);
 
 /**
  * @generated from message blixard.node.v1.JoinResponse
@@ -194,7 +231,7 @@ export type JoinResponse = Message<"blixard.node.v1.JoinResponse"> & {
  * Use `create(JoinResponseSchema)` to create a new message.
  */
 export const JoinResponseSchema: GenMessage<JoinResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 7);
+  messageDesc(file_blixard_node_v1_membership, 9);
 
 /**
  * @generated from message blixard.node.v1.RenewRequest
@@ -216,7 +253,7 @@ export type RenewRequest = Message<"blixard.node.v1.RenewRequest"> & {
  * Use `create(RenewRequestSchema)` to create a new message.
  */
 export const RenewRequestSchema: GenMessage<RenewRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 8);
+  messageDesc(file_blixard_node_v1_membership, 10);
 
 /**
  * @generated from message blixard.node.v1.CertifyMemberRequest
@@ -238,7 +275,7 @@ export type CertifyMemberRequest = Message<"blixard.node.v1.CertifyMemberRequest
  * Use `create(CertifyMemberRequestSchema)` to create a new message.
  */
 export const CertifyMemberRequestSchema: GenMessage<CertifyMemberRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 9);
+  messageDesc(file_blixard_node_v1_membership, 11);
 
 /**
  * @generated from message blixard.node.v1.CertifyMemberResponse
@@ -260,7 +297,7 @@ export type CertifyMemberResponse = Message<"blixard.node.v1.CertifyMemberRespon
  * Use `create(CertifyMemberResponseSchema)` to create a new message.
  */
 export const CertifyMemberResponseSchema: GenMessage<CertifyMemberResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 10);
+  messageDesc(file_blixard_node_v1_membership, 12);
 
 /**
  * @generated from message blixard.node.v1.RenewResponse
@@ -282,7 +319,7 @@ export type RenewResponse = Message<"blixard.node.v1.RenewResponse"> & {
  * Use `create(RenewResponseSchema)` to create a new message.
  */
 export const RenewResponseSchema: GenMessage<RenewResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 11);
+  messageDesc(file_blixard_node_v1_membership, 13);
 
 /**
  * @generated from message blixard.node.v1.ReportTrustRequest
@@ -299,7 +336,7 @@ export type ReportTrustRequest = Message<"blixard.node.v1.ReportTrustRequest"> &
  * Use `create(ReportTrustRequestSchema)` to create a new message.
  */
 export const ReportTrustRequestSchema: GenMessage<ReportTrustRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 12);
+  messageDesc(file_blixard_node_v1_membership, 14);
 
 /**
  * @generated from message blixard.node.v1.ReportTrustResponse
@@ -312,7 +349,7 @@ export type ReportTrustResponse = Message<"blixard.node.v1.ReportTrustResponse">
  * Use `create(ReportTrustResponseSchema)` to create a new message.
  */
 export const ReportTrustResponseSchema: GenMessage<ReportTrustResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 13);
+  messageDesc(file_blixard_node_v1_membership, 15);
 
 /**
  * @generated from message blixard.node.v1.CheckKeysRequest
@@ -331,7 +368,7 @@ export type CheckKeysRequest = Message<"blixard.node.v1.CheckKeysRequest"> & {
  * Use `create(CheckKeysRequestSchema)` to create a new message.
  */
 export const CheckKeysRequestSchema: GenMessage<CheckKeysRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 14);
+  messageDesc(file_blixard_node_v1_membership, 16);
 
 /**
  * @generated from message blixard.node.v1.PresentedKey
@@ -367,7 +404,7 @@ export type PresentedKey = Message<"blixard.node.v1.PresentedKey"> & {
  * Use `create(PresentedKeySchema)` to create a new message.
  */
 export const PresentedKeySchema: GenMessage<PresentedKey> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 15);
+  messageDesc(file_blixard_node_v1_membership, 17);
 
 /**
  * @generated from message blixard.node.v1.CheckKeysResponse
@@ -393,7 +430,7 @@ export type CheckKeysResponse = Message<"blixard.node.v1.CheckKeysResponse"> & {
  * Use `create(CheckKeysResponseSchema)` to create a new message.
  */
 export const CheckKeysResponseSchema: GenMessage<CheckKeysResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 16);
+  messageDesc(file_blixard_node_v1_membership, 18);
 
 /**
  * @generated from service blixard.node.v1.MembershipService
@@ -478,6 +515,16 @@ export const MembershipService: GenService<{
     methodKind: "unary";
     input: typeof ListServersRequestSchema;
     output: typeof ListServersResponseSchema;
+  },
+  /**
+   * A server without a quorum asks the others, so that only one of them reports the loss. It needs no quorum.
+   *
+   * @generated from rpc blixard.node.v1.MembershipService.CheckQuorum
+   */
+  checkQuorum: {
+    methodKind: "unary";
+    input: typeof CheckQuorumRequestSchema;
+    output: typeof CheckQuorumResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_node_v1_membership, 0);

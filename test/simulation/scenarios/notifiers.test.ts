@@ -1,0 +1,198 @@
+/** It tells you at night: what receivers get, and when, whatever happens to them and to the servers. */
+import assert from "node:assert/strict";
+import { BlixardError } from "#base/errors.ts";
+import { NotifierService } from "#gen/api/blixard/v1/notifier_pb.ts";
+import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
+import { RestartPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { FailureKind, SendOutcome } from "#notifier/messenger.ts";
+import { CONTROL_ROLE } from "#store/writes/leadership.ts";
+import { loseQuorum } from "../world/cluster.ts";
+import type { SimulatedMachine } from "../world/machine.ts";
+import type { Attempt } from "../world/receivers.ts";
+import { STORE } from "../world/remote-store.ts";
+import { startWeb } from "./release-steps.ts";
+import { type Scene, scenario } from "./scene.ts";
+
+/** Every notice that is due has been sent after this time. */
+const QUIET_MS = 150_000;
+const SENT: SendOutcome = { kind: "sent" };
+
+const failed = (kind: FailureKind, retryAfterMs?: number): SendOutcome => ({
+  kind,
+  error: new BlixardError("RECEIVER_UNAVAILABLE", "the receiver is away"),
+  retryAfterMs,
+});
+
+const leaderOf = (scene: Scene): SimulatedMachine => scene.machine(scene.cluster.view().leader(CONTROL_ROLE)?.nodeId);
+
+async function createNotifier(scene: Scene, name = "ops", settings: object = { cluster: true }, project = "") {
+  const notifiers = scene.client(NotifierService);
+  const spec = { url: "https://chat.example.com/hook", format: "slack", ...settings };
+  await scene.settle(notifiers.createNotifier({ name, project, spec }));
+  const attempts = (): readonly Attempt[] =>
+    scene.cluster.receivers.attempts.filter(({ message }) => message.notifier.name === name);
+  const messages = () => attempts().filter(({ outcome }) => outcome.kind === "sent");
+  return {
+    attempts,
+    messages,
+    status: async () => (await notifiers.getNotifier({ name, project })).status,
+    /** Returns the kind of each problem, after a + if it has opened, and a - if it has ended. */
+    notices: () =>
+      messages().flatMap(({ message }) => message.notices.map(({ problem }) => `${problem?.endTime ? "-" : "+"}${problem?.kind}`)),
+  };
+}
+
+async function createFailingVms(scene: Scene, count: number, project = ""): Promise<void> {
+  const names = Array.from({ length: count }, (_, index) => `vm-${index}`);
+  const spec = { image: "small", restartPolicy: RestartPolicy.NEVER };
+  await scene.settle(Promise.all(names.map((name) => scene.vms.createVm({ name, project, spec }))));
+  for (const { host } of scene.machines) for (const guest of [...host.guests.values()]) guest.end("crashed");
+}
+
+for (const role of ["leader", "follower"]) {
+  scenario(`a dead ${role} with fifty VMs is one message within 30 s, and its return another`, async (scene) => {
+    const ops = await createNotifier(scene);
+    const machine = role === "leader" ? leaderOf(scene) : scene.otherThan(leaderOf(scene));
+    const others = scene.machines.filter((each) => each !== machine);
+    for (const { id } of others) await scene.nodes.cordonNode({ node: id });
+    const spec = { image: "small", memoryBytes: 2n ** 26n, restartPolicy: RestartPolicy.ALWAYS };
+    await scene.settle(Promise.all(Array.from({ length: 50 }, (_, index) => scene.vms.createVm({ name: `vm-${index}`, spec }))));
+    for (const { id } of others) await scene.nodes.uncordonNode({ node: id });
+    await scene.pass();
+    const before = ops.notices().length;
+
+    machine.powerOff();
+    await scene.pass(30_000);
+    assert.deepEqual(ops.notices().slice(before), ["+node_down"]);
+    await scene.pass(QUIET_MS);
+    machine.start();
+    await scene.pass(QUIET_MS);
+    assert.deepEqual(ops.notices().slice(before), ["+node_down", "-node_down"]);
+  });
+}
+
+scenario("restarts of the daemons make no message, and repeat none", async (scene) => {
+  const ops = await createNotifier(scene);
+  await createFailingVms(scene, 1);
+  await scene.pass(QUIET_MS);
+  assert.equal(ops.messages().length, 1);
+  for (const machine of scene.machines) {
+    machine.killDaemon();
+    await scene.pass(5000);
+    machine.start();
+    await scene.pass();
+  }
+  await Promise.all(scene.machines.map((machine) => machine.stopDaemon()));
+  for (const machine of scene.machines) machine.start();
+  await scene.pass(QUIET_MS);
+  assert.equal(ops.messages().length, 1, ops.notices().join());
+});
+
+scenario("messages wait for an absent receiver, also under a new leader, and keep their IDs", async (scene) => {
+  const ops = await createNotifier(scene);
+  scene.cluster.receivers.answer = () => failed("unavailable");
+  const first = leaderOf(scene);
+  const second = scene.otherThan(first);
+  for (const machine of [second, first]) {
+    machine.powerOff();
+    await scene.pass(60_000);
+    machine.start();
+    await scene.pass(60_000);
+  }
+  assert.partialDeepStrictEqual(await ops.status(), { waitingCount: 4, problem: "the receiver is away." });
+  assert.equal(new Set(ops.attempts().map(({ message }) => message.id)).size, 1);
+  assert.ok(new Set(ops.attempts().map(({ nodeId }) => nodeId)).size > 1);
+
+  scene.cluster.receivers.answer = () => SENT;
+  await scene.pass(QUIET_MS);
+  assert.deepEqual(ops.notices(), ["+node_down", "-node_down", "+node_down", "-node_down"]);
+  assert.partialDeepStrictEqual(await ops.status(), { waitingCount: 0, problem: "" });
+});
+
+scenario("a receiver's pause is kept, and a refused text is sent without its details", async (scene) => {
+  const ops = await createNotifier(scene);
+  const answers = [failed("unavailable", 90_000), failed("content"), SENT];
+  scene.cluster.receivers.answer = () => answers.shift() ?? SENT;
+  await createFailingVms(scene, 1);
+  await scene.pass(QUIET_MS);
+  const [first, second, third, ...more] = ops.attempts();
+  assert.ok(first && second && second.timeMs - first.timeMs >= 90_000);
+  assert.deepEqual([second.message.isBrief, third?.message.isBrief, more], [false, true, []]);
+});
+
+scenario("a receiver that is gone is left alone until the notifier changes", async (scene) => {
+  const ops = await createNotifier(scene);
+  scene.cluster.receivers.answer = () => failed("gone");
+  await createFailingVms(scene, 1);
+  await scene.pass(QUIET_MS);
+  assert.equal(ops.attempts().length, 1);
+  scene.cluster.receivers.answer = () => SENT;
+  await scene.settle(scene.client(NotifierService).updateNotifier({ name: "ops", spec: { url: "https://example.com/new" } }));
+  assert.equal(ops.messages().length, 1);
+
+  await scene.settle(scene.client(NotifierService).deleteNotifier({ name: "ops" }));
+  assert.deepEqual(await scene.storeKeysWith("notifications/"), []);
+});
+
+scenario("a project's notifier hears of no other project and no node", async (scene) => {
+  await scene.client(ProjectService).createProject({ name: "blog" });
+  const [blog, own] = [await createNotifier(scene, "blog", {}, "blog"), await createNotifier(scene, "own", {})];
+  await createFailingVms(scene, 1);
+  await scene.pass(QUIET_MS);
+  scene.otherThan(await scene.machineOf("vm-0")).powerOff();
+  await scene.pass(QUIET_MS);
+  assert.deepEqual([blog.notices(), own.notices()], [[], ["+vm_failed"]]);
+});
+
+scenario("a failed release is one message, and the next good one ends it", async (scene) => {
+  const web = await startWeb(scene);
+  const ops = await createNotifier(scene);
+  await web.release("errors");
+  await web.untilEnded();
+  await scene.pass(QUIET_MS);
+  assert.deepEqual(ops.notices(), ["+release_failed"]);
+  await web.release("good");
+  await web.expectSuccess();
+  await scene.pass(QUIET_MS);
+  assert.deepEqual(ops.notices(), ["+release_failed", "-release_failed"]);
+});
+
+scenario("one server reports a lost quorum, and its end even after a restart", async (scene) => {
+  const ops = await createNotifier(scene);
+  const heal = loseQuorum(scene.cluster);
+  await scene.pass(30_000);
+  assert.deepEqual(ops.notices(), ["+quorum_lost"]);
+  await scene.pass(QUIET_MS);
+  const reporter = scene.machine(ops.messages()[0]?.nodeId);
+  reporter.killDaemon();
+  heal();
+  reporter.start();
+  await scene.pass(QUIET_MS);
+  assert.deepEqual(ops.notices(), ["+quorum_lost", "-quorum_lost"]);
+  assert.equal(ops.messages()[1]?.message.notices[0]?.openedId, ops.messages()[0]?.message.id);
+});
+
+scenario("a server that has only lost the store leaves the report to the leader", async (scene) => {
+  const ops = await createNotifier(scene);
+  scene.cluster.network.cut([scene.otherThan(leaderOf(scene)).id], [STORE]);
+  await scene.pass(QUIET_MS);
+  assert.ok(!ops.notices().includes("+quorum_lost"), ops.notices().join());
+});
+
+scenario("pings come from one server, outlast it, and stop without a quorum", async (scene) => {
+  const alive = await createNotifier(scene, "alive", { format: "ping", every: { seconds: 20n } });
+  async function countPings(): Promise<number> {
+    const before = alive.messages().length;
+    await scene.pass(110_000);
+    return alive.messages().length - before;
+  }
+  assert.ok([5, 6].includes(await countPings()));
+  leaderOf(scene).powerOff();
+  await scene.pass();
+  assert.ok([5, 6].includes(await countPings()));
+  const heal = loseQuorum(scene.cluster);
+  await scene.pass();
+  assert.equal(await countPings(), 0);
+  heal();
+  assert.ok((await countPings()) > 0);
+});
