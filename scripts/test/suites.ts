@@ -127,6 +127,7 @@ export const SUITES: readonly Suite[] = [
   { ...CLUSTERS, files: filesIn("test/cluster", "vm-ssh"), needs: ["ssh-guest"] },
   { ...LONG, files: filesIn("test/cluster", "etcd-versions"), needs: ["etcd-versions"] },
   { ...CLUSTERS, files: filesIn("test/cluster", "releases"), limitMinutes: 60, needs: SHOP },
+  { ...CLUSTERS, files: filesIn("test/cluster", "night"), needs: [...SHOP, "browser"] },
   {
     ...CLUSTERS,
     files: filesIn("test/cluster", "apply-stack"),

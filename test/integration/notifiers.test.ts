@@ -15,10 +15,13 @@ import { startHttpReceiver, startMailReceiver } from "#test/support/receivers.ts
 const withNetwork = (context: TestContext) =>
   startProjects(context, { messenger: createNetworkMessenger(createSystemClock(), {}) });
 
-async function storeAddress({ api, owner }: ProjectScene, secret: string, url: string): Promise<void> {
+/** Resolves with a command that changes the address. */
+async function storeAddress({ api, owner }: ProjectScene, secret: string, url: string): Promise<string> {
   const path = join(api.directory, "address");
   await writeFile(path, `${url}\n`);
   await owner.run(`secret create ${secret} --purpose notifier-url --from-file ${path}`);
+  await writeFile(path, `${url}/other\n`);
+  return `secret update ${secret} --from-file ${path}`;
 }
 
 test("a new webhook gets a key that is shown once, and signs its test with it", async (context) => {
@@ -68,10 +71,10 @@ test("an address beyond the reach is refused at once, and a wider reach needs it
   assert.match(await scene.owner.fail(`notifier create ops ${url}`), /the receiver is on a node.*--reach nodes/s);
   assert.match(await eve.fail(`notifier create ops ${url} --reach nodes`), /needs the right private-ranges/);
 
-  await storeAddress(scene, "hook", url);
+  const redirect = await storeAddress(scene, "hook", url);
   await scene.owner.run("notifier create ops --url-secret hook --format slack --reach nodes");
   assert.match(await eve.fail(`notifier update ops --url ${url}/other`), /needs the right private-ranges/);
-  assert.match(await eve.fail("secret update hook --generate"), /may not change secret hook, which notifier ops uses/);
+  assert.match(await eve.fail(redirect), /may not change secret hook, which notifier ops uses/);
   await eve.run("notifier update ops --only-failures");
   assert.deepEqual(requests, []);
 });
@@ -80,7 +83,7 @@ test("only an admin of the cluster can make, redirect, mute or delete a notifier
   const scene = await startProjects(context);
   const eve = await scene.logIn("eve", "--role admin --project default --allow nodes");
   const address = "https://chat.example.com/hook";
-  await storeAddress(scene, "hook", address);
+  const redirect = await storeAddress(scene, "hook", address);
   await scene.owner.run("notifier create all --url-secret hook --format slack --cluster");
   await eve.run(`notifier create own ${address} --format slack`);
   const path = join(scene.api.directory, "notifiers.toml");
@@ -93,7 +96,7 @@ test("only an admin of the cluster can make, redirect, mute or delete a notifier
     "notifier update all --reset cluster",
     "notifier update all --only-failures",
     "notifier delete all",
-    "secret update hook --generate",
+    redirect,
   ])
     assert.match(await eve.fail(command), /Ask an admin of the cluster/, command);
 });

@@ -53,7 +53,6 @@ const flapping = (count: number, on: number, off: number): readonly Occurrence[]
 describe("notices", () => {
   test("one opens a problem when it has lasted, and one ends it when it has stayed away", () => {
     assert.deepEqual(noticesOf([{ from: 0, to: 100 }]), ["10 opened a", "110 ended a"]);
-    assert.deepEqual(noticesOf([{ from: 0, to: 100, ...WARNING }]), ["60 opened a", "110 ended a"]);
   });
 
   test("what is over at once makes none, unless it keeps returning", () => {
@@ -76,13 +75,24 @@ describe("notices", () => {
     assert.deepEqual(noticesOf(flapping(2, 100, 3600)), ["10 opened a", "110 ended a", "3710 opened a", "3810 ended a"]);
   });
 
-  test("consequences make none while their cause lasts, and get time to heal after it", () => {
+  test("consequences make none while their cause lasts, and count as new if they outlast it", () => {
     const notices = noticesOf([
       { id: "node", from: 0, to: 100 },
-      { id: "healing", causedBy: "node", from: 1, to: 130, ...WARNING },
-      { id: "lasting", causedBy: "node", from: 1, ...WARNING },
+      { id: "healing", causedBy: "node", from: 1, to: 100 },
+      { id: "healing", from: 101, to: 105 },
+      { id: "lasting", causedBy: "node", from: 1, to: 100 },
+      { id: "lasting", from: 101 },
     ]);
-    assert.deepEqual(notices, ["10 opened node", "110 ended node", "160 opened lasting"]);
+    assert.deepEqual(notices, ["10 opened node", "110 ended node", "111 opened lasting"]);
+  });
+
+  test("a problem that gives way to another failure of its subject ends with that one", () => {
+    const { subject } = create(ProblemSchema, { subject: { kind: "node", name: "node-2" } });
+    const notices = noticesOf([
+      { id: "silent", subject, from: 0, to: 100 },
+      { id: "dead", subject, from: 100, to: 200 },
+    ]);
+    assert.deepEqual(notices, ["10 opened silent", "110 opened dead", "200 ended silent", "210 ended dead"]);
   });
 
   test("a consequence is reported to a notifier that does not see its cause", () => {
@@ -91,7 +101,7 @@ describe("notices", () => {
 
   test("a warning that becomes a failure is reported again, but not the other way round", () => {
     const story = [{ from: 0, to: 100, ...WARNING }, { from: 100, to: 200 }, { from: 200, to: 300, ...WARNING }];
-    assert.deepEqual(noticesOf(story), ["60 opened a", "100 opened a", "310 ended a"]);
+    assert.deepEqual(noticesOf(story), ["10 opened a", "100 opened a", "310 ended a"]);
   });
 
   test("silenced problems, unwanted warnings and a notifier's own failure make none", () => {

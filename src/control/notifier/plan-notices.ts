@@ -14,12 +14,11 @@ import { type Notice, NoticeSchema, type NotificationsRecord } from "#gen/store/
 import type { StoredNotifier } from "#kinds/declared/notifier.ts";
 import { notifierLimits } from "#model/notifier.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
-import { isOpen } from "../problems/list-problems.ts";
+import { isOpen, subjectText } from "../problems/list-problems.ts";
 
-export const noticeTiming = {
-  /** A restart of a daemon is over before this, and what follows from a problem has been assigned to it. */
-  failureMs: 10_000,
-  warningMs: 60_000,
+const noticeTiming = {
+  /** By then, the cluster has done what it can at once, so the message can say that. */
+  openingMs: 10_000,
   /** Short occurrences within this time add up. */
   recentMs: 10 * 60_000,
   endMs: 10_000,
@@ -61,29 +60,28 @@ export function planNotices(record: NotificationsRecord, request: NoticeRequest)
     return waitMs <= 0;
   }
 
+  const isWanted = ({ severity }: Problem): boolean => !notifier.spec.onlyFailures || severity === ProblemSeverity.FAILURE;
+  const standsAlone = ({ causedBy }: Problem): boolean => histories.get(causedBy)?.some(isWanted) !== true;
+  const open = request.problems.filter(isOpen);
+
   for (const [id, earlier] of opened) {
     const history = histories.get(id) ?? [];
     if (history.some(isOpen)) continue;
     // The record of a problem vanishes with its project.
     const endMs = history.length === 0 ? undefined : lastEndMs(history);
-    if (!isDue(endMs === undefined ? 0 : quietMs(history) - ageMs(endMs, nowMs))) continue;
+    if (endMs !== undefined && open.some((other) => hasReplaced(other, earlier.problem, endMs))) continue;
+    if (!isDue(endMs === undefined ? 0 : quietMs(history.filter(standsAlone)) - ageMs(endMs, nowMs))) continue;
     waiting.push(endNotice(earlier, newId(), endMs ?? nowMs));
     opened.delete(id);
   }
 
-  const isWanted = (problem: Problem): boolean =>
-    !notifier.spec.onlyFailures || problem.severity === ProblemSeverity.FAILURE;
-  for (const problem of request.problems.filter(isOpen).filter(isWanted)) {
-    const causes = (histories.get(problem.causedBy) ?? []).filter(isWanted);
-    if (problem.silence !== undefined || causes.some(isOpen) || isAbout(problem, notifier)) continue;
+  for (const problem of open.filter(isWanted).filter(standsAlone)) {
+    if (problem.silence !== undefined || isAbout(problem, notifier)) continue;
     const earlier = opened.get(problem.id);
     const isWorse = problem.severity === ProblemSeverity.FAILURE && earlier?.problem?.severity !== problem.severity;
     if (earlier === undefined ? opened.size >= notifierLimits.openProblems : !isWorse) continue;
-    const history = histories.get(problem.id) ?? [];
-    // What a cause leaves behind gets the usual time to heal.
-    const lastedMs = Math.min(recentDurationMs(history, nowMs), ageMs(lastEndMs(causes), nowMs));
-    const delayMs = problem.severity === ProblemSeverity.FAILURE ? noticeTiming.failureMs : noticeTiming.warningMs;
-    if (!isDue(delayMs - lastedMs)) continue;
+    const history = histories.get(problem.id)?.filter(standsAlone) ?? [];
+    if (!isDue(noticeTiming.openingMs - recentDurationMs(history, nowMs))) continue;
     const notice = { ...openingNotice(problem, newId(), nowMs), isFlapping: gapsMs(history).length > 0 };
     waiting.push({ ...notice, openedId: earlier?.id ?? "" });
     opened.set(problem.id, withoutDetails(notice));
@@ -120,6 +118,14 @@ function endNotice(opening: Notice, id: string, endMs: number): Notice {
 function withoutDetails({ problem, ...notice }: Notice): Notice {
   const { evidence: _, ...rest } = problem ?? create(ProblemSchema);
   return { ...notice, problem: { ...rest, reason: "", response: "", advice: "" } };
+}
+
+/** A silent daemon is not "resolved" when its machine dies. Its end is reported with that of the later failure. */
+function hasReplaced({ severity, project, subject, startTime }: Problem, ended: Problem | undefined, endMs: number): boolean {
+  if (severity !== ProblemSeverity.FAILURE || !subject?.name || project !== ended?.project) return false;
+  const startMs = timeFromMessage(startTime);
+  const isAtThatTime = startMs >= timeFromMessage(ended.startTime) && startMs <= endMs + noticeTiming.endMs;
+  return isAtThatTime && subjectText({ subject }) === subjectText(ended);
 }
 
 /** A notifier could report its own failure only when that is over. The others report it. */

@@ -1,9 +1,10 @@
 /** A server's part of the notifiers: it tests them, watches the quorum, and sends all other messages while it leads. */
+import type { ConsensusReader } from "#api/ports.ts";
 import { createCourier } from "#control/notifier/courier.ts";
 import { createNotifierReconciler } from "#control/notifier/notifier-reconciler.ts";
 import { createNotifierRequests } from "#control/notifier/notifier-requests.ts";
 import { type QuorumMemo, watchQuorum } from "#control/notifier/quorum-watch.ts";
-import { QUORUM_GRACE_MS, quorumProblem } from "#control/problems/quorum-problem.ts";
+import { alarmProblem, QUORUM_GRACE_MS, quorumProblem } from "#control/problems/quorum-problem.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import type { Node } from "#model/cluster/node.ts";
 import type { Messenger } from "#notifier/messenger.ts";
@@ -18,6 +19,7 @@ import { startFollower } from "./start-follower.ts";
 export interface NotifierParts {
   readonly store: KeyValueStore;
   readonly cache: WatchCache;
+  readonly members: ConsensusReader;
   readonly peers: PeerConnections;
   readonly messenger: Messenger;
   readonly quorumMemo: QuorumMemo;
@@ -27,7 +29,7 @@ const ASK_TIMEOUT_MS = 2_000;
 
 export function startNotifiers(
   environment: StartEnvironment,
-  { store, cache, peers, messenger, quorumMemo }: NotifierParts,
+  { store, cache, members, peers, messenger, quorumMemo }: NotifierParts,
   duties: Lifecycle,
 ) {
   const sending = { ...environment, messenger, view: () => cache.snapshot() };
@@ -35,7 +37,11 @@ export function startNotifiers(
   const watch = {
     ...shared,
     memo: quorumMemo,
-    findProblem: () => quorumProblem(cache.snapshot(), environment.nodeId, cache.outdatedSinceMs(QUORUM_GRACE_MS)),
+    findLoss: () => quorumProblem(cache.snapshot(), environment.nodeId, cache.outdatedSinceMs(QUORUM_GRACE_MS)),
+    async findAlarm(signal: AbortSignal) {
+      const alarmed = (await members.members(signal)).filter(({ alarms }) => alarms.length > 0);
+      return alarmProblem(alarmed.map(({ name, alarms }) => `${name}: ${alarms.join(", ")}`));
+    },
     askServer: async ({ apiAddress = "" }: Node) =>
       peers.client(MembershipService, apiAddress).checkQuorum({}, { timeoutMs: ASK_TIMEOUT_MS }),
   };

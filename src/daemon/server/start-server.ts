@@ -150,7 +150,7 @@ export async function startServer(
   const jobs = createJobReconciler({ ownerWrites, clock, expiry, telemetry });
   const growth = createVolumeGrowth(environment);
   const problems = createProblemList(environment, nodeStore);
-  const notifiers = startNotifiers(environment, { ...options, store, cache, peers: link.peers }, duties);
+  const notifiers = startNotifiers(environment, { ...options, ...nodeStore, peers: link.peers }, duties);
   const checks = { [backupTargetKind.name]: backups.checkTarget, [notifierKind.name]: notifiers.check };
   const applies = createApplyReconciler({ ...environment, store, cache, expiry, checks, judge: judgeParts });
   const ofObjects = [groups, scaling, jobs, applies.reconciler, growth.reconciler, problems.reconciler, notifiers.reconciler];

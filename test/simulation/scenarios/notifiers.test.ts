@@ -46,7 +46,7 @@ async function createFailingVms(scene: Scene, count: number, project = ""): Prom
   const names = Array.from({ length: count }, (_, index) => `vm-${index}`);
   const spec = { image: "small", restartPolicy: RestartPolicy.NEVER };
   await scene.settle(Promise.all(names.map((name) => scene.vms.createVm({ name, project, spec }))));
-  for (const { host } of scene.machines) for (const guest of [...host.guests.values()]) guest.end("crashed");
+  for (const { host } of scene.machines) for (const guest of [...host.guests.values()]) guest.end("crash");
 }
 
 for (const role of ["leader", "follower"]) {
@@ -141,7 +141,7 @@ scenario("a project's notifier hears of no other project and no node", async (sc
   await scene.pass(QUIET_MS);
   scene.otherThan(await scene.machineOf("vm-0")).powerOff();
   await scene.pass(QUIET_MS);
-  assert.deepEqual([blog.notices(), own.notices()], [[], ["+vm_failed"]]);
+  assert.deepEqual([blog.notices(), own.notices()], [[], ["+down"]]);
 });
 
 scenario("a failed release is one message, and the next good one ends it", async (scene) => {
@@ -161,14 +161,14 @@ scenario("one server reports a lost quorum, and its end even after a restart", a
   const ops = await createNotifier(scene);
   const heal = loseQuorum(scene.cluster);
   await scene.pass(30_000);
-  assert.deepEqual(ops.notices(), ["+quorum_lost"]);
+  assert.deepEqual(ops.notices(), ["+no_quorum"]);
   await scene.pass(QUIET_MS);
   const reporter = scene.machine(ops.messages()[0]?.nodeId);
   reporter.killDaemon();
   heal();
   reporter.start();
   await scene.pass(QUIET_MS);
-  assert.deepEqual(ops.notices(), ["+quorum_lost", "-quorum_lost"]);
+  assert.deepEqual(ops.notices(), ["+no_quorum", "-no_quorum"]);
   assert.equal(ops.messages()[1]?.message.notices[0]?.openedId, ops.messages()[0]?.message.id);
 });
 
@@ -176,7 +176,7 @@ scenario("a server that has only lost the store leaves the report to the leader"
   const ops = await createNotifier(scene);
   scene.cluster.network.cut([scene.otherThan(leaderOf(scene)).id], [STORE]);
   await scene.pass(QUIET_MS);
-  assert.ok(!ops.notices().includes("+quorum_lost"), ops.notices().join());
+  assert.ok(!ops.notices().includes("+no_quorum"), ops.notices().join());
 });
 
 scenario("pings come from one server, outlast it, and stop without a quorum", async (scene) => {

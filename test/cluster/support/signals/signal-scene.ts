@@ -123,7 +123,7 @@ async function moveToCloud({ node, number }: ClusterMachine, network: MachineNet
 /** A process on the machine opens the OTLP port there, and hands it to the test, which forwards its connections. */
 export async function forwardOtlp(
   prefix: readonly string[],
-  receiver: OtlpReceiver,
+  receiver: Pick<OtlpReceiver, "grpcEndpoint">,
   ownPort = OTLP_PORT,
 ): Promise<Disposable> {
   const script = `const server = net.createServer().listen(${ownPort}, "127.0.0.1", () =>
