@@ -20,6 +20,7 @@ import { httpServerRequestDuration } from "#gen/telemetry/metrics.ts";
 import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
 import { secretLimits } from "#kinds/declared/secret/secret.ts";
 import { keptLogLimits } from "#model/log/kept-logs.ts";
+import { notifierLimits } from "#model/notifier.ts";
 import { defaultQuotas } from "#model/quota.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import { traceRuleLimits } from "#model/telemetry/trace-rule.ts";
@@ -191,6 +192,12 @@ export const sharedLimits: readonly Table[] = [
         "what the nodes have",
         "its quotas; no limit without them",
         integration("projects"),
+      ],
+      [
+        "[notifiers](../how-to/notifiers.md)",
+        "–",
+        figures`${notifierLimits.inProject}, each with ${notifierLimits.openProblems} reported problems and ${notifierLimits.waitingNotices} waiting messages; other problems follow when there is room`,
+        integration("notifiers"),
       ],
       [
         "disk space during an import",

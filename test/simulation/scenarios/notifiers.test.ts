@@ -6,6 +6,7 @@ import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { RestartPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { FailureKind, SendOutcome } from "#notifier/messenger.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
+import { SIGNING_KEY } from "#test/support/receivers.ts";
 import { loseQuorum } from "../world/cluster.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import type { Attempt } from "../world/receivers.ts";
@@ -44,7 +45,7 @@ async function createNotifier(scene: Scene, name = "ops", settings: object = { c
 
 async function createFailingVms(scene: Scene, count: number, project = ""): Promise<void> {
   const names = Array.from({ length: count }, (_, index) => `vm-${index}`);
-  const spec = { image: "small", restartPolicy: RestartPolicy.NEVER };
+  const spec = { image: "small", memoryBytes: 2n ** 26n, restartPolicy: RestartPolicy.NEVER };
   await scene.settle(Promise.all(names.map((name) => scene.vms.createVm({ name, project, spec }))));
   for (const { host } of scene.machines) for (const guest of [...host.guests.values()]) guest.end("crash");
 }
@@ -132,6 +133,17 @@ scenario("a receiver that is gone is left alone until the notifier changes", asy
 
   await scene.settle(scene.client(NotifierService).deleteNotifier({ name: "ops" }));
   assert.deepEqual(await scene.storeKeysWith("notifications/"), []);
+});
+
+scenario("many problems at once are summaries for people, at their service's pace, and single webhooks", async (scene) => {
+  const chat = await createNotifier(scene, "chat", { format: "discord" });
+  const hook = await createNotifier(scene, "hook", { format: "webhook", signingKey: SIGNING_KEY });
+  await createFailingVms(scene, 30);
+  await scene.pass(QUIET_MS);
+  assert.deepEqual([chat.notices().length, hook.notices().length, hook.messages().length], [30, 30, 30]);
+  const times = chat.messages().map(({ timeMs }) => timeMs);
+  assert.ok(times.length > 1 && times.length <= 4, `${times.length} messages`);
+  assert.ok(times.every((timeMs, index) => timeMs - (times[index - 1] ?? 0) >= 2000));
 });
 
 scenario("a project's notifier hears of no other project and no node", async (scene) => {
