@@ -55,7 +55,12 @@ function contentOf({ clusterName, notifier, notices, isBrief = false }: Message)
   }
   if (notices.length === 1) {
     const lines = isBrief ? ["The receiver has refused the details. The console has them."] : detailsOf(first);
-    return { tone: toneOf(first), title: headlineOf(first, clusterName), lines, path: first.problem?.path || "/problems" };
+    return {
+      tone: toneOf(first),
+      title: headlineOf(first, clusterName),
+      lines,
+      path: first.problem?.path || "/problems",
+    };
   }
   const tones = notices.map(toneOf);
   const endedCount = tones.filter((tone) => tone === "resolved").length;

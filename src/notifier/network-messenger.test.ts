@@ -27,7 +27,13 @@ const send = (spec: Parameters<typeof aReceiver>[0], message = aMessage(aNotice(
 
 const everywhere = (text: string): Message =>
   aMessage(
-    aNotice({ title: text, reason: text, response: text, advice: text, evidence: { failedRequest: text, logLine: text } }),
+    aNotice({
+      title: text,
+      reason: text,
+      response: text,
+      advice: text,
+      evidence: { failedRequest: text, logLine: text },
+    }),
   );
 const hostile = aMessage(aNotice({ title: HOSTILE_TEXT, evidence: { logLine: HOSTILE_TEXT } }));
 /** Their characters grow in every encoding. */
@@ -175,7 +181,12 @@ describe("an answer of a receiver", () => {
     ["slack", { status: 204 }, "sent"],
     ["slack", { status: 429, headers: { "retry-after": "30" } }, "unavailable", 30_000],
     ["discord", json(429, { message: "You are being rate limited.", retry_after: 1.5 }), "unavailable", 1500],
-    ["telegram", json(429, { description: "Too Many Requests", parameters: { retry_after: 34 } }), "unavailable", 34_000],
+    [
+      "telegram",
+      json(429, { description: "Too Many Requests", parameters: { retry_after: 34 } }),
+      "unavailable",
+      34_000,
+    ],
     ["slack", { status: 503, body: "x".repeat(1_000_000) }, "unavailable"],
     ["slack", { status: 400, body: "invalid_blocks" }, "content"],
     ["slack", { status: 404 }, "refused"],
@@ -187,7 +198,10 @@ describe("an answer of a receiver", () => {
       const receiver = await startHttpReceiver(context);
       receiver.answer = answer;
       const outcome = await send({ url: receiver.url, format });
-      assert.deepEqual([outcome.kind, outcome.kind === "sent" ? undefined : outcome.retryAfterMs], [kind, retryAfterMs]);
+      assert.deepEqual(
+        [outcome.kind, outcome.kind === "sent" ? undefined : outcome.retryAfterMs],
+        [kind, retryAfterMs],
+      );
     });
   }
 
@@ -280,8 +294,14 @@ describe("mail", () => {
         },
         ...options,
       });
-    const [plain, upgrading, secure] = await Promise.all([{ disabledCommands: ["STARTTLS"] }, {}, { secure: true }].map(start));
-    const urls = [`smtp://LOGIN${plain?.address}`, `smtp://LOGIN${upgrading?.address}`, `smtps://LOGIN${secure?.address}`];
+    const [plain, upgrading, secure] = await Promise.all(
+      [{ disabledCommands: ["STARTTLS"] }, {}, { secure: true }].map(start),
+    );
+    const urls = [
+      `smtp://LOGIN${plain?.address}`,
+      `smtp://LOGIN${upgrading?.address}`,
+      `smtps://LOGIN${secure?.address}`,
+    ];
     const tryAll = () =>
       Array.fromAsync(urls, async (url) => {
         const { kind } = await send({ url: url.replace("LOGIN", "ada%40example.com:open%2Fsesame@"), ...people });
@@ -325,7 +345,9 @@ test("an attempt at a receiver that never answers ends, and leaves no connection
   for (const address of [url, url.replace("http", "smtp")]) {
     const connected = once(server, "connection");
     const impatient = createNetworkMessenger({ ...clock, delay: () => connected.then(() => undefined) }, {});
-    const closed = connected.then(([socket]) => new Promise((resolve) => (socket as NodeJS.EventEmitter).on("close", resolve)));
+    const closed = connected.then(
+      ([socket]) => new Promise((resolve) => (socket as NodeJS.EventEmitter).on("close", resolve)),
+    );
     const receiver = aReceiver({ url: address, signingKey: SIGNING_KEY, from: "a@example.com", to: ["b@example.com"] });
     const { kind, error } = await impatient.send(receiver, aMessage(), new AbortController().signal);
     assert.deepEqual([kind, error?.message], ["unavailable", "the receiver has not answered in 15 s"]);

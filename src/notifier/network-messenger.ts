@@ -42,9 +42,9 @@ export function createNetworkMessenger(clock: Clock, environment: ProxyVariables
     const lookup = guard(receiver, target);
     if (isIP(target.host) !== 0) return;
     const resolved = new Promise((resolve) => lookup(target.host, {}, resolve));
-    const error = await withDeadline(clock, LOOKUP_TIMEOUT_MS, undefined, (late) => unlessAborted(resolved, late)).catch(
-      () => undefined,
-    );
+    const error = await withDeadline(clock, LOOKUP_TIMEOUT_MS, undefined, (late) =>
+      unlessAborted(resolved, late),
+    ).catch(() => undefined);
     if (error instanceof BlixardError) throw error;
   }
 
@@ -57,7 +57,8 @@ export function createNetworkMessenger(clock: Clock, environment: ProxyVariables
           return await unlessAborted(attempt(receiver, message, deadline), deadline);
         } catch (error) {
           signal.throwIfAborted();
-          if (deadline.aborted) return failure("unavailable", `the receiver has not answered in ${TIMEOUT_MS / 1000} s`);
+          if (deadline.aborted)
+            return failure("unavailable", `the receiver has not answered in ${TIMEOUT_MS / 1000} s`);
           return connectionFailure(error);
         }
       });

@@ -73,7 +73,10 @@ function mailOf({ from, to, consoleUrl }: NotifierSpec, message: Message) {
 function outcomeOf(rejected: readonly string[]): SendOutcome {
   if (rejected.length === 0) return { kind: "sent" };
   const message = `the mail server has refused ${rejected.join(", ")}, but not the other recipients`;
-  return { kind: "sent", error: new BlixardError("RECEIVER_REFUSED", message, { hint: "Check the addresses in --to." }) };
+  return {
+    kind: "sent",
+    error: new BlixardError("RECEIVER_REFUSED", message, { hint: "Check the addresses in --to." }),
+  };
 }
 
 function mailFailure(error: unknown, url: URL): SendOutcome {

@@ -50,7 +50,10 @@ export async function sendRequest(
   const options = { method: body === undefined ? "GET" : "POST", headers: { ...headers, "user-agent": "Blixard" } };
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      client.request(url, { ...options, agent, signal }, resolve).on("error", reject).end(body);
+      client
+        .request(url, { ...options, agent, signal }, resolve)
+        .on("error", reject)
+        .end(body);
     });
     const { statusCode = 0 } = response;
     if (statusCode >= 200 && statusCode < 300) return { kind: "sent" };

@@ -18,6 +18,11 @@ test("the last server reports the lost quorum, and its return", (context) =>
     await Promise.all(lost.map((machine) => machine.start()));
     await receivers.next("problem.ended", "no_quorum");
     await receivers.untilPings(2);
-    const aboutQuorum = receivers.mails.flatMap(({ subject = "" }) => /\w+: The cluster has lost its quorum/.exec(subject) ?? []);
-    assert.deepEqual(aboutQuorum, ["Failure: The cluster has lost its quorum", "Resolved: The cluster has lost its quorum"]);
+    const aboutQuorum = receivers.mails.flatMap(
+      ({ subject = "" }) => /\w+: The cluster has lost its quorum/.exec(subject) ?? [],
+    );
+    assert.deepEqual(aboutQuorum, [
+      "Failure: The cluster has lost its quorum",
+      "Resolved: The cluster has lost its quorum",
+    ]);
   }));

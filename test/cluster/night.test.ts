@@ -37,15 +37,18 @@ test("a release fails, and the node with its canary loses power", async (context
 
     const applied = shop.apply("errors");
     const canary = await waitFor("the canary", async () =>
-      (await shop.group()).status?.members.find(({ version, nodeId }) => version === 2 && nodeId !== ""),
+      (await shop.group()).status?.members.find(({ version, node }) => version === 2 && node !== ""),
     );
     assert.equal((await applied).exitCode, 1);
-    assert.equal((await shop.group()).assigned?.versions.find(({ number }) => number === 2)?.release?.state, ReleaseState.FAILED);
-    const machine = cluster.machineOf(canary.nodeId);
+    assert.equal(
+      (await shop.group()).assigned?.versions.find(({ number }) => number === 2)?.release?.state,
+      ReleaseState.FAILED,
+    );
+    const machine = cluster.machineOf(canary.node);
     const lossMs = Date.now();
     await machine.crash();
 
-    const release = await receivers.next("problem.opened", "release_failed");
+    const release = await receivers.next("problem.opened", "apply_failed");
     const loss = await receivers.next("problem.opened", "node_down");
     context.diagnostic(`the message about ${machine.id} arrived ${loss.arrivalMs - lossMs} ms after its loss`);
     await context.test("the message about the release has the failed request and the log line with the cause", () => {
@@ -95,7 +98,10 @@ async function restartDaemons(cluster: TestCluster): Promise<void> {
   for (const machine of cluster.machines) await cluster.waitForReturn(machine);
 }
 
-async function followLinks(cluster: TestCluster, { release, loss, back }: Record<"release" | "loss" | "back", Delivery>) {
+async function followLinks(
+  cluster: TestCluster,
+  { release, loss, back }: Record<"release" | "loss" | "back", Delivery>,
+) {
   await using browser = await launchBrowser();
   await using resources = new AsyncDisposableStack();
   const page = await (await openProfile(browser)).newPage();
@@ -114,7 +120,10 @@ async function followLinks(cluster: TestCluster, { release, loss, back }: Record
 
   async function openTrace(traceId: string | undefined): Promise<string> {
     const links = page.locator(`a[href*="/traces/${traceId}"]`);
-    assert.ok((await links.count()) > 0, `${page.url()} has no link to the trace: ${await page.getByRole("main").innerText()}`);
+    assert.ok(
+      (await links.count()) > 0,
+      `${page.url()} has no link to the trace: ${await page.getByRole("main").innerText()}`,
+    );
     return open((await links.first().getAttribute("href")) ?? "");
   }
 

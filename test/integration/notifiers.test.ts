@@ -36,7 +36,12 @@ test("a new webhook gets a key that is shown once, and signs its test with it", 
   const [{ body, headers } = assert.fail()] = requests;
   const verified = new Webhook(key).verify(body, headers as Record<string, string>);
   assert.partialDeepStrictEqual(verified, { type: "notifier.test", data: { notifier: { name: "ops" } } });
-  for (const command of ["notifier get ops", "notifier get ops -o json", "notifier list -o yaml", "explain notifier ops"])
+  for (const command of [
+    "notifier get ops",
+    "notifier get ops -o json",
+    "notifier list -o yaml",
+    "explain notifier ops",
+  ])
     assert.doesNotMatch(await owner.run(command), /sesame|whsec_/, command);
 });
 

@@ -41,12 +41,18 @@ async function startNtfy(context: TestContext, settings = "") {
   return {
     address,
     run: async (noun: string, ...words: readonly string[]) => {
-      const { stdout, stderr } = await promisify(execFile)("ntfy", [noun, "--config", "server.yml", ...words], { cwd, env });
+      const { stdout, stderr } = await promisify(execFile)("ntfy", [noun, "--config", "server.yml", ...words], {
+        cwd,
+        env,
+      });
       return stdout + stderr;
     },
     async published(): Promise<readonly Published[]> {
       const lines = await (await fetch(`http://${address}/alerts/json?poll=1`)).text();
-      return lines.trim().split("\n").map((line) => JSON.parse(line) as Published);
+      return lines
+        .trim()
+        .split("\n")
+        .map((line) => JSON.parse(line) as Published);
     },
   };
 }

@@ -7,7 +7,11 @@ import { type EndpointBounds, type EndpointTerms, refuseEndpoint } from "#model/
  * Returns options for the client's agent. They check a name for each connection, because its addresses can change.
  * @throws BlixardError with a code of the terms
  */
-export function guardEndpoint(endpoint: string, bounds: EndpointBounds, terms?: EndpointTerms): { readonly lookup: LookupFunction } {
+export function guardEndpoint(
+  endpoint: string,
+  bounds: EndpointBounds,
+  terms?: EndpointTerms,
+): { readonly lookup: LookupFunction } {
   const url = new URL(endpoint);
   const host = url.hostname.replace(/^\[(.*)\]$/, "$1");
   const port = Number(url.port || (url.protocol === "https:" ? 443 : 80));

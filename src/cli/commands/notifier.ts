@@ -21,7 +21,9 @@ export const notifierCreate = objectCommands.create(notifierKind, undefined, {
   notes({ metadata: { name, project }, spec, assigned }, typed, { signingKey }) {
     const isNarrow = !spec.cluster && assigned?.format !== "ping";
     return [
-      ...(signingKey === typed.signingKey ? [] : [`Give the receiver this signing key. It is not shown again: ${signingKey}`]),
+      ...(signingKey === typed.signingKey
+        ? []
+        : [`Give the receiver this signing key. It is not shown again: ${signingKey}`]),
       ...(isNarrow ? [`It reports only project ${project}. With --cluster, it would also report the nodes.`] : []),
       withCommandsIn(project, `Try it with \`blixard notifier test ${name}\`.`),
     ];
@@ -35,6 +37,10 @@ export const notifierTest = defineCommand({
   examples: { "Try a new notifier": "blixard notifier test ops" },
   async run({ node, printer }, { name }) {
     const response = await node.client(NotifierService).testNotifier({ name });
-    await printer.outcome(TestNotifierResponseSchema, response, `the receiver has accepted a test from ${response.nodeId}`);
+    await printer.outcome(
+      TestNotifierResponseSchema,
+      response,
+      `the receiver has accepted a test from ${response.nodeId}`,
+    );
   },
 });

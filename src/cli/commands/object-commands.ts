@@ -98,7 +98,9 @@ function createCommand<T extends KindMessage>(kind: Kind<T>, sequel?: Sequel, so
     ...(sequel && { description: sequel.description }),
     arguments: {
       name: { description: `Name: 1 to ${longest} lower-case letters, digits and '-'.` },
-      ...(argument && { [propertyOf(argument)]: { description: `${argument.field.summary}.`, optional: argument.isSecret } }),
+      ...(argument && {
+        [propertyOf(argument)]: { description: `${argument.field.summary}.`, optional: argument.isSecret },
+      }),
       ...(kind.vm && { command: containerCommand }),
     },
     options: {

@@ -28,11 +28,13 @@ const TESTS_OF_PROJECT = { burst: 20, perSecond: 1 / 5 };
 
 export function createNotifierRequests({ messenger, courier, view, clock, newId }: NotifierRequestOptions) {
   const budgets = new Map<string, TokenBucket>();
-  const newBudget = () => createTokenBucket(TESTS_OF_PROJECT.burst, TESTS_OF_PROJECT.perSecond, () => clock.monotonicMs());
+  const newBudget = () =>
+    createTokenBucket(TESTS_OF_PROJECT.burst, TESTS_OF_PROJECT.perSecond, () => clock.monotonicMs());
 
   const test: TestNotifier = async (target, signal) => {
     const notifier = findObject(view(), notifierKind, target);
-    for (const project of budgets.keys()) if (view().objects(notifierKind, { project }).next().done) budgets.delete(project);
+    for (const project of budgets.keys())
+      if (view().objects(notifierKind, { project }).next().done) budgets.delete(project);
     if (!budgets.getOrInsertComputed(notifier.metadata.project, newBudget).take()) {
       const hint = `Wait ${1 / TESTS_OF_PROJECT.perSecond} s, and try again.`;
       throw new BlixardError("TOO_MANY_REQUESTS", "the project has sent too many test messages", { hint });

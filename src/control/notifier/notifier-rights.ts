@@ -23,7 +23,8 @@ export function requireNotifierRights(
     if (notifier === undefined) continue;
     const what = `change secret ${after.metadata.name}, which notifier ${notifier.metadata.name} uses`;
     if (notifier.spec.cluster) requireAdmin(principal, "spec.value", what);
-    for (const { right } of notifierKind.powers?.(notifier.spec) ?? []) requireRight(principal, right, "spec.value", what);
+    for (const { right } of notifierKind.powers?.(notifier.spec) ?? [])
+      requireRight(principal, right, "spec.value", what);
   }
 }
 

@@ -20,14 +20,17 @@ const at = (seconds: number) => timeToMessage(START_MS + seconds * 1000);
 const WARNING = { severity: ProblemSeverity.WARNING };
 
 /** Plans only when a problem changes or a plan has asked for it, as the leader does. Returns `SECOND EVENT ID`. */
-function noticesOf(occurrences: readonly Occurrence[], { onlyFailures = false, awayUntil = 0 } = {}): readonly string[] {
+function noticesOf(
+  occurrences: readonly Occurrence[],
+  { onlyFailures = false, awayUntil = 0 } = {},
+): readonly string[] {
   const metadata = { name: "ops", project: "shop" };
   const notifier = create(NotifierSchema, { metadata, spec: { onlyFailures } }) as StoredNotifier;
   const changes = occurrences.flatMap(({ from, to = Infinity }) => [from, to]);
   const sent: string[] = [];
   let record = create(NotificationsRecordSchema);
   let count = 0;
-  for (let now = 0; now < Infinity; ) {
+  for (let now = 0; now < Infinity;) {
     const problems = occurrences
       .filter(({ from }) => from <= now)
       .map(({ from, to = Infinity, ...fields }) => ({
@@ -35,11 +38,18 @@ function noticesOf(occurrences: readonly Occurrence[], { onlyFailures = false, a
         ...(to <= now && { endTime: at(to) }),
         ...fields,
       }));
-    const plan = planNotices(record, { notifier, problems, nowMs: START_MS + now * 1000, newId: () => String(count++) });
+    const plan = planNotices(record, {
+      notifier,
+      problems,
+      nowMs: START_MS + now * 1000,
+      newId: () => String(count++),
+    });
     record = plan.record;
     assert.ok(record.waiting.length <= notifierLimits.waitingNotices);
     if (now >= awayUntil) {
-      sent.push(...record.waiting.map(({ problem }) => `${now} ${problem?.endTime ? "ended" : "opened"} ${problem?.id}`));
+      sent.push(
+        ...record.waiting.map(({ problem }) => `${now} ${problem?.endTime ? "ended" : "opened"} ${problem?.id}`),
+      );
       record = { ...record, waiting: [] };
     }
     now = Math.min(now + plan.lookAgainMs / 1000, ...[...changes, awayUntil].filter((time) => time > now));
@@ -72,7 +82,12 @@ describe("notices", () => {
   });
 
   test("a problem that returns after an hour is a new one", () => {
-    assert.deepEqual(noticesOf(flapping(2, 100, 3600)), ["10 opened a", "110 ended a", "3710 opened a", "3810 ended a"]);
+    assert.deepEqual(noticesOf(flapping(2, 100, 3600)), [
+      "10 opened a",
+      "110 ended a",
+      "3710 opened a",
+      "3810 ended a",
+    ]);
   });
 
   test("consequences make none while their cause lasts, and count as new if they outlast it", () => {
@@ -100,7 +115,11 @@ describe("notices", () => {
   });
 
   test("a warning that becomes a failure is reported again, but not the other way round", () => {
-    const story = [{ from: 0, to: 100, ...WARNING }, { from: 100, to: 200 }, { from: 200, to: 300, ...WARNING }];
+    const story = [
+      { from: 0, to: 100, ...WARNING },
+      { from: 100, to: 200 },
+      { from: 200, to: 300, ...WARNING },
+    ];
     assert.deepEqual(noticesOf(story), ["10 opened a", "100 opened a", "310 ended a"]);
   });
 

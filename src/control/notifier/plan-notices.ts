@@ -60,7 +60,8 @@ export function planNotices(record: NotificationsRecord, request: NoticeRequest)
     return waitMs <= 0;
   }
 
-  const isWanted = ({ severity }: Problem): boolean => !notifier.spec.onlyFailures || severity === ProblemSeverity.FAILURE;
+  const isWanted = ({ severity }: Problem): boolean =>
+    !notifier.spec.onlyFailures || severity === ProblemSeverity.FAILURE;
   const standsAlone = ({ causedBy }: Problem): boolean => histories.get(causedBy)?.some(isWanted) !== true;
   const open = request.problems.filter(isOpen);
 
@@ -121,7 +122,11 @@ function withoutDetails({ problem, ...notice }: Notice): Notice {
 }
 
 /** A silent daemon is not "resolved" when its machine dies. Its end is reported with that of the later failure. */
-function hasReplaced({ severity, project, subject, startTime }: Problem, ended: Problem | undefined, endMs: number): boolean {
+function hasReplaced(
+  { severity, project, subject, startTime }: Problem,
+  ended: Problem | undefined,
+  endMs: number,
+): boolean {
   if (severity !== ProblemSeverity.FAILURE || !subject?.name || project !== ended?.project) return false;
   const startMs = timeFromMessage(startTime);
   const isAtThatTime = startMs >= timeFromMessage(ended.startTime) && startMs <= endMs + noticeTiming.endMs;
@@ -153,7 +158,9 @@ function recentDurationMs(history: readonly Problem[], nowMs: number): number {
 
 /** Returns the pauses between the latest occurrences, back to the first one that is too long for flapping. */
 function gapsMs(history: readonly Problem[]): readonly number[] {
-  const newestFirst = history.toSorted((left, right) => timeFromMessage(right.startTime) - timeFromMessage(left.startTime));
+  const newestFirst = history.toSorted(
+    (left, right) => timeFromMessage(right.startTime) - timeFromMessage(left.startTime),
+  );
   const gaps = newestFirst
     .slice(1)
     .map((earlier, index) => timeFromMessage(newestFirst[index]?.startTime) - timeFromMessage(earlier.endTime));

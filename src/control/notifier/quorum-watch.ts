@@ -81,7 +81,10 @@ export async function watchQuorum(options: QuorumWatchOptions, signal: AbortSign
     const problem = loss ?? (await findAlarm());
     const now = timeToMessage(clock.now());
     if (last !== undefined && isOpen(last))
-      return [problem?.id === last.id ? { ...problem, startTime: last.startTime } : { ...last, endTime: now }, ...earlier];
+      return [
+        problem?.id === last.id ? { ...problem, startTime: last.startTime } : { ...last, endTime: now },
+        ...earlier,
+      ];
     if (problem === undefined || !(await mustReport(options, loss === undefined))) return occurrences;
     return [{ ...problem, startTime: problem.startTime ?? now }, ...occurrences].slice(0, KEPT_OCCURRENCES);
   }

@@ -16,6 +16,8 @@ export function createQuorumMemo(dataDir: string): QuorumMemo {
       return unlessThrown(() => fromJsonString(QuorumNoticesSchema, text, { ignoreUnknownFields: true }));
     },
     write: (notices) =>
-      notices === undefined ? rm(path, { force: true }) : replaceDurableFile(path, toJsonString(QuorumNoticesSchema, notices)),
+      notices === undefined
+        ? rm(path, { force: true })
+        : replaceDurableFile(path, toJsonString(QuorumNoticesSchema, notices)),
   };
 }

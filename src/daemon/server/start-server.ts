@@ -87,7 +87,8 @@ import type { NodeStore } from "./start-store.ts";
 import { createVolumeGrowth } from "./volume-growth.ts";
 import type { ReadMembers } from "#model/group/request-counts.ts";
 
-export interface ServerOptions extends Pick<BackupParts, "archive" | "downloadParts">, Pick<NotifierParts, "messenger" | "quorumMemo"> {
+export interface ServerOptions
+  extends Pick<BackupParts, "archive" | "downloadParts">, Pick<NotifierParts, "messenger" | "quorumMemo"> {
   readonly link: ServerLink;
   readonly images: ImageStore;
   readonly listCatalog: ServerPorts["listCatalog"];
@@ -153,7 +154,15 @@ export async function startServer(
   const notifiers = startNotifiers(environment, { ...options, ...nodeStore, peers: link.peers }, duties);
   const checks = { [backupTargetKind.name]: backups.checkTarget, [notifierKind.name]: notifiers.check };
   const applies = createApplyReconciler({ ...environment, store, cache, expiry, checks, judge: judgeParts });
-  const ofObjects = [groups, scaling, jobs, applies.reconciler, growth.reconciler, problems.reconciler, notifiers.reconciler];
+  const ofObjects = [
+    groups,
+    scaling,
+    jobs,
+    applies.reconciler,
+    growth.reconciler,
+    problems.reconciler,
+    notifiers.reconciler,
+  ];
   const reconcilers = [backups.reconciler, trust.replacer.reconciler, certificates.reconciler, ...ofObjects];
   const controlLoops = startControl(
     environment,
@@ -196,7 +205,12 @@ export async function startServer(
     reportTrust: trust.reportTrust,
     services(local, ownAddress) {
       certificates.connect(local.localPlane);
-      return createServices(environment, { ...parts, applies, checks, testNotifier: notifiers.test }, local, ownAddress);
+      return createServices(
+        environment,
+        { ...parts, applies, checks, testNotifier: notifiers.test },
+        local,
+        ownAddress,
+      );
     },
   };
 }

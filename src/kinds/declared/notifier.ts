@@ -199,7 +199,9 @@ function checkSigningKey({ signingKey }: NotifierSpec): void {
   if (length >= minimumBytes && length <= maximumBytes) return;
   throw invalid(
     "spec.signingKey",
-    signingKey === "" ? "a webhook needs a signing key" : `the key is not ${minimumBytes} to ${maximumBytes} bytes in Base64`,
+    signingKey === ""
+      ? "a webhook needs a signing key"
+      : `the key is not ${minimumBytes} to ${maximumBytes} bytes in Base64`,
     `\`echo ${prefix}$(openssl rand -base64 32) > FILE\` makes one for --signing-key-file. Another service needs --format.`,
   );
 }

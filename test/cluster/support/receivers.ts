@@ -44,7 +44,9 @@ export async function startReceivers(context: TestContext, { machines, network }
   const verified: Delivery[] = [];
   function deliveries(): readonly Delivery[] {
     // The verifier refuses a request that has become old, so it sees each only once.
-    for (const { body, headers, timeMs } of http.requests.filter(({ path }) => path === "/hook").slice(verified.length)) {
+    for (const { body, headers, timeMs } of http.requests
+      .filter(({ path }) => path === "/hook")
+      .slice(verified.length)) {
       const { type, data } = new Webhook(SIGNING_KEY).verify(body, headers as Record<string, string>) as {
         readonly type: string;
         readonly data: Pick<Delivery, "title" | "text" | "link"> & { readonly problem: JsonValue };
@@ -61,7 +63,9 @@ export async function startReceivers(context: TestContext, { machines, network }
     deliveries,
     /** Waits for the webhook of this type about a problem of this kind. */
     next: (type: string, kind: string) =>
-      waitFor(`${type} of ${kind}`, () => deliveries().find((each) => each.type === type && each.problem.kind === kind)),
+      waitFor(`${type} of ${kind}`, () =>
+        deliveries().find((each) => each.type === type && each.problem.kind === kind),
+      ),
     /** Two pings prove that a leader has run for the time in which it reports a problem. */
     async untilPings(count: number): Promise<void> {
       const before = pingCount();

@@ -39,7 +39,9 @@ async function createNotifier(scene: Scene, name = "ops", settings: object = { c
     status: async () => (await notifiers.getNotifier({ name, project })).status,
     /** Returns the kind of each problem, after a + if it has opened, and a - if it has ended. */
     notices: () =>
-      messages().flatMap(({ message }) => message.notices.map(({ problem }) => `${problem?.endTime ? "-" : "+"}${problem?.kind}`)),
+      messages().flatMap(({ message }) =>
+        message.notices.map(({ problem }) => `${problem?.endTime ? "-" : "+"}${problem?.kind}`),
+      ),
   };
 }
 
@@ -57,7 +59,9 @@ for (const role of ["leader", "follower"]) {
     const others = scene.machines.filter((each) => each !== machine);
     for (const { id } of others) await scene.nodes.cordonNode({ node: id });
     const spec = { image: "small", memoryBytes: 2n ** 26n, restartPolicy: RestartPolicy.ALWAYS };
-    await scene.settle(Promise.all(Array.from({ length: 50 }, (_, index) => scene.vms.createVm({ name: `vm-${index}`, spec }))));
+    await scene.settle(
+      Promise.all(Array.from({ length: 50 }, (_, index) => scene.vms.createVm({ name: `vm-${index}`, spec }))),
+    );
     for (const { id } of others) await scene.nodes.uncordonNode({ node: id });
     await scene.pass();
     const before = ops.notices().length;
@@ -128,23 +132,28 @@ scenario("a receiver that is gone is left alone until the notifier changes", asy
   await scene.pass(QUIET_MS);
   assert.equal(ops.attempts().length, 1);
   scene.cluster.receivers.answer = () => SENT;
-  await scene.settle(scene.client(NotifierService).updateNotifier({ name: "ops", spec: { url: "https://example.com/new" } }));
+  await scene.settle(
+    scene.client(NotifierService).updateNotifier({ name: "ops", spec: { url: "https://example.com/new" } }),
+  );
   assert.equal(ops.messages().length, 1);
 
   await scene.settle(scene.client(NotifierService).deleteNotifier({ name: "ops" }));
   assert.deepEqual(await scene.storeKeysWith("notifications/"), []);
 });
 
-scenario("many problems at once are summaries for people, at their service's pace, and single webhooks", async (scene) => {
-  const chat = await createNotifier(scene, "chat", { format: "discord" });
-  const hook = await createNotifier(scene, "hook", { format: "webhook", signingKey: SIGNING_KEY });
-  await createFailingVms(scene, 30);
-  await scene.pass(QUIET_MS);
-  assert.deepEqual([chat.notices().length, hook.notices().length, hook.messages().length], [30, 30, 30]);
-  const times = chat.messages().map(({ timeMs }) => timeMs);
-  assert.ok(times.length > 1 && times.length <= 4, `${times.length} messages`);
-  assert.ok(times.every((timeMs, index) => timeMs - (times[index - 1] ?? 0) >= 2000));
-});
+scenario(
+  "many problems at once are summaries for people, at their service's pace, and single webhooks",
+  async (scene) => {
+    const chat = await createNotifier(scene, "chat", { format: "discord" });
+    const hook = await createNotifier(scene, "hook", { format: "webhook", signingKey: SIGNING_KEY });
+    await createFailingVms(scene, 30);
+    await scene.pass(QUIET_MS);
+    assert.deepEqual([chat.notices().length, hook.notices().length, hook.messages().length], [30, 30, 30]);
+    const times = chat.messages().map(({ timeMs }) => timeMs);
+    assert.ok(times.length > 1 && times.length <= 4, `${times.length} messages`);
+    assert.ok(times.every((timeMs, index) => timeMs - (times[index - 1] ?? 0) >= 2000));
+  },
+);
 
 scenario("a project's notifier hears of no other project and no node", async (scene) => {
   await scene.client(ProjectService).createProject({ name: "blog" });

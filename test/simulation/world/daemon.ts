@@ -128,7 +128,10 @@ export async function startDaemon(
       ...parts,
       acmeIssuer,
       messenger: createSimulatedMessenger(surroundings.receivers, machine.id, clock),
-      quorumMemo: { read: async () => machine.quorumNotices, write: async (notices) => void (machine.quorumNotices = notices) },
+      quorumMemo: {
+        read: async () => machine.quorumNotices,
+        write: async (notices) => void (machine.quorumNotices = notices),
+      },
     });
     await link.setServer(await startServer(environment, options, lifecycle));
   }
