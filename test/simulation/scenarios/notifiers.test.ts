@@ -168,7 +168,7 @@ scenario("a project's notifier hears of no other project and no node", async (sc
 scenario("a failed release is one message, and the next good one ends it", async (scene) => {
   const web = await startWeb(scene);
   const ops = await createNotifier(scene);
-  await web.release("errors");
+  await web.release("fails-requests");
   await web.untilEnded();
   await scene.pass(QUIET_MS);
   assert.deepEqual(ops.notices(), ["+release_failed"]);
