@@ -78,18 +78,19 @@ export function createCourier({ messenger, view, clock, random, telemetry }: Cou
     const attention = createTokenBucket(FOR_PEOPLE.burst, FOR_PEOPLE.perSecond, () => clock.monotonicMs());
     let failures = 0;
     let isBrief = false;
-    let isRationed = false;
+    /** Summaries go on until the outbox is empty. */
+    let isCatchingUp = false;
     for (let notifier = find(); notifier !== undefined; notifier = find()) {
       const { spec, metadata } = notifier;
       const format = formatOf(spec);
       const isForPeople = format !== "webhook" && format !== "ping";
       const waiting = format === "ping" ? [] : outbox.waiting();
       if (waiting.length === 0 && format !== "ping") {
-        isRationed = false;
+        isCatchingUp = false;
         await outbox.wake.wait(signal);
         continue;
       }
-      const isSummary = isForPeople && (isRationed || waiting.length > SUMMARY.above);
+      const isSummary = isForPeople && (isCatchingUp || waiting.length > SUMMARY.above);
       const notices = waiting.slice(0, isSummary ? SUMMARY.maximum : 1);
       const id = `${notices[0]?.id ?? ""}${notices.length > 1 ? `-${notices.length}` : ""}`;
       const outcome = await send(notifier, { id, notices, isBrief }, signal);
@@ -99,7 +100,7 @@ export function createCourier({ messenger, view, clock, random, telemetry }: Cou
       if (outcome.kind === "sent") {
         [failures, isBrief] = [0, false];
         if (isForPeople) attention.charge(1);
-        isRationed = attention.waitMs() > 0;
+        isCatchingUp = isSummary || attention.waitMs() > 0;
         delayMs = Math.max(delayMs, attention.waitMs());
       } else {
         const text = `notifier ${metadata.name} cannot deliver; retrying`;

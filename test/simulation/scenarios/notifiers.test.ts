@@ -16,6 +16,7 @@ import { type Scene, scenario } from "./scene.ts";
 
 /** Every notice that is due has been sent after this time. */
 const QUIET_MS = 150_000;
+const NOTICING = { reportsBrokenWatches: true };
 const SENT: SendOutcome = { kind: "sent" };
 
 const failed = (kind: FailureKind, retryAfterMs?: number): SendOutcome => ({
@@ -178,7 +179,7 @@ scenario("a failed release is one message, and the next good one ends it", async
   assert.deepEqual(ops.notices(), ["+release_failed", "-release_failed"]);
 });
 
-scenario("one server reports a lost quorum, and its end even after a restart", async (scene) => {
+scenario("one server reports a lost quorum, and its end even after a restart", NOTICING, async (scene) => {
   const ops = await createNotifier(scene);
   const heal = loseQuorum(scene.cluster);
   await scene.pass(30_000);
@@ -193,11 +194,12 @@ scenario("one server reports a lost quorum, and its end even after a restart", a
   assert.equal(ops.messages()[1]?.message.notices[0]?.openedId, ops.messages()[0]?.message.id);
 });
 
-scenario("a server that has only lost the store leaves the report to the leader", async (scene) => {
+scenario("a server that has only lost the store leaves the report to the leader", NOTICING, async (scene) => {
   const ops = await createNotifier(scene);
   scene.cluster.network.cut([scene.otherThan(leaderOf(scene)).id], [STORE]);
   await scene.pass(QUIET_MS);
   assert.ok(!ops.notices().includes("+no_quorum"), ops.notices().join());
+  assert.ok(ops.messages().every(({ nodeId }) => nodeId === leaderOf(scene).id));
 });
 
 scenario("pings come from one server, outlast it, and stop without a quorum", async (scene) => {

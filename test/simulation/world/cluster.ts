@@ -49,7 +49,7 @@ import { putRecord } from "#store/writes/transaction-parts.ts";
 
 type ClusterStore = KeyValueStore & Pick<MemoryKeyValueStore, "restartLeases">;
 
-export interface ClusterOptions {
+export interface ClusterOptions extends Pick<Surroundings, "reportsBrokenWatches"> {
   readonly seed: number;
   /** They are named node-1, node-2 and so on. */
   readonly nodes: number;
@@ -171,6 +171,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
     receivers: { attempts: [], answer: () => ({ kind: "sent" }) },
     firstServers: serverIds.map((id) => `${id}:${API_PORT}`),
     telemetry: options.telemetry,
+    reportsBrokenWatches: options.reportsBrokenWatches,
     identify: (credentials, view = cache.snapshot()) => identify(credentials, view, clock.now()),
     onLog: (nodeId, line) => recordLog(history, nodeId, line),
   };

@@ -54,6 +54,8 @@ export interface Surroundings {
   readonly targets: SimulatedTargets;
   readonly authority: SimulatedAuthority;
   readonly receivers: SimulatedReceivers;
+  /** See `RemoteStoreOptions`. */
+  readonly reportsBrokenWatches?: boolean | undefined;
   /** An agent learns these addresses when it joins. */
   readonly firstServers: readonly string[];
   /** It replaces the signals of every daemon, for tests that read them. */

@@ -13,6 +13,8 @@ import type { Scheduler } from "./scheduler.ts";
 export const STORE = "store";
 
 export interface RemoteStoreOptions {
+  /** A server then notices that its cache is outdated. Otherwise, it trusts the cache, which is the harder case. */
+  readonly reportsBrokenWatches?: boolean | undefined;
   readonly store: KeyValueStore;
   readonly scheduler: Scheduler;
   readonly network: Pick<Network<never>, "faults" | "isLinked" | "latencyMs">;
@@ -27,7 +29,18 @@ export function createRemoteStore(options: RemoteStoreOptions): KeyValueStore {
   const { store, network, process } = options;
   const read = <T>(work: () => Promise<T>): Promise<T> => call(options, work, "STORE_UNAVAILABLE");
 
-  async function* watch(prefix: string, fromRevision: bigint, signal: AbortSignal): AsyncGenerator<WatchBatch> {
+  async function* watch(
+    prefix: string,
+    fromRevision: bigint,
+    signal: AbortSignal,
+    onFollowing?: (isFollowing: boolean) => void,
+  ): AsyncGenerator<WatchBatch> {
+    function report(): void {
+      if (signal.aborted || !process.isAlive) return;
+      onFollowing?.(network.isLinked(process.machine, STORE));
+      options.scheduler.after(RECONNECT_MS, report);
+    }
+    if (options.reportsBrokenWatches === true && onFollowing !== undefined) report();
     for await (const batch of store.watch(prefix, fromRevision, signal)) {
       await process.clock.delay(network.latencyMs() / 4);
       while (!network.isLinked(process.machine, STORE)) await process.clock.delay(RECONNECT_MS);
