@@ -54,15 +54,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   image: ["model", "process", ...SIGNALS],
   runtime: ["model", "trace", "process", "nbd", "guardian", "network", "image/formats/mount-archive.ts", ...SIGNALS],
   backup: ["model", "process", "nbd", "telemetry/system-clock.ts"],
-  notifier: [
-    "model",
-    "wire",
-    "config/proxy.ts",
-    "config/system-authorities.ts",
-    "backup/stores/endpoint-guard.ts",
-    "gen/api",
-    "gen/store/blixard/store/v1/notifier_pb.ts",
-  ],
+  notifier: ["model", "wire", "config", "backup/stores/endpoint-guard.ts", "gen/api", "gen/store"],
   trust: ["model", "process"],
   agent: [
     "model",

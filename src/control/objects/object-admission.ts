@@ -31,7 +31,7 @@ import { changedFields, isSet, readField } from "#kinds/spec.ts";
 import { readGivenVm, vmOf } from "#kinds/vm-settings.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { ObjectRepository, ObjectWrite } from "#store/repositories/object-repository.ts";
-import { requireNotifierRights } from "../notifier/notifier-rights.ts";
+import { requireNotifierRights } from "./notifier-rights.ts";
 import { requireSecretRights } from "../secret/secret-rights.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import type { Request } from "../request.ts";
