@@ -186,7 +186,7 @@ scenario("one server reports a lost quorum, and its end even after a restart", N
   assert.deepEqual(ops.notices(), ["+no_quorum"]);
   await scene.pass(QUIET_MS);
   const reporter = scene.machine(ops.messages()[0]?.nodeId);
-  reporter.killDaemon();
+  await reporter.stopDaemon();
   heal();
   reporter.start();
   await scene.pass(QUIET_MS);
