@@ -30,6 +30,8 @@ const LABELS: Readonly<Record<Tone, string>> = {
   resolved: "Resolved",
   test: "Test",
 };
+/** These problems end with the next attempt, or with time. That does not mean that their cause is gone. */
+const PAST_EVENTS: ReadonlySet<string> = new Set(["apply_failed", "release_failed"]);
 
 export function textOf(message: Message, consoleUrl: string): MessageText {
   const { tone, title, lines, path } = contentOf(message);
@@ -66,9 +68,9 @@ function contentOf({ clusterName, notifier, notices, isBrief = false }: Message)
   const endedCount = tones.filter((tone) => tone === "resolved").length;
   return {
     tone: TONES.find((tone) => tones.includes(tone)) ?? "warning",
-    title: `[${clusterName}] Problems: ${notices.length - endedCount} new, ${endedCount} resolved`,
+    title: `[${clusterName}] Problems: ${notices.length - endedCount} new, ${endedCount} ended`,
     lines: [
-      "`blixard problems --all-projects` shows why, and what to do.",
+      "`blixard problems` shows why, and what to do.",
       ...(isBrief ? [] : notices.map((notice) => headlineOf(notice, ""))),
     ],
     path: "/problems",
@@ -83,7 +85,9 @@ function toneOf({ problem }: Notice): Tone {
 /** `[prod/shop] Failure: the release of web has failed` */
 function headlineOf(notice: Notice, clusterName: string): string {
   const place = [clusterName, notice.problem?.project].filter(Boolean).join("/");
-  return `${place && `[${place}] `}${LABELS[toneOf(notice)]}: ${notice.problem?.title}`;
+  const tone = toneOf(notice);
+  const label = tone === "resolved" && PAST_EVENTS.has(notice.problem?.kind ?? "") ? "Closed" : LABELS[tone];
+  return `${place && `[${place}] `}${label}: ${notice.problem?.title}`;
 }
 
 /** What a guest has written comes last, so that a service's limit of size takes nothing else away. */

@@ -76,7 +76,13 @@ describe("a webhook", () => {
     assert.partialDeepStrictEqual(
       requests.map(({ body }) => JSON.parse(body) as unknown),
       [
-        { type: "problem.ended", data: { text: "It began at 2027-01-09 03:00 UTC, and ended after 4m5s." } },
+        {
+          type: "problem.ended",
+          data: {
+            title: "[prod/shop] Closed: The release of web has failed",
+            text: "It began at 2027-01-09 03:00 UTC, and ended after 4m5s.",
+          },
+        },
         { type: "notifier.test" },
       ],
     );

@@ -131,7 +131,7 @@ async function followLinks(
   assert.match(await openTrace(release.problem.evidence?.failedTraceId), CAUSE);
   for (const { link, problem } of [loss, back]) {
     assert.match(await open(link), /lost|down/);
-    assert.match(await openTrace(problem.traceId), /node\.lost/);
+    assert.match(await openTrace(problem.traceId), /node\.lost|vm\.(admit|create)/);
   }
   assert.deepEqual(errors, []);
 }

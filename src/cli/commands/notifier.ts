@@ -24,7 +24,11 @@ export const notifierCreate = objectCommands.create(notifierKind, undefined, {
       ...(signingKey === typed.signingKey
         ? []
         : [`Give the receiver this signing key. It is not shown again: ${signingKey}`]),
-      ...(isNarrow ? [`It reports only project ${project}. With --cluster, it would also report the nodes.`] : []),
+      ...(isNarrow
+        ? [
+            `It reports only project ${project}. With --cluster, it would also report every lost node, and a lost quorum.`,
+          ]
+        : []),
       withCommandsIn(project, `Try it with \`blixard notifier test ${name}\`.`),
     ];
   },

@@ -162,6 +162,7 @@ export const notifierKind: Kind<Notifier> = defineKind({
   ],
   details: ({ status }) => [["Failing since", minuteText(status?.failingTime)]],
   warnings: ({ status }) => (status?.problem ? [`It cannot deliver: ${status.problem}`] : []),
+  isFailing: ({ status }) => status?.failingTime !== undefined,
 });
 
 export function unusedFieldsOfNotifier(format: string): readonly string[] {
