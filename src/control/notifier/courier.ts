@@ -90,7 +90,7 @@ export function createCourier({ messenger, view, clock, random, telemetry }: Cou
         await outbox.wake.wait(signal);
         continue;
       }
-      const isSummary = isForPeople && (isCatchingUp || waiting.length > SUMMARY.above);
+      const isSummary: boolean = isForPeople && (isCatchingUp || waiting.length > SUMMARY.above);
       const notices = waiting.slice(0, isSummary ? SUMMARY.maximum : 1);
       const id = `${notices[0]?.id ?? ""}${notices.length > 1 ? `-${notices.length}` : ""}`;
       const outcome = await send(notifier, { id, notices, isBrief }, signal);
