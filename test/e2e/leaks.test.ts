@@ -34,7 +34,7 @@ const BATCHES = 5;
  * counts the first conflict in the store.
  */
 const TOLERANCE = (BATCH_SIZE * BATCHES) / 2;
-/** A daemon writes a few files only when it has run for some minutes, such as its history of usage. */
+/** A daemon opens a few files only when it has run for a while, such as that with the traces of the next day. */
 const OPENED_LATER = 3;
 /** Gauges and idle connections end within seconds. This only limits how long a failure takes. */
 const PATIENCE_MS = 120_000;
@@ -49,8 +49,12 @@ const BOUNDED_CACHES = new Set([
   // The logs of deleted VMs: agent/log/log-archive.ts and runtime/log-files.ts.
   "logs",
   "folders",
-  // What VMs have used: agent/usage/usage-recorder.ts.
-  "histories",
+  // What VMs have used, until the next measurement: agent/usage/usage-recorder.ts.
+  "lastRuns",
+  // What the history gets within a second: history/write-queue.ts.
+  "ownSpans",
+  "batches",
+  "points",
   // How often each message was logged: telemetry/logging/message-rate-limit.ts.
   "windows",
   // The requests of members, for ten minutes: telemetry/guest/group/member-counts.ts.

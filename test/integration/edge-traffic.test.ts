@@ -14,6 +14,7 @@ import type { NetworkRoute } from "#model/network/network.ts";
 import { readInformation } from "#network/haproxy/runtime-socket.ts";
 import { samplingLimit } from "#network/proxy/plan-telemetry.ts";
 import { failureSpanLimit } from "#network/traffic/request-spans.ts";
+import { SLOW_REQUEST_MS } from "#model/telemetry/trace-search.ts";
 import { histogramLimits } from "#network/traffic/tally.ts";
 import type { EdgeSpan } from "#telemetry/guest-port.ts";
 import type { MetricDescriptor } from "#telemetry/port.ts";
@@ -50,6 +51,7 @@ async function addFaultyService(name: string): Promise<void> {
   const server = createServer(({ url = "", socket }, response) => {
     if (url === "/crash") socket.destroy();
     else if (url === "/garbage") socket.end("hello\r\n\r\n");
+    else if (url === "/slow") setTimeout(() => response.end(), SLOW_REQUEST_MS + 10);
     else if (url === "/cut") response.writeHead(200, { "content-length": 9 }).write("half", () => socket.end());
     else response.writeHead(Number(url.slice(1))).end();
   });
@@ -246,6 +248,13 @@ describe("the signals of the edge", { skip }, () => {
     assert.deepEqual([long.attributes["url.path"].length, long.caller], [256, undefined]);
   });
 
+  test("make a span for a slow request that was not sampled", async () => {
+    await addFaultyService("slow");
+    await get("http://slow.test/slow");
+    const { failure, attributes } = await waitFor("the span", () => spansOf("slow")[0]);
+    assert.deepEqual([failure, attributes["blixard.route.name"]], [undefined, "slow"]);
+  });
+
   test("count what the proxy answers itself", async () => {
     for (const url of ["http://nobody.test/", "https://nobody.test/", "http://traced.test/"]) await get(url);
     await buffer(connect(HTTP_PORT, "127.0.0.1").end("hello\r\n\r\n"));
@@ -280,8 +289,10 @@ describe("under load and through restarts, the signals", { skip }, () => {
     assert.ok(loud >= samplingLimit.requests && loud <= periods * samplingLimit.requests + 10, String(loud));
     const half = await sampledOf("half", 400);
     assert.ok(half > 130 && half < 270, String(half));
-    await waitFor("their spans", () => spansOf("half").length === half);
-    assert.equal(new Set(spansOf("loud").map(({ context }) => context.traceId)).size, loud);
+    // On a busy machine, others may be slow enough to get a span too.
+    const sampled = (name: string) => spansOf(name).filter(({ attributes }) => attributes["client.address"]);
+    await waitFor("their spans", () => sampled("half").length === half);
+    assert.equal(new Set(sampled("loud").map(({ context }) => context.traceId)).size, loud);
   });
 
   test("count each request and connection once, while processes are replaced and the daemon restarts", async (context) => {

@@ -187,6 +187,11 @@ test(
     assert.partialDeepStrictEqual(await readSpans(member.history, failedExample?.traceId ?? "", ["shop"]), [
       { status: { code: "error" }, attributes: { "blixard.group.name": "web", "blixard.group.version": 7 } },
     ]);
+    const { halves } = await member.history.traces.read(failedExample?.traceId ?? "", {
+      guests: ["shop"],
+      withCopies: false,
+    });
+    assert.partialDeepStrictEqual(halves, [{ isOfEdge: true, vmId: "canary", method: "POST" }]);
 
     member.skip();
     vm.dropsRequests = false;

@@ -169,7 +169,7 @@ test("a viewer cannot push out the traces of others, with spans, with calls, or 
   for (const traceId of Array.from({ length: 30 }, () => hex(16))) {
     await Promise.all([1, 2, 3, 4, 5].map(() => eve.client(VmService).listVms({}, inTrace(traceId))));
   }
-  assert.ok(recorder.usage().droppedSpans > 500);
+  assert.ok((await history.traces.read(own, { guests: [], withCopies: false })).droppedSpans > 200);
   assert.ok((await idsOf()).isSupersetOf(before));
 });
 

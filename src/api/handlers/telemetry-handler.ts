@@ -4,6 +4,7 @@ import { durationMs, type Timestamp } from "@bufbuild/protobuf/wkt";
 import {
   type GetTraceRequest,
   type SearchTracesRequest,
+  type Span,
   type TelemetryService,
   TraceOrder,
   TraceRuleSchema,
@@ -22,6 +23,7 @@ import { mapModel } from "#wire/mapping.ts";
 import { callerOf, principalOf, requestOf } from "../call/call.ts";
 import type { NodePorts, ServerPorts } from "../ports.ts";
 import { createLogLevelHandler } from "./log-level-handler.ts";
+import { createProjectAges } from "./trace/earlier-projects.ts";
 import { gatherList, gatherTrace, joinHalves } from "./trace/gather-traces.ts";
 import { visibleSpans, withoutCommands } from "./trace/visible-spans.ts";
 
@@ -64,7 +66,7 @@ export function createNodeTelemetryHandler(ports: NodePorts) {
 }
 
 export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof TelemetryService> {
-  const { cache } = ports;
+  const { cache, clock } = ports;
 
   /** A guest can choose the ID of any trace, so only its own project sees it in the trace of a VM. */
   function subjectOf({ subject, operation, project }: GetTraceRequest, principal: Principal) {
@@ -141,9 +143,12 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
       const principal = principalOf(values);
       const { traceId, guests } = subjectOf(request, principal);
       const trace = await gatherTrace(ports, traceId, { guests, withCopies: true }, signal);
-      const { ofNodes, silentNodes } = trace;
+      const { silentNodes } = trace;
+      const { hasSpan } = createProjectAges(cache.snapshot(), clock.now());
+      const isShown = (span: Span): boolean => hasRole(principal, "viewer") || hasSpan(span);
+      const ofNodes = trace.ofNodes.filter(isShown);
       const projectOfVm = (vmId: string) => cache.snapshot().intents.get(vmId)?.value.project;
-      const ofGuests = joinHalves(trace);
+      const ofGuests = joinHalves(trace).filter(isShown);
       // Spans of guests have no say in what else the caller sees.
       const spans = [...visibleSpans(ofNodes, principal, projectOfVm), ...ofGuests.slice(0, MAXIMUM_GUEST_SPANS)];
       if (spans.length === 0) throw unknownTrace(traceId, silentNodes);

@@ -1,10 +1,11 @@
 /** A trace is put together from all nodes, and the traces that explain a release or a move outlive those nodes. */
 import assert from "node:assert/strict";
+import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { type Span, TelemetryService, TraceOrder } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { EDGE_SERVICE_NAME } from "#telemetry/span-keeper.ts";
 import { aGuestSpan, type GuestSpanOptions, tracesRequest } from "#test/support/guest-requests.ts";
-import { FAILED, newTraceId } from "#test/support/history-bench.ts";
+import { aVm, FAILED, newTraceId } from "#test/support/history-bench.ts";
 import { traceIdOfRelease } from "#view/group/release-texts.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { startWeb } from "./release-steps.ts";
@@ -153,4 +154,20 @@ scenario("the story of a failover outlives the node that took the VM", { ...RECO
   await scene.pass(60_000);
   const bySpan = ({ spans }: typeof before) => new Map(spans.map((span) => [span.spanId, span]));
   assert.partialDeepStrictEqual(bySpan(await read(scene, before.traceId)), bySpan(before));
+});
+
+scenario("a project does not get the traces of a deleted one with its name", { nodes: 1 }, async (scene) => {
+  const [projects, telemetry] = [scene.client(ProjectService), scene.client(TelemetryService)];
+  function send(name: string): void {
+    const bytes = tracesRequest([aGuestSpan({ name, startTimeMs: scene.cluster.clock.now() - 10 })]);
+    scene.machines[0]?.daemon?.spans.keepOfVm({ vm: aVm("web", "shop"), request: { bytes, items: 1 } });
+  }
+  const listed = async () => (await telemetry.searchTraces({ project: "shop" })).traces.map(({ name }) => name);
+  await scene.settle(projects.createProject({ name: "shop" }));
+  send("of the first");
+  assert.deepEqual(await listed(), ["of the first"]);
+  await scene.settle(projects.deleteProject({ name: "shop" }));
+  await scene.settle(projects.createProject({ name: "shop" }));
+  send("of the second");
+  assert.deepEqual(await listed(), ["of the second"]);
 });

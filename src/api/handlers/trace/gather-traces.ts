@@ -20,6 +20,7 @@ import {
 import { projectsToMessage, traceSummaryMapping } from "#wire/span-message.ts";
 import type { ServerPorts } from "../../ports.ts";
 import { askNodes, machineServiceOf } from "../ask-nodes.ts";
+import { createProjectAges } from "./earlier-projects.ts";
 import { halfMapping, queryToMessage } from "./node-traces.ts";
 
 export interface GatheredTrace {
@@ -91,7 +92,9 @@ export function joinHalves({ ofApplications, pair }: GatheredTrace): readonly Sp
   );
 }
 
-export async function gatherList(ports: ServerPorts, query: TraceQuery, signal: AbortSignal): Promise<GatheredList> {
+export async function gatherList(ports: ServerPorts, asked: TraceQuery, signal: AbortSignal): Promise<GatheredList> {
+  const ages = createProjectAges(ports.cache.snapshot(), ports.clock.now());
+  const query = ages.narrow(asked);
   const rounds = createRounds(ports, signal);
   const limit = query.limit * SPARE_FACTOR;
   const request = queryToMessage({ ...query, limit });
@@ -107,8 +110,10 @@ export async function gatherList(ports: ServerPorts, query: TraceQuery, signal: 
       if (traceIds?.length === 0) return;
       const answer = await client.findTraces({ ...request, traceIds: traceIds ?? [] }, options);
       // A node of 0.1.0 ignores the IDs, and searches again.
-      const isWanted = ({ traceId, project }: TraceSummary): boolean =>
-        traceIds?.includes(traceId) !== false && isInProjects(query.projects, project);
+      const isWanted = (trace: TraceSummary): boolean =>
+        traceIds?.includes(trace.traceId) !== false &&
+        isInProjects(query.projects, trace.project) &&
+        ages.hasTrace(trace);
       found.traces.push(...answer.traces.map(traceSummaryMapping.fromWire).filter(isWanted));
       found.copies.push(...answer.copies.map(traceSummaryMapping.fromWire).filter(isWanted));
       found.halves.push(...answer.halves.map(halfMapping.fromWire));
