@@ -1,5 +1,6 @@
 /** Values that several options use. Errors begin with the name of the option. */
 import { parseDuration, parseSize, type SizeSteps } from "#base/quantity.ts";
+import { splitPair } from "#model/names.ts";
 import { type Mistake, mistakeOfName, mistakeOfVariable } from "#model/vm/variable-mistakes.ts";
 import { converted, repeatedByKey } from "./command.ts";
 import { usageError } from "./usage-error.ts";
@@ -44,8 +45,7 @@ export function labelOption(description: string) {
 }
 
 function keyValue(text: string): readonly [key: string, value: string] {
-  const equals = text.indexOf("=");
-  return equals > 0 ? [text.slice(0, equals), text.slice(equals + 1)] : usageError(`"${text}" is not KEY=VALUE`);
+  return splitPair(text) ?? usageError(`"${text}" is not KEY=VALUE`);
 }
 
 /** Accepts `NAME=VALUE`, or a name alone. */

@@ -190,6 +190,12 @@ export function findRepeatedKey(pairs: readonly string[]): string | undefined {
   return keys.find((key, index) => keys.indexOf(key) !== index);
 }
 
+/** Splits `KEY=VALUE` at its first equals sign. The value may be empty. Undefined: the text has no key. */
+export function splitPair(text: string): readonly [key: string, value: string] | undefined {
+  const equals = text.indexOf("=");
+  return equals > 0 ? [text.slice(0, equals), text.slice(equals + 1)] : undefined;
+}
+
 /** Lists names in a message: `web, db and 3 more`. */
 export function listFirst(names: readonly string[], maximum: number): string {
   const more = names.length > maximum ? ` and ${names.length - maximum} more` : "";

@@ -28,6 +28,7 @@ import type {
   VmOwner,
   VmSpec,
   VmDescription,
+  SnapshotEvent,
 } from "#model/vm/vm.ts";
 import type { DiskBackups } from "./disk-backups.ts";
 import type { GuestChannel } from "./guest-channel.ts";
@@ -179,6 +180,7 @@ export interface Runtime {
   isSuspended(vmId: string): Promise<boolean>;
   /** The oldest comes first. */
   listSnapshots(vmId: string): Promise<readonly VmSnapshot[]>;
+  listSnapshotEvents(vmId: string): Promise<readonly SnapshotEvent[]>;
   /**
    * Creates or deletes a snapshot of all disks of a VM, or brings them back to one. Happens completely or not at all:
    * the VM does not start before that.

@@ -68,3 +68,15 @@ export function templateProperties({ template }: GetTemplateResponse): readonly 
     ["Created", timestampText(template.createTime)],
   ];
 }
+
+/** Says which disks a restore has brought back, and why others stay as they are. */
+export function snapshotRestoredLines(vm: string, name: string, snapshot: VmSnapshot | undefined, quote = (command: string): string => command): readonly string[] {
+  const { disks = [], missingDisks = [], image = "" } = snapshot ?? {};
+  if (missingDisks.length === 0) return [`the disks of ${vm} are as in ${name}`];
+  function explain(disk: string): string {
+    if (disk !== "root") return `Volume ${disk} was detached after the snapshot, and stays as it is.`;
+    if (image === "") return "Its root disk is ephemeral, so the snapshot no longer has it.";
+    return `Its root disk is newer than the snapshot, and stays as it is. To go back to the image, too: ${quote(`blixard vm update ${vm} --image ${image}`)}`;
+  }
+  return [`these disks of ${vm} are as in ${name}: ${disks.join(", ")}`, ...missingDisks.map(explain)];
+}

@@ -28,6 +28,20 @@ test("a map leads from the clients through a service and its VMs to the database
   );
 });
 
+test("a VM and a service with the same name are two ends, each with its own flows", () => {
+  const { ends, links } = planNetworkMap({
+    flows: [true, false].map((targetIsService) => ({ ...flow("app", "old", targetIsService), targetIsService })),
+    vms: ["app", "old"],
+    vmCount: 2,
+    services: new Map([["old", ["old"]]]),
+  });
+  const describe = (wanted: string) => ends.filter(({ id }) => id === wanted).map(({ kind, name }) => `${kind} ${name}`);
+  assert.deepEqual(
+    links.map(({ source, kind, target }) => [...describe(source), kind, ...describe(target)].join(", ")),
+    ["vm app, refused, service old", "vm app, allowed, vm old", "service old, member, vm old"],
+  );
+});
+
 test("in a large network, VMs with flows are on the map, and the others are counted", () => {
   const flows = [flow("zebra", "203.0.113.9"), flow("gateway", "zebra")];
   const { ends, hiddenCount } = planNetworkMap({ flows, vms: ["ant"], vmCount: 5_000, services: new Map() });

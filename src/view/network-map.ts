@@ -26,6 +26,8 @@ export interface MapPlace {
 }
 
 export interface MapEnd extends MapPlace {
+  /** Links name their ends by this, because a VM and a service may have the same name. */
+  readonly id: string;
   readonly name: string;
   readonly kind: "vm" | "service" | "outside" | "address";
 }
@@ -54,6 +56,7 @@ export interface NetworkMap {
 
 export const MAXIMUM_ENDS = 30;
 const MAXIMUM_LINKS = 60;
+const SERVICE_PREFIX = "service/";
 
 type Edge = Omit<MapLink, "way" | "isBackwards">;
 
@@ -74,10 +77,10 @@ export function planNetworkMap(subjects: MapSubjects): NetworkMap {
   }
   const known = new Set([
     ...all.flatMap(({ source, target }) => [source, target]),
-    ...subjects.services.keys(),
+    ...subjects.services.keys().map((name) => SERVICE_PREFIX + name),
     ...subjects.vms,
   ]);
-  const knownVmCount = [...known].filter((name) => kindOf(name, subjects) === "vm").length;
+  const knownVmCount = [...known].filter((name) => kindOf(name) === "vm").length;
   for (const name of known) if (names.size < MAXIMUM_ENDS) names.add(name);
 
   const columnOf = assignColumns(names, edges);
@@ -104,7 +107,7 @@ export function planNetworkMap(subjects: MapSubjects): NetworkMap {
   );
   const placeOf = (stop: string): MapPlace => places.get(stop) ?? { column: 0, row: 0 };
   return {
-    ends: [...names].map((name) => ({ name, kind: kindOf(name, subjects), ...placeOf(name) })),
+    ends: [...names].map((id) => ({ id, name: id.replace(SERVICE_PREFIX, ""), kind: kindOf(id), ...placeOf(id) })),
     links: edges.map((edge, index) => ({
       ...edge,
       way: ways[index]?.stops.map(placeOf) ?? [],
@@ -116,12 +119,23 @@ export function planNetworkMap(subjects: MapSubjects): NetworkMap {
   };
 }
 
-/** Names have no dots. A VM and a service may have the same one. */
-export function kindOf(name: string, { vms, services }: Pick<MapSubjects, "vms" | "services">): MapEnd["kind"] {
-  if (name === OUTSIDE) return "outside";
-  if (vms.includes(name)) return "vm";
-  if (services.has(name)) return "service";
-  return name === GATEWAY || /[.:]/.test(name) ? "address" : "vm";
+/** Names have no dots. */
+function kindOf(id: string): MapEnd["kind"] {
+  if (id === OUTSIDE) return "outside";
+  if (id.startsWith(SERVICE_PREFIX)) return "service";
+  return id === GATEWAY || /[.:]/.test(id) ? "address" : "vm";
+}
+
+/** Nodes of version 0.1 do not say whether a target is a service, and no node says it of a source. */
+function endsOf({ source, target, targetIsService }: Flow, { vms, services }: MapSubjects) {
+  const idOf = (name: string, isService = services.has(name) && !vms.includes(name)): string =>
+    isService ? SERVICE_PREFIX + name : name;
+  return { source: idOf(source), target: idOf(target, targetIsService) };
+}
+
+/** Only a connection of a VM or from outside can be tried again. */
+export function canExplain(flow: Flow, subjects: MapSubjects): boolean {
+  return ["vm", "outside"].includes(kindOf(endsOf(flow, subjects).source));
 }
 
 export interface EndState {
@@ -149,7 +163,8 @@ export function stateOfEnd(
   return failsCheck ? { text: "fails a check", like: "failed" } : { text: state, like: state };
 }
 
-function edgesOf({ flows, services }: MapSubjects): readonly Edge[] {
+function edgesOf(subjects: MapSubjects): readonly Edge[] {
+  const flows = subjects.flows.map((flow) => ({ ...flow, ...endsOf(flow, subjects) }));
   const groups = Map.groupBy(flows, ({ source, target, refused }) => `${source} ${target} ${refused}`);
   const ofFlows = [...groups.values()].flatMap((group): readonly Edge[] =>
     group.slice(0, 1).map(({ source, target, refused }) => ({
@@ -160,11 +175,12 @@ function edgesOf({ flows, services }: MapSubjects): readonly Edge[] {
       bytes: group.reduce((sum, { bytes }) => sum + Number(bytes), 0),
     })),
   );
-  const ofServices = [...services].flatMap(([source, members]) =>
-    members
+  const ofServices = [...subjects.services].flatMap(([name, members]) => {
+    const source = SERVICE_PREFIX + name;
+    return members
       .filter((target) => !groups.has(`${source} ${target} false`))
-      .map((target): Edge => ({ source, target, kind: "member", ports: [], bytes: 0 })),
-  );
+      .map((target): Edge => ({ source, target, kind: "member", ports: [], bytes: 0 }));
+  });
   return [...ofFlows, ...ofServices].filter(({ source, target }) => source !== target);
 }
 

@@ -12,6 +12,19 @@ export function tracePath(traceId: string): string {
   return `/traces/${encodeURIComponent(traceId)}`;
 }
 
+export function problemPath(id: string): string {
+  return `/problems?${new URLSearchParams({ id }).toString()}`;
+}
+
+export function findPath(text: string): string {
+  return `/find?${new URLSearchParams({ q: text }).toString()}`;
+}
+
+/** Lists the traces of a group or a route. */
+export function tracesPath(kind: "group" | "route", name: string): string {
+  return `/traces?${new URLSearchParams({ of: `${kind}/${name}` }).toString()}`;
+}
+
 export function applyPath(id: string): string {
   return `/applies/${encodeURIComponent(id)}`;
 }

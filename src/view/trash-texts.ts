@@ -81,3 +81,27 @@ export function purgeLossText(item: TrashItem): string {
   const loss = `This deletes data of ${ownerText(item)} for good: ${keptDataText(item)}.`;
   return [loss, purgeRisks[item.state], "That cannot be undone."].filter(Boolean).join(" ");
 }
+
+/** Says what a restore has brought back, and what it has not. The sentences have no final period. */
+export function restoredSentences(item: TrashItem, quote = (command: string): string => command): readonly string[] {
+  const { kind, name, state, nodeIds, missingVolumes } = item;
+  if (item.id !== item.ownerId) return [`${ownerText(item)} goes back to its ${state} data on ${nodeIds[0]}`];
+  const start = kind === "vm" && state === "deleted" ? `. To start it: ${quote(`blixard vm start ${name}`)}` : "";
+  const warnings = missingVolumes.map(
+    (volume) =>
+      `It lacks volume ${splitVolume(volume).name}. To attach it later: ${quote(`blixard volume attach ${volume} ${name}`)}`,
+  );
+  for (const secret of item.replacedSecrets)
+    warnings.push(
+      `Its secret ${secret} is purged. It gets the present one with this name, which may not open its data`,
+    );
+  if (item.droppedAddress !== "")
+    warnings.push(`It has another address in place of ${item.droppedAddress}, which is no longer free`);
+  if (item.droppedPendingSettings)
+    warnings.push("It lacks its pending settings, which needed another image or a new root disk");
+  const others = item.restoredObjects.map((other) => {
+    const renamed = other.name === other.formerName ? "" : `, as ${other.name}, because its name is in use`;
+    return `Its ${other.kind} ${other.formerName} is restored too${renamed}`;
+  });
+  return [`${ownerText(item)} is restored${start}`, ...others, ...warnings];
+}

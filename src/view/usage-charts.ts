@@ -85,6 +85,16 @@ export function planMarks(entries: readonly TimelineEntry[], startMs: number, en
   return marks;
 }
 
+const badKinds: ReadonlySet<string> = new Set([
+  ...["exit", "lost", "failed", "release_failed", "failover"],
+  ...["problem", "outage", "member_not_serving", "member_failing"],
+]);
+
+/** Such an entry is red, on a chart and in a timeline. */
+export function isBadNews({ kind }: TimelineEntry): boolean {
+  return badKinds.has(kind);
+}
+
 function timeOf({ time }: Usage | TimelineEntry): number {
   return timestampMs(time) ?? 0;
 }

@@ -2,6 +2,7 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { type SearchVmsRequest, type SearchVmsRequestSchema, VmOrder, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { formatPage, parsePage } from "./paths.ts";
+import { parseSearchText } from "./search-text.ts";
 import { stateName } from "./vm-texts.ts";
 
 /** This value stands in place of a state, and selects the VMs that the overview lists as problems. */
@@ -12,7 +13,7 @@ const sortKeys = ["name", "state", "node", "age"] as const;
 export type SortKey = (typeof sortKeys)[number];
 
 export interface VmSelection {
-  /** Part of the name, the image, an ID or a label `key=value`. */
+  /** Labels, and a part of the name, the image or the ID. `parseSearchText` reads it. */
   readonly text: string;
   /** A state such as `running`, or `WITH_PROBLEMS`. An empty one selects all VMs. */
   readonly state: string;
@@ -62,9 +63,11 @@ export function formatSelection(selection: VmSelection): string {
   return given.length === 0 ? "" : `?${new URLSearchParams(given).toString()}`;
 }
 
-export function toSearchRequest({ text, state, node, sort, descending, page }: VmSelection): VmSearch {
+/** @throws BlixardError INVALID_ARGUMENT */
+export function toSearchRequest({ state, node, sort, descending, page, ...selection }: VmSelection): VmSearch {
+  const { labels, text } = parseSearchText(selection.text);
   const wanted = stateOf(state);
-  const filter = { states: wanted === undefined ? [] : [wanted], ...(node !== "" && { nodeId: node }) };
+  const filter = { labels, states: wanted === undefined ? [] : [wanted], ...(node !== "" && { nodeId: node }) };
   return { filter, text, hasTrouble: state === WITH_PROBLEMS, order: orders[sort], descending, page };
 }
 

@@ -11,6 +11,7 @@ import {
   DiskSetReportRecordSchema,
   KeptVmRecordSchema,
   VmDescriptionRecordSchema,
+  SnapshotEventRecordSchema,
   VmStatusRecordSchema,
   VolumeReportRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
@@ -21,6 +22,7 @@ import type {
   DiskSetReport,
   GuestMachine,
   KeptVm,
+  SnapshotEvent,
   VmCheck,
   VmCompletion,
   VmDescription,
@@ -85,6 +87,7 @@ export const vmStatusMapping = mapModel<ReportedVmStatus>().to(VmStatusRecordSch
   startTimeMs: orUndefined(),
   publishedPorts: publishedPortMapping,
   earlierExits: omitEmpty(exitMapping),
+  snapshotEvents: omitEmpty(mapModel<SnapshotEvent>().to(SnapshotEventRecordSchema, {})),
   nextRestartTimeMs: orUndefined(),
   errorCode: orUndefined(),
   diskSets: omitEmpty(

@@ -114,6 +114,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["AccessService/MoveLogin", () => [{ name: "nobody" }]],
   // Without a request, each call would get another certificate.
   ["AccessService/RenewLogin", () => [{ certificateRequest: "not valid" }]],
+  ["AccessService/GetCaller", nothing],
   ["TelemetryService/RecordSpans", nothing],
   ["ImageService/ListCatalogImages", nothing],
   ["VmService/ListVms", () => [{}, { pageSize: 1 }, { filter: { labels: { tier: "secret" } } }]],
@@ -133,6 +134,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ],
   ["ExplainService/ExplainVm", aboutVm()],
   ["ExplainService/ExplainGroup", ({ objects }) => [{ name: objects.get("group") }]],
+  ["ExplainService/SummarizeServices", ({ objects }) => [{}, { name: objects.get("service") }]],
   ["ExplainService/ExplainService", ({ objects }) => [{ name: objects.get("service") }]],
   [
     "TelemetryService/GetTrace",

@@ -20,6 +20,7 @@ import {
 import { applyScript } from "./apply-script.ts";
 import { shopGroup } from "./group-script.ts";
 import { shopJob } from "./job-script.ts";
+import { problemScript, serviceEntries } from "./problem-script.ts";
 import type { Script } from "./scripted-console.ts";
 
 const [MIB, GIB] = [2 ** 20, 2 ** 30];
@@ -46,8 +47,10 @@ export function shopVm(name: string, status: MessageInitShape<typeof VmStatusSch
       olderDisks: [{ ...olderDisks, nodeId: "node-3" }],
     }),
     imageDiskBytes: BigInt(10 * GIB),
+    needsItsDisks: true,
     spec: {
       vcpus: 2,
+      labels: { team: "shop" },
       memoryBytes: BigInt(GIB),
       image: "debian-13-generic",
       network: { kind: { case: "private", value: { network: "shop" } } },
@@ -228,10 +231,7 @@ export const shopScript: Script = {
       count: length,
     })),
     nodeIds,
-    troubles: [
-      { kind: VmTroubleKind.FAILED, count: 1, vms: vms.slice(-2, -1) },
-      { kind: VmTroubleKind.WAITS_FOR_NODE, count: 1, vms: vms.slice(-1) },
-    ],
+    troubles: [{ kind: VmTroubleKind.FAILED, count: 1, vms: vms.slice(-2, -1) }],
   }),
   ReadVmLog: () => [{ data: Buffer.from("Debian GNU/Linux 13 db ttyS0\n\ndb login: ") }],
   ReadLogs({ cursor, filter }: ReadLogsRequest) {
@@ -344,8 +344,9 @@ export const shopScript: Script = {
   ListGroups: () => ({ items: [shopGroup] }),
   GetGroup: () => shopGroup,
   ...applyScript,
+  ...problemScript,
   ExplainGroup: () => ({ entries }),
-  ExplainService: () => ({ entries }),
+  ExplainService: () => ({ entries: serviceEntries }),
   GetJob: () => shopJob,
   ListServices: () => ({ items: [service] }),
   ListRoutes: () => ({ items: [route] }),
@@ -392,7 +393,7 @@ export const shopScript: Script = {
       span("4", "2", "vm.wait", "blixard", 130, 500, attribute("blixard.vm.wait_reason", "suitable_node")),
       span("5", "2", "vm.start", "blixard", 500, 1_900),
       span("6", "5", "guest.boot", "blixard-guest", 700, 1_900),
-      span("7", "5", "GET /cart", "shop", 1_900, 1_980, { error: true, statusMessage: "the database does not answer" }),
+      span("7", "5", "GET /cart", "shop", 1_900, 1_980, { error: true, statusMessage: "the database does not answer", ...attribute("blixard.vm.name", "web-2") }),
     ],
   }),
 };

@@ -94,6 +94,7 @@ function fromStatus(status: VmStatus, assignment: VmAssignment, now: Moment): Vm
     lastExit: status.lastExit,
     errorCode: status.errorCode,
     snapshots: status.snapshots,
+    ...(status.snapshotEvents && { snapshotEvents: status.snapshotEvents }),
     diskSets: status.diskSets ?? [],
     migrationPauseMs: status.migrationPauseMs,
     rest: restOf(status, now),

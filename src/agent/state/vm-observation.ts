@@ -26,6 +26,7 @@ import {
   type VmAssignment,
   type VmCompletion,
   type VmState,
+  type SnapshotEvent,
 } from "#model/vm/vm.ts";
 import type { VmLiveness } from "#model/liveness/liveness.ts";
 
@@ -117,6 +118,7 @@ export interface VmObservation {
   readonly errorCode: string | undefined;
   /** Names of the snapshots of its disks, oldest first. */
   readonly snapshots: readonly string[];
+  readonly snapshotEvents?: readonly SnapshotEvent[] | undefined;
   /** The last step failed and changed nothing. It is repeated at this time. */
   readonly retryAtMs: number | undefined;
   readonly failedSteps: number;

@@ -77,6 +77,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
     nextRestartTimeMs: rest?.kind === "waiting" ? rest.startTimeMs : undefined,
     errorCode: observed.errorCode,
     snapshots: observed.snapshots,
+    ...(observed.snapshotEvents && { snapshotEvents: observed.snapshotEvents }),
     checks: machine === undefined || checks?.length === 0 ? undefined : checks,
     liveness: machine?.liveness,
     removed: observed.removed,

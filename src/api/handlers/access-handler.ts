@@ -20,7 +20,7 @@ import { vouchForAgent } from "#trust/agent-proof.ts";
 import { optionalTimeToMessage, timeToMessage } from "#wire/common-codec.ts";
 import { grantsToMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
 import { mapModel } from "#wire/mapping.ts";
-import { callingKey, callKey } from "../call/call.ts";
+import { callingKey, callKey, principalOf } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";
 import { certificateToMessage, welcomeMessage } from "./membership-handler.ts";
 
@@ -79,6 +79,16 @@ export function createAccessHandler(ports: ServerPorts): ServiceImpl<typeof Acce
       // The user's next call follows at once.
       await readBack(cache, clock, login.revision, signal);
       return { ...welcomeMessage(ports, login), servers: serversForUsers(), user: userToMessage(login.user) };
+    },
+    getCaller(_, { values }) {
+      const principal = principalOf(values);
+      const user = principal.kind === "user" ? principal : undefined;
+      const nodes = cache.snapshot().nodes();
+      return {
+        user: user?.name ?? "",
+        grants: grantsToMessage(user ?? { role: principal.kind === "owner" ? "admin" : undefined }),
+        clusterHasOneNode: nodes.filter(({ removed }) => !removed).length === 1,
+      };
     },
     async moveLogin({ name, publicKey, signature }, { signal }) {
       const moved = await access.move(name, { publicKey, signature }, { signal });

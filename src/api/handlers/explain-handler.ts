@@ -5,10 +5,12 @@ import {
   type TimelineEntry as EntryMessage,
   TimelineEntrySchema,
 } from "#gen/api/blixard/v1/explain_pb.ts";
+import { createTurns } from "#base/turns.ts";
 import { backupEntries } from "#control/backup/explain-backups.ts";
 import { explainMembers } from "#control/explain/explain-members.ts";
 import { explainNode } from "#control/explain/explain-node.ts";
-import { explainVm } from "#control/explain/explain-vm.ts";
+import { indexServiceParts } from "#control/explain/service-parts.ts";
+import { explainVm, failoverEntries } from "#control/explain/explain-vm.ts";
 import { inOrder, markIfInFuture, type TimelineEntry } from "#control/explain/timeline.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { explainGroup, warningsOfGroup } from "#kinds/declared/group/group-texts.ts";
@@ -20,10 +22,16 @@ import { withCommandsIn } from "#model/project.ts";
 import { findNode, findVm } from "#store/cache/find.ts";
 import { groupTimeline } from "#view/group/release-texts.ts";
 import { changeEntry, explainObject } from "#view/object-timeline.ts";
+import { problemTimeline } from "#view/problem-timeline.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { mapModel } from "#wire/mapping.ts";
+import { principalOf } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";
 import { readDrain } from "./read-drain.ts";
+import { summarizeServices } from "./summarize-services.ts";
+
+/** A service may select thousands of VMs. Its timeline has the newest entries. */
+const MAXIMUM_ENTRIES_OF_PARTS = 200;
 
 export function createExplainHandler(ports: ServerPorts): ServiceImpl<typeof ExplainService> {
   const { cache, clock } = ports;
@@ -60,7 +68,19 @@ export function createExplainHandler(ports: ServerPorts): ServiceImpl<typeof Exp
     explainService(request) {
       const service = find(serviceKind, request);
       const { summary, entries } = explainObject(serviceKind, service);
-      return withMembers(service, [summary, ...(serviceKind.warnings?.(service) ?? [])], entries);
+      const partsOf = indexServiceParts(cache.snapshot(), service.metadata.project, { nowMs: clock.now(), withEnded: true });
+      const { groups, vms, problems } = partsOf(service);
+      const ofParts = [
+        ...groups.flatMap(groupTimeline),
+        ...vms.flatMap(failoverEntries).map(present),
+        ...problems.flatMap(problemTimeline),
+      ].toSorted((one, other) => timeFromMessage(one.time) - timeFromMessage(other.time));
+      const sentences = [summary, ...(serviceKind.warnings?.(service) ?? [])];
+      return withMembers(service, sentences, [...entries, ...ofParts.slice(-MAXIMUM_ENTRIES_OF_PARTS)]);
+    },
+    summarizeServices(request, { values, signal }) {
+      const reading = { view: cache.snapshot(), principal: principalOf(values), nowMs: clock.now() };
+      return summarizeServices({ ...reading, turns: createTurns(clock, signal) }, request);
     },
     explainVm({ vm: reference, project }) {
       const view = cache.snapshot();
@@ -81,6 +101,6 @@ export function createExplainHandler(ports: ServerPorts): ServiceImpl<typeof Exp
   };
 }
 
-const toMessage = mapModel<Omit<TimelineEntry, "sortTimeMs">>().oneWayTo(TimelineEntrySchema, {
+const toMessage = mapModel<Omit<TimelineEntry, "sortTimeMs"> & { readonly path?: string }>().oneWayTo(TimelineEntrySchema, {
   traceId: { property: "trace", toWire: (trace: { readonly traceId: string }) => trace.traceId },
 });

@@ -16,13 +16,13 @@ import {
   VmOrder,
   VmTroubleKind,
 } from "#gen/api/blixard/v1/vm_pb.ts";
+import { compareNaturally } from "#base/natural-order.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { invalid } from "#model/names.ts";
 import { olderDisksOf } from "#disks/rules/vm-disk-sets.ts";
 import { warningsOf } from "#disks/rules/vm-volumes.ts";
 import type { Vm, VmState } from "#model/vm/vm.ts";
 import { compareStrings, createSortedSet } from "#store/cache/sorted-set.ts";
-import { compareNames as compareVmNames } from "#store/cache/vm-index.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import { vmStateCodec } from "#wire/enum-codec.ts";
 import { estimateVmBytes, listedVmToMessage } from "#wire/vm-message.ts";
@@ -133,12 +133,17 @@ function parseOrder({ order, descending }: SearchVmsRequest): Compare {
 const orders = new Map<VmOrder, Compare>([
   [VmOrder.UNSPECIFIED, compareNames],
   [VmOrder.STATE, (left, right) => compareStates(left.status.state, right.status.state)],
-  [VmOrder.NODE, (left, right) => compareStrings(left.placement?.nodeId ?? "", right.placement?.nodeId ?? "")],
+  [VmOrder.NODE, (left, right) => compareNaturally(left.placement?.nodeId ?? "", right.placement?.nodeId ?? "")],
   [VmOrder.AGE, (left, right) => right.intent.createTimeMs - left.intent.createTimeMs],
 ]);
 
-function compareNames(left: Vm, right: Vm): number {
-  return compareVmNames(left.intent, right.intent);
+/** Two VMs have the same name for a moment, while one replaces the other. */
+function compareNames({ intent: left }: Vm, { intent: right }: Vm): number {
+  return (
+    compareStrings(left.project, right.project) ||
+    compareNaturally(left.name, right.name) ||
+    compareStrings(left.id, right.id)
+  );
 }
 
 function compareStates(left: VmState, right: VmState): number {

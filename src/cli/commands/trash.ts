@@ -10,7 +10,6 @@ import {
   TrashService,
 } from "#gen/api/blixard/v1/trash_pb.ts";
 import { TRASH_MS } from "#disks/rules/disk-set.ts";
-import { splitVolume } from "#model/vm/vm-disk.ts";
 import { ageText } from "#view/time.ts";
 import {
   canRestore,
@@ -18,6 +17,7 @@ import {
   kindText,
   ownerText,
   purgeLossText,
+  restoredSentences,
   restoreLossText,
   sizeText,
 } from "#view/trash-texts.ts";
@@ -155,29 +155,6 @@ async function restore(
   const response = await node.client(TrashService).restoreFromTrash(request);
   const sentences = response.item === undefined ? [] : restoredSentences(response.item);
   await printer.outcome(RestoreFromTrashResponseSchema, response, ...sentences);
-}
-
-function restoredSentences(item: TrashItem): readonly string[] {
-  const { kind, name, state, nodeIds, missingVolumes } = item;
-  if (item.id !== item.ownerId) return [`${ownerText(item)} goes back to its ${state} data on ${nodeIds[0]}`];
-  const start = kind === "vm" && state === "deleted" ? `. To start it: blixard vm start ${name}` : "";
-  const warnings = missingVolumes.map(
-    (volume) =>
-      `It lacks volume ${splitVolume(volume).name}. To attach it later: blixard volume attach ${volume} ${name}`,
-  );
-  for (const secret of item.replacedSecrets)
-    warnings.push(
-      `Its secret ${secret} is purged. It gets the present one with this name, which may not open its data`,
-    );
-  if (item.droppedAddress !== "")
-    warnings.push(`It has another address in place of ${item.droppedAddress}, which is no longer free`);
-  if (item.droppedPendingSettings)
-    warnings.push("It lacks its pending settings, which needed another image or a new root disk");
-  const others = item.restoredObjects.map((other) => {
-    const renamed = other.name === other.formerName ? "" : `, as ${other.name}, because its name is in use`;
-    return `Its ${other.kind} ${other.formerName} is restored too${renamed}`;
-  });
-  return [`${ownerText(item)} is restored${start}`, ...others, ...warnings];
 }
 
 function timeLeftText({ purgeTime }: TrashItem, nowMs: number): string {

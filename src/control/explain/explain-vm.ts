@@ -35,6 +35,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
       ...failedMigration(vm),
       ...fromHistory(exitEntries(view, vm, placements).toReversed()),
       ...volumeEntries(vm),
+      ...snapshotEntries(vm),
       ...diskCopyEntry(vm),
       ...olderDisksEntries(vm),
       ...currentState(view, vm),
@@ -46,7 +47,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
     const reason = kind === "update" ? reasonOfReturn(view, operation) : undefined;
     if (reason !== undefined)
       return { timeMs, kind, actor: "leader", message: returnText(intent.name), reasons: [reason], trace };
-    const message = `${operationVerbs[kind]} ${intent.name}`;
+    const message = `${operationVerbs[kind]} ${intent.name}${kind === "adopt" ? " from the trash" : ""}`;
     return { timeMs, kind, actor: actorOf(caller), message, reasons: [], trace };
   }
 }
@@ -70,7 +71,7 @@ function livenessSentence({ status }: Vm): string {
 
 const operationVerbs: Readonly<Record<VmOperationKind, string>> = {
   create: "created",
-  adopt: "adopted",
+  adopt: "restored",
   start: "started",
   stop: "stopped",
   restart: "restarted",
@@ -88,6 +89,12 @@ function placementsOf({ placement }: Vm): readonly PlacementEvent[] {
   if (placement === undefined || placement.history.length > 0) return placement?.history ?? [];
   const { timeMs, nodeId, refusals, move } = placement;
   return [{ timeMs, nodeId, choiceCount: 0, refusals, move }];
+}
+
+/** Returns the moves of a VM whose node was lost, oldest first. */
+export function failoverEntries(vm: Vm): readonly TimelineEntry[] {
+  const failovers = placementsOf(vm).filter(({ move, nodeId }) => move?.reason === "node_lost" && nodeId !== undefined);
+  return failovers.toReversed().map((event) => ({ ...placementEntry(event, vm), kind: "failover" }));
 }
 
 function placementEntry(event: PlacementEvent, { intent }: Vm): TimelineEntry {
@@ -130,6 +137,23 @@ function volumeEntries({ intent, placement }: Vm): readonly TimelineEntry[] {
       const actor = isLeaving(disk) ? `node ${placement?.nodeId}` : "leader";
       return { timeMs: disk.volume.timeMs, kind: "volume", actor, message, reasons: [], trace: undefined };
     });
+}
+
+const snapshotMessages = new Map([
+  ["create", "took the snapshot"],
+  ["restore", "brought its disks and volumes back to the snapshot"],
+  ["delete", "deleted the snapshot"],
+]);
+
+function snapshotEntries({ status: { snapshotEvents = [], nodeId } }: Vm): readonly TimelineEntry[] {
+  return snapshotEvents.map(({ kind, name, timeMs }) => ({
+    timeMs,
+    kind: `snapshot_${kind}`,
+    actor: `node ${nodeId}`,
+    message: `${snapshotMessages.get(kind) ?? "changed the snapshot"} ${name}`,
+    reasons: [],
+    trace: undefined,
+  }));
 }
 
 function diskCopyEntry({ intent: { name }, placement }: Vm): readonly TimelineEntry[] {

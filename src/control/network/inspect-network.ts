@@ -24,6 +24,7 @@ export interface NetworkOnNode {
 export interface NamedFlow extends Pick<NetworkFlow, "protocol" | "port" | "packets" | "bytes"> {
   readonly source: string;
   readonly target: string;
+  readonly targetIsService?: boolean;
   readonly refused: boolean;
 }
 
@@ -104,7 +105,9 @@ export function nameFlows(
   const sums = new Map<string, NamedFlow>();
   for (const { sourceAddress, targetAddress, protocol, port, verdict, packets, bytes } of flows) {
     const source = isInRange(range, sourceAddress) ? nameOf(sourceAddress) : OUTSIDE;
-    const flow = { source, target: nameOf(targetAddress), protocol, port, refused: verdict === "refused" };
+    const targetIsService = holders.get(targetAddress)?.kind === serviceKind.name;
+    const target = { target: nameOf(targetAddress), targetIsService };
+    const flow = { source, ...target, protocol, port, refused: verdict === "refused" };
     const key = JSON.stringify(flow);
     const before = sums.get(key) ?? { packets: 0, bytes: 0 };
     sums.set(key, { ...flow, packets: before.packets + packets, bytes: before.bytes + bytes });

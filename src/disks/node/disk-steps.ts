@@ -189,11 +189,15 @@ export async function describeOrphan(context: StepContext): Promise<KeptVm | und
   return found;
 }
 
-/** From then on, the status contains their names. */
+/** From then on, the status contains their names and their last changes. */
 export async function readSnapshots({ vm, environment }: StepContext): Promise<readonly VmSnapshot[]> {
-  const found = await environment.runtime.listSnapshots(vm.life.vmId);
+  const { runtime } = environment;
+  const { vmId } = vm.life;
+  const [found, events] = await Promise.all([runtime.listSnapshots(vmId), runtime.listSnapshotEvents(vmId)]);
   const snapshots = found.map(({ name }) => name);
-  const hasChanged = !isDeepStrictEqual(snapshots, vm.life.observed.snapshots);
-  if (hasChanged && !vm.stopped.aborted) vm.observe({ ...vm.life.observed, snapshots });
+  const { observed } = vm.life;
+  const read = { ...observed, snapshots, snapshotEvents: events.length === 0 ? undefined : events };
+  const hasChanged = !isDeepStrictEqual([snapshots, events], [observed.snapshots, observed.snapshotEvents ?? []]);
+  if (hasChanged && !vm.stopped.aborted) vm.observe(read);
   return found;
 }

@@ -16,7 +16,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { describeVmDisk, isLeaving, statusCommandOf, type VolumeDisk } from "./vm-volumes.ts";
-import type { VmIntent } from "#model/vm/vm.ts";
+import type { SnapshotEvent, VmIntent } from "#model/vm/vm.ts";
 
 /** All disks of a VM at one moment. */
 export interface VmSnapshot {
@@ -77,6 +77,17 @@ export const noSnapshots: SnapshotRecord = {
 export const MAXIMUM_SNAPSHOTS = 32;
 /** Only their number limits the changes that are remembered, because a wrong clock must not let a restore happen twice. */
 const MAXIMUM_CHANGES = 1000;
+
+/** Each is in every report of the VM's status. */
+const REPORTED_EVENTS = 8;
+
+/** Returns the last changes, oldest first. The last restore is always among them, because it has changed the data. */
+export function eventsOf({ changes }: SnapshotRecord): readonly SnapshotEvent[] {
+  const lastRestore = changes.findLast(({ kind }) => kind === "restore");
+  return changes
+    .filter((change, index) => change === lastRestore || index >= changes.length - REPORTED_EVENTS)
+    .map(({ kind, name, timeMs }) => ({ kind, name, timeMs }));
+}
 
 /** The first answer to a repeated request. @throws BlixardError OPERATION_ID_REUSED */
 export function findDoneChange(record: SnapshotRecord, change: SnapshotChange): VmSnapshot | undefined {

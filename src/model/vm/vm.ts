@@ -65,6 +65,13 @@ export interface VmOperation {
   readonly caller: string;
 }
 
+export interface SnapshotEvent {
+  /** `create`, `restore` or `delete`. */
+  readonly kind: string;
+  readonly name: string;
+  readonly timeMs: number;
+}
+
 /** An update can change these settings. */
 export interface VmSettings {
   readonly spec: VmSpec;
@@ -318,6 +325,8 @@ export interface VmStatus {
   readonly errorCode: string | undefined;
   /** Names of the snapshots of its disks, oldest first. */
   readonly snapshots: readonly string[];
+  /** The last changes of its snapshots, oldest first. */
+  readonly snapshotEvents?: readonly SnapshotEvent[] | undefined;
   readonly volumes?: readonly VolumeReport[] | undefined;
   /** These are the checks of the services that select the VM. */
   readonly checks?: readonly VmCheck[] | undefined;

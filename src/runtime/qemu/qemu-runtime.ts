@@ -17,7 +17,7 @@ import type { GuardianClient } from "#guardian/guardian-client.ts";
 import { nodeStartGuardian } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Repetition } from "#base/tasks.ts";
-import type { SnapshotChange } from "#disks/rules/vm-snapshot.ts";
+import { eventsOf, type SnapshotChange } from "#disks/rules/vm-snapshot.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { removeTree } from "#process/foreign-folder.ts";
@@ -193,6 +193,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       ),
     isSuspended: async (vmId) => isSuspended(directoryOf(vmId)),
     listSnapshots: (vmId) => inOrder(vmId, async () => (await readSnapshotRecord(directoryOf(vmId))).snapshots),
+    listSnapshotEvents: (vmId) => inOrder(vmId, async () => eventsOf(await readSnapshotRecord(directoryOf(vmId)))),
     changeSnapshots: (vmId, change, copy) =>
       withDisks(vmId, "a snapshot", () => changeAllSnapshots(parts(), vmId, change, copy)),
     logFiles: createDiskLogFiles({

@@ -1,7 +1,7 @@
 /** The runtime of one daemon on a simulated host. It puts its parts together as `qemu/qemu-runtime.ts` does. */
 import { BlixardError } from "#base/errors.ts";
 import type { ImageFileRole } from "#model/image/image.ts";
-import type { SnapshotChange } from "#disks/rules/vm-snapshot.ts";
+import { eventsOf, noSnapshots, type SnapshotChange } from "#disks/rules/vm-snapshot.ts";
 import { finishSnapshots } from "#disks/protocol/change-snapshots.ts";
 import { type AroundSnapshot, changeSnapshotsWithCopy } from "#disks/protocol/copy-snapshots.ts";
 import type { CopyRoute } from "../other-hosts.ts";
@@ -85,6 +85,7 @@ export function createRuntime(daemon: Daemon): Runtime {
     suspend: (vmId) => withDisks(vmId, "a suspension", async () => requireMachine(parts, vmId).suspend()),
     isSuspended: (vmId) => daemon.wait("call").then(() => files.vms.get(vmId)?.isSuspended === true),
     listSnapshots: (vmId) => inOrder(vmId, async () => files.vms.get(vmId)?.record.snapshots ?? []),
+    listSnapshotEvents: (vmId) => inOrder(vmId, async () => eventsOf(files.vms.get(vmId)?.record ?? noSnapshots)),
     changeSnapshots: (vmId, change, copy) =>
       withDisks(vmId, "a snapshot", () => changeAllSnapshots(parts, vmId, change, copy)),
     logFiles: host.logFiles,

@@ -15,7 +15,8 @@ import { durationQuantileMs } from "#model/network/traffic.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
-import { objectPath } from "../paths.ts";
+import { countText } from "../counts.ts";
+import { objectPath, releasePath } from "../paths.ts";
 import type { Property } from "../property.ts";
 import { changeText, shortDuration } from "../time.ts";
 import { vmFieldText } from "../vm-texts.ts";
@@ -51,6 +52,18 @@ export function changeTexts(group: Group, version: GroupVersion): readonly strin
   const origin = cause === "undo" ? [`back to version ${restores}`] : cause === "restart" ? ["restart"] : [];
   const all = [...origin, ...settings, ...newValues];
   return all.length > 0 ? all : ["the same settings again"];
+}
+
+/** Says what has become of the group after this release has failed. */
+export function aftermathText(group: Group, { number, baseVersion }: GroupVersion): string {
+  const { versions, goodVersion } = assignedOf(group);
+  if (goodVersion === 0) return "The group has no good version to go back to.";
+  if (goodVersion > number) return `Version ${goodVersion} has been released since.`;
+  const members = group.status?.members ?? [];
+  const left = members.filter(({ version }) => version === number).length;
+  if (left > 0) return `The group is going back to version ${goodVersion}, and still has ${countText(left, "member")} of this one.`;
+  const isNewest = versions[0]?.number === number;
+  return `The group went back to version ${isNewest ? goodVersion : baseVersion}.`;
 }
 
 export function releaseProperties(group: Group, version: GroupVersion): readonly Property[] {
@@ -142,6 +155,7 @@ export function releaseTimeline(group: Group, version: GroupVersion): readonly T
         index === phases.length - 1 ? releaseReason(version) : "",
       ].filter(Boolean),
       traceId: index === 0 ? traceIdOfRelease(version) : "",
+      path: releasePath(group.metadata?.name ?? "", version.number),
     }),
   );
   if (promoted === undefined) return entries;

@@ -7,9 +7,10 @@ import { objectPath } from "#view/paths.ts";
 import { AppliesPage, ApplyPage } from "./apply/apply-pages.tsx";
 import { BackupPage, BackupsPage } from "./backup/backups.tsx";
 import { type Address, useAddress } from "./data/address.ts";
-import { usePolled } from "./data/live-data.ts";
+import { CallerContext, UNKNOWN_CALLER, useLoadedCaller } from "./data/caller.ts";
 import { Calls, createNodeCalls } from "./data/node-calls.ts";
 import { rememberPage } from "./data/session.ts";
+import { FindPage } from "./find/find-page.tsx";
 import { Navigation, titleOfPath } from "./frame/navigation.tsx";
 import { NodeStanding } from "./frame/node-standing.tsx";
 import { ReleasePage } from "./group/release-page.tsx";
@@ -23,20 +24,21 @@ import { ObjectPage, ObjectsPage } from "./object/object-pages.tsx";
 import { TrashPage } from "./object/trash-page.tsx";
 import { OverviewPage } from "./overview/overview-page.tsx";
 import { Link } from "./parts/link.tsx";
-import { SeesNodes } from "./parts/node-link.tsx";
-import { Clock, CommandLine, Empty } from "./parts/parts.tsx";
-import { TracePage, TracesPage } from "./trace/trace-pages.tsx";
+import { Clock, CommandLine, Empty, Waiting } from "./parts/parts.tsx";
+import { Results } from "./parts/results.tsx";
+import { ProblemsPage } from "./problem/problems-page.tsx";
+import { TracesPage } from "./trace/trace-list.tsx";
+import { TracePage } from "./trace/trace-page.tsx";
 import { CreatePage } from "./vm/create-page.tsx";
 import { SnapshotsPage } from "./vm/snapshots.tsx";
 import { isVmTab, VmPage } from "./vm/vm-page.tsx";
 import { VmsPage } from "./vm/vms-page.tsx";
 
-/** Roles seldom change. */
-const ROLE_INTERVAL_MS = 600_000;
-
 /** These pages have one word as their address. So have the lists of kinds. */
 const pages = new Map<string, FunctionComponent<{ readonly search: string }>>([
   ["", OverviewPage],
+  ["problems", ProblemsPage],
+  ["find", FindPage],
   ["vms", VmsPage],
   ["create", CreatePage],
   ["images", ImagesPage],
@@ -72,21 +74,21 @@ function Console({ address }: { readonly address: Address }) {
   useEffect(() => {
     document.title = `${name ?? titleOfPath(`/${noun}`)} · Blixard`;
   }, [noun, name]);
-  const { failure } = usePolled(({ cluster }, call) => cluster.getClusterStatus({}, call), {
-    intervalMs: ROLE_INTERVAL_MS,
-  });
+  const caller = useLoadedCaller();
+  // A page that began earlier would make calls that its user may not make, and each is a line in the audit log.
+  const page = (caller.value ?? caller.failure) === undefined ? <Waiting /> : (pageOf(address) ?? <NotFound />);
   return (
-    <SeesNodes.Provider value={failure?.code !== "PERMISSION_DENIED"}>
+    <CallerContext.Provider value={caller.value ?? UNKNOWN_CALLER}>
       <a class="skip" href="#main">
         Skip to the content
       </a>
       <Navigation address={address} />
       <main id="main" tabIndex={-1}>
         <NodeStanding>
-          <Fragment key={`${project}/${noun}/${name}`}>{pageOf(address) ?? <NotFound />}</Fragment>
+          <Results><Fragment key={`${project}/${noun}/${name}`}>{page}</Fragment></Results>
         </NodeStanding>
       </main>
-    </SeesNodes.Provider>
+    </CallerContext.Provider>
   );
 }
 
@@ -94,7 +96,7 @@ function Console({ address }: { readonly address: Address }) {
 function pageOf({ parts, search }: Address): ComponentChildren {
   const [noun = "", name, tab = "", ...rest] = parts;
   if (noun === "vms" && name !== undefined && isVmTab(tab) && rest.length === 0)
-    return <VmPage name={name} tab={tab} search={search} />;
+    return <VmPage name={name} tab={tab} />;
   if (noun === "groups" && name !== undefined && /^\d{1,10}$/.test(tab) && rest.length === 0)
     return <ReleasePage name={name} number={Number(tab)} />;
   if (tab !== "") return undefined;

@@ -3,6 +3,8 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { DescMethod, DescMethodServerStreaming, DescMethodUnary, Message } from "@bufbuild/protobuf";
 import { type CallOptions, type ConnectRouter, createConnectRouter } from "@connectrpc/connect";
 import { universalRequestFromNodeRequest } from "@connectrpc/connect-node";
+import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
+import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { toConnectError } from "#api/call/errors.ts";
 import { writeResponse } from "#api/call/write-response.ts";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
@@ -98,6 +100,11 @@ const unaryMethods: readonly DescMethodUnary[] = [
   ExplainService.method.explainNode,
   ExplainService.method.explainGroup,
   ExplainService.method.explainService,
+  ExplainService.method.summarizeServices,
+  ProblemService.method.listProblems,
+  ProblemService.method.createSilence,
+  ProblemService.method.deleteSilence,
+  AccessService.method.getCaller,
   TelemetryService.method.getTrace,
   TelemetryService.method.searchTraces,
   ...allKinds.flatMap(({ methods }) => [methods.get, methods.list, methods.delete] as DescMethodUnary[]),

@@ -74,7 +74,7 @@ describe("a store without records of the VMs on its node", () => {
       await scene.expectVm("lazy", { state: "stopped" });
       assert.equal(scene.boots, 2, "its guest is the same one");
       const story = (await scene.client(ExplainService).explainVm({ vm: "web" })).entries.map(({ message }) => message);
-      assert.ok(story.includes("adopted web"));
+      assert.ok(story.includes("restored web from the trash"));
       assert.doesNotMatch(story.join(), /created/);
       assert.deepEqual(await listOrphans(scene), []);
       await scene.change("start", "lazy");

@@ -1,5 +1,4 @@
 /** `blixard group history`, `group trace` and `explain group` */
-import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { ExplainGroupResponseSchema, ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import {
   type Group,
@@ -8,7 +7,7 @@ import {
   type GroupVersion,
   GroupVersionSchema,
 } from "#gen/api/blixard/v1/group_pb.ts";
-import { GetTraceResponseSchema, type Span, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { GetTraceResponseSchema, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { releaseText } from "#kinds/declared/group/group-texts.ts";
@@ -21,10 +20,11 @@ import {
   releaseTimeline,
   traceIdOfRelease,
 } from "#view/group/release-texts.ts";
+import { linesUpToFailure } from "#view/log/trace-logs.ts";
 import { secondText } from "#view/time.ts";
 import { defineCommand, flag, textOption } from "../../command.ts";
 import { requireWithin } from "../../field-options.ts";
-import { type LogChoice, showLastLines } from "../../log/last-lines.ts";
+import { showLastLines } from "../../log/last-lines.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { renderProperties, tableBelow, type TableLayout } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
@@ -133,16 +133,6 @@ export const groupTrace = defineCommand({
     if (nearby !== undefined) await showLastLines(context, { ...nearby, project });
   },
 });
-
-/** Only an instrumented program puts the trace's ID into its log. Others often write their line just after they answer. */
-function linesUpToFailure(spans: readonly Span[]): LogChoice | undefined {
-  for (const { error, attributes, endTimeUnixNano } of spans) {
-    const vm = attributes["blixard.vm.name"]?.value.value;
-    if (error && typeof vm === "string")
-      return { source: `vm/${vm}`, until: timestampFromMs(Number(endTimeUnixNano / 1_000_000n) + 1000) };
-  }
-  return undefined;
-}
 
 function chooseTrace(version: GroupVersion, isOfRequest: boolean): string {
   const traceId = isOfRequest ? version.release?.evidence?.failedTraceId : traceIdOfRelease(version);

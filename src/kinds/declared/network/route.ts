@@ -166,7 +166,7 @@ export const routeKind: Kind<Route> = defineKind({
   withoutClaims: (spec) => ({ ...spec, disabled: true }),
   status: statusOf,
   columns: [
-    { title: "URL", text: ({ spec }) => `${schemesOf(spec).at(-1)}://${spec.host}${spec.path}` },
+    { title: "URL", text: ({ spec }) => urlOf(spec) },
     {
       title: "Service",
       text: ({ spec }) => spec.redirect || `${spec.service}${spec.port === 0 ? "" : `:${spec.port}`}`,
@@ -230,6 +230,10 @@ function entranceOf({ metadata: { id, project, name }, spec, assigned }: ObjectO
     trustedProxies,
     certificateId: assigned?.certificateId || undefined,
   };
+}
+
+export function urlOf(spec: RouteSpec): string {
+  return `${schemesOf(spec).at(-1)}://${spec.host}${spec.path}`;
 }
 
 /** Returns the listeners of the nodes at which the route answers. */

@@ -227,7 +227,7 @@ export const serviceKind: Kind<Service> = defineKind({
       title: "Address",
       text: ({ spec, assigned }) => `${assigned?.address}:${parseServicePorts(spec).map(servicePortText).join(",")}`,
     },
-    { title: "Published at", text: ({ spec }) => publishedText(spec) },
+    { title: "Published at", text: ({ spec }) => publishedAddressesOf(spec).join(" ") },
     { title: "Selects", text: ({ spec }) => spec.select.join(",") },
     { title: "Serving", text: ({ status }) => `${status?.servingCount ?? 0} of ${status?.selectedCount ?? 0}` },
   ],
@@ -399,8 +399,7 @@ function powers(spec: ServiceSpec): readonly Power[] {
   }));
 }
 
-function publishedText(spec: ServiceSpec): string {
+export function publishedAddressesOf(spec: ServiceSpec): readonly string[] {
   return hostPortsOf(spec)
-    .map(({ hostAddress, hostPort: port, protocol }) => `${hostAddress}:${servicePortText({ port, protocol })}`)
-    .join(" ");
+    .map(({ hostAddress, hostPort: port, protocol }) => `${hostAddress}:${servicePortText({ port, protocol })}`);
 }

@@ -1,5 +1,5 @@
 /** The applies of a project, and one of them with its changes. */
-import { type Apply, ApplyState, type PlannedChange } from "#gen/api/blixard/v1/apply_pb.ts";
+import { type Apply, ApplyService, ApplyState, type PlannedChange } from "#gen/api/blixard/v1/apply_pb.ts";
 import { isRunning } from "#kinds/apply-state.ts";
 import { applyProperties, applyReason, applyStateName, applyTitle } from "#view/apply-texts.ts";
 import { applyPath, tracePath } from "#view/paths.ts";
@@ -139,12 +139,16 @@ export function ApplyPage({ id }: { readonly id: string }) {
 
 function undoing({ id, file }: Apply): Change {
   return {
+    method: ApplyService.method.undoApply,
     title: `Undo this apply of ${file}?`,
     consequence:
       "All that it has changed returns to its earlier settings, and what it has created is deleted. Data stays, and jobs do not run.",
     command: () => commandInProject("undo", id),
     answer: "Undo",
     isDangerous: true,
-    run: ({ applies }, { operationId }) => applies.undoApply({ id, operationId }),
+    async run({ applies }, { operationId }) {
+ const { apply } = await applies.undoApply({ id, operationId });
+ return { text: `The apply of ${file} is being undone.`, link: apply && ["Show how it goes", applyPath(apply.id)] };
+ },
   };
 }

@@ -1,13 +1,15 @@
 /** Backups of one VM or of all, also of VMs that no longer exist, and the jobs that work on them. */
-import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
+import { type Backup, type BackupJob, BackupJobState, BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { isOfVolume } from "#kinds/declared/backup/backup-records.ts";
 import { backupTargetKind } from "#kinds/declared/backup/backup-target.ts";
+import { volumeKind } from "#kinds/declared/volume.ts";
 import { backupProperties, backupsText, checksText, jobStateText, jobText, subjectText } from "#view/backup-texts.ts";
 import { backupPath, objectPath, tracePath, vmPath } from "#view/paths.ts";
 import { secondText, timestampMs } from "#view/time.ts";
 import { commandInProject, parameterOf } from "../data/address.ts";
+import { useMay } from "../data/caller.ts";
 import { type Polled, usePolled } from "../data/live-data.ts";
 import { listAll, type Listed } from "../data/node-calls.ts";
 import { type Change, ChangeButton, type Changes, changesColumn, useChanges } from "../parts/changes.tsx";
@@ -15,6 +17,7 @@ import { Link } from "../parts/link.tsx";
 import { Loaded, PageHeader, Paragraph, Properties, Section, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Incomplete, Table } from "../parts/table.tsx";
 
+const FOLLOW_JOB = "The table of jobs shows how it goes.";
 const JOBS_OF_VM = 5;
 /** The cluster reads the target again when it is asked for a backup that it does not know. */
 const BACKUP_INTERVAL_MS = 60_000;
@@ -82,6 +85,7 @@ export function VmBackups({ vm }: { readonly vm: Vm }) {
     backupsText((await vms.getVm({ vm: vm.id }, call)).vm?.backups, Date.now()),
   );
   const { value: targets } = usePolled(({ objects }, call) => objects(backupTargetKind).list({}, call));
+  const mayAddTarget = useMay()(backupTargetKind.methods.create);
   const buttons = targets?.items.map(({ metadata: { name } }) => (
     <ChangeButton key={name} changes={changes} change={creating(vm, name)} />
   ));
@@ -90,7 +94,7 @@ export function VmBackups({ vm }: { readonly vm: Vm }) {
       title="Backups"
       aside={
         <div class="actions">
-          {buttons?.length === 0 ? <Link href={objectPath(backupTargetKind)}>Add a backup target</Link> : buttons}
+          {buttons?.length === 0 && mayAddTarget ? <Link href={objectPath(backupTargetKind)}>Add a backup target</Link> : buttons}
         </div>
       }
     >
@@ -197,30 +201,38 @@ function subjectOf({ vm, time }: Backup): string {
 
 function creating(vm: Vm, target: string): Change {
   return {
+    method: BackupService.method.createBackup,
     title: `Back ${vm.name} up to ${target}`,
     consequence: undefined,
     command: () => commandInProject("backup", "create", vm.name, "--target", target),
     answer: `Back up to ${target}`,
-    run: ({ backups }, { operationId }) => backups.createBackup({ vm: vm.id, target, operationId }),
+    async run({ backups }, { operationId }) {
+ await backups.createBackup({ vm: vm.id, target, operationId });
+ return { text: `The backup of ${vm.name} has begun. ${FOLLOW_JOB}` };
+ },
   };
 }
 
 function testing(backup: Backup): Change {
   const { id, target } = backup;
   return {
+    method: BackupService.method.verifyBackup,
     title: `Test ${subjectOf(backup)}?`,
     consequence:
       "It is restored into a sealed network, and deleted when its guest is ready. Until then, it needs room on a node.",
     command: () => commandInProject("backup", "verify", id, "--target", target, "--boot"),
     answer: "Test",
-    run: ({ backups }, { operationId }) =>
-      backups.verifyBackup({ backup: { name: id, target }, boot: true, operationId }),
+    async run({ backups }, { operationId }) {
+ await backups.verifyBackup({ backup: { name: id, target }, boot: true, operationId });
+ return { text: `The test has begun. ${FOLLOW_JOB}` };
+ },
   };
 }
 
 function restoring(backup: Backup): Change {
   const { id, target } = backup;
   return {
+    method: BackupService.method.restoreBackup,
     title: `Restore ${subjectOf(backup)}`,
     consequence: isOfVolume(backup)
       ? "This creates a volume with the backup's data. No other data changes."
@@ -228,6 +240,9 @@ function restoring(backup: Backup): Change {
     nameLabel: `Name of the new ${isOfVolume(backup) ? "volume" : "VM"}`,
     command: (name) => commandInProject("backup", "restore", id, "--target", target, "--as", name),
     answer: "Restore",
-    run: ({ backups }, request) => backups.restoreBackup({ ...request, backup: { name: id, target } }),
+    async run({ backups }, { name, operationId }) {
+ await backups.restoreBackup({ name, operationId, backup: { name: id, target } });
+ return { text: `The restore as ${name} has begun. ${FOLLOW_JOB}`, opens: "/backups", link: [`Show ${name}`, isOfVolume(backup) ? objectPath(volumeKind, name) : vmPath(name)] };
+ },
   };
 }

@@ -1,6 +1,7 @@
 /** The address says what a page shows, also the project. So every view can be bookmarked and shared. */
 import { useEffect, useState } from "preact/hooks";
 import { quoteWordsForShell } from "#base/shell-words.ts";
+import { DEFAULT_PROJECT, projectOption, projectOrDefault } from "#model/project.ts";
 import { inProject } from "#view/paths.ts";
 
 export interface Address {
@@ -27,10 +28,24 @@ export function keepProject(path: string): string {
   return inProject(path, projectOfAddress());
 }
 
+/** A path in this project. People who have only the default project never see its name. */
+export function pathInProject(path: string, project: string): string {
+  return inProject(path, shownProject(project));
+}
+
+export function shownProject(project: string): string {
+  return project === DEFAULT_PROJECT && projectOfAddress() === "" ? "" : project;
+}
+
 /** A command that does the same in the present project. */
 export function commandInProject(...words: readonly string[]): string {
   const project = projectOfAddress();
   return quoteWordsForShell(["blixard", ...words, ...(project === "" ? [] : ["--project", project])]);
+}
+
+/** Puts a command of the present project into a sentence. */
+export function quoteInProject(command: string): string {
+  return `\`${command}${projectOption(projectOrDefault(projectOfAddress()))}\``;
 }
 
 /** Opens another page. */

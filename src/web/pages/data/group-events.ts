@@ -1,22 +1,11 @@
-/** Loads the releases and scalings of groups, which the charts of their services and members mark. */
+/** Loads the releases and scalings of a group, which the charts of its members mark. */
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { groupTimeline } from "#view/group/release-texts.ts";
 import { usePolled } from "./live-data.ts";
-import { listAll } from "./node-calls.ts";
 
 /** Charts get new figures this often. */
 const INTERVAL_MS = 10_000;
-
-export function useEventsOfService(service: string): readonly TimelineEntry[] | undefined {
-  return usePolled(
-    async ({ groups }, call) => {
-      const { items } = await listAll(groups.listGroups, call, (page) => page.items);
-      return items.filter(({ status }) => status?.services.includes(service)).flatMap(groupTimeline);
-    },
-    { key: service, intervalMs: INTERVAL_MS },
-  ).value;
-}
 
 export function useEventsOfOwner({ owner }: Vm): readonly TimelineEntry[] | undefined {
   return usePolled(

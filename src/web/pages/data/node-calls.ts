@@ -3,6 +3,7 @@ import { type CallOptions, Code, ConnectError, createClient, type Interceptor } 
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
+import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
@@ -13,6 +14,7 @@ import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
@@ -63,6 +65,8 @@ export function createNodeCalls(project: string, onSessionEnd: () => void) {
     groups: createClient(GroupService, transport),
     jobs: createClient(JobService, transport),
     projects: createClient(ProjectService, transport),
+    access: createClient(AccessService, transport),
+    problems: createClient(ProblemService, transport),
     nodes: createClient(NodeService, transport),
     cluster: createClient(ClusterService, transport),
     explain: createClient(ExplainService, transport),

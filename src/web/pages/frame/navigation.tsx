@@ -1,13 +1,14 @@
 /** The links to all pages, and the search. On a narrow screen, they are behind a button. */
-import { useContext, useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { projectKind } from "#kinds/declared/project.ts";
+import { describeGrants } from "#model/access/principal.ts";
 import { kindTitle } from "#view/object-texts.ts";
-import { objectPath, tracePath } from "#view/paths.ts";
-import { allVms, formatSelection } from "#view/vm-selection.ts";
+import { findPath, objectPath, tracePath } from "#view/paths.ts";
 import { type Address, navigate } from "../data/address.ts";
+import { useCaller, useMay, useSeesNodes } from "../data/caller.ts";
 import { Link } from "../parts/link.tsx";
-import { SeesNodes } from "../parts/node-link.tsx";
 import { ProjectSwitcher } from "./project-switcher.tsx";
 
 type Group = "" | "Compute" | "Storage" | "Networking" | "Cluster";
@@ -30,6 +31,7 @@ const kindGroups: Readonly<Record<string, Group>> = {
 
 const links: readonly Entry[] = [
   ["", "/", "Overview"],
+  ["", "/problems", "Problems"],
   ["", "/applies", "Applies"],
   ["", "/traces", "Traces"],
   ["Compute", "/vms", "VMs"],
@@ -45,8 +47,10 @@ const links: readonly Entry[] = [
 ];
 const groups: readonly Group[] = ["", "Compute", "Storage", "Networking", "Cluster"];
 
+const unlinkedTitles = new Map([["/create", "Create a VM"], ["/find", "Find"]]);
+
 export function titleOfPath(path: string): string {
-  return path === "/create" ? "Create a VM" : (links.find((link) => link[1] === path)?.[2] ?? "Not found");
+  return unlinkedTitles.get(path) ?? links.find((link) => link[1] === path)?.[2] ?? "Not found";
 }
 
 export function Navigation({ address }: { readonly address: Address }) {
@@ -54,8 +58,10 @@ export function Navigation({ address }: { readonly address: Address }) {
   useEffect(() => setOpen(false), [address]);
   const [noun = ""] = address.parts;
   const current = noun === "create" ? "/vms" : `/${noun}`;
+  const may = useMay();
   const hidden = [
-    ...(useContext(SeesNodes) ? [] : ["/nodes", "/cluster", "/doctor"]),
+    ...(useSeesNodes() ? [] : ["/nodes", "/cluster"]),
+    ...(may(NodeService.method.diagnoseNode) ? [] : ["/doctor"]),
     ...(address.project === "" ? [objectPath(projectKind)] : []),
   ];
   const shown = links.filter(([, path]) => !hidden.includes(path));
@@ -71,6 +77,7 @@ export function Navigation({ address }: { readonly address: Address }) {
         Menu
       </button>
       <Finder />
+      <CallerName />
       <nav aria-label="Pages">
         {[...Map.groupBy(ordered, ([group]) => group)].map(([group, own]) => (
           <div key={group}>
@@ -84,6 +91,17 @@ export function Navigation({ address }: { readonly address: Address }) {
         ))}
       </nav>
     </header>
+  );
+}
+
+function CallerName() {
+  const { principal, isGuessed = false } = useCaller();
+  if (isGuessed || principal.kind === "anonymous") return null;
+  const [name, roles] = principal.kind === "user" ? [principal.name, describeGrants(principal)] : ["the node's owner", "admin"];
+  return (
+    <p class="caller">
+      You are <strong>{name}</strong>: {roles}
+    </p>
   );
 }
 
@@ -103,13 +121,13 @@ function Finder() {
     event.preventDefault();
     const text = input.current?.value.trim() ?? "";
     input.current?.form?.reset();
-    navigate(/^[0-9a-f]{32}$/.test(text) ? tracePath(text) : `/vms${formatSelection({ ...allVms, text })}`);
+    navigate(/^[0-9a-f]{32}$/.test(text) ? tracePath(text) : findPath(text));
   };
   return (
     <form class="finder" onSubmit={find}>
       <input
         ref={input}
-        aria-label="Find a VM, or a trace by its ID"
+        aria-label="Find by name, address, label or trace ID"
         aria-keyshortcuts="Control+K"
         placeholder="Find…"
       />

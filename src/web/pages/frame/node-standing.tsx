@@ -3,7 +3,7 @@ import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { ComponentChildren } from "preact";
 import { type OldData, readOldData } from "#wire/data-time.ts";
 import { usePolled } from "../data/live-data.ts";
-import { Failure, FrameFailure, Time } from "../parts/parts.tsx";
+import { Failure, FrameFailure, IsOutdated, Time } from "../parts/parts.tsx";
 
 export function NodeStanding({ children }: { readonly children: ComponentChildren }) {
   const { value: old, failure } = usePolled(async ({ projects }, { signal }) => {
@@ -27,7 +27,7 @@ export function NodeStanding({ children }: { readonly children: ComponentChildre
           </p>
         </div>
       )}
-      {children}
+      <IsOutdated.Provider value={old !== undefined || failure !== undefined}>{children}</IsOutdated.Provider>
     </FrameFailure.Provider>
   );
 }

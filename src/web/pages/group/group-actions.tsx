@@ -1,11 +1,13 @@
 /** The buttons that change a group or its release. */
-import { type Group, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
+import { type Group, GroupService, type GroupVersion, ReleaseState } from "#gen/api/blixard/v1/group_pb.ts";
 import { scalesItself } from "#kinds/declared/group/group-spec.ts";
 import { assignedOf, isInProgress } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
+import { releasePath } from "#view/paths.ts";
 import { commandInProject } from "../data/address.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
+import type { Result } from "../parts/results.tsx";
 
 export function GroupActions({ group }: { readonly group: ObjectOf<Group> }) {
   const [newest] = assignedOf(group).versions;
@@ -35,30 +37,43 @@ function Buttons({ of: all }: { readonly of: readonly Change[] }) {
   );
 }
 
+function newestRelease(group: Group): Result["link"] {
+  const [newest] = assignedOf(group).versions;
+  return newest && [`Show version ${newest.number}`, releasePath(group.metadata?.name ?? "", newest.number)];
+}
+
 function scaling(group: ObjectOf<Group>): Change {
   const { metadata, spec } = group;
   const then = scalesItself(spec)
     ? "It goes on to scale itself from the new one."
     : "An apply sets the count of its file again.";
   return {
+    method: GroupService.method.scaleGroup,
     title: `Scale ${metadata.name}?`,
     consequence: `Its count is ${assignedOf(group).count}. ${then}`,
     nameLabel: "Members",
+    placeholder: "N",
     range: { min: spec.min, max: spec.max || MAXIMUM_COUNT },
     command: (count) => commandInProject("group", "scale", metadata.name, count),
     answer: "Scale",
-    run: ({ groups }, { operationId, name: count }) =>
-      groups.scaleGroup({ name: metadata.id, count: Number(count), operationId }),
+    async run({ groups }, { operationId, name: count }) {
+ await groups.scaleGroup({ name: metadata.id, count: Number(count), operationId });
+ return { text: `The count of ${metadata.name} is now ${count}.` };
+ },
   };
 }
 
 function restarting({ metadata }: ObjectOf<Group>): Change {
   return {
+    method: GroupService.method.restartGroup,
     title: `Restart ${metadata.name}?`,
     consequence: "A release replaces all members with new ones that have the same settings.",
     command: () => commandInProject("group", "restart", metadata.name),
     answer: "Restart",
-    run: ({ groups }, { operationId }) => groups.restartGroup({ name: metadata.id, operationId }),
+    async run({ groups }, { operationId }) {
+ const changed = await groups.restartGroup({ name: metadata.id, operationId });
+ return { text: `A release replaces the members of ${metadata.name}.`, link: newestRelease(changed) };
+ },
   };
 }
 
@@ -68,19 +83,27 @@ function changesOfVersion(group: ObjectOf<Group>, version: GroupVersion): readon
   const { goodVersion } = assignedOf(group);
   const { number, release } = version;
   const returning = (toVersion: number, answer: string): Change => ({
+    method: GroupService.method.undoGroup,
     title: `Return ${name} to version ${toVersion}?`,
     consequence:
       "Members of other versions are replaced. The group keeps its settings, so correct them before the next apply.",
     command: () => commandInProject("group", "undo", name, "--to", String(toVersion)),
     answer,
-    run: ({ groups }, { operationId }) => groups.undoGroup({ name: id, toVersion, generation, operationId }),
+    async run({ groups }, { operationId }) {
+ const changed = await groups.undoGroup({ name: id, toVersion, generation, operationId });
+ return { text: `${name} returns to version ${toVersion}.`, link: newestRelease(changed) };
+ },
   });
   const promoting: Change = {
+    method: GroupService.method.promoteGroup,
     title: `Promote version ${number} of ${name}?`,
     consequence: "The comparison with the old members ends now, and all of them are replaced.",
     command: () => commandInProject("group", "promote", name),
     answer: "Promote",
-    run: ({ groups }, { operationId }) => groups.promoteGroup({ name: id, generation, operationId }),
+    async run({ groups }, { operationId }) {
+ const changed = await groups.promoteGroup({ name: id, generation, operationId });
+ return { text: `Version ${number} of ${name} is promoted.`, link: newestRelease(changed) };
+ },
   };
   if (goodVersion === 0 || number === goodVersion) return [];
   if (release?.state === ReleaseState.SUCCEEDED) return [returning(number, "Return to this version")];

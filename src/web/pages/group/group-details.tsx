@@ -9,9 +9,11 @@ import {
 } from "#gen/api/blixard/v1/group_pb.ts";
 import { explainGroup, releaseReason, releaseStateName } from "#kinds/declared/group/group-texts.ts";
 import { assignedOf } from "#kinds/declared/group/versions.ts";
+import { serviceKind } from "#kinds/declared/network/service.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { changeTexts, groupTimeline } from "#view/group/release-texts.ts";
-import { releasePath, vmPath } from "#view/paths.ts";
+import { objectPath, releasePath, tracesPath, vmPath } from "#view/paths.ts";
+import { planTrafficCharts } from "#view/service-traffic.ts";
 import { timestampText } from "#view/time.ts";
 import { usePolled } from "../data/live-data.ts";
 import { TrafficCharts } from "../network/service-details.tsx";
@@ -20,7 +22,7 @@ import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, Paragraph, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { EXPLAIN_INTERVAL_MS, Timeline } from "../parts/timeline.tsx";
-import { useHistory } from "../usage/usage-section.tsx";
+import { MarkList, useHistory } from "../usage/usage-section.tsx";
 
 /** Each service costs a call to every node. The others have their own pages. */
 const MAXIMUM_CHARTED_SERVICES = 3;
@@ -38,7 +40,7 @@ export function GroupDetails({ group }: GroupProps) {
   });
   return (
     <>
-      <Section title="Members">
+      <Section title="Members" aside={<Link href={tracesPath("group", group.metadata.name)}>Show their traces</Link>}>
         <Paragraph text={explainGroup(group)} />
         {members.length > 0 && <MemberTable members={members} />}
       </Section>
@@ -132,10 +134,12 @@ function Traffic({ group, service }: GroupProps & { readonly service: string }) 
   const { loading, choices } = useHistory(({ usage }, history, call) =>
     usage.getServiceTraffic({ service, history }, call),
   );
-  const events = useMemo(() => groupTimeline(group), [group]);
+  const traffic = loading.value;
+  const charts = useMemo(() => traffic && planTrafficCharts(traffic, groupTimeline(group)), [traffic, group]);
   return (
     <Section title={`Traffic of service ${service}`} aside={choices}>
-      <Loaded of={loading}>{(traffic) => <TrafficCharts traffic={traffic} events={events} />}</Loaded>
+      <Loaded of={loading}>{(value) => charts && <><TrafficCharts traffic={value} charts={charts} /><MarkList of={charts} /></>}</Loaded>
+      <p><Link href={objectPath(serviceKind, service)}>Show the service and its timeline</Link></p>
     </Section>
   );
 }

@@ -5,6 +5,7 @@ import { releaseReason } from "#kinds/declared/group/group-texts.ts";
 import { MAXIMUM_VERSIONS, versionOf } from "#kinds/declared/group/versions.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import {
+  aftermathText,
   type EvidenceRow,
   evidenceFigures,
   evidenceRows,
@@ -13,8 +14,9 @@ import {
   releaseTimeline,
 } from "#view/group/release-texts.ts";
 import { vmSettingsProperties } from "#view/object-texts.ts";
-import { objectPath } from "#view/paths.ts";
+import { objectPath, releasePath, tracePath } from "#view/paths.ts";
 import { usePolled } from "../data/live-data.ts";
+import { useProblemsOf } from "../data/problems.ts";
 import { Logs } from "../log/logs.tsx";
 import { Link } from "../parts/link.tsx";
 import { Empty, Loaded, PageHeader, Properties, Section, Warnings } from "../parts/parts.tsx";
@@ -67,6 +69,25 @@ const evidenceColumns: readonly Column<EvidenceRow>[] = [
   })),
 ];
 
+/** The problem has kept the request and its log line, also if their node is lost. */
+function FailedRequest({ group, version }: { readonly group: string; readonly version: GroupVersion }) {
+  const traceId = version.release?.evidence?.failedTraceId ?? "";
+  const problems = useProblemsOf(`group/${group}`, true).value?.items ?? [];
+  const problem = problems.find(({ path }) => path.split("?", 1)[0] === releasePath(group, version.number));
+  const { failedRequest = "", logLine = "" } = problem?.evidence ?? {};
+  if (failedRequest === "" && logLine === "") return null;
+  return (
+    <Section title="Cause" aside={traceId !== "" && <Link href={tracePath(traceId)}>Show the failed request</Link>}>
+      {failedRequest !== "" && <p>{failedRequest}</p>}
+      {logLine !== "" && (
+        <p>
+          Log: <code>{logLine}</code>
+        </p>
+      )}
+    </Section>
+  );
+}
+
 function Release({ group, version }: { readonly group: ObjectOf<Group>; readonly version: GroupVersion }) {
   const hasFailed = version.release?.state === ReleaseState.FAILED;
   const shownAbove = ["Version", "State", ...(hasFailed ? ["Why"] : [])];
@@ -74,7 +95,8 @@ function Release({ group, version }: { readonly group: ObjectOf<Group>; readonly
   const members = group.status?.members.filter((member) => member.version === version.number) ?? [];
   return (
     <>
-      <Warnings of={hasFailed ? [`The release has failed: ${releaseReason(version)}.`] : []} isFailure />
+      <Warnings of={hasFailed ? [`The release has failed: ${releaseReason(version)}. ${aftermathText(group, version)}`] : []} isFailure />
+      {hasFailed && <FailedRequest group={group.metadata.name} version={version} />}
       <div class="columns">
         <Section title="Release">
           <Properties of={releaseProperties(group, version).filter(([title]) => !shownAbove.includes(title))} />

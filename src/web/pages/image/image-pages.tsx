@@ -1,13 +1,15 @@
 /** Shows the images and templates that VMs start from. */
 import type { ComponentChildren } from "preact";
-import type { CatalogImage, Image } from "#gen/api/blixard/v1/image_pb.ts";
+import { type CatalogImage, type Image, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import type { Template } from "#gen/api/blixard/v1/template_pb.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { countText } from "#view/counts.ts";
 import { bootText, digestText, filesText, isTemplate, machineText, templateProperties } from "#view/image-texts.ts";
 import { templatePath } from "#view/paths.ts";
 import { allVms, formatSelection } from "#view/vm-selection.ts";
 import { commandInProject } from "../data/address.ts";
+import { useMay } from "../data/caller.ts";
 import { type Polled, usePolled } from "../data/live-data.ts";
 import { listAll, type Listed } from "../data/node-calls.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
@@ -77,13 +79,18 @@ interface SourcesProps<T> {
 
 function Sources<T extends Image | Template>({ noun, list, columns: own, children }: SourcesProps<T>) {
   const changes = useChanges(list.reload);
+  const mayCreate = useMay()(VmService.method.createVm);
   const deleting = (name: string): Change => ({
+    method: ImageService.method.deleteImage,
     title: `Delete ${name}?`,
-    consequence: `No VM can be created from the ${noun} any more. The cluster refuses this while a VM uses it.`,
+    consequence: `No VM can be created from the ${noun} any more.`,
     command: () => commandInProject(noun, "delete", name),
     answer: "Delete",
     isDangerous: true,
-    run: ({ images }, { operationId }) => images.deleteImage({ name, operationId }),
+    async run({ images }, { operationId }) {
+ await images.deleteImage({ name, operationId });
+ return { text: `The ${noun} ${name} is deleted.` };
+ },
   });
   const columns: readonly Column<T>[] = [
     {
@@ -110,17 +117,17 @@ function Sources<T extends Image | Template>({ noun, list, columns: own, childre
     {
       title: "Actions",
       kind: "controls",
-      cell: ({ name, project }) => (
+      cell: ({ name, project, usedBy }) => (
         <>
-          <Link
+          {mayCreate && <Link
             class="button"
             href={`/create?${noun}=${encodeURIComponent(name)}`}
             aria-label={`Create a VM from ${name}`}
           >
             Create a VM
-          </Link>
-          {/* One that is only shared belongs to the cluster. */}
-          {project === "" ? null : <ChangeButton changes={changes} change={deleting(name)} subject={name} />}
+          </Link>}
+          {/* One that is only shared belongs to the cluster, and one that is used cannot be deleted. */}
+          {project === "" || usedBy.length > 0 ? null : <ChangeButton changes={changes} change={deleting(name)} subject={name} />}
         </>
       ),
     },

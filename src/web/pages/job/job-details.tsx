@@ -1,5 +1,5 @@
 /** Shows the runs of a job, and has the button that begins or cancels one. */
-import { type Job, type JobRun, JobRunState } from "#gen/api/blixard/v1/job_pb.ts";
+import { type Job, type JobRun, JobRunState, JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { causeText, durationText, explainJob, runStateName } from "#kinds/declared/job/job-texts.ts";
 import { activeRunOf, assignedOf, isActive } from "#kinds/declared/job/runs.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
@@ -67,18 +67,26 @@ export function JobActions({ job }: JobProps) {
   const changes = useChanges();
   const { id, name } = job.metadata;
   const running: Change = {
+    method: JobService.method.runJob,
     title: `Run ${name} now?`,
     consequence: "Its program runs once more, and may change data.",
     command: () => commandInProject("job", "run", name),
     answer: "Run",
-    run: ({ jobs }, { operationId }) => jobs.runJob({ name: id, operationId }),
+    async run({ jobs }, { operationId }) {
+ await jobs.runJob({ name: id, operationId });
+ return { text: `A run of ${name} is requested. The table of runs shows how it goes.` };
+ },
   };
   const cancelling: Change = {
+    method: JobService.method.cancelJob,
     title: `End the run of ${name}?`,
     consequence: "Its program is asked to stop. A release that waits for the run fails.",
     command: () => commandInProject("job", "cancel", name),
     answer: "End the run",
-    run: ({ jobs }, { operationId }) => jobs.cancelJob({ name: id, operationId }),
+    async run({ jobs }, { operationId }) {
+ await jobs.cancelJob({ name: id, operationId });
+ return { text: `The program of ${name} is asked to stop.` };
+ },
   };
   return (
     <>

@@ -135,7 +135,7 @@ function useLines(name: string, choice: Choice) {
 }
 
 /** The lines stand still while the reader has scrolled up. */
-function Lines({ entries }: { readonly entries: readonly LogEntry[] | undefined }) {
+export function Lines({ entries }: { readonly entries: readonly LogEntry[] | undefined }) {
   const box = useRef<HTMLDivElement>(null);
   const [held, setHeld] = useState<readonly LogEntry[]>();
   const shown = entries && (held ?? entries);

@@ -1,16 +1,16 @@
 /** Shows a private network's map and flows, why a flow is refused, and the problems on its nodes. */
 import { isMessage } from "@bufbuild/protobuf";
 import type { CallOptions } from "@connectrpc/connect";
-import type { Flow, InspectNetworkResponse } from "#gen/api/blixard/v1/connection_pb.ts";
+import { ConnectionService, type Flow, type InspectNetworkResponse } from "#gen/api/blixard/v1/connection_pb.ts";
 import { type Service, ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { serviceKind } from "#kinds/declared/network/service.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import { countText } from "#view/counts.ts";
 import {
+  canExplain,
   type EndState,
   flowPortText,
-  kindOf,
   type MapEnd,
   type MapSubjects,
   MAXIMUM_ENDS,
@@ -20,6 +20,7 @@ import {
 } from "#view/network-map.ts";
 import { networkProblemTexts } from "#view/object-texts.ts";
 import { parameterOf, setParameters } from "../data/address.ts";
+import { useMay } from "../data/caller.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll, type NodeCalls } from "../data/node-calls.ts";
 import { NodeLink } from "../parts/node-link.tsx";
@@ -72,12 +73,13 @@ interface DetailsProps {
 }
 
 function Details({ report: { flows, nodes, truncated }, subjects, map, stateOf }: DetailsProps) {
-  const keyOf = (flow: Flow): string => `${flow.source} ${flow.target} ${flowPortText(flow)} ${flow.refused}`;
+  const mayExplain = useMay()(ConnectionService.method.explainConnection);
+  const keyOf = (flow: Flow): string => `${flow.source} ${targetText(flow)} ${flow.refused}`;
   // An explanation opens a connection, so an address can only ask for that of a flow that exists.
   const asked = flows.find((flow) => keyOf(flow) === parameterOf("why"));
   const columns: readonly Column<Flow>[] = [
     { title: "From", kind: "name", cell: ({ source }) => source },
-    { title: "To", kind: "prose", cell: (flow) => <Sentence text={`${flow.target} ${flowPortText(flow)}`} /> },
+    { title: "To", kind: "prose", cell: (flow) => <Sentence text={targetText(flow)} /> },
     {
       title: "Verdict",
       cell: ({ refused }) => (
@@ -90,10 +92,10 @@ function Details({ report: { flows, nodes, truncated }, subjects, map, stateOf }
       title: "Actions",
       kind: "controls",
       cell: (flow) =>
-        ["vm", "outside"].includes(kindOf(flow.source, subjects)) && (
+        mayExplain && canExplain(flow, subjects) && (
           <button
             type="button"
-            aria-label={`Why: ${flow.source} to ${flow.target} ${flowPortText(flow)}`}
+            aria-label={`Why: ${flow.source} to ${targetText(flow)}`}
             onClick={() => setParameters({ why: keyOf(flow) })}
           >
             Why
@@ -132,6 +134,10 @@ function Details({ report: { flows, nodes, truncated }, subjects, map, stateOf }
       )}
     </>
   );
+}
+
+function targetText(flow: Flow): string {
+  return `${flow.targetIsService === true ? "service " : ""}${flow.target} ${flowPortText(flow)}`;
 }
 
 const nodeColumns: readonly Column<InspectNetworkResponse["nodes"][number]>[] = [

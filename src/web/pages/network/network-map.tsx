@@ -39,10 +39,10 @@ export function MapPicture({ map, stateOf }: MapProps) {
         {layerOf(drawLabel)}
         {map.ends.map((end) => (
           <Box
-            key={end.name}
+            key={end.id}
             end={end}
             state={stateOf(end)}
-            onPoint={(isOn) => setPointedAt(isOn ? end.name : undefined)}
+            onPoint={(isOn) => setPointedAt(isOn ? end.id : undefined)}
           />
         ))}
       </svg>

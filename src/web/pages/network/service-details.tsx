@@ -1,57 +1,108 @@
-/** Shows the traffic of a service, and its VMs with their checks and their part of that traffic. */
+/** Shows a service: its summary, one timeline that joins its events with its charts, and its VMs. */
 import { useMemo } from "preact/hooks";
-import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
+import type { ServiceSummary } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { Service, ServiceMember } from "#gen/api/blixard/v1/service_pb.ts";
 import type { GetServiceTrafficResponse, MemberTraffic } from "#gen/api/blixard/v1/usage_pb.ts";
 import { countText } from "#view/counts.ts";
-import { vmPath } from "#view/paths.ts";
+import { objectPath, tracesPath, vmPath } from "#view/paths.ts";
+import { isRoutine } from "#view/service-summary.ts";
 import { checkText, memberFigures, planTrafficCharts, RECENT_TEXT, trafficProperties } from "#view/service-traffic.ts";
-import { useEventsOfService } from "../data/group-events.ts";
+import type { Charts } from "#view/usage-charts.ts";
+import { parameterOf, setParameters } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { Link } from "../parts/link.tsx";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, Properties, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
-import { type Column, Table } from "../parts/table.tsx";
-import { EXPLAIN_INTERVAL_MS, Timeline } from "../parts/timeline.tsx";
+import { byName, type Column, Table } from "../parts/table.tsx";
+import { Entries, EXPLAIN_INTERVAL_MS } from "../parts/timeline.tsx";
 import { ChartGrid, useHistory } from "../usage/usage-section.tsx";
+import { Addresses, Health, LastRelease } from "./service-summary.tsx";
 
 export function ServiceDetails({ service }: { readonly service: Service }) {
-  const { loading, choices } = useHistory(({ usage }, history, call) =>
-    usage.getServiceTraffic({ service: service.metadata?.name ?? "", history }, call),
-  );
-  const events = useEventsOfService(service.metadata?.name ?? "");
-  const id = service.metadata?.id ?? "";
+  const { id = "", name = "" } = service.metadata ?? {};
+  const { loading, choices } = useHistory(({ usage }, history, call) => usage.getServiceTraffic({ service: name, history }, call));
+  const summary = usePolled(({ explain }, call) => explain.summarizeServices({ name: id }, call), { key: id });
+  const [known] = summary.value?.services ?? [];
   const explained = usePolled(({ explain }, call) => explain.explainService({ name: id }, call), {
     key: id,
+    revision: [known?.servingCount, known?.problem?.id, known?.lastRelease?.state].join(),
     intervalMs: EXPLAIN_INTERVAL_MS,
   });
+  const entries = explained.value?.entries;
+  const notable = useMemo(() => entries?.filter((entry) => !isRoutine(entry)) ?? [], [entries]);
+  const charts = useMemo(() => loading.value && planTrafficCharts(loading.value, notable), [loading.value, notable]);
+  const withRoutine = parameterOf("routine") !== "";
   return (
     <>
-      <Section title="Traffic" aside={choices}>
-        <Loaded of={loading}>{(traffic) => <TrafficCharts traffic={traffic} events={events} />}</Loaded>
+      <Loaded of={summary}>{() => known && <Summary of={known} />}</Loaded>
+      <Section title="Timeline" aside={choices}>
+        <Loaded of={loading}>{(traffic) => charts && <TrafficCharts traffic={traffic} charts={charts} />}</Loaded>
+        <Loaded of={explained}>
+          {(value) => <Entries entries={withRoutine ? value.entries : notable} marks={charts?.marks ?? []} />}
+        </Loaded>
+        <label>
+          <input type="checkbox" checked={withRoutine} onChange={() => setParameters({ routine: withRoutine ? "" : "yes" })} />{" "}
+          Also show when VMs joined, began to serve and left
+        </label>
       </Section>
       <Members service={service} traffic={loading.value?.members ?? []} />
-      <Timeline explained={explained} />
+    </>
+  );
+}
+
+function Summary({ of: summary }: { readonly of: ServiceSummary }) {
+  const { urls, routes, groups } = summary;
+  return (
+    <Section title="Summary">
+      <dl>
+        <dt>Health</dt>
+        <dd><Health of={summary} /></dd>
+        <dt>URL</dt>
+        <dd><Addresses urls={urls} /></dd>
+        <dt>Last release</dt>
+        <dd><LastRelease of={summary} /></dd>
+        <Parts title="Routes" kind="route" names={routes} />
+        <Parts title="Groups" kind="group" names={groups} />
+      </dl>
+    </Section>
+  );
+}
+
+interface PartsProps {
+  readonly title: string;
+  readonly kind: "route" | "group";
+  readonly names: readonly string[];
+}
+
+function Parts({ title, kind, names }: PartsProps) {
+  return (
+    <>
+      {names.length > 0 && <dt>{title}</dt>}
+      {names.map((name) => (
+        <dd key={name}>
+          <Link href={objectPath({ plural: `${kind}s` }, name)}>{name}</Link> ·{" "}
+          <Link href={tracesPath(kind, name)} aria-label={`Traces of the ${kind} ${name}`}>Traces</Link>
+        </dd>
+      ))}
     </>
   );
 }
 
 interface TrafficChartsProps {
   readonly traffic: GetServiceTrafficResponse;
-  readonly events: readonly TimelineEntry[] | undefined;
+  readonly charts: Charts;
 }
 
-export function TrafficCharts({ traffic, events }: TrafficChartsProps) {
-  const all = useMemo(() => planTrafficCharts(traffic, events), [traffic, events]);
+export function TrafficCharts({ traffic, charts }: TrafficChartsProps) {
   const properties = trafficProperties(traffic);
   const note = "The nodes count what comes through routes and published TCP ports, but not what other VMs send.";
   return (
     <>
       {properties.some(([, text]) => text !== "") && <Properties of={properties} />}
-      {all.charts.length === 0 ? (
-        <p class="muted">There is nothing to draw yet. {note}</p>
+      {charts.charts.length === 0 ? (
+        <p class="muted">There was no traffic in this time. {note}</p>
       ) : (
-        <ChartGrid all={all} note={note} />
+        <ChartGrid all={charts} note={note} />
       )}
     </>
   );
@@ -60,14 +111,15 @@ export function TrafficCharts({ traffic, events }: TrafficChartsProps) {
 function Members({ service, traffic }: { readonly service: Service; readonly traffic: readonly MemberTraffic[] }) {
   const { members = [], selectedCount = 0 } = service.status ?? {};
   if (members.length === 0) return null;
-  const byName = new Map(traffic.map((each) => [each.vmName, each]));
+  const rows = byName(members, ({ problem, vmName }) => `${Number(problem === "")} ${vmName}`);
+  const trafficByName = new Map(traffic.map((each) => [each.vmName, each]));
   const figures = memberFigures.map(([title, text], index): Column<ServiceMember> => ({
     title,
     kind: "number",
     // A phone has room for one figure.
     shownFrom: title === "Failed" ? undefined : index === 0 ? "medium" : "wide",
     cell({ vmName }) {
-      const counted = byName.get(vmName);
+      const counted = trafficByName.get(vmName);
       return counted === undefined ? "" : text(counted);
     },
   }));
@@ -84,7 +136,7 @@ function Members({ service, traffic }: { readonly service: Service; readonly tra
   ];
   return (
     <Section title="VMs" aside={traffic.length === 0 ? undefined : <p>The figures cover {RECENT_TEXT}.</p>}>
-      <Table label="VMs of the service" columns={columns} rows={members} keyOf={({ vmName }) => vmName} />
+      <Table label="VMs of the service" columns={columns} rows={rows} keyOf={({ vmName }) => vmName} />
       {selectedCount > members.length && (
         <p class="muted">It selects {countText(selectedCount - members.length, "more VM")}.</p>
       )}

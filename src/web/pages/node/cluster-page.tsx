@@ -4,19 +4,20 @@ import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { changesText, leaderText, memberHealth, memberName, memberRole, toleranceText } from "#view/cluster-texts.ts";
 import { clockText, hasWrongClock, nodeRole, roundTripText } from "#view/node-texts.ts";
-import { listProblems } from "#view/problems.ts";
 import { shortDuration, timestampMs } from "#view/time.ts";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, PageHeader, Properties, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
-import { ProblemList } from "../parts/problem-list.tsx";
 import { type Column, Table } from "../parts/table.tsx";
+import { EndedProblems, OpenProblems } from "../problem/subject-problems.tsx";
 import { type ClusterState, nodeLink, NodeMark, useCluster } from "./node-table.tsx";
 
 export function ClusterPage() {
   return (
     <>
       <PageHeader title="Members and peers" />
+      <OpenProblems subject="cluster" />
       <Loaded of={useCluster()}>{(state) => <Cluster {...state} />}</Loaded>
+      <EndedProblems subject="cluster" />
     </>
   );
 }
@@ -38,7 +39,6 @@ function Cluster({ cluster, nodes }: ClusterState) {
   ];
   return (
     <>
-      <ProblemList problems={listProblems({ cluster, nodes })} />
       <Section title={`Cluster ${cluster.name}`}>
         <Properties
           of={[

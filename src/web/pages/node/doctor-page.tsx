@@ -1,14 +1,15 @@
 /** The findings of `node doctor` and `telemetry doctor`, for one node or all. They run only on request. */
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { DiagnoseNodeResponse } from "#gen/api/blixard/v1/node_pb.ts";
+import { type DiagnoseNodeResponse, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { CheckOutcome, type TelemetryCheck } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { countText } from "#view/counts.ts";
 import { enumText } from "#view/enum-text.ts";
 import { setParameters } from "../data/address.ts";
+import { useMay } from "../data/caller.ts";
 import { type Loading, usePolled } from "../data/live-data.ts";
 import { toFailure, useCalls } from "../data/node-calls.ts";
-import { Failure, Loaded, PageHeader, Paragraph, Section, Select, Sentence, StateMark } from "../parts/parts.tsx";
+import { Failure, Loaded, NotAllowed, PageHeader, Paragraph, Section, Select, Sentence, StateMark } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 
 const CONCURRENT_NODES = 3;
@@ -17,6 +18,20 @@ const INTERVAL_MS = 30_000;
 type Result = Loading<DiagnoseNodeResponse>;
 
 export function DoctorPage({ search }: { readonly search: string }) {
+  const isAllowed = useMay()(NodeService.method.diagnoseNode);
+  return (
+    <>
+      <PageHeader title="Doctor">
+        <p class="muted">
+          Checks a node's machine and its telemetry. It starts a test guest and sends test signals, but disturbs no VM.
+        </p>
+      </PageHeader>
+      {isAllowed ? <Doctor search={search} /> : <NotAllowed what="run these checks" />}
+    </>
+  );
+}
+
+function Doctor({ search }: { readonly search: string }) {
   const calls = useCalls();
   const all = usePolled(({ nodes }, call) => nodes.listNodes({}, call), { intervalMs: INTERVAL_MS });
   const chosen = new URLSearchParams(search).get("node") ?? "";
@@ -42,11 +57,6 @@ export function DoctorPage({ search }: { readonly search: string }) {
 
   return (
     <>
-      <PageHeader title="Doctor">
-        <p class="muted">
-          Checks a node's machine and its telemetry. It starts a test guest and sends test signals, but disturbs no VM.
-        </p>
-      </PageHeader>
       <Loaded of={all}>
         {({ nodes }) => {
           const ids = nodes.filter(({ removed }) => !removed).map(({ id }) => id);

@@ -1,5 +1,5 @@
 /** One node: its state and why, what it uses, its VMs, and what happened to it. */
-import { type FailingTask, type GetNodeResponse, type Node, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
+import { type FailingTask, type GetNodeResponse, type Node, NodeService, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import {
   clockText,
   heldByStopped,
@@ -14,12 +14,14 @@ import {
 } from "#view/node-texts.ts";
 import type { Property } from "#view/property.ts";
 import { parseSelection } from "#view/vm-selection.ts";
+import { useMay } from "../data/caller.ts";
 import { usePolled } from "../data/live-data.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import { Link } from "../parts/link.tsx";
 import { Empty, Failure, Loaded, PageHeader, Paragraph, Properties, Section, Sentence, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { EXPLAIN_INTERVAL_MS, Timeline } from "../parts/timeline.tsx";
+import { EndedProblems, OpenProblems } from "../problem/subject-problems.tsx";
 import { BytesUsed, CpuUsed, Titled } from "../usage/usage-bars.tsx";
 import { UsageSection } from "../usage/usage-section.tsx";
 import { useVmList, VmTable } from "../vm/vm-table.tsx";
@@ -60,6 +62,7 @@ function NodeDetails({ node, report, search, onChange }: DetailsProps) {
   return (
     <>
       <NodeHeader node={node} summary={explained.value?.summary ?? ""} onChange={onChange} />
+      <OpenProblems subject={`node/${id}`} />
       {node.draining && !node.removed ? <Drain id={id} /> : null}
       <FailingTasks tasks={report.failingTasks} />
       {isUp(node) ? (
@@ -96,6 +99,7 @@ function NodeDetails({ node, report, search, onChange }: DetailsProps) {
         <Timeline explained={explained} />
         <Settings node={node} report={report} />
       </div>
+      <EndedProblems subject={`node/${id}`} />
     </>
   );
 }
@@ -106,15 +110,26 @@ const resources = [
   ["diskBytes", "Disk"],
 ] as const;
 
+const policyResults = {
+  cordon: "gets no new VMs, and keeps those that it has",
+  uncordon: "gets new VMs again",
+  drain: "is being drained. This page says when its machine can be switched off",
+};
+
 function NodeHeader({ node, summary, onChange }: NodeProps & { readonly summary: string }) {
   const changes = useChanges(onChange);
+  const mayDiagnose = useMay()(NodeService.method.diagnoseNode);
   const { id, draining, removed, schedulable } = node;
-  const changeOf = (verb: "cordon" | "uncordon" | "drain", answer: string, consequence?: string): Change => ({
+  const changeOf = (verb: keyof typeof policyResults, answer: string, consequence?: string): Change => ({
+    method: NodeService.method[`${verb}Node`],
     title: `${answer} ${id}?`,
     consequence,
     command: () => `blixard node ${verb} ${id}`,
     answer,
-    run: ({ nodes }, { operationId }) => nodes[`${verb}Node`]({ node: id, operationId }),
+    async run({ nodes }, { operationId }) {
+ await nodes[`${verb}Node`]({ node: id, operationId });
+ return { text: `${id} ${policyResults[verb]}.` };
+ },
   });
   const cordon = schedulable
     ? changeOf("cordon", "Cordon")
@@ -126,9 +141,9 @@ function NodeHeader({ node, summary, onChange }: NodeProps & { readonly summary:
   );
   const buttons = (
     <>
-      <Link class="button" href={`/doctor?node=${encodeURIComponent(id)}`}>
+      {mayDiagnose && isUp(node) && <Link class="button" href={`/doctor?node=${encodeURIComponent(id)}`}>
         Doctor
-      </Link>
+      </Link>}
       <ChangeButton changes={changes} change={cordon} />
       {draining ? null : <ChangeButton changes={changes} change={drain} />}
     </>

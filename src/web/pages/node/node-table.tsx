@@ -6,7 +6,7 @@ import { healthOf, nodeRole, nodeState } from "#view/node-texts.ts";
 import { type Polled, usePolled } from "../data/live-data.ts";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Bar, Loaded, PageHeader, StateMark } from "../parts/parts.tsx";
-import { type Column, Table } from "../parts/table.tsx";
+import { byName, type Column, Table } from "../parts/table.tsx";
 import { BytesUsed, CpuUsed } from "../usage/usage-bars.tsx";
 import { USAGE_INTERVAL_MS } from "../usage/usage-section.tsx";
 
@@ -80,7 +80,7 @@ export function NodeTable({ nodes, cluster }: ClusterState) {
     },
     { title: "Disk", shownFrom: "wide", cell: (node) => <Reserved node={node} resource="diskBytes" /> },
   ];
-  return <Table label="All nodes" columns={columns} rows={nodes} keyOf={({ id }) => id} />;
+  return <Table label="All nodes" columns={columns} rows={byName(nodes, ({ id }) => id)} keyOf={({ id }) => id} />;
 }
 
 export function nodeLink({ id }: Node) {

@@ -16,11 +16,15 @@ export function PausePolicy({ policy: { metadata, spec } }: { readonly policy: O
     resetFields: paused ? [] : ["paused"],
   };
   const change: Change = {
+    method: backupPolicyKind.methods.update,
     title: `${answer} the backup policy ${metadata.name}?`,
     consequence: paused ? "It begins no backups and deletes none until you resume it." : undefined,
     command: () => commandInProject("backup", "policy", answer.toLowerCase(), metadata.name),
     answer,
-    run: ({ objects }, { operationId }) => objects(backupPolicyKind).update({ ...update, operationId }, {}),
+    async run({ objects }, { operationId }) {
+ await objects(backupPolicyKind).update({ ...update, operationId }, {});
+ return { text: `The backup policy ${metadata.name} is ${paused ? "paused" : "resumed"}.` };
+ },
   };
   return (
     <>

@@ -1,63 +1,88 @@
-/** Shows the problems that need attention, then the VMs and the nodes. */
+/** Shows the problems that need attention and every service, then the VMs and the nodes. */
 import type { VmUsage } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { SummarizeVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";
 import { projectOrDefault } from "#model/project.ts";
 import { toleranceText } from "#view/cluster-texts.ts";
+import { countText } from "#view/counts.ts";
 import { stateName } from "#view/vm-texts.ts";
 import { projectOfAddress } from "../data/address.ts";
+import { useSeesNodes } from "../data/caller.ts";
 import { usePolled } from "../data/live-data.ts";
+import { needsAttention, useProblems } from "../data/problems.ts";
 import { useVmSummary } from "../data/vm-search.ts";
-import { type ClusterState, NodeTable, useCluster } from "../node/node-table.tsx";
+import { NodeTable, useCluster } from "../node/node-table.tsx";
 import { Link } from "../parts/link.tsx";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, PageHeader, Paragraph, Section, StateMark } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
+import { ProblemList } from "../problem/problem-list.tsx";
+import { NoProblems } from "../problem/problems-page.tsx";
 import { CpuUsed, VmMemoryUsed } from "../usage/usage-bars.tsx";
 import { USAGE_INTERVAL_MS } from "../usage/usage-section.tsx";
 import { VmLink } from "../vm/vm-table.tsx";
 import { CreateLink, NoVms } from "../vm/vms-page.tsx";
-import { AllProblems } from "./all-problems.tsx";
+import { AllServices } from "./all-services.tsx";
 
 const BUSIEST_VMS = 5;
+/** The services must stay in sight. */
+const SHOWN_PROBLEMS = 4;
 
 export function OverviewPage() {
-  const summary = useVmSummary();
+  return useSeesNodes() ? <ClusterOverview /> : <ProjectOverview />;
+}
+
+function ClusterOverview() {
   const state = useCluster();
-  // Users of single projects do not see the cluster.
-  const isOfProject = state.failure?.code === "PERMISSION_DENIED";
-  const failure = summary.failure ?? (isOfProject ? undefined : state.failure);
-  const value = isOfProject || state.value !== undefined ? summary.value : undefined;
-  const title = isOfProject
-    ? `Project ${projectOrDefault(projectOfAddress())}`
-    : `Cluster ${state.value?.cluster.name ?? ""}`;
   return (
     <>
-      <PageHeader title={title} aside={<CreateLink />} />
-      <Loaded of={{ value, failure }}>
-        {(vms) => <Overview vms={vms} state={state.value} isCurrent={failure === undefined} />}
+      <PageHeader title={`Cluster ${state.value?.cluster.name ?? ""}`} aside={<CreateLink />} />
+      <Workloads />
+      <Loaded of={state}>
+        {(known) => (
+          <Section title="Nodes" aside={<Paragraph text={`The cluster tolerates ${toleranceText(known.cluster)}.`} />}>
+            <NodeTable {...known} />
+          </Section>
+        )}
       </Loaded>
+      <BusiestVms />
     </>
   );
 }
 
-interface OverviewProps {
-  readonly vms: SummarizeVmsResponse;
-  readonly state: ClusterState | undefined;
-  readonly isCurrent: boolean;
-}
-
-function Overview({ vms: { states }, state, isCurrent }: OverviewProps) {
+function ProjectOverview() {
   return (
     <>
-      <AllProblems state={state} isCurrent={isCurrent} />
-      {states.length === 0 ? <NoVms /> : <StateCounts states={states} />}
-      {state && (
-        <Section title="Nodes" aside={<Paragraph text={`The cluster tolerates ${toleranceText(state.cluster)}.`} />}>
-          <NodeTable {...state} />
-        </Section>
-      )}
+      <PageHeader title={`Project ${projectOrDefault(projectOfAddress())}`} aside={<CreateLink />} />
+      <Workloads />
       <BusiestVms />
     </>
+  );
+}
+
+function Workloads() {
+  return (
+    <>
+      <UrgentProblems />
+      <AllServices />
+      <Loaded of={useVmSummary()}>{({ states }) => (states.length === 0 ? <NoVms /> : <StateCounts states={states} />)}</Loaded>
+    </>
+  );
+}
+
+function UrgentProblems() {
+  const known = useProblems({ allProjects: true });
+  return (
+    <Loaded of={known}>
+      {({ items }) => {
+        const urgent = items.filter(needsAttention);
+        if (urgent.length === 0) return known.failure === undefined && <NoProblems silencedCount={items.length} />;
+        return (
+          <Section title={countText(urgent.length, "problem")} aside={<Link href="/problems">Show all</Link>}>
+            <ProblemList problems={urgent.slice(0, SHOWN_PROBLEMS)} />
+          </Section>
+        );
+      }}
+    </Loaded>
   );
 }
 

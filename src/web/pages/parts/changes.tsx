@@ -1,28 +1,48 @@
-/** Buttons that change something. They ask before something is lost, and show why the node refuses. */
+/**
+ * Buttons that change something. They appear only for those who may use them, ask before something is lost, and end with
+ * a result or with the reason why the node refuses.
+ */
+import type { DescMethod } from "@bufbuild/protobuf";
 import type { ComponentChildren } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { BlixardError } from "#base/errors.ts";
+import { useMay } from "../data/caller.ts";
 import { type NodeCalls, toFailure, useCalls } from "../data/node-calls.ts";
 import { CommandLine, Failure, Paragraph } from "./parts.tsx";
+import { type Result, ShowResult } from "./results.tsx";
+
+/** An input of the question that is not shown is empty. */
+interface Answers {
+  readonly name: string;
+  readonly choice: string;
+}
 
 export interface Change {
+  /** The rules of this method say who gets the button. */
+  readonly method: DescMethod;
+  /** See `May`. */
+  readonly project?: string | undefined;
   /** `Stop web?` */
   readonly title: string;
   /** Undefined if nothing can be lost: then nobody is asked. */
   readonly consequence: string | undefined;
   /** Returns the command that does the same in a terminal. */
-  readonly command: (name: string) => string;
+  readonly command: (name: string, choice: string) => string;
   /** The word on the button. */
   readonly answer: string;
   readonly isDangerous?: boolean;
   /** Asks for the name of what the change creates. */
   readonly nameLabel?: string;
+  /** The command shows this until something is typed. Default: `NAME`. */
+  readonly placeholder?: string;
+  /** Asks for a name only when the node has refused the present one. */
+  readonly otherNameLabel?: string;
+  /** The first option is the default. */
+  readonly choice?: { readonly label: string; readonly options: readonly (readonly [value: string, title: string])[] };
   /** Asks for a whole number instead of a name. */
   readonly range?: { readonly min: number; readonly max: number };
-  readonly run: (
-    calls: NodeCalls,
-    request: { readonly operationId: string; readonly name: string },
-  ) => Promise<unknown>;
+  /** It returns undefined only if the page itself reports the result. */
+  readonly run: (calls: NodeCalls, request: Answers & { readonly operationId: string }) => Promise<Result | undefined>;
 }
 
 export interface Changes {
@@ -34,28 +54,32 @@ export interface Changes {
 
 export function useChanges(onDone: () => void = () => undefined): Changes {
   const calls = useCalls();
+  const showResult = useContext(ShowResult);
   const [shown, setShown] = useState<{ readonly change: Change; readonly failure?: BlixardError }>();
   const [isBusy, setBusy] = useState(false);
-  async function run(change: Change, name: string): Promise<void> {
+  async function run(change: Change, answers: Answers): Promise<void> {
     if (isBusy) return;
     setBusy(true);
     try {
-      await change.run(calls, { operationId: crypto.randomUUID(), name });
+      const result = await change.run(calls, { operationId: crypto.randomUUID(), ...answers });
       setShown(undefined);
+      if (result !== undefined) showResult(result);
       onDone();
     } catch (error) {
-      setShown({ change, failure: toFailure(error) });
+      const failure = toFailure(error);
+      const nameLabel = failure.field === "newName" ? change.otherNameLabel : undefined;
+      setShown({ change: nameLabel === undefined ? change : { ...change, nameLabel }, failure });
     }
     setBusy(false);
   }
   return {
-    begin: (change) => (change.consequence === undefined ? void run(change, "") : setShown({ change })),
+    begin: (change) => (change.consequence === undefined ? void run(change, { name: "", choice: "" }) : setShown({ change })),
     isBusy,
     dialog: shown && (
       <Question
         {...shown}
         isBusy={isBusy}
-        onConfirm={(name) => void run(shown.change, name)}
+        onConfirm={(answers) => void run(shown.change, answers)}
         onClose={() => setShown(undefined)}
       />
     ),
@@ -72,6 +96,7 @@ interface ChangeButtonProps {
 }
 
 export function ChangeButton({ changes, change, children, subject }: ChangeButtonProps) {
+  if (!useMay()(change.method, change.project)) return null;
   return (
     <button
       type="button"
@@ -99,25 +124,28 @@ interface QuestionProps {
   readonly change: Change;
   readonly failure?: BlixardError;
   readonly isBusy: boolean;
-  readonly onConfirm: (name: string) => void;
+  readonly onConfirm: (answers: Answers) => void;
   readonly onClose: () => void;
 }
 
 function Question({ change, failure, isBusy, onConfirm, onClose }: QuestionProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [name, setName] = useState("");
+  const [choice, setChoice] = useState(change.choice?.options[0]?.[0] ?? "");
+  const placeholder = change.nameLabel === undefined ? "" : (change.placeholder ?? "NAME");
   useLayoutEffect(() => {
     const element = dialog.current;
     element?.showModal();
     // Closing returns the focus to where it was.
     return () => element?.close();
   }, []);
+  useLayoutEffect(() => dialog.current?.querySelector("input")?.focus(), [change.nameLabel]);
   return (
     <dialog ref={dialog} aria-labelledby="question" onClose={onClose}>
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          onConfirm(name);
+          onConfirm({ name, choice });
         }}
       >
         <h2 id="question">{change.title}</h2>
@@ -134,9 +162,21 @@ function Question({ change, failure, isBusy, onConfirm, onClose }: QuestionProps
             />
           </label>
         )}
+        {change.choice && (
+          <label>
+            {change.choice.label}
+            <select value={choice} onChange={({ currentTarget }) => setChoice(currentTarget.value)}>
+              {change.choice.options.map(([value, title]) => (
+                <option key={value} value={value}>
+                  {title}
+                </option>
+              ))}
+            </select>
+          </label>
+        )}
         <p class="same">
           In the terminal:{" "}
-          <CommandLine>{change.command(name || (change.range === undefined ? "NAME" : "N"))}</CommandLine>
+          <CommandLine>{change.command(name || placeholder, choice)}</CommandLine>
         </p>
         {failure === undefined ? null : <Failure error={failure} />}
         <footer>

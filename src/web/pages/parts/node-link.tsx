@@ -1,13 +1,10 @@
-/** Users of single projects know the names of nodes, but may not open their pages. */
-import { createContext } from "preact";
-import { useContext } from "preact/hooks";
+/** The name of a node, as a link for those who may open its page. */
 import { nodePath } from "#view/paths.ts";
+import { useSeesNodes } from "../data/caller.ts";
 import { Link } from "./link.tsx";
 
-export const SeesNodes = createContext(true);
-
 export function NodeLink({ id }: { readonly id: string }) {
-  const seesNodes = useContext(SeesNodes);
+  const seesNodes = useSeesNodes();
   if (id === "") return null;
   return seesNodes ? (
     <Link class="word" href={nodePath(id)}>

@@ -3,6 +3,7 @@ import { type ComponentChildren, createContext, Fragment } from "preact";
 import { useContext, useEffect, useState } from "preact/hooks";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { type BlixardError, causeChain } from "#base/errors.ts";
+import { pathOfCommand } from "#view/command-paths.ts";
 import { tracePath } from "#view/paths.ts";
 import type { Property } from "#view/property.ts";
 import { timeAgo, timeFor } from "#view/relative-time.ts";
@@ -115,11 +116,11 @@ export function CommandLine({ children: command }: { readonly children: string }
   );
 }
 
-/** Text of the node, in which backticks enclose commands. Its times become local ones, and its traces links. */
+/** Text of the node, in which backticks enclose commands. Its times become local ones, and what has a page becomes a link. */
 export function Sentence({ text }: { readonly text: string }) {
   return text.split(SPECIAL_PART).map((part, index) => {
     if (index % 2 === 0) return keepWords(part);
-    if (part.startsWith("`")) return <code key={index}>{keepWords(part.slice(1, -1))}</code>;
+    if (part.startsWith("`")) return <NamedCommand key={index} command={part.slice(1, -1)} />;
     const traceId = part.slice("trace ".length);
     return part.startsWith("trace ") ? (
       <Link key={index} class="word" href={tracePath(traceId)}>
@@ -131,6 +132,12 @@ export function Sentence({ text }: { readonly text: string }) {
       </time>
     );
   });
+}
+
+function NamedCommand({ command }: { readonly command: string }) {
+  const path = pathOfCommand(command);
+  const code = <code>{keepWords(command)}</code>;
+  return path === undefined ? code : <Link href={path}>{code}</Link>;
 }
 
 export function Paragraph({ text, ...attributes }: { readonly text: string; readonly class?: string }) {
@@ -183,6 +190,9 @@ export function Failure({ error, children }: FailureProps) {
 /** The frame shows it once, when the node does not answer at all. Every call then fails in the same way. */
 export const FrameFailure = createContext<BlixardError | undefined>(undefined);
 
+/** The node answers with old data, or not at all. Nothing on the page may then claim that all is well. */
+export const IsOutdated = createContext(false);
+
 export function LoadFailure({ of: { value, failure } }: { readonly of: Loading<unknown> }) {
   const shown = useContext(FrameFailure);
   if (failure === undefined || failure.code === shown?.code) return null;
@@ -209,7 +219,7 @@ export function Loaded<T>({ of: loading, children }: LoadedProps<T>) {
   );
 }
 
-function Waiting() {
+export function Waiting() {
   return (
     <p class="loading" role="status">
       Loading…
@@ -251,6 +261,11 @@ export function Section({ title, children, aside }: TitledProps) {
 
 export function Empty({ children }: { readonly children: ComponentChildren }) {
   return <div class="empty">{children}</div>;
+}
+
+/** An address can lead to a page that the navigation does not offer. */
+export function NotAllowed({ what }: { readonly what: string }) {
+  return <Empty>Your role does not let you {what}. An admin can change it.</Empty>;
 }
 
 interface BarProps {

@@ -1,5 +1,6 @@
-/** Every table. Long ones have pages. Narrow ones leave out columns. */
+/** Every table. Long ones have pages. Narrow ones leave out columns, or stack them. */
 import type { ComponentChildren } from "preact";
+import { compareNaturally } from "#base/natural-order.ts";
 import { formatPage, parsePage } from "#view/paths.ts";
 import { parameterOf, setParameters } from "../data/address.ts";
 import type { Loading } from "../data/live-data.ts";
@@ -27,6 +28,8 @@ interface TableProps<T> {
   readonly keyOf: (row: T) => string;
   /** The rows are one page of a longer list. Default: they are all, and the table divides them into pages. */
   readonly paging?: Paging;
+  /** On a phone, each cell gets a line with its title, so that only the "wide" ones are left out. */
+  readonly stacks?: boolean;
 }
 
 interface Paging {
@@ -44,7 +47,7 @@ export function pageInAddress(parameter: string): Omit<Paging, "count"> {
   };
 }
 
-export function Table<T>({ label, columns, rows, keyOf, paging }: TableProps<T>) {
+export function Table<T>({ label, columns, rows, keyOf, paging, stacks = false }: TableProps<T>) {
   // A page of the console can have several tables.
   const own = pageInAddress(`page-of-${label.toLowerCase().replaceAll(" ", "-")}`);
   const { page: wantedPage, setPage, count } = paging ?? { ...own, count: rows.length };
@@ -55,7 +58,7 @@ export function Table<T>({ label, columns, rows, keyOf, paging }: TableProps<T>)
   const numbers = [page * PAGE_LENGTH + 1, Math.min(count, (page + 1) * PAGE_LENGTH), count];
   const [first, last, total] = numbers.map((number) => number.toLocaleString("en"));
   return (
-    <div class="table">
+    <div class="table" data-stacks={stacks}>
       {/* If it does not fit, it scrolls, which needs the focus. */}
       <div class="scrolls" role="group" aria-label={label} tabIndex={0}>
         <table>
@@ -74,10 +77,10 @@ export function Table<T>({ label, columns, rows, keyOf, paging }: TableProps<T>)
                 {columns.map((column) =>
                   column.kind === "name" ? (
                     <th key={column.title} scope="row" class={classOf(column)}>
-                      {column.cell(row)}
+                      <div>{column.cell(row)}</div>
                     </th>
                   ) : (
-                    <td key={column.title} class={classOf(column)}>
+                    <td key={column.title} class={classOf(column)} data-title={column.title}>
                       {column.cell(row)}
                     </td>
                   ),
@@ -123,6 +126,11 @@ export function ListTable<T>({ list, command, children, ...table }: ListTablePro
       )}
     </Loaded>
   );
+}
+
+/** The node sorts lists by their characters, which puts web-10 before web-2. */
+export function byName<T>(rows: readonly T[], nameOf: (row: T) => string): readonly T[] {
+  return rows.toSorted((one, other) => compareNaturally(nameOf(one), nameOf(other)));
 }
 
 /** Says that `listAll` has not read a list to its end. */

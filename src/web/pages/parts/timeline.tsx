@@ -1,11 +1,14 @@
 /** Shows the answer of `blixard explain`, newest first: who did what, when and why. */
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import { tracePath } from "#view/paths.ts";
+import { type ChartMark, isBadNews } from "#view/usage-charts.ts";
+import { parameterOf, setParameters } from "../data/address.ts";
 import type { Loading } from "../data/live-data.ts";
 import { Link } from "./link.tsx";
 import { Loaded, Paragraph, Section, Time } from "./parts.tsx";
 
 export const EXPLAIN_INTERVAL_MS = 15_000;
+const SHOWN_AT_FIRST = 25;
 
 interface TimelineProps {
   readonly explained: Loading<{ readonly entries: readonly TimelineEntry[] }>;
@@ -14,34 +17,51 @@ interface TimelineProps {
 export function Timeline({ explained }: TimelineProps) {
   return (
     <Section title="What happened">
-      <Loaded of={explained}>
-        {({ entries }) => (
-          <ol class="timeline" reversed>
-            {entries.toReversed().map((entry, index) => (
-              <Entry key={entries.length - index} entry={entry} />
-            ))}
-          </ol>
-        )}
-      </Loaded>
+      <Loaded of={explained}>{({ entries }) => <Entries entries={entries} />}</Loaded>
     </Section>
   );
 }
 
-function Entry({ entry: { kind, message, reasons, time, actor, traceId } }: { readonly entry: TimelineEntry }) {
+interface EntriesProps {
+  readonly entries: readonly TimelineEntry[];
+  /** An entry that is marked on charts gets the number of its mark. */
+  readonly marks?: readonly ChartMark[];
+}
+
+export function Entries({ entries, marks = [] }: EntriesProps) {
+  const shown = parameterOf("events") === "all" ? entries : entries.slice(-SHOWN_AT_FIRST);
+  const markOf = (entry: TimelineEntry) => marks.find((mark) => mark.entries.includes(entry))?.number;
   return (
-    <li data-kind={kind}>
+    <>
+      <ol class="timeline" aria-label="Events" reversed>
+        {shown.toReversed().map((entry, index) => (
+          <Entry key={entries.length - index} entry={entry} mark={markOf(entry)} />
+        ))}
+      </ol>
+      {shown.length < entries.length && (
+        <button type="button" onClick={() => setParameters({ events: "all" })}>
+          Show {entries.length - shown.length} earlier
+        </button>
+      )}
+    </>
+  );
+}
+
+function Entry({ entry, mark }: { readonly entry: TimelineEntry; readonly mark: number | undefined }) {
+  const { kind, message, reasons, time, actor, traceId, path } = entry;
+  const links = [
+    [kind.startsWith("problem") ? "Show problem" : "Show release", path === location.pathname ? "" : path],
+    ["Show trace", traceId && tracePath(traceId)],
+  ] as const;
+  return (
+    <li data-bad={isBadNews(entry)} data-mark={mark}>
       <Paragraph text={message} />
       {reasons.map((reason) => (
         <Paragraph key={reason} class="muted" text={reason} />
       ))}
       <p class="muted">
         <Time at={time} /> · {actor}
-        {traceId === "" ? null : (
-          <>
-            {" · "}
-            <Link href={tracePath(traceId)}>Show trace</Link>
-          </>
-        )}
+        {links.map(([title, href]) => href !== "" && [" · ", <Link key={title} href={href}>{title}</Link>])}
       </p>
     </li>
   );

@@ -1,10 +1,15 @@
 /** One chart. uPlot draws it; its title and figures are text, which follows the pointer and the arrow keys. */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import UPlot from "uplot";
-import { type Chart, type Charts, type ChartUnit, figureTexts } from "#view/usage-charts.ts";
+import { type Chart, type Charts, type ChartUnit, figureTexts, isBadNews } from "#view/usage-charts.ts";
 
 const HEIGHT = 132;
 const MARK_RADIUS = 8;
+const DAY_MS = 86_400_000;
+const TICK_STEPS_MS = [
+  ...[1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720].map((minutes) => minutes * 60_000),
+  ...[1, 2, 3, 7, 14, 30, 60, 90, 180].map((days) => days * DAY_MS),
+];
 const powersOfTwo = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent);
 /** An idle guest has flat lines at the bottom, not mountains of noise. */
 const leastTops: Readonly<Record<ChartUnit, number>> = {
@@ -24,8 +29,17 @@ interface ChartProps {
   readonly onCursor: (index: number | undefined) => void;
 }
 
-export function clockTime(timeMs: number, timeStyle: "short" | "medium" = "medium"): string {
-  return new Date(timeMs).toLocaleTimeString("en-GB", { timeStyle });
+/** On an axis of a day or more, the time alone would not say when it was. */
+export function timeOnAxis(timeMs: number, { startMs, endMs }: Charts): string {
+  const date = new Date(timeMs);
+  if (endMs - startMs < DAY_MS / 2) return date.toLocaleTimeString("en-GB");
+  return date.toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
+}
+
+function tickText(timeMs: number, stepMs: number): string {
+  const date = new Date(timeMs);
+  const isDay = stepMs >= DAY_MS || (date.getHours() === 0 && date.getMinutes() === 0);
+  return date.toLocaleString("en-GB", isDay ? { day: "numeric", month: "short" } : { timeStyle: "short" });
 }
 
 export function UsageChart(props: ChartProps) {
@@ -89,7 +103,7 @@ export function UsageChart(props: ChartProps) {
         aria-valuemin={0}
         aria-valuemax={last}
         aria-valuenow={index}
-        aria-valuetext={`${clockTime(all.timesMs[index] ?? 0)}: ${figures.map(({ label, text }) => `${text} ${label}`).join(", ")}`}
+        aria-valuetext={`${timeOnAxis(all.timesMs[index] ?? 0, all)}: ${figures.map(({ label, text }) => `${text} ${label}`).join(", ")}`}
         onKeyDown={onKeyDown}
         onBlur={() => onCursor(undefined)}
       />
@@ -112,6 +126,7 @@ function optionsOf(element: HTMLElement, latest: () => ChartProps): UPlot.Option
   const text = colourOf(element, "--muted");
   const line = colourOf(element, "--line");
   const surface = colourOf(element, "--surface");
+  const red = colourOf(element, "--red");
   const axis = {
     stroke: text,
     font: "11px system-ui, sans-serif",
@@ -134,8 +149,8 @@ function optionsOf(element: HTMLElement, latest: () => ChartProps): UPlot.Option
         ...axis,
         size: 24,
         space: 60,
-        incrs: [1, 2, 5, 10, 15, 30, 60, 120, 180].map((minutes) => minutes * 60_000),
-        values: (_plot, timesMs) => timesMs.map((timeMs) => clockTime(timeMs, "short")),
+        incrs: TICK_STEPS_MS,
+        values: (_plot, timesMs, _axis, _space, stepMs) => timesMs.map((timeMs) => tickText(timeMs, stepMs)),
       },
       {
         ...axis,
@@ -155,7 +170,7 @@ function optionsOf(element: HTMLElement, latest: () => ChartProps): UPlot.Option
       }),
     ],
     hooks: {
-      draw: [(plot) => drawMarks(plot, latest().all, { text, surface })],
+      draw: [(plot) => drawMarks(plot, latest().all, { text, surface, red })],
       setCursor: [({ cursor }) => cursor.event && latest().onCursor(cursor.idx ?? undefined)],
     },
   };
@@ -168,20 +183,20 @@ function lonePoints({ data }: UPlot, seriesIndex: number): number[] {
   return [...values.keys()].filter((index) => !isGap(index) && isGap(index - 1) && isGap(index + 1));
 }
 
-function drawMarks(plot: UPlot, { marks }: Charts, colours: Readonly<Record<"text" | "surface", string>>): void {
+function drawMarks(plot: UPlot, { marks }: Charts, colours: Readonly<Record<"text" | "surface" | "red", string>>): void {
   const { ctx: canvas, bbox } = plot;
   const scale = devicePixelRatio;
   const centre = bbox.top - (MARK_RADIUS + 2) * scale;
   canvas.save();
   Object.assign(canvas, { strokeStyle: colours.text, lineWidth: scale, textAlign: "center", textBaseline: "middle" });
   canvas.font = `bold ${10 * scale}px system-ui, sans-serif`;
-  for (const { number, timeMs } of marks) {
+  for (const { number, timeMs, entries } of marks) {
     const x = Math.round(plot.valToPos(timeMs, "x", true));
     canvas.setLineDash([3 * scale, 3 * scale]);
     canvas.stroke(new Path2D(`M${x} ${centre}V${bbox.top + bbox.height}`));
     canvas.beginPath();
     canvas.arc(x, centre, MARK_RADIUS * scale, 0, 2 * Math.PI);
-    canvas.fillStyle = colours.text;
+    canvas.fillStyle = entries.some(isBadNews) ? colours.red : colours.text;
     canvas.fill();
     canvas.fillStyle = colours.surface;
     canvas.fillText(String(number), x, centre + scale / 2);

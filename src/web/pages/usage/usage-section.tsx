@@ -1,14 +1,14 @@
-/** Shows the usage of a VM or node in the last hours, with its events marked on every chart. */
+/** Shows the usage of a VM or node over time, with its events marked on every chart. */
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { UsageHistory } from "#gen/api/blixard/v1/usage_pb.ts";
-import { type Charts, planCharts } from "#view/usage-charts.ts";
+import { type Charts, isBadNews, planCharts } from "#view/usage-charts.ts";
 import { parameterOf, setParameters } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import type { NodeCalls } from "../data/node-calls.ts";
 import { Choices, Loaded, Section, Sentence } from "../parts/parts.tsx";
-import { clockTime, UsageChart } from "./chart.tsx";
+import { timeOnAxis, UsageChart } from "./chart.tsx";
 
 /** Nodes measure this often. */
 export const USAGE_INTERVAL_MS = 10_000;
@@ -16,6 +16,10 @@ const ranges = [
   [900, "15 min"],
   [3_600, "1 h"],
   [21_600, "6 h"],
+  [86_400, "1 d"],
+  [604_800, "7 d"],
+  [2_592_000, "30 d"],
+  [31_536_000, "1 y"],
 ] as const;
 
 interface UsageSectionProps<T> {
@@ -53,7 +57,7 @@ export function UsageSection<T extends { readonly history?: UsageHistory | undef
             {all.charts.length === 0 ? (
               <p class="muted">Nothing was measured in this time. Nodes measure running guests every 10 seconds.</p>
             ) : (
-              <ChartGrid all={all} note={`100% is one CPU. ${note}`} />
+              <><ChartGrid all={all} note={`100% is one CPU. ${note}`} /><MarkList of={all} /></>
             )}
           </>
         )}
@@ -72,21 +76,25 @@ export function ChartGrid({ all, note }: { readonly all: Charts; readonly note: 
         ))}
       </div>
       <p class="muted small">
-        Figures of {clockTime(all.timesMs.at(cursor ?? -1) ?? all.endMs)}. {note}
+        Figures of {timeOnAxis(all.timesMs.at(cursor ?? -1) ?? all.endMs, all)}. {note}
       </p>
-      {all.marks.length === 0 ? null : (
-        <ol class="marks" aria-label="Events on the charts">
-          {all.marks.map(({ number, timeMs, entries: marked }) => (
-            <li key={number}>
-              <span class="number">{number}</span>
-              <span class="muted">{clockTime(timeMs)}</span>
-              <span>
-                <Sentence text={marked.map(({ message }) => message).join("; ")} />
-              </span>
-            </li>
-          ))}
-        </ol>
-      )}
     </>
+  );
+}
+
+export function MarkList({ of: all }: { readonly of: Charts }) {
+  if (all.marks.length === 0 || all.charts.length === 0) return null;
+  return (
+    <ol class="marks" aria-label="Events on the charts">
+      {all.marks.map(({ number, timeMs, entries }) => (
+        <li key={number}>
+          <span class="number" data-bad={entries.some(isBadNews)}>{number}</span>
+          <span class="muted">{timeOnAxis(timeMs, all)}</span>
+          <span>
+            <Sentence text={entries.map(({ message }) => message).join("; ")} />
+          </span>
+        </li>
+      ))}
+    </ol>
   );
 }

@@ -1,17 +1,18 @@
 /** The form to create a VM, beside the command that does the same. See `../../vm-form.ts`. */
 import { fromJson } from "@bufbuild/protobuf";
 import { useRef, useState } from "preact/hooks";
-import { CreateVmRequestSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { CreateVmRequestSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { networkKind } from "#kinds/declared/network/network.ts";
 import { isTemplate } from "#view/image-texts.ts";
 import { vmPath } from "#view/paths.ts";
+import { useMay } from "../data/caller.ts";
 import { type FormInput, type FormReading, type FormValues, VM_FORM_PATH } from "../../vm-form.ts";
 import { navigate, projectOfAddress } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { toFailure, useCalls } from "../data/node-calls.ts";
 import { sessionKey } from "../data/session.ts";
-import { CommandLine, Failure, Loaded, PageHeader, Section, Sentence } from "../parts/parts.tsx";
+import { CommandLine, Failure, Loaded, NotAllowed, PageHeader, Section, Sentence } from "../parts/parts.tsx";
 
 /** The first group is always open. Inputs that no group names are in the last one. */
 const groups: readonly (readonly [title: string, names: string])[] = [
@@ -43,6 +44,16 @@ async function readForm(values: FormValues, signal?: AbortSignal): Promise<FormR
 }
 
 export function CreatePage({ search }: { readonly search: string }) {
+  const isAllowed = useMay()(VmService.method.createVm);
+  return (
+    <>
+      <PageHeader title="Create a VM" />
+      {isAllowed ? <CreateForm search={search} /> : <NotAllowed what="create VMs in this project" />}
+    </>
+  );
+}
+
+function CreateForm({ search }: { readonly search: string }) {
   const calls = useCalls();
   // A link chooses only what to start from. Otherwise, it could hide a key or a script in a closed group.
   const given = new URLSearchParams(search);
@@ -105,7 +116,6 @@ export function CreatePage({ search }: { readonly search: string }) {
 
   return (
     <>
-      <PageHeader title="Create a VM" />
       <Loaded of={reading}>
         {(read) => (
           <form ref={form} class="create" onSubmit={onSubmit}>

@@ -1,11 +1,12 @@
 /** Changes the chosen VMs together. A VM for which that fails does not stop the others. */
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { countText, someNames } from "#view/counts.ts";
-import { actionsOfSeveral, type VmAction } from "#view/vm-actions.ts";
+import { actionsOfSeveral, consequenceOf, type VmAction } from "#view/vm-actions.ts";
 import type { VmSearch } from "#view/vm-selection.ts";
 import { commandInProject } from "../data/address.ts";
+import { useCaller } from "../data/caller.ts";
 import { type NodeCalls, toFailure } from "../data/node-calls.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import { Paragraph } from "../parts/parts.tsx";
@@ -56,9 +57,10 @@ export function SeveralVms({ ticked, all, onTick, onChanged }: SeveralVmsProps) 
   const [progress, setProgress] = useState<Progress>();
   const running = useRef<AbortController>(undefined);
   useEffect(() => () => running.current?.abort(), []);
-  const possible = actionsOfSeveral(chosen);
+  const possible = actionsOfSeveral(chosen, useCaller());
   const selectableCount = Math.min(all.count, MAXIMUM_CHOSEN);
   const selectingAll: Change = {
+    method: VmService.method.searchVms,
     title: "Select all VMs",
     consequence: undefined,
     command: () => commandInProject("vm", "list"),
@@ -70,6 +72,7 @@ export function SeveralVms({ ticked, all, onTick, onChanged }: SeveralVmsProps) 
         : await calls.vms.searchVms({ ...all.request, page: 0, pageSize: MAXIMUM_CHOSEN });
       onTick(all.shown);
       setOfAllPages(found && { search, vms: found.vms });
+      return undefined;
     },
   };
 
@@ -98,10 +101,13 @@ export function SeveralVms({ ticked, all, onTick, onChanged }: SeveralVmsProps) 
     const names = (): readonly string[] => vms.map(({ name }) => name);
     const others = chosen.length - vms.length;
     const unchanged = others === 0 ? "" : ` This does not apply to ${countText(others, "other selected VM")}.`;
+    const consequence = consequenceOf(action, vms);
     return {
+      method: VmService.method[`${action.name}Vm`],
+      project: vms[0]?.project,
       title: `${action.title} ${countText(vms.length, "VM")}?`,
       consequence:
-        action.consequence && `${someNames(names(), NAMED_VMS)}. For each one: ${action.consequence}${unchanged}`,
+        consequence && `${someNames(names(), NAMED_VMS)}. For each one: ${consequence}${unchanged}`,
       command: () => commandInProject("vm", action.name, ...(vms.length > NAMED_VMS ? ["NAME..."] : names())),
       answer: action.title,
       isDangerous: action.name === "delete",

@@ -16,6 +16,7 @@ import { usePolled } from "../data/live-data.ts";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Paragraph, Properties, Section, Sentence } from "../parts/parts.tsx";
 import { EXPLAIN_INTERVAL_MS, Timeline } from "../parts/timeline.tsx";
+import { EndedProblems } from "../problem/subject-problems.tsx";
 import { BytesUsed, CpuUsed, Titled, VmMemoryUsed } from "../usage/usage-bars.tsx";
 import { UsageSection } from "../usage/usage-section.tsx";
 import { VmLog } from "./vm-log.tsx";
@@ -50,6 +51,7 @@ export function VmOverview({ vm, revision }: { readonly vm: Vm; readonly revisio
           {isPlaced ? <VmLog vm={id} startedAt={timestampText(status?.startTime)} /> : null}
         </div>
       </div>
+      <EndedProblems subject={`vm/${vm.name}`} />
     </>
   );
 }

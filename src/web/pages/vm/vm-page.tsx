@@ -1,13 +1,15 @@
 /** One VM: its state and why, and tabs for what it uses, its terminal, its logs and traces, its data and its settings. */
-import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
+import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { projectOrDefault } from "#model/project.ts";
 import { vmPath } from "#view/paths.ts";
 import type { Property } from "#view/property.ts";
 import { changeText, timestampText } from "#view/time.ts";
-import { type VmAction, vmActions } from "#view/vm-actions.ts";
+import { consequenceOf, requestedText, staysInTrash, type VmAction, vmActions } from "#view/vm-actions.ts";
 import { hypervisorText, specProperties, stateName, stateReason } from "#view/vm-texts.ts";
 import { listTraces } from "#view/vm-traces.ts";
 import { commandInProject, parameterOf, projectOfAddress, setParameters } from "../data/address.ts";
+import { useCaller, useMay } from "../data/caller.ts";
 import { useVm } from "../data/live-data.ts";
 import { useVmSearch } from "../data/vm-search.ts";
 import { Link } from "../parts/link.tsx";
@@ -16,6 +18,7 @@ import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import {
   Empty,
   Loaded,
+  NotAllowed,
   PageHeader,
   Properties,
   Section,
@@ -23,11 +26,11 @@ import {
   Sentence,
   StateMark,
   Time,
-  Warnings,
 } from "../parts/parts.tsx";
 import { PAGE_LENGTH } from "../parts/table.tsx";
 import { Logs } from "../log/logs.tsx";
-import { TraceSearch } from "../trace/trace-pages.tsx";
+import { OpenProblems } from "../problem/subject-problems.tsx";
+import { TraceSearch } from "../trace/trace-list.tsx";
 import { Trace } from "../trace/waterfall.tsx";
 import { changeVm } from "./several-vms.tsx";
 import { VmTerminal } from "./terminal.tsx";
@@ -49,32 +52,29 @@ export function isVmTab(text: string): text is Tab {
   return Object.hasOwn(tabs, text);
 }
 
-interface VmAddress {
-  readonly tab: Tab;
-  readonly search: string;
-}
-
-export function VmPage({ name, ...address }: VmAddress & { readonly name: string }) {
+export function VmPage({ name, tab }: { readonly name: string; readonly tab: Tab }) {
   const { value, failure } = useVm(name);
   if (value === null || failure?.code === "VM_NOT_FOUND") return <Gone name={name} />;
   return (
     <>
       {value === undefined && failure !== undefined && <PageHeader title={name} />}
-      <Loaded of={{ value, failure }}>{(vm) => <VmDetails key={vm.id} vm={vm} {...address} />}</Loaded>
+      <Loaded of={{ value, failure }}>{(vm) => <VmDetails key={vm.id} vm={vm} tab={tab} />}</Loaded>
     </>
   );
 }
 
-function VmDetails({ vm, tab, search }: VmAddress & { readonly vm: Vm }) {
+function VmDetails({ vm, tab }: { readonly vm: Vm; readonly tab: Tab }) {
   const { status } = vm;
   // A change of the VM has a new entry in its timeline.
   const revision = `${vm.generation}/${status?.state}/${status?.nodeId}/${timestampText(status?.stateTime)}`;
+  const hasTerminal = useMay()(GuestService.method.exec, vm.project);
+  const offered = Object.entries(tabs).filter(([path]) => hasTerminal || path !== "terminal");
   return (
     <>
       <VmHeader vm={vm} />
-      <Warnings of={status?.warnings ?? []} />
+      <OpenProblems subject={`vm/${vm.name}`} warnings={status?.warnings ?? []} />
       <nav class="tabs" aria-label={`Pages of ${vm.name}`}>
-        {Object.entries(tabs).map(([path, title]) => (
+        {offered.map(([path, title]) => (
           <Link
             key={path}
             href={`${vmPath(vm.name)}${path && `/${path}`}`}
@@ -87,10 +87,10 @@ function VmDetails({ vm, tab, search }: VmAddress & { readonly vm: Vm }) {
       {tab === "" ? <VmOverview vm={vm} revision={revision} /> : null}
       {/* A shell goes on while another tab is shown. */}
       <div hidden={tab !== "terminal"}>
-        <VmTerminal vm={vm} />
+        {hasTerminal ? <VmTerminal vm={vm} /> : <NotAllowed what="open a terminal" />}
       </div>
       {tab === "logs" ? <Logs source={`vm/${vm.name}`} /> : null}
-      {tab === "traces" ? <VmTraces search={search} vm={vm} revision={revision} /> : null}
+      {tab === "traces" ? <VmTraces vm={vm} revision={revision} /> : null}
       {tab === "storage" ? <VmStorage vm={vm} /> : null}
       {tab === "settings" ? <Settings vm={vm} /> : null}
     </>
@@ -103,15 +103,21 @@ function VmHeader({ vm }: { readonly vm: Vm }) {
   const nodeId = status?.nodeId ?? "";
   const why = status?.message || stateReason(vm);
   const changeOf = (action: VmAction): Change => ({
+    method: VmService.method[`${action.name}Vm`],
+    project: vm.project,
     title: `${action.title} ${name}?`,
-    consequence: action.consequence,
+    consequence: consequenceOf(action, [vm]),
     command: () => commandInProject("vm", action.name, name),
     answer: action.title,
     isDangerous: action.name === "delete",
-    run: (calls, { operationId }) => changeVm(calls, action, vm, operationId),
+    async run(calls, { operationId }) {
+      await changeVm(calls, action, vm, operationId);
+      const isKept = action.name === "delete" && staysInTrash(vm);
+      return { text: requestedText(action, vm), link: isKept ? ["Show the trash", "/trash"] : undefined };
+    },
   });
   // The key is the position, so that the focus stays on the first button when "Stop" becomes "Start".
-  const buttons = vmActions(vm).map((action, index) => (
+  const buttons = vmActions(vm, useCaller()).map((action, index) => (
     <ChangeButton key={index} changes={changes} change={changeOf(action)} />
   ));
   return (
@@ -126,6 +132,7 @@ function VmHeader({ vm }: { readonly vm: Vm }) {
         <span class="muted">
           <Time at={status?.stateTime} isDuration />
         </span>
+        {vm.spec?.protect === true && <span class="tag">protected from deletion</span>}
       </p>
       {why === "" ? null : (
         <p class="answer">
@@ -137,7 +144,7 @@ function VmHeader({ vm }: { readonly vm: Vm }) {
   );
 }
 
-function VmTraces({ vm, revision, search }: { readonly vm: Vm; readonly search: string; readonly revision: string }) {
+function VmTraces({ vm, revision }: { readonly vm: Vm; readonly revision: string }) {
   const traces = listTraces(vm);
   const choices = traces.map(({ traceId, title }) => [traceId, title] as const);
   const chosen = parameterOf("operation");
@@ -154,7 +161,7 @@ function VmTraces({ vm, revision, search }: { readonly vm: Vm; readonly search: 
         </Section>
       )}
       <Section title={`All traces of ${vm.name} and its programs`}>
-        <TraceSearch search={search} vm={vm.id} />
+        <TraceSearch vm={vm.id} />
       </Section>
     </>
   );
@@ -185,7 +192,7 @@ function Settings({ vm }: { readonly vm: Vm }) {
 function Gone({ name }: { readonly name: string }) {
   const project = projectOfAddress();
   // An address that was typed may lack its project.
-  const found = useVmSearch({ text: name, allProjects: true, pageSize: PAGE_LENGTH }).value?.vms ?? [];
+  const found = useVmSearch(name, (text) => ({ text, allProjects: true, pageSize: PAGE_LENGTH })).value?.vms ?? [];
   const others = found.filter((vm) => vm.name === name && vm.project !== projectOrDefault(project));
   return (
     <Empty>

@@ -2,21 +2,22 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import type { VmUsage } from "#gen/api/blixard/v1/usage_pb.ts";
-import type { SearchVmsResponse, Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { projectOrDefault } from "#model/project.ts";
+import { labelsText } from "#view/labels-text.ts";
 import { inProject, vmPath } from "#view/paths.ts";
 import {
   selectionParameters,
   type SortKey,
   toSearchRequest,
-  type VmSearch,
   type VmSelection,
 } from "#view/vm-selection.ts";
 import { boundPorts, portsText, stateName, whyNotRunning } from "#view/vm-texts.ts";
 import { projectOfAddress, setParameters } from "../data/address.ts";
+import { useMay } from "../data/caller.ts";
 import { type Polled, usePolled, useSettled } from "../data/live-data.ts";
-import { useVmSearch } from "../data/vm-search.ts";
+import { type FoundVms, useVmSearch } from "../data/vm-search.ts";
 import { Link } from "../parts/link.tsx";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, Paragraph, StateMark, Time } from "../parts/parts.tsx";
@@ -27,15 +28,17 @@ import { SeveralVms } from "./several-vms.tsx";
 
 interface VmList {
   readonly selection: VmSelection;
-  readonly request: VmSearch;
-  readonly found: Polled<SearchVmsResponse>;
+  readonly found: Polled<FoundVms>;
 }
 
 /** @param nodeId the VMs of all projects on this node. Default: those of the present project */
 export function useVmList(selection: VmSelection, nodeId?: string): VmList {
-  const conditions = toSearchRequest({ ...selection, node: nodeId ?? selection.node });
-  const request = { ...conditions, allProjects: nodeId !== undefined, pageSize: PAGE_LENGTH };
-  return { selection, request, found: useVmSearch(request) };
+  const found = useVmSearch({ ...selection, node: nodeId ?? selection.node }, (wanted) => ({
+    ...toSearchRequest(wanted),
+    allProjects: nodeId !== undefined,
+    pageSize: PAGE_LENGTH,
+  }));
+  return { selection, found };
 }
 
 interface VmTableProps {
@@ -44,8 +47,10 @@ interface VmTableProps {
   readonly hidesNode?: boolean;
 }
 
-export function VmTable({ list: { selection, request, found }, whenEmpty, hidesNode = false }: VmTableProps) {
-  const { vms: shown = [], matchCount = 0 } = found.value ?? {};
+export function VmTable({ list: { selection, found }, whenEmpty, hidesNode = false }: VmTableProps) {
+  const { vms: shown = [], matchCount = 0, request = {} } = found.value ?? {};
+  const may = useMay();
+  const mayChange = shown.some(({ project }) => may(VmService.method.stopVm, project));
   const [chosenIds, setChosenIds] = useState<ReadonlySet<string>>(new Set());
   const usageOf = useUsage(shown);
   const choose = (some: readonly Vm[], isChosen: boolean): void => {
@@ -78,9 +83,10 @@ export function VmTable({ list: { selection, request, found }, whenEmpty, hidesN
     );
     return { title, heading, order: isSorted ? (selection.descending ? "descending" : "ascending") : undefined };
   };
+  const ticks: Column<Vm> = { title: "Select", heading: box("Select all on this page", shown), cell: (vm) => box(`Select ${vm.name}`, [vm]) };
   const columns: readonly Column<Vm>[] = [
-    { title: "Select", heading: box("Select all on this page", shown), cell: (vm) => box(`Select ${vm.name}`, [vm]) },
-    { ...sorting("Name", "name"), kind: "name", cell: (vm) => <VmLink vm={vm} /> },
+    ...(mayChange ? [ticks] : []),
+    { ...sorting("Name", "name"), kind: "name", cell: (vm) => <NameCell vm={vm} /> },
     { ...sorting("State", "state"), kind: "prose", cell: (vm) => <Standing vm={vm} /> },
     ...(hidesNode ? [] : [{ ...sorting("Node", "node"), shownFrom: "medium", cell: nodeLink } as const]),
     { title: "CPU", shownFrom: "medium", cell: (vm) => cpuCell(vm, usageOf(vm)) },
@@ -148,9 +154,20 @@ export function VmLink({ vm: { project, name } }: { readonly vm: Pick<Vm, "proje
   const isForeign = project !== projectOrDefault(projectOfAddress());
   const text = isForeign ? `${project}/${name}` : name;
   return (
-    <Link href={isForeign ? inProject(vmPath(name), project) : vmPath(name)} title={text}>
+    <Link href={isForeign ? inProject(vmPath(name), project) : vmPath(name)}>
       {text}
     </Link>
+  );
+}
+
+/** The labels say why a search has found it. */
+function NameCell({ vm }: { readonly vm: Vm }) {
+  const labels = labelsText(vm.spec?.labels ?? {});
+  return (
+    <>
+      <VmLink vm={vm} />
+      {labels !== "" && <p class="muted small">{labels}</p>}
+    </>
   );
 }
 

@@ -1,11 +1,14 @@
 /** All VMs: search, filter, sort. The address contains the choice. */
-import type { SummarizeVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";
+import { type SummarizeVmsResponse, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { findPath } from "#view/paths.ts";
 import { allVms, parseSelection, selectionParameters, type VmSelection, WITH_PROBLEMS } from "#view/vm-selection.ts";
 import { stateName } from "#view/vm-texts.ts";
 import { commandInProject, projectOfAddress, setParameters } from "../data/address.ts";
+import { useMay } from "../data/caller.ts";
 import { useSettled } from "../data/live-data.ts";
-import { useVmSummary } from "../data/vm-search.ts";
+import { useVmSearch, useVmSummary } from "../data/vm-search.ts";
 import { Link } from "../parts/link.tsx";
+import { OtherProjects } from "../parts/other-projects.tsx";
 import { CommandLine, Empty, PageHeader, Select } from "../parts/parts.tsx";
 import { useVmList, VmTable } from "./vm-table.tsx";
 
@@ -18,6 +21,7 @@ export function VmsPage({ search }: { readonly search: string }) {
   const noMatch = (
     <Empty>
       <p>No VM matches.</p>
+      {selection.text !== "" && <Link href={findPath(selection.text)}>Search all kinds and projects</Link>}
       <button type="button" onClick={() => setParameters(selectionParameters(allVms))}>
         Show all VMs
       </button>
@@ -34,6 +38,7 @@ export function VmsPage({ search }: { readonly search: string }) {
 }
 
 export function CreateLink() {
+  if (!useMay()(VmService.method.createVm)) return null;
   return (
     <Link class="button primary" href="/create">
       Create a VM
@@ -74,7 +79,7 @@ function Filters({ selection, summary, matchCount }: FiltersProps) {
         type="search"
         maxLength={200}
         aria-label="Search VMs"
-        placeholder="Name, image or label"
+        placeholder="Name, image or key=value"
         value={text}
         onInput={({ currentTarget }) => change({ text: currentTarget.value })}
       />
@@ -87,13 +92,16 @@ function Filters({ selection, summary, matchCount }: FiltersProps) {
 
 export function NoVms() {
   const project = projectOfAddress();
+  const elsewhere = useVmSearch(project, () => ({ allProjects: true, pageSize: 1 })).value?.vms ?? [];
+  const mayCreate = useMay()(VmService.method.createVm);
   return (
     <Empty>
       <h2>There are no VMs{project && ` in project ${project}`} yet</h2>
-      <p>
+      <OtherProjects path="/vms" projects={elsewhere.map((vm) => vm.project)} />
+      {mayCreate && <><p>
         <Link href="/create?image=demo">Create the first one</Link> here, or in a terminal:
       </p>
-      <CommandLine>{commandInProject("vm", "create", "web", "--image", "demo", "--wait")}</CommandLine>
+      <CommandLine>{commandInProject("vm", "create", "web", "--image", "demo", "--wait")}</CommandLine></>}
     </Empty>
   );
 }

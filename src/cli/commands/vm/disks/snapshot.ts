@@ -7,7 +7,7 @@ import {
   VmService,
   type VmSnapshot,
 } from "#gen/api/blixard/v1/vm_pb.ts";
-import { snapshotDisksText, snapshotGuestText } from "#view/image-texts.ts";
+import { snapshotDisksText, snapshotGuestText, snapshotRestoredLines } from "#view/image-texts.ts";
 import { ageText } from "#view/time.ts";
 import { defineCommand } from "../../../command.ts";
 import { confirm, deletionOptions } from "../../../confirm.ts";
@@ -75,21 +75,10 @@ export const vmSnapshotRestore = defineCommand({
     const response = await waitForAnswer(context, `snapshot ${name}`, (call) =>
       vms.restoreVmSnapshot({ vm, name, operationId }, call),
     );
-    const lines = restoredLines(vm, name, response.snapshot);
+    const lines = snapshotRestoredLines(vm, name, response.snapshot);
     await context.printer.outcome(RestoreVmSnapshotResponseSchema, response, ...lines);
   },
 });
-
-function restoredLines(vm: string, name: string, snapshot: VmSnapshot | undefined): readonly string[] {
-  const { disks = [], missingDisks = [], image = "" } = snapshot ?? {};
-  if (missingDisks.length === 0) return [`the disks of ${vm} are as in ${name}`];
-  function explain(disk: string): string {
-    if (disk !== "root") return `Volume ${disk} was detached after the snapshot, and stays as it is.`;
-    if (image === "") return "Its root disk is ephemeral, so the snapshot no longer has it.";
-    return `Its root disk is newer than the snapshot, and stays as it is. To go back to the image, too: blixard vm update ${vm} --image ${image}`;
-  }
-  return [`these disks of ${vm} are as in ${name}: ${disks.join(", ")}`, ...missingDisks.map(explain)];
-}
 
 export const vmSnapshotDelete = defineCommand({
   summary: "Deletes a snapshot.",

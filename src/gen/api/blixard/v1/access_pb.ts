@@ -4,7 +4,7 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
-import type { CallerRole } from "./method_rules_pb.ts";
+import type { CallerRole, Grants } from "./method_rules_pb.ts";
 import { file_blixard_v1_method_rules } from "./method_rules_pb.ts";
 import type { Duration, Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_duration, file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/access.proto.
  */
 export const file_blixard_v1_access: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL2FjY2Vzcy5wcm90bxIKYmxpeGFyZC52MSL4AQoFVG9rZW4SEAoIdG9rZW5faWQYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHdXNlZF9ieRgGIAEoCRIQCghwcm9qZWN0cxgHIAMoCRIOCgZyaWdodHMYCCADKAkSFAoMbmV2ZXJfc2VydmVyGAkgASgIIr0CCgRVc2VyEgwKBG5hbWUYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIvCgtjcmVhdGVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMZGV2aWNlX2NvdW50GAQgASgNEi8KC2V4cGlyZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCghwcm9qZWN0cxgGIAMoCzIeLmJsaXhhcmQudjEuVXNlci5Qcm9qZWN0c0VudHJ5Eg4KBnJpZ2h0cxgHIAMoCRpHCg1Qcm9qZWN0c0VudHJ5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZToCOAEiwwEKEkNyZWF0ZVRva2VuUmVxdWVzdBIkCgRyb2xlGAEgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEgwKBG5hbWUYAiABKAkSKwoIbGlmZXRpbWUYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMb3BlcmF0aW9uX2lkGAQgASgJEhAKCHByb2plY3RzGAUgAygJEg4KBnJpZ2h0cxgGIAMoCRIUCgxuZXZlcl9zZXJ2ZXIYByABKAgiRwoTQ3JlYXRlVG9rZW5SZXNwb25zZRIgCgV0b2tlbhgBIAEoCzIRLmJsaXhhcmQudjEuVG9rZW4SDgoGc2VjcmV0GAIgASgJIhMKEUxpc3RUb2tlbnNSZXF1ZXN0IjcKEkxpc3RUb2tlbnNSZXNwb25zZRIhCgZ0b2tlbnMYASADKAsyES5ibGl4YXJkLnYxLlRva2VuIjwKElJldm9rZVRva2VuUmVxdWVzdBIQCgh0b2tlbl9pZBgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkiFQoTUmV2b2tlVG9rZW5SZXNwb25zZSLlAQoRQ3JlYXRlVXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCRIkCgRyb2xlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEjEKDnRva2VuX2xpZmV0aW1lGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG9wZXJhdGlvbl9pZBgEIAEoCRIQCghwcm9qZWN0cxgFIAMoCRIOCgZyaWdodHMYBiADKAkSMQoKY3JlZGVudGlhbBgHIAEoCzIdLmJsaXhhcmQudjEuQ3JlZGVudGlhbFJlcXVlc3QiXQoRQ3JlZGVudGlhbFJlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIrCghsaWZldGltZRgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiKtAQoSQ3JlYXRlVXNlclJlc3BvbnNlEh4KBHVzZXIYASABKAsyEC5ibGl4YXJkLnYxLlVzZXISIAoFdG9rZW4YAiABKAsyES5ibGl4YXJkLnYxLlRva2VuEg4KBnNlY3JldBgDIAEoCRIWCg53YXNfbGFzdF9hZG1pbhgEIAEoCBItCgpjcmVkZW50aWFsGAUgASgLMhkuYmxpeGFyZC52MS5Mb2dpblJlc3BvbnNlIhIKEExpc3RVc2Vyc1JlcXVlc3QiNAoRTGlzdFVzZXJzUmVzcG9uc2USHwoFdXNlcnMYASADKAsyEC5ibGl4YXJkLnYxLlVzZXIiSQoRUmV2b2tlVXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSEAoIcHJvamVjdHMYAyADKAkiLAoSUmV2b2tlVXNlclJlc3BvbnNlEhYKDndhc19sYXN0X2FkbWluGAEgASgIIlEKDExvZ2luUmVxdWVzdBINCgV0b2tlbhgBIAEoCRIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAIgASgJEhUKDXByb3Bvc2VkX25hbWUYAyABKAkiMAoRUmVuZXdMb2dpblJlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCSJPChJSZW5ld0xvZ2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSDwoHc2VydmVycxgDIAMoCSJHChBNb3ZlTG9naW5SZXF1ZXN0EgwKBG5hbWUYASABKAkSEgoKcHVibGljX2tleRgCIAEoCRIRCglzaWduYXR1cmUYAyABKAkiVQoRTW92ZUxvZ2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSKwoLc3VjY2Vzc2lvbnMYAiADKAsyFi5ibGl4YXJkLnYxLlN1Y2Nlc3Npb24iTgoTR2V0Tm9kZVByb29mUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEhcKD2tleV9maW5nZXJwcmludBgCIAEoCRINCgVub25jZRgDIAEoCSI+ChRHZXROb2RlUHJvb2ZSZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRIRCglzaWduYXR1cmUYAiABKAkiNAoKU3VjY2Vzc2lvbhITCgtjZXJ0aWZpY2F0ZRgBIAEoCRIRCglzaWduYXR1cmUYAiABKAkilAEKDUxvZ2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSEgoKY2x1c3Rlcl9pZBgDIAEoCRIUCgxjbHVzdGVyX25hbWUYBCABKAkSHgoEdXNlchgFIAEoCzIQLmJsaXhhcmQudjEuVXNlchIPCgdzZXJ2ZXJzGAYgAygJMugGCg1BY2Nlc3NTZXJ2aWNlElgKC0NyZWF0ZVRva2VuEh4uYmxpeGFyZC52MS5DcmVhdGVUb2tlblJlcXVlc3QaHy5ibGl4YXJkLnYxLkNyZWF0ZVRva2VuUmVzcG9uc2UiCPrKGAQIBBABElMKCkxpc3RUb2tlbnMSHS5ibGl4YXJkLnYxLkxpc3RUb2tlbnNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5MaXN0VG9rZW5zUmVzcG9uc2UiBvrKGAIIBBJYCgtSZXZva2VUb2tlbhIeLmJsaXhhcmQudjEuUmV2b2tlVG9rZW5SZXF1ZXN0Gh8uYmxpeGFyZC52MS5SZXZva2VUb2tlblJlc3BvbnNlIgj6yhgECAQQARJVCgpDcmVhdGVVc2VyEh0uYmxpeGFyZC52MS5DcmVhdGVVc2VyUmVxdWVzdBoeLmJsaXhhcmQudjEuQ3JlYXRlVXNlclJlc3BvbnNlIgj6yhgECAQQARJQCglMaXN0VXNlcnMSHC5ibGl4YXJkLnYxLkxpc3RVc2Vyc1JlcXVlc3QaHS5ibGl4YXJkLnYxLkxpc3RVc2Vyc1Jlc3BvbnNlIgb6yhgCCAQSVQoKUmV2b2tlVXNlchIdLmJsaXhhcmQudjEuUmV2b2tlVXNlclJlcXVlc3QaHi5ibGl4YXJkLnYxLlJldm9rZVVzZXJSZXNwb25zZSII+soYBAgEEAESRgoFTG9naW4SGC5ibGl4YXJkLnYxLkxvZ2luUmVxdWVzdBoZLmJsaXhhcmQudjEuTG9naW5SZXNwb25zZSII+soYBAgBEAESVwoKUmVuZXdMb2dpbhIdLmJsaXhhcmQudjEuUmVuZXdMb2dpblJlcXVlc3QaHi5ibGl4YXJkLnYxLlJlbmV3TG9naW5SZXNwb25zZSIK+soYBggCEAEoAhJSCglNb3ZlTG9naW4SHC5ibGl4YXJkLnYxLk1vdmVMb2dpblJlcXVlc3QaHS5ibGl4YXJkLnYxLk1vdmVMb2dpblJlc3BvbnNlIgj6yhgECAEQARJZCgxHZXROb2RlUHJvb2YSHy5ibGl4YXJkLnYxLkdldE5vZGVQcm9vZlJlcXVlc3QaIC5ibGl4YXJkLnYxLkdldE5vZGVQcm9vZlJlc3BvbnNlIgb6yhgCCAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL2FjY2Vzcy5wcm90bxIKYmxpeGFyZC52MSL4AQoFVG9rZW4SEAoIdG9rZW5faWQYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHdXNlZF9ieRgGIAEoCRIQCghwcm9qZWN0cxgHIAMoCRIOCgZyaWdodHMYCCADKAkSFAoMbmV2ZXJfc2VydmVyGAkgASgIIr0CCgRVc2VyEgwKBG5hbWUYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIvCgtjcmVhdGVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMZGV2aWNlX2NvdW50GAQgASgNEi8KC2V4cGlyZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCghwcm9qZWN0cxgGIAMoCzIeLmJsaXhhcmQudjEuVXNlci5Qcm9qZWN0c0VudHJ5Eg4KBnJpZ2h0cxgHIAMoCRpHCg1Qcm9qZWN0c0VudHJ5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZToCOAEiwwEKEkNyZWF0ZVRva2VuUmVxdWVzdBIkCgRyb2xlGAEgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEgwKBG5hbWUYAiABKAkSKwoIbGlmZXRpbWUYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMb3BlcmF0aW9uX2lkGAQgASgJEhAKCHByb2plY3RzGAUgAygJEg4KBnJpZ2h0cxgGIAMoCRIUCgxuZXZlcl9zZXJ2ZXIYByABKAgiRwoTQ3JlYXRlVG9rZW5SZXNwb25zZRIgCgV0b2tlbhgBIAEoCzIRLmJsaXhhcmQudjEuVG9rZW4SDgoGc2VjcmV0GAIgASgJIhMKEUxpc3RUb2tlbnNSZXF1ZXN0IjcKEkxpc3RUb2tlbnNSZXNwb25zZRIhCgZ0b2tlbnMYASADKAsyES5ibGl4YXJkLnYxLlRva2VuIjwKElJldm9rZVRva2VuUmVxdWVzdBIQCgh0b2tlbl9pZBgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkiFQoTUmV2b2tlVG9rZW5SZXNwb25zZSLlAQoRQ3JlYXRlVXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCRIkCgRyb2xlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEjEKDnRva2VuX2xpZmV0aW1lGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG9wZXJhdGlvbl9pZBgEIAEoCRIQCghwcm9qZWN0cxgFIAMoCRIOCgZyaWdodHMYBiADKAkSMQoKY3JlZGVudGlhbBgHIAEoCzIdLmJsaXhhcmQudjEuQ3JlZGVudGlhbFJlcXVlc3QiXQoRQ3JlZGVudGlhbFJlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIrCghsaWZldGltZRgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiKtAQoSQ3JlYXRlVXNlclJlc3BvbnNlEh4KBHVzZXIYASABKAsyEC5ibGl4YXJkLnYxLlVzZXISIAoFdG9rZW4YAiABKAsyES5ibGl4YXJkLnYxLlRva2VuEg4KBnNlY3JldBgDIAEoCRIWCg53YXNfbGFzdF9hZG1pbhgEIAEoCBItCgpjcmVkZW50aWFsGAUgASgLMhkuYmxpeGFyZC52MS5Mb2dpblJlc3BvbnNlIhIKEExpc3RVc2Vyc1JlcXVlc3QiNAoRTGlzdFVzZXJzUmVzcG9uc2USHwoFdXNlcnMYASADKAsyEC5ibGl4YXJkLnYxLlVzZXIiSQoRUmV2b2tlVXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSEAoIcHJvamVjdHMYAyADKAkiLAoSUmV2b2tlVXNlclJlc3BvbnNlEhYKDndhc19sYXN0X2FkbWluGAEgASgIIlEKDExvZ2luUmVxdWVzdBINCgV0b2tlbhgBIAEoCRIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAIgASgJEhUKDXByb3Bvc2VkX25hbWUYAyABKAkiMAoRUmVuZXdMb2dpblJlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCSJPChJSZW5ld0xvZ2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSDwoHc2VydmVycxgDIAMoCSISChBHZXRDYWxsZXJSZXF1ZXN0ImMKEUdldENhbGxlclJlc3BvbnNlEgwKBHVzZXIYASABKAkSIgoGZ3JhbnRzGAIgASgLMhIuYmxpeGFyZC52MS5HcmFudHMSHAoUY2x1c3Rlcl9oYXNfb25lX25vZGUYAyABKAgiRwoQTW92ZUxvZ2luUmVxdWVzdBIMCgRuYW1lGAEgASgJEhIKCnB1YmxpY19rZXkYAiABKAkSEQoJc2lnbmF0dXJlGAMgASgJIlUKEU1vdmVMb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEisKC3N1Y2Nlc3Npb25zGAIgAygLMhYuYmxpeGFyZC52MS5TdWNjZXNzaW9uIk4KE0dldE5vZGVQcm9vZlJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCRIXCg9rZXlfZmluZ2VycHJpbnQYAiABKAkSDQoFbm9uY2UYAyABKAkiPgoUR2V0Tm9kZVByb29mUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEQoJc2lnbmF0dXJlGAIgASgJIjQKClN1Y2Nlc3Npb24SEwoLY2VydGlmaWNhdGUYASABKAkSEQoJc2lnbmF0dXJlGAIgASgJIpQBCg1Mb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJEhIKCmNsdXN0ZXJfaWQYAyABKAkSFAoMY2x1c3Rlcl9uYW1lGAQgASgJEh4KBHVzZXIYBSABKAsyEC5ibGl4YXJkLnYxLlVzZXISDwoHc2VydmVycxgGIAMoCTK+BwoNQWNjZXNzU2VydmljZRJYCgtDcmVhdGVUb2tlbhIeLmJsaXhhcmQudjEuQ3JlYXRlVG9rZW5SZXF1ZXN0Gh8uYmxpeGFyZC52MS5DcmVhdGVUb2tlblJlc3BvbnNlIgj6yhgECAQQARJTCgpMaXN0VG9rZW5zEh0uYmxpeGFyZC52MS5MaXN0VG9rZW5zUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdFRva2Vuc1Jlc3BvbnNlIgb6yhgCCAQSWAoLUmV2b2tlVG9rZW4SHi5ibGl4YXJkLnYxLlJldm9rZVRva2VuUmVxdWVzdBofLmJsaXhhcmQudjEuUmV2b2tlVG9rZW5SZXNwb25zZSII+soYBAgEEAESVQoKQ3JlYXRlVXNlchIdLmJsaXhhcmQudjEuQ3JlYXRlVXNlclJlcXVlc3QaHi5ibGl4YXJkLnYxLkNyZWF0ZVVzZXJSZXNwb25zZSII+soYBAgEEAESUAoJTGlzdFVzZXJzEhwuYmxpeGFyZC52MS5MaXN0VXNlcnNSZXF1ZXN0Gh0uYmxpeGFyZC52MS5MaXN0VXNlcnNSZXNwb25zZSIG+soYAggEElUKClJldm9rZVVzZXISHS5ibGl4YXJkLnYxLlJldm9rZVVzZXJSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZXZva2VVc2VyUmVzcG9uc2UiCPrKGAQIBBABEkYKBUxvZ2luEhguYmxpeGFyZC52MS5Mb2dpblJlcXVlc3QaGS5ibGl4YXJkLnYxLkxvZ2luUmVzcG9uc2UiCPrKGAQIARABElcKClJlbmV3TG9naW4SHS5ibGl4YXJkLnYxLlJlbmV3TG9naW5SZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZW5ld0xvZ2luUmVzcG9uc2UiCvrKGAYIAhABKAISVAoJR2V0Q2FsbGVyEhwuYmxpeGFyZC52MS5HZXRDYWxsZXJSZXF1ZXN0Gh0uYmxpeGFyZC52MS5HZXRDYWxsZXJSZXNwb25zZSIK+soYBggCGAEoAhJSCglNb3ZlTG9naW4SHC5ibGl4YXJkLnYxLk1vdmVMb2dpblJlcXVlc3QaHS5ibGl4YXJkLnYxLk1vdmVMb2dpblJlc3BvbnNlIgj6yhgECAEQARJZCgxHZXROb2RlUHJvb2YSHy5ibGl4YXJkLnYxLkdldE5vZGVQcm9vZlJlcXVlc3QaIC5ibGl4YXJkLnYxLkdldE5vZGVQcm9vZlJlc3BvbnNlIgb6yhgCCAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Token
@@ -583,6 +583,50 @@ export const RenewLoginResponseSchema: GenMessage<RenewLoginResponse> = /*@__PUR
   messageDesc(file_blixard_v1_access, 17);
 
 /**
+ * @generated from message blixard.v1.GetCallerRequest
+ */
+export type GetCallerRequest = Message<"blixard.v1.GetCallerRequest"> & {
+};
+
+/**
+ * Describes the message blixard.v1.GetCallerRequest.
+ * Use `create(GetCallerRequestSchema)` to create a new message.
+ */
+export const GetCallerRequestSchema: GenMessage<GetCallerRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_access, 18);
+
+/**
+ * @generated from message blixard.v1.GetCallerResponse
+ */
+export type GetCallerResponse = Message<"blixard.v1.GetCallerResponse"> & {
+  /**
+   * It is empty for the owner of a node, who has no login and may do what an admin may.
+   *
+   * @generated from field: string user = 1;
+   */
+  user: string;
+
+  /**
+   * @generated from field: blixard.v1.Grants grants = 2;
+   */
+  grants?: Grants | undefined;
+
+  /**
+   * No VM can move. Users of single projects have no other way to learn that.
+   *
+   * @generated from field: bool cluster_has_one_node = 3;
+   */
+  clusterHasOneNode: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.GetCallerResponse.
+ * Use `create(GetCallerResponseSchema)` to create a new message.
+ */
+export const GetCallerResponseSchema: GenMessage<GetCallerResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_access, 19);
+
+/**
  * @generated from message blixard.v1.MoveLoginRequest
  */
 export type MoveLoginRequest = Message<"blixard.v1.MoveLoginRequest"> & {
@@ -613,7 +657,7 @@ export type MoveLoginRequest = Message<"blixard.v1.MoveLoginRequest"> & {
  * Use `create(MoveLoginRequestSchema)` to create a new message.
  */
 export const MoveLoginRequestSchema: GenMessage<MoveLoginRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 18);
+  messageDesc(file_blixard_v1_access, 20);
 
 /**
  * @generated from message blixard.v1.MoveLoginResponse
@@ -639,7 +683,7 @@ export type MoveLoginResponse = Message<"blixard.v1.MoveLoginResponse"> & {
  * Use `create(MoveLoginResponseSchema)` to create a new message.
  */
 export const MoveLoginResponseSchema: GenMessage<MoveLoginResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 19);
+  messageDesc(file_blixard_v1_access, 21);
 
 /**
  * @generated from message blixard.v1.GetNodeProofRequest
@@ -670,7 +714,7 @@ export type GetNodeProofRequest = Message<"blixard.v1.GetNodeProofRequest"> & {
  * Use `create(GetNodeProofRequestSchema)` to create a new message.
  */
 export const GetNodeProofRequestSchema: GenMessage<GetNodeProofRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 20);
+  messageDesc(file_blixard_v1_access, 22);
 
 /**
  * @generated from message blixard.v1.GetNodeProofResponse
@@ -697,7 +741,7 @@ export type GetNodeProofResponse = Message<"blixard.v1.GetNodeProofResponse"> & 
  * Use `create(GetNodeProofResponseSchema)` to create a new message.
  */
 export const GetNodeProofResponseSchema: GenMessage<GetNodeProofResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 21);
+  messageDesc(file_blixard_v1_access, 23);
 
 /**
  * A certificate authority names the one that replaces it.
@@ -725,7 +769,7 @@ export type Succession = Message<"blixard.v1.Succession"> & {
  * Use `create(SuccessionSchema)` to create a new message.
  */
 export const SuccessionSchema: GenMessage<Succession> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 22);
+  messageDesc(file_blixard_v1_access, 24);
 
 /**
  * @generated from message blixard.v1.LoginResponse
@@ -773,7 +817,7 @@ export type LoginResponse = Message<"blixard.v1.LoginResponse"> & {
  * Use `create(LoginResponseSchema)` to create a new message.
  */
 export const LoginResponseSchema: GenMessage<LoginResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 23);
+  messageDesc(file_blixard_v1_access, 25);
 
 /**
  * Tokens and users of the cluster.
@@ -856,6 +900,16 @@ export const AccessService: GenService<{
     methodKind: "unary";
     input: typeof RenewLoginRequestSchema;
     output: typeof RenewLoginResponseSchema;
+  },
+  /**
+   * Says who calls, so that a client can offer only what the caller may do.
+   *
+   * @generated from rpc blixard.v1.AccessService.GetCaller
+   */
+  getCaller: {
+    methodKind: "unary";
+    input: typeof GetCallerRequestSchema;
+    output: typeof GetCallerResponseSchema;
   },
   /**
    * After the certificate authorities were replaced, returns a new certificate for a key that the cluster has on record.

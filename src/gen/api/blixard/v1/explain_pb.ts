@@ -7,6 +7,8 @@ import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2
 import { file_blixard_v1_method_rules } from "./method_rules_pb.ts";
 import type { SwitchOff } from "./node_pb.ts";
 import { file_blixard_v1_node } from "./node_pb.ts";
+import type { Problem } from "./problem_pb.ts";
+import { file_blixard_v1_problem } from "./problem_pb.ts";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import type { Message } from "@bufbuild/protobuf";
@@ -15,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/explain.proto.
  */
 export const file_blixard_v1_explain: GenFile = /*@__PURE__*/
-  fileDesc("ChhibGl4YXJkL3YxL2V4cGxhaW4ucHJvdG8SCmJsaXhhcmQudjEiigEKDVRpbWVsaW5lRW50cnkSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEa2luZBgCIAEoCRINCgVhY3RvchgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEg8KB3JlYXNvbnMYBSADKAkSEAoIdHJhY2VfaWQYBiABKAkiLwoQRXhwbGFpblZtUmVxdWVzdBIKCgJ2bRgBIAEoCRIPCgdwcm9qZWN0GA8gASgJIm0KEUV4cGxhaW5WbVJlc3BvbnNlEg0KBXZtX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHc3VtbWFyeRgDIAEoCRIqCgdlbnRyaWVzGAQgAygLMhkuYmxpeGFyZC52MS5UaW1lbGluZUVudHJ5IiIKEkV4cGxhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJIo4BChNFeHBsYWluTm9kZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSDwoHc3VtbWFyeRgCIAEoCRIqCgdlbnRyaWVzGAMgAygLMhkuYmxpeGFyZC52MS5UaW1lbGluZUVudHJ5EikKCnN3aXRjaF9vZmYYBCABKAsyFS5ibGl4YXJkLnYxLlN3aXRjaE9mZiI0ChNFeHBsYWluR3JvdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgPIAEoCSJ4ChRFeHBsYWluR3JvdXBSZXNwb25zZRIPCgdzdW1tYXJ5GAEgASgJEioKB2VudHJpZXMYAiADKAsyGS5ibGl4YXJkLnYxLlRpbWVsaW5lRW50cnkSIwoHb3V0YWdlcxgDIAMoCzISLmJsaXhhcmQudjEuT3V0YWdlIjYKFUV4cGxhaW5TZXJ2aWNlUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYDyABKAkiegoWRXhwbGFpblNlcnZpY2VSZXNwb25zZRIPCgdzdW1tYXJ5GAEgASgJEioKB2VudHJpZXMYAiADKAsyGS5ibGl4YXJkLnYxLlRpbWVsaW5lRW50cnkSIwoHb3V0YWdlcxgDIAMoCzISLmJsaXhhcmQudjEuT3V0YWdlIo0BCgZPdXRhZ2USLgoKc3RhcnRfdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgDIAEoCRIVCg1tYXlfYmVfbG9uZ2VyGAQgASgIMvYCCg5FeHBsYWluU2VydmljZRJQCglFeHBsYWluVm0SHC5ibGl4YXJkLnYxLkV4cGxhaW5WbVJlcXVlc3QaHS5ibGl4YXJkLnYxLkV4cGxhaW5WbVJlc3BvbnNlIgb6yhgCCAISVgoLRXhwbGFpbk5vZGUSHi5ibGl4YXJkLnYxLkV4cGxhaW5Ob2RlUmVxdWVzdBofLmJsaXhhcmQudjEuRXhwbGFpbk5vZGVSZXNwb25zZSIG+soYAggCElkKDEV4cGxhaW5Hcm91cBIfLmJsaXhhcmQudjEuRXhwbGFpbkdyb3VwUmVxdWVzdBogLmJsaXhhcmQudjEuRXhwbGFpbkdyb3VwUmVzcG9uc2UiBvrKGAIIAhJfCg5FeHBsYWluU2VydmljZRIhLmJsaXhhcmQudjEuRXhwbGFpblNlcnZpY2VSZXF1ZXN0GiIuYmxpeGFyZC52MS5FeHBsYWluU2VydmljZVJlc3BvbnNlIgb6yhgCCAJiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_node, file_google_protobuf_timestamp]);
+  fileDesc("ChhibGl4YXJkL3YxL2V4cGxhaW4ucHJvdG8SCmJsaXhhcmQudjEimAEKDVRpbWVsaW5lRW50cnkSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEa2luZBgCIAEoCRINCgVhY3RvchgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEg8KB3JlYXNvbnMYBSADKAkSEAoIdHJhY2VfaWQYBiABKAkSDAoEcGF0aBgHIAEoCSIvChBFeHBsYWluVm1SZXF1ZXN0EgoKAnZtGAEgASgJEg8KB3Byb2plY3QYDyABKAkibQoRRXhwbGFpblZtUmVzcG9uc2USDQoFdm1faWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdzdW1tYXJ5GAMgASgJEioKB2VudHJpZXMYBCADKAsyGS5ibGl4YXJkLnYxLlRpbWVsaW5lRW50cnkiIgoSRXhwbGFpbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkijgEKE0V4cGxhaW5Ob2RlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRIPCgdzdW1tYXJ5GAIgASgJEioKB2VudHJpZXMYAyADKAsyGS5ibGl4YXJkLnYxLlRpbWVsaW5lRW50cnkSKQoKc3dpdGNoX29mZhgEIAEoCzIVLmJsaXhhcmQudjEuU3dpdGNoT2ZmIjQKE0V4cGxhaW5Hcm91cFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GA8gASgJIngKFEV4cGxhaW5Hcm91cFJlc3BvbnNlEg8KB3N1bW1hcnkYASABKAkSKgoHZW50cmllcxgCIAMoCzIZLmJsaXhhcmQudjEuVGltZWxpbmVFbnRyeRIjCgdvdXRhZ2VzGAMgAygLMhIuYmxpeGFyZC52MS5PdXRhZ2UiNgoVRXhwbGFpblNlcnZpY2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgPIAEoCSJ6ChZFeHBsYWluU2VydmljZVJlc3BvbnNlEg8KB3N1bW1hcnkYASABKAkSKgoHZW50cmllcxgCIAMoCzIZLmJsaXhhcmQudjEuVGltZWxpbmVFbnRyeRIjCgdvdXRhZ2VzGAMgAygLMhIuYmxpeGFyZC52MS5PdXRhZ2UijQEKBk91dGFnZRIuCgpzdGFydF90aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGcmVhc29uGAMgASgJEhUKDW1heV9iZV9sb25nZXIYBCABKAgidgoYU3VtbWFyaXplU2VydmljZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEgwKBG5hbWUYAyABKAkSFAoMYWxsX3Byb2plY3RzGA4gASgIEg8KB3Byb2plY3QYDyABKAkiYgoZU3VtbWFyaXplU2VydmljZXNSZXNwb25zZRIsCghzZXJ2aWNlcxgBIAMoCzIaLmJsaXhhcmQudjEuU2VydmljZVN1bW1hcnkSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIuEBCg5TZXJ2aWNlU3VtbWFyeRIPCgdwcm9qZWN0GAEgASgJEgwKBG5hbWUYAiABKAkSDAoEdXJscxgDIAMoCRIOCgZyb3V0ZXMYBCADKAkSDgoGZ3JvdXBzGAUgAygJEhYKDnNlbGVjdGVkX2NvdW50GAYgASgNEhUKDXNlcnZpbmdfY291bnQYByABKA0SJAoHcHJvYmxlbRgIIAEoCzITLmJsaXhhcmQudjEuUHJvYmxlbRItCgxsYXN0X3JlbGVhc2UYCSABKAsyFy5ibGl4YXJkLnYxLkxhc3RSZWxlYXNlInMKC0xhc3RSZWxlYXNlEgwKBGtpbmQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgd2ZXJzaW9uGAMgASgNEg0KBXN0YXRlGAQgASgJEigKBHRpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wMuIDCg5FeHBsYWluU2VydmljZRJQCglFeHBsYWluVm0SHC5ibGl4YXJkLnYxLkV4cGxhaW5WbVJlcXVlc3QaHS5ibGl4YXJkLnYxLkV4cGxhaW5WbVJlc3BvbnNlIgb6yhgCCAISVgoLRXhwbGFpbk5vZGUSHi5ibGl4YXJkLnYxLkV4cGxhaW5Ob2RlUmVxdWVzdBofLmJsaXhhcmQudjEuRXhwbGFpbk5vZGVSZXNwb25zZSIG+soYAggCElkKDEV4cGxhaW5Hcm91cBIfLmJsaXhhcmQudjEuRXhwbGFpbkdyb3VwUmVxdWVzdBogLmJsaXhhcmQudjEuRXhwbGFpbkdyb3VwUmVzcG9uc2UiBvrKGAIIAhJfCg5FeHBsYWluU2VydmljZRIhLmJsaXhhcmQudjEuRXhwbGFpblNlcnZpY2VSZXF1ZXN0GiIuYmxpeGFyZC52MS5FeHBsYWluU2VydmljZVJlc3BvbnNlIgb6yhgCCAISagoRU3VtbWFyaXplU2VydmljZXMSJC5ibGl4YXJkLnYxLlN1bW1hcml6ZVNlcnZpY2VzUmVxdWVzdBolLmJsaXhhcmQudjEuU3VtbWFyaXplU2VydmljZXNSZXNwb25zZSII+soYBAgCGAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_problem, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.TimelineEntry
@@ -60,6 +62,13 @@ export type TimelineEntry = Message<"blixard.v1.TimelineEntry"> & {
    * @generated from field: string trace_id = 6;
    */
   traceId: string;
+
+  /**
+   * This page of the console has more about it. It may be empty.
+   *
+   * @generated from field: string path = 7;
+   */
+  path: string;
 };
 
 /**
@@ -335,6 +344,182 @@ export const OutageSchema: GenMessage<Outage> = /*@__PURE__*/
   messageDesc(file_blixard_v1_explain, 9);
 
 /**
+ * @generated from message blixard.v1.SummarizeServicesRequest
+ */
+export type SummarizeServicesRequest = Message<"blixard.v1.SummarizeServicesRequest"> & {
+  /**
+   * 1 to 1,000. Default 1,000.
+   *
+   * @generated from field: uint32 page_size = 1;
+   */
+  pageSize: number;
+
+  /**
+   * @generated from field: string page_token = 2;
+   */
+  pageToken: string;
+
+  /**
+   * Lists only the service with this name or ID.
+   *
+   * @generated from field: string name = 3;
+   */
+  name: string;
+
+  /**
+   * Lists all projects that the caller may see.
+   *
+   * @generated from field: bool all_projects = 14;
+   */
+  allProjects: boolean;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
+};
+
+/**
+ * Describes the message blixard.v1.SummarizeServicesRequest.
+ * Use `create(SummarizeServicesRequestSchema)` to create a new message.
+ */
+export const SummarizeServicesRequestSchema: GenMessage<SummarizeServicesRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_explain, 10);
+
+/**
+ * @generated from message blixard.v1.SummarizeServicesResponse
+ */
+export type SummarizeServicesResponse = Message<"blixard.v1.SummarizeServicesResponse"> & {
+  /**
+   * @generated from field: repeated blixard.v1.ServiceSummary services = 1;
+   */
+  services: ServiceSummary[];
+
+  /**
+   * @generated from field: string next_page_token = 2;
+   */
+  nextPageToken: string;
+};
+
+/**
+ * Describes the message blixard.v1.SummarizeServicesResponse.
+ * Use `create(SummarizeServicesResponseSchema)` to create a new message.
+ */
+export const SummarizeServicesResponseSchema: GenMessage<SummarizeServicesResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_explain, 11);
+
+/**
+ * @generated from message blixard.v1.ServiceSummary
+ */
+export type ServiceSummary = Message<"blixard.v1.ServiceSummary"> & {
+  /**
+   * @generated from field: string project = 1;
+   */
+  project: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * Clients outside the cluster call these: first the URLs of its routes, then its published ports as "ADDRESS:PORT".
+   * Each of the three lists has at most 20 entries.
+   *
+   * @generated from field: repeated string urls = 3;
+   */
+  urls: string[];
+
+  /**
+   * @generated from field: repeated string routes = 4;
+   */
+  routes: string[];
+
+  /**
+   * @generated from field: repeated string groups = 5;
+   */
+  groups: string[];
+
+  /**
+   * @generated from field: uint32 selected_count = 6;
+   */
+  selectedCount: number;
+
+  /**
+   * @generated from field: uint32 serving_count = 7;
+   */
+  servingCount: number;
+
+  /**
+   * The most urgent problem of the service, its routes, its groups and its VMs. Absent: they have none.
+   *
+   * @generated from field: blixard.v1.Problem problem = 8;
+   */
+  problem?: Problem | undefined;
+
+  /**
+   * Absent: it has no group and no VM.
+   *
+   * @generated from field: blixard.v1.LastRelease last_release = 9;
+   */
+  lastRelease?: LastRelease | undefined;
+};
+
+/**
+ * Describes the message blixard.v1.ServiceSummary.
+ * Use `create(ServiceSummarySchema)` to create a new message.
+ */
+export const ServiceSummarySchema: GenMessage<ServiceSummary> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_explain, 12);
+
+/**
+ * The newest version of a group, or the last time that a single VM got its settings.
+ *
+ * @generated from message blixard.v1.LastRelease
+ */
+export type LastRelease = Message<"blixard.v1.LastRelease"> & {
+  /**
+   * "group" or "vm".
+   *
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * It is 0 for a VM.
+   *
+   * @generated from field: uint32 version = 3;
+   */
+  version: number;
+
+  /**
+   * A `ReleaseState` in lower case, such as "canary", "succeeded" or "failed".
+   *
+   * @generated from field: string state = 4;
+   */
+  state: string;
+
+  /**
+   * @generated from field: google.protobuf.Timestamp time = 5;
+   */
+  time?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message blixard.v1.LastRelease.
+ * Use `create(LastReleaseSchema)` to create a new message.
+ */
+export const LastReleaseSchema: GenMessage<LastRelease> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_explain, 13);
+
+/**
  * Explains who decided what, when and why.
  *
  * @generated from service blixard.v1.ExplainService
@@ -365,12 +550,24 @@ export const ExplainService: GenService<{
     output: typeof ExplainGroupResponseSchema;
   },
   /**
+   * Its timeline also has the releases of its groups, the failovers of its VMs, and the problems of all these.
+   *
    * @generated from rpc blixard.v1.ExplainService.ExplainService
    */
   explainService: {
     methodKind: "unary";
     input: typeof ExplainServiceRequestSchema;
     output: typeof ExplainServiceResponseSchema;
+  },
+  /**
+   * Lists services with their addresses, their health and their last release, by project and name.
+   *
+   * @generated from rpc blixard.v1.ExplainService.SummarizeServices
+   */
+  summarizeServices: {
+    methodKind: "unary";
+    input: typeof SummarizeServicesRequestSchema;
+    output: typeof SummarizeServicesResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_v1_explain, 0);

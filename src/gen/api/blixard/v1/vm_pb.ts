@@ -4108,7 +4108,7 @@ export const ReadinessSourceSchema: GenEnum<ReadinessSource> = /*@__PURE__*/
  */
 export const VmOrder = {
   /**
-   * Sorts by project, then by name.
+   * Sorts by project, then by name. web-2 comes before web-10.
    *
    * @generated from enum value: VM_ORDER_UNSPECIFIED = 0;
    */

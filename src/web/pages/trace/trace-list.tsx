@@ -1,0 +1,195 @@
+/** Lists the traces of a project, a group, a route or a VM, by time, duration and result. */
+import { durationFromMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { type SearchTracesResponse, TraceOrder, type TraceSummary } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { parseDuration } from "#base/quantity.ts";
+import { groupKind } from "#kinds/declared/group/group.ts";
+import { routeKind } from "#kinds/declared/network/route.ts";
+import { tracePath, vmPath } from "#view/paths.ts";
+import { durationText, shortName } from "#view/trace-texts.ts";
+import { parameterOf, setParameters } from "../data/address.ts";
+import { usePolled, useSettled } from "../data/live-data.ts";
+import { Link } from "../parts/link.tsx";
+import { Empty, Loaded, PageHeader, Select, StateMark } from "../parts/parts.tsx";
+import { type Column, Table } from "../parts/table.tsx";
+import { Began } from "./trace-page.tsx";
+
+const LIMIT = 100;
+const INTERVAL_MS = 10_000;
+const SUBJECTS_INTERVAL_MS = 60_000;
+const NANOS_PER_SECOND = 1_000_000_000n;
+
+const sources = [["", "All sources"], ["cluster", "Commands and the cluster"], ["programs", "Programs in guests"]] as const;
+const times = [["", "Any time"], ["15m", "Last 15 minutes"], ["1h", "Last hour"], ["24h", "Last day"]] as const;
+const durations = [["", "Any duration"], ["100", "At least 100 ms"], ["1000", "At least 1 s"], ["10000", "At least 10 s"]] as const;
+const orders = [["", "Newest first"], ["slowest", "Slowest first"]] as const;
+/** Each has a parameter of the address, a label and its choices. */
+const selects = [
+  ["from", "Source", sources],
+  ["since", "Time", times],
+  ["longer", "Duration", durations],
+  ["order", "Order", orders],
+] as const;
+const switches = [
+  ["failed", "Only failed"],
+  ["checks", "Health checks"],
+] as const;
+
+function readChoice() {
+  const [from = "", since = "", longer = "", order = ""] = selects.map(([name, , choices]) =>
+    choices.some(([value]) => value === parameterOf(name)) ? parameterOf(name) : "",
+  );
+  const [failed, checks] = [parameterOf("failed") !== "", parameterOf("checks") !== ""];
+  const before = /^\d{1,19}$/.exec(parameterOf("before"))?.[0] ?? "";
+  return { from, since, longer, order, failed, checks, before, of: parameterOf("of") };
+}
+
+type Choice = ReturnType<typeof readChoice>;
+
+function toRequest({ from, since, longer, order, failed, checks, before, of }: Choice) {
+  const [kind, name = ""] = of.split("/");
+  const ageMs = parseDuration(since);
+  const endNano = BigInt(before);
+  return {
+    group: kind === "group" ? name : "",
+    route: kind === "route" ? name : "",
+    onlyFailed: failed,
+    withChecks: checks,
+    withoutGuests: from === "cluster",
+    withoutNodes: from === "programs",
+    minimumDuration: durationFromMs(Number(longer)),
+    order: order === "" ? TraceOrder.NEWEST : TraceOrder.SLOWEST,
+    startTime: ageMs === undefined ? undefined : timestampFromMs(Date.now() - ageMs),
+    endTime: before === "" ? undefined : { seconds: endNano / NANOS_PER_SECOND, nanos: Number(endNano % NANOS_PER_SECOND) },
+    limit: LIMIT,
+  };
+}
+
+/** Another filter begins at the newest traces again. */
+function change(name: string, value: string): void {
+  setParameters({ [name]: value, before: "" });
+}
+
+export function TracesPage() {
+  return (
+    <>
+      <PageHeader title="Traces">
+        <p class="muted">Commands, the cluster's own work, and the programs in guests. Failed and slow traces stay longest.</p>
+      </PageHeader>
+      <TraceSearch />
+    </>
+  );
+}
+
+/** @param vm its ID. Default: all of the project */
+export function TraceSearch({ vm = "" }: { readonly vm?: string }) {
+  const typed = parameterOf("q");
+  const text = useSettled(typed.trim());
+  const choice = readChoice();
+  const found = usePolled(({ telemetry }, call) => telemetry.searchTraces({ ...toRequest(choice), text, vm }, call), {
+    key: JSON.stringify([choice, text, vm]),
+    intervalMs: INTERVAL_MS,
+  });
+  return (
+    <>
+      <form class="filters" role="search" onSubmit={(event) => event.preventDefault()}>
+        <input
+          type="search"
+          aria-label="Search traces"
+          maxLength={200}
+          placeholder="Step, service, VM or trace ID"
+          value={typed}
+          onInput={({ currentTarget }) => change("q", currentTarget.value)}
+        />
+        {vm === "" && <SubjectSelect chosen={choice.of} />}
+        {selects.map(([name, label, choices]) => (
+          <Select
+            key={name}
+            label={label}
+            choices={choices}
+            chosen={choice[name]}
+            onChoose={(value) => change(name, value)}
+          />
+        ))}
+        {switches.map(([name, label]) => (
+          <label key={name}>
+            <input type="checkbox" checked={choice[name]} onChange={() => change(name, choice[name] ? "" : "yes")} /> {label}
+          </label>
+        ))}
+      </form>
+      <Loaded of={found}>{(value) => <FoundTraces found={value} choice={choice} hidesVm={vm !== ""} />}</Loaded>
+    </>
+  );
+}
+
+function SubjectSelect({ chosen }: { readonly chosen: string }) {
+  const { value: subjects = [] } = usePolled(
+    async ({ objects }, call) => {
+      const lists = [routeKind, groupKind].map(async (kind) => {
+        const { items } = await objects(kind).list({}, call);
+        return items.map(({ metadata }) => `${kind.name}/${metadata.name}`);
+      });
+      return (await Promise.all(lists)).flat();
+    },
+    { intervalMs: SUBJECTS_INTERVAL_MS },
+  );
+  const choices = [...new Set(["", ...subjects, chosen])].map((each) => [each, each.replace("/", " ") || "Whole project"] as const);
+  return <Select label="Route or group" choices={choices} chosen={chosen} onChoose={(value) => change("of", value)} />;
+}
+
+interface FoundProps {
+  readonly found: SearchTracesResponse;
+  readonly choice: Choice;
+  readonly hidesVm: boolean;
+}
+
+function FoundTraces({ found: { traces, silentNodes }, choice, hidesVm }: FoundProps) {
+  const shown = columns.filter((column) => !hidesVm || column !== vmColumn);
+  const last = traces.at(LIMIT - 1);
+  return (
+    <>
+      {silentNodes.length > 0 && <p class="muted">Traces may be missing, because these nodes do not respond: {silentNodes.join(", ")}.</p>}
+      {traces.length === 0 ? (
+        <Empty>No trace matches.</Empty>
+      ) : (
+        <Table label="Traces" columns={shown} rows={traces} keyOf={({ traceId }) => traceId} />
+      )}
+      {last && choice.order !== "" && <p class="muted">These are the slowest {LIMIT}.</p>}
+      <div class="actions">
+        {choice.before !== "" && (
+          <button type="button" onClick={() => setParameters({ before: "" })}>
+            Show the newest
+          </button>
+        )}
+        {last && choice.order === "" && (
+          <button type="button" onClick={() => setParameters({ before: String(last.startTimeUnixNano) })}>
+            Show older ones
+          </button>
+        )}
+      </div>
+    </>
+  );
+}
+
+const vmColumn: Column<TraceSummary> = {
+  title: "VM",
+  shownFrom: "medium",
+  cell: ({ vmName }) => vmName !== "" && <Link href={vmPath(vmName)}>{vmName}</Link>,
+};
+
+const columns: readonly Column<TraceSummary>[] = [
+  {
+    title: "Trace",
+    kind: "name",
+    cell: ({ traceId, name }) => <Link href={tracePath(traceId)}>{shortName(name) || traceId}</Link>,
+  },
+  {
+    title: "Result",
+    cell: ({ failed }) => <StateMark state={failed ? "failed" : "ok"} kind={failed ? "failed" : "running"} />,
+  },
+  vmColumn,
+  { title: "Route", shownFrom: "wide", cell: ({ route }) => route },
+  { title: "Service", shownFrom: "wide", cell: ({ service }) => service },
+  { title: "Steps", kind: "number", shownFrom: "wide", cell: ({ spans }) => spans },
+  { title: "Duration", kind: "number", cell: durationText },
+  { title: "Began", shownFrom: "medium", cell: (trace) => <Began at={trace} /> },
+];

@@ -1,0 +1,51 @@
+/** One trace, with the lines that its programs have logged. */
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import type { Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { textAttribute } from "#view/log/trace-logs.ts";
+import { inProject, vmPath } from "#view/paths.ts";
+import { shortName } from "#view/trace-texts.ts";
+import { TraceLines } from "../log/trace-lines.tsx";
+import { Link } from "../parts/link.tsx";
+import { Loaded, PageHeader, Section, Time } from "../parts/parts.tsx";
+import { useTrace, Waterfall } from "./waterfall.tsx";
+
+export function TracePage({ traceId }: { readonly traceId: string }) {
+  const trace = useTrace(traceId);
+  const spans = trace.value?.spans ?? [];
+  return (
+    <>
+      <PageHeader title={shortName(spans[0]?.name ?? "") || "Trace"}>
+        <TraceSubject spans={spans} />
+      </PageHeader>
+      <Section title="Steps">
+        <Loaded of={trace}>{(value) => <Waterfall trace={value} />}</Loaded>
+        {trace.failure?.code === "TRACE_NOT_FOUND" && <Link href="/traces">Show the traces that the nodes have</Link>}
+      </Section>
+      {trace.value && <TraceLines trace={trace.value} />}
+    </>
+  );
+}
+
+/** @param spans oldest first */
+function TraceSubject({ spans }: { readonly spans: readonly Span[] }) {
+  const [first] = spans;
+  if (first === undefined) return null;
+  const ofVm = spans.find((span) => "blixard.vm.name" in span.attributes) ?? first;
+  const [name, project] = [textAttribute(ofVm, "blixard.vm.name"), textAttribute(ofVm, "blixard.project.name")];
+  return (
+    <p class="muted">
+      A trace{" "}
+      {name === "" ? null : (
+        <>
+          of <Link href={inProject(vmPath(name), project)}>{name}</Link>{" "}
+        </>
+      )}
+      that began <Began at={first} />
+    </p>
+  );
+}
+
+export function Began({ at }: { readonly at: Pick<Span, "startTimeUnixNano"> }) {
+  return <Time at={timestampFromMs(Number(at.startTimeUnixNano / 1_000_000n))} />;
+}
+
