@@ -127,7 +127,16 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "peer",
     "api",
   ],
-  web: ["model", "kinds", "wire", "view", "api/call/errors.ts", "api/call/method-rules.ts", "api/call/write-response.ts", "gen/api"],
+  web: [
+    "model",
+    "kinds",
+    "wire",
+    "view",
+    "api/call/errors.ts",
+    "api/call/method-rules.ts",
+    "api/call/write-response.ts",
+    "gen/api",
+  ],
   cli: [
     "peer/expect-agent.ts",
     "peer/silence.ts",

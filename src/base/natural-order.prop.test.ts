@@ -15,7 +15,10 @@ test("the order is total, so that pages have every name once", () => {
       const sorted = names.toSorted(compareNaturally);
       for (const [index, earlier] of sorted.entries())
         for (const later of sorted.slice(index + 1))
-          assert.ok(compareNaturally(earlier, later) < 0 && compareNaturally(later, earlier) > 0, `${earlier} ${later}`);
+          assert.ok(
+            compareNaturally(earlier, later) < 0 && compareNaturally(later, earlier) > 0,
+            `${earlier} ${later}`,
+          );
     }),
   );
 });

@@ -11,6 +11,12 @@ test("a command that shows something leads to its page, in its project", () => {
 });
 
 test("changes, placeholders and other programs lead nowhere", () => {
-  for (const command of ["blixard vm delete db", "blixard vm get NAME", "blixard config get x", "blixard vm get //x", "ls"])
+  for (const command of [
+    "blixard vm delete db",
+    "blixard vm get NAME",
+    "blixard config get x",
+    "blixard vm get //x",
+    "ls",
+  ])
     assert.equal(pathOfCommand(command), undefined, command);
 });

@@ -17,7 +17,8 @@ export function parseFindText(typed: string): SearchText {
 export function addressesOf(object: ObjectOf): readonly string[] {
   if (isMessage(object, RouteSchema)) return [object.spec?.host ?? "", ...(object.spec?.aliases ?? [])];
   if (isMessage(object, CertificateSchema)) return object.spec?.hosts ?? [];
-  if (isMessage(object, ServiceSchema)) return [object.assigned?.address, object.spec?.address].flatMap((each) => each || []);
+  if (isMessage(object, ServiceSchema))
+    return [object.assigned?.address, object.spec?.address].flatMap((each) => each || []);
   return [];
 }
 

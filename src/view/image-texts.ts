@@ -70,7 +70,12 @@ export function templateProperties({ template }: GetTemplateResponse): readonly 
 }
 
 /** Says which disks a restore has brought back, and why others stay as they are. */
-export function snapshotRestoredLines(vm: string, name: string, snapshot: VmSnapshot | undefined, quote = (command: string): string => command): readonly string[] {
+export function snapshotRestoredLines(
+  vm: string,
+  name: string,
+  snapshot: VmSnapshot | undefined,
+  quote = (command: string): string => command,
+): readonly string[] {
   const { disks = [], missingDisks = [], image = "" } = snapshot ?? {};
   if (missingDisks.length === 0) return [`the disks of ${vm} are as in ${name}`];
   function explain(disk: string): string {

@@ -35,7 +35,8 @@ test("a VM and a service with the same name are two ends, each with its own flow
     vmCount: 2,
     services: new Map([["old", ["old"]]]),
   });
-  const describe = (wanted: string) => ends.filter(({ id }) => id === wanted).map(({ kind, name }) => `${kind} ${name}`);
+  const describe = (wanted: string) =>
+    ends.filter(({ id }) => id === wanted).map(({ kind, name }) => `${kind} ${name}`);
   assert.deepEqual(
     links.map(({ source, kind, target }) => [...describe(source), kind, ...describe(target)].join(", ")),
     ["vm app, refused, service old", "vm app, allowed, vm old", "service old, member, vm old"],

@@ -26,7 +26,12 @@ export const failedRelease = {
     logLine: "The price is missing.",
   },
 };
-const silence = { project: "default", reason: "The new machine comes on Monday", caller: "user ada", endTime: ago(-600) };
+const silence = {
+  project: "default",
+  reason: "The new machine comes on Monday",
+  caller: "user ada",
+  endTime: ago(-600),
+};
 const waitingVm = {
   id: "77c0de11",
   severity: WARNING,
@@ -51,7 +56,13 @@ export const lostNode = {
   path: "/nodes/node-1",
 };
 
-const release = (name: string, version: number, state: string) => ({ kind: "group", name, version, state, time: ago(7) });
+const release = (name: string, version: number, state: string) => ({
+  kind: "group",
+  name,
+  version,
+  state,
+  time: ago(7),
+});
 const services = [
   {
     name: "web",
@@ -89,8 +100,26 @@ export const problemScript: Script = {
 
 export const serviceEntries = [
   { time: ago(300), actor: "user ada", message: "created it" },
-  { time: ago(12), kind: "failover", actor: "scheduler", message: "moved web-2 from node-3 to node-2", reasons: ["node-3 was lost"] },
+  {
+    time: ago(12),
+    kind: "failover",
+    actor: "scheduler",
+    message: "moved web-2 from node-3 to node-2",
+    reasons: ["node-3 was lost"],
+  },
   { time: ago(11), kind: "member_serving", actor: "leader", message: "web-2 began to serve on node-2" },
-  { time: ago(9), kind: "preparing", actor: "user ada", message: "version 7 of web was requested", path: "/groups/web/7" },
-  { time: ago(3), kind: "problem", actor: "leader", message: failedRelease.title, path: `/problems?id=${failedRelease.id}` },
+  {
+    time: ago(9),
+    kind: "preparing",
+    actor: "user ada",
+    message: "version 7 of web was requested",
+    path: "/groups/web/7",
+  },
+  {
+    time: ago(3),
+    kind: "problem",
+    actor: "leader",
+    message: failedRelease.title,
+    path: `/problems?id=${failedRelease.id}`,
+  },
 ];

@@ -393,7 +393,11 @@ export const shopScript: Script = {
       span("4", "2", "vm.wait", "blixard", 130, 500, attribute("blixard.vm.wait_reason", "suitable_node")),
       span("5", "2", "vm.start", "blixard", 500, 1_900),
       span("6", "5", "guest.boot", "blixard-guest", 700, 1_900),
-      span("7", "5", "GET /cart", "shop", 1_900, 1_980, { error: true, statusMessage: "the database does not answer", ...attribute("blixard.vm.name", "web-2") }),
+      span("7", "5", "GET /cart", "shop", 1_900, 1_980, {
+        error: true,
+        statusMessage: "the database does not answer",
+        ...attribute("blixard.vm.name", "web-2"),
+      }),
     ],
   }),
 };

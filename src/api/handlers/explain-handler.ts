@@ -68,7 +68,10 @@ export function createExplainHandler(ports: ServerPorts): ServiceImpl<typeof Exp
     explainService(request) {
       const service = find(serviceKind, request);
       const { summary, entries } = explainObject(serviceKind, service);
-      const partsOf = indexServiceParts(cache.snapshot(), service.metadata.project, { nowMs: clock.now(), withEnded: true });
+      const partsOf = indexServiceParts(cache.snapshot(), service.metadata.project, {
+        nowMs: clock.now(),
+        withEnded: true,
+      });
       const { groups, vms, problems } = partsOf(service);
       const ofParts = [
         ...groups.flatMap(groupTimeline),
@@ -101,6 +104,9 @@ export function createExplainHandler(ports: ServerPorts): ServiceImpl<typeof Exp
   };
 }
 
-const toMessage = mapModel<Omit<TimelineEntry, "sortTimeMs"> & { readonly path?: string }>().oneWayTo(TimelineEntrySchema, {
-  traceId: { property: "trace", toWire: (trace: { readonly traceId: string }) => trace.traceId },
-});
+const toMessage = mapModel<Omit<TimelineEntry, "sortTimeMs"> & { readonly path?: string }>().oneWayTo(
+  TimelineEntrySchema,
+  {
+    traceId: { property: "trace", toWire: (trace: { readonly traceId: string }) => trace.traceId },
+  },
+);

@@ -58,7 +58,8 @@ export async function summarizeServices({ view, principal, nowMs, turns }: Readi
 
 function summarize(service: ObjectOf<Service>, { routes, groups, vms, problems }: ServiceParts): ServiceSummary {
   const { project, name } = service.metadata;
-  const namesOf = (objects: readonly ObjectOf[]) => objects.slice(0, MAXIMUM_NAMES).map(({ metadata }) => metadata.name);
+  const namesOf = (objects: readonly ObjectOf[]) =>
+    objects.slice(0, MAXIMUM_NAMES).map(({ metadata }) => metadata.name);
   const urls = routes.filter(({ spec }) => !spec.disabled).map(({ spec }) => urlOf(spec));
   const singleVms = vms.filter(({ intent }) => intent.owner === undefined);
   const releases = [...groups.flatMap(releaseOfGroup), ...singleVms.map(releaseOfVm)];

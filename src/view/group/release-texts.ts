@@ -61,7 +61,8 @@ export function aftermathText(group: Group, { number, baseVersion }: GroupVersio
   if (goodVersion > number) return `Version ${goodVersion} has been released since.`;
   const members = group.status?.members ?? [];
   const left = members.filter(({ version }) => version === number).length;
-  if (left > 0) return `The group is going back to version ${goodVersion}, and still has ${countText(left, "member")} of this one.`;
+  if (left > 0)
+    return `The group is going back to version ${goodVersion}, and still has ${countText(left, "member")} of this one.`;
   const isNewest = versions[0]?.number === number;
   return `The group went back to version ${isNewest ? goodVersion : baseVersion}.`;
 }

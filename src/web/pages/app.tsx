@@ -85,7 +85,9 @@ function Console({ address }: { readonly address: Address }) {
       <Navigation address={address} />
       <main id="main" tabIndex={-1}>
         <NodeStanding>
-          <Results><Fragment key={`${project}/${noun}/${name}`}>{page}</Fragment></Results>
+          <Results>
+            <Fragment key={`${project}/${noun}/${name}`}>{page}</Fragment>
+          </Results>
         </NodeStanding>
       </main>
     </CallerContext.Provider>

@@ -400,6 +400,7 @@ function powers(spec: ServiceSpec): readonly Power[] {
 }
 
 export function publishedAddressesOf(spec: ServiceSpec): readonly string[] {
-  return hostPortsOf(spec)
-    .map(({ hostAddress, hostPort: port, protocol }) => `${hostAddress}:${servicePortText({ port, protocol })}`);
+  return hostPortsOf(spec).map(
+    ({ hostAddress, hostPort: port, protocol }) => `${hostAddress}:${servicePortText({ port, protocol })}`,
+  );
 }

@@ -147,8 +147,11 @@ function undoing({ id, file }: Apply): Change {
     answer: "Undo",
     isDangerous: true,
     async run({ applies }, { operationId }) {
- const { apply } = await applies.undoApply({ id, operationId });
- return { text: `The apply of ${file} is being undone.`, link: apply && ["Show how it goes", applyPath(apply.id)] };
- },
+      const { apply } = await applies.undoApply({ id, operationId });
+      return {
+        text: `The apply of ${file} is being undone.`,
+        link: apply && ["Show how it goes", applyPath(apply.id)],
+      };
+    },
   };
 }

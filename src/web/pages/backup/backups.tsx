@@ -94,7 +94,11 @@ export function VmBackups({ vm }: { readonly vm: Vm }) {
       title="Backups"
       aside={
         <div class="actions">
-          {buttons?.length === 0 && mayAddTarget ? <Link href={objectPath(backupTargetKind)}>Add a backup target</Link> : buttons}
+          {buttons?.length === 0 && mayAddTarget ? (
+            <Link href={objectPath(backupTargetKind)}>Add a backup target</Link>
+          ) : (
+            buttons
+          )}
         </div>
       }
     >
@@ -207,9 +211,9 @@ function creating(vm: Vm, target: string): Change {
     command: () => commandInProject("backup", "create", vm.name, "--target", target),
     answer: `Back up to ${target}`,
     async run({ backups }, { operationId }) {
- await backups.createBackup({ vm: vm.id, target, operationId });
- return { text: `The backup of ${vm.name} has begun. ${FOLLOW_JOB}` };
- },
+      await backups.createBackup({ vm: vm.id, target, operationId });
+      return { text: `The backup of ${vm.name} has begun. ${FOLLOW_JOB}` };
+    },
   };
 }
 
@@ -223,9 +227,9 @@ function testing(backup: Backup): Change {
     command: () => commandInProject("backup", "verify", id, "--target", target, "--boot"),
     answer: "Test",
     async run({ backups }, { operationId }) {
- await backups.verifyBackup({ backup: { name: id, target }, boot: true, operationId });
- return { text: `The test has begun. ${FOLLOW_JOB}` };
- },
+      await backups.verifyBackup({ backup: { name: id, target }, boot: true, operationId });
+      return { text: `The test has begun. ${FOLLOW_JOB}` };
+    },
   };
 }
 
@@ -241,8 +245,12 @@ function restoring(backup: Backup): Change {
     command: (name) => commandInProject("backup", "restore", id, "--target", target, "--as", name),
     answer: "Restore",
     async run({ backups }, { name, operationId }) {
- await backups.restoreBackup({ name, operationId, backup: { name: id, target } });
- return { text: `The restore as ${name} has begun. ${FOLLOW_JOB}`, opens: "/backups", link: [`Show ${name}`, isOfVolume(backup) ? objectPath(volumeKind, name) : vmPath(name)] };
- },
+      await backups.restoreBackup({ name, operationId, backup: { name: id, target } });
+      return {
+        text: `The restore as ${name} has begun. ${FOLLOW_JOB}`,
+        opens: "/backups",
+        link: [`Show ${name}`, isOfVolume(backup) ? objectPath(volumeKind, name) : vmPath(name)],
+      };
+    },
   };
 }

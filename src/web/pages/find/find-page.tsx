@@ -27,7 +27,11 @@ interface Match {
 }
 
 const columns: readonly Column<Match>[] = [
-  { title: "Name", kind: "name", cell: ({ name, path, project }) => <Link href={pathInProject(path, project)}>{name}</Link> },
+  {
+    title: "Name",
+    kind: "name",
+    cell: ({ name, path, project }) => <Link href={pathInProject(path, project)}>{name}</Link>,
+  },
   { title: "Kind", cell: ({ noun }) => noun },
   { title: "Project", cell: ({ project }) => project },
   { title: "Details", kind: "prose", cell: ({ detail }) => detail },
@@ -66,7 +70,10 @@ function Matches({ typed }: { readonly typed: string }) {
       ]);
       const items = parts.flatMap((part) => byName(part.items, ({ name }) => name));
       const isExact = ({ name }: Match): number => Number(name === search.text);
-      return { items: items.toSorted((one, other) => isExact(other) - isExact(one)), isComplete: parts.every((part) => part.isComplete) };
+      return {
+        items: items.toSorted((one, other) => isExact(other) - isExact(one)),
+        isComplete: parts.every((part) => part.isComplete),
+      };
     },
     { key: typed, intervalMs: INTERVAL_MS },
   );
@@ -78,11 +85,18 @@ function Matches({ typed }: { readonly typed: string }) {
           {items.length === 0 ? (
             <Empty>
               <p>
-                Nothing matches, in any project that you may see. What was deleted may be in the <Link href="/trash">trash</Link>.
+                Nothing matches, in any project that you may see. What was deleted may be in the{" "}
+                <Link href="/trash">trash</Link>.
               </p>
             </Empty>
           ) : (
-            <Table label="Matches" columns={shown} rows={items} keyOf={({ project, path }) => `${project} ${path}`} stacks />
+            <Table
+              label="Matches"
+              columns={shown}
+              rows={items}
+              keyOf={({ project, path }) => `${project} ${path}`}
+              stacks
+            />
           )}
           {!isComplete && <p class="muted">There are more. Type more of the name, or add a label.</p>}
         </>
@@ -91,7 +105,12 @@ function Matches({ typed }: { readonly typed: string }) {
   );
 }
 
-function findObjects({ objects }: NodeCalls, call: CallOptions, kind: Kind, { labels, text }: SearchText): Promise<Listed<Match>> {
+function findObjects(
+  { objects }: NodeCalls,
+  call: CallOptions,
+  kind: Kind,
+  { labels, text }: SearchText,
+): Promise<Listed<Match>> {
   const readPage = (page: object) => objects(kind).list({ ...page, labels, allProjects: true }, call);
   return listAll(readPage, call, ({ items }) =>
     items
@@ -107,7 +126,10 @@ function findObjects({ objects }: NodeCalls, call: CallOptions, kind: Kind, { la
 }
 
 async function findVms(calls: NodeCalls, call: CallOptions, { labels, text }: SearchText): Promise<Listed<Match>> {
-  const { vms, matchCount } = await calls.vms.searchVms({ filter: { labels }, text, allProjects: true, pageSize: PAGE_LENGTH }, call);
+  const { vms, matchCount } = await calls.vms.searchVms(
+    { filter: { labels }, text, allProjects: true, pageSize: PAGE_LENGTH },
+    call,
+  );
   const items = vms.map(({ name, project, spec }) => {
     const detail = `${spec?.image} ${labelsText(spec?.labels ?? {})}`.trim();
     return { noun: "VM", name, project, path: vmPath(name), detail };
@@ -118,7 +140,15 @@ async function findVms(calls: NodeCalls, call: CallOptions, { labels, text }: Se
 async function findNodes(calls: NodeCalls, call: CallOptions, { labels, text }: SearchText): Promise<Listed<Match>> {
   const { nodes } = await calls.nodes.listNodes({}, call);
   const items = nodes
-    .filter((node) => node.id.includes(text) && Object.entries(labels).every(([key, value]) => node.labels[key] === value))
-    .map((node) => ({ noun: "node", name: node.id, project: "", path: nodePath(node.id), detail: labelsText(node.labels) }));
+    .filter(
+      (node) => node.id.includes(text) && Object.entries(labels).every(([key, value]) => node.labels[key] === value),
+    )
+    .map((node) => ({
+      noun: "node",
+      name: node.id,
+      project: "",
+      path: nodePath(node.id),
+      detail: labelsText(node.labels),
+    }));
   return { items, isComplete: true };
 }

@@ -47,7 +47,10 @@ const links: readonly Entry[] = [
 ];
 const groups: readonly Group[] = ["", "Compute", "Storage", "Networking", "Cluster"];
 
-const unlinkedTitles = new Map([["/create", "Create a VM"], ["/find", "Find"]]);
+const unlinkedTitles = new Map([
+  ["/create", "Create a VM"],
+  ["/find", "Find"],
+]);
 
 export function titleOfPath(path: string): string {
   return unlinkedTitles.get(path) ?? links.find((link) => link[1] === path)?.[2] ?? "Not found";
@@ -97,7 +100,8 @@ export function Navigation({ address }: { readonly address: Address }) {
 function CallerName() {
   const { principal, isGuessed = false } = useCaller();
   if (isGuessed || principal.kind === "anonymous") return null;
-  const [name, roles] = principal.kind === "user" ? [principal.name, describeGrants(principal)] : ["the node's owner", "admin"];
+  const [name, roles] =
+    principal.kind === "user" ? [principal.name, describeGrants(principal)] : ["the node's owner", "admin"];
   return (
     <p class="caller">
       You are <strong>{name}</strong>: {roles}

@@ -57,9 +57,9 @@ function scaling(group: ObjectOf<Group>): Change {
     command: (count) => commandInProject("group", "scale", metadata.name, count),
     answer: "Scale",
     async run({ groups }, { operationId, name: count }) {
- await groups.scaleGroup({ name: metadata.id, count: Number(count), operationId });
- return { text: `The count of ${metadata.name} is now ${count}.` };
- },
+      await groups.scaleGroup({ name: metadata.id, count: Number(count), operationId });
+      return { text: `The count of ${metadata.name} is now ${count}.` };
+    },
   };
 }
 
@@ -71,9 +71,9 @@ function restarting({ metadata }: ObjectOf<Group>): Change {
     command: () => commandInProject("group", "restart", metadata.name),
     answer: "Restart",
     async run({ groups }, { operationId }) {
- const changed = await groups.restartGroup({ name: metadata.id, operationId });
- return { text: `A release replaces the members of ${metadata.name}.`, link: newestRelease(changed) };
- },
+      const changed = await groups.restartGroup({ name: metadata.id, operationId });
+      return { text: `A release replaces the members of ${metadata.name}.`, link: newestRelease(changed) };
+    },
   };
 }
 
@@ -90,9 +90,9 @@ function changesOfVersion(group: ObjectOf<Group>, version: GroupVersion): readon
     command: () => commandInProject("group", "undo", name, "--to", String(toVersion)),
     answer,
     async run({ groups }, { operationId }) {
- const changed = await groups.undoGroup({ name: id, toVersion, generation, operationId });
- return { text: `${name} returns to version ${toVersion}.`, link: newestRelease(changed) };
- },
+      const changed = await groups.undoGroup({ name: id, toVersion, generation, operationId });
+      return { text: `${name} returns to version ${toVersion}.`, link: newestRelease(changed) };
+    },
   });
   const promoting: Change = {
     method: GroupService.method.promoteGroup,
@@ -101,9 +101,9 @@ function changesOfVersion(group: ObjectOf<Group>, version: GroupVersion): readon
     command: () => commandInProject("group", "promote", name),
     answer: "Promote",
     async run({ groups }, { operationId }) {
- const changed = await groups.promoteGroup({ name: id, generation, operationId });
- return { text: `Version ${number} of ${name} is promoted.`, link: newestRelease(changed) };
- },
+      const changed = await groups.promoteGroup({ name: id, generation, operationId });
+      return { text: `Version ${number} of ${name} is promoted.`, link: newestRelease(changed) };
+    },
   };
   if (goodVersion === 0 || number === goodVersion) return [];
   if (release?.state === ReleaseState.SUCCEEDED) return [returning(number, "Return to this version")];

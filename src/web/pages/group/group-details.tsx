@@ -138,8 +138,19 @@ function Traffic({ group, service }: GroupProps & { readonly service: string }) 
   const charts = useMemo(() => traffic && planTrafficCharts(traffic, groupTimeline(group)), [traffic, group]);
   return (
     <Section title={`Traffic of service ${service}`} aside={choices}>
-      <Loaded of={loading}>{(value) => charts && <><TrafficCharts traffic={value} charts={charts} /><MarkList of={charts} /></>}</Loaded>
-      <p><Link href={objectPath(serviceKind, service)}>Show the service and its timeline</Link></p>
+      <Loaded of={loading}>
+        {(value) =>
+          charts && (
+            <>
+              <TrafficCharts traffic={value} charts={charts} />
+              <MarkList of={charts} />
+            </>
+          )
+        }
+      </Loaded>
+      <p>
+        <Link href={objectPath(serviceKind, service)}>Show the service and its timeline</Link>
+      </p>
     </Section>
   );
 }

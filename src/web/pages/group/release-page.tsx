@@ -95,7 +95,10 @@ function Release({ group, version }: { readonly group: ObjectOf<Group>; readonly
   const members = group.status?.members.filter((member) => member.version === version.number) ?? [];
   return (
     <>
-      <Warnings of={hasFailed ? [`The release has failed: ${releaseReason(version)}. ${aftermathText(group, version)}`] : []} isFailure />
+      <Warnings
+        of={hasFailed ? [`The release has failed: ${releaseReason(version)}. ${aftermathText(group, version)}`] : []}
+        isFailure
+      />
       {hasFailed && <FailedRequest group={group.metadata.name} version={version} />}
       <div class="columns">
         <Section title="Release">

@@ -88,9 +88,9 @@ function Sources<T extends Image | Template>({ noun, list, columns: own, childre
     answer: "Delete",
     isDangerous: true,
     async run({ images }, { operationId }) {
- await images.deleteImage({ name, operationId });
- return { text: `The ${noun} ${name} is deleted.` };
- },
+      await images.deleteImage({ name, operationId });
+      return { text: `The ${noun} ${name} is deleted.` };
+    },
   });
   const columns: readonly Column<T>[] = [
     {
@@ -119,15 +119,19 @@ function Sources<T extends Image | Template>({ noun, list, columns: own, childre
       kind: "controls",
       cell: ({ name, project, usedBy }) => (
         <>
-          {mayCreate && <Link
-            class="button"
-            href={`/create?${noun}=${encodeURIComponent(name)}`}
-            aria-label={`Create a VM from ${name}`}
-          >
-            Create a VM
-          </Link>}
+          {mayCreate && (
+            <Link
+              class="button"
+              href={`/create?${noun}=${encodeURIComponent(name)}`}
+              aria-label={`Create a VM from ${name}`}
+            >
+              Create a VM
+            </Link>
+          )}
           {/* One that is only shared belongs to the cluster, and one that is used cannot be deleted. */}
-          {project === "" || usedBy.length > 0 ? null : <ChangeButton changes={changes} change={deleting(name)} subject={name} />}
+          {project === "" || usedBy.length > 0 ? null : (
+            <ChangeButton changes={changes} change={deleting(name)} subject={name} />
+          )}
         </>
       ),
     },

@@ -73,9 +73,9 @@ export function JobActions({ job }: JobProps) {
     command: () => commandInProject("job", "run", name),
     answer: "Run",
     async run({ jobs }, { operationId }) {
- await jobs.runJob({ name: id, operationId });
- return { text: `A run of ${name} is requested. The table of runs shows how it goes.` };
- },
+      await jobs.runJob({ name: id, operationId });
+      return { text: `A run of ${name} is requested. The table of runs shows how it goes.` };
+    },
   };
   const cancelling: Change = {
     method: JobService.method.cancelJob,
@@ -84,9 +84,9 @@ export function JobActions({ job }: JobProps) {
     command: () => commandInProject("job", "cancel", name),
     answer: "End the run",
     async run({ jobs }, { operationId }) {
- await jobs.cancelJob({ name: id, operationId });
- return { text: `The program of ${name} is asked to stop.` };
- },
+      await jobs.cancelJob({ name: id, operationId });
+      return { text: `The program of ${name} is asked to stop.` };
+    },
   };
   return (
     <>

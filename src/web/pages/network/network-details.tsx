@@ -92,7 +92,8 @@ function Details({ report: { flows, nodes, truncated }, subjects, map, stateOf }
       title: "Actions",
       kind: "controls",
       cell: (flow) =>
-        mayExplain && canExplain(flow, subjects) && (
+        mayExplain &&
+        canExplain(flow, subjects) && (
           <button
             type="button"
             aria-label={`Why: ${flow.source} to ${targetText(flow)}`}

@@ -17,7 +17,8 @@ const SHOWN_PROBLEMS = 5;
 export function RouteDetails({ route: { metadata, spec, status } }: { readonly route: Route }) {
   const name = status?.network ?? "";
   const inspected = usePolled(
-    async ({ connections }, call) => (name === "" ? [] : networkProblemTexts(await connections.inspectNetwork({ name }, call))),
+    async ({ connections }, call) =>
+      name === "" ? [] : networkProblemTexts(await connections.inspectNetwork({ name }, call)),
     { key: name, intervalMs: INTERVAL_MS },
   );
   if (spec === undefined || spec.service === "") return null;

@@ -20,7 +20,9 @@ import { Addresses, Health, LastRelease } from "./service-summary.tsx";
 
 export function ServiceDetails({ service }: { readonly service: Service }) {
   const { id = "", name = "" } = service.metadata ?? {};
-  const { loading, choices } = useHistory(({ usage }, history, call) => usage.getServiceTraffic({ service: name, history }, call));
+  const { loading, choices } = useHistory(({ usage }, history, call) =>
+    usage.getServiceTraffic({ service: name, history }, call),
+  );
   const summary = usePolled(({ explain }, call) => explain.summarizeServices({ name: id }, call), { key: id });
   const [known] = summary.value?.services ?? [];
   const explained = usePolled(({ explain }, call) => explain.explainService({ name: id }, call), {
@@ -41,7 +43,11 @@ export function ServiceDetails({ service }: { readonly service: Service }) {
           {(value) => <Entries entries={withRoutine ? value.entries : notable} marks={charts?.marks ?? []} />}
         </Loaded>
         <label>
-          <input type="checkbox" checked={withRoutine} onChange={() => setParameters({ routine: withRoutine ? "" : "yes" })} />{" "}
+          <input
+            type="checkbox"
+            checked={withRoutine}
+            onChange={() => setParameters({ routine: withRoutine ? "" : "yes" })}
+          />{" "}
           Also show when VMs joined, began to serve and left
         </label>
       </Section>
@@ -56,11 +62,17 @@ function Summary({ of: summary }: { readonly of: ServiceSummary }) {
     <Section title="Summary">
       <dl>
         <dt>Health</dt>
-        <dd><Health of={summary} /></dd>
+        <dd>
+          <Health of={summary} />
+        </dd>
         <dt>URL</dt>
-        <dd><Addresses urls={urls} /></dd>
+        <dd>
+          <Addresses urls={urls} />
+        </dd>
         <dt>Last release</dt>
-        <dd><LastRelease of={summary} /></dd>
+        <dd>
+          <LastRelease of={summary} />
+        </dd>
         <Parts title="Routes" kind="route" names={routes} />
         <Parts title="Groups" kind="group" names={groups} />
       </dl>
@@ -81,7 +93,9 @@ function Parts({ title, kind, names }: PartsProps) {
       {names.map((name) => (
         <dd key={name}>
           <Link href={objectPath({ plural: `${kind}s` }, name)}>{name}</Link> ·{" "}
-          <Link href={tracesPath(kind, name)} aria-label={`Traces of the ${kind} ${name}`}>Traces</Link>
+          <Link href={tracesPath(kind, name)} aria-label={`Traces of the ${kind} ${name}`}>
+            Traces
+          </Link>
         </dd>
       ))}
     </>

@@ -35,7 +35,12 @@ export function Health({ of: summary }: SummaryProps) {
       <StateMark state={health} kind={healthMarks[health]} />
       <p class="muted small">
         {servingCountText(summary)}
-        {problem && [" · ", <Link key="problem" href={problemPath(problem.id)}>{problem.title}</Link>]}
+        {problem && [
+          " · ",
+          <Link key="problem" href={problemPath(problem.id)}>
+            {problem.title}
+          </Link>,
+        ]}
       </p>
     </>
   );
@@ -65,7 +70,8 @@ export function LastRelease({ of: { lastRelease, project } }: SummaryProps) {
     <>
       <Link href={pathInProject(path, project)}>{title}</Link>
       <p class="muted small">
-        <StateMark state={lastRelease.state} kind={releaseMarks[lastRelease.state] ?? "starting"} /> <Time at={lastRelease.time} />
+        <StateMark state={lastRelease.state} kind={releaseMarks[lastRelease.state] ?? "starting"} />{" "}
+        <Time at={lastRelease.time} />
       </p>
     </>
   );

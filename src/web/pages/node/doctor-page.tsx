@@ -9,7 +9,17 @@ import { setParameters } from "../data/address.ts";
 import { useMay } from "../data/caller.ts";
 import { type Loading, usePolled } from "../data/live-data.ts";
 import { toFailure, useCalls } from "../data/node-calls.ts";
-import { Failure, Loaded, NotAllowed, PageHeader, Paragraph, Section, Select, Sentence, StateMark } from "../parts/parts.tsx";
+import {
+  Failure,
+  Loaded,
+  NotAllowed,
+  PageHeader,
+  Paragraph,
+  Section,
+  Select,
+  Sentence,
+  StateMark,
+} from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 
 const CONCURRENT_NODES = 3;

@@ -1,5 +1,11 @@
 /** One node: its state and why, what it uses, its VMs, and what happened to it. */
-import { type FailingTask, type GetNodeResponse, type Node, NodeService, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
+import {
+  type FailingTask,
+  type GetNodeResponse,
+  type Node,
+  NodeService,
+  NodeState,
+} from "#gen/api/blixard/v1/node_pb.ts";
 import {
   clockText,
   heldByStopped,
@@ -127,9 +133,9 @@ function NodeHeader({ node, summary, onChange }: NodeProps & { readonly summary:
     command: () => `blixard node ${verb} ${id}`,
     answer,
     async run({ nodes }, { operationId }) {
- await nodes[`${verb}Node`]({ node: id, operationId });
- return { text: `${id} ${policyResults[verb]}.` };
- },
+      await nodes[`${verb}Node`]({ node: id, operationId });
+      return { text: `${id} ${policyResults[verb]}.` };
+    },
   });
   const cordon = schedulable
     ? changeOf("cordon", "Cordon")
@@ -141,9 +147,11 @@ function NodeHeader({ node, summary, onChange }: NodeProps & { readonly summary:
   );
   const buttons = (
     <>
-      {mayDiagnose && isUp(node) && <Link class="button" href={`/doctor?node=${encodeURIComponent(id)}`}>
-        Doctor
-      </Link>}
+      {mayDiagnose && isUp(node) && (
+        <Link class="button" href={`/doctor?node=${encodeURIComponent(id)}`}>
+          Doctor
+        </Link>
+      )}
       <ChangeButton changes={changes} change={cordon} />
       {draining ? null : <ChangeButton changes={changes} change={drain} />}
     </>

@@ -26,16 +26,7 @@ import { ServiceDetails } from "../network/service-details.tsx";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import { Link } from "../parts/link.tsx";
 import { OtherProjects } from "../parts/other-projects.tsx";
-import {
-  CommandLine,
-  Loaded,
-  PageHeader,
-  Properties,
-  Section,
-  Sentence,
-  StateMark,
-  Time,
-} from "../parts/parts.tsx";
+import { CommandLine, Loaded, PageHeader, Properties, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
 import { byName, type Column, ListTable } from "../parts/table.tsx";
 import { EndedProblems, OpenProblems } from "../problem/subject-problems.tsx";
 import { PausePolicy } from "./pause-policy.tsx";
@@ -54,10 +45,13 @@ function commandOf(kind: Kind, ...words: readonly string[]): string {
 }
 
 export function ObjectsPage({ kind }: { readonly kind: Kind }) {
-  const list = usePolled(async ({ objects }, call) => {
-    const listed = await listAll(objects(kind).list, call, ({ items }) => items);
-    return { ...listed, items: byName(listed.items, ({ metadata }) => metadata.name) };
-  }, { intervalMs: INTERVAL_MS });
+  const list = usePolled(
+    async ({ objects }, call) => {
+      const listed = await listAll(objects(kind).list, call, ({ items }) => items);
+      return { ...listed, items: byName(listed.items, ({ metadata }) => metadata.name) };
+    },
+    { intervalMs: INTERVAL_MS },
+  );
   const command = commandOf(kind, "list");
   const title = kindTitle(kind);
   const columns: readonly Column<ObjectOf>[] = [
@@ -81,7 +75,14 @@ export function ObjectsPage({ kind }: { readonly kind: Kind }) {
       <PageHeader title={title}>
         <p class="muted">{`${kind.summary.charAt(0).toUpperCase()}${kind.summary.slice(1)}.`}</p>
       </PageHeader>
-      <ListTable label={title} list={list} columns={columns} keyOf={({ metadata }) => metadata.id} command={command} stacks>
+      <ListTable
+        label={title}
+        list={list}
+        columns={columns}
+        keyOf={({ metadata }) => metadata.id}
+        command={command}
+        stacks
+      >
         <NoObjects kind={kind} />
       </ListTable>
     </>
@@ -89,7 +90,9 @@ export function ObjectsPage({ kind }: { readonly kind: Kind }) {
 }
 
 function NoObjects({ kind }: { readonly kind: Kind }) {
-  const elsewhere = usePolled(({ objects }, call) => objects(kind).list({ allProjects: true, pageSize: OBJECTS_ELSEWHERE }, call));
+  const elsewhere = usePolled(({ objects }, call) =>
+    objects(kind).list({ allProjects: true, pageSize: OBJECTS_ELSEWHERE }, call),
+  );
   const projects = elsewhere.value?.items.map(({ metadata }) => metadata.project) ?? [];
   const mayCreate = useMay()(kind.methods.create);
   return (
@@ -151,12 +154,12 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
     isDangerous: true,
     // The request has the ID, because another object may have got the name meanwhile.
     async run({ objects }, { operationId }) {
- await objects(kind).delete({ name: metadata.id, operationId }, {});
- return { text: `The ${noun} ${metadata.name} is deleted.`, opens: objectPath(kind) };
- },
+      await objects(kind).delete({ name: metadata.id, operationId }, {});
+      return { text: `The ${noun} ${metadata.name} is deleted.`, opens: objectPath(kind) };
+    },
   });
   const hasLogs = logSourceKinds.some((each) => each === kind.name);
-  const isProtected = isMessage(object, VolumeSchema) && object.spec?.protect === true;
+  const isProtected = isMessage(object, VolumeSchema) && object.spec.protect;
   const hasActions = object !== undefined && !isDefaultProject(nameOf(kind, object));
   return (
     <>
@@ -180,7 +183,11 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
       <Loaded of={{ value: object, failure }}>
         {(known) => (
           <>
-            <OpenProblems subject={`${kind.name}/${known.metadata.name}`} warnings={kind.warnings?.(known) ?? []} isFailure={kind.isFailing?.(known) === true} />
+            <OpenProblems
+              subject={`${kind.name}/${known.metadata.name}`}
+              warnings={kind.warnings?.(known) ?? []}
+              isFailure={kind.isFailing?.(known) === true}
+            />
             {details}
             {isMessage(known, GroupSchema) && <GroupDetails group={known} />}
             {isMessage(known, JobSchema) && <JobDetails job={known} />}

@@ -22,9 +22,9 @@ export function PausePolicy({ policy: { metadata, spec } }: { readonly policy: O
     command: () => commandInProject("backup", "policy", answer.toLowerCase(), metadata.name),
     answer,
     async run({ objects }, { operationId }) {
- await objects(backupPolicyKind).update({ ...update, operationId }, {});
- return { text: `The backup policy ${metadata.name} is ${paused ? "paused" : "resumed"}.` };
- },
+      await objects(backupPolicyKind).update({ ...update, operationId }, {});
+      return { text: `The backup policy ${metadata.name} is ${paused ? "paused" : "resumed"}.` };
+    },
   };
   return (
     <>

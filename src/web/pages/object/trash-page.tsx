@@ -2,7 +2,14 @@
 import { type TrashItem, TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { objectPath, vmPath } from "#view/paths.ts";
-import { canRestore, kindText, purgeLossText, restoredSentences, restoreLossText, sizeText } from "#view/trash-texts.ts";
+import {
+  canRestore,
+  kindText,
+  purgeLossText,
+  restoredSentences,
+  restoreLossText,
+  sizeText,
+} from "#view/trash-texts.ts";
 import { commandInProject, quoteInProject } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
@@ -37,7 +44,14 @@ export function TrashPage() {
           stopped, with its volumes and secrets. If a restore loses later writes or a volume, you are asked first.
         </p>
       </PageHeader>
-      <ListTable label="Items in the trash" list={list} columns={columns} keyOf={({ id }) => id} command={command} stacks>
+      <ListTable
+        label="Items in the trash"
+        list={list}
+        columns={columns}
+        keyOf={({ id }) => id}
+        command={command}
+        stacks
+      >
         The trash is empty.
       </ListTable>
       {changes.dialog}

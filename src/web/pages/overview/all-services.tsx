@@ -38,7 +38,13 @@ export function AllServices() {
       {({ items, isComplete }) =>
         items.length > 0 && (
           <Section title="Services">
-            <Table label="All services" columns={columns} rows={items} keyOf={({ project, name }) => `${project}/${name}`} stacks />
+            <Table
+              label="All services"
+              columns={columns}
+              rows={items}
+              keyOf={({ project, name }) => `${project}/${name}`}
+              stacks
+            />
             {!isComplete && <Incomplete count={items.length} command="blixard service list --all-projects" />}
           </Section>
         )

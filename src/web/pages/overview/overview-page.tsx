@@ -64,7 +64,9 @@ function Workloads() {
     <>
       <UrgentProblems />
       <AllServices />
-      <Loaded of={useVmSummary()}>{({ states }) => (states.length === 0 ? <NoVms /> : <StateCounts states={states} />)}</Loaded>
+      <Loaded of={useVmSummary()}>
+        {({ states }) => (states.length === 0 ? <NoVms /> : <StateCounts states={states} />)}
+      </Loaded>
     </>
   );
 }

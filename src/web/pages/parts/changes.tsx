@@ -73,7 +73,8 @@ export function useChanges(onDone: () => void = () => undefined): Changes {
     setBusy(false);
   }
   return {
-    begin: (change) => (change.consequence === undefined ? void run(change, { name: "", choice: "" }) : setShown({ change })),
+    begin: (change) =>
+      change.consequence === undefined ? void run(change, { name: "", choice: "" }) : setShown({ change }),
     isBusy,
     dialog: shown && (
       <Question
@@ -175,8 +176,7 @@ function Question({ change, failure, isBusy, onConfirm, onClose }: QuestionProps
           </label>
         )}
         <p class="same">
-          In the terminal:{" "}
-          <CommandLine>{change.command(name || placeholder, choice)}</CommandLine>
+          In the terminal: <CommandLine>{change.command(name || placeholder, choice)}</CommandLine>
         </p>
         {failure === undefined ? null : <Failure error={failure} />}
         <footer>

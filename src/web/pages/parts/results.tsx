@@ -47,5 +47,7 @@ export function Results({ children }: { readonly children: ComponentChildren }) 
 
 /** The texts that the CLI prints as lines may lack their capital and their period. */
 export function joinSentences(lines: readonly string[]): string {
-  return lines.map((line) => `${line.charAt(0).toUpperCase()}${line.slice(1)}${line.endsWith(".") ? "" : "."}`).join(" ");
+  return lines
+    .map((line) => `${line.charAt(0).toUpperCase()}${line.slice(1)}${line.endsWith(".") ? "" : "."}`)
+    .join(" ");
 }

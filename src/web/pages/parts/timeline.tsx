@@ -61,7 +61,15 @@ function Entry({ entry, mark }: { readonly entry: TimelineEntry; readonly mark: 
       ))}
       <p class="muted">
         <Time at={time} /> · {actor}
-        {links.map(([title, href]) => href !== "" && [" · ", <Link key={title} href={href}>{title}</Link>])}
+        {links.map(
+          ([title, href]) =>
+            href !== "" && [
+              " · ",
+              <Link key={title} href={href}>
+                {title}
+              </Link>,
+            ],
+        )}
       </p>
     </li>
   );

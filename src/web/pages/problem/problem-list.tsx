@@ -38,7 +38,8 @@ function Item({ problem, changes }: Omit<ProblemListProps, "problems"> & { reado
       </h3>
       <Period problem={problem} />
       <p>
-        <Sentence text={reason} /> {changes === undefined && <Link href={problemPath(id)}>{isOpen(problem) ? "What to do" : "Details"}</Link>}
+        <Sentence text={reason} />{" "}
+        {changes === undefined && <Link href={problemPath(id)}>{isOpen(problem) ? "What to do" : "Details"}</Link>}
       </p>
       {changes && <Details problem={problem} changes={changes} />}
     </li>
@@ -80,7 +81,11 @@ function Details({ problem, changes }: { readonly problem: Problem; readonly cha
         {failedTraceId !== "" && traceLink(failedTraceId, "Show the failed request")}
         {traceId !== "" && traceId !== failedTraceId && traceLink(traceId, "Show trace")}
         {isChangeable && (
-          <ChangeButton changes={changes} change={silence ? unsilencing(silence) : silencing(problem)} subject={title} />
+          <ChangeButton
+            changes={changes}
+            change={silence ? unsilencing(silence) : silencing(problem)}
+            subject={title}
+          />
         )}
       </div>
     </>

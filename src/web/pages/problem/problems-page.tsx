@@ -20,11 +20,21 @@ export function ProblemsPage() {
     <>
       <PageHeader title={id === "" ? "Problems" : "Problem"}>
         <p class="muted">
-          {id === "" ? "What is wrong in all projects that you may see, and what was wrong in the last week." : <Link href="/problems">All problems</Link>}
+          {id === "" ? (
+            "What is wrong in all projects that you may see, and what was wrong in the last week."
+          ) : (
+            <Link href="/problems">All problems</Link>
+          )}
         </p>
       </PageHeader>
       <Loaded of={known}>
-        {(value) => id === "" ? <All known={value} isCurrent={isCurrent} changes={changes} /> : <One id={id} problems={value.items} changes={changes} />}
+        {(value) =>
+          id === "" ? (
+            <All known={value} isCurrent={isCurrent} changes={changes} />
+          ) : (
+            <One id={id} problems={value.items} changes={changes} />
+          )
+        }
       </Loaded>
       {changes.dialog}
     </>
@@ -62,7 +72,8 @@ interface PartProps {
 
 function One({ id, problems, changes }: Omit<PartProps, "title"> & { readonly id: string; readonly changes: Changes }) {
   const own = problems.filter((problem) => problem.id === id);
-  if (own.length === 0) return <Empty>There is no such problem, or you may not see it. One that has ended is kept for a week.</Empty>;
+  if (own.length === 0)
+    return <Empty>There is no such problem, or you may not see it. One that has ended is kept for a week.</Empty>;
   return (
     <>
       <Part title="It lasts" problems={own.filter(isOpen)} changes={changes} />

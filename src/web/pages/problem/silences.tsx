@@ -56,7 +56,13 @@ export function unsilencing({ target, project }: Silence): Change {
 }
 
 /** These silences match no problem now, but would hide one that returns. */
-export function IdleSilences({ silences, changes }: { readonly silences: readonly Silence[]; readonly changes: Changes }) {
+export function IdleSilences({
+  silences,
+  changes,
+}: {
+  readonly silences: readonly Silence[];
+  readonly changes: Changes;
+}) {
   if (silences.length === 0) return null;
   const columns: readonly Column<Silence>[] = [
     { title: "Of", kind: "name", cell: ({ target }) => target },
@@ -64,11 +70,21 @@ export function IdleSilences({ silences, changes }: { readonly silences: readonl
     { title: "Reason", kind: "prose", cell: ({ reason }) => reason },
     { title: "By", cell: ({ caller }) => caller },
     { title: "Ends", cell: ({ endTime }) => <Time at={endTime} /> },
-    changesColumn(changes, ({ target }) => `of ${target}`, (silence: Silence) => [unsilencing(silence)]),
+    changesColumn(
+      changes,
+      ({ target }) => `of ${target}`,
+      (silence: Silence) => [unsilencing(silence)],
+    ),
   ];
   return (
     <Section title="Other silences" aside={<p>They match no problem now.</p>}>
-      <Table label="Table of silences" columns={columns} rows={silences} keyOf={({ project, target }) => `${project} ${target}`} stacks />
+      <Table
+        label="Table of silences"
+        columns={columns}
+        rows={silences}
+        keyOf={({ project, target }) => `${project} ${target}`}
+        stacks
+      />
     </Section>
   );
 }

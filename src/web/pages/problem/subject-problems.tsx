@@ -18,8 +18,17 @@ export function OpenProblems({ subject, warnings = [], isFailure = false }: Open
   const known = useProblemsOf(subject, false);
   const changes = useChanges(known.reload);
   const problems = known.value?.items ?? [];
-  const told = problems.map(({ reason }) => reason).join(" ").toLowerCase();
-  const isTold = (warning: string): boolean => told.includes(warning.split(/[.;](?: |$)/, 1).join("").toLowerCase());
+  const told = problems
+    .map(({ reason }) => reason)
+    .join(" ")
+    .toLowerCase();
+  const isTold = (warning: string): boolean =>
+    told.includes(
+      warning
+        .split(/[.;](?: |$)/, 1)
+        .join("")
+        .toLowerCase(),
+    );
   return (
     <>
       {problems.length > 0 && (

@@ -18,10 +18,27 @@ const INTERVAL_MS = 10_000;
 const SUBJECTS_INTERVAL_MS = 60_000;
 const NANOS_PER_SECOND = 1_000_000_000n;
 
-const sources = [["", "All sources"], ["cluster", "Commands and the cluster"], ["programs", "Programs in guests"]] as const;
-const times = [["", "Any time"], ["15m", "Last 15 minutes"], ["1h", "Last hour"], ["24h", "Last day"]] as const;
-const durations = [["", "Any duration"], ["100", "At least 100 ms"], ["1000", "At least 1 s"], ["10000", "At least 10 s"]] as const;
-const orders = [["", "Newest first"], ["slowest", "Slowest first"]] as const;
+const sources = [
+  ["", "All sources"],
+  ["cluster", "Commands and the cluster"],
+  ["programs", "Programs in guests"],
+] as const;
+const times = [
+  ["", "Any time"],
+  ["15m", "Last 15 minutes"],
+  ["1h", "Last hour"],
+  ["24h", "Last day"],
+] as const;
+const durations = [
+  ["", "Any duration"],
+  ["100", "At least 100 ms"],
+  ["1000", "At least 1 s"],
+  ["10000", "At least 10 s"],
+] as const;
+const orders = [
+  ["", "Newest first"],
+  ["slowest", "Slowest first"],
+] as const;
 /** Each has a parameter of the address, a label and its choices. */
 const selects = [
   ["from", "Source", sources],
@@ -59,7 +76,8 @@ function toRequest({ from, since, longer, order, failed, checks, before, of }: C
     minimumDuration: durationFromMs(Number(longer)),
     order: order === "" ? TraceOrder.NEWEST : TraceOrder.SLOWEST,
     startTime: ageMs === undefined ? undefined : timestampFromMs(Date.now() - ageMs),
-    endTime: before === "" ? undefined : { seconds: endNano / NANOS_PER_SECOND, nanos: Number(endNano % NANOS_PER_SECOND) },
+    endTime:
+      before === "" ? undefined : { seconds: endNano / NANOS_PER_SECOND, nanos: Number(endNano % NANOS_PER_SECOND) },
     limit: LIMIT,
   };
 }
@@ -73,7 +91,9 @@ export function TracesPage() {
   return (
     <>
       <PageHeader title="Traces">
-        <p class="muted">Commands, the cluster's own work, and the programs in guests. Failed and slow traces stay longest.</p>
+        <p class="muted">
+          Commands, the cluster's own work, and the programs in guests. Failed and slow traces stay longest.
+        </p>
       </PageHeader>
       <TraceSearch />
     </>
@@ -112,7 +132,8 @@ export function TraceSearch({ vm = "" }: { readonly vm?: string }) {
         ))}
         {switches.map(([name, label]) => (
           <label key={name}>
-            <input type="checkbox" checked={choice[name]} onChange={() => change(name, choice[name] ? "" : "yes")} /> {label}
+            <input type="checkbox" checked={choice[name]} onChange={() => change(name, choice[name] ? "" : "yes")} />{" "}
+            {label}
           </label>
         ))}
       </form>
@@ -132,7 +153,9 @@ function SubjectSelect({ chosen }: { readonly chosen: string }) {
     },
     { intervalMs: SUBJECTS_INTERVAL_MS },
   );
-  const choices = [...new Set(["", ...subjects, chosen])].map((each) => [each, each.replace("/", " ") || "Whole project"] as const);
+  const choices = [...new Set(["", ...subjects, chosen])].map(
+    (each) => [each, each.replace("/", " ") || "Whole project"] as const,
+  );
   return <Select label="Route or group" choices={choices} chosen={chosen} onChoose={(value) => change("of", value)} />;
 }
 
@@ -147,7 +170,9 @@ function FoundTraces({ found: { traces, silentNodes }, choice, hidesVm }: FoundP
   const last = traces.at(LIMIT - 1);
   return (
     <>
-      {silentNodes.length > 0 && <p class="muted">Traces may be missing, because these nodes do not respond: {silentNodes.join(", ")}.</p>}
+      {silentNodes.length > 0 && (
+        <p class="muted">Traces may be missing, because these nodes do not respond: {silentNodes.join(", ")}.</p>
+      )}
       {traces.length === 0 ? (
         <Empty>No trace matches.</Empty>
       ) : (

@@ -48,4 +48,3 @@ function TraceSubject({ spans }: { readonly spans: readonly Span[] }) {
 export function Began({ at }: { readonly at: Pick<Span, "startTimeUnixNano"> }) {
   return <Time at={timestampFromMs(Number(at.startTimeUnixNano / 1_000_000n))} />;
 }
-

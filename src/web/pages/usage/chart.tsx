@@ -183,7 +183,11 @@ function lonePoints({ data }: UPlot, seriesIndex: number): number[] {
   return [...values.keys()].filter((index) => !isGap(index) && isGap(index - 1) && isGap(index + 1));
 }
 
-function drawMarks(plot: UPlot, { marks }: Charts, colours: Readonly<Record<"text" | "surface" | "red", string>>): void {
+function drawMarks(
+  plot: UPlot,
+  { marks }: Charts,
+  colours: Readonly<Record<"text" | "surface" | "red", string>>,
+): void {
   const { ctx: canvas, bbox } = plot;
   const scale = devicePixelRatio;
   const centre = bbox.top - (MARK_RADIUS + 2) * scale;

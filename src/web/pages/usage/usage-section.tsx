@@ -57,7 +57,10 @@ export function UsageSection<T extends { readonly history?: UsageHistory | undef
             {all.charts.length === 0 ? (
               <p class="muted">Nothing was measured in this time. Nodes measure running guests every 10 seconds.</p>
             ) : (
-              <><ChartGrid all={all} note={`100% is one CPU. ${note}`} /><MarkList of={all} /></>
+              <>
+                <ChartGrid all={all} note={`100% is one CPU. ${note}`} />
+                <MarkList of={all} />
+              </>
             )}
           </>
         )}
@@ -88,7 +91,9 @@ export function MarkList({ of: all }: { readonly of: Charts }) {
     <ol class="marks" aria-label="Events on the charts">
       {all.marks.map(({ number, timeMs, entries }) => (
         <li key={number}>
-          <span class="number" data-bad={entries.some(isBadNews)}>{number}</span>
+          <span class="number" data-bad={entries.some(isBadNews)}>
+            {number}
+          </span>
           <span class="muted">{timeOnAxis(timeMs, all)}</span>
           <span>
             <Sentence text={entries.map(({ message }) => message).join("; ")} />

@@ -106,8 +106,7 @@ export function SeveralVms({ ticked, all, onTick, onChanged }: SeveralVmsProps) 
       method: VmService.method[`${action.name}Vm`],
       project: vms[0]?.project,
       title: `${action.title} ${countText(vms.length, "VM")}?`,
-      consequence:
-        consequence && `${someNames(names(), NAMED_VMS)}. For each one: ${consequence}${unchanged}`,
+      consequence: consequence && `${someNames(names(), NAMED_VMS)}. For each one: ${consequence}${unchanged}`,
       command: () => commandInProject("vm", action.name, ...(vms.length > NAMED_VMS ? ["NAME..."] : names())),
       answer: action.title,
       isDangerous: action.name === "delete",

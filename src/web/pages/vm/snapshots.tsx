@@ -63,7 +63,10 @@ export function VmSnapshots({ vm }: { readonly vm: Vm }) {
     { revision: names.join(), intervalMs: INTERVAL_MS },
   );
   const changes = useChanges(snapshots.reload);
-  const changesOf = (snapshot: VmSnapshot) => [...(canRestoreSnapshot(vm) ? [restoring(vm, snapshot)] : []), deleting(vm, snapshot.name)];
+  const changesOf = (snapshot: VmSnapshot) => [
+    ...(canRestoreSnapshot(vm) ? [restoring(vm, snapshot)] : []),
+    deleting(vm, snapshot.name),
+  ];
   const obstacle = whyNoSnapshot(vm);
   const needsStop = useMay()(VmService.method.restoreVmSnapshot) && names.length > 0 && !canRestoreSnapshot(vm);
   const columns: readonly Column<VmSnapshot>[] = [
@@ -75,9 +78,11 @@ export function VmSnapshots({ vm }: { readonly vm: Vm }) {
   ];
   const buttons = (
     <div class="actions">
-      {obstacle === undefined && <ChangeButton changes={changes} change={creating(vm)}>
-        Create a snapshot
-      </ChangeButton>}
+      {obstacle === undefined && (
+        <ChangeButton changes={changes} change={creating(vm)}>
+          Create a snapshot
+        </ChangeButton>
+      )}
       {vm.status?.state === VmState.RUNNING ? (
         <ChangeButton changes={changes} change={savingAsTemplate(vm)}>
           Save as a template
@@ -106,7 +111,8 @@ function creating(vm: Vm): Change {
   return {
     method: VmService.method.createVmSnapshot,
     title: `Create a snapshot of ${vm.name}`,
-    consequence: "It has all disks and volumes as they are now, but not the guest's memory. The guest may keep running.",
+    consequence:
+      "It has all disks and volumes as they are now, but not the guest's memory. The guest may keep running.",
     nameLabel: "Name of the snapshot",
     command: (name) => commandInProject("vm", "snapshot", "create", vm.name, name),
     answer: "Create",
@@ -119,7 +125,8 @@ function creating(vm: Vm): Change {
 
 function restoring(vm: Vm, { name, disks }: VmSnapshot): Change {
   const volumes = vm.volumes.map((volume) => volume.name).filter((volume) => disks.includes(volume));
-  const ofVolumes = volumes.length === 0 ? "" : `, and to its ${volumes.length === 1 ? "volume" : "volumes"} ${volumes.join(", ")},`;
+  const ofVolumes =
+    volumes.length === 0 ? "" : `, and to its ${volumes.length === 1 ? "volume" : "volumes"} ${volumes.join(", ")},`;
   return {
     method: VmService.method.restoreVmSnapshot,
     title: `Restore ${name}?`,

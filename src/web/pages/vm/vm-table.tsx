@@ -7,12 +7,7 @@ import { approximateSize } from "#base/quantity.ts";
 import { projectOrDefault } from "#model/project.ts";
 import { labelsText } from "#view/labels-text.ts";
 import { inProject, vmPath } from "#view/paths.ts";
-import {
-  selectionParameters,
-  type SortKey,
-  toSearchRequest,
-  type VmSelection,
-} from "#view/vm-selection.ts";
+import { selectionParameters, type SortKey, toSearchRequest, type VmSelection } from "#view/vm-selection.ts";
 import { boundPorts, portsText, stateName, whyNotRunning } from "#view/vm-texts.ts";
 import { projectOfAddress, setParameters } from "../data/address.ts";
 import { useMay } from "../data/caller.ts";
@@ -83,7 +78,11 @@ export function VmTable({ list: { selection, found }, whenEmpty, hidesNode = fal
     );
     return { title, heading, order: isSorted ? (selection.descending ? "descending" : "ascending") : undefined };
   };
-  const ticks: Column<Vm> = { title: "Select", heading: box("Select all on this page", shown), cell: (vm) => box(`Select ${vm.name}`, [vm]) };
+  const ticks: Column<Vm> = {
+    title: "Select",
+    heading: box("Select all on this page", shown),
+    cell: (vm) => box(`Select ${vm.name}`, [vm]),
+  };
   const columns: readonly Column<Vm>[] = [
     ...(mayChange ? [ticks] : []),
     { ...sorting("Name", "name"), kind: "name", cell: (vm) => <NameCell vm={vm} /> },
@@ -153,11 +152,7 @@ function memoryCell({ spec }: Vm, used: VmUsage | undefined): ComponentChildren 
 export function VmLink({ vm: { project, name } }: { readonly vm: Pick<Vm, "project" | "name"> }) {
   const isForeign = project !== projectOrDefault(projectOfAddress());
   const text = isForeign ? `${project}/${name}` : name;
-  return (
-    <Link href={isForeign ? inProject(vmPath(name), project) : vmPath(name)}>
-      {text}
-    </Link>
-  );
+  return <Link href={isForeign ? inProject(vmPath(name), project) : vmPath(name)}>{text}</Link>;
 }
 
 /** The labels say why a search has found it. */

@@ -98,10 +98,14 @@ export function NoVms() {
     <Empty>
       <h2>There are no VMs{project && ` in project ${project}`} yet</h2>
       <OtherProjects path="/vms" projects={elsewhere.map((vm) => vm.project)} />
-      {mayCreate && <><p>
-        <Link href="/create?image=demo">Create the first one</Link> here, or in a terminal:
-      </p>
-      <CommandLine>{commandInProject("vm", "create", "web", "--image", "demo", "--wait")}</CommandLine></>}
+      {mayCreate && (
+        <>
+          <p>
+            <Link href="/create?image=demo">Create the first one</Link> here, or in a terminal:
+          </p>
+          <CommandLine>{commandInProject("vm", "create", "web", "--image", "demo", "--wait")}</CommandLine>
+        </>
+      )}
     </Empty>
   );
 }

@@ -5,7 +5,6 @@ import {
   ListVmSnapshotsResponseSchema,
   RestoreVmSnapshotResponseSchema,
   VmService,
-  type VmSnapshot,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { snapshotDisksText, snapshotGuestText, snapshotRestoredLines } from "#view/image-texts.ts";
 import { ageText } from "#view/time.ts";
