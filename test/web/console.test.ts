@@ -59,6 +59,10 @@ async function see(text: string | RegExp): Promise<void> {
   await page.getByText(text).first().waitFor();
 }
 
+function seeResult(text: string | RegExp): Promise<void> {
+  return page.getByRole("status", { name: "Result" }).getByText(text).waitFor();
+}
+
 function press(name: string): Promise<void> {
   return page.getByRole("button", { name, exact: true }).click();
 }
@@ -91,6 +95,7 @@ test("the list finds VMs, and its address shows the same again", async () => {
 test("a VM is stopped in the browser, and its trace begins there", async () => {
   await page.goto(`${origin}/vms/web`);
   await see("simulated: this machine runs");
+  assert.equal(await page.getByRole("button", { name: "Move" }).count(), 0, "there is no other node");
   await page.getByRole("button", { name: "Stop", exact: true }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Stop", exact: true }).click();
   await page.getByRole("button", { name: "Start", exact: true }).waitFor();
@@ -117,6 +122,42 @@ test("a VM is deleted only after a confirmation, and comes back from the trash u
   await press("Purge old");
   await dialog.getByRole("button", { name: "Purge" }).click();
   await see("The trash is empty.");
+});
+
+test("a VM comes back from the trash with its volume, under another name if its own is taken", async () => {
+  const run = (command: string) => node.json(command.split(" "));
+  await run("volume create uploads --size 64MiB");
+  await run("vm create db --image demo --volume uploads --wait");
+  await run("vm delete db --wait");
+  await run("volume delete uploads --yes");
+  await run("vm create db --image demo --stopped");
+  await page.goto(`${origin}/trash`);
+  await press("Restore db");
+  await page.getByLabel("Another name").fill("db-old");
+  await see(/trash restore \S+ --as db-old/);
+  await page.keyboard.press("Enter");
+  await seeResult(/VM db-old is restored.* Its volume uploads is restored too/);
+  await page.getByRole("link", { name: "Show db-old" }).click();
+  await see("restored db-old from the trash");
+  await page.getByRole("link", { name: "uploads" }).waitFor();
+  for (const name of ["db", "db-old"]) await run(`vm delete ${name} --purge --yes --wait`);
+});
+
+test("a search for labels selects what the CLI selects, in the order in which people count", async () => {
+  const labels = { "r-10": "team=shop", "r-2": "team=shop", "r-3": "team=shop-eu", "r-4": "subteam=shop" };
+  for (const [name, label] of Object.entries(labels))
+    await node.json(["vm", "create", name, "--image", "demo", "--stopped", "--label", label, "--label", "zone=a"]);
+  const listed = await node.json<{ vms: { name: string }[] }>("vm list --label team=shop --label zone=a".split(" "));
+  assert.deepEqual(listed.vms.map(({ name }) => name), ["r-10", "r-2"]);
+  for (const text of ["team=shop", "team=shop zone=a", "zone=a,team=shop"]) {
+    await page.goto(`${origin}/vms?q=${encodeURIComponent(text)}`);
+    await see("2 of 6");
+    assert.deepEqual(await page.getByRole("rowheader").getByRole("link").allInnerTexts(), ["r-2", "r-10"], text);
+  }
+  await page.getByRole("searchbox").fill("team=shop team=blog");
+  await page.getByRole("alert").getByText('"team" is given twice').waitFor();
+  assert.equal(await page.getByRole("row").count(), 0, "no VM seems to match a search that has failed");
+  await node.json(["vm", "delete", ...Object.keys(labels), "--purge", "--yes", "--wait"]);
 });
 
 test("a node is cordoned, and its history says by whom", async () => {
@@ -206,15 +247,17 @@ test("a snapshot is created, found on the page of snapshots, restored once the V
     .getByRole("row", { name: /made first/ })
     .getByRole("link")
     .click();
-  await confirm("Restore first", "Restore");
-  await page.getByRole("dialog").getByRole("alert").getByText("VM_STATE_CONFLICT").waitFor();
+  await see("To restore a snapshot, stop made first.");
   await node.json(["vm", "stop", "made", "--wait"]);
-  await page.getByRole("dialog").getByRole("button", { name: "Restore" }).click();
-  await page.getByRole("dialog").waitFor({ state: "detached" });
+  await confirm("Restore first", "Restore");
+  await seeResult("The disks of made are as in first.");
   await node.json(["vm", "start", "made", "--wait"]);
   await press("Delete first");
   await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
   await see("made has no snapshots.");
+  await page.getByRole("main").getByRole("link", { name: "Overview" }).click();
+  await see("took the snapshot first");
+  await see("brought its disks and volumes back to the snapshot first");
 });
 
 test("a backup is created, tested and has a page, and one that fails is a problem", async () => {
@@ -261,8 +304,8 @@ test("an image is deleted, unless a VM uses it", async () => {
   await page.goto(`${origin}/images`);
   await confirm("Delete spare", "Delete");
   await page.getByRole("rowheader", { name: "spare" }).waitFor({ state: "detached" });
-  await confirm("Delete demo", "Delete");
-  await page.getByRole("dialog").getByRole("alert").getByText("IMAGE_IN_USE").waitFor();
+  await seeResult("The image spare is deleted.");
+  assert.equal(await page.getByRole("button", { name: "Delete demo" }).count(), 0);
 });
 
 test("traces are found by the name of a step", async () => {
@@ -277,7 +320,7 @@ test("traces are found by the name of a step", async () => {
 test("several VMs are changed together, but not one that the filter hides", async () => {
   await page.goto(`${origin}/vms`);
   await page.getByLabel("Select all on this page").check();
-  await page.getByRole("searchbox").fill("tier=");
+  await page.getByRole("searchbox").fill("tier");
   await see("2 of 3");
   await press("Delete 2");
   await page.getByRole("dialog").getByText("blixard vm delete made web").waitFor();
@@ -328,6 +371,20 @@ test("a service without VMs and a full quota are problems, also in another proje
   await page.getByRole("link", { name: "inner", exact: true }).waitFor();
   await page.getByRole("link", { name: "web", exact: true }).click();
   await page.getByRole("heading", { name: "No node is suitable" }).waitFor();
+});
+
+test("the first screen, an empty list and Find all lead to a service of another project", async () => {
+  await node.json("route create posts blog.example.com --service front --project blog".split(" "));
+  await page.goto(`${origin}/?project=default`);
+  await page.getByRole("row", { name: /^front project blog down .*http:\/\/blog.example.com\// }).waitFor();
+  await page.getByRole("link", { name: "Services" }).click();
+  await page.getByRole("main").getByRole("link", { name: "blog" }).click();
+  await page.getByRole("link", { name: "front" }).waitFor();
+  await page.goto(`${origin}/?project=default`);
+  await page.getByLabel("Find by name").fill("https://blog.example.com/post?id=1");
+  await page.keyboard.press("Enter");
+  await page.getByRole("row", { name: /^posts route blog/ }).getByRole("link").click();
+  await see(/get the status 503/);
 });
 
 test("a copied link shows the same VM to a colleague who has to log in first, although another project has its name", async () => {

@@ -3,11 +3,12 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { Browser, Page } from "playwright-core";
-import { VmTroubleKind } from "#gen/api/blixard/v1/vm_pb.ts";
+import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { inProject, objectPath } from "#view/paths.ts";
 import { launchBrowser } from "./browser.ts";
 import { findBarriers, findLayoutFaults, settle } from "./page-checks.ts";
+import { failedRelease, lostNode } from "./problem-script.ts";
 import { openScriptedConsole } from "./scripted-console.ts";
 import { shopScript, shopVm, TRACE_ID, watchOf } from "./shop-script.ts";
 
@@ -21,6 +22,7 @@ const press = (page: Page, name: string | RegExp) => page.getByRole("button", { 
 const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<unknown>])[] = [
   ...["/", "/vms/db", "/vms/giant", "/vms/db/terminal", "/vms/db/traces", "/vms/db/storage", "/vms/db/settings"],
   ...[
+    ...["/problems", `/problems?id=${lostNode.id}`, "/problems?id=nothing", "/find?q=web", "/find?q=nothing"],
     "/images",
     "/templates",
     "/snapshots",
@@ -49,6 +51,8 @@ const revealed: typeof views = [
   ["/vms", (page) => page.getByLabel("Select db").check()],
   ["/vms/db/storage", (page) => press(page, "Create a snapshot")],
   ["/groups/web", (page) => press(page, "Scale")],
+  ["/problems", (page) => press(page, /^Silence/)],
+  ["/trash", (page) => press(page, "Restore old-db").then(() => page.getByText("is restored").waitFor())],
   ["/trash", (page) => press(page, "Restore db")],
   [`/traces/${TRACE_ID}`, (page) => press(page, /vm\.wait/)],
   ["/networks/shop", (page) => press(page, /^Why/).then(() => page.getByText("No rule allows").waitFor())],
@@ -86,6 +90,27 @@ test("every page fits on a desk and on a phone, breaks no word, links to its pro
   assert.deepEqual([...faults, ...console.errors], []);
 });
 
+/** All that a viewer may press: these only change what a page shows. */
+const VIEWING = /^(Menu|Copy the command|Why: .*|Name|State|Node|Created|\d+ (min|h|d|y)|Show .*)$/;
+
+test("a viewer is offered no change on any page, and reads who is logged in", async () => {
+  const GetCaller = () => ({ user: "vera", grants: { role: CallerRole.VIEWER } });
+  await using console = await openScriptedConsole(browser, { ...shopScript, GetCaller });
+  const { page } = console;
+  const offered: string[] = [];
+  for (const [path] of [...views, ["/vms"], ["/networks/shop"], ["/doctor"], ["/create"]]) {
+    await console.open(path);
+    await settle(page);
+    const buttons = await page.evaluate<string[]>(
+      "[...document.querySelectorAll('button:not(.waterfall *), a.button, .tick')].map((each) => each.ariaLabel ?? each.textContent)",
+    );
+    const links = await page.getByRole("link", { name: /^(Terminal|Doctor|Create|Add)/ }).allTextContents();
+    offered.push(...[...buttons.filter((text) => !VIEWING.test(text)), ...links].map((text) => `${path}: ${text}`));
+  }
+  assert.deepEqual(offered, []);
+  await page.getByText("You are vera: viewer").waitFor();
+});
+
 test("the checks notice a broken word, a page that is too wide, and an input without a name", async () => {
   const page = await browser.newPage();
   await page.setContent(
@@ -115,7 +140,9 @@ test("markup, escape sequences and endless words of a guest are only text", asyn
   await using console = await openScriptedConsole(browser, {
     ...shopScript,
     WatchVms: (request: never) => watchOf([vm], request),
-    SummarizeVms: () => ({ troubles: [{ kind: VmTroubleKind.WARNING, count: 1, vms: [vm] }] }),
+    ListProblems: () => ({
+      problems: [{ ...failedRelease, title: text, reason: text, evidence: { failedRequest: text, logLine: text } }],
+    }),
     ReadVmLog: () => [{ data: Buffer.from(`\u001B]0;title\u0007\u001B[2J${text}\u202Eend`) }],
     ExplainVm: () => ({ entries: [{ message: text, reasons: [text] }] }),
     GetVmUsage: () => ({ current: { usage: {} }, fileSystems: [{ mountPoint: text, usedBytes: Number.NaN }] }),
@@ -123,7 +150,7 @@ test("markup, escape sequences and endless words of a guest are only text", asyn
     SearchTraces: () => ({ traces: [{ traceId: TRACE_ID, name: text, service: text }] }),
   });
   const { page } = console;
-  for (const path of ["/", "/traces", `/traces/${TRACE_ID}`, "/vms/db"]) {
+  for (const path of ["/", "/problems", "/traces", `/traces/${TRACE_ID}`, "/vms/db"]) {
     await console.open(path);
     await settle(page);
     await page.getByText(markup).first().waitFor();

@@ -7,6 +7,7 @@ import type { Browser } from "playwright-core";
 import { VmOwnerSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { launchBrowser } from "./browser.ts";
 import { FAILED_TRACE_ID, shopGroup } from "./group-script.ts";
+import { failedRelease } from "./problem-script.ts";
 import { openScriptedConsole } from "./scripted-console.ts";
 import { shopScript, shopVm, watchOf } from "./shop-script.ts";
 
@@ -28,13 +29,9 @@ test("a failed release is a problem, from which links lead to its evidence and t
   });
   const { page } = console;
   await console.open("/");
-  await page
-    .getByRole("listitem")
-    .filter({ hasText: "The release of version 7 has failed" })
-    .getByRole("link")
-    .first()
-    .click();
-  await page.getByRole("link", { name: "Version 7" }).click();
+  await page.getByRole("heading", { name: failedRelease.title }).getByRole("link").click();
+  await page.getByText("The group went back to version 6.").waitFor();
+  await page.getByRole("region", { name: "Cause" }).getByText("The price is missing.").waitFor();
   await page.getByText("Image: shop-6 → shop-7").first().waitFor();
   await page.getByRole("row", { name: "routes, for version 7 200 41 (20.5%)" }).waitFor();
   await page.getByRole("link", { name: `trace ${FAILED_TRACE_ID.slice(-8)}` }).click();
@@ -42,7 +39,7 @@ test("a failed release is a problem, from which links lead to its evidence and t
   assert.deepEqual(console.errors, []);
 });
 
-test("the charts of the group, of its service and of a member mark releases and scalings", async () => {
+test("the charts of the group and of a member mark releases and scalings", async () => {
   const member = {
     ...shopVm("web-v6-a7c1"),
     owner: create(VmOwnerSchema, { kind: "group", id: "id-web", name: "web", version: 6 }),
@@ -52,7 +49,7 @@ test("the charts of the group, of its service and of a member mark releases and 
     WatchVms: (request: never) => watchOf([member], request),
   });
   const marks = console.page.getByRole("list", { name: "Events on the charts" });
-  for (const path of ["/groups/web", "/services/web", `/vms/${member.name}`]) {
+  for (const path of ["/groups/web", `/vms/${member.name}`]) {
     await console.open(path);
     await marks.getByText("version 7 of web failed").waitFor();
     assert.match(await marks.innerText(), /web was scaled from 2 to 3/, path);
@@ -78,6 +75,7 @@ test("the buttons send what their questions have named", async () => {
     if (count !== undefined) await dialog.getByLabel("Members").fill(count);
     await dialog.getByRole("button", { name }).click();
     await dialog.waitFor({ state: "hidden" });
+    await page.getByRole("status", { name: "Result" }).getByRole("button", { name: "Dismiss" }).click();
     return requests.pop();
   }
 

@@ -54,9 +54,7 @@ test("nobody reads that all is well when the node does not answer any more", asy
   };
   await using console = await openScriptedConsole(browser, {
     ...shopScript,
-    SummarizeVms: () => ({}),
-    ListVolumes: () => ({}),
-    ListNetworks: () => ({}),
+    ListProblems: () => ({}),
     ListNodes: answer,
     ListProjects: answer,
   });
@@ -67,5 +65,6 @@ test("nobody reads that all is well when the node does not answer any more", asy
   isUp = false;
   await page.getByRole("alert").getByText("the node does not answer").first().waitFor();
   await fine.waitFor({ state: "detached" });
+  await page.getByRole("row", { name: /^db unknown last known: healthy/ }).waitFor();
   assert.deepEqual(console.errors, []);
 });

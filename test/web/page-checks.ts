@@ -34,6 +34,8 @@ const LAYOUT_FAULTS = `(() => {
   const faults = [];
   const overflow = document.documentElement.scrollWidth - document.documentElement.clientWidth;
   if (overflow > 0) faults.push("the page is " + overflow + " px too wide");
+  for (const name of document.querySelectorAll("tbody th > div"))
+    if (name.scrollWidth > name.clientWidth + 1) faults.push(name.textContent + " is cut");
   for (const cell of document.querySelectorAll("th, td, dd")) {
     const texts = document.createTreeWalker(cell, NodeFilter.SHOW_TEXT);
     for (let text = texts.nextNode(); text !== null; text = texts.nextNode()) {
@@ -49,7 +51,7 @@ const LAYOUT_FAULTS = `(() => {
   return faults;
 })()`;
 
-/** A page that is wider than the window, and words in columns that are broken. */
+/** A page that is wider than the window, names that are cut, and words in columns that are broken. */
 export function findLayoutFaults(page: Page): Promise<readonly string[]> {
   return page.evaluate<string[]>(LAYOUT_FAULTS);
 }

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
 import type { Browser } from "playwright-core";
+import { type SearchTracesRequest, TraceOrder } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import type { GetVmUsageRequest } from "#gen/api/blixard/v1/usage_pb.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -163,14 +164,39 @@ test("the trash says which writes a restore loses, and waits for a confirmation"
   assert.deepEqual(restored, ["5f0c2a9be417"]);
 });
 
-test("what only the nodes know is among the problems, and on the pages to which these lead", async () => {
+test("what only the nodes know is on the pages of a network and of a node", async () => {
   const { page } = console;
-  await console.open("/");
-  await page.getByRole("link", { name: "The network shop is failing" }).click();
+  await console.open("/networks/shop");
   await page.getByRole("row", { name: "node-2 has problems" }).waitFor();
-  await page.goBack();
-  await page.getByRole("link", { name: "node-1 has 1 failing background task" }).click();
+  await console.open("/nodes/node-1");
   await page.getByRole("row", { name: /vm_supervisor VM default\/db DISK_FULL: the host's disk is full 7/ }).waitFor();
+});
+
+test("a trace has the log lines of its request", async () => {
+  await console.open(`/traces/${TRACE_ID}`);
+  const lines = console.page.getByRole("region", { name: "Log lines of this trace" });
+  await lines.getByText("payment failed").waitFor();
+  assert.doesNotMatch(await lines.innerText(), /listening/);
+});
+
+test("the list of traces asks for what its filters say, and goes on with older ones", async () => {
+  const requests: SearchTracesRequest[] = [];
+  const startTimeUnixNano = 1_800_000_000_123_456_789n;
+  const traces = Array.from({ length: 100 }, (_, index) => ({ traceId: String(index), name: "GET /cart", startTimeUnixNano }));
+  const SearchTraces = (request: SearchTracesRequest) => (requests.push(request), { traces });
+  await using console = await openScriptedConsole(browser, { ...shopScript, SearchTraces });
+  const { page } = console;
+  await console.open("/services/web");
+  await page.getByRole("link", { name: "Traces of the route shop" }).click();
+  await page.getByRole("button", { name: "Show older ones" }).click();
+  const older = await waitFor("the request for older ones", () => requests.find(({ endTime }) => endTime !== undefined));
+  assert.partialDeepStrictEqual(older, { route: "shop", withChecks: false, endTime: { seconds: 1_800_000_000n, nanos: 123_456_789 } });
+  await page.getByLabel("Route or group").selectOption("group web");
+  await page.getByLabel("Order").selectOption("Slowest first");
+  await page.getByLabel("Health checks").check();
+  const slowest = await waitFor("the request with checks", () => requests.find(({ withChecks }) => withChecks));
+  assert.partialDeepStrictEqual(slowest, { group: "web", route: "", order: TraceOrder.SLOWEST });
+  assert.equal(slowest.endTime, undefined);
 });
 
 test("a VM's page says whether its volume is protected", async () => {

@@ -331,7 +331,7 @@ export const shopScript: Script = {
   ListTrash: () => ({
     items: [
       { ...olderDisks, name: "db" },
-      { id: "1", name: "old-db", state: "deleted", time: ago(60), purgeTime: ago(-1_380) },
+      { id: "1", ownerId: "1", name: "old-db", state: "deleted", time: ago(60), purgeTime: ago(-1_380) },
       { id: "2", state: "orphaned", reason: "the cluster has no record of this VM, which is stopped", time: ago(5) },
     ].map((item) => ({ kind: "vm", nodeIds: ["node-3"], sizeBytes: BigInt(10 * GIB), ...item })),
   }),

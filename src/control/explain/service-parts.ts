@@ -18,7 +18,7 @@ export interface ServiceParts {
   readonly routes: readonly ObjectOf<Route>[];
   readonly groups: readonly ObjectOf<Group>[];
   readonly vms: readonly Vm[];
-  /** They have the order of `listProblems`. */
+  /** They have the order of `listProblems`. One that follows from another of them is left out. */
   readonly problems: readonly Problem[];
 }
 
@@ -49,7 +49,9 @@ export function indexServiceParts(
       ...subjects.flatMap((subject) => bySubject.get(subject) ?? []),
       ...ofNetwork.filter(([, { severity }]) => severity === ProblemSeverity.FAILURE),
     ].toSorted(([one], [other]) => one - other);
-    return { routes: ownRoutes, groups: ownGroups, vms, problems: ranked.map(([, problem]) => problem) };
+    const own = ranked.map(([, problem]) => problem);
+    const ids = new Set(own.map(({ id }) => id));
+    return { routes: ownRoutes, groups: ownGroups, vms, problems: own.filter(({ causedBy }) => !ids.has(causedBy)) };
   };
 }
 

@@ -24,7 +24,7 @@ export function TraceLines({ trace }: { readonly trace: GetTraceResponse }) {
   if (entries.length === 0) return <LoadFailure of={found} />;
   return (
     <Section title={haveTraceId ? "Log lines of this trace" : "Log lines up to the failure"}>
-      <Lines entries={entries} />
+      <div class="excerpt"><Lines entries={entries} /></div>
     </Section>
   );
 }

@@ -38,7 +38,9 @@ export function ServiceDetails({ service }: { readonly service: Service }) {
     <>
       <Loaded of={summary}>{() => known && <Summary of={known} />}</Loaded>
       <Section title="Timeline" aside={choices}>
-        <Loaded of={loading}>{(traffic) => charts && <TrafficCharts traffic={traffic} charts={charts} />}</Loaded>
+        <div class="columns with-charts"><div>
+<Loaded of={loading}>{(traffic) => charts && <TrafficCharts traffic={traffic} charts={charts} />}</Loaded>
+</div><div>
         <Loaded of={explained}>
           {(value) => <Entries entries={withRoutine ? value.entries : notable} marks={charts?.marks ?? []} />}
         </Loaded>
@@ -49,7 +51,7 @@ export function ServiceDetails({ service }: { readonly service: Service }) {
             onChange={() => setParameters({ routine: withRoutine ? "" : "yes" })}
           />{" "}
           Also show when VMs joined, began to serve and left
-        </label>
+        </label></div></div>
       </Section>
       <Members service={service} traffic={loading.value?.members ?? []} />
     </>

@@ -18,7 +18,7 @@ const durations = [
 
 function commandOf(project: string, ...words: readonly string[]): string {
   const option = shownProject(project) === "" ? [] : ["--project", project];
-  return quoteWordsForShell(["blixard", "problems", ...words, ...option]);
+  return quoteWordsForShell(["blixard", ...words, ...option]);
 }
 
 export function silencing({ id, title, project }: Problem): Change {

@@ -1,4 +1,5 @@
 /** The problems of the thing that a page is about. A message may be read long after its problem has ended. */
+import { countText } from "#view/counts.ts";
 import { isOpen, useProblemsOf } from "../data/problems.ts";
 import { useChanges } from "../parts/changes.tsx";
 import { Section, Warnings } from "../parts/parts.tsx";
@@ -9,7 +10,7 @@ const SHOWN_ENDED = 10;
 interface OpenProblemsProps {
   /** For example `group/web`. */
   readonly subject: string;
-  /** An object has a warning at once. It becomes a problem when it lasts, and is then shown only as that. */
+  /** An object has a warning at once. When it has lasted, a problem says the same and more. */
   readonly warnings?: readonly string[];
   readonly isFailure?: boolean;
 }
@@ -18,25 +19,20 @@ export function OpenProblems({ subject, warnings = [], isFailure = false }: Open
   const known = useProblemsOf(subject, false);
   const changes = useChanges(known.reload);
   const problems = known.value?.items ?? [];
-  const told = problems
-    .map(({ reason }) => reason)
-    .join(" ")
-    .toLowerCase();
-  const isTold = (warning: string): boolean =>
-    told.includes(
-      warning
-        .split(/[.;](?: |$)/, 1)
-        .join("")
-        .toLowerCase(),
-    );
+  const notices = <Warnings of={warnings} isFailure={isFailure} />;
   return (
     <>
-      {problems.length > 0 && (
+      {problems.length === 0 ? notices : (
         <Section title="Problems">
           <ProblemList problems={problems} changes={changes} />
+          {warnings.length > 0 && (
+            <details>
+              <summary>{countText(warnings.length, "warning")}</summary>
+              {notices}
+            </details>
+          )}
         </Section>
       )}
-      <Warnings of={warnings.filter((warning) => !isTold(warning))} isFailure={isFailure} />
       {changes.dialog}
     </>
   );

@@ -116,7 +116,7 @@ export function TraceSearch({ vm = "" }: { readonly vm?: string }) {
           type="search"
           aria-label="Search traces"
           maxLength={200}
-          placeholder="Step, service, VM or trace ID"
+          placeholder="Step, service, VM or ID"
           value={typed}
           onInput={({ currentTarget }) => change("q", currentTarget.value)}
         />
