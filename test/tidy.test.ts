@@ -20,6 +20,8 @@ const PORTS_OF_NODE = [
   "agent/backups.ts",
 ];
 
+const CALL_FILES_OF_WEB = ["api/call/errors.ts", "api/call/method-rules.ts", "api/call/write-response.ts"];
+
 /**
  * The folders under `src/` from the lowest layer up, with what each may import besides `base`. ARCHITECTURE.md describes
  * them.
@@ -127,16 +129,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "peer",
     "api",
   ],
-  web: [
-    "model",
-    "kinds",
-    "wire",
-    "view",
-    "api/call/errors.ts",
-    "api/call/method-rules.ts",
-    "api/call/write-response.ts",
-    "gen/api",
-  ],
+  web: ["model", "kinds", "wire", "view", ...CALL_FILES_OF_WEB, "gen/api"],
   cli: [
     "peer/expect-agent.ts",
     "peer/silence.ts",

@@ -374,7 +374,7 @@ test("a service without VMs and a full quota are problems, also in another proje
 });
 
 test("the first screen, an empty list and Find all lead to a service of another project", async () => {
-  await node.json("route create posts blog.example.com --service front --project blog".split(" "));
+  await node.json("route create posts --host blog.example.com --service front --project blog".split(" "));
   await page.goto(`${origin}/?project=default`);
   await page.getByRole("row", { name: /^front project blog down .*http:\/\/blog.example.com\// }).waitFor();
   await page.getByRole("link", { name: "Services" }).click();

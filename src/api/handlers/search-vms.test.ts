@@ -57,7 +57,7 @@ test("the pages have every VM once and in order, however the cache has them", as
         const found = await searchVms(all, create(SearchVmsRequestSchema, { page, pageSize }));
         seen.push(...found.vms.map(({ name }) => name));
       }
-      assert.deepEqual(seen, given.toSorted());
+      assert.deepEqual(seen, given.toSorted(new Intl.Collator("en", { numeric: true }).compare));
     }),
     { numRuns: 20 },
   );
