@@ -1,6 +1,7 @@
 /** Routes, and the ports of services, through the commands and a server. */
 import assert from "node:assert/strict";
 import { describe, test, type TestContext } from "node:test";
+import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { createNodeNetworks } from "#agent/node/node-networks.ts";
 import { followObjects } from "#agent/node/node-objects.ts";
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
@@ -29,6 +30,24 @@ async function prepareProjects(context: TestContext) {
 }
 
 describe("a service", () => {
+  test("has a summary with the addresses of its own project, which come in pages", async (context) => {
+    const { api, succeed } = await prepareProjects(context);
+    await succeed(route("shop", "shop.test --path /api"));
+    await succeed(route("off", "off.test --disabled"));
+    await succeed("service update web --publish 0.0.0.0:8088:80");
+    const { summarizeServices } = api.client(ExplainService);
+    const first = await summarizeServices({ allProjects: true, pageSize: 1 });
+    const second = await summarizeServices({ allProjects: true, pageSize: 1, pageToken: first.nextPageToken });
+    assert.deepEqual(
+      [...first.services, ...second.services].map(({ project, urls, routes, servingCount, lastRelease }) => [project, urls, routes, servingCount, lastRelease?.name]),
+      [
+        ["default", ["http://shop.test/api", "0.0.0.0:8088"], ["off", "shop"], 1, "web-1"],
+        ["rival", [], [], 0, undefined],
+      ],
+    );
+    assert.equal(second.nextPageToken, "");
+  });
+
   test("has several ports, of which it publishes some, and a check of its own port", async (context) => {
     const { api, succeed } = await prepareShop(context);
     const stored = (name: string) =>

@@ -131,3 +131,35 @@ scenario(
     assert.deepEqual(await scene.storeKeysWith("serving-history"), []);
   },
 );
+
+scenario("a service's summary and timeline have the releases and the problems of its group", async (scene) => {
+  const web = await startWeb(scene);
+  const { explainService, summarizeServices } = scene.client(ExplainService);
+  const summarize = async () => (await summarizeServices({ allProjects: true })).services;
+  const healthy = await summarize();
+  assert.partialDeepStrictEqual(healthy, [
+    { name: "web", groups: ["web"], servingCount: 3, lastRelease: { version: 1, state: "succeeded" } },
+  ]);
+  assert.equal(healthy[0]?.problem, undefined);
+
+  await web.release("good", { memoryBytes: 2n ** 41n });
+  await web.untilEnded();
+  await scene.pass(60_000);
+  assert.partialDeepStrictEqual(await summarize(), [
+    { servingCount: 3, problem: { kind: "release_failed" }, lastRelease: { version: 2, state: "failed" } },
+  ]);
+
+  await web.release("good", { memoryBytes: 2n ** 27n });
+  await web.untilEnded();
+  await scene.pass(60_000);
+  const { entries } = await explainService({ name: "web" });
+  const ofReleases = entries.filter(({ kind }) => /^(succeeded|failed|problem)/.test(kind));
+  assert.deepEqual(
+    ofReleases.map(({ kind, path }) => `${kind} ${path.split("?", 1).join()}`),
+    ["succeeded /groups/web/1", "failed /groups/web/2", "problem /problems", "problem_ended /problems", "succeeded /groups/web/3"],
+  );
+
+  await web.update({ count: 0 });
+  await scene.pass();
+  assert.partialDeepStrictEqual(await summarize(), [{ groups: ["web"], selectedCount: 0, lastRelease: { version: 3 } }]);
+});
