@@ -35,7 +35,7 @@ describe("a service", () => {
     await succeed(route("shop", "shop.test --path /api"));
     await succeed(route("off", "off.test --disabled"));
     await succeed("service update web --publish 0.0.0.0:8088:80");
-    const { summarizeServices } = api.client(ExplainService);
+    const { summarizeServices } = createClient(ExplainService, api.transport);
     const first = await summarizeServices({ allProjects: true, pageSize: 1 });
     const second = await summarizeServices({ allProjects: true, pageSize: 1, pageToken: first.nextPageToken });
     assert.deepEqual(

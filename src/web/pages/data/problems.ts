@@ -3,13 +3,16 @@ import type { ListProblemsRequest, Problem, Silence } from "#gen/api/blixard/v1/
 import { type Polled, usePolled } from "./live-data.ts";
 import { listAll, type Listed } from "./node-calls.ts";
 
+const INTERVAL_MS = 4_000;
+const ENDED_INTERVAL_MS = 15_000;
+
 type Query = Partial<Pick<ListProblemsRequest, "id" | "subject" | "withEnded" | "withConsequences" | "allProjects">>;
 
 export interface KnownProblems extends Listed<Problem> {
   readonly silences: readonly Silence[];
 }
 
-export function useProblems(query: Query): Polled<KnownProblems> {
+export function useProblems(query: Query, intervalMs = INTERVAL_MS): Polled<KnownProblems> {
   return usePolled(
     async ({ problems }, call) => {
       const silences: Silence[] = [];
@@ -20,13 +23,14 @@ export function useProblems(query: Query): Polled<KnownProblems> {
       });
       return { ...listed, silences };
     },
-    { key: JSON.stringify(query) },
+    { key: JSON.stringify(query), intervalMs },
   );
 }
 
 /** A node and the cluster belong to no project. */
 export function useProblemsOf(subject: string, withEnded: boolean): Polled<KnownProblems> {
-  return useProblems({ subject, withEnded, allProjects: subject === "cluster" || subject.startsWith("node/") });
+  const allProjects = subject === "cluster" || subject.startsWith("node/");
+  return useProblems({ subject, withEnded, allProjects }, withEnded ? ENDED_INTERVAL_MS : INTERVAL_MS);
 }
 
 export function isOpen({ endTime }: Problem): boolean {

@@ -1,7 +1,7 @@
 /** Says what the last change has done, and where to go on. It belongs to the frame, because a change may end its own page. */
 import { type ComponentChildren, createContext } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import { navigate } from "../data/address.ts";
+import { navigate, projectOfAddress } from "../data/address.ts";
 import { Link } from "./link.tsx";
 import { Paragraph } from "./parts.tsx";
 
@@ -17,13 +17,17 @@ export interface Result {
 
 export const ShowResult = createContext<(result: Result) => void>(() => undefined);
 
+function presentPage(): string {
+  return `${projectOfAddress()} ${location.pathname}`;
+}
+
 export function Results({ children }: { readonly children: ComponentChildren }) {
-  const [shown, setShown] = useState<Result & { readonly path: string }>();
+  const [shown, setShown] = useState<Result & { readonly page: string }>();
   const show = useCallback((result: Result) => {
     if (result.opens !== undefined) navigate(result.opens);
-    setShown({ ...result, path: location.pathname });
+    setShown({ ...result, page: presentPage() });
   }, []);
-  if (shown !== undefined && shown.path !== location.pathname) setShown(undefined);
+  if (shown !== undefined && shown.page !== presentPage()) setShown(undefined);
   return (
     <ShowResult.Provider value={show}>
       {children}
