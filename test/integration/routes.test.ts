@@ -1,6 +1,9 @@
 /** Routes, and the ports of services, through the commands and a server. */
 import assert from "node:assert/strict";
+import { connect } from "node:net";
 import { describe, test, type TestContext } from "node:test";
+import { createClient } from "@connectrpc/connect";
+import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { createNodeNetworks } from "#agent/node/node-networks.ts";
 import { followObjects } from "#agent/node/node-objects.ts";
@@ -35,7 +38,10 @@ describe("a service", () => {
     await succeed(route("shop", "shop.test --path /api"));
     await succeed(route("off", "off.test --disabled"));
     await succeed("service update web --publish 0.0.0.0:8088:80");
-    const { summarizeServices } = createClient(ExplainService, api.transport);
+    const createConnection = () => connect(api.addresses.unix);
+    const sessionManager = new Http2SessionManager("http://localhost", {}, { createConnection });
+    context.after(() => sessionManager.abort());
+    const { summarizeServices } = createClient(ExplainService, createGrpcTransport({ baseUrl: "http://localhost", sessionManager }));
     const first = await summarizeServices({ allProjects: true, pageSize: 1 });
     const second = await summarizeServices({ allProjects: true, pageSize: 1, pageToken: first.nextPageToken });
     assert.deepEqual(
