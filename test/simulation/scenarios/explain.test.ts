@@ -153,7 +153,8 @@ scenario("a service's summary and timeline have the releases and the problems of
   await web.untilEnded();
   await scene.pass(60_000);
   const { entries } = await explainService({ name: "web" });
-  const ofReleases = entries.filter(({ kind }) => /^(succeeded|failed|problem)/.test(kind));
+  // The service also had a problem of its own, while its canary waited for a node.
+  const ofReleases = entries.filter(({ kind, message }) => /^(succeeded|failed|problem)/.test(kind) && /version \d/.test(message));
   assert.deepEqual(
     ofReleases.map(({ kind, path }) => `${kind} ${path.split("?", 1).join()}`),
     ["succeeded /groups/web/1", "failed /groups/web/2", "problem /problems", "problem_ended /problems", "succeeded /groups/web/3"],
