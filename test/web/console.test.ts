@@ -114,7 +114,7 @@ test("a VM is deleted only after a confirmation, and comes back from the trash u
   await page.getByRole("button", { name: "Delete", exact: true }).click();
   await dialog.getByRole("button", { name: "Delete", exact: true }).click();
   await see("There is no VM old");
-  await page.getByRole("main").getByRole("link", { name: "trash" }).click();
+  await page.getByRole("main").getByRole("link", { name: "Show the trash" }).click();
   await press("Restore old");
   await see("The trash is empty.");
   assert.match((await node.cli(["vm", "list"])).stdout, /^old /m);
@@ -273,9 +273,9 @@ test("a backup is created, tested and has a page, and one that fails is a proble
   await writeFile(folder, "");
   await node.cli("backup create web --target here".split(" "));
   await node.cli(["backup", "list"]);
-  await page.goto(origin);
-  await see("The backup target here is failing");
-  await see("web has a failed backup");
+  await page.goto(`${origin}/problems`);
+  await see("Backup target here is failing");
+  await see("The backup of VM web has failed");
 });
 
 test("a backup policy is paused and resumed", async () => {
@@ -363,11 +363,12 @@ test("a service without VMs and a full quota are problems, also in another proje
   for (const name of ["web", "web-2"])
     await inBlog(`vm create ${name} --image demo --network inner --label app=blog --memory 1TiB`);
   await inBlog("service create front --network inner --select app=blog --port 80");
-  await page.goto(`${origin}/?project=default`);
+  await page.goto(`${origin}/problems?project=default`);
   await see("Its quota for VMs is full: it has 2 of 2.");
-  await see("2 VMs wait for a node");
-  await see("Connections go to 0 of 2 VMs. web gets none: it is pending.");
-  await page.getByRole("link", { name: "The service front is failing" }).click();
+  await see("VM web-2 waits for a node");
+  await page.getByRole("link", { name: "Overview" }).click();
+  await page.getByRole("row", { name: /^front project blog down/ }).getByRole("link", { name: "front", exact: true }).click();
+  await see(/web gets no/);
   await page.getByRole("link", { name: "inner", exact: true }).waitFor();
   await page.getByRole("link", { name: "web", exact: true }).click();
   await page.getByRole("heading", { name: "No node is suitable" }).waitFor();
