@@ -1,7 +1,10 @@
 // The web console in a real browser, with a real node and simulated guests.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { rename, writeFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { after, afterEach, before, test } from "node:test";
 import type { Browser, BrowserContext, Page } from "playwright-core";
 import { allKinds } from "#kinds/all-kinds.ts";
@@ -33,8 +36,12 @@ let browser: Browser;
 let context: BrowserContext;
 let page: Page;
 let origin: string;
+const receiver = { url: "", status: 200 };
 
 before(async () => {
+  const server = createServer((_request, response) => response.writeHead(receiver.status, { connection: "close" }).end("ok"));
+  await once(resources.use(server).listen(0, "127.0.0.1"), "listening");
+  receiver.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/hook`;
   node = resources.use(await TestNode.start({ toml: TOML }));
   await node.importDisk("demo");
   await node.json(["vm", "create", "web", "--image", "demo", "--publish", "0:80", "--label", "tier=front", "--wait"]);
@@ -176,17 +183,18 @@ test("the navigation has no projects while there is only the default one", async
   assert.equal(await navigation.getByRole("link", { name: "Projects" }).count(), 0);
 });
 
+/** An example may name a folder or a receiver. */
+function onThisMachine(word: string): readonly string[] {
+  if (word.startsWith("https://")) return [receiver.url, "--reach", "nodes"];
+  return [word.startsWith("/") ? newTargetFolder() : word];
+}
+
 test("every kind has a list and a page for each object, which follow changes", async () => {
   for (const kind of allKinds) {
     const [name] = kind.example;
     const noun = kind.name.split("-");
     await page.goto(`${origin}${objectPath(kind)}`);
-    // An example may name a folder.
-    await node.json([
-      ...noun,
-      "create",
-      ...kind.example.map((word) => (word.startsWith("/") ? newTargetFolder() : word)),
-    ]);
+    await node.json([...noun, "create", ...kind.example.flatMap(onThisMachine)]);
     await page.getByRole("row").getByRole("link", { name, exact: true }).click();
     await page.getByRole("heading", { name, level: 1 }).waitFor();
     await node.json([...noun, "update", name, "--label", "team=web"]);
@@ -194,6 +202,17 @@ test("every kind has a list and a page for each object, which follow changes", a
   }
   // The VMs of later tests need the room of its members.
   await node.json(["group", "scale", "web", "0", "--wait"]);
+});
+
+test("the test of a notifier says why its receiver refuses, and then that it accepts", async () => {
+  await page.goto(`${origin}/notifiers/ops`);
+  receiver.status = 404;
+  await press("Send a test");
+  await page.getByRole("dialog").getByRole("alert").getByText(/404/).first().waitFor();
+  receiver.status = 200;
+  await page.getByRole("dialog").getByRole("button", { name: "Send a test" }).click();
+  await seeResult("The receiver of ops has accepted a test from node-1.");
+  assert.equal((await page.content()).includes(receiver.url), false, "its address is a secret");
 });
 
 test("an object is deleted on its page, unless something uses it", async () => {
@@ -275,6 +294,8 @@ test("a backup is created, tested and has a page, and one that fails is a proble
   await node.cli(["backup", "list"]);
   await page.goto(`${origin}/problems`);
   await see("Backup target here is failing");
+  // The list has only the cause, but the VM's page has what follows from it.
+  await page.goto(`${origin}/vms/web`);
   await see("The backup of VM web has failed");
 });
 

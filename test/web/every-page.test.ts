@@ -40,6 +40,7 @@ const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<
     "/groups/web",
     "/jobs/migrate",
     "/routes/shop",
+    "/notifiers/ops",
     "/certificates/shop",
     "/volumes/pgdata",
     "/backups/b1?target=offsite",

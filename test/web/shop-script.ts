@@ -176,6 +176,12 @@ const route = {
   spec: { host: "shop.example.com", path: "/", service: "web" },
   status: { selectedCount: 2, servingCount: 2 },
 };
+const notifier = {
+  metadata: metadata("ops"),
+  spec: { cluster: true },
+  assigned: { format: "slack" },
+  status: { lastSentTime: ago(90), waitingCount: 2, problem: "the receiver answers 404", failingTime: ago(7) },
+};
 const certificate = {
   metadata: metadata("shop"),
   spec: { hosts: ["shop.example.com"] },
@@ -349,6 +355,8 @@ export const shopScript: Script = {
   ExplainService: () => ({ entries: serviceEntries }),
   GetJob: () => shopJob,
   ListServices: () => ({ items: [service] }),
+  ListNotifiers: () => ({ items: [notifier] }),
+  GetNotifier: () => notifier,
   ListRoutes: () => ({ items: [route] }),
   GetRoute: () => route,
   ListCertificates: () => ({ items: [certificate] }),

@@ -4,6 +4,7 @@ import type { DescMethod, DescMethodServerStreaming, DescMethodUnary, Message } 
 import { type CallOptions, type ConnectRouter, createConnectRouter } from "@connectrpc/connect";
 import { universalRequestFromNodeRequest } from "@connectrpc/connect-node";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
+import { NotifierService } from "#gen/api/blixard/v1/notifier_pb.ts";
 import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { toConnectError } from "#api/call/errors.ts";
 import { writeResponse } from "#api/call/write-response.ts";
@@ -104,6 +105,7 @@ const unaryMethods: readonly DescMethodUnary[] = [
   ProblemService.method.listProblems,
   ProblemService.method.createSilence,
   ProblemService.method.deleteSilence,
+  NotifierService.method.testNotifier,
   AccessService.method.getCaller,
   TelemetryService.method.getTrace,
   TelemetryService.method.searchTraces,

@@ -14,6 +14,7 @@ import { JobService } from "#gen/api/blixard/v1/job_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { NotifierService } from "#gen/api/blixard/v1/notifier_pb.ts";
 import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
@@ -66,6 +67,7 @@ export function createNodeCalls(project: string, onSessionEnd: () => void) {
     jobs: createClient(JobService, transport),
     projects: createClient(ProjectService, transport),
     access: createClient(AccessService, transport),
+    notifiers: createClient(NotifierService, transport),
     problems: createClient(ProblemService, transport),
     nodes: createClient(NodeService, transport),
     cluster: createClient(ClusterService, transport),

@@ -4,6 +4,7 @@ import type { ComponentChildren } from "preact";
 import { BackupPolicySchema } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { GroupSchema } from "#gen/api/blixard/v1/group_pb.ts";
 import { JobSchema } from "#gen/api/blixard/v1/job_pb.ts";
+import { NotifierSchema } from "#gen/api/blixard/v1/notifier_pb.ts";
 import { RouteSchema } from "#gen/api/blixard/v1/route_pb.ts";
 import { ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
 import { VolumeSchema } from "#gen/api/blixard/v1/volume_pb.ts";
@@ -30,6 +31,7 @@ import { CommandLine, Loaded, PageHeader, Properties, Section, Sentence, StateMa
 import { byName, type Column, ListTable } from "../parts/table.tsx";
 import { EndedProblems, OpenProblems } from "../problem/subject-problems.tsx";
 import { PausePolicy } from "./pause-policy.tsx";
+import { TestNotifier } from "./test-notifier.tsx";
 
 const INTERVAL_MS = 2_000;
 const NARROW_COLUMNS = 5;
@@ -170,6 +172,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
             <>
               {isMessage(object, BackupPolicySchema) && <PausePolicy policy={object} />}
               {isMessage(object, GroupSchema) && <GroupActions group={object} />}
+              {isMessage(object, NotifierSchema) && <TestNotifier notifier={object} />}
               {isMessage(object, JobSchema) && <JobActions job={object} />}
               {!isProtected && <ChangeButton changes={changes} change={deleting(object)} />}
             </>

@@ -76,15 +76,26 @@ export function useChanges(onDone: () => void = () => undefined): Changes {
     begin: (change) =>
       change.consequence === undefined ? void run(change, { name: "", choice: "" }) : setShown({ change }),
     isBusy,
-    dialog: shown && (
+    dialog: shown ? (
       <Question
         {...shown}
         isBusy={isBusy}
         onConfirm={(answers) => void run(shown.change, answers)}
         onClose={() => setShown(undefined)}
       />
+    ) : (
+      isBusy && <Working />
     ),
   };
+}
+
+/** Without a quorum, or with a receiver that hangs, an answer takes many seconds. */
+function Working() {
+  return (
+    <p class="working notice" role="status">
+      Waiting for the cluster…
+    </p>
+  );
 }
 
 interface ChangeButtonProps {
