@@ -41,11 +41,20 @@ describe("a service", () => {
     const createConnection = () => connect(api.addresses.unix);
     const sessionManager = new Http2SessionManager("http://localhost", {}, { createConnection });
     context.after(() => sessionManager.abort());
-    const { summarizeServices } = createClient(ExplainService, createGrpcTransport({ baseUrl: "http://localhost", sessionManager }));
+    const { summarizeServices } = createClient(
+      ExplainService,
+      createGrpcTransport({ baseUrl: "http://localhost", sessionManager }),
+    );
     const first = await summarizeServices({ allProjects: true, pageSize: 1 });
     const second = await summarizeServices({ allProjects: true, pageSize: 1, pageToken: first.nextPageToken });
     assert.deepEqual(
-      [...first.services, ...second.services].map(({ project, urls, routes, servingCount, lastRelease }) => [project, urls, routes, servingCount, lastRelease?.name]),
+      [...first.services, ...second.services].map(({ project, urls, routes, servingCount, lastRelease }) => [
+        project,
+        urls,
+        routes,
+        servingCount,
+        lastRelease?.name,
+      ]),
       [
         ["default", ["http://shop.test/api", "0.0.0.0:8088"], ["off", "shop"], 1, "web-1"],
         ["rival", [], [], 0, undefined],

@@ -39,7 +39,9 @@ let origin: string;
 const receiver = { url: "", status: 200 };
 
 before(async () => {
-  const server = createServer((_request, response) => response.writeHead(receiver.status, { connection: "close" }).end("ok"));
+  const server = createServer((_request, response) =>
+    response.writeHead(receiver.status, { connection: "close" }).end("ok"),
+  );
   await once(resources.use(server).listen(0, "127.0.0.1"), "listening");
   receiver.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/hook`;
   node = resources.use(await TestNode.start({ toml: TOML }));
@@ -155,7 +157,10 @@ test("a search for labels selects what the CLI selects, in the order in which pe
   for (const [name, label] of Object.entries(labels))
     await node.json(["vm", "create", name, "--image", "demo", "--stopped", "--label", label, "--label", "zone=a"]);
   const listed = await node.json<{ vms: { name: string }[] }>("vm list --label team=shop --label zone=a".split(" "));
-  assert.deepEqual(listed.vms.map(({ name }) => name), ["r-10", "r-2"]);
+  assert.deepEqual(
+    listed.vms.map(({ name }) => name),
+    ["r-10", "r-2"],
+  );
   for (const text of ["team=shop", "team=shop zone=a", "zone=a,team=shop"]) {
     await page.goto(`${origin}/vms?q=${encodeURIComponent(text)}`);
     await see("2 of 6");
@@ -388,7 +393,10 @@ test("a service without VMs and a full quota are problems, also in another proje
   await see("Its quota for VMs is full: it has 2 of 2.");
   await see("VM web-2 waits for a node");
   await page.getByRole("link", { name: "Overview" }).click();
-  await page.getByRole("row", { name: /^front project blog down/ }).getByRole("link", { name: "front", exact: true }).click();
+  await page
+    .getByRole("row", { name: /^front project blog down/ })
+    .getByRole("link", { name: "front", exact: true })
+    .click();
   await see(/web gets no/);
   await page.getByRole("link", { name: "inner", exact: true }).waitFor();
   await page.getByRole("link", { name: "web", exact: true }).click();
@@ -405,7 +413,10 @@ test("the first screen, an empty list and Find all lead to a service of another 
   await page.goto(`${origin}/?project=default`);
   await page.getByLabel("Find by name").fill("https://blog.example.com/post?id=1");
   await page.keyboard.press("Enter");
-  await page.getByRole("row", { name: /^posts route blog/ }).getByRole("link").click();
+  await page
+    .getByRole("row", { name: /^posts route blog/ })
+    .getByRole("link")
+    .click();
   await see(/get the status 503/);
 });
 

@@ -182,15 +182,25 @@ test("a trace has the log lines of its request", async () => {
 test("the list of traces asks for what its filters say, and goes on with older ones", async () => {
   const requests: SearchTracesRequest[] = [];
   const startTimeUnixNano = 1_800_000_000_123_456_789n;
-  const traces = Array.from({ length: 100 }, (_, index) => ({ traceId: String(index), name: "GET /cart", startTimeUnixNano }));
+  const traces = Array.from({ length: 100 }, (_, index) => ({
+    traceId: String(index),
+    name: "GET /cart",
+    startTimeUnixNano,
+  }));
   const SearchTraces = (request: SearchTracesRequest) => (requests.push(request), { traces });
   await using console = await openScriptedConsole(browser, { ...shopScript, SearchTraces });
   const { page } = console;
   await console.open("/services/web");
   await page.getByRole("link", { name: "Traces of the route shop" }).click();
   await page.getByRole("button", { name: "Show older ones" }).click();
-  const older = await waitFor("the request for older ones", () => requests.find(({ endTime }) => endTime !== undefined));
-  assert.partialDeepStrictEqual(older, { route: "shop", withChecks: false, endTime: { seconds: 1_800_000_000n, nanos: 123_456_789 } });
+  const older = await waitFor("the request for older ones", () =>
+    requests.find(({ endTime }) => endTime !== undefined),
+  );
+  assert.partialDeepStrictEqual(older, {
+    route: "shop",
+    withChecks: false,
+    endTime: { seconds: 1_800_000_000n, nanos: 123_456_789 },
+  });
   await page.getByLabel("Route or group").selectOption("group web");
   await page.getByLabel("Order").selectOption("Slowest first");
   await page.getByLabel("Health checks").check();

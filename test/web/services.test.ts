@@ -28,7 +28,10 @@ test("the first screen has every service with its health, URL and last release, 
     assert.match(failed, /^web\s+has a problem.*https:\/\/shop.example.com\/.*Version 7 of web\s+failed/s);
     assert.match(healthy, /^db\s+healthy.*only inside its network/s);
   }
-  assert.equal(await page.getByRole("link", { name: "shop.example.com" }).getAttribute("href"), "https://shop.example.com/");
+  assert.equal(
+    await page.getByRole("link", { name: "shop.example.com" }).getAttribute("href"),
+    "https://shop.example.com/",
+  );
 });
 
 test("the timeline of a service numbers its failover, its release and its problem as the charts do", async () => {
@@ -36,7 +39,11 @@ test("the timeline of a service numbers its failover, its release and its proble
   const { page } = console;
   await console.open("/services/web");
   const events = page.getByRole("list", { name: "Events" });
-  for (const [mark, text] of ["moved web-2 from node-3", "version 7 of web was requested", failedRelease.title].entries())
+  for (const [mark, text] of [
+    "moved web-2 from node-3",
+    "version 7 of web was requested",
+    failedRelease.title,
+  ].entries())
     await events.locator(`[data-mark="${mark + 1}"]`, { hasText: text }).waitFor();
   assert.doesNotMatch(await events.innerText(), /began to serve/);
   await page.getByLabel("Also show when VMs joined").check();
@@ -72,7 +79,9 @@ test("an operator of one project can silence its problems, but not those of the 
   await page.getByText(`blixard silence ${failedRelease.id} --for 8h --reason 'fix follows'`).waitFor();
   await page.getByRole("dialog").getByRole("button", { name: "Silence" }).click();
   await page.getByRole("status", { name: "Result" }).getByText("is silenced for 8 hours").waitFor();
-  assert.partialDeepStrictEqual(requests, [{ target: failedRelease.id, reason: "fix follows", duration: { seconds: 28_800n } }]);
+  assert.partialDeepStrictEqual(requests, [
+    { target: failedRelease.id, reason: "fix follows", duration: { seconds: 28_800n } },
+  ]);
 });
 
 test("with a node that cannot say who calls, the buttons are offered and the node decides", async () => {

@@ -20,7 +20,10 @@ test("the console follows a failed release, a lost node and a lost quorum, and s
     const errors = collectErrors(page);
     await page.goto(link);
 
-    await serviceRow(page, /^web project shop healthy .*http:\/\/shop.example.com\/ Version 1 of web succeeded/).waitFor();
+    await serviceRow(
+      page,
+      /^web project shop healthy .*http:\/\/shop.example.com\/ Version 1 of web succeeded/,
+    ).waitFor();
     await serviceRow(page, /^cache project shop healthy .* VM cache succeeded/).waitFor();
     await failRelease(cluster, page);
     await loseNode(cluster, page);
@@ -61,7 +64,10 @@ async function createShop(cluster: TestCluster): Promise<void> {
 async function failRelease(cluster: TestCluster, page: Page): Promise<void> {
   await inShop(cluster, "group update web --memory 2TiB --deadline 1s");
   await serviceRow(page, /^web project shop has a problem .* Version 2 of web failed/).waitFor();
-  await page.getByRole("heading", { name: /release of version 2/ }).getByRole("link").click();
+  await page
+    .getByRole("heading", { name: /release of version 2/ })
+    .getByRole("link")
+    .click();
   await page.getByText(/The release has failed: .* The group went back to version 1/).waitFor();
   await openPage(page, "Overview");
 }
@@ -70,9 +76,15 @@ async function loseNode(cluster: TestCluster, page: Page): Promise<void> {
   await cluster.machine(3).crash();
   await page.getByRole("link", { name: "node-3 is down", exact: true }).waitFor();
   await page.getByText("The cluster tolerates no").waitFor();
-  await cluster.machine(1).waitForVm("cache on another node", ({ name, status }) =>
-    name === "cache" && status?.state === VmState.RUNNING && status.nodeId !== "node-3");
-  await serviceRow(page, /^cache project shop healthy/).getByRole("link", { name: "cache", exact: true }).click();
+  await cluster
+    .machine(1)
+    .waitForVm(
+      "cache on another node",
+      ({ name, status }) => name === "cache" && status?.state === VmState.RUNNING && status.nodeId !== "node-3",
+    );
+  await serviceRow(page, /^cache project shop healthy/)
+    .getByRole("link", { name: "cache", exact: true })
+    .click();
   const failover = page.getByRole("listitem").filter({ hasText: "moved cache from node-3" });
   await failover.getByRole("link", { name: "Show trace" }).click();
   await page.getByText("vm.start").first().waitFor();
@@ -92,7 +104,10 @@ async function loseQuorum(cluster: TestCluster, page: Page): Promise<void> {
   await openPage(page, "Overview");
   // A page that is opened only now must work too.
   await page.reload();
-  await page.getByRole("alert").getByText(/Its data is from .*, and changes fail/).waitFor();
+  await page
+    .getByRole("alert")
+    .getByText(/Its data is from .*, and changes fail/)
+    .waitFor();
   await serviceRow(page, /^cache project shop unknown last known: healthy/).waitFor();
   await page.getByRole("link", { name: "The cluster has lost its quorum" }).click();
   await page.getByRole("region", { name: "Members" }).waitFor();
@@ -118,7 +133,9 @@ async function comeBack(cluster: TestCluster, page: Page): Promise<void> {
   await page.getByText("node-3 stopped answering").first().waitFor();
   await page.getByRole("region", { name: "Earlier problems" }).getByText("node-3 is down").waitFor();
   await openPage(page, "Overview");
-  await serviceRow(page, /^web project shop (?!unknown)/).getByRole("link", { name: "web", exact: true }).click();
+  await serviceRow(page, /^web project shop (?!unknown)/)
+    .getByRole("link", { name: "web", exact: true })
+    .click();
   const events = page.getByRole("list", { name: "Events" });
   for (const text of ["version 2 of web failed", /release of version 2/, /stopped serving on node-3/])
     await events.getByText(text).first().waitFor();

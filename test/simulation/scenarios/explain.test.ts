@@ -154,13 +154,23 @@ scenario("a service's summary and timeline have the releases and the problems of
   await scene.pass(60_000);
   const { entries } = await explainService({ name: "web" });
   // The service also had a problem of its own, while its canary waited for a node.
-  const ofReleases = entries.filter(({ kind, message }) => /^(succeeded|failed|problem)/.test(kind) && /version \d/.test(message));
+  const ofReleases = entries.filter(
+    ({ kind, message }) => /^(succeeded|failed|problem)/.test(kind) && /version \d/.test(message),
+  );
   assert.deepEqual(
     ofReleases.map(({ kind, path }) => `${kind} ${path.split("?", 1).join()}`),
-    ["succeeded /groups/web/1", "failed /groups/web/2", "problem /problems", "problem_ended /problems", "succeeded /groups/web/3"],
+    [
+      "succeeded /groups/web/1",
+      "failed /groups/web/2",
+      "problem /problems",
+      "problem_ended /problems",
+      "succeeded /groups/web/3",
+    ],
   );
 
   await web.update({ count: 0 });
   await scene.pass();
-  assert.partialDeepStrictEqual(await summarize(), [{ groups: ["web"], selectedCount: 0, lastRelease: { version: 3 } }]);
+  assert.partialDeepStrictEqual(await summarize(), [
+    { groups: ["web"], selectedCount: 0, lastRelease: { version: 3 } },
+  ]);
 });

@@ -24,7 +24,9 @@ export function TraceLines({ trace }: { readonly trace: GetTraceResponse }) {
   if (entries.length === 0) return <LoadFailure of={found} />;
   return (
     <Section title={haveTraceId ? "Log lines of this trace" : "Log lines up to the failure"}>
-      <div class="excerpt"><Lines entries={entries} /></div>
+      <div class="excerpt">
+        <Lines entries={entries} />
+      </div>
     </Section>
   );
 }

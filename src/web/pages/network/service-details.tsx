@@ -38,20 +38,24 @@ export function ServiceDetails({ service }: { readonly service: Service }) {
     <>
       <Loaded of={summary}>{() => known && <Summary of={known} />}</Loaded>
       <Section title="Timeline" aside={choices}>
-        <div class="columns with-charts"><div>
-<Loaded of={loading}>{(traffic) => charts && <TrafficCharts traffic={traffic} charts={charts} />}</Loaded>
-</div><div>
-        <Loaded of={explained}>
-          {(value) => <Entries entries={withRoutine ? value.entries : notable} marks={charts?.marks ?? []} />}
-        </Loaded>
-        <label>
-          <input
-            type="checkbox"
-            checked={withRoutine}
-            onChange={() => setParameters({ routine: withRoutine ? "" : "yes" })}
-          />{" "}
-          Also show when VMs joined, began to serve and left
-        </label></div></div>
+        <div class="columns with-charts">
+          <div>
+            <Loaded of={loading}>{(traffic) => charts && <TrafficCharts traffic={traffic} charts={charts} />}</Loaded>
+          </div>
+          <div>
+            <Loaded of={explained}>
+              {(value) => <Entries entries={withRoutine ? value.entries : notable} marks={charts?.marks ?? []} />}
+            </Loaded>
+            <label>
+              <input
+                type="checkbox"
+                checked={withRoutine}
+                onChange={() => setParameters({ routine: withRoutine ? "" : "yes" })}
+              />{" "}
+              Also show when VMs joined, began to serve and left
+            </label>
+          </div>
+        </div>
       </Section>
       <Members service={service} traffic={loading.value?.members ?? []} />
     </>

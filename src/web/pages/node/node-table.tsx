@@ -32,7 +32,8 @@ export function NodesPage() {
     <>
       <PageHeader title="Nodes">
         <p class="muted">
-          A VM keeps what is reserved for it until it is deleted, also on the node of its disk copy, so that it can start there. What is used includes the host's own programs.
+          A VM keeps what is reserved for it until it is deleted, also on the node of its disk copy, so that it can
+          start there. What is used includes the host's own programs.
         </p>
       </PageHeader>
       <Loaded of={useCluster()}>{(state) => <NodeTable {...state} />}</Loaded>

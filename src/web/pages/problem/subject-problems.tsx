@@ -22,7 +22,9 @@ export function OpenProblems({ subject, warnings = [], isFailure = false }: Open
   const notices = <Warnings of={warnings} isFailure={isFailure} />;
   return (
     <>
-      {problems.length === 0 ? notices : (
+      {problems.length === 0 ? (
+        notices
+      ) : (
         <Section title="Problems">
           <ProblemList problems={problems} changes={changes} />
           {warnings.length > 0 && (
