@@ -58,7 +58,7 @@ const SLOW_UNITS = [
   ...filesIn("src", "backup/direct-archive", "cli/vm/copy-folder", "image/image-store", "store/kv/store-trouble"),
   ...filesIn("src", "telemetry/otlp/outage"),
   ...filesIn("test/simulation/scenarios", "apply-releases", "apply-way-back", "release-speed", "replace-copy"),
-  ...filesIn("test/simulation/scenarios", "notifiers", "staying-up"),
+  ...filesIn("test/simulation/scenarios", "notifiers", "problems", "staying-up"),
 ];
 
 /** Each takes less than ten seconds. Other integration tests, also new ones, run in CI. */

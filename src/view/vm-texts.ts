@@ -395,7 +395,7 @@ export function joined(...parts: readonly string[]): string {
 }
 
 export function roomHint({ name, project }: Vm): string {
-  return `A VM keeps its vCPUs, memory and disk space until it is deleted, also while it is stopped. Delete a VM or add a node to make room for ${name}: \`blixard vm get ${name}${projectOption(projectOrDefault(project))}\` shows what each node lacks.`;
+  return `A VM keeps its vCPUs, memory and disk space until it is deleted, also while it is stopped. Delete a VM or add a node to make room for ${name}, or ask for less: \`blixard vm get ${name}${projectOption(projectOrDefault(project))}\` shows what each node lacks.`;
 }
 
 /** Someone must act to make room for it. */

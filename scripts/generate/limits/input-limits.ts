@@ -15,6 +15,8 @@ import { MAXIMUM_BACKUPS } from "#control/backup/backup-catalog.ts";
 import { MAXIMUM_ACTIVE_JOBS } from "#control/backup/backup-requests.ts";
 import { MAXIMUM_MEMBERS } from "#control/judge/gather-evidence.ts";
 import { MAXIMUM_LEAVING_VMS } from "#control/moves/plan-drain.ts";
+import { problemLimits } from "#control/problems/plan-problems.ts";
+import { silenceLimits } from "#control/problems/silences.ts";
 import { MAXIMUM_TOKENS } from "#control/vm/user-data.ts";
 import { KEPT_AT_EACH_END, TRASH_MS } from "#disks/rules/disk-set.ts";
 import { MAXIMUM_SNAPSHOTS } from "#disks/rules/vm-snapshot.ts";
@@ -280,6 +282,12 @@ export const inputLimits: readonly Table[] = [
         "of a group or a service",
         figures`${servingHistoryLimits.events} events of its ${servingHistoryLimits.members} oldest members, and ${servingHistoryLimits.outages} outages`,
       ],
+      ["open problems of one kind in a project", figures`${problemLimits.openOfKind}. One more problem counts the rest`],
+      [
+        "ended problems",
+        figures`${problemLimits.endedOfProject} in a project and ${problemLimits.endedOfProblem} with the same ID, for ${duration(problemLimits.keptMs)}`,
+      ],
+      ["silences", figures`${silenceLimits.ofProject} in a project, each for at most ${duration(silenceLimits.maximumMs)}`],
       ["traces that one search returns", traceSearchLimits.maximumResults],
       [
         "a rule of `telemetry trace`",

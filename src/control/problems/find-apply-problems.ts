@@ -11,7 +11,7 @@ import { type Finding, grace, sentences, type Survey } from "./finding.ts";
 import { projectIdOf } from "./list-problems.ts";
 
 /** An apply that restores the old file has nothing to do, and is not stored. So a failure must also end by itself. */
-export const FAILED_APPLY_MS = 24 * 3_600_000;
+const FAILED_APPLY_MS = 24 * 3_600_000;
 /** What goes wrong with its part later has another cause. */
 const AFTERMATH_MS = 2 * 60_000;
 

@@ -18,7 +18,7 @@ import { nodePath } from "#view/paths.ts";
 import { type Finding, grace, type Identity, NAMED, sentences, type Survey } from "./finding.ts";
 import { OF_CLUSTER } from "./list-problems.ts";
 
-export interface LostNode {
+interface LostNode {
   readonly node: Node;
   readonly kind: "node_down" | "daemon_silent";
   readonly sinceMs: number | undefined;
@@ -39,7 +39,7 @@ const fates = {
 } as const;
 type Fate = keyof typeof fates;
 
-export function listLostNodes(survey: Survey): readonly LostNode[] {
+function listLostNodes(survey: Survey): readonly LostNode[] {
   const { view } = survey;
   return view
     .nodes()

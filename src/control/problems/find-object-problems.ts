@@ -25,7 +25,7 @@ import { type Finding, grace, NAMED, type Survey } from "./finding.ts";
 import { about, findWarnings } from "./object-findings.ts";
 
 /** Backups wait for each other, and a large one takes a while. */
-export const LATE_BACKUP_MS = 3_600_000;
+const LATE_BACKUP_MS = 3_600_000;
 
 type Finder<T extends KindMessage = KindMessage> = (survey: Survey, object: ObjectOf<T>) => readonly Finding[];
 

@@ -15,7 +15,7 @@ import { nodePath, objectPath, vmPath } from "#view/paths.ts";
 import { minuteText, timeFromMessage } from "#wire/common-codec.ts";
 import { listedVmToMessage } from "#wire/vm-message.ts";
 import { findNodeWarning } from "./find-cluster-problems.ts";
-import { type Finding, grace, NAMED, sentences, type Survey, THE_CLUSTER } from "./finding.ts";
+import { capitalized, type Finding, grace, NAMED, sentences, type Survey, THE_CLUSTER } from "./finding.ts";
 import { OF_CLUSTER } from "./list-problems.ts";
 import { about } from "./object-findings.ts";
 
@@ -188,7 +188,7 @@ function findLostTelemetry(view: StoreView, answers: readonly Answer[]): readonl
         kind: "telemetry_lost",
         severity: "warning",
         title: `Telemetry${object === undefined ? "" : ` of project ${project}`} does not arrive`,
-        reason: `${someNames(nodeIds, NAMED)} cannot deliver ${signals.join(", ")} to ${first.destination || "its destination"}: ${first.error}`,
+        reason: `${capitalized(signals.join(", "))} from ${someNames(nodeIds, NAMED)} do not reach ${first.destination || "its destination"}: ${first.error}`,
         response: "The nodes keep trying. Traces and logs wait on their disks, up to a limit. Metrics have a gap.",
         advice:
           object === undefined

@@ -3,32 +3,30 @@ import { createHash } from "node:crypto";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 /** docs/how-to/problems.md describes each kind. */
-export const problemKinds = [
-  "no_quorum",
-  "no_leader",
-  "store_alarm",
-  "node_down",
-  "daemon_silent",
-  "node_warning",
-  "cluster_warning",
-  "task_failing",
-  "apply_failed",
-  "release_failed",
-  "crash_loop",
-  "down",
-  "no_backend",
-  "job_failed",
-  "disk_filling",
-  "copy_missing",
-  "copies_differ",
-  "backup_failed",
-  "backup_late",
-  "certificate_expiring",
-  "telemetry_lost",
-  "network_broken",
-  "unhealthy",
-] as const;
-export type ProblemKind = (typeof problemKinds)[number];
+export type ProblemKind =
+  | "no_quorum"
+  | "no_leader"
+  | "store_alarm"
+  | "node_down"
+  | "daemon_silent"
+  | "node_warning"
+  | "cluster_warning"
+  | "task_failing"
+  | "apply_failed"
+  | "release_failed"
+  | "crash_loop"
+  | "down"
+  | "no_backend"
+  | "job_failed"
+  | "disk_filling"
+  | "copy_missing"
+  | "copies_differ"
+  | "backup_failed"
+  | "backup_late"
+  | "certificate_expiring"
+  | "telemetry_lost"
+  | "network_broken"
+  | "unhealthy";
 
 export interface Subject {
   readonly kind: string;
@@ -104,6 +102,10 @@ export function problemIdOf({ kind, project, subject }: Identity): string {
   return createHash("sha256").update(parts.join("/")).digest("hex").slice(0, ID_LENGTH);
 }
 
+export function capitalized(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
 /** A clause may also begin with a name, whose first letter must stay. */
 const ORDINARY_START = /^(?=(?:an?|its?|no|the|there|this|group|job|run|service|version) )./;
 
@@ -112,6 +114,6 @@ export function sentences(...texts: readonly (string | false | undefined)[]): st
   return texts
     .filter((text) => typeof text === "string")
     .filter((text) => text !== "")
-    .map((text) => text.replace(ORDINARY_START, (first) => first.toUpperCase()).replace(/(?<![.?!])$/, "."))
+    .map((text) => text.replace(ORDINARY_START, capitalized).replace(/(?<![.?!])$/, "."))
     .join(" ");
 }

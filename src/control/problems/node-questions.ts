@@ -19,7 +19,7 @@ export interface QuestionOptions {
   readonly tasks: Tasks;
 }
 
-export const CHECK_INTERVAL_MS = 20_000;
+const CHECK_INTERVAL_MS = 20_000;
 const EVIDENCE = {
   /** A problem opens without its evidence after this time. */
   waitMs: 8_000,

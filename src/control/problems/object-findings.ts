@@ -1,7 +1,7 @@
 /** Makes findings from what the declaration of a kind says about an object. Pure. */
 import { type Kind, type KindMessage, nounOf, type ObjectOf } from "#kinds/kind.ts";
 import { objectPath } from "#view/paths.ts";
-import { type Finding, grace, NAMED, type ProblemKind, sentences } from "./finding.ts";
+import { capitalized, type Finding, grace, NAMED, type ProblemKind, sentences } from "./finding.ts";
 
 export function about(kind: Pick<Kind, "name" | "plural">, { metadata }: ObjectOf, problem: ProblemKind) {
   const { project, name } = metadata;
@@ -17,7 +17,7 @@ export function findWarnings<T extends KindMessage>(
   if (warnings.length === 0) return [];
   const { name } = object.metadata;
   const isFailing = kind.isFailing?.(object) === true;
-  const noun = nounOf(kind.name).replace(/^./, (first) => first.toUpperCase());
+  const noun = capitalized(nounOf(kind.name));
   const hiddenCount = warnings.length - NAMED;
   return [
     {

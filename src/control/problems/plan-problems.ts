@@ -73,11 +73,11 @@ export function indexFindings(findings: readonly Finding[], open: ReadonlyMap<st
 function countRest(findings: readonly Finding[]): Finding | undefined {
   const [first] = findings;
   if (first === undefined) return undefined;
-  const { kind, project, subject, title, reason, advice, causes, graceMs } = first;
+  const { kind, project, title, reason, advice, causes, graceMs } = first;
   return {
     kind,
     project,
-    subject: { kind: subject.kind, name: "" },
+    subject: { kind: project === OF_CLUSTER ? "node" : "project", name: "" },
     severity: findings.some(({ severity }) => severity === "failure") ? "failure" : "warning",
     title: `${findings.length.toLocaleString("en")} more problems are of the kind ${kind}`,
     reason: sentences(`This is one of them: ${title}`, reason),

@@ -1,0 +1,107 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { create } from "@bufbuild/protobuf";
+import { type Problem, ProblemEvidenceSchema, ProblemSeverity } from "#gen/api/blixard/v1/problem_pb.ts";
+import { createStoreTables } from "#store/cache/store-tables.ts";
+import { problemKey } from "#store/kv/keys.ts";
+import { problemCodec } from "#store/records/codecs.ts";
+import { timeFromMessage } from "#wire/common-codec.ts";
+import type { Finding } from "./finding.ts";
+import { listProblems } from "./list-problems.ts";
+import { type Facts, indexFindings, openProblemsOf, planProblems, problemLimits } from "./plan-problems.ts";
+import { MAXIMUM_TEXT_LENGTH } from "./to-problem.ts";
+
+function aFinding(name: string, more: Partial<Finding> = {}): Finding {
+  const texts = { title: name, reason: "it has failed", advice: "Look.", path: `/vms/${name}` };
+  return { kind: "down", project: "default", subject: { kind: "vm", name }, severity: "warning", graceMs: 0, ...texts, ...more };
+}
+
+function aList() {
+  const tables = createStoreTables(() => 0);
+  const { view } = tables;
+  const keyOf = ({ id, startTime }: Problem): string => problemKey(`${id}-${timeFromMessage(startTime)}`);
+  let nowMs = 1_700_000_000_000;
+  const read = (query = {}): readonly Problem[] => listProblems(view, nowMs, { sees: () => true, ...query });
+  return {
+    read,
+    titles: (query = {}) => read(query).map(({ title }) => title),
+    /** Lets a second pass, and returns the number of writes. */
+    survey(found: readonly Finding[], more: Partial<Facts> = {}): number {
+      nowMs += 1000;
+      const findings = indexFindings(found, openProblemsOf(view));
+      const usual = { dueSinceMs: () => nowMs, evidenceOf: () => undefined, isUnknown: () => false };
+      const changes = planProblems({ view, nowMs, findings, ...usual, ...more });
+      for (const { previous, next } of changes) {
+        if (next === undefined) tables.delete(keyOf(previous?.value ?? assert.fail()));
+        else tables.put({ key: keyOf(next), value: problemCodec.encode(next), createRevision: 1n, modRevision: 1n, leaseId: undefined });
+      }
+      return changes.length;
+    },
+  };
+}
+
+test("a problem that stays as it is causes no write, and keeps its start and its evidence when its text changes", () => {
+  const list = aList();
+  list.survey([aFinding("a")], { evidenceOf: () => create(ProblemEvidenceSchema, { logLine: "no price" }) });
+  const [{ id, startTime } = assert.fail()] = list.read();
+  assert.equal(list.survey([aFinding("a")]), 0);
+  list.survey([aFinding("a", { kind: "crash_loop", reason: "it ends" })]);
+  assert.partialDeepStrictEqual(list.read(), [{ id, startTime, reason: "It ends.", evidence: { logLine: "no price" } }]);
+});
+
+test("a cause names its consequences and is as severe as the worst, but never hides an earlier problem", () => {
+  const list = aList();
+  const cause = aFinding("cause");
+  list.survey([aFinding("earlier")]);
+  const later = aFinding("later", { causes: [cause], severity: "failure" });
+  list.survey([aFinding("earlier", { causes: [cause] }), later, cause]);
+  assert.deepEqual(list.titles(), ["cause", "earlier"]);
+  assert.partialDeepStrictEqual(list.read()[0], { severity: ProblemSeverity.FAILURE, reason: "It has failed. As a result: later." });
+});
+
+test("a consequence that outlasts its cause becomes a problem of its own after another grace", () => {
+  const list = aList();
+  const cause = aFinding("cause");
+  const consequence = aFinding("consequence", { causes: [cause] });
+  list.survey([cause, consequence]);
+  list.survey([consequence]);
+  assert.deepEqual(list.titles(), []);
+  list.survey([consequence]);
+  assert.deepEqual(list.titles(), ["consequence"]);
+});
+
+test("a problem does not end while nobody knows", () => {
+  const list = aList();
+  list.survey([aFinding("a")]);
+  list.survey([], { isUnknown: () => true });
+  assert.deepEqual(list.titles(), ["a"]);
+});
+
+test("a problem that keeps returning has a record for each time, up to a limit", () => {
+  const list = aList();
+  for (let round = 0; round < 3 * problemLimits.endedOfProblem; round++) {
+    list.survey([aFinding("a", { sinceMs: 1_600_000_000_000 })]);
+    list.survey([]);
+  }
+  list.survey([]);
+  const ended = list.read({ withEnded: true });
+  assert.equal(ended.length, problemLimits.endedOfProblem);
+  assert.equal(new Set(ended.map(({ id }) => id)).size, 1);
+});
+
+test("beyond the limit of a kind, the others are counted, and those that are open stay", () => {
+  const list = aList();
+  const many = (prefix: string, count: number) => Array.from({ length: count }, (_, index) => aFinding(`${prefix}${index}`));
+  list.survey(many("old", problemLimits.openOfKind));
+  list.survey([...many("new", 1500), ...many("old", problemLimits.openOfKind), aFinding("other", { kind: "unhealthy" })]);
+  const others = list.titles({ withEnded: true }).filter((title) => !title.startsWith("old"));
+  assert.deepEqual(others.toSorted(), ["1,500 more problems are of the kind down", "other"]);
+});
+
+test("what a guest has written stays one short line", () => {
+  const list = aList();
+  list.survey([aFinding("a", { reason: `x\u001B[2J\n${"😀".repeat(MAXIMUM_TEXT_LENGTH)}` })]);
+  const reason = list.read()[0]?.reason ?? "";
+  assert.match(reason, /^x \[2J 😀+.?…$/u);
+  assert.ok(reason.length <= MAXIMUM_TEXT_LENGTH);
+});
