@@ -37,7 +37,7 @@ const silenceColumns: readonly Column<Silence>[] = [
 export const problems = defineCommand({
   summary: "Lists what is wrong now, since when, why, and what to do.",
   description:
-    "It lists the cluster and all projects that you may see, unless you give --project. It exits with 1 if a problem is open and not silenced, and with 2 if it cannot tell.",
+    "It lists the cluster and all projects that you may see, unless you give --project. It exits with 1 if a problem is open and not silenced, and with 2 or 3 if it cannot tell.",
   arguments: { target: { description: `${target.description} Its consequences are shown too.`, optional: true } },
   options: {
     ended: flag("Also list the problems that have ended in the last week."),

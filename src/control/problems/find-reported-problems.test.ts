@@ -5,7 +5,7 @@ import { CheckNodeResponseSchema } from "#gen/api/blixard/node/v1/problem_pb.ts"
 import { createStoreTables } from "#store/cache/store-tables.ts";
 import { livenessKey, nodeKey, placementKey, vmKey } from "#store/kv/keys.ts";
 import { leaseHolderCodec, nodeCodec, placementCodec, vmIntentCodec } from "#store/records/codecs.ts";
-import { anIntent } from "#test/support/agent-fixtures.ts";
+import { intentOf } from "#test/support/cache-scene.ts";
 import { aPlacement } from "#test/support/placement-fixtures.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
@@ -21,7 +21,7 @@ const { view } = tables;
 const put = (key: string, value: Uint8Array) => tables.put({ key, value, createRevision: 1n, modRevision: 1n, leaseId: undefined });
 for (const id of ["a", "b", "down"]) put(nodeKey(id), nodeCodec.encode(aRegistration({ id })));
 for (const id of ["a", "b"]) put(livenessKey(id), leaseHolderCodec.encode({ nodeId: id, instanceId: id }));
-const intent = anIntent({ name: "db" });
+const intent = { ...intentOf("vm-1", 1), name: "db" };
 put(vmKey(intent.id), vmIntentCodec.encode(intent));
 put(placementKey(intent.id), placementCodec.encode(aPlacement({ vmId: intent.id, nodeId: "a" })));
 

@@ -22,7 +22,7 @@ export const file_blixard_v1_problem: GenFile = /*@__PURE__*/
  */
 export type Problem = Message<"blixard.v1.Problem"> & {
   /**
-   * It follows from the kind, the project and the subject. So a problem that returns has the same ID and a later start.
+   * It follows from the subject and from what is wrong. So a problem that returns has the same ID and a later start.
    *
    * @generated from field: string id = 1;
    */
@@ -77,6 +77,8 @@ export type Problem = Message<"blixard.v1.Problem"> & {
   advice: string;
 
   /**
+   * Absent: nobody knows, as for "no_leader" and "store_alarm".
+   *
    * @generated from field: google.protobuf.Timestamp start_time = 10;
    */
   startTime?: Timestamp | undefined;
