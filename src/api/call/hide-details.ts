@@ -15,6 +15,7 @@ import { GroupAssignedSchema, ReleaseSchema } from "#gen/api/blixard/v1/group_pb
 import { JobRunSchema } from "#gen/api/blixard/v1/job_pb.ts";
 import { for_operators as forOperators } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { VolumeAssignedSchema } from "#gen/api/blixard/v1/volume_pb.ts";
+import { withNames } from "#model/access/node-names.ts";
 import { hasRight, hasRole, type Principal } from "#model/access/principal.ts";
 
 export interface Reader {
@@ -42,9 +43,6 @@ const QUOTING_FIELDS = new Set<DescField>([
 ]);
 const isVerbatim = ({ typeName, file }: DescMessage): boolean =>
   typeName === "blixard.v1.Declaration" || typeName === "blixard.v1.LogEntry" || file.name === "blixard/v1/guest";
-
-const IPV4_ADDRESS = /(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d)/g;
-const IPV6_ADDRESS = /(?<![\da-f:])[\da-f]{0,4}(?::[\da-f]{0,4}){2,7}(?<![\da-f]:)/g;
 
 const optionOfField = new WeakMap<DescField, boolean>();
 
@@ -101,9 +99,4 @@ function hideInField(field: DescField, value: unknown, outer: Place): unknown {
   if (field.fieldKind === "list") return (value as readonly unknown[]).map(hide);
   if (field.fieldKind !== "map") return hide(value);
   return Object.fromEntries(Object.entries(value as Fields).map(([key, item]) => [key, hide(item)]));
-}
-
-function withNames(text: string, { nodeAt }: Reader): string {
-  const name = (address: string): string => nodeAt(address) ?? address;
-  return text.replace(IPV4_ADDRESS, name).replace(IPV6_ADDRESS, name);
 }

@@ -59,6 +59,7 @@ function findFailedRelease(group: ObjectOf<Group>): Finding | undefined {
   const response = `The group ${isGoingBack ? "goes back to" : "keeps"} version ${good}`;
   return {
     ...about(groupKind, group, "release_failed"),
+    attempt: number,
     severity: "failure",
     title: `The release of version ${number} of group ${name} has failed`,
     reason: releaseReason(version),

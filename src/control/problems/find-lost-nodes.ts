@@ -144,7 +144,8 @@ function describeLoss(view: StoreView, lost: LostNode, vms: readonly AffectedVm[
     title: kind === "daemon_silent" ? `The daemon of ${node.id} is down` : `${node.id} is down`,
     reason: why,
     outcomes: isOnlySilent ? "The cluster waits for the daemon, and places no VM there" : sentences(...outcomes),
-    hasVmsDown: byFate.has("waits") || byFate.has("lacks_room"),
+    // A warning that became a failure a moment later would make two messages.
+    severity: "failure" as const,
     traceId: traceIdOfResponse(view, lost, vms),
     sinceMs,
     // Without a verdict, it may only be that all daemons have just started.
@@ -163,7 +164,6 @@ function ofCluster(view: StoreView, lost: LostNode, vms: readonly AffectedVm[]):
   return {
     ...identityOf(lost, OF_CLUSTER),
     ...loss,
-    severity: "failure",
     reason: sentences(reason, describeQuorum(view, id)),
     response: outcomes || "No VM ran there, and none is placed there.",
     advice:
@@ -183,11 +183,10 @@ function describeQuorum(view: StoreView, nodeId: string): string | undefined {
 }
 
 function ofProject(view: StoreView, lost: LostNode, project: string, vms: readonly AffectedVm[]): Finding {
-  const { outcomes, hasVmsDown, ...loss } = describeLoss(view, lost, vms, ({ intent }) => intent.name);
+  const { outcomes, ...loss } = describeLoss(view, lost, vms, ({ intent }) => intent.name);
   return {
     ...identityOf(lost, project),
     ...loss,
-    severity: hasVmsDown ? "failure" : "warning",
     response: outcomes,
     advice: "An administrator of the cluster must bring the node back. `blixard vm list` shows the state of your VMs.",
     path: "/vms",

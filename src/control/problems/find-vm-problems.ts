@@ -36,8 +36,8 @@ export function findVmProblems(survey: Survey, vm: Vm): readonly Finding[] {
   });
 }
 
-export function identityOfVm({ intent: { project, name } }: Vm, kind: Identity["kind"]): Identity {
-  return { kind, project, subject: { kind: "vm", name } };
+export function identityOfVm({ intent: { project, name, release } }: Vm, kind: Identity["kind"]): Identity {
+  return { kind, project, subject: { kind: "vm", name }, attempt: kind === "release_failed" ? release?.timeMs : 0 };
 }
 
 /** Returns the nodes whose loss explains why the VM does not run. */

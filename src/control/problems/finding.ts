@@ -38,6 +38,8 @@ export interface Identity {
   /** It is `OF_CLUSTER` or the name of a project. */
   readonly project: string;
   readonly subject: Subject;
+  /** Each failed release is news, and the silence of one must not cover the next. */
+  readonly attempt?: number | undefined;
 }
 
 /** `Problem` in the API describes the texts. They need neither a final period nor the project in their commands. */
@@ -95,10 +97,10 @@ export const NAMED = 3;
 /** It is long enough that no project can choose a name that gives the ID of another project's problem. */
 export const ID_LENGTH = 16;
 
-export function problemIdOf({ kind, project, subject }: Identity): string {
+export function problemIdOf({ kind, project, subject, attempt = 0 }: Identity): string {
   // What is down often turns out to be in a crash loop, and that is still the same problem.
   const topic = kind === "crash_loop" ? "down" : kind;
-  const parts = [topic, project, subject.kind, subject.name];
+  const parts = [topic, project, subject.kind, subject.name, attempt];
   return createHash("sha256").update(parts.join("/")).digest("hex").slice(0, ID_LENGTH);
 }
 

@@ -3,8 +3,9 @@ import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { type Problem, ProblemEvidenceSchema, ProblemSeverity } from "#gen/api/blixard/v1/problem_pb.ts";
 import { createStoreTables } from "#store/cache/store-tables.ts";
-import { problemKey } from "#store/kv/keys.ts";
-import { problemCodec } from "#store/records/codecs.ts";
+import { nodeKey, problemKey } from "#store/kv/keys.ts";
+import { nodeCodec, problemCodec } from "#store/records/codecs.ts";
+import { aRegistration } from "#test/support/store-fixtures.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import type { Finding } from "./finding.ts";
 import { listProblems } from "./list-problems.ts";
@@ -19,6 +20,8 @@ function aFinding(name: string, more: Partial<Finding> = {}): Finding {
 function aList() {
   const tables = createStoreTables(() => 0);
   const { view } = tables;
+  const value = nodeCodec.encode(aRegistration({ id: "n1", addresses: ["10.0.0.1"] }));
+  tables.put({ key: nodeKey("n1"), value, createRevision: 1n, modRevision: 1n, leaseId: undefined });
   const keyOf = ({ id, startTime }: Problem): string => problemKey(`${id}-${timeFromMessage(startTime)}`);
   let nowMs = 1_700_000_000_000;
   const read = (query = {}): readonly Problem[] => listProblems(view, nowMs, { sees: () => true, ...query });
@@ -104,4 +107,11 @@ test("what a guest has written stays one short line", () => {
   const reason = list.read()[0]?.reason ?? "";
   assert.match(reason, /^x \[2J 😀+.?…$/u);
   assert.ok(reason.length <= MAXIMUM_TEXT_LENGTH);
+});
+
+test("the problem of a project has the names of nodes in place of their addresses", () => {
+  const list = aList();
+  const reason = "Cannot connect to 10.0.0.1:7001.";
+  list.survey([aFinding("own", { reason }), aFinding("node", { reason, project: "", severity: "failure" })]);
+  assert.deepEqual(list.read().map((problem) => problem.reason), [reason, "Cannot connect to n1:7001."]);
 });

@@ -8,7 +8,9 @@
  */
 import { equals } from "@bufbuild/protobuf";
 import { type Problem, type ProblemEvidence, ProblemSchema } from "#gen/api/blixard/v1/problem_pb.ts";
+import { withNames } from "#model/access/node-names.ts";
 import { inProject } from "#model/project.ts";
+import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { ProblemChange } from "#store/repositories/problem-repository.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
@@ -95,13 +97,17 @@ export function planProblems(facts: Facts): readonly ProblemChange[] {
   const consequences = Map.groupBy(lasting, ([, { causedBy }]) => causedBy);
   const consequencesOf = (id: string): readonly Finding[] =>
     (consequences.get(id) ?? []).flatMap(([childId, { finding }]) => [finding, ...consequencesOf(childId)]);
+  const directory = projectDirectoryOf(view);
   const changes: ProblemChange[] = [];
   for (const [id, { finding, causedBy, startTimeMs }] of lasting) {
     const previous = open.get(id);
     const projectId = projectIdOf(view, finding.project);
     if (projectId === undefined) continue;
+    const whole = withConsequences(finding, consequencesOf(id));
+    // The messages of a project's notifiers do not pass the API, which would hide the addresses.
+    const reason = finding.project === OF_CLUSTER ? whole.reason : withNames(whole.reason, directory);
     const next: Problem = {
-      ...toProblem({ ...withConsequences(finding, consequencesOf(id)), sinceMs: startTimeMs }),
+      ...toProblem({ ...whole, reason, sinceMs: startTimeMs }),
       causedBy,
       projectId,
       evidence: facts.evidenceOf(id) ?? previous?.value.evidence,

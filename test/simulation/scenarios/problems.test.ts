@@ -197,6 +197,20 @@ scenario(
   },
 );
 
+scenario("each failed release is a problem of its own, and a failed job is a part of it", ALONE, async (scene) => {
+  const web = await startWeb(scene, { count: 1 });
+  await web.release("fails-requests");
+  const first = await untilProblem(scene);
+  crashAfter(scene, 1000, (commandLine) => commandLine === "migrate");
+  const spec = { vm: { image: "small", commandLine: "migrate" }, onDemand: true };
+  await scene.client(JobService).createJob({ name: "migrate", spec });
+  await web.update({ before: "migrate", vm: { commandLine: "program=good next" } });
+  await scene.pass(MINUTE_MS);
+  const [second, ...more] = await list(scene);
+  assert.deepEqual([second?.kind, second?.evidence?.logLine, more], ["release_failed", "Error: the price is missing", []]);
+  assert.notEqual(second?.id, first.id);
+});
+
 scenario("an apply whose release fails is one problem, until the next one succeeds", ALONE, async (scene) => {
   runPrograms(scene.cluster);
   crashAfter(scene, 5000, (commandLine) => commandLine === "bad");
