@@ -26,7 +26,10 @@ test("the last server lists what it knew, and that the quorum is lost", (context
 
     const lossMs = Date.now();
     await first.crash();
-    assert.match((await untilListed(last, "node_down")).reason, /It is a server, and the cluster tolerates no further loss/);
+    assert.match(
+      (await untilListed(last, "node_down")).reason,
+      /It is a server, and the cluster tolerates no further loss/,
+    );
     context.diagnostic(`the list had the dead machine after ${Date.now() - lossMs} ms`);
 
     await second.crash();

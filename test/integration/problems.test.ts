@@ -21,7 +21,15 @@ async function startScene(context: TestContext) {
 
   async function add(project: string, kind: string, name: string, cause?: Problem): Promise<Problem> {
     const texts = { title: `${name} is down`, reason: "it is silent", advice: "Run `blixard vm list`.", path: "/" };
-    const finding: Finding = { kind: "down", project, subject: { kind, name }, severity: "failure", graceMs: 0, sinceMs: 1, ...texts };
+    const finding: Finding = {
+      kind: "down",
+      project,
+      subject: { kind, name },
+      severity: "failure",
+      graceMs: 0,
+      sinceMs: 1,
+      ...texts,
+    };
     const projectId = projectIdOf(api.cache.snapshot(), project) ?? "";
     const problem = { ...toProblem(finding), projectId, causedBy: cause?.id ?? "" };
     const success = [putRecord(problemKey(`${problem.id}-1`), problemCodec, problem)];
@@ -35,7 +43,8 @@ async function startScene(context: TestContext) {
   return { ...scene, ofCluster, ofShop, ofBlog: await add("blog", "vm", "posts") };
 }
 
-const idsOf = ({ problems }: { readonly problems: readonly Problem[] }): string[] => problems.map(({ id }) => id).toSorted();
+const idsOf = ({ problems }: { readonly problems: readonly Problem[] }): string[] =>
+  problems.map(({ id }) => id).toSorted();
 
 test("each person gets the first cause that they may see, in pages", async (context) => {
   const { logIn, ofCluster, ofShop, ofBlog } = await startScene(context);
@@ -43,12 +52,16 @@ test("each person gets the first cause that they may see, in pages", async (cont
   const first = await all.listProblems({ allProjects: true, pageSize: 1 });
   const second = await all.listProblems({ allProjects: true, pageToken: first.nextPageToken });
   assert.deepEqual([...idsOf(first), ...idsOf(second)].toSorted(), [ofCluster.id, ofBlog.id].toSorted());
-  assert.equal(idsOf(await all.listProblems({ allProjects: true, id: ofCluster.id, withConsequences: true })).length, 3);
+  assert.equal(
+    idsOf(await all.listProblems({ allProjects: true, id: ofCluster.id, withConsequences: true })).length,
+    3,
+  );
   assert.equal(idsOf(await all.listProblems({ project: "shop", subject: "vm/cart" })).length, 1);
 
   const own = (await logIn("sam", "--role viewer --project shop")).client(ProblemService);
   assert.deepEqual(idsOf(await own.listProblems({ allProjects: true })), [ofShop.id]);
-  for (const { id } of [ofCluster, ofBlog]) assert.deepEqual(idsOf(await own.listProblems({ allProjects: true, id })), []);
+  for (const { id } of [ofCluster, ofBlog])
+    assert.deepEqual(idsOf(await own.listProblems({ allProjects: true, id })), []);
 });
 
 test("an operator silences only their own problems, and then the command succeeds", async (context) => {

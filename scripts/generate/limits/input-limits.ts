@@ -282,12 +282,18 @@ export const inputLimits: readonly Table[] = [
         "of a group or a service",
         figures`${servingHistoryLimits.events} events of its ${servingHistoryLimits.members} oldest members, and ${servingHistoryLimits.outages} outages`,
       ],
-      ["open problems of one kind in a project", figures`${problemLimits.openOfKind}. One more problem counts the rest`],
+      [
+        "open problems of one kind in a project",
+        figures`${problemLimits.openOfKind}. One more problem counts the rest`,
+      ],
       [
         "ended problems",
         figures`${problemLimits.endedOfProject} in a project and ${problemLimits.endedOfProblem} with the same ID, for ${duration(problemLimits.keptMs)}`,
       ],
-      ["silences", figures`${silenceLimits.ofProject} in a project, each for at most ${duration(silenceLimits.maximumMs)}`],
+      [
+        "silences",
+        figures`${silenceLimits.ofProject} in a project, each for at most ${duration(silenceLimits.maximumMs)}`,
+      ],
       ["traces that one search returns", traceSearchLimits.maximumResults],
       [
         "a rule of `telemetry trace`",

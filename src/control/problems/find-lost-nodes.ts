@@ -155,12 +155,7 @@ function describeLoss(view: StoreView, lost: LostNode, vms: readonly AffectedVm[
 
 function ofCluster(view: StoreView, lost: LostNode, vms: readonly AffectedVm[]): Finding {
   const { id } = lost.node;
-  const {
-    outcomes,
-    hasVmsDown: _,
-    reason,
-    ...loss
-  } = describeLoss(view, lost, vms, ({ intent }) => qualifiedName(intent));
+  const { outcomes, reason, ...loss } = describeLoss(view, lost, vms, ({ intent }) => qualifiedName(intent));
   return {
     ...identityOf(lost, OF_CLUSTER),
     ...loss,

@@ -62,7 +62,14 @@ function findJobProblems(_survey: Survey, job: ObjectOf<Job>): readonly Finding[
     advice: `Correct the cause. \`blixard job run ${name}\` runs it again.`,
     traceId: run.requested?.trace?.traceId,
     sinceMs: run.endTime && timeFromMessage(run.endTime),
-    causes: run.release && [{ kind: "release_failed", project, subject: { kind: "group", name: run.release.group }, attempt: run.release.version }],
+    causes: run.release && [
+      {
+        kind: "release_failed",
+        project,
+        subject: { kind: "group", name: run.release.group },
+        attempt: run.release.version,
+      },
+    ],
     evidence: run.startTime && { logSource: `job/${name}`, logVersion: run.number },
   }));
 }

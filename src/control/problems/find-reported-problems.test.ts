@@ -18,7 +18,8 @@ const GIBIBYTE = 2 ** 30;
 
 const tables = createStoreTables(() => 0);
 const { view } = tables;
-const put = (key: string, value: Uint8Array) => tables.put({ key, value, createRevision: 1n, modRevision: 1n, leaseId: undefined });
+const put = (key: string, value: Uint8Array) =>
+  tables.put({ key, value, createRevision: 1n, modRevision: 1n, leaseId: undefined });
 for (const id of ["a", "b", "down"]) put(nodeKey(id), nodeCodec.encode(aRegistration({ id })));
 for (const id of ["a", "b"]) put(livenessKey(id), leaseHolderCodec.encode({ nodeId: id, instanceId: id }));
 const intent = { ...intentOf("vm-1", 1), name: "db" };
@@ -37,7 +38,9 @@ function find(answers: Answers) {
   return findReportedProblems(survey, checksOf(answers)).map(toProblem);
 }
 
-const fileSystems = [{ mountPoint: "/srv", sizeBytes: 10 * GIBIBYTE, usedBytes: 9.5 * GIBIBYTE, freeBytes: GIBIBYTE / 2 }];
+const fileSystems = [
+  { mountPoint: "/srv", sizeBytes: 10 * GIBIBYTE, usedBytes: 9.5 * GIBIBYTE, freeBytes: GIBIBYTE / 2 },
+];
 const filling = { fillingGuests: [{ vmId: intent.id, fileSystems }] };
 
 test("a filling disk is a problem of its project, if the node of its VM says so", () => {
@@ -68,7 +71,9 @@ test("a backend that is down is one problem for all nodes, and a project's own b
 });
 
 test("a node's certificate is a problem two weeks before it expires", () => {
-  const expiringIn = (days: number) => ({ certificates: [{ role: "otlp_ca", expiryTime: timeToMessage(NOW_MS + days * DAY_MS) }] });
+  const expiringIn = (days: number) => ({
+    certificates: [{ role: "otlp_ca", expiryTime: timeToMessage(NOW_MS + days * DAY_MS) }],
+  });
   const titles = [15, 13, -1].map((days) => find({ a: expiringIn(days) }).map(({ title }) => title));
   assert.deepEqual(titles, [[], ["A certificate of a expires soon"], ["A certificate of a has expired"]]);
 });

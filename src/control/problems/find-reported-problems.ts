@@ -167,6 +167,9 @@ function findFailingTasks(view: StoreView, [node, { tasks }]: Answer, silentIds:
       response: "The node keeps trying, and its other work goes on.",
       advice: `\`blixard node get ${node.id}\` lists the tasks with their errors.`,
       graceMs: FAILING_TASK_MS,
+      causes: tasks.every(({ errorCode }) => errorCode === "DISK_FULL")
+        ? [{ ...aboutNode(node), kind: "disk_filling" }]
+        : [],
       nodeIds: tasks.every(({ errorCode }) => errorCode === "NODE_UNREACHABLE") ? silentIds : [],
     },
   ];

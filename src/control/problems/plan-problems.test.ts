@@ -14,7 +14,15 @@ import { MAXIMUM_TEXT_LENGTH } from "./to-problem.ts";
 
 function aFinding(name: string, more: Partial<Finding> = {}): Finding {
   const texts = { title: name, reason: "it has failed", advice: "Look.", path: `/vms/${name}` };
-  return { kind: "down", project: "default", subject: { kind: "vm", name }, severity: "warning", graceMs: 0, ...texts, ...more };
+  return {
+    kind: "down",
+    project: "default",
+    subject: { kind: "vm", name },
+    severity: "warning",
+    graceMs: 0,
+    ...texts,
+    ...more,
+  };
 }
 
 function aList() {
@@ -36,7 +44,14 @@ function aList() {
       const changes = planProblems({ view, nowMs, findings, ...usual, ...more });
       for (const { previous, next } of changes) {
         if (next === undefined) tables.delete(keyOf(previous?.value ?? assert.fail()));
-        else tables.put({ key: keyOf(next), value: problemCodec.encode(next), createRevision: 1n, modRevision: 1n, leaseId: undefined });
+        else
+          tables.put({
+            key: keyOf(next),
+            value: problemCodec.encode(next),
+            createRevision: 1n,
+            modRevision: 1n,
+            leaseId: undefined,
+          });
       }
       return changes.length;
     },
@@ -49,7 +64,9 @@ test("a problem that stays as it is causes no write, and keeps its start and its
   const [{ id, startTime } = assert.fail()] = list.read();
   assert.equal(list.survey([aFinding("a")]), 0);
   list.survey([aFinding("a", { kind: "crash_loop", reason: "it ends" })]);
-  assert.partialDeepStrictEqual(list.read(), [{ id, startTime, reason: "It ends.", evidence: { logLine: "no price" } }]);
+  assert.partialDeepStrictEqual(list.read(), [
+    { id, startTime, reason: "It ends.", evidence: { logLine: "no price" } },
+  ]);
 });
 
 test("a cause names its consequences and is as severe as the worst, but never hides an earlier problem", () => {
@@ -59,7 +76,10 @@ test("a cause names its consequences and is as severe as the worst, but never hi
   const later = aFinding("later", { causes: [cause], severity: "failure" });
   list.survey([aFinding("earlier", { causes: [cause] }), later, cause]);
   assert.deepEqual(list.titles(), ["cause", "earlier"]);
-  assert.partialDeepStrictEqual(list.read()[0], { severity: ProblemSeverity.FAILURE, reason: "It has failed. As a result: later." });
+  assert.partialDeepStrictEqual(list.read()[0], {
+    severity: ProblemSeverity.FAILURE,
+    reason: "It has failed. As a result: later.",
+  });
 });
 
 test("a consequence that outlasts its cause becomes a problem of its own after another grace", () => {
@@ -94,9 +114,14 @@ test("a problem that keeps returning has a record for each time, up to a limit",
 
 test("beyond the limit of a kind, the others are counted, and those that are open stay", () => {
   const list = aList();
-  const many = (prefix: string, count: number) => Array.from({ length: count }, (_, index) => aFinding(`${prefix}${index}`));
+  const many = (prefix: string, count: number) =>
+    Array.from({ length: count }, (_, index) => aFinding(`${prefix}${index}`));
   list.survey(many("old", problemLimits.openOfKind));
-  list.survey([...many("new", 1500), ...many("old", problemLimits.openOfKind), aFinding("other", { kind: "unhealthy" })]);
+  list.survey([
+    ...many("new", 1500),
+    ...many("old", problemLimits.openOfKind),
+    aFinding("other", { kind: "unhealthy" }),
+  ]);
   const others = list.titles({ withEnded: true }).filter((title) => !title.startsWith("old"));
   assert.deepEqual(others.toSorted(), ["1,500 more problems are of the kind down", "other"]);
 });
@@ -113,5 +138,8 @@ test("the problem of a project has the names of nodes in place of their addresse
   const list = aList();
   const reason = "Cannot connect to 10.0.0.1:7001.";
   list.survey([aFinding("own", { reason }), aFinding("node", { reason, project: "", severity: "failure" })]);
-  assert.deepEqual(list.read().map((problem) => problem.reason), [reason, "Cannot connect to n1:7001."]);
+  assert.deepEqual(
+    list.read().map((problem) => problem.reason),
+    [reason, "Cannot connect to n1:7001."],
+  );
 });

@@ -207,7 +207,10 @@ scenario("each failed release is a problem of its own, and a failed job is a par
   await web.update({ before: "migrate", vm: { commandLine: "program=good next" } });
   await scene.pass(MINUTE_MS);
   const [second, ...more] = await list(scene);
-  assert.deepEqual([second?.kind, second?.evidence?.logLine, more], ["release_failed", "Error: the price is missing", []]);
+  assert.deepEqual(
+    [second?.kind, second?.evidence?.logLine, more],
+    ["release_failed", "Error: the price is missing", []],
+  );
   assert.notEqual(second?.id, first.id);
 });
 

@@ -19,12 +19,24 @@ test("the line with the cause is an error, or sounds like one, or is the last", 
 });
 
 function aSpan(name: string, durationMs: number, error: boolean, values: Readonly<Record<string, string>> = {}): Span {
-  const attributes = Object.entries(values).map(([key, value]) => [key, { value: { case: "stringValue", value } }] as const);
-  return create(SpanSchema, { name, error, endTimeUnixNano: BigInt(durationMs * 1e6), attributes: Object.fromEntries(attributes) });
+  const attributes = Object.entries(values).map(
+    ([key, value]) => [key, { value: { case: "stringValue", value } }] as const,
+  );
+  return create(SpanSchema, {
+    name,
+    error,
+    endTimeUnixNano: BigInt(durationMs * 1e6),
+    attributes: Object.fromEntries(attributes),
+  });
 }
 
 test("the request is the failed span with a path, or the longest of a slow one", () => {
-  const http = { "http.request.method": "GET", "url.path": "/cart", "url.query": "key=1", "http.response.status_code": "500" };
+  const http = {
+    "http.request.method": "GET",
+    "url.path": "/cart",
+    "url.query": "key=1",
+    "http.response.status_code": "500",
+  };
   const describe = (...spans: Span[]): string => describeRequest(chooseRequest(spans) ?? assert.fail());
   const failed = [aSpan("browser", 90, false), aSpan("proxy", 13, true), aSpan("GET", 12, true, http)];
   assert.equal(describe(...failed), "GET /cart answered 500 after 12ms");

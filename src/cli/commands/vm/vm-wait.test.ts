@@ -52,7 +52,10 @@ test("--wait ends with 4 at its timeout, and shows the state of the VM", async (
   });
   const { exitCode, io } = await runOn(node, ["vm", "create", "web", "--image", "demo", "--wait", "--timeout", "1s"]);
   assert.equal(exitCode, 4);
-  assert.match(io.errors, /^A VM keeps its vCPUs, memory .* Delete a VM or add a node to make room for web, or ask for less: .*/m);
+  assert.match(
+    io.errors,
+    /^A VM keeps its vCPUs, memory .* Delete a VM or add a node to make room for web, or ask for less: .*/m,
+  );
   assert.match(io.errors, /web is not running after 1s: it is pending \(node-1 is full/);
 });
 

@@ -111,7 +111,11 @@ export const networkKind: Kind<Network> = defineKind({
   ],
   warnings: ({ spec, assigned, status }) => [
     ...(status?.freeAddressCount === 0 ? ["It has no free address for another VM or service."] : []),
-    ...(assigned?.encrypted === true ? [] : [`${NOT_ENCRYPTED}: ${assigned?.encryptionReason}. That matters from the second node on. To encrypt it, create it again without that setting.`]),
+    ...(assigned?.encrypted === true
+      ? []
+      : [
+          `${NOT_ENCRYPTED}: ${assigned?.encryptionReason}. That matters from the second node on. To encrypt it, create it again without that setting.`,
+        ]),
     ...(spec.egressRanges.length > 0 && spec.egress !== true
       ? ["Its egress ranges have no effect without egress."]
       : []),
