@@ -124,7 +124,8 @@ const everyRequest = [
 /** All messages of the answer until a watch is complete, or the error. */
 async function call(transport: Transport, method: DescMethod, fields: object): Promise<string> {
   const end = new AbortController();
-  const request = create(method.input, fields as never);
+  // Only the subject of a trace is a oneof.
+  const request = create(method.input, { ...fields, ...("subject" in method.input.field && { subject: "" }) } as never);
   const texts: string[] = [];
   try {
     if (method.methodKind === "unary") {

@@ -1,5 +1,6 @@
 /** A trace is put together from all nodes, and the traces that explain a release or a move outlive those nodes. */
 import assert from "node:assert/strict";
+import { ProblemService } from "#gen/api/blixard/v1/problem_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { type Span, TelemetryService, TraceOrder } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -122,6 +123,8 @@ for (const lostOne of ["canary", "edge", "leader"] as const) {
     machines[lostOne].powerOff();
     await scene.pass(60_000);
     assert.deepEqual(treeOf((await read(scene, ids.edge)).spans), WHOLE_REQUEST);
+    const [problem] = (await scene.client(ProblemService).listProblems({ subject: "group/web" })).problems;
+    assert.equal(problem?.evidence?.failedRequest, "edge answered 500 after 20ms");
     const after = await read(scene, ofRelease);
     const missing = before.spans.filter(
       (span) => !after.spans.some(({ spanId, nodeId }) => spanId === span.spanId && nodeId === span.nodeId),

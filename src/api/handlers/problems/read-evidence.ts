@@ -1,16 +1,17 @@
 /** Finds the failed request and the line of the log that explain a problem. Only the nodes have them. */
-import { create } from "@bufbuild/protobuf";
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { EvidenceQuery } from "#control/problems/finding.ts";
 import { oneLine } from "#control/problems/to-problem.ts";
-import { type LogEntry, LogService } from "#gen/api/blixard/v1/log_pb.ts";
+import { type LogEntry, type LogFilterSchema, LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { type ProblemEvidence, ProblemEvidenceSchema } from "#gen/api/blixard/v1/problem_pb.ts";
 import type { Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { shortDuration } from "#view/time.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import type { ServerPorts } from "../../ports.ts";
-import { askNodes, localClient, machineServiceOf } from "../ask-nodes.ts";
+import { localClient } from "../ask-nodes.ts";
 import { createLogHandler } from "../log/log-handler.ts";
+import { gatherTrace } from "../trace/gather-traces.ts";
 
 const LINES = 50;
 /** A search reads a limited amount for each page. */
@@ -31,10 +32,10 @@ export async function readEvidence(
 ): Promise<ProblemEvidence | undefined> {
   const logs = localClient(LogService, createLogHandler(ports));
 
-  async function readLine(name: string, filter: object): Promise<string | undefined> {
+  async function readLine(filter: MessageInitShape<typeof LogFilterSchema>): Promise<string | undefined> {
     let cursor: Uint8Array = new Uint8Array();
     for (let page = 0; page < PAGES; page++) {
-      const request = { name, project, filter, cursor, fromEnd: true, pageSize: LINES };
+      const request = { name: logSource, project, filter, cursor, fromEnd: true, pageSize: LINES };
       const answer = await logs.readLogs(request, { signal }).catch(unlessMissing);
       const line = chooseLine(answer?.entries ?? []);
       if (line !== undefined || answer?.hasMore !== true) return line;
@@ -43,11 +44,14 @@ export async function readEvidence(
     return undefined;
   }
 
-  const request =
-    failedTraceId === "" ? undefined : chooseRequest(await readSpans(ports, project, failedTraceId, signal));
+  // A guest can name any trace, so only the spans of its own project count.
+  const choice = { guests: [project], withCopies: true };
+  const trace = failedTraceId === "" ? undefined : await gatherTrace(ports, failedTraceId, choice, signal);
+  const request = chooseRequest(trace?.ofApplications ?? []);
   const until = request && timeToMessage(Number(request.endTimeUnixNano / 1_000_000n) + AFTER_ANSWER_MS);
-  const ofTrace = failedTraceId === "" ? undefined : await readLine(logSource, { version, traceId: failedTraceId });
-  const logLine = ofTrace ?? (await readLine(logSource, { version, until })) ?? "";
+  const traceId = trace?.pair?.application.traceId ?? failedTraceId;
+  const ofTrace = trace && (await readLine({ version, traceId }));
+  const logLine = ofTrace ?? (await readLine({ version, until })) ?? "";
   if (logLine === "" && failedTraceId === "") return undefined;
   return create(ProblemEvidenceSchema, {
     failedRequest: request === undefined ? "" : oneLine(describeRequest(request), MAXIMUM_LENGTH),
@@ -60,19 +64,6 @@ export async function readEvidence(
 function unlessMissing(error: unknown): undefined {
   if (error instanceof BlixardError && error.fault === "user") return undefined;
   throw error;
-}
-
-/** A guest can name any trace, so only the spans of its own project count. */
-async function readSpans(ports: ServerPorts, project: string, traceId: string, signal: AbortSignal): Promise<Span[]> {
-  const spans: Span[] = [];
-  await askNodes(ports, [...ports.cache.snapshot().heartbeats.keys()], signal, async (nodeId, options) => {
-    const part = await machineServiceOf(ports, nodeId).readTrace(
-      { traceId, guests: { all: false, names: [project] } },
-      options,
-    );
-    spans.push(...part.guestSpans, ...part.spans.filter((span) => textOf(span, "blixard.project.name") === project));
-  });
-  return spans;
 }
 
 function textOf({ attributes }: Span, name: string): string {
