@@ -124,8 +124,7 @@ const everyRequest = [
 /** All messages of the answer until a watch is complete, or the error. */
 async function call(transport: Transport, method: DescMethod, fields: object): Promise<string> {
   const end = new AbortController();
-  // Only the subject of a trace is a oneof.
-  const request = create(method.input, { ...fields, ...("subject" in method.input.field && { subject: "" }) } as never);
+  const request = create(method.input, fields as never);
   const texts: string[] = [];
   try {
     if (method.methodKind === "unary") {
@@ -156,9 +155,10 @@ async function sweep(transport: Transport, pattern: RegExp, only?: "reads"): Pro
   );
   const found = new Set<string>();
   for (const method of only === "reads" ? reads : [...reads, ...others]) {
-    const requests = new Map(
-      everyRequest.map((each) => [toJsonString(method.input, create(method.input, each)), each]),
-    );
+    // The subject of a trace is a oneof, but that of a problem is a text.
+    const own = "subject" in method.input.field ? { subject: "vm/web" } : {};
+    const fitting = everyRequest.map((each) => ("subject" in each ? { ...each, ...own } : each));
+    const requests = new Map(fitting.map((each) => [toJsonString(method.input, create(method.input, each)), each]));
     for (const fields of requests.values())
       if (pattern.test(await call(transport, method, fields))) found.add(method.name);
   }
