@@ -11,7 +11,7 @@ import { createHistory } from "#history/history.ts";
 import { spanFields } from "#history/traces/span-facts.ts";
 import { nodeHistoryLost } from "#gen/telemetry/metrics.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
-import { type TraceQuery, traceSearchLimits } from "#model/telemetry/trace-search.ts";
+import { limitOfNode, type TraceQuery, traceSearchLimits } from "#model/telemetry/trace-search.ts";
 import { WireReader } from "#telemetry/otlp/encode/wire-reader.ts";
 import type { SpansOfVm } from "#telemetry/span-keeper.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -27,9 +27,14 @@ export interface HistoryFigures {
   readonly addedMemoryBytes: number;
   readonly cpuSeconds: number;
   readonly longestStallMs: number;
-  readonly readsMs: readonly number[];
-  readonly slowestMs: readonly number[];
-  readonly failedMs: readonly number[];
+  readonly reads: readonly Times[];
+  readonly slowest: readonly Times[];
+  readonly failed: readonly Times[];
+}
+
+export interface Times {
+  readonly wallMs: number;
+  readonly cpuMs: number;
 }
 
 /** All spans lie in this time, so a question about the last hour can skip none of them. */
@@ -76,12 +81,13 @@ function renew(laterMs: number): void {
   }
 }
 
-async function timesOf(ask: (index: number) => Promise<unknown>): Promise<number[]> {
-  const times: number[] = [];
+async function timesOf(ask: (index: number) => Promise<unknown>): Promise<Times[]> {
+  const times: Times[] = [];
   for (let index = 0; index < QUESTIONS; index++) {
-    const startMs = performance.now();
+    const [startMs, before] = [performance.now(), process.cpuUsage()];
     await ask(index);
-    times.push(performance.now() - startMs);
+    const { user, system } = process.cpuUsage(before);
+    times.push({ wallMs: performance.now() - startMs, cpuMs: (user + system) / 1000 });
   }
   return times;
 }
@@ -112,33 +118,28 @@ async function measure(wantedSpans: number): Promise<HistoryFigures> {
   stalls.disable();
   const { user, system } = process.cpuUsage(cpuBefore);
 
-  /** A server asks each node for twice as many as it lists. */
-  async function list(query: Partial<TraceQuery>): Promise<void> {
-    const limit = 2 * traceSearchLimits.defaultResults;
-    const found = await history.traces.search({
-      ...ANY_TRACE,
-      projects: ["shop"],
-      startTimeMs: Date.now() - 3_600_000,
-      limit,
-      ...query,
-    });
+  async function list(filters: Partial<TraceQuery>): Promise<void> {
+    const lastHour = { projects: ["shop"], startTimeMs: Date.now() - 3_600_000 };
+    const query = { ...ANY_TRACE, ...lastHour, limit: traceSearchLimits.defaultResults, ...filters };
+    const limit = limitOfNode(query);
+    const found = await history.traces.search({ ...query, limit });
     assert.deepEqual([found.traces.length, found.isPartial], [limit, false]);
   }
-  const readsMs = await timesOf(async () => {
+  const reads = await timesOf(async () => {
     const { spans } = await history.traces.read(known[randomInt(known.length)] ?? "", {
       guests: undefined,
       withCopies: true,
     });
     assert.notEqual(spans.length, 0);
   });
-  const slowestMs = await timesOf((index) => list({ route: index % 2 === 0 ? "shop" : "account", order: "slowest" }));
-  const failedMs = await timesOf(() => list({ group: "front", onlyFailed: true }));
+  const slowest = await timesOf((index) => list({ route: index % 2 === 0 ? "shop" : "account", order: "slowest" }));
+  const failed = await timesOf(() => list({ group: "front", onlyFailed: true }));
   assert.deepEqual(
     telemetry.series(nodeHistoryLost).filter(({ value }) => value !== 0),
     [],
   );
   const figures = {
-    ...{ spans: rounds * ofRound.spans, traces: rounds * ofRound.traces, readsMs, slowestMs, failedMs },
+    ...{ spans: rounds * ofRound.spans, traces: rounds * ofRound.traces, reads, slowest, failed },
     arrivedBytes: rounds * requests.reduce((sum, { bytes }) => sum + bytes.length, 0),
     diskBytes: createDiskFolder(directory).sizeBytes(),
     addedMemoryBytes: process.resourceUsage().maxRSS * 1024 - before,

@@ -9,7 +9,7 @@ import { serialize } from "node:v8";
 import { NODE_FLAGS } from "#process/node-flags.ts";
 import { bundleAlone } from "../scripts/build.ts";
 import { type Budget, countBudget, memoryBudget, speedBudget } from "./budget.ts";
-import type { HistoryFigures } from "./history-subject.ts";
+import type { HistoryFigures, Times } from "./history-subject.ts";
 import { type BenchmarkRow, once } from "./report.ts";
 import { recordSdkSpans } from "./sdk-spans.ts";
 import { bootstrap, median } from "./statistics.ts";
@@ -24,20 +24,23 @@ export async function benchHistory(): Promise<BenchmarkRow[]> {
   using subject = (await startSubject("history-subject.ts", folder.path, NODE_FLAGS.command)).subject;
   const figures = (await subject.ask(SPANS)) as HistoryFigures;
   const { spans } = figures;
-  const timed = (what: string, timesMs: readonly number[], budget?: Budget): BenchmarkRow => ({
-    ...{ what, unit: "ms", budget },
-    interval: bootstrap(timesMs, median),
-    observations: timesMs.length,
-  });
+  const timed = (what: string, times: readonly Times[], budget?: Budget): BenchmarkRow[] => {
+    const shared = { unit: "ms", observations: times.length };
+    const medianOf = (figure: keyof Times) => bootstrap(times.map((each) => each[figure]), median);
+    return [
+      { ...shared, what, interval: medianOf("wallMs"), budget },
+      { ...shared, what: "  its processor time", interval: medianOf("cpuMs"), budget: undefined },
+    ];
+  };
   return [
     once("spans, all within one hour", "", spans),
     once("spans in a trace", "", spans / figures.traces),
     once("a span as it arrives", "bytes", figures.arrivedBytes / spans),
     once("a span on disk", "bytes", figures.diskBytes / spans, countBudget(100)),
     once("added memory, at its peak", "MiB", figures.addedMemoryBytes / 2 ** 20, memoryBudget(40)),
-    timed("one trace", figures.readsMs, speedBudget({ atMost: 50 })),
-    timed("the slowest requests of a route in that hour", figures.slowestMs, speedBudget({ atMost: 300 })),
-    timed("the newest failed requests of a group", figures.failedMs),
+    ...timed("one trace", figures.reads, speedBudget({ atMost: 50 })),
+    ...timed("the slowest requests of a route in that hour", figures.slowest, speedBudget({ atMost: 300 })),
+    ...timed("the newest failed requests of a group", figures.failed),
     once("processor time to keep a span", "µs", (figures.cpuSeconds * 1e6) / spans),
     once("longest stall of the daemon's thread", "ms", figures.longestStallMs),
   ];

@@ -48,7 +48,8 @@ const WORKING_BYTES = 5 * MEBIBYTE;
 const CHARTS_SHARE = 0.25;
 /** Evicting takes a while for a few blocks, but little longer for many. */
 const EVICTION_SLACK = 0.01;
-const SEARCH_MS = 700;
+/** A busy machine may take longer for the same work, but a server waits only 2 s for the answer. */
+const SEARCH_LIMIT = { cpuMs: 500, wallMs: 1700 };
 
 /** It opens nothing before the first call. */
 export function openHistoryFiles(folder: HistoryFolder, limits: HistoryLimits, clock: Time) {
@@ -138,8 +139,14 @@ export function openHistoryFiles(folder: HistoryFolder, limits: HistoryLimits, c
   function searching<T>(work: (search: Search) => T): T {
     return repairing(() => {
       const files = traces().current();
-      const endMs = clock.monotonicMs() + SEARCH_MS;
-      return work({ files, isOutOfTime: () => clock.monotonicMs() > endMs });
+      const [startMs, before] = [clock.monotonicMs(), process.threadCpuUsage()];
+      function isOutOfTime(): boolean {
+        const wallMs = clock.monotonicMs() - startMs;
+        if (wallMs < SEARCH_LIMIT.cpuMs) return false;
+        const { user, system } = process.threadCpuUsage(before);
+        return wallMs > SEARCH_LIMIT.wallMs || (user + system) / 1000 > SEARCH_LIMIT.cpuMs;
+      }
+      return work({ files, isOutOfTime });
     });
   }
 

@@ -34,7 +34,8 @@ export function encodeHeads(entries: readonly Entry[]): Buffer {
   const ids = Buffer.alloc(entries.length * TRACE_ID_BYTES);
   let lastUs = 0;
   for (const [index, { head }] of entries.entries()) {
-    const { traceId, startTimeMs, endTimeMs, ...shape } = head;
+    const { traceId, startTimeMs, endTimeMs } = head;
+    const shape = { ...head, traceId: undefined, startTimeMs: undefined, endTimeMs: undefined };
     ids.write(traceId, index * TRACE_ID_BYTES, "hex");
     shapeOfHead.push(shapes.getOrInsert(JSON.stringify(shape), shapes.size));
     startsUs.push(microsecondsOf(startTimeMs) - lastUs);
@@ -45,19 +46,52 @@ export function encodeHeads(entries: readonly Entry[]): Buffer {
   return pack(`{"shapes":[${[...shapes.keys()].join()}],${others.slice(1)}`, ids);
 }
 
-/** @throws if the bytes are damaged */
-export function decodeHeads(packed: Uint8Array): Head[] {
+/**
+ * Returns the heads by their places in the block.
+ * @param traceId only the heads of this trace, and of those that it has caused
+ * @throws if the bytes are damaged
+ */
+export function decodeHeads(packed: Uint8Array, traceId?: string): Map<number, Head> {
   const { json, rest: ids } = unpack<HeadColumns>(packed);
+  const heads = new Map<number, Head>();
+  const wanted = traceId === undefined ? undefined : Buffer.from(traceId, "hex");
   let startUs = 0;
-  return json.shapeOfHead.map((shape, index) => {
+  for (let index = 0, at = 0; at < ids.length; index++, at += TRACE_ID_BYTES) {
+    const shape = json.shapes[json.shapeOfHead[index] ?? 0] as Shape;
     startUs += json.startsUs[index] ?? 0;
-    return {
-      ...(json.shapes[shape] as Shape),
-      traceId: ids.toString("hex", index * TRACE_ID_BYTES, (index + 1) * TRACE_ID_BYTES),
-      startTimeMs: startUs / 1000,
-      endTimeMs: (startUs + (json.durationsUs[index] ?? 0)) / 1000,
-    };
-  });
+    const isOther =
+      wanted !== undefined &&
+      (ids[at] !== wanted[0] || ids.compare(wanted, 0, wanted.length, at, at + TRACE_ID_BYTES) !== 0);
+    if (isOther && !shape.causes.includes(traceId ?? "")) continue;
+    const endUs = startUs + (json.durationsUs[index] ?? 0);
+    heads.set(index, headOf(shape, ids.toString("hex", at, at + TRACE_ID_BYTES), startUs / 1000, endUs / 1000));
+  }
+  return heads;
+}
+
+/** With a spread, each head would get a hidden class of its own, and collecting those would take half of the time. */
+function headOf(shape: Shape, traceId: string, startTimeMs: number, endTimeMs: number): Head {
+  return {
+    traceId,
+    startTimeMs,
+    endTimeMs,
+    spans: shape.spans,
+    project: shape.project,
+    vmId: shape.vmId,
+    vmName: shape.vmName,
+    group: shape.group,
+    route: shape.route,
+    name: shape.name,
+    service: shape.service,
+    isFailed: shape.isFailed,
+    isOfApplication: shape.isOfApplication,
+    isCheck: shape.isCheck,
+    isCopy: shape.isCopy,
+    isExample: shape.isExample,
+    texts: shape.texts,
+    causes: shape.causes,
+    half: shape.half,
+  };
 }
 
 export function encodeSpans(entries: readonly Entry[]): Buffer {

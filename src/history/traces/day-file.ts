@@ -166,11 +166,17 @@ export class DayFile {
   }
 
   readHeads(id: number): Head[] {
-    const [row] = this.database.all<{ heads: Uint8Array }>("SELECT heads FROM contents WHERE id = :id", { id });
-    return this.database.decode(() => decodeHeads(row?.heads ?? new Uint8Array()));
+    return [...this.findHeads(id).values()];
   }
 
-  readEntries({ id, holder }: BlockRow, heads = this.readHeads(id)): Entry[] {
+  /** @param traceId as for `decodeHeads` */
+  findHeads(id: number, traceId?: string): Map<number, Head> {
+    const [row] = this.database.all<{ heads: Uint8Array }>("SELECT heads FROM contents WHERE id = :id", { id });
+    return this.database.decode(() => decodeHeads(row?.heads ?? new Uint8Array(), traceId));
+  }
+
+  readEntries({ id, holder }: BlockRow): Entry[] {
+    const heads = this.readHeads(id);
     const [row] = this.database.all<{ spans: Uint8Array }>("SELECT spans FROM contents WHERE id = :id", { id });
     const spans = this.database.decode(() => decodeSpans(row?.spans ?? new Uint8Array(), heads));
     return heads.map((head, index) => ({ holder, head, spans: spans[index] ?? [] }));
@@ -230,6 +236,10 @@ function keysOf(heads: readonly Head[]): Set<number> {
   return keys;
 }
 
+function keyOfSubject({ project, vmId, group, route, isOfApplication, isCheck }: Head): string {
+  return `${project} ${vmId} ${group} ${route} ${isOfApplication} ${isCheck}`;
+}
+
 /** Returns the columns of `subjects` from `project` on. */
 function subjectsOf(heads: readonly Head[]): (string | number | null)[][] {
   const subjectOf = (head: Head): (string | number)[] => [
@@ -240,10 +250,10 @@ function subjectsOf(heads: readonly Head[]): (string | number | null)[][] {
     Number(head.isOfApplication),
     Number(head.isCheck),
   ];
-  return [...Map.groupBy(heads, (head) => subjectOf(head).join("\n")).values()].map((alike) => {
+  return [...Map.groupBy(heads, keyOfSubject).values()].map((alike) => {
     const most = (valueOf: (head: Head) => number): number =>
       alike.reduce((highest, head) => Math.max(highest, valueOf(head)), -Infinity);
-    const texts = [...new Set(alike.flatMap((head) => head.texts))].join("\n");
+    const texts = [...new Set([...new Set(alike.map((head) => head.texts))].flat())].join("\n");
     return [
       ...alike.slice(0, 1).flatMap(subjectOf),
       most(({ isFailed }) => Number(isFailed)),

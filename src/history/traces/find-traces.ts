@@ -18,7 +18,7 @@ import {
 } from "#model/telemetry/trace-search.ts";
 import type { DayFile } from "./day-file.ts";
 import { halfOf, type Head } from "./entry.ts";
-import { collect, type FoundHead, headsOf, type ReadHeads } from "./read-trace.ts";
+import { collect, type FoundHead, headsOf } from "./read-trace.ts";
 import { readerAt, readSpanFacts, readTexts, spanFields } from "./span-facts.ts";
 
 export interface Search {
@@ -28,6 +28,8 @@ export interface Search {
 }
 
 type LocalTrace = Omit<FoundTraces, "isPartial">;
+
+type ReadHeads = (file: DayFile, id: number) => readonly Head[];
 
 interface Candidate {
   readonly file: DayFile;
@@ -47,11 +49,10 @@ const WHOLE_ID = /^[0-9a-f]{32}$/;
 export function searchTraces(search: Search, query: TraceQuery): FoundTraces {
   const { files, isOutOfTime } = search;
   const text = query.text.toLowerCase();
-  const readHeads = createHeadCache();
   const listedOf = ({ traces, copies }: LocalTrace): TraceSummary[] =>
     joinSummaries(traces, copies).filter((trace) => isListed(query, trace));
   if (WHOLE_ID.test(text)) {
-    const trace = summarize(files, text, query, readHeads);
+    const trace = summarize(files, text, query);
     return together(listedOf(trace).length > 0 ? [trace] : [], false);
   }
 
@@ -59,13 +60,14 @@ export function searchTraces(search: Search, query: TraceQuery): FoundTraces {
   const hasText = (head: Head): boolean =>
     text === "" || head.texts.some((each) => each.includes(text)) || (mayBeId && head.traceId.includes(text));
   const ofFiles = files.map((file) =>
-    file.findBlocks(query, mayBeId ? "" : text, MAXIMUM_BLOCKS).map((block) => ({ ...block, file, taken: 0 })),
+    file.findBlocks(query, mayBeId ? "" : text, MAXIMUM_BLOCKS).map(({ id, rank }) => ({ file, id, rank, taken: 0 })),
   );
   /** Blocks up to this rank may be missing. */
   const horizon = Math.max(...ofFiles.map((blocks) => blocks[MAXIMUM_BLOCKS - 1]?.rank ?? -Infinity));
   const queue: Candidate[] = ofFiles.flat().sort((one, other) => one.rank - other.rank);
   const rankedHeads = createHeadCache((file, id) =>
-    readHeads(file, id)
+    file
+      .readHeads(id)
       .filter((head) => mayBeListed(query, head) && hasText(head))
       .sort((one, other) => rankOf(query.order, other) - rankOf(query.order, one)),
   );
@@ -89,7 +91,7 @@ export function searchTraces(search: Search, query: TraceQuery): FoundTraces {
     if (next !== undefined) insertByRank(queue, { ...best, taken, rank: rankOf(query.order, next) });
     if (!isBest || seen.has(head.traceId)) continue;
     seen.add(head.traceId);
-    const trace = summarize(files, head.traceId, query, readHeads);
+    const trace = summarize(files, head.traceId, query);
     const ranks = listedOf(trace).map((listed) => rankOf(query.order, listed));
     if (ranks.length > 0) insertByRank(found, { rank: Math.max(...ranks), trace });
   }
@@ -97,11 +99,10 @@ export function searchTraces(search: Search, query: TraceQuery): FoundTraces {
 }
 
 export function summarizeTraces(search: Search, traceIds: readonly string[], scope: TraceScope): FoundTraces {
-  const readHeads = createHeadCache();
   const traces: LocalTrace[] = [];
   for (const traceId of traceIds) {
     if (search.isOutOfTime()) break;
-    traces.push(summarize(search.files, traceId, scope, readHeads));
+    traces.push(summarize(search.files, traceId, scope));
   }
   return together(traces, traces.length < traceIds.length);
 }
@@ -146,8 +147,8 @@ function mayBeListed(query: TraceQuery, head: Head): boolean {
 }
 
 /** Returns all that this node has of one trace. */
-function summarize(files: readonly DayFile[], traceId: string, scope: TraceScope, readHeads: ReadHeads): LocalTrace {
-  const all = [...headsOf(files, traceId, (head) => head.traceId === traceId, readHeads)];
+function summarize(files: readonly DayFile[], traceId: string, scope: TraceScope): LocalTrace {
+  const all = [...headsOf(files, traceId, (head) => head.traceId === traceId)];
   const heads = all.map(({ head }) => head).filter((head) => isInScope(scope, head));
   const hasNodes = heads.some(({ isOfApplication }) => !isOfApplication);
   const commands = hasNodes ? nameCommands(all.filter(({ head }) => !head.isOfApplication)) : undefined;
@@ -209,7 +210,7 @@ function insertByRank<T extends { readonly rank: number }>(items: T[], item: T):
   items.splice(items.findLastIndex(({ rank }) => rank <= item.rank) + 1, 0, item);
 }
 
-function createHeadCache(read: ReadHeads = (file, id) => file.readHeads(id)): ReadHeads {
+function createHeadCache(read: ReadHeads): ReadHeads {
   const cached = new Map<string, readonly Head[]>();
   return (file, id) => {
     const heads = cached.getOrInsertComputed(`${file.database.name} ${id}`, () => read(file, id));

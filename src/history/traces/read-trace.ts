@@ -25,20 +25,16 @@ export const answerLimits = { spans: 2_000, bytes: 1024 * 1024, linkedTraces: 32
 /** Anybody can add to a trace without end, but that must not hide what others have added. */
 const BLOCKS_PER_HOLDER = 400;
 
-export type ReadHeads = (file: DayFile, id: number) => readonly Head[];
-
-/** Yields the heads for which `isWanted` holds, from the blocks that have the key of this trace. */
+/** Yields the heads of this trace, and of those that it has caused, for which `isWanted` holds. */
 export function* headsOf(
   files: readonly DayFile[],
   traceId: string,
   isWanted: (head: Head) => boolean,
-  readHeads: ReadHeads = (file, id) => file.readHeads(id),
 ): Generator<FoundHead> {
   const blocks = files.flatMap((file) => file.blocksOf(traceId).map((row) => ({ file, row })));
   for (const ofHolder of Map.groupBy(blocks, ({ row }) => row.holder).values()) {
     for (const { file, row } of ofHolder.slice(0, BLOCKS_PER_HOLDER)) {
-      for (const [index, head] of readHeads(file, row.id).entries())
-        if (isWanted(head)) yield { file, row, head, index };
+      for (const [index, head] of file.findHeads(row.id, traceId)) if (isWanted(head)) yield { file, row, head, index };
     }
   }
 }
@@ -48,8 +44,7 @@ export function readTrace(files: readonly DayFile[], traceId: string, choice: Tr
     (choice.withCopies || !isCopy) && (!isOfApplication || isInProjects(choice.guests, project));
   const own: FoundHead[] = [];
   const caused = new Map<string, Head>();
-  const isRelated = (head: Head): boolean => head.traceId === traceId || head.causes.includes(traceId);
-  for (const found of headsOf(files, traceId, (head) => isRelated(head) && isVisible(head))) {
+  for (const found of headsOf(files, traceId, isVisible)) {
     if (found.head.traceId === traceId) own.push(found);
     else if (caused.size < answerLimits.linkedTraces) caused.set(found.head.traceId, found.head);
   }

@@ -67,6 +67,13 @@ export const traceSearchLimits = { defaultResults: 50, maximumResults: 200, text
 /** A request that takes this long gets a span without being sampled, and its trace stays as long as a failed one. */
 export const SLOW_REQUEST_MS = 1000;
 
+/** A node returns more than the list has, because the parts on other nodes may change the order, or hide a trace. */
+export function limitOfNode({ limit, route }: TraceQuery): number {
+  const SPARE = 10;
+  // Both halves of a request may match, and then take one place. Only one of them has a route.
+  return (route === "" ? 2 * limit : limit) + SPARE;
+}
+
 export function isInProjects(projects: TraceScope["projects"], project: string): boolean {
   return projects?.includes(project) !== false;
 }

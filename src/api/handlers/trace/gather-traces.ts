@@ -12,6 +12,7 @@ import {
   isInProjects,
   isListed,
   joinSummaries,
+  limitOfNode,
   rankOf,
   type TraceQuery,
   type TraceScope,
@@ -42,8 +43,6 @@ export interface GatheredList {
 type Ask = (client: Client<typeof MachineService>, options: CallOptions, nodeId: string) => Promise<void>;
 type Rounds = ReturnType<typeof createRounds>;
 
-/** Two halves take one place in a list, and a node cannot know what the others have. */
-const SPARE_FACTOR = 2;
 const MAXIMUM_MOMENTS = 400;
 
 /** @param nodeIds default: all that are alive */
@@ -96,7 +95,7 @@ export async function gatherList(ports: ServerPorts, asked: TraceQuery, signal: 
   const ages = createProjectAges(ports.cache.snapshot(), ports.clock.now());
   const query = ages.narrow(asked);
   const rounds = createRounds(ports, signal);
-  const limit = query.limit * SPARE_FACTOR;
+  const limit = limitOfNode(query);
   const request = queryToMessage({ ...query, limit });
   const found = { traces: [] as TraceSummary[], copies: [] as TraceSummary[], halves: [] as RequestHalf[] };
   /** A node's answer has all that it has of these traces. */
