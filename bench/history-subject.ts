@@ -1,7 +1,7 @@
 /** Fills a history with the recorded spans, again and again with other IDs and times, and then asks it. */
 import assert from "node:assert/strict";
 import { randomBytes, randomInt } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { deserialize } from "node:v8";
@@ -100,6 +100,8 @@ async function measure(wantedSpans: number): Promise<HistoryFigures> {
   const rounds = Math.ceil(wantedSpans / ofRound.spans);
   // This also lets the heap of this thread grow before the memory is measured.
   for (let step = 0; step < 50; step++) renew(-(PERIOD_MS + 4 * 60_000) / 50);
+  // Loading the sources has had a peak of its own, which this resets.
+  writeFileSync("/proc/self/clear_refs", "5");
   const [before, stalls, telemetry] = [process.memoryUsage.rss(), monitorEventLoopDelay(), createMemoryTelemetry()];
   const [clock, directory, limits] = [createSystemClock(), join(folder, "history"), telemetryDefaults.history];
   const link = linkToThread({ directory, limits }, clock, join(folder, "thread.mjs"));
@@ -142,7 +144,7 @@ async function measure(wantedSpans: number): Promise<HistoryFigures> {
     ...{ spans: rounds * ofRound.spans, traces: rounds * ofRound.traces, reads, slowest, failed },
     arrivedBytes: rounds * requests.reduce((sum, { bytes }) => sum + bytes.length, 0),
     diskBytes: createDiskFolder(directory).sizeBytes(),
-    addedMemoryBytes: process.resourceUsage().maxRSS * 1024 - before,
+    addedMemoryBytes: Number(/VmHWM:\s+(\d+)/.exec(readFileSync("/proc/self/status", "utf8"))?.[1]) * 1024 - before,
     cpuSeconds: (user + system) / 1e6,
     longestStallMs: stalls.max / 1e6,
   };

@@ -14,8 +14,9 @@ export class DamagedFileError extends Error {
 
 /** Source: sqlite.org/rescode.html. The lowest byte of an extended code is its primary one. */
 const CODES = { error: 1, corrupt: 11, full: 13, constraint: 19, notDatabase: 26, read: 266, corruptFs: 8458 };
-/** A statement that is right fails with the first of these if the schema or the header is damaged. */
-const DAMAGE = [CODES.error, CODES.corrupt, CODES.constraint, CODES.notDatabase, CODES.read, CODES.corruptFs];
+const DAMAGE = [CODES.corrupt, CODES.notDatabase, CODES.read, CODES.corruptFs];
+/** Damage can cause these, but so can a bug, which must not cost one file after the other. */
+const SUSPECT = [CODES.error, CODES.constraint];
 const PAGE_BYTES = 4096;
 const LOG_PAGES = 256;
 
@@ -107,14 +108,23 @@ export class Database {
     return this.#statements.getOrInsertComputed(sql, () => this.#connection.prepare(sql));
   }
 
+  #isSound(): boolean {
+    try {
+      return this.#connection.prepare("PRAGMA quick_check(1)").get()?.["quick_check"] === "ok";
+    } catch {
+      return false;
+    }
+  }
+
   #guard<T>(work: () => T): T {
     try {
       return work();
     } catch (error) {
       const code = sqliteCodeOf(error);
+      const isAmong = (codes: readonly number[]): boolean => codes.includes(code) || codes.includes(code & 0xff);
       // A damaged number may be too large for JavaScript.
-      const isDamage = DAMAGE.includes(code) || DAMAGE.includes(code & 0xff) || error instanceof RangeError;
-      throw isDamage ? new DamagedFileError(this.name, error) : error;
+      const isSuspect = isAmong(SUSPECT) || error instanceof RangeError;
+      throw isAmong(DAMAGE) || (isSuspect && !this.#isSound()) ? new DamagedFileError(this.name, error) : error;
     }
   }
 }

@@ -6,6 +6,7 @@ import { describe, test } from "node:test";
 import { nodeHistoryDamagedFiles, nodeHistoryLost } from "#gen/telemetry/metrics.ts";
 import { aVm, FAILED, newTraceId, openHistoryBench, SEALING_MS } from "#test/support/history-bench.ts";
 import { buildSpan } from "#test/support/spans.ts";
+import { Database } from "./database.ts";
 import { LEAST_FREE_BYTES, type LossReason } from "./history-files.ts";
 
 type Bench = ReturnType<typeof openHistoryBench>;
@@ -70,6 +71,16 @@ describe("at its limit, the history", () => {
     await bench.flood(web, 2, FAILED);
     await bench.pass(SEALING_MS);
     assert.deepEqual([await has(bench, failures[0]), await has(bench, ordinary)], [false, true]);
+  });
+
+  test("gives up what it wrote while its clock was ahead, before what is new", async (context) => {
+    const bench = openHistoryBench(context, SMALL);
+    const nowMs = bench.clock.now();
+    bench.clock.setTime(nowMs + 1000 * DAY_MS);
+    const [ahead] = await bench.flood(web, 3);
+    bench.clock.setTime(nowMs);
+    const [later] = await bench.flood(web, 3);
+    assert.deepEqual([await has(bench, ahead), await has(bench, later)], [false, true]);
   });
 
   test("gives up the charts of the VMs that a project has had longest ago", async (context) => {
@@ -195,6 +206,14 @@ describe("a damaged file costs only its own day", () => {
       assert.deepEqual([...results, bench.telemetry.value(nodeHistoryDamagedFiles, {})], [false, true, true, 1]);
     });
   }
+
+  test("but a statement that is wrong costs nothing", (context) => {
+    const database = new Database(openHistoryBench(context).folder, "sound.db", "CREATE TABLE numbers (number UNIQUE)");
+    for (const sql of ["SELECT json('{')", "INSERT INTO numbers VALUES (1), (1)"]) {
+      assert.throws(() => database.run(sql), { code: "ERR_SQLITE_ERROR" });
+    }
+    database.close();
+  });
 
   test("or only the charts", async (context) => {
     const bench = openHistoryBench(context);

@@ -123,6 +123,14 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
     };
   }
 
+  /** They were not asked, but they have a history too. */
+  function withNodesThatAreDown(silentNodes: readonly string[]): string[] {
+    const { registrations, heartbeats } = cache.snapshot();
+    const isDown = (id: string): boolean =>
+      id !== ports.nodeId && !heartbeats.has(id) && cache.snapshot().node(id)?.removed !== true;
+    return [...new Set([...silentNodes, ...registrations.keys().filter(isDown)])].toSorted();
+  }
+
   function traceIdOfVm(vm: Vm, operation: string): string {
     const backups = operation === "backup" ? cache.snapshot().backups.jobsOfVm(vm.intent) : [];
     const backup = newest(backups.filter(({ kind }) => kind === "backup"));
@@ -143,7 +151,7 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
       const principal = principalOf(values);
       const { traceId, guests } = subjectOf(request, principal);
       const trace = await gatherTrace(ports, traceId, { guests, withCopies: true }, signal);
-      const { silentNodes } = trace;
+      const silentNodes = withNodesThatAreDown(trace.silentNodes);
       const { hasSpan } = createProjectAges(cache.snapshot(), clock.now());
       const isShown = (span: Span): boolean => hasRole(principal, "viewer") || hasSpan(span);
       const ofNodes = trace.ofNodes.filter(isShown);
@@ -165,7 +173,11 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
     },
     async searchTraces(request, { signal, values }) {
       const { traces, silentNodes, isPartial } = await gatherList(ports, queryOf(request, principalOf(values)), signal);
-      return { traces: traces.map(traceSummaryMapping.toWire), silentNodes, partial: isPartial };
+      return {
+        traces: traces.map(traceSummaryMapping.toWire),
+        silentNodes: withNodesThatAreDown(silentNodes),
+        partial: isPartial,
+      };
     },
   };
 }

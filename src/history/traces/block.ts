@@ -43,7 +43,7 @@ export function encodeHeads(entries: readonly Entry[]): Buffer {
     durationsUs.push(microsecondsOf(endTimeMs) - lastUs);
   }
   const others = JSON.stringify({ shapeOfHead, startsUs, durationsUs });
-  return pack(`{"shapes":[${[...shapes.keys()].join()}],${others.slice(1)}`, ids);
+  return pack(`{"shapes":[${[...shapes.keys()].join()}],${others.slice(1)}`, ids.length, (rest) => ids.copy(rest));
 }
 
 /**
@@ -98,17 +98,18 @@ export function encodeSpans(entries: readonly Entry[]): Buffer {
   const spans = entries.flatMap((entry) => entry.spans);
   const origins = new Map<string, number>();
   const indexes = new Map<SpanOrigin, number>();
-  const body = Buffer.allocUnsafe(
-    spans.reduce((sum, { bytes }) => sum + ORIGIN_BYTES + SPAN_LENGTH_BYTES + bytes.length, 0),
-  );
-  let at = 0;
-  for (const { origin, bytes } of spans) {
-    const index = indexes.getOrInsertComputed(origin, () => origins.getOrInsert(JSON.stringify(origin), origins.size));
-    at = body.writeUIntLE(index, at, ORIGIN_BYTES);
-    at = body.writeUIntLE(bytes.length, at, SPAN_LENGTH_BYTES);
-    at += bytes.copy(body, at);
-  }
-  return pack(`[${[...origins.keys()].join()}]`, body);
+  const indexOf = (origin: SpanOrigin): number =>
+    indexes.getOrInsertComputed(origin, () => origins.getOrInsert(JSON.stringify(origin), origins.size));
+  for (const { origin } of spans) indexOf(origin);
+  const size = spans.reduce((sum, { bytes }) => sum + ORIGIN_BYTES + SPAN_LENGTH_BYTES + bytes.length, 0);
+  return pack(`[${[...origins.keys()].join()}]`, size, (body) => {
+    let at = 0;
+    for (const { origin, bytes } of spans) {
+      at = body.writeUIntLE(indexOf(origin), at, ORIGIN_BYTES);
+      at = body.writeUIntLE(bytes.length, at, SPAN_LENGTH_BYTES);
+      at += bytes.copy(body, at);
+    }
+  });
 }
 
 /** Returns the spans of each head. @throws if the bytes are damaged */
@@ -124,17 +125,22 @@ export function decodeSpans(packed: Uint8Array, heads: readonly Head[]): StoredS
   return heads.map(({ spans }) => Array.from({ length: spans }, next));
 }
 
-/** The size before compression comes first, so that reading needs only one buffer. */
-function pack(json: string, rest: Buffer): Buffer {
-  const text = Buffer.from(json);
-  const plain = Buffer.concat([lengthOf(text), text, rest]);
-  return Buffer.concat([lengthOf(plain), zstdCompressSync(plain, { ...COMPRESSION, pledgedSrcSize: plain.length })]);
-}
+/** Most blocks fit into it. A buffer for each would wait for the garbage collector, and double the thread's memory. */
+const scratch = Buffer.allocUnsafeSlow(512 * 1024);
 
-function lengthOf(bytes: Buffer): Buffer {
-  const length = Buffer.alloc(LENGTH_BYTES);
-  length.writeUInt32LE(bytes.length);
-  return length;
+/** The size before compression comes first, so that reading needs only one buffer. */
+function pack(json: string, restBytes: number, writeRest: (rest: Buffer) => void): Buffer {
+  const restStart = LENGTH_BYTES + Buffer.byteLength(json);
+  const length = restStart + restBytes;
+  const plain = length <= scratch.length ? scratch.subarray(0, length) : Buffer.allocUnsafe(length);
+  plain.write(json, plain.writeUInt32LE(restStart - LENGTH_BYTES));
+  writeRest(plain.subarray(restStart));
+  const packed = Buffer.concat([
+    Buffer.alloc(LENGTH_BYTES),
+    zstdCompressSync(plain, { ...COMPRESSION, pledgedSrcSize: length }),
+  ]);
+  packed.writeUInt32LE(length);
+  return packed;
 }
 
 const MAXIMUM_CHUNK_BYTES = 16 * 1024 * 1024;

@@ -13,7 +13,7 @@ const DAY_MS = 86_400_000;
 /** A file that is too old is hidden at once, but stays this long. The clock may be wrong, and be corrected. */
 const EXPIRY_DELAY_MS = 3_600_000;
 /** Loose blocks are sealed when they reach one of these. Sealing has them all in memory. */
-const SEALING = { plainBytes: 2 * 1024 * 1024, blocks: 256, ageMs: 10 * 60_000 };
+const SEALING = { plainBytes: 1024 * 1024, blocks: 256, ageMs: 10 * 60_000 };
 /** A trace may turn out to be notable after some of its spans were sealed, and more may follow. */
 const STRADDLING = { lookups: 256, runs: 2, blocks: 8, remembered: 5000 };
 /** Questions must not wait long when the limit was lowered. */
@@ -165,7 +165,10 @@ export class TraceFiles {
   }
 
   #names(): string[] {
-    return [...this.#files.keys()].sort();
+    const names = [...this.#files.keys()].sort();
+    // The clock was ahead when such a file was written. As the newest one, it would keep its room for ever.
+    const isAhead = (name: string): boolean => name > this.#today();
+    return [...names.filter(isAhead), ...names.filter((name) => !isAhead(name))];
   }
 
   #today(): string {

@@ -126,6 +126,7 @@ for (const lostOne of ["canary", "edge", "leader"] as const) {
     const [problem] = (await scene.client(ProblemService).listProblems({ subject: "group/web" })).problems;
     assert.equal(problem?.evidence?.failedRequest, "edge answered 500 after 20ms");
     const after = await read(scene, ofRelease);
+    assert.deepEqual(after.silentNodes, [machines[lostOne].id]);
     const missing = before.spans.filter(
       (span) => !after.spans.some(({ spanId, nodeId }) => spanId === span.spanId && nodeId === span.nodeId),
     );
