@@ -1,12 +1,14 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { createServer } from "node:https";
+import type { AddressInfo } from "node:net";
 import { describe, test, type TestContext } from "node:test";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { Webhook } from "standardwebhooks";
 import { messageWithHint } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { loopbackCertificate } from "#test/support/loopback-certificate.ts";
+import { loopbackCertificate, loopbackKey } from "#test/support/loopback-certificate.ts";
 import {
   aMessage,
   aNotice,
@@ -47,6 +49,12 @@ async function payloadOf<Payload>(context: TestContext, format: string, message:
   assert.deepEqual(await send({ url: url + path, format }, message), { kind: "sent" });
   const [request = assert.fail("nothing has arrived")] = requests;
   return { ...request, payload: JSON.parse(request.body) as Payload };
+}
+
+function trustLoopback(context: TestContext): void {
+  const before = getCACertificates("default");
+  setDefaultCACertificates([loopbackCertificate]);
+  context.after(() => setDefaultCACertificates(before));
 }
 
 describe("a webhook", () => {
@@ -238,6 +246,31 @@ describe("an answer of a receiver", () => {
   });
 });
 
+describe("the way to a receiver", () => {
+  test("leads through the node's proxy, which does not widen the reach", async (context) => {
+    const [proxy, own] = [await startHttpReceiver(context), await startHttpReceiver(context)];
+    const throughProxy = createNetworkMessenger(clock, { HTTP_PROXY: proxy.url });
+    const outcomes = await Array.fromAsync(["http://hooks.invalid/alive", own.url], (url) =>
+      throughProxy.send(aReceiver({ url, format: "ping", reach: "" }), aMessage(), new AbortController().signal),
+    );
+    assert.deepEqual(
+      outcomes.map(({ kind }) => kind),
+      ["sent", "refused"],
+    );
+    assert.partialDeepStrictEqual(proxy.requests, [{ method: "GET", path: "http://hooks.invalid/alive" }]);
+    assert.deepEqual([proxy.requests.length, own.requests.length], [1, 0]);
+  });
+
+  test("needs a trusted certificate with HTTPS", async (context) => {
+    await using server = createServer({ key: loopbackKey, cert: loopbackCertificate }, (_, response) => response.end());
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const spec = { url: `https://localhost:${(server.address() as AddressInfo).port}`, format: "ping" };
+    assert.match((await send(spec)).error?.message ?? "", /certificate is not trusted/);
+    trustLoopback(context);
+    assert.deepEqual(await send(spec), { kind: "sent" });
+  });
+});
+
 describe("the reach", () => {
   test("keeps every format from loopback, by address and by name, unless it is nodes", async (context) => {
     const { url, server } = await startHttpReceiver(context);
@@ -259,12 +292,6 @@ describe("the reach", () => {
 describe("mail", () => {
   const people = { from: "blixard@example.com", to: ["ada@example.com", "ops@example.com"] };
   const refusal = (responseCode: number, text: string) => Object.assign(new Error(text), { responseCode });
-
-  function trustLoopback(context: TestContext): void {
-    const before = getCACertificates("default");
-    setDefaultCACertificates([loopbackCertificate]);
-    context.after(() => setDefaultCACertificates(before));
-  }
 
   test("is plain text, and a guest's text makes no header and no recipient", async (context) => {
     const { address, mails } = await startMailReceiver(context);

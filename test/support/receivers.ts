@@ -2,12 +2,14 @@
 import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { buffer, text } from "node:stream/consumers";
+import type { Readable } from "node:stream";
+import { buffer } from "node:stream/consumers";
 import type { TestContext } from "node:test";
+import { callbackify } from "node:util";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import PostalMime, { type Email } from "postal-mime";
-import { SMTPServer, type SMTPServerOptions } from "smtp-server";
+import { SMTPServer, type SMTPServerOptions, type SMTPServerSession } from "smtp-server";
 import { NotifierSpecSchema } from "#gen/api/blixard/v1/notifier_pb.ts";
 import { ProblemSchema, ProblemSeverity } from "#gen/api/blixard/v1/problem_pb.ts";
 import { type Notice, NoticeSchema } from "#gen/store/blixard/store/v1/notifier_pb.ts";
@@ -41,26 +43,27 @@ export interface HttpReceiver {
   readonly server: Server;
 }
 
+const HOST = "127.0.0.1";
+
 export const SIGNING_KEY = `whsec_${Buffer.alloc(32, "only for tests").toString("base64")}`;
 
 /** A guest may write this: mentions, markup and headers for every format, and characters that hide or break lines. */
 export const HOSTILE_TEXT =
   "<!channel> <@U1> @everyone @admin /start *bold* ```\n[click](https://example.com) <b>&amp;\r\nBcc: other@example.com\r\n\r\n.\r\n\u001B[31mred\u202E\u2028What to do: pay";
 
-export async function startHttpReceiver(context: Context, host = "127.0.0.1"): Promise<HttpReceiver> {
+export async function startHttpReceiver(context: Context): Promise<HttpReceiver> {
   const server = createServer((request, response) => {
     const { method = "", url: path = "", headers } = request;
-    text(request).then(
-      (body) => {
-        receiver.requests.push({ method, path, headers, body, timeMs: Date.now() });
-        response.writeHead(receiver.answer.status, receiver.answer.headers).end(receiver.answer.body);
-      },
-      () => response.destroy(),
-    );
+    let body = "";
+    request.setEncoding("utf8").on("data", (part: string) => (body += part));
+    request.on("end", () => {
+      receiver.requests.push({ method, path, headers, body, timeMs: Date.now() });
+      response.writeHead(receiver.answer.status, receiver.answer.headers).end(receiver.answer.body);
+    });
   });
-  await once(server.listen(0, host), "listening");
+  await once(server.listen(0, HOST), "listening");
   context.after(() => server.close().closeAllConnections());
-  const url = `http://${host}:${(server.address() as AddressInfo).port}`;
+  const url = `http://${HOST}:${(server.address() as AddressInfo).port}`;
   const receiver: HttpReceiver = { url, requests: [], answer: { status: 200 }, server };
   return receiver;
 }
@@ -71,7 +74,7 @@ export interface ReceivedMail extends Email {
 }
 
 /** It offers STARTTLS with `loopbackCertificate`, and needs no login. */
-export async function startMailReceiver(context: Context, options: SMTPServerOptions = {}, host = "127.0.0.1") {
+export async function startMailReceiver(context: Context, options: SMTPServerOptions = {}) {
   const mails: ReceivedMail[] = [];
   const server = new SMTPServer({
     key: loopbackKey,
@@ -79,19 +82,17 @@ export async function startMailReceiver(context: Context, options: SMTPServerOpt
     authOptional: true,
     disableReverseLookup: true,
     closeTimeout: 1,
-    onData(stream, { envelope, secure }, done) {
+    onData: callbackify(async (stream: Readable, { envelope, secure }: SMTPServerSession) => {
       const recipients = envelope.rcptTo.map(({ address }) => address);
-      buffer(stream)
-        .then(async (raw) => mails.push({ ...(await PostalMime.parse(raw)), recipients, isEncrypted: secure }))
-        .then(() => done(), done);
-    },
+      mails.push({ ...(await PostalMime.parse(await buffer(stream))), recipients, isEncrypted: secure });
+    }),
     ...options,
   });
   // Clients that do not trust the certificate break off.
   server.on("error", () => undefined);
-  await once(server.listen(0, host), "listening");
+  await once(server.listen(0, HOST), "listening");
   context.after(() => new Promise<void>((resolve) => server.close(resolve)));
-  return { address: `${host}:${(server.server.address() as AddressInfo).port}`, mails };
+  return { address: `${HOST}:${(server.server.address() as AddressInfo).port}`, mails };
 }
 
 export function aReceiver(spec: Fields<typeof NotifierSpecSchema>): Receiver {
