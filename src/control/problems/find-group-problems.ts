@@ -196,8 +196,13 @@ function explainLack(survey: Survey, object: ObjectOf<Service>): Lack {
       nodeIds,
     };
   }
+  // The checks of a new guest fail until its program listens. While others serve, that is no outage.
+  const events = survey.view.servingHistories.get(metadata.id)?.value.events ?? [];
+  const isJoining = ({ intent }: Vm): boolean =>
+    object.status?.servingCount !== 0 &&
+    !events.some(({ kind, vmName }) => kind === "not_serving" && vmName === intent.name);
   const isFirstBoot = (vm: Vm): boolean =>
-    vm.status.lastExit === undefined && standingOf(vm, [service]).phase === "starting";
+    vm.status.lastExit === undefined && (standingOf(vm, [service]).phase === "starting" || isJoining(vm));
   return {
     reason: `Service ${metadata.name} selects ${countText(selected.length, "VM")}. ${first.intent.name} gets no connections: ${whyNotServing(service, first)}`,
     advice: `\`blixard explain vm ${first.intent.name}\` shows why, and \`blixard explain service ${metadata.name}\` since when.`,

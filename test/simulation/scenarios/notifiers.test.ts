@@ -9,6 +9,7 @@ import { CONTROL_ROLE } from "#store/writes/leadership.ts";
 import { SIGNING_KEY } from "#test/support/receivers.ts";
 import { loseQuorum } from "../world/cluster.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
+import { ailingGuests } from "../world/programs.ts";
 import type { Attempt } from "../world/receivers.ts";
 import { STORE } from "../world/remote-store.ts";
 import { startWeb } from "./release-steps.ts";
@@ -178,6 +179,25 @@ scenario("a failed release is one message, and the next good one ends it", async
   await scene.pass(QUIET_MS);
   assert.deepEqual(ops.notices(), ["+release_failed", "-release_failed"]);
 });
+
+scenario(
+  "a new member that is slow to pass its check makes no message, but one that stops passing does",
+  async (scene) => {
+    const web = await startWeb(scene, { deadline: { seconds: 120n } });
+    const ops = await createNotifier(scene);
+    await web.release("fails-check");
+    await scene.pass(90_000);
+    assert.deepEqual(ops.notices(), []);
+    await web.untilEnded();
+    await scene.pass(QUIET_MS);
+    assert.deepEqual(ops.notices(), ["+release_failed"]);
+
+    const { id, nodeId } = await scene.vm(web.member(1).name);
+    ailingGuests.add(scene.machine(nodeId).host.guests.get(id) ?? assert.fail());
+    await scene.pass(100_000);
+    assert.ok(ops.notices().length > 1);
+  },
+);
 
 scenario("one server reports a lost quorum, and its end even after a restart", NOTICING, async (scene) => {
   const ops = await createNotifier(scene);
