@@ -53,6 +53,7 @@ export const lostNode = {
   response: "The cluster has started 3 of its VMs on other nodes.",
   startTime: ago(500),
   endTime: ago(480),
+  traceId: "3".repeat(32),
   path: "/nodes/node-1",
 };
 

@@ -56,8 +56,10 @@ test("the timeline of a service numbers its failover, its release and its proble
 test("the link of a message still says what happened when its problem has ended", async () => {
   await using console = await openScriptedConsole(browser, shopScript);
   await console.open(lostNode.path);
-  await console.page.getByRole("region", { name: "Earlier problems" }).getByRole("link", { name: "Details" }).click();
-  await console.page.getByRole("region", { name: "It has ended" }).getByText(lostNode.response).waitFor();
+  const earlier = console.page.getByRole("region", { name: "Earlier problems" });
+  await earlier.getByText(lostNode.response).waitFor();
+  await earlier.getByRole("link", { name: "Show trace" }).click();
+  await console.page.waitForURL(new RegExp(`/traces/${lostNode.traceId}`));
 });
 
 test("an operator of one project can silence its problems, but not those of the cluster", async () => {

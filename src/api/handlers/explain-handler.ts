@@ -9,7 +9,6 @@ import { createTurns } from "#base/turns.ts";
 import { backupEntries } from "#control/backup/explain-backups.ts";
 import { explainMembers } from "#control/explain/explain-members.ts";
 import { explainNode } from "#control/explain/explain-node.ts";
-import { indexServiceParts } from "#control/explain/service-parts.ts";
 import { explainVm, failoverEntries } from "#control/explain/explain-vm.ts";
 import { inOrder, markIfInFuture, type TimelineEntry } from "#control/explain/timeline.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
@@ -28,6 +27,7 @@ import { mapModel } from "#wire/mapping.ts";
 import { principalOf } from "../call/call.ts";
 import type { ServerPorts } from "../ports.ts";
 import { readDrain } from "./read-drain.ts";
+import { indexServiceParts } from "./service-parts.ts";
 import { summarizeServices } from "./summarize-services.ts";
 
 /** A service may select thousands of VMs. Its timeline has the newest entries. */

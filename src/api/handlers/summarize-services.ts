@@ -10,7 +10,6 @@ import {
 import type { Group } from "#gen/api/blixard/v1/group_pb.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
-import { indexServiceParts, type ServiceParts } from "#control/explain/service-parts.ts";
 import { releaseStateName } from "#kinds/declared/group/group-texts.ts";
 import { assignedOf } from "#kinds/declared/group/versions.ts";
 import { urlOf } from "#kinds/declared/network/route.ts";
@@ -23,6 +22,7 @@ import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { pageNameOf, parsePageRequest, readPage, selectPage } from "./pages.ts";
+import { indexServiceParts, type ServiceParts } from "./service-parts.ts";
 
 const MAXIMUM_NAMES = 20;
 

@@ -31,7 +31,10 @@ export function TraceLines({ trace }: { readonly trace: GetTraceResponse }) {
   );
 }
 
-async function readLines({ logs }: NodeCalls, call: CallOptions, { traceId, spans }: GetTraceResponse) {
+async function readLines({ logs }: NodeCalls, call: CallOptions, trace: GetTraceResponse) {
+  const { spans } = trace;
+  // The programs knew a request that was not sampled under another ID.
+  const traceId = trace.logTraceId || trace.traceId;
   const project = spans.map((span) => textAttribute(span, "blixard.project.name")).find(Boolean) ?? "";
   async function read(name: string, filter: object): Promise<readonly LogEntry[]> {
     try {

@@ -42,10 +42,11 @@ export function OpenProblems({ subject, warnings = [], isFailure = false }: Open
 
 export function EndedProblems({ subject }: Pick<OpenProblemsProps, "subject">) {
   const ended = useProblemsOf(subject, true).value?.items.filter((problem) => !isOpen(problem)) ?? [];
+  const changes = useChanges();
   if (ended.length === 0) return null;
   return (
     <Section title="Earlier problems">
-      <ProblemList problems={ended.slice(0, SHOWN_ENDED)} />
+      <ProblemList problems={ended.slice(0, SHOWN_ENDED)} changes={changes} />
     </Section>
   );
 }

@@ -3,6 +3,7 @@ import type { Group } from "#gen/api/blixard/v1/group_pb.ts";
 import { type Problem, ProblemSeverity } from "#gen/api/blixard/v1/problem_pb.ts";
 import type { Route } from "#gen/api/blixard/v1/route_pb.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
+import { listProblems, subjectText } from "#control/problems/list-problems.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
 import { assignedOf } from "#kinds/declared/group/versions.ts";
 import { routeKind } from "#kinds/declared/network/route.ts";
@@ -12,7 +13,6 @@ import type { ObjectOf } from "#kinds/kind.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { listProblems, subjectText } from "../problems/list-problems.ts";
 
 export interface ServiceParts {
   readonly routes: readonly ObjectOf<Route>[];
