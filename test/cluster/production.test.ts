@@ -1,6 +1,6 @@
 /**
  * Follows the last steps of the tutorial "Bring your Compose file" on three nodes. Two small guests stand in for its
- * shop, and Pebble for Let's Encrypt.
+ * shop, Pebble for Let's Encrypt, and a receiver on each node's loopback address for Slack.
  */
 import assert from "node:assert/strict";
 import { appendFile, writeFile } from "node:fs/promises";
@@ -9,10 +9,15 @@ import { test } from "node:test";
 import { BACKUP_ROOT } from "#test/support/backup-root.ts";
 import { type Pebble, preparePebble } from "#test/support/pebble.ts";
 import { publishShell } from "#test/support/published-images.ts";
+import { startHttpReceiver } from "#test/support/receivers.ts";
 import { startRegistryDouble } from "#test/support/registry-double.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 import { blockOf, openShell } from "./support/compose-tutorial.ts";
 import type { MachineNetwork } from "./support/machine-network.ts";
+import { forwardOtlp } from "./support/signals/signal-scene.ts";
 import { type ClusterMachine, withCluster } from "./support/test-cluster.ts";
+
+const CHAT_PORT = 8900;
 
 const shopOf = (image: string): string => `name: shop
 services:
@@ -31,12 +36,14 @@ volumes:
 x-blixard: { memory: 128MiB }
 `;
 
-test("a Compose file gets HTTPS and backups", async (context) => {
+test("a Compose file gets HTTPS and backups, and a lost machine is reported", async (context) => {
   await using stack = new AsyncDisposableStack();
+  const chat = await startHttpReceiver(context);
   let pebble: Pebble;
 
-  /** The first node leads, so only it orders. Pebble validates the name at another one. */
   async function prepare({ number, node }: ClusterMachine, network: MachineNetwork): Promise<void> {
+    stack.use(await forwardOtlp(network.prefix(number), { grpcEndpoint: chat.url }, CHAT_PORT));
+    // The first node leads, so only it orders. Pebble validates the name at another one.
     if (number !== 1) return;
     const challenges = { address: network.address(2), port: 80 };
     pebble = stack.use(await preparePebble({ challenges, prefix: network.prefix(1) }));
@@ -63,6 +70,17 @@ test("a Compose file gets HTTPS and backups", async (context) => {
     assert.match(await follow(), /^1 tea$/m);
     assert.match(await shell.run(first, "blixard backup get shop-db"), /shop-data/);
     assert.match(await shell.run(first, "blixard backup policy get shop"), /^VMs +1$/m);
+
+    const ownChat = `http://127.0.0.1:${CHAT_PORT} --format slack --reach nodes`;
+    await shell.run(first, shell.nextBlock().replace(/https:\S+/, ownChat));
+    const lost = cluster.machine(3);
+    const messagesAboutLoss = () => chat.requests.filter(({ body }) => body.includes(`${lost.id} is`));
+    await lost.crash();
+    await waitFor("the message about the loss", () => messagesAboutLoss().length > 0);
+    assert.match(messagesAboutLoss()[0]?.body ?? "", /node-3 is down.*What the cluster did.*What to do/s);
+    assert.match((await shell.attempt(first, "blixard problems")).output, /node-3 is down/);
+    await lost.start();
+    await waitFor("the message about its return", () => messagesAboutLoss().length > 1);
     assert.equal(shell.blocks.length, 0, "every command of this part has run");
   });
 });

@@ -14,6 +14,7 @@ const PATH = [
   "docs/how-to/routes.md",
   "docs/how-to/certificates.md",
   "docs/how-to/backups.md",
+  "docs/how-to/notifiers.md",
 ];
 
 test(`the pages from a Compose file to production have at most ${MAXIMUM_WORDS} words`, () => {
