@@ -22,7 +22,6 @@ import { KEPT_AT_EACH_END, TRASH_MS } from "#disks/rules/disk-set.ts";
 import { MAXIMUM_SNAPSHOTS } from "#disks/rules/vm-snapshot.ts";
 import { answerLimits } from "#history/traces/read-trace.ts";
 import { longestUsage } from "#model/usage.ts";
-import { serialLogLimits } from "#guardian/serial-log.ts";
 import { MAXIMUM_FILE_BYTES } from "#image/image-header.ts";
 import { MAXIMUM_FILES as MAXIMUM_IMAGE_FILES } from "#image/layers/read-layer.ts";
 import { MAXIMUM_HOSTS } from "#kinds/declared/certificate/certificate.ts";
@@ -249,10 +248,10 @@ export const inputLimits: readonly Table[] = [
     title: "Logs and telemetry",
     columns,
     rows: [
-      ["the log of a VM, with its OTLP records", figures`${size(serialLogLimits.capacityBytes)} by default`],
+      ["the log of a VM, with its OTLP records", setting("history.log_limit", size)],
       [
         "history of traces, and of charts",
-        figures`${duration(telemetryDefaults.history.traceRetentionMs)} by default; ${duration(longestUsage.keptMs)}`,
+        figures`${setting("history.trace_retention", duration)}; ${duration(longestUsage.keptMs)}`,
       ],
       [
         "what one node returns of a trace",

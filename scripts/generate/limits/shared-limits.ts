@@ -128,7 +128,7 @@ export const sharedLimits: readonly Table[] = [
       ],
       [
         "the history of traces and charts",
-        size(telemetryDefaults.history.bytes),
+        setting("history.limit", size),
         LARGEST_GIVES_WAY,
         "their calls, like a project",
         test("src/history/limits"),
