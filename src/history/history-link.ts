@@ -30,7 +30,7 @@ export interface Question {
 export type Answer = { readonly result: unknown } | { readonly error: Error };
 
 /** If it needs more, only the thread ends. With a low limit, V8 also lets the heap grow less. */
-const HEAP = { maxOldGenerationSizeMb: 160 };
+const HEAP = { maxOldGenerationSizeMb: 96 };
 const RESTART_DELAY_MS = 5_000;
 
 export function callFiles(files: HistoryFiles, { method, args }: Question): unknown {

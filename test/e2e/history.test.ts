@@ -75,7 +75,7 @@ test("traces and charts survive a restart and a crash, and a damaged file costs 
 test("the history stops writing before the disk is full, so the store goes on", async (context) => {
   if (!hasRoot(context)) return;
   await using cleanup = new AsyncDisposableStack();
-  const node = cleanup.use(await TestNode.prepare({ toml: SIMULATED_NODE }));
+  const node = cleanup.use(await TestNode.prepare({ toml: `${SIMULATED_NODE}[node.capacity]\ndisk = "10GiB"` }));
   await mkdir(node.dataDirectory);
   execFileSync("mount", ["-t", "tmpfs", "-o", "size=400m", "blixard-test", node.dataDirectory]);
   cleanup.defer(async () => {

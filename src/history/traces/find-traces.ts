@@ -40,7 +40,8 @@ interface Candidate {
   readonly taken: number;
 }
 
-const MAXIMUM_BLOCKS = 5000;
+/** A search has no time to read more of one file. */
+const MAXIMUM_BLOCKS = 2000;
 const CACHED_BLOCKS = 8;
 /** A shorter text is part of too many IDs to be meant as one. */
 const PART_OF_ID = /^[0-9a-f]{6,}$/;
