@@ -52,7 +52,8 @@ export async function startReceivers(context: TestContext, { machines, network }
         readonly data: Pick<Delivery, "title" | "text" | "link"> & { readonly problem: JsonValue };
       };
       verified.push({ ...data, type, problem: fromJson(ProblemSchema, data.problem), arrivalMs: timeMs });
-      context.diagnostic(`${new Date(timeMs).toISOString()} ${data.title}\n${data.text}\n${data.link}`);
+      // A diagnostic would be lost if the test is stopped.
+      console.log(`${new Date(timeMs).toISOString()} ${data.title}\n${data.text}\n${data.link}`);
     }
     return verified;
   }
