@@ -45,6 +45,7 @@ import { rulesOf } from "../call/method-rules.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { ServerPorts } from "../ports.ts";
 import { deleteImage } from "./image-handler.ts";
+import { readEvidence } from "./problems/read-evidence.ts";
 import { withNewestSecrets } from "#kinds/declared/secret/vm-secrets.ts";
 import { hideCommands } from "#control/apply/variables.ts";
 
@@ -57,6 +58,7 @@ export function applyPortsOf(ports: ServerPorts): ApplyPorts {
     trash: ports.trash,
     authorize: requireCall,
     deleteImage: ({ project, name }, signal) => deleteImage(ports, { project, name }, signal),
+    readEvidence: (project, query, signal) => readEvidence(ports, project, query, signal),
   };
 }
 

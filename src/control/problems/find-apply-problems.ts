@@ -3,10 +3,10 @@ import { type ApplyFailure, ApplyState } from "#gen/api/blixard/v1/apply_pb.ts";
 import { isWithinLast } from "#base/clock.ts";
 import { hasEnded } from "#kinds/apply-state.ts";
 import { groupKind } from "#kinds/declared/group/group.ts";
-import { versionOf } from "#kinds/declared/group/versions.ts";
 import type { StoredApply } from "#store/records/apply-record.ts";
 import { applyPath, releasePath } from "#view/paths.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
+import { evidenceQueryOf, failedReleaseOf } from "../apply/run/failure-evidence.ts";
 import { type Finding, grace, sentences, type Survey } from "./finding.ts";
 import { projectIdOf } from "./list-problems.ts";
 
@@ -73,11 +73,8 @@ function identityOf({ apply, failure, project }: FailedApply) {
 
 function ofApply({ view }: Survey, record: FailedApply): Finding {
   const { apply, failure } = record;
-  const { logSource, logVersion } = failure;
   const identity = identityOf(record);
-  const [kind, name = ""] = logSource.split("/");
-  const group = kind === groupKind.name ? view.object(groupKind, identity.project, name) : undefined;
-  const release = group && versionOf(group, logVersion)?.release;
+  const failed = failedReleaseOf(view, identity.project, failure);
   // The notes of an apply with several projects may be about another one.
   const notes = apply.projects.length === 1 ? apply.notes : [];
   return {
@@ -87,10 +84,11 @@ function ofApply({ view }: Survey, record: FailedApply): Finding {
     reason: failure.message,
     response: sentences(responses[apply.state], ...notes),
     advice: sentences(`Correct the cause, and apply again. \`blixard applies ${apply.id}\` shows more`, failure.hint),
-    path: release === undefined ? applyPath(apply.id) : releasePath(name, logVersion),
+    path: failed === undefined ? applyPath(apply.id) : releasePath(failed.name, failure.logVersion),
     traceId: apply.created?.trace?.traceId,
     sinceMs: timeFromMessage(failure.time),
     graceMs: grace.certainMs,
-    evidence: logSource === "" ? undefined : { logSource, logVersion, failedTraceId: release?.evidence?.failedTraceId },
+    evidence: evidenceQueryOf(view, identity.project, failure),
+    storedEvidence: record.evidence,
   };
 }

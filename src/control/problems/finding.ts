@@ -1,5 +1,7 @@
 /** A finding says that something is wrong at this moment. It becomes a problem when it has lasted for its grace. */
 import { createHash } from "node:crypto";
+import type { ProblemEvidence } from "#gen/api/blixard/v1/problem_pb.ts";
+import type { EvidenceQuery } from "#model/log/log-query.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 /** docs/how-to/problems.md describes each kind. */
@@ -60,14 +62,18 @@ export interface Finding extends Identity {
   /** It follows from the loss of one of these nodes, if one is down. */
   readonly nodeIds?: readonly (string | undefined)[] | undefined;
   readonly evidence?: EvidenceQuery | undefined;
+  /** It was stored with the failure. */
+  readonly storedEvidence?: ProblemEvidence | undefined;
 }
 
-/** Says where the nodes have the evidence. */
-export interface EvidenceQuery {
-  /** These two are as in `ReadLogsRequest`. */
-  readonly logSource: string;
-  readonly logVersion: number;
-  readonly failedTraceId?: string | undefined;
+/** A later search may find more, or less if a node was lost meanwhile. */
+export function joinEvidence(later?: ProblemEvidence, earlier?: ProblemEvidence): ProblemEvidence | undefined {
+  if (later === undefined || earlier === undefined) return later ?? earlier;
+  return {
+    ...later,
+    failedRequest: later.failedRequest || earlier.failedRequest,
+    logLine: later.logLine || earlier.logLine,
+  };
 }
 
 /** Every finder gets this. Read the view before the next `await`. */

@@ -3,8 +3,9 @@ import type { CheckNodeResponse } from "#gen/api/blixard/node/v1/problem_pb.ts";
 import type { ProblemEvidence } from "#gen/api/blixard/v1/problem_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
+import type { EvidenceQuery } from "#model/log/log-query.ts";
 import type { NodeChecks } from "./find-reported-problems.ts";
-import type { EvidenceQuery, Finding } from "./finding.ts";
+import { type Finding, joinEvidence } from "./finding.ts";
 
 export interface ProblemPorts {
   /** Leaves out the nodes that do not answer. */
@@ -52,7 +53,7 @@ export function createNodeQuestions({ ports, clock, tasks }: QuestionOptions) {
     own.nextMs = Infinity;
     tasks.run({ name: "problem_evidence", signal }, async () => {
       try {
-        own.found = (await connected.readEvidence(project, query, signal)) ?? own.found;
+        own.found = joinEvidence(await connected.readEvidence(project, query, signal), own.found);
       } finally {
         runningCount--;
         own.attempts++;

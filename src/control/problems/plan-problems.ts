@@ -14,7 +14,7 @@ import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { ProblemChange } from "#store/repositories/problem-repository.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
-import { type Finding, NAMED, problemIdOf, sentences } from "./finding.ts";
+import { type Finding, joinEvidence, NAMED, problemIdOf, sentences } from "./finding.ts";
 import { isOfPresentProject, isOpen, OF_CLUSTER, projectIdOf } from "./list-problems.ts";
 import { toProblem } from "./to-problem.ts";
 
@@ -110,7 +110,7 @@ export function planProblems(facts: Facts): readonly ProblemChange[] {
       ...toProblem({ ...whole, reason, sinceMs: startTimeMs }),
       causedBy,
       projectId,
-      evidence: facts.evidenceOf(id) ?? previous?.value.evidence,
+      evidence: joinEvidence(facts.evidenceOf(id) ?? previous?.value.evidence, finding.storedEvidence),
     };
     if (previous === undefined || !equals(ProblemSchema, previous.value, next)) changes.push({ previous, next });
   }

@@ -137,3 +137,11 @@ export interface NodeLogPage extends LogPage {
   /** The choice matches a deleted VM, even if the filter does not. */
   readonly hasDeletedVms: boolean;
 }
+
+/** Says where the nodes have the evidence of a failure. */
+export interface EvidenceQuery {
+  /** These two are as in `ReadLogsRequest`. */
+  readonly logSource: string;
+  readonly logVersion: number;
+  readonly failedTraceId?: string | undefined;
+}

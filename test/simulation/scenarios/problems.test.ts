@@ -234,6 +234,24 @@ scenario("an apply whose release fails is one problem, until the next one succee
   assert.deepEqual([await titles(scene), await everSeen(scene)], [[], ["The apply of shop.toml has failed"]]);
 });
 
+scenario("a failed apply keeps the line of its log, although the canary's node is lost at once", async (scene) => {
+  runPrograms(scene.cluster);
+  crashAfter(scene, 5000, (commandLine) => commandLine === "bad");
+  const { apply, begin } = filesIn(scene);
+  const file = (program: string): string => table("group", "web", { command_line: program, canary: "30s" });
+  await apply(file("program=good"));
+  await begin(file("bad"));
+  const hasCanary = ({ host }: Scene["machines"][number]) =>
+    host.guests.values().some(({ request }) => request.spec.commandLine === "bad");
+  const canaryHome = (await scene.until("the canary", () => scene.machines.find(hasCanary))) ?? assert.fail();
+  const applies = () => scene.cluster.view().applies.values();
+  await scene.until("the failure", () => applies().some(({ value }) => value.apply.failure !== undefined));
+  canaryHome.powerOff();
+  await scene.pass(2 * MINUTE_MS);
+  const problem = listed(scene).find(({ kind }) => kind === "apply_failed");
+  assert.equal(problem?.evidence?.logLine, "Error: the price is missing");
+});
+
 scenario(
   "a route without a backend is one failure, whether its VM is stopped or none is selected",
   ALONE,

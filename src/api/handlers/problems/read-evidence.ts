@@ -1,11 +1,11 @@
 /** Finds the failed request and the line of the log that explain a problem. Only the nodes have them. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import type { EvidenceQuery } from "#control/problems/finding.ts";
 import { oneLine } from "#control/problems/to-problem.ts";
 import { type LogEntry, type LogFilterSchema, LogService } from "#gen/api/blixard/v1/log_pb.ts";
 import { type ProblemEvidence, ProblemEvidenceSchema } from "#gen/api/blixard/v1/problem_pb.ts";
 import type { Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import type { EvidenceQuery } from "#model/log/log-query.ts";
 import { shortDuration } from "#view/time.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import type { ServerPorts } from "../../ports.ts";

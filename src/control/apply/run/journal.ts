@@ -5,6 +5,7 @@
  * apply stops its steps at once, and a late write of an earlier attempt fails.
  */
 import type { Apply, PlannedChange } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { ProblemEvidence } from "#gen/api/blixard/v1/problem_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Trash } from "#disks/leader/trash.ts";
@@ -13,6 +14,7 @@ import { type Kind, pathOf } from "#kinds/kind.ts";
 import { grantsOf } from "#model/access/access.ts";
 import type { Principal } from "#model/access/principal.ts";
 import { stepIdOfApply } from "#model/applied.ts";
+import type { EvidenceQuery } from "#model/log/log-query.ts";
 import type { CachedStore } from "#store/cache/read-back.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { StoreOperation } from "#store/kv/key-value-store.ts";
@@ -47,6 +49,8 @@ export interface ApplyPorts extends Pick<Writers, "deleteImage"> {
   readonly trash: Pick<Trash, "restore">;
   /** See `Caller.authorize`. */
   authorize(principal: Principal, kind: Kind, verb: "create" | "update" | "delete", project: string): void;
+  /** Returns undefined if the nodes that answer have nothing. */
+  readEvidence(project: string, query: EvidenceQuery, signal: AbortSignal): Promise<ProblemEvidence | undefined>;
 }
 
 export interface JournalOptions extends CachedStore, Pick<ObjectAdmissionOptions, "checks"> {

@@ -17,6 +17,7 @@ import { ownerOf } from "../plan-owners.ts";
 import type { Step } from "../steps.ts";
 import { type Course, converge, intervalMsOf, judgeNow, planNow, prune, type Run } from "./converge.ts";
 import { chooseWayBack, headerOfReturn } from "./earlier.ts";
+import { readFailureEvidence } from "./failure-evidence.ts";
 import { firstIdOf, lineageOf } from "./lineage.ts";
 import { type Failure, failureOf, STALL_LIMIT_MS } from "./plan-next.ts";
 import { findLost, isImage } from "./plan-record.ts";
@@ -89,6 +90,8 @@ async function fail(run: Run, failure: Failure, goesBack: boolean, notes: Iterab
   const details = { logSource: log?.source ?? "", logVersion: log?.version ?? 0, time: timeToMessage(clock.now()) };
   const stored = create(ApplyFailureSchema, { message, code, hint, project, ...details });
   logger.warn(`apply ${apply.id} of ${apply.file} has failed: ${message}`, {});
+  const evidence = await readFailureEvidence(run, stored);
+  if (evidence !== undefined) await journal.save({ ...journal.record(), evidence });
   if (goesBack && !header.keepFailed && earlierCount > 0) await journal.turnBack({ failure: stored, notes: [] });
   else await end(run, { state: ApplyState.FAILED, failure: stored, isOnProbation: false }, notes);
 }

@@ -13,13 +13,15 @@ import { file_blixard_v1_group } from "../../../../api/blixard/v1/group_pb.ts";
 import { file_blixard_v1_method_rules } from "../../../../api/blixard/v1/method_rules_pb.ts";
 import type { ObjectReference, ValueSources } from "../../../../api/blixard/v1/object_pb.ts";
 import { file_blixard_v1_object } from "../../../../api/blixard/v1/object_pb.ts";
+import type { ProblemEvidence } from "../../../../api/blixard/v1/problem_pb.ts";
+import { file_blixard_v1_problem } from "../../../../api/blixard/v1/problem_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file blixard/store/v1/apply.proto.
  */
 export const file_blixard_store_v1_apply: GenFile = /*@__PURE__*/
-  fileDesc("ChxibGl4YXJkL3N0b3JlL3YxL2FwcGx5LnByb3RvEhBibGl4YXJkLnN0b3JlLnYxIsgDCgtBcHBseVJlY29yZBIgCgVhcHBseRgBIAEoCzIRLmJsaXhhcmQudjEuQXBwbHkSJwoGaGVhZGVyGAIgASgLMhcuYmxpeGFyZC52MS5BcHBseUhlYWRlchIPCgdwcm9qZWN0GAMgASgJEg4KBHVzZXIYBCABKAlIABIPCgVvd25lchgFIAEoCEgAEhQKBmRpZ2VzdBgGIAEoCUIEiMsYARIUCgxhcHBsaWVkX2Zyb20YByABKAkSEAoIc2VxdWVuY2UYCCABKAQSDwoHbGluZWFnZRgJIAMoCRJCCgtwcm9qZWN0X2lkcxgKIAMoCzItLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlSZWNvcmQuUHJvamVjdElkc0VudHJ5EhUKDWVhcmxpZXJfY291bnQYCyABKA0SEwoLa2VwdF9pbWFnZXMYDCADKAkSFgoOZGVjbGFyZWRfYnl0ZXMYDSABKA0SFQoNaW50ZXJ2ZW50aW9ucxgOIAEoDRIRCgl1bmRvbmVfYnkYDyABKAkaMQoPUHJvamVjdElkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCCAoGYXV0aG9yInsKD0FwcGx5UGFydFJlY29yZBI2CgVpdGVtcxgBIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlJdGVtUmVjb3JkQgSIyxgBEjAKB2NoYW5nZXMYAiADKAsyGS5ibGl4YXJkLnYxLlBsYW5uZWRDaGFuZ2VCBIjLGAEihwEKD0FwcGx5SXRlbVJlY29yZBIsCgtkZWNsYXJhdGlvbhgBIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24SMAoHZWFybGllchgCIAEoCzIfLmJsaXhhcmQuc3RvcmUudjEuRWFybGllclJlY29yZBIUCgxpbWFnZV9kaWdlc3QYAyABKAkigwIKDUVhcmxpZXJSZWNvcmQSKwoGb2JqZWN0GAEgASgLMhsuYmxpeGFyZC52MS5PYmplY3RSZWZlcmVuY2USKQoHdmVyc2lvbhgCIAEoCzIYLmJsaXhhcmQudjEuR3JvdXBWZXJzaW9uEi8KDXZhbHVlX3NvdXJjZXMYAyABKAsyGC5ibGl4YXJkLnYxLlZhbHVlU291cmNlcxIUCgxhcHBsaWVkX2Zyb20YBCABKAkSEgoKZ2VuZXJhdGlvbhgFIAEoDRIVCg1oYXNfbG9zdF9kYXRhGAYgASgIEhIKCmlzX2RlbGV0ZWQYByABKAgSFAoMdXBkYXRlX2NvdW50GAggASgNYgZwcm90bzM", [file_blixard_v1_apply, file_blixard_v1_group, file_blixard_v1_method_rules, file_blixard_v1_object]);
+  fileDesc("ChxibGl4YXJkL3N0b3JlL3YxL2FwcGx5LnByb3RvEhBibGl4YXJkLnN0b3JlLnYxIvcDCgtBcHBseVJlY29yZBIgCgVhcHBseRgBIAEoCzIRLmJsaXhhcmQudjEuQXBwbHkSJwoGaGVhZGVyGAIgASgLMhcuYmxpeGFyZC52MS5BcHBseUhlYWRlchIPCgdwcm9qZWN0GAMgASgJEg4KBHVzZXIYBCABKAlIABIPCgVvd25lchgFIAEoCEgAEhQKBmRpZ2VzdBgGIAEoCUIEiMsYARIUCgxhcHBsaWVkX2Zyb20YByABKAkSEAoIc2VxdWVuY2UYCCABKAQSDwoHbGluZWFnZRgJIAMoCRJCCgtwcm9qZWN0X2lkcxgKIAMoCzItLmJsaXhhcmQuc3RvcmUudjEuQXBwbHlSZWNvcmQuUHJvamVjdElkc0VudHJ5EhUKDWVhcmxpZXJfY291bnQYCyABKA0SEwoLa2VwdF9pbWFnZXMYDCADKAkSFgoOZGVjbGFyZWRfYnl0ZXMYDSABKA0SFQoNaW50ZXJ2ZW50aW9ucxgOIAEoDRIRCgl1bmRvbmVfYnkYDyABKAkSLQoIZXZpZGVuY2UYECABKAsyGy5ibGl4YXJkLnYxLlByb2JsZW1FdmlkZW5jZRoxCg9Qcm9qZWN0SWRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIICgZhdXRob3IiewoPQXBwbHlQYXJ0UmVjb3JkEjYKBWl0ZW1zGAEgAygLMiEuYmxpeGFyZC5zdG9yZS52MS5BcHBseUl0ZW1SZWNvcmRCBIjLGAESMAoHY2hhbmdlcxgCIAMoCzIZLmJsaXhhcmQudjEuUGxhbm5lZENoYW5nZUIEiMsYASKHAQoPQXBwbHlJdGVtUmVjb3JkEiwKC2RlY2xhcmF0aW9uGAEgASgLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbhIwCgdlYXJsaWVyGAIgASgLMh8uYmxpeGFyZC5zdG9yZS52MS5FYXJsaWVyUmVjb3JkEhQKDGltYWdlX2RpZ2VzdBgDIAEoCSKDAgoNRWFybGllclJlY29yZBIrCgZvYmplY3QYASABKAsyGy5ibGl4YXJkLnYxLk9iamVjdFJlZmVyZW5jZRIpCgd2ZXJzaW9uGAIgASgLMhguYmxpeGFyZC52MS5Hcm91cFZlcnNpb24SLwoNdmFsdWVfc291cmNlcxgDIAEoCzIYLmJsaXhhcmQudjEuVmFsdWVTb3VyY2VzEhQKDGFwcGxpZWRfZnJvbRgEIAEoCRISCgpnZW5lcmF0aW9uGAUgASgNEhUKDWhhc19sb3N0X2RhdGEYBiABKAgSEgoKaXNfZGVsZXRlZBgHIAEoCBIUCgx1cGRhdGVfY291bnQYCCABKA1iBnByb3RvMw", [file_blixard_v1_apply, file_blixard_v1_group, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_problem]);
 
 /**
  * applies/<id>. While its parts are being stored, its state is unspecified.
@@ -133,6 +135,13 @@ export type ApplyRecord = Message<"blixard.store.v1.ApplyRecord"> & {
    * @generated from field: string undone_by = 15;
    */
   undoneBy: string;
+
+  /**
+   * The nodes had this when it failed.
+   *
+   * @generated from field: blixard.v1.ProblemEvidence evidence = 16;
+   */
+  evidence?: ProblemEvidence | undefined;
 };
 
 /**
