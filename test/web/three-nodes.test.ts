@@ -51,9 +51,9 @@ async function createShop(cluster: TestCluster): Promise<void> {
   await node.json(["image", "share", "demo"]);
   await node.json(["project", "create", "shop"]);
   await inShop(cluster, "network create inner");
-  const vm = "--image demo --network inner --root ephemeral";
+  const vm = "--image demo --network inner";
   for (const id of ["node-1", "node-2"]) await node.json(["node", "cordon", id]);
-  await inShop(cluster, `vm create cache ${vm} --label app=cache --wait`);
+  await inShop(cluster, `vm create cache ${vm} --root ephemeral --label app=cache --wait`);
   for (const id of ["node-1", "node-2"]) await node.json(["node", "uncordon", id]);
   await inShop(cluster, `group create web ${vm} --count 3 --wait`);
   await inShop(cluster, "service create cache --network inner --select app=cache --port 6379");
