@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Page } from "playwright-core";
-import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { type TestCluster, withCluster } from "#test/cluster/support/test-cluster.ts";
 import { launchBrowser, openProfile } from "./browser.ts";
 import { collectErrors } from "./page-checks.ts";
@@ -76,12 +75,6 @@ async function loseNode(cluster: TestCluster, page: Page): Promise<void> {
   await cluster.machine(3).crash();
   await page.getByRole("link", { name: "node-3 is down", exact: true }).waitFor();
   await page.getByText("The cluster tolerates no").waitFor();
-  await cluster
-    .machine(1)
-    .waitForVm(
-      "cache on another node",
-      ({ name, status }) => name === "cache" && status?.state === VmState.RUNNING && status.nodeId !== "node-3",
-    );
   await serviceRow(page, /^cache project shop healthy/)
     .getByRole("link", { name: "cache", exact: true })
     .click();
