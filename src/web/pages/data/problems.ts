@@ -30,7 +30,11 @@ export function useProblems(query: Query, intervalMs = INTERVAL_MS): Polled<Know
 /** A node and the cluster belong to no project. */
 export function useProblemsOf(subject: string, withEnded: boolean): Polled<KnownProblems> {
   const allProjects = subject === "cluster" || subject.startsWith("node/");
-  return useProblems({ subject, withEnded, allProjects }, withEnded ? ENDED_INTERVAL_MS : INTERVAL_MS);
+  const known = useProblems({ subject, withEnded, allProjects }, withEnded ? ENDED_INTERVAL_MS : INTERVAL_MS);
+  if (known.value === undefined) return known;
+  // Each project has a problem of its own about a lost node, which follows from that of the cluster.
+  const ids = new Set(known.value.items.filter(({ project }) => project === "").map(({ id }) => id));
+  return { ...known, value: { ...known.value, items: known.value.items.filter(({ causedBy }) => !ids.has(causedBy)) } };
 }
 
 export function isOpen({ endTime }: Problem): boolean {
