@@ -74,7 +74,7 @@ async function failRelease(cluster: TestCluster, page: Page): Promise<void> {
 async function loseNode(cluster: TestCluster, page: Page): Promise<void> {
   await cluster.machine(3).crash();
   await page.getByRole("link", { name: "node-3 is down", exact: true }).waitFor();
-  await page.getByText("The cluster tolerates no").waitFor();
+  await page.getByRole("region", { name: "Nodes" }).getByText("tolerates no further loss").waitFor();
   await serviceRow(page, /^cache project shop healthy/)
     .getByRole("link", { name: "cache", exact: true })
     .click();
