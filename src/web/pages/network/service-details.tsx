@@ -33,18 +33,21 @@ export function ServiceDetails({ service }: { readonly service: Service }) {
   const entries = explained.value?.entries;
   const notable = useMemo(() => entries?.filter((entry) => !isRoutine(entry)) ?? [], [entries]);
   const charts = useMemo(() => loading.value && planTrafficCharts(loading.value, notable), [loading.value, notable]);
+  const hasCharts = charts !== undefined && charts.charts.length > 0;
   const withRoutine = parameterOf("routine") !== "";
   return (
     <>
       <Loaded of={summary}>{() => known && <Summary of={known} />}</Loaded>
       <Section title="Timeline" aside={choices}>
-        <div class="columns with-charts">
+        <div class={hasCharts ? "columns with-charts" : "columns without-charts"}>
           <div>
             <Loaded of={loading}>{(traffic) => charts && <TrafficCharts traffic={traffic} charts={charts} />}</Loaded>
           </div>
           <div>
             <Loaded of={explained}>
-              {(value) => <Entries entries={withRoutine ? value.entries : notable} marks={charts?.marks ?? []} />}
+              {(value) => (
+                <Entries entries={withRoutine ? value.entries : notable} marks={hasCharts ? charts.marks : []} />
+              )}
             </Loaded>
             <label>
               <input
